@@ -93,6 +93,8 @@ export const MONGO_TOOLS = join(condaFolder('mongo-tools'), 'bin')
 
 /** Directory of `bwrap`. Most tests run without it and rely on Node.js permissions and plain mounts instead. */
 export const SANDBOX = join(PARTS_DIRECTORY, 'bubblewrap/usr/bin')
+/** Root of the unpacked packages of OpenSSH's server and of sudo. */
+export const SSH_SERVER = join(PARTS_DIRECTORY, 'openssh-server')
 /** The files of Debian's needrestart and its Perl modules. */
 export const NEEDRESTART = join(PARTS_DIRECTORY, 'needrestart')
 
@@ -449,6 +451,14 @@ export const PARTS: readonly Part[] = [
     usedBy: 'running a node as a systemd service across reboots',
     isThere: canBootMachines,
     debianPackages: ['systemd-container', 'systemd', 'dbus'],
+  },
+  {
+    name: 'sshd, sudo',
+    usedBy: 'p2p setup',
+    isThere: () => existsSync(join(SSH_SERVER, 'usr/sbin/sshd')) && hasCommand('ssh'),
+    debianPackages: ['openssh-client'],
+    // Installing them would start a server, and give users new rights.
+    unpackedPackages: ['openssh-server', 'libwrap0', 'sudo'],
   },
   {
     name: 'needrestart',

@@ -30,6 +30,7 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   revocation: [],
   'rolling-update': [],
   services: [],
+  setup: [NAMESPACES, ETCD, 'systemd-nspawn', 'sshd, sudo', 'bubblewrap'],
   'slow-link': [NAMESPACES, 'delay line'],
   tables: [],
   uses: [SERVERS],

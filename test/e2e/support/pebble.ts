@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { request } from 'node:https'
 import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { silentLogger } from '../../../src/base/log.ts'
 import { gatewayAuthority } from '../../../src/node/gateway/gateway-control.ts'
 import { createCertificateAuthority } from '../../../src/pki/coordinator/index.ts'
@@ -19,24 +20,29 @@ export interface Pebble {
   ca: string
   /** Its HTTPS certificate and key, for use by a proxy in front of it. */
   tls: { cert: string; key: string }
+  /** Returns the root of the certificates that it issues, in PEM format. */
+  issuerRoot(): Promise<string>
 }
 
-/** @param options.httpPort the port for HTTP challenges; all names resolve to 127.0.0.1 */
+/**
+ * @param options.httpPort the port for HTTP challenges; all names resolve to 127.0.0.1
+ * @param options.name its hostname for test machines, for which it listens on all addresses of the test's own network
+ */
 export async function startPebble(
   t: Cleanup,
-  { httpPort, refused }: { httpPort: number; refused: readonly string[] },
+  { httpPort, refused, name = 'localhost' }: { httpPort: number; refused: readonly string[]; name?: string },
 ): Promise<Pebble> {
   const folder = temporaryDirectory(t, 'p2p-pebble-')
   const ca = createCertificateAuthority({ store: new MemoryStore(), clock, random, log: silentLogger })
   await ca.start(new AbortController().signal)
-  const { certificateChainPem, keyPem, trustPem } = await gatewayAuthority(ca).certify({ name: 'localhost' })
+  const { certificateChainPem, keyPem, trustPem } = await gatewayAuthority(ca).certify({ name })
   writeFileSync(join(folder, 'cert.pem'), certificateChainPem)
   writeFileSync(join(folder, 'key.pem'), keyPem)
   const [port, managementPort, dnsPort, dnsManagementPort] = await Promise.all(
     Array.from({ length: 4 }, () => freePort()),
   )
   const config = {
-    listenAddress: `127.0.0.1:${port}`,
+    listenAddress: `${name === 'localhost' ? '127.0.0.1' : '0.0.0.0'}:${port}`,
     managementListenAddress: `127.0.0.1:${managementPort}`,
     certificate: join(folder, 'cert.pem'),
     privateKey: join(folder, 'key.pem'),
@@ -49,12 +55,18 @@ export async function startPebble(
   const unused = ['-http01', '', '-https01', '', '-tlsalpn01', '']
   start(t, 'pebble-challtestsrv', [...dns, ...unused])
   start(t, 'pebble', ['-config', join(folder, 'config.json'), '-dnsserver', `127.0.0.1:${dnsPort}`])
-  const directory = `https://localhost:${port}/dir`
+  const directory = `https://${name}:${port}/dir`
+  const get = (at: number | undefined, path: string) => bodyOf(`https://127.0.0.1:${at}${path}`, name, trustPem)
   await eventually(
-    () => isThere(directory, trustPem),
-    (there) => there,
+    () => get(port, '/dir'),
+    (body) => body !== undefined,
   )
-  return { directory, ca: trustPem, tls: { cert: certificateChainPem, key: keyPem } }
+  return {
+    directory,
+    ca: trustPem,
+    tls: { cert: certificateChainPem, key: keyPem },
+    issuerRoot: async () => (await get(managementPort, '/roots/0')) ?? '',
+  }
 }
 
 function start(t: Cleanup, program: string, args: readonly string[]): void {
@@ -68,13 +80,15 @@ function start(t: Cleanup, program: string, args: readonly string[]): void {
   })
 }
 
-function isThere(url: string, ca: string): Promise<boolean> {
+function bodyOf(url: string, servername: string, ca: string): Promise<string | undefined> {
   return new Promise((resolve) => {
-    request(url, { ca, agent: false }, (answer) => {
-      answer.resume()
-      resolve(answer.statusCode === 200)
+    request(url, { ca, servername, agent: false }, (answer) => {
+      text(answer).then(
+        (body) => resolve(answer.statusCode === 200 ? body : undefined),
+        () => resolve(undefined),
+      )
     })
-      .once('error', () => resolve(false))
+      .once('error', () => resolve(undefined))
       .end()
   })
 }

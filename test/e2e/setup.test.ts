@@ -1,0 +1,237 @@
+import assert from 'node:assert/strict'
+import { execFile, spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { globSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { type AddressInfo, connect, createServer } from 'node:net'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { test } from 'node:test'
+import { promisify } from 'node:util'
+import { VERSION } from '../../src/base/version.ts'
+import { fc } from '../support/fast-check.ts'
+import { isLeftOut } from './support/left-out.ts'
+import { type Cleanup, eventually, P2P, p2p, p2pRunner } from './support/node-process.ts'
+import { startPebble } from './support/pebble.ts'
+import { bootServers, type Laptop, type Server, writeOn } from './support/ssh-servers.ts'
+
+const skip = ['systemd-nspawn', 'network namespaces', 'sshd, sudo', 'bubblewrap', 'etcd, etcdctl', 'pebble'].some(
+  isLeftOut,
+)
+
+/** Where a run is interrupted: at the nth line of progress that matches. */
+interface Interruption {
+  how: 'kill' | 'cut'
+  at: RegExp
+  nth: number
+}
+
+/** Runs setup until the interruption, which kills it with its `ssh` processes, or cuts all its connections. */
+async function interrupt(
+  { cwd, prefix, env }: Laptop,
+  args: readonly string[],
+  { how, at, nth }: Interruption,
+): Promise<void> {
+  const [command = '', ...words] = [...prefix, process.execPath, P2P, ...args]
+  const child = spawn(command, words, {
+    cwd,
+    env: { ...process.env, ...env },
+    stdio: ['ignore', 'ignore', 'pipe'],
+    detached: true,
+  })
+  const cut = (): void => {
+    for (const socket of globSync(join(cwd, 'p2p-*/[0-9]')))
+      spawnSync('ssh', ['-F', 'none', '-S', socket, '-O', 'exit', 'server'])
+  }
+  let count = 0
+  let said = ''
+  createInterface({ input: child.stderr }).on('line', (line) => {
+    said += `${line}\n`
+    if (!at.test(line) || ++count !== nth) return
+    if (how === 'kill') process.kill(-(child.pid as number), 'SIGKILL')
+    cut()
+  })
+  const [code] = await once(child, 'close')
+  assert.ok(code === 0 || count >= nth, `it failed without an interruption:\n${said}`)
+}
+
+/** Starts Pebble where the servers can reach it, and makes them trust it. Its challenges go to the first server. */
+async function startAuthority(t: Cleanup, servers: readonly Server[]) {
+  const relay = createServer((near) => {
+    const far = connect(80, servers[0]?.host.controlAddress)
+    for (const [from, to] of [[near, far] as const, [far, near] as const]) from.on('error', () => to.destroy()).pipe(to)
+  }).listen(0, '127.0.0.1')
+  await once(relay, 'listening')
+  t.after(() => relay.close())
+  const pebble = await startPebble(t, {
+    httpPort: (relay.address() as AddressInfo).port,
+    refused: [],
+    name: 'pebble.test',
+  })
+  for (const server of servers) {
+    const near = server.host.controlAddress.replace(/\d+$/, (last) => String(Number(last) - 1))
+    writeOn(server, 'etc/hosts', `127.0.0.1 localhost ${server.name} shop.example\n${near} pebble.test\n`)
+    for (const path of ['etc/ssl/cert.pem', 'etc/ssl/certs/ca-certificates.crt']) writeOn(server, path, pebble.ca)
+  }
+  return pebble
+}
+
+test('two commands turn empty servers into a site with HTTPS', { skip }, async (t) => {
+  const { servers, laptop } = await bootServers(t, ['a', 'b', 'c'], { hasPackages: false })
+  const [a, b, c] = servers as [Server, Server, Server]
+  const pebble = await startAuthority(t, servers)
+  const [first, second, third] = [`root@${a.host.address}`, `ann@${b.host.address}`, `root@${c.host.address}`]
+  // The address must reach the config files as text, through two shells and YAML.
+  const email = "o'$PWD&id@shop.example"
+  const flags = ['--without', 'docker', '--without', 'git', '--without', 'restic', '--yes']
+  const two = ['setup', first, second, ...flags]
+  const three = ['setup', first, second, third, ...flags]
+  const run = p2pRunner({ ...laptop, includesStderr: true })
+  const json = async <T>(...args: string[]): Promise<T> =>
+    JSON.parse(await p2pRunner(laptop)(...args, '-o', 'json')) as T
+  const mainPids = () => Promise.all(servers.map((one) => one.must(['systemctl', 'show', 'p2p', '-P', 'MainPID'])))
+  const refusal = async (args: string[], env = {}): Promise<string> => {
+    const { code, stderr } = await p2p(args, { ...laptop, env: { ...laptop.env, ...env } })
+    assert.equal(code, 2, stderr)
+    return stderr
+  }
+
+  await t.test('names every problem before it changes anything', async () => {
+    const known = readFileSync(laptop.knownHosts, 'utf8')
+    const keyOf = ({ host }: Server): string =>
+      known.split('\n').find((line) => line.startsWith(`${host.address} `)) as string
+    writeFileSync(laptop.knownHosts, `${keyOf(b)}\n${keyOf(b).replace(b.host.address, c.host.address)}\n`)
+    assert.match(
+      await refusal(three),
+      /key of root@\S+ is unknown.*\n.*ann@\S+ cannot use sudo.*\n.*key of root@\S+ has changed/,
+    )
+    writeFileSync(laptop.knownHosts, known)
+    writeOn(b, 'etc/sudoers.d/ann', 'ann ALL=(ALL) NOPASSWD: ALL\n')
+    assert.match(await refusal([...two, `root@${b.host.address}`]), /are the same machine/)
+
+    await b.must(['systemd-run', '--unit=web', '--socket-property=ListenStream=80', 'true'])
+    await c.must([
+      'systemd-run',
+      '--unit=apt',
+      '-p',
+      'Type=exec',
+      '-p',
+      'StandardOutput=file:/var/lib/dpkg/lock-frontend',
+      'sleep',
+      'infinity',
+    ])
+    a.host.filter(`ip saddr ${c.host.address} tcp dport 8001 reject with tcp reset`)
+    assert.match(
+      await refusal(three),
+      /Port 80 of ann@.*\n.*dpkg lock of root@\S+ is held by sleep.*\n.*cannot reach port 8001/,
+    )
+    await b.must(['systemctl', 'stop', 'web.socket'])
+    await c.must(['systemctl', 'stop', 'apt'])
+    a.host.filter()
+    for (const { root } of servers) assert.deepEqual(globSync(['opt/*', 'etc/p2p*', 'var/*/p2p*'], { cwd: root }), [])
+  })
+
+  await t.test('resumes after interruptions, and delivers a recovery key that works', async () => {
+    // The first interruption loses the key that the node prints at its first start.
+    await interrupt(laptop, two, { how: 'cut', at: /^a: Installing the service/, nth: 1 })
+    const generated = fc.record({ how: fc.constantFrom('kill', 'cut'), nth: fc.integer({ min: 1, max: 3 }) })
+    for (const point of fc.sample(generated, 3))
+      await interrupt(laptop, two, { ...point, at: /^(\w|Recovery key|Password of ada): / })
+    assert.match(await run(...two), /signed in as ada[\s\S]*DNS records[\s\S]*80, 443 on a, b[\s\S]*--email/)
+    const [file = ''] = globSync(join(laptop.cwd, 'xdg/p2p/recovery-key-*'))
+    assert.equal(statSync(file).mode & 0o777, 0o600)
+    const drill = [
+      'setpriv',
+      '--reuid=p2p',
+      '--regid=p2p',
+      '--init-groups',
+      '/usr/local/bin/p2p',
+      'storage',
+      'drill',
+      '--recovery-key',
+    ]
+    await a.must([...drill, '--config', '/etc/p2p-core/node.yaml'], { P2P_RECOVERY_KEY: readFileSync(file, 'utf8') })
+  })
+
+  await t.test('adds a third machine, which makes three coordinators, and turns on HTTPS', async () => {
+    const args = [...three, '--email', email, '--acme-directory', pebble.directory]
+    await interrupt(laptop, args, { how: 'kill', at: /^Adding the coordinators/, nth: 1 })
+    await run(...args)
+    const { coordinators } = await json<{ coordinators: { state: string }[] }>('coordinators')
+    assert.deepEqual(coordinators.map(({ state }) => state).toSorted(), ['leader', 'standby', 'standby'])
+    assert.deepEqual(
+      (await json<{ state: string }[]>('gateways')).map(({ state }) => state),
+      ['running', 'running', 'running'],
+    )
+    for (const { root } of servers) {
+      assert.ok(readFileSync(join(root, 'etc/p2p-core/node.yaml'), 'utf8').includes(email))
+    }
+  })
+
+  const root = join(laptop.cwd, 'root.pem')
+  writeFileSync(root, await pebble.issuerRoot())
+  const serves = ({ host }: Server): Promise<string> => {
+    const args = [
+      '-sS',
+      '-m',
+      '5',
+      '--noproxy',
+      '*',
+      '--cacert',
+      root,
+      '--resolve',
+      `shop.example:443:${host.controlAddress}`,
+      'https://shop.example/',
+    ]
+    return eventually(
+      () => promisify(execFile)('curl', args).then(({ stdout }) => stdout, String),
+      (text) => text === 'hello',
+    )
+  }
+
+  await t.test('serves a site with a trusted certificate, and backs up the coordinator', async () => {
+    mkdirSync(join(laptop.cwd, 'site'))
+    writeFileSync(join(laptop.cwd, 'site/index.html'), 'hello')
+    writeFileSync(
+      join(laptop.cwd, 'site/p2p.yaml'),
+      'name: site\nservices:\n  web: { path: ., hosts: [shop.example] }\n',
+    )
+    await run('deploy', 'site')
+    for (const server of servers) await serves(server)
+    const status = await eventually(
+      () => json<{ backup: { places: { last_good?: string }[] }; nodes_without_sandbox?: string[] }>('status'),
+      ({ backup }) => backup.places[0]?.last_good !== undefined,
+    )
+    assert.equal(status.nodes_without_sandbox, undefined)
+  })
+
+  await t.test('changes nothing that is right, and leaves the machines of a cluster to it', async () => {
+    const before = await mainPids()
+    assert.match(await run(...three), /Nothing to change/)
+    assert.match(await refusal(['setup', first, '--coordinators', '1', ...flags]), /already has 3 coordinators/)
+    writeOn(c, 'etc/p2p-core/setup-cluster', 'p2p-00000000\n')
+    await c.must(['mv', '/var/lib/p2p-core/state/operator.json', '/srv'])
+    assert.match(await refusal(three), /belongs to another cluster, p2p-00000000/)
+    await c.must(['mv', '/srv/operator.json', '/var/lib/p2p-core/state'])
+    assert.deepEqual(await mainPids(), before)
+  })
+
+  await t.test('repairs a stopped node, an outdated unit and an outdated command', async () => {
+    const [untouched] = await mainPids()
+    await b.must(['systemctl', 'disable', '--now', 'p2p'])
+    await c.must(['sed', '-i', '/^OOMScoreAdjust/d', '/etc/systemd/system/p2p.service'])
+    await c.must([
+      'sed',
+      '-i',
+      `s/"version": "${VERSION}"/"version": "3.0.0"/`,
+      '/opt/p2p-core/lib/p2p-core/package.json',
+    ])
+    assert.match(await run(...three), /start the node\n[\s\S]*in place of 3\.0\.0\n {2}update the systemd service/)
+    assert.match(await run(...three), /Nothing to change/)
+    assert.equal((await mainPids())[0], untouched)
+  })
+
+  await t.test('survives a reboot of each machine', async () => {
+    await Promise.all(servers.map((server) => server.reboot()))
+    for (const server of servers) await serves(server)
+  })
+})

@@ -1,0 +1,121 @@
+import { execFileSync } from 'node:child_process'
+import { hash } from 'node:crypto'
+import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
+import { SANDBOX, SSH_SERVER } from '../../../scripts/parts.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { bootMachine, type Machine } from './machine.ts'
+import { makeMachines, type TestMachine } from './namespaces.ts'
+import { type Cleanup, eventually } from './node-process.ts'
+
+/** An empty systemd machine with an SSH server. `root` may sign in, and so may `ann`, who has no sudo rule yet. */
+export interface Server extends Machine {
+  name: string
+  host: TestMachine
+}
+
+/** The options with which `p2p` runs on a computer that has the servers' host keys, and a key for them. */
+export interface Laptop {
+  cwd: string
+  prefix: string[]
+  env: Record<string, string>
+  knownHosts: string
+}
+
+/** The servers' only package source has these real programs, without their dependencies, which the servers have already. */
+const PACKAGES = {
+  bubblewrap: [join(SANDBOX, 'bwrap'), '/usr/bin/bwrap'].find(existsSync) as string,
+  'etcd-server': '/usr/bin/etcd',
+}
+
+const SSHD_UNIT =
+  '[Service]\nExecStart=/usr/sbin/sshd -D\nRuntimeDirectory=sshd\nKillMode=process\n[Install]\nWantedBy=multi-user.target\n'
+
+export function writeOn({ root }: Machine, path: string, text: string): void {
+  mkdirSync(dirname(join(root, path)), { recursive: true })
+  writeFileSync(join(root, path), text)
+}
+
+/** @param options.hasPackages whether bubblewrap and etcd are installed already */
+export async function bootServers(
+  t: Cleanup,
+  names: readonly string[],
+  { hasPackages }: { hasPackages: boolean },
+): Promise<{ servers: Server[]; laptop: Laptop }> {
+  const cwd = temporaryDirectory(t, 'p2p-laptop-')
+  const [own, ...hosts] = makeMachines(t, names.length + 1) as [TestMachine, ...TestMachine[]]
+  const knownHosts = join(cwd, 'known_hosts')
+  const userKey = makeKey(join(cwd, 'key'))
+  const repository = makeRepository(join(cwd, 'repository'))
+  const servers = await Promise.all(
+    hosts.map(async (host, index): Promise<Server> => {
+      const name = names[index] as string
+      const machine = await bootMachine(t, { host, hasDpkg: true })
+      cpSync(repository, join(machine.root, 'srv/repository'), { recursive: true })
+      execFileSync('cp', ['-a', SSH_SERVER, join(machine.root, 'srv/ssh')])
+      const files = {
+        'etc/hostname': name,
+        'etc/hosts': `127.0.0.1 localhost ${name}`,
+        'etc/shadow': 'root:*:19000::::::',
+        'etc/ssh/sshd_config': 'AuthorizedKeysFile /etc/ssh/authorized_keys',
+        'etc/ssh/authorized_keys': userKey,
+        'etc/sudoers': 'root ALL=(ALL) ALL\n@includedir /etc/sudoers.d',
+        'etc/pam.d/sudo': 'auth required pam_deny.so\naccount required pam_permit.so\nsession required pam_permit.so',
+        'etc/apt/sources.list': 'deb [trusted=yes] file:/srv/repository ./',
+        'etc/systemd/system/sshd.service': SSHD_UNIT,
+      }
+      for (const [path, text] of Object.entries(files)) writeOn(machine, path, `${text}\n`)
+      const hostKey = makeKey(join(machine.root, 'etc/ssh/ssh_host_ed25519_key'))
+      writeFileSync(knownHosts, `${host.address} ${hostKey}\n`, { flag: 'a' })
+      const script = `hostname ${name}
+        cp -a /srv/ssh/usr/. /usr
+        mkdir -p /etc/sudoers.d /etc/apt/apt.conf.d /etc/apt/preferences.d /var/lib/apt/lists/partial /var/cache/apt/archives/partial /var/log/apt
+        id sshd || useradd --system sshd
+        useradd --create-home --password '*' ann
+        rm -f /usr/bin/bwrap /usr/bin/etcd
+        ${hasPackages ? 'dpkg -i /srv/repository/*.deb' : ''}
+        systemctl enable --now sshd`
+      await machine.must(['sh', '-ec', script], { PATH: '/usr/sbin:/usr/bin:/sbin:/bin' })
+      await eventually(
+        () => machine.must(['ss', '-Hltn']),
+        (listeners) => listeners.includes(':22 '),
+      )
+      return { ...machine, name, host }
+    }),
+  )
+  // ssh finds its config file through the user database, not through HOME.
+  writeFileSync(join(cwd, 'ssh_config'), `IdentityFile ${join(cwd, 'key')}\nUserKnownHostsFile ${knownHosts}\n`)
+  mkdirSync(join(cwd, 'bin'))
+  writeFileSync(join(cwd, 'bin/ssh'), `#!/bin/sh\nexec /usr/bin/ssh -F '${cwd}/ssh_config' "$@"\n`, { mode: 0o755 })
+  const env = {
+    PATH: `${join(cwd, 'bin')}:${process.env['PATH']}`,
+    TMPDIR: cwd,
+    XDG_CONFIG_HOME: join(cwd, 'xdg'),
+    XDG_CACHE_HOME: join(cwd, 'cache'),
+    USER: 'ada',
+  }
+  return { servers, laptop: { cwd, prefix: own.prefix, env, knownHosts } }
+}
+
+/** @returns the public key */
+function makeKey(file: string): string {
+  execFileSync('ssh-keygen', ['-q', '-N', '', '-t', 'ed25519', '-f', file])
+  return readFileSync(`${file}.pub`, 'utf8').trim()
+}
+
+function makeRepository(folder: string): string {
+  mkdirSync(folder)
+  const index = Object.entries(PACKAGES).map(([name, program]) => {
+    const tree = `${folder}-${name}`
+    const control = `Package: ${name}\nVersion: 1\nArchitecture: all\nMaintainer: Test <test@example.test>\nDescription: ${name}\n`
+    cpSync(program, join(tree, 'usr/bin', basename(program)))
+    mkdirSync(join(tree, 'DEBIAN'))
+    writeFileSync(join(tree, 'DEBIAN/control'), control)
+    const file = join(folder, `${name}.deb`)
+    execFileSync('dpkg-deb', ['-Znone', '--build', tree, file])
+    const bytes = readFileSync(file)
+    return `${control}Filename: ./${name}.deb\nSize: ${bytes.length}\nSHA256: ${hash('sha256', bytes)}\n`
+  })
+  writeFileSync(join(folder, 'Packages'), index.join('\n'))
+  return folder
+}

@@ -261,6 +261,7 @@ async function buildProgram(): Promise<void> {
         decorators: join(root, 'src/service/decorators.ts'),
         testing: join(root, 'src/testing/index.ts'),
         'backup-process': join(root, 'src/node/backup/process.ts'),
+        'build-tool': join(root, 'src/bundles/build/main.ts'),
         'folder-thread': join(root, 'src/bundles/archive/thread/main.ts'),
         'log-store-thread': join(root, 'src/telemetry/logs/thread/main.ts'),
         ...ZOD_CUTS,

@@ -58,7 +58,7 @@ const ON_LINKED_NODE = ['test/e2e/{install-machine,service-process,service-exec}
 
 /** Tests that run programs as other users with their own files and permissions, which works differently under bubblewrap. */
 const IN_SANDBOX = [
-  'test/e2e/{programs,sandbox-markers,service-exec,service-permissions,service-process}.test.ts',
+  'test/e2e/{builds,programs,sandbox-markers,service-exec,service-permissions,service-process}.test.ts',
   'test/unit/cli/sandbox-check.test.ts',
   'test/unit/service/processes/process-group.test.ts',
 ]

@@ -32,6 +32,7 @@ import type * as dashboard from './dashboard/schemas.ts'
 import type * as deployIn from './deployments/requests.ts'
 import type * as artifacts from '../bundles/contract/artifact-schemas.ts'
 import type * as deploy from '../deploy/contract/api-schemas.ts'
+import type * as builds from '../deploy/contract/build.ts'
 import type * as projects from '../deploy/contract/project-schemas.ts'
 import type * as hostsIn from './hosts/requests.ts'
 import type * as hosts from './hosts/schemas.ts'
@@ -201,6 +202,7 @@ export interface RouteSchemas {
   'PUT /api/projects/{project}': { body: typeof projects.PROJECT_REQUEST; response: typeof projects.PROJECT }
   'DELETE /api/projects/{project}': object
   'GET /api/projects/{project}/revisions': { response: typeof projects.REVISIONS }
+  'GET /api/projects/{project}/revisions/{revision}/builds': { response: typeof builds.REVISION_BUILDS }
   'GET /api/projects/{project}/rollback': {
     query: typeof deployIn.ROLLBACK_PROJECT_QUERY
     response: typeof projects.PROJECT_ROLLBACK

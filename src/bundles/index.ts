@@ -14,6 +14,8 @@ export { readBundleManifest } from './archive/read-bundle.ts'
 export type { SignedBundle } from './archive/signed-bundle.ts'
 export { TAR_BLOCK_BYTES, tarChecksum } from './archive/tar-header.ts'
 export { type PackedBundle, packFiles } from './archive/write-bundle.ts'
+export { type PackedSource, packSource } from './build/pack-source.ts'
+export { readSourceBundle } from './build/read-source.ts'
 export { DOCKERFILES, detectService } from './detect/detect-service.ts'
 export { folderProcesses } from './detect/folder-processes.ts'
 export { checkBuildContext } from './image/build-context.ts'
@@ -30,7 +32,7 @@ export {
   missingPrivileges,
   withoutUnusedPrivileges,
 } from './permissions.ts'
-export { type ArtifactFacts, fixedPorts } from './store/artifact-facts.ts'
+export { type ArtifactFacts, fixedPorts, layersOf } from './store/artifact-facts.ts'
 export { ArtifactFetcher } from './store/artifact-fetcher.ts'
 export { type ArtifactInstaller, createArtifactInstaller } from './store/artifact-installer.ts'
 export { ArtifactRepository } from './store/artifact-repository.ts'

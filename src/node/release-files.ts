@@ -65,6 +65,18 @@ export function backupProcessEntry(): { entry: string; nodeArgs: string[] } {
   return { entry: fileURLToPath(new URL('backup/process.ts', here)), nodeArgs: ['--conditions=source'] }
 }
 
+/** Returns the command that starts the build tool, and the files that it needs. */
+export function buildTool(): { command: string[]; readable: string[] } {
+  const { nodeArgs, readable } = serviceProcessEntry()
+  const entry = isSource ? new URL('../bundles/build/main.ts', here) : new URL('build-tool.js', dist)
+  // A package's native part is beside it.
+  const packages = ['zod', 'lz4-napi', 'esbuild'].flatMap((name) => installedPackage(name)?.folder ?? []).map(dirname)
+  return {
+    command: [process.execPath, ...nodeArgs, fileURLToPath(entry)],
+    readable: [...readable, join(releaseDirectory(), 'package.json'), ...packages],
+  }
+}
+
 /** Returns the entry point of a coordinator's log store threads. */
 export function logStoreThreadUrl(): URL {
   return isSource ? new URL('../telemetry/logs/thread/main.ts', here) : new URL('log-store-thread.js', dist)

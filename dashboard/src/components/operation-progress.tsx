@@ -11,9 +11,13 @@ import { Section } from './section.tsx'
 import { State, toneOf } from './state.tsx'
 import { Ago, useNow } from './time.tsx'
 import { actorName, escapeInvisible } from './visible-text.ts'
+import { BuildLines } from './projects/build-log.tsx'
 
 /** How long the result of an operation stays on the page. */
 const SHOWN_MS = { succeeded: 600_000, failed: 86_400_000 }
+
+/** The rest of a build's log is with its revision. */
+const BUILD_LINES_MAX = 20
 
 const STEPS: Column<Operation['steps'][number] & { index: number }>[] = [
   {
@@ -83,6 +87,10 @@ export function LatestOperation({ scope, subject, service }: Pick<Operation, 'sc
           columns={STEPS}
           empty={null}
         />
+        {steps.map(
+          ({ title, state: own, log }) =>
+            log && own !== 'succeeded' && <BuildLines key={title} log={log} linesMax={BUILD_LINES_MAX} />,
+        )}
         {steps.map(
           ({ title, service: own = subject, rollout }) =>
             rollout?.state === 'running' &&

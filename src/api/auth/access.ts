@@ -185,6 +185,7 @@ export const ACCESS = {
   'PUT /api/projects/{project}': OPERATORS,
   'DELETE /api/projects/{project}': ADMINS,
   'GET /api/projects/{project}/revisions': VIEWERS,
+  'GET /api/projects/{project}/revisions/{revision}/builds': VIEWERS,
   'GET /api/projects/{project}/rollback': OPERATORS, // shows the values of variables
   'POST /api/projects/{project}/rollback': OPERATORS,
   'POST /api/projects/{project}/stop': OPERATORS,

@@ -30,8 +30,9 @@ import { responses } from '../server/response-schemas.ts'
 import { WATCH_QUERY } from '../server/watch-query.ts'
 import { limitsOf, requireOwnProject } from '../users/service-limits.ts'
 import { planHosts } from './project-hosts.ts'
-import { ROLLBACK_PROJECT_BODY, ROLLBACK_PROJECT_QUERY } from './requests.ts'
+import { NUMBER_TEXT, ROLLBACK_PROJECT_BODY, ROLLBACK_PROJECT_QUERY } from './requests.ts'
 import { watchDeployments, WATCHED } from './watch-deployments.ts'
+import { REVISION_BUILDS } from '../../deploy/contract/build.ts'
 
 const PARAMS = z.object({ project: PROJECT_NAME })
 const tags = ['deployments']
@@ -172,6 +173,21 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: REVISIONS }),
     },
     handler: async ({ params: { project } }) => ({ revisions: toSnakeCase(projects().revisions(known(project).name)) }),
+  })
+
+  app.route({
+    method: 'GET',
+    url: '/api/projects/:project/revisions/:revision/builds',
+    schema: {
+      operationId: 'listBuilds',
+      summary: "List a revision's builds, with their logs",
+      tags,
+      params: PARAMS.extend({ revision: NUMBER_TEXT }),
+      response: responses({ 200: REVISION_BUILDS }),
+    },
+    handler: async ({ params: { project, revision } }) => ({
+      builds: toSnakeCase(projects().builds(known(project).name, revision)),
+    }),
   })
 
   app.route({

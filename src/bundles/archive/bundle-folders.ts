@@ -24,6 +24,8 @@ export interface UnpackOptions {
   trustedDigest?: ArtifactDigest | undefined
   /** Reads the bundle once more, in the background, for the spare copy that makes the next version quick to unpack. */
   readAgain?: (signal: AbortSignal) => AsyncIterable<Uint8Array>
+  /** Adds the files that the bundle only refers to, durably, before the folder counts as complete. */
+  complete?: (folder: string, manifest: BundleManifest) => Promise<void>
   /** Called with the fraction of the files that are in place. */
   onProgress?: ((fraction: number) => void) | undefined
 }
@@ -145,7 +147,7 @@ export class BundleFolders implements Component {
     statement: BundleStatement,
     source: AsyncIterable<Uint8Array>,
     signal: AbortSignal,
-    { readAgain, onProgress }: UnpackOptions,
+    { readAgain, complete, onProgress }: UnpackOptions,
   ): Promise<UnpackedBundle> {
     const { digest } = statement
     const folder = join(this.#directory, digest)
@@ -160,6 +162,7 @@ export class BundleFolders implements Component {
         spares: this.#spares,
         onProgress,
       })
+      await complete?.(unfinished, manifest)
       await this.#files.rename(unfinished, folder)
       await this.#files.syncDirectory(this.#directory)
       this.#unpacked.add(digest)

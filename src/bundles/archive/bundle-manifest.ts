@@ -11,6 +11,7 @@ import { bundleError } from './bundle-error.ts'
 import { BUNDLE_LIMITS } from './bundle-limits.ts'
 import { checkNames, FILES_PER_TURN } from './entry-name.ts'
 import { BUNDLE_MANIFEST_NAME } from './exclusions.ts'
+import { BUNDLE_OUTPUT, type BundleOutput } from '../contract/build.ts'
 
 /** Version of the bundle format in docs/internals/bundle.md. */
 export const BUNDLE_FORMAT = 1
@@ -45,6 +46,10 @@ export interface BundleManifest {
   methods?: readonly BundleMethod[]
   /** Set for kind `container`. */
   image?: BundleImage
+  /** Set if a node has yet to build the files. The manifest then has a stand-in for the command. */
+  isSource?: true
+  /** Set for a program that a node has built. */
+  output?: BundleOutput
   /** The files, sorted by path in UTF-16 code unit order. The bundle's entries are in the same order. */
   files: readonly BundleFile[]
 }
@@ -75,6 +80,8 @@ const MANIFEST = z.strictObject({
     .max(128)
     .optional(),
   image: BUNDLE_IMAGE.optional(),
+  isSource: z.literal(true).optional(),
+  output: BUNDLE_OUTPUT.optional(),
   files: z.array(z.unknown()),
 })
 
@@ -205,7 +212,9 @@ function checkService({ service, version, kind, manifest }: BundleManifest): voi
   }
 }
 
-function checkImage({ kind, image }: BundleManifest): void {
+function checkImage({ kind, image, output, files }: BundleManifest): void {
+  if (output && (kind !== 'exec' || files.length > 0))
+    throw invalid('output', 'has the layers of a build, so it must be a program without files of its own.')
   if ((kind === 'container') !== (image !== undefined)) {
     throw invalid('image', 'must have an image if and only if its kind is "container". Deploy it with p2p deploy.')
   }

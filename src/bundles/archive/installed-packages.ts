@@ -22,6 +22,9 @@ interface PackageJson {
   bin?: string | Record<string, string>
   version?: string
   scripts?: Record<string, string>
+  packageManager?: string
+  workspaces?: string[] | { packages?: string[] }
+  engines?: { node?: string }
   dependencies?: Record<string, string>
   devDependencies?: Record<string, string>
   optionalDependencies?: Record<string, string>

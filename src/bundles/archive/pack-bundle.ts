@@ -62,7 +62,16 @@ export interface PackOptions extends SegmentOptions {
   staysProcess?: (service: string) => Promise<boolean>
   /** Provides the image of a container. Without it, a container cannot be packed. */
   imageOf?: ContainerOptions['imageOf']
+  /** Packs a program in place of the usual selection of files, because a node has built its folder. */
+  packBuilt?: (program: BuiltProgram) => Promise<PackedBundle>
   signal?: AbortSignal
+}
+
+export interface BuiltProgram {
+  manifest: Manifest
+  program: KnownProgram | undefined
+  notes: string[]
+  hasOwnManifest: boolean
 }
 
 /**
@@ -115,6 +124,7 @@ export async function packBundle(folder: string, output: string, options: PackOp
     manifest.exec = routed
     notes.push('Added a PHP router script that returns 404 for private files, such as dotfiles, logs and databases')
   }
+  if (manifest.exec && options.packBuilt) return options.packBuilt({ manifest, program, notes, hasOwnManifest })
   const requested = program && (await options.releaseOf?.(manifest.name as string))
   const release = requested === null ? undefined : (requested ?? manifest.release)
   if (release !== undefined && program?.files && manifest['files'] === program.files) {
@@ -205,7 +215,7 @@ async function packDescribedContainer(
 }
 
 /** Reads the service's manifest and fills in the name, version and kind, plus the start command if it has to be detected. */
-async function readService(
+export async function readService(
   folder: string,
   options: Pick<PackOptions, 'name' | 'project'>,
   overrides: Record<string, unknown> = {},
@@ -283,7 +293,7 @@ function programManifest({ exec, files }: KnownProgram, raw: Record<string, unkn
  * way the secrets of `p2p.yaml` that its manifest does not mention.
  * @returns a note for the user that lists the variables
  */
-async function addSecretVariables(
+export async function addSecretVariables(
   manifest: Manifest,
   { secretsOf, project }: PackOptions,
   isDetected: boolean,

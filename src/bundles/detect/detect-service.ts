@@ -209,7 +209,7 @@ export function releaseNotes(folder: string, release: string | undefined, isInPr
 }
 
 /** The empty element that React, Vue or Angular renders into. */
-const APP_SHELL = /<div id=["']?(root|app)["']?>\s*<\/div>|<app-root[\s>]/
+export const APP_SHELL = /<div id=["']?(root|app)["']?>\s*<\/div>|<app-root[\s>]/
 
 const SERVES_ITSELF = /\.static\((__dirname|['"]\.\/?['"]|process\.cwd\(\))\s*[,)]|static_folder\s*=\s*['"]\.\/?['"]/
 

@@ -4,6 +4,7 @@ import { readJsonFile } from '../archive/pack-bundle.ts'
 import { detectionNotes, detectService } from './detect-service.ts'
 import { frameworkFolders, volumesLine } from './framework-folders.ts'
 import { expandScript, procfileOf, withPython3 } from './procfile.ts'
+import { hasBuildScript, needsBuild, workspaceApps } from '../build/buildable.ts'
 
 /** What a folder runs, according to detection and its Procfile. */
 export interface FolderProcesses {
@@ -11,6 +12,10 @@ export interface FolderProcesses {
   main?: { notes: string[]; needsNetwork: boolean }
   /** Set if the folder runs as a program whose framework needs volumes. `line` is for `p2p.yaml`. */
   storage?: { framework: string; line: string } | undefined
+  /** Set if a node should install and build it. */
+  isBuilt?: boolean
+  /** The folders of a workspace's apps, if the workspace itself runs nothing. */
+  apps?: string[]
   /** The Procfile's other lines, including `release`, by process type. */
   others: Map<string, string>
 }
@@ -36,11 +41,19 @@ export async function folderProcesses(folder: string): Promise<FolderProcesses> 
     const line = framework && volumesLine(framework)
     const storage = framework && line ? { framework: framework.name, line } : undefined
     // An image has its own programs, so its commands stay as they are written.
-    return { main: { notes, needsNetwork }, storage, others: kind === 'dockerfile' ? new Map(lines) : others }
+    const isBuilt = (kind === 'program' || raw['exec'] !== undefined) && needsBuild(folder)
+    return { main: { notes, needsNetwork }, storage, isBuilt, others: kind === 'dockerfile' ? new Map(lines) : others }
   } catch (error) {
     if (!(error instanceof DeployError)) throw error
-    if (error.details['reason'] === 'not-built') return { main: { notes: [error.message], needsNetwork: true }, others }
-    if (error.details['reason'] === 'no-service' && lines.some(([type]) => type !== 'release')) return { others }
+    const apps = await workspaceApps(folder)
+    if (apps.length > 0) return { apps, others: new Map() }
+    const isBuilt = needsBuild(folder)
+    const isUnbuilt = error.details['reason'] === 'not-built'
+    if (isBuilt && (isUnbuilt || (hasBuildScript(folder) && others.size === 0)))
+      return { main: { notes: ['What web runs is detected after its build'], needsNetwork: true }, isBuilt, others }
+    if (isUnbuilt) return { main: { notes: [error.message], needsNetwork: true }, others }
+    if (error.details['reason'] === 'no-service' && lines.some(([type]) => type !== 'release'))
+      return { isBuilt, others }
     throw error
   }
 }

@@ -63,10 +63,15 @@ export function standalonePlace(folder: string): string | undefined {
 /** Common output folders of site generators. `public` is omitted because it often holds source files rather than output. */
 const SITES = ['dist', 'out', 'build', '_site', '.output/public', 'build/client']
 
+/** Returns the subfolder that holds a site's built pages. */
+export function siteFolder(folder: string): string | undefined {
+  const angular = names(folder, 'dist').map((project) => `dist/${project}/browser`)
+  return [...SITES, ...angular].find((path) => has(folder, `${path}/index.html`))
+}
+
 /** Detects a static site project whose build output is in a subfolder. */
 export function builtSite(folder: string): UnreadyProgram | undefined {
-  const angular = names(folder, 'dist').map((project) => `dist/${project}/browser`)
-  const site = [...SITES, ...angular].find((path) => has(folder, `${path}/index.html`))
+  const site = siteFolder(folder)
   return site === undefined
     ? undefined
     : { name: 'a static site project', first: `Its built pages are in ${site}. Deploy that folder` }

@@ -18,6 +18,8 @@ export interface ArtifactFacts {
   methods?: readonly BundleMethod[]
   /** Set for kind `container`. A bundle that was stored before 3.6 has no `program`. */
   image?: { platform: string; layers: readonly StoredLayer[]; port?: number | undefined; program?: ImageProgram }
+  isSource?: BundleManifest['isSource']
+  output?: BundleManifest['output']
   fileCount: number
   /** Total unpacked size of all files. */
   unpackedBytes: number
@@ -31,7 +33,7 @@ export function factsOf(
   bundle: BundleManifest,
   stored: Pick<ArtifactFacts, 'digest' | 'sizeBytes' | 'storedAtMs' | 'signed'>,
 ): ArtifactFacts {
-  const { service, version, kind, manifest, methods, image, files } = bundle
+  const { service, version, kind, manifest, methods, image, isSource, output, files } = bundle
   const config = image && parseImageConfig(image.config)
   return {
     ...stored,
@@ -43,6 +45,8 @@ export function factsOf(
     ...(config && {
       image: { platform: config.platform, layers: image.layers, port: image.port, program: programIn(config) },
     }),
+    ...(isSource && { isSource }),
+    ...(output && { output }),
     fileCount: files.length,
     unpackedBytes: files.reduce((sum, file) => sum + file.sizeBytes, 0),
   }
@@ -51,4 +55,11 @@ export function factsOf(
 /** Returns the fixed ports that every instance listens on. Port 0 in the manifest means any free port and is excluded. */
 export function fixedPorts(facts: Pick<ArtifactFacts, 'manifest'> | undefined): number[] {
   return Object.values(facts?.manifest.ports ?? {}).filter((port) => port !== 0)
+}
+
+/** Returns the layers that a bundle lists, of an image or of a build. */
+export function layersOf(
+  bundle: Pick<ArtifactFacts | BundleManifest, 'image' | 'output'> | undefined,
+): readonly StoredLayer[] {
+  return (bundle?.image ?? bundle?.output)?.layers ?? []
 }

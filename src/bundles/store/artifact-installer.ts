@@ -1,3 +1,4 @@
+import { dirname, join } from 'node:path'
 import type { ServiceKind } from '../../base/service-name.ts'
 import { codeOf, DeployError, messageOf, P2PError } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
@@ -13,9 +14,14 @@ import type { FetchProgress } from './artifact-download.ts'
 import type { ArtifactFetcher, FetchOptions } from './artifact-fetcher.ts'
 import type { ArtifactSource } from './artifact-source.ts'
 import type { ArtifactStore } from './artifact-store.ts'
+import type { StoredLayer } from '../contract/artifact-uploads.ts'
+import { installOutput, requirePlatform } from '../build/install-output.ts'
+import { OUTPUT_FOLDER } from '../contract/build.ts'
 
 export interface InstalledArtifact {
   folder: string
+  /** See `ServiceSpec.root`. */
+  root?: string
   manifest: Manifest
   kind: ServiceKind
   image?: ContainerImage
@@ -62,6 +68,8 @@ export interface ArtifactInstallerNeeds {
   signatureOf(digest: ArtifactDigest, signal: AbortSignal): Promise<SignedBundle>
   /** Whether a plan whose signature is still valid names the artifact. The artifact's own signature may then have expired or been revoked. */
   isVouchedFor?(digest: ArtifactDigest): boolean
+  /** The command that starts the build tool, which unpacks what a node has built. */
+  buildTool?: readonly string[]
   log: Logger
 }
 
@@ -90,6 +98,14 @@ export function createArtifactInstaller(
     return folders.unpack(signed, store.read(digest, 0, signal), signal, {
       trustedDigest,
       readAgain: (cancelled) => store.read(digest, 0, cancelled),
+      async complete(directory, { service, output }) {
+        if (!output) return
+        requirePlatform(output)
+        await fetchLayers(digest, output, { signal, ...(onProgress && { onProgress }) })
+        const previous = store.list().findLast((facts) => facts.service === service && folders.has(facts.digest))
+        const earlier = previous && join(dirname(directory), previous.digest)
+        await installOutput({ store, tool: needs.buildTool ?? [] }, output, { directory, earlier }, signal)
+      },
       onProgress: (unpackedFraction) => onProgress?.({ unpackedFraction }),
     })
   }
@@ -116,7 +132,11 @@ export function createArtifactInstaller(
     }
   }
 
-  const fetchLayers = async (bundle: ArtifactDigest, image: BundleImage, fetch: FetchOptions): Promise<void> => {
+  const fetchLayers = async (
+    bundle: ArtifactDigest,
+    image: { layers: readonly StoredLayer[] },
+    fetch: FetchOptions,
+  ): Promise<void> => {
     let hasAskedCoordinator = false
     const sources = (): readonly ArtifactSource[] => {
       const found = needs.sourcesOf(bundle)
@@ -176,7 +196,9 @@ function installed({ folder, manifest }: UnpackedBundle): InstalledArtifact {
     const sentence = `contains ${service} ${version}, which is a P2P Core release and not a service. Use p2p upgrade.`
     throw bundleError('P2P_BUNDLE_INVALID', 'not-a-service', undefined, sentence)
   }
-  return { folder, manifest: manifest.manifest, kind }
+  if (!manifest.output) return { folder, manifest: manifest.manifest, kind }
+  const root = join(folder, OUTPUT_FOLDER)
+  return { folder: join(root, manifest.output.folder), root, manifest: manifest.manifest, kind }
 }
 
 function isDamage(error: unknown): boolean {

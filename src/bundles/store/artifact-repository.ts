@@ -18,7 +18,7 @@ import type { ArtifactDigest } from '../contract/artifact.ts'
 import { verifyLayer } from '../image/verify-layer.ts'
 import { missingGrants, NO_PERMISSIONS } from '../permissions.ts'
 import { applyPatch, wrongBase } from './apply-patch.ts'
-import type { ArtifactFacts } from './artifact-facts.ts'
+import { type ArtifactFacts, layersOf } from './artifact-facts.ts'
 import type { ArtifactStore } from './artifact-store.ts'
 import type { ArtifactWriter } from './artifact-writer.ts'
 import { baseOf } from './stored-segments.ts'
@@ -115,7 +115,7 @@ export class ArtifactRepository implements ArtifactUploads, Component {
   }
 
   async findBase(service: string): Promise<BaseBundle | undefined> {
-    const base = await this.#run(() => baseOf(this.#store, service, this.#stopped.signal))
+    const base = await this.#run(() => baseOf(this.#store, service, this.#stopped.signal, true))
     return (
       base && { ...base, segments: base.segments.map(({ id, fileCount, sizeBytes }) => ({ id, fileCount, sizeBytes })) }
     )
@@ -212,7 +212,7 @@ export class ArtifactRepository implements ArtifactUploads, Component {
       onManifest: async ({ service }) => authorise(service),
       skips: (_files, offset) => known.has(offset),
     })
-    for (const layer of bundle.image?.layers ?? []) this.#requireLayer(layer)
+    for (const layer of layersOf(bundle)) this.#requireLayer(layer)
     this.#remember(segments)
     const { service, version } = bundle
     const signed = signBundle(this.#signer, { cluster: this.#cluster, digest, sizeBytes, service, version })

@@ -15,7 +15,7 @@ import { asDiskFull } from '../archive/disk-full.ts'
 import type { SignedBundle } from '../archive/signed-bundle.ts'
 import type { StoredLayer } from '../contract/artifact-uploads.ts'
 import type { ArtifactDigest } from '../contract/artifact.ts'
-import { type ArtifactFacts, factsOf } from './artifact-facts.ts'
+import { type ArtifactFacts, factsOf, layersOf } from './artifact-facts.ts'
 import { CHUNK_BYTES_MAX } from './artifact-source.ts'
 import { ArtifactWriter } from './artifact-writer.ts'
 
@@ -133,7 +133,7 @@ export class ArtifactStore implements Component {
 
   /** Whether a stored bundle lists a layer that is not stored. */
   lacksLayers(bundle: ArtifactDigest): boolean {
-    return this.get(bundle)?.image?.layers.some(({ digest }) => !this.#layers.has(digest)) ?? false
+    return layersOf(this.get(bundle)).some(({ digest }) => !this.#layers.has(digest))
   }
 
   /**
@@ -235,11 +235,11 @@ export class ArtifactStore implements Component {
     const removed: ArtifactDigest[] = []
     const youngFromMs = this.#clock.wallMs() - minAgeMs
     await this.#removeUnusedLayers()
-    for (const { digest, storedAtMs, image } of this.list()) {
+    for (const { digest, storedAtMs, image, output } of this.list()) {
       if (isEnough() || storedAtMs > youngFromMs) break
       if (keep.has(digest) || !(await this.remove(digest))) continue
       removed.push(digest)
-      if (image) await this.#removeUnusedLayers()
+      if (image ?? output) await this.#removeUnusedLayers()
     }
     return removed
   }
@@ -257,7 +257,7 @@ export class ArtifactStore implements Component {
 
   #listedLayers(): Set<ArtifactDigest> {
     const listed = new Set<ArtifactDigest>()
-    for (const { image } of this.#artifacts.values()) for (const { digest } of image?.layers ?? []) listed.add(digest)
+    for (const facts of this.#artifacts.values()) for (const { digest } of layersOf(facts)) listed.add(digest)
     return listed
   }
 
@@ -367,7 +367,7 @@ export class ArtifactStore implements Component {
     await this.#files.syncDirectory(this.#directory)
     this.#writing.delete(digest)
     this.#artifacts.set(digest, facts)
-    for (const layer of facts.image?.layers ?? []) this.#reserved.delete(layer.digest)
+    for (const layer of layersOf(facts)) this.#reserved.delete(layer.digest)
     return facts
   }
 

@@ -21,13 +21,21 @@ export async function storedSegments(
   return hash.digest('hex') === digest ? (parts?.filter(isSegment) ?? []) : []
 }
 
-/** Returns the newest stored bundle of a service with its segments, or undefined if it has none. */
+/**
+ * Returns the newest stored bundle of a service with its segments, or undefined if it has none.
+ * @param isForUpload prefers the source from which that bundle was built
+ */
 export async function baseOf(
   store: Pick<ArtifactStore, 'read' | 'list'>,
   service: string,
   signal: AbortSignal,
+  isForUpload = false,
 ): Promise<{ digest: ArtifactDigest; segments: ListedSegment[] } | undefined> {
-  const digest = store.list().findLast((facts) => facts.service === service)?.digest
+  const newest = store
+    .list()
+    .filter((facts) => facts.service === service)
+    .slice(-2)
+  const digest = (newest.findLast(({ isSource }) => isForUpload && isSource) ?? newest.at(-1))?.digest
   if (digest === undefined) return undefined
   const segments = await storedSegments(store, digest, signal)
   return segments.length > 0 ? { digest, segments } : undefined

@@ -10,7 +10,7 @@ import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '..
 import { actorName } from '../output/actor-name.ts'
 import { relativeTime } from '../../base/relative-time.ts'
 import { ROLLOUT_STYLES } from '../output/rollout-text.ts'
-import { showRows } from '../output/show.ts'
+import { show, showRows } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { offerUndoRelease, offerUndoServiceRelease } from '../output/undo-release.ts'
 import { TEXT_WIDTH_MIN } from '../output/table.ts'
@@ -18,6 +18,7 @@ import { connect, type Session } from '../session/connect.ts'
 import { forServiceOrProject } from '../session/find-project.ts'
 import { reportOperation } from '../session/follow/follow-operation.ts'
 import { reportRollout } from '../session/follow/report-rollout.ts'
+import { buildLogText } from '../output/build-log.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   historyCommand(command).action(wrap(history))
@@ -32,7 +33,13 @@ const historyCommand = (command: Command) =>
         "list a project's revisions or its services' generations (default: revision in a table, otherwise generation)",
       ).choices(['revision', 'generation'] as const),
     )
-    .addHelpText('after', '\nExamples:\n  p2p history shop\n  p2p history shop --follow\n')
+    .addOption(
+      new Option('--build <revision>', "print the build logs of a project's revision").conflicts(['follow', 'by']),
+    )
+    .addHelpText(
+      'after',
+      '\nExamples:\n  p2p history shop\n  p2p history shop --build 7\n  p2p history shop --follow\n',
+    )
 
 /** The newest release command may have changed nothing. */
 const RELEASES_SHOWN = 3
@@ -45,6 +52,7 @@ const COMMIT_COLUMN = {
 /** `p2p history SERVICE` */
 async function history(cli: CliContext, service: string, flags: FlagsOf<typeof historyCommand>): Promise<number> {
   const session = await connect(cli, flags)
+  if (flags.build !== undefined) return showBuilds(cli, session, { project: service, revision: flags.build }, flags)
   return forServiceOrProject(session, service, {
     async service() {
       if (flags.by !== 'revision') return showHistory(cli, session, service, [service], flags)
@@ -53,6 +61,26 @@ async function history(cli: CliContext, service: string, flags: FlagsOf<typeof h
     },
     project: (project) => (flags.follow ? followLatest : showRevisions)(cli, session, project, flags),
   })
+}
+
+async function showBuilds(
+  cli: CliContext,
+  session: Session,
+  params: { project: string; revision: string },
+  flags: FlagsOf<typeof historyCommand>,
+): Promise<number> {
+  if (!/^[1-9]\d*$/.test(params.revision))
+    throw new CliError(
+      'P2P_CLI_USAGE',
+      `--build takes the number of a revision. List them with: p2p history ${params.project}`,
+    )
+  const { builds } = await session.call('GET /api/projects/{project}/revisions/{revision}/builds', { params })
+  const texts = builds.map(({ service, state, message, log }) => {
+    const result = state === 'reused' ? 'an earlier revision had built the same' : (message ?? state)
+    return `${log ? buildLogText(log) : ''}${plain(`${service}: ${state === 'failed' ? 'failed: ' : ''}${result}`)}\n`
+  })
+  await show(cli, flags.output, builds, () => texts.join('') || `Revision ${params.revision} has no builds\n`)
+  return 0
 }
 
 async function followLatest(

@@ -23,13 +23,28 @@ export async function writeProjectFile(cli: CliContext, path: string, chosenName
   const packageName = (await readSource(folder))?.package?.replace(/\/v\d+$/, '').replace(/.*\//, '')
   const name = chosenName ?? nearServiceName(packageName ?? basename(folder))
   if (name === undefined) throw usage('Cannot derive a name for the project. Specify one: p2p init NAME --from FOLDER')
-  const { main, others, storage } = await folderProcesses(folder)
+  const { main, others, storage, isBuilt, apps = [] } = await folderProcesses(folder)
   const volumes = storage ? [`    ${storage.line}`] : []
   const guesses = chosenName ? [] : [`The project is named ${name}, after its ${packageName ? 'package' : 'folder'}`]
   const lines = [entry('name', name), 'services:']
+  const build = isBuilt ? ['    build: true'] : []
+  if (isBuilt || apps.length > 0)
+    guesses.push('A node installs the packages and runs the build. p2p plan shows the commands')
+  for (const app of apps) {
+    const isUnique = apps.filter((other) => basename(other) === basename(app)).length === 1
+    const key = nearServiceName(isUnique ? basename(app) : app) ?? 'web'
+    lines.push(
+      `  ${key}:`,
+      `    ${entry('path', app)}`,
+      '    build: true',
+      '    grant: [net]',
+      `    # hosts: [${key.toLowerCase()}.example]`,
+    )
+    guesses.push(`${key} is the workspace's app in ${app}, and may use the network`)
+  }
   if (main) {
     guesses.push(...main.notes)
-    lines.push('  web:', `    # ${plain(main.notes[0] ?? '').replace(/ \(override .*/, '')}`, '    path: .')
+    lines.push('  web:', `    # ${plain(main.notes[0] ?? '').replace(/ \(override .*/, '')}`, '    path: .', ...build)
     lines.push(
       ...(main.needsNetwork ? ['    grant: [net]'] : []),
       ...volumes,
@@ -55,6 +70,7 @@ export async function writeProjectFile(cli: CliContext, path: string, chosenName
     lines.push(
       `  ${stringify(type).trim()}:`,
       '    path: .',
+      ...build,
       `    ${entry('command', command)}`,
       '    grant: [net]',
       ...volumes,

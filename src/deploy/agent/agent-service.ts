@@ -42,6 +42,7 @@ export interface AgentServiceNeeds {
   membership: Membership
   load(): Promise<void>
   backupMethods?: ServiceDefinition['methods']
+  buildMethods?: ServiceDefinition['methods']
   take(signed: SignedPlan): Promise<{ revision: number }>
   /** Returns the current plan with its signature. */
   signedPlan(): SignedPlan | undefined
@@ -188,6 +189,7 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
         },
       }),
       ...needs.backupMethods,
+      ...needs.buildMethods,
       read_ahead: method({
         description:
           'Streams a first pass of the data of a service that is being moved and still runs; called by the target node',

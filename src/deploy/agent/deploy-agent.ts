@@ -46,6 +46,8 @@ export interface DeployAgentNeeds extends Omit<AgentClientNeeds, 'identity'> {
   engine?: { problem(): Promise<string | undefined> } | undefined
   /** The node's state directory. A simulated node has none, and cannot make backups. */
   stateDirectory?: string
+  /** A simulated node cannot build either. */
+  buildMethods?: ServiceDefinition['methods']
   /** Returns the ID assigned to this node's disk at setup. @throws {Error} if the ID is unavailable */
   installation(): Promise<string>
   /** Returns the time since the machine booted, including any time spent suspended. */
@@ -178,6 +180,7 @@ class VaultDeployAgent implements DeployAgent {
         membership: needs.membership,
         load: () => this.#load(),
         backupMethods: this.#backups?.methods,
+        buildMethods: needs.buildMethods,
         take: (signed) => this.#planQueue.run(() => this.#plan.accept(signed)),
         signedPlan: () => this.#plan.signed,
         control: (service, action, by) => this.#control(service, action, by),

@@ -14,6 +14,7 @@ const SECRETS_PER_REQUEST = 8
 /** A verified, read-only artifact that is unpacked on this node's disk. */
 export interface UnpackedArtifact {
   folder: string
+  root?: string
   manifest: Manifest
   kind: ServiceKind
   image?: ContainerImage
@@ -56,7 +57,7 @@ export async function specOf(
   onProgress?: Parameters<AgentArtifacts['ensure']>[2],
 ): Promise<ServiceSpec> {
   const secrets = await needs.secretsOf(deployment, signal)
-  const { folder, manifest, kind, image } = await needs.artifacts.ensure(deployment.artifact, signal, onProgress)
+  const { folder, root, manifest, kind, image } = await needs.artifacts.ensure(deployment.artifact, signal, onProgress)
   signal.throwIfAborted()
   const { env, uses, dependsOn, volumes } = deployment
   // A service can always read its own directory.
@@ -65,6 +66,7 @@ export async function specOf(
     name: deployment.service,
     version: deployment.version,
     folder,
+    ...(root !== undefined && { root }),
     kind,
     ...(image && { image }),
     instances,

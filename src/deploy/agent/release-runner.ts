@@ -1,10 +1,9 @@
 import type { Readable } from 'node:stream'
-import { StringDecoder } from 'node:string_decoder'
 import { RELEASE_OUTPUT } from '../../base/bounds.ts'
 import { cutReason } from '../../base/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
-import { type Clock, delay, type Timer } from '../../base/time.ts'
+import { type Clock, delay } from '../../base/time.ts'
 import { SecretMask } from '../../base/secret-mask.ts'
 import { shellCommand } from '../../platform/os/index.ts'
 import type { HostCommand, ServiceHost, ServiceSpec } from '../../service/index.ts'
@@ -12,13 +11,10 @@ import { type Deployment, RELEASE_TIMEOUT_MS, type ReleaseProgress } from '../co
 import { isImageFailure } from '../../bundles/index.ts'
 import type { Assignment, AssignmentReport } from '../model.ts'
 import type { JobRun } from './agent-state.ts'
+import { OutputTail } from './output-tail.ts'
 
 /** Delay before the bundle and secrets are requested again. */
 const RETRY_MS = 2_000
-/** Minimum interval between reports of new output. */
-const OUTPUT_MS = 250
-/** Maximum length of an unfinished line. It exceeds the length that is shown, because secrets are masked before a line is truncated. */
-const PARTIAL_CHARACTERS_MAX = 64 * 1_024
 
 export interface ReleaseRunnerNeeds {
   clock: Clock
@@ -51,7 +47,7 @@ export class ReleaseRunner {
     this.#current = undefined
     if (!release) return
     const { clock, onChange } = this.#needs
-    const output = new OutputTail(clock, onChange)
+    const output = new OutputTail(clock, RELEASE_OUTPUT, onChange)
     const current = {
       id: release.id,
       progress: { state: 'waiting' } as ReleaseProgress,
@@ -156,44 +152,4 @@ function resultOf({ state, exit }: JobRun): ReleaseProgress {
   if (state === 'running')
     return { state: 'failed', reason: 'was interrupted by a node restart and may have run in part' }
   return { state, ...(exit !== undefined && { reason: exit }) }
-}
-
-/** The last lines of a command's output. */
-class OutputTail {
-  readonly lines: string[] = []
-  total = 0
-  readonly #clock: Clock
-  readonly #onChange: () => void
-  #timer: Timer | undefined
-
-  constructor(clock: Clock, onChange: () => void) {
-    this.#clock = clock
-    this.#onChange = onChange
-  }
-
-  follow(stream: Readable, mask: SecretMask): void {
-    const decoder = new StringDecoder()
-    let partial = ''
-    stream.on('data', (chunk: Buffer) => {
-      const lines = (partial + decoder.write(chunk)).split(/\r?\n/)
-      partial = (lines.pop() ?? '').slice(0, PARTIAL_CHARACTERS_MAX)
-      this.#add(lines, mask)
-    })
-    stream.once('end', () => this.#add(partial === '' ? [] : [partial], mask))
-  }
-
-  stop(): void {
-    this.#timer?.cancel()
-  }
-
-  #add(lines: readonly string[], mask: SecretMask): void {
-    const { linesMax, charactersMax } = RELEASE_OUTPUT
-    this.total += lines.length
-    this.lines.push(...lines.slice(-linesMax).map((line) => mask.text(line).slice(0, charactersMax)))
-    this.lines.splice(0, this.lines.length - linesMax)
-    this.#timer ??= this.#clock.after(OUTPUT_MS, () => {
-      this.#timer = undefined
-      this.#onChange()
-    })
-  }
 }

@@ -31,7 +31,7 @@ export const COUNT = describe(
 )
 
 const LABEL = z.string().min(1).max(255)
-const LABELS = z
+export const LABELS = z
   .record(z.string().min(1).max(63), LABEL)
   .refine((labels) => Object.keys(labels).length <= 32, 'must have at most 32 labels')
 

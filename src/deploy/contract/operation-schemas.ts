@@ -1,6 +1,7 @@
 import { z } from 'zod'
 import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { ROLLOUT } from './deployment-schemas.ts'
+import { BUILD_LOG } from './build.ts'
 
 export const OPERATION_STATE = z.enum(['running', 'succeeded', 'failed'])
 
@@ -55,6 +56,10 @@ export const OPERATION = z
         message: describe(z.string().optional(), 'The progress, the result, or why it failed or was skipped'),
         is_undo: describe(z.literal(true).optional(), 'Set if it undoes an earlier step'),
         notes: z.array(z.string()).optional(),
+        log: describe(
+          BUILD_LOG.optional(),
+          'The log of a build. The list of operations has it only while the operation runs',
+        ),
         rollout: ROLLOUT.optional(),
       }),
     ),

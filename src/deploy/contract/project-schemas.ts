@@ -4,6 +4,7 @@ import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { BACKUP_SETTINGS } from '../../data/contract/service-backups.ts'
 import { OPERATION, OPERATION_STATE, STEP_STATE } from './operation-schemas.ts'
 import { DEPLOY_PLAN, DEPLOY_REQUEST, ROLLOUT, SERVICE_NAME, SOURCE } from './deployment-schemas.ts'
+import { BUILD } from './build.ts'
 
 export const PROJECT_SERVICES_MAX = 128
 
@@ -18,6 +19,7 @@ export const WANTED_HOST = z.strictObject({
 const WANTED_SERVICE = z.strictObject({
   service: SERVICE_NAME,
   request: DEPLOY_REQUEST.omit({ project: true, force: true, empty_volumes: true, reason: true, source: true }),
+  build: describe(BUILD.optional(), 'Set if the bundle is source, which a node builds before anything changes'),
   secret_values: describe(
     z
       .array(z.strictObject({ name: z.string().min(1).max(128), value: z.string().min(1) }))
@@ -102,6 +104,7 @@ export const REVISION = z
     rollback_to: describe(z.int().optional(), 'The earlier revision that it repeats'),
     services: z.array(z.string()),
     changed_services: describe(z.array(z.string()), 'The services that its deploy changed or removed'),
+    built_services: describe(z.array(z.string()).optional(), 'The services for which its deploy had to build'),
     file: z.string().optional(),
     source: SOURCE.optional(),
     reason: z.string().optional(),

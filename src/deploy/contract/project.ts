@@ -4,6 +4,7 @@ import type { DeployRequest, MoveRequest } from './deployment.ts'
 import type { HostSteps } from './host-steps.ts'
 import type { OperationStatus } from './operation.ts'
 import type * as schemas from './project-schemas.ts'
+import type { RevisionBuild } from './build.ts'
 
 export type ProjectPlan = Internal<typeof schemas.PROJECT_PLAN>
 export type ProjectStatus = Internal<typeof schemas.PROJECT>
@@ -45,6 +46,8 @@ export interface Projects {
   definitions(project: string): ServiceDefinitions
   /** Newest first. */
   revisions(project: string): RevisionStatus[]
+  /** @throws {DeployError} P2P_DEPLOY_NO_EARLIER if there is no such revision */
+  builds(project: string, revision: number): RevisionBuild[]
   /** Returns the request that deploys an earlier revision. @throws {DeployError} P2P_DEPLOY_NO_EARLIER, P2P_DEPLOY_BUSY */
   rollbackRequest(choice: RollbackChoice): ProjectRequest
   /** Plans each service as if the secrets were set and the services before it were deployed. Changes nothing. */

@@ -42,6 +42,7 @@ import { siteHostnames } from './site-hostnames.ts'
 import { StoredOrchestrator } from './stored-orchestrator.ts'
 import { createUpdateManagerService } from './update-manager-service.ts'
 import { withNetwork } from './volume-checks.ts'
+import { buildStep } from './builds/build-step.ts'
 
 export interface DeployCoordinatorNeeds {
   clock: Clock
@@ -133,7 +134,12 @@ export function createDeployCoordinator(
     const ofRevisions = (count: number): ArtifactDigest[] =>
       records.all().flatMap(({ name }) => bundlesOf(records.revisions(name), count))
     const needed = [...operationStore.waitingBundles(), ...ofRevisions(REVISIONS_NEEDED)]
-    return { needed, kept: [...needed, ...ofRevisions(versionsKept)] }
+    // The next upload is sent as a patch of the last source.
+    const sources = records
+      .all()
+      .flatMap(({ name }) => records.revisions(name)[0]?.builds ?? [])
+      .map(({ source }) => source)
+    return { needed, kept: [...needed, ...sources, ...ofRevisions(versionsKept)] }
   })
   const moverNeeds = { clock, random, log, calls, state, reconciler }
   const mover = new ServiceMover(moverNeeds, identity)
@@ -184,6 +190,7 @@ export function createDeployCoordinator(
     artifacts,
     store: operationStore,
     backups: serviceBackups,
+    build: buildStep({ ...moverNeeds, identity, artifacts, secrets: secretStore }),
   })
   const projects = new StoredProjects({
     ...shared,

@@ -184,7 +184,9 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
     ...unknownMethods(input, deployment),
     ...undescribedValues(contracts.after?.methods ?? []),
   ]
-  const changes = changesWithManifest(before, next)
+  // The rest of the manifest is only known after the build.
+  const known = input.artifact?.isSource && before && { ...before.manifest, env: next.manifest.env }
+  const changes = changesWithManifest(before, known ? { deployment, manifest: known } : next)
   const notes = [...retainedVariableNotes(request, base, next), ...release.notes, ...shared.notes]
   const confirmations = [...(group.confirmations ?? []), ...shared.confirmations]
   return {
@@ -242,7 +244,7 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
     { ...changed, placement, ...unnamed, ...releaseSettings(request, kept, requested) },
     requested,
   )
-  const requires = requiredFeatures(next, requested)
+  const requires = requiredFeatures(next, requested, (artifact?.isSource ?? artifact?.output) !== undefined)
   return requires.length > 0 ? { ...next, requires } : next
 }
 

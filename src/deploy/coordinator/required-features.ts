@@ -4,10 +4,11 @@ import type { Deployment, DeployPlan } from '../contract/deployment.ts'
 import { outdatedText, type PlanNode, type ServicePlan, isEligible } from '../plan/index.ts'
 
 /** Lists the features that a node needs to run a deployment. A node of an earlier release would silently ignore them. */
-export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}): NodeFeature[] {
+export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}, isBuilt = false): NodeFeature[] {
   const isUsed: Record<NodeFeature, boolean> = {
     // The leader checks this for each backup.
     backupResume: false,
+    builds: isBuilt,
     containerOptions: usesContainerOptions(manifest),
     containers: manifest.kind === 'container',
     env: Object.keys({ ...manifest.env, ...deployment.env }).length > 0,

@@ -161,6 +161,8 @@ export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData
     const { artifacts, state } = this.#needs
     const current = state.plan(request.service)
     const requested = artifacts.get(request.artifact ?? (current ? deploymentOf(current).artifact : ''))
+    if (requested?.isSource)
+      throw new DeployError('P2P_DEPLOY_INVALID', 'The bundle is source that has not been built. Deploy its p2p.yaml')
     if (requested?.manifest.kind === 'container' || request.limitedTo)
       refuse((await this.#checked(request, contracts)).preview)
     if (request.artifact !== undefined && artifacts.get(request.artifact)) await artifacts.replicate?.(request.artifact)

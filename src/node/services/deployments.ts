@@ -1,4 +1,4 @@
-import { uptime } from 'node:os'
+import { totalmem, uptime } from 'node:os'
 import { join } from 'node:path'
 import type { Component } from '../../base/component.ts'
 import type { NodeIdentity, NodeRole } from '../../base/identity.ts'
@@ -15,12 +15,14 @@ import {
   BundleFolders,
   createArtifactInstaller,
   imageFailure,
+  layersOf,
 } from '../../bundles/index.ts'
 import {
   createArtifactExchange,
   createDeployAgent,
   createUpgradeAgent,
   deploymentsIn,
+  NodeBuilds,
   type NodeVerifier,
   type ReleaseControl,
 } from '../../deploy/index.ts'
@@ -43,7 +45,7 @@ import {
 import { createRecovery, type Vault } from '../../storage/index.ts'
 import type { Control } from '../control/control.ts'
 import type { ComponentStack } from '../lifecycle.ts'
-import { folderThreadUrl } from '../release-files.ts'
+import { buildTool, folderThreadUrl } from '../release-files.ts'
 import { releasesDirectory, requireCoordinatorSupport } from '../upgrade/release-control.ts'
 import { BundleMirror } from './bundle-mirror.ts'
 
@@ -127,8 +129,10 @@ export async function createDeployments(
     },
     options,
   )
+  const tool = buildTool()
   const installerNeeds = {
     store,
+    buildTool: tool.command,
     fetcher: new ArtifactFetcher({ store, verifier, clock, random, log }, { cluster }),
     sourcesOf: (digest: ArtifactDigest) => exchange.sourcesOf(digest),
     signatureOf: (digest: ArtifactDigest, signal: AbortSignal) => exchange.signatureOf(digest, signal),
@@ -150,9 +154,21 @@ export async function createDeployments(
   )
   const recovery = createRecovery({ store: vault.store, clock, log: silentLogger })
   if (identity.role === 'coordinator') await stack.start(recovery)
+  const builds = new NodeBuilds({
+    ...common,
+    log: log.child('DeployAgent'),
+    host: services.host,
+    store,
+    tool,
+    stateDirectory,
+    fetchBundle: (digest, signal) => fetchBundle(digest, signal),
+    disk: diskFacts,
+    memoryBytes: Math.min(totalmem(), process.constrainedMemory() || Infinity),
+  })
   const agent = createDeployAgent(
     {
       ...common,
+      buildMethods: builds.methods,
       store: vault.store,
       host: services.host,
       artifacts: {
@@ -203,10 +219,10 @@ export async function createDeployments(
     const { fetcher } = installerNeeds
     // Coordinators come first, because a new bundle is on no worker yet.
     const sources = () => exchange.sourcesOf(digest).toReversed()
-    const { image } =
+    const facts =
       store.get(digest) ??
       (await fetcher.fetch(await exchange.signatureOf(digest, signal), sources(), { signal, trustedDigest: digest }))
-    await fetcher.fetchLayers(image?.layers ?? [], sources, { signal })
+    await fetcher.fetchLayers(layersOf(facts), sources, { signal })
   }
   const mirror = new BundleMirror({
     clock,
@@ -218,7 +234,7 @@ export async function createDeployments(
   })
   return {
     definitions: [agent.service, upgradeAgent.service, exchange.service],
-    components: [agent, upgradeAgent, mirror],
+    components: [agent, builds, upgradeAgent, mirror],
     permits: () => agent.plan()?.permits ?? [],
     hostnamesOf: (service) => agent.plan()?.sites?.find((site) => site.service === service)?.hostnames ?? [],
     ready: () => upgradeAgent.ready(),

@@ -80,6 +80,7 @@ export function createOrchestration(
         get: (digest) => store.get(digest),
         describe,
         replicate,
+        uploads: repository,
         discard: (digest) => store.discard(digest),
         keepOnly(keep, needed) {
           node.deployments.keepSpares((digest) => needed.has(digest))

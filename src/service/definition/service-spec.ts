@@ -15,6 +15,8 @@ export interface ServiceSpec {
   version: string
   /** Absolute path of the directory that holds the service's files. The node never writes to this directory. */
   folder: string
+  /** Set if a node has built the program: `folder`, or the workspace that contains it, which the program can read too. */
+  root?: string | undefined
   kind: ServiceKind
   /** Set for kind `container`. */
   image?: ContainerImage
@@ -152,9 +154,26 @@ export interface HostCommand {
   takeSignals?: (send: (signal: NodeJS.Signals) => void) => void
 }
 
+/** One process of a build. */
+export interface BuildProcess extends Pick<HostCommand, 'signal' | 'takeOutput' | 'takeInput'> {
+  command: readonly string[]
+  cwd: string
+  env: Readonly<Record<string, string>>
+  /** Directories that precede those of the node's PATH. */
+  path: readonly string[]
+  /** Real paths, which are all that it sees of the node's own files. */
+  writable: readonly [string, ...string[]]
+  readable: readonly string[]
+  memoryMb: number
+}
+
 /** Runs services on this node. Every operation is idempotent, and operations on the same service are serialised. */
 export interface ServiceHost {
   states(): ServiceState[]
+  /** Runs a process in the sandbox, at the lowest priority. @throws the abort reason */
+  runBuildProcess(
+    process: BuildProcess,
+  ): Promise<{ code: number | null; signal: string | null; ranOutOfMemory?: boolean; isMemoryShortage?: true }>
   /**
    * Returns the callers recorded since this function was last called, by service and method. Each caller is a service name or `person:<name>`.
    * At most 32 callers are recorded per method.

@@ -1,3 +1,4 @@
+import { realpathSync } from 'node:fs'
 import type { ServiceKind } from '../../base/service-name.ts'
 import { RpcError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
@@ -5,7 +6,7 @@ import type { MethodDispatcher } from '../calls/dispatch/method-dispatcher.ts'
 import type { ContainerEngine } from '../containers/container-engine.ts'
 import { type MountNeeds, mountBinds } from '../containers/container-mounts.ts'
 import { ModuleLoader } from '../definition/module-loader.ts'
-import type { ServiceSpec } from '../definition/service-spec.ts'
+import type { BuildProcess, ServiceSpec } from '../definition/service-spec.ts'
 import { transpiledSource } from '../definition/transpile.ts'
 import { confinementGap } from '../processes/confinement.ts'
 import { imageOf } from './container.ts'
@@ -25,6 +26,8 @@ import { systemTools } from '../processes/system-tools.ts'
 import { ThreadDriver } from './thread-driver.ts'
 import { TranspileCache } from './transpile-cache.ts'
 import { RunUses, type UseListeners } from './use-addresses.ts'
+import type { ProcessExit } from '../processes/exit-text.ts'
+import { runBuildProcess } from './build-command.ts'
 
 export interface DriversNeeds extends Omit<DriverNeeds, 'logBudget' | 'memory'> {
   random: Random
@@ -100,6 +103,14 @@ export class Drivers {
         ? runInNewContainer(this.#containerNeeds(runSpec.spec.name), { ...runSpec, uses }, request)
         : execCommand({ ...this.#needs, processes }, options, { order: { ...runSpec, uses }, id }, request)
     return exit.finally(() => uses.release())
+  }
+
+  async runBuildProcess(process: BuildProcess): Promise<ProcessExit> {
+    const { options, processes } = this.#outsideOf('build')
+    void this.#warnOfGap('exec')
+    // No service has a name with a dot.
+    const place = { stateDirectory: realpathSync(options.stateDirectory), instance: `p2p.build#${++this.#commands}` }
+    return runBuildProcess(await processes.needs(), place, process)
   }
 
   async stop(): Promise<void> {

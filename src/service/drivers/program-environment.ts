@@ -1,10 +1,11 @@
 import { execFile } from 'node:child_process'
 import { existsSync, realpathSync } from 'node:fs'
-import { isAbsolute, join } from 'node:path'
+import { delimiter, isAbsolute, join } from 'node:path'
 import { promisify } from 'node:util'
 import { RpcError } from '../../base/errors.ts'
 import type { Files } from '../../base/files.ts'
 import type { Settings } from '../child/child-message.ts'
+import { builtPath } from '../definition/built-folder.ts'
 import { PROCESSES_MAX } from '../definition/manifest.ts'
 import { scratchOf } from '../definition/program-folders.ts'
 import { ExecFiles } from '../processes/exec-files.ts'
@@ -81,7 +82,7 @@ export class ProgramEnvironment {
     const layout = await openLayout({ stateDirectory: state, folder, spec, user, tools, instance: id, command })
     const writable = [data, ...layout.kept]
     if (user && !adopted)
-      await Promise.all([...writable.map((path) => chownTree(user, path)), makeWorldReadable(folder)])
+      await Promise.all([...writable.map((path) => chownTree(user, path)), makeWorldReadable(spec.root ?? folder)])
     const uses = (await runSpec.uses?.open()) ?? {}
     const names = Object.keys(spec.manifest.exec?.files ?? {})
     const existing = adopted?.files === undefined ? undefined : new ExecFiles(adopted.files, user)
@@ -98,7 +99,9 @@ export class ProgramEnvironment {
       files: Object.fromEntries(names.map((name) => [name, created?.pathOf(name) ?? ''])),
     }
     const ownFile =
-      spec.generation === undefined || spec.isIsolated ? undefined : await ownFileIn(folder, scratchOf(spec.manifest))
+      spec.generation === undefined || spec.isIsolated || spec.root !== undefined
+        ? undefined
+        : await ownFileIn(folder, scratchOf(spec.manifest))
     const setting = new ProgramEnvironment(runSpec, values, {
       stateDirectory: state,
       user,
@@ -186,7 +189,14 @@ export class ProgramEnvironment {
       name === undefined || home === undefined ? {} : { USER: name, LOGNAME: name, HOME: home }
     const { home: own } = this.#layout.shown
     const ofHome = own === undefined ? {} : homeVariables(own, this.#user)
-    return { ...ofUser, ...ofHome, ...this.#webVariables(), ...serviceVariables(this.#runSpec.spec, this.#values) }
+    const ofBuild = this.#root !== undefined && { PATH: this.#searchPath() }
+    return {
+      ...ofUser,
+      ...ofHome,
+      ...ofBuild,
+      ...this.#webVariables(),
+      ...serviceVariables(this.#runSpec.spec, this.#values),
+    }
   }
 
   /** Returns the variables that most web frameworks read to choose their listen address. */
@@ -196,9 +206,19 @@ export class ProgramEnvironment {
     return port === undefined ? {} : { PORT: port, HOST: '127.0.0.1' }
   }
 
+  get #root(): string | undefined {
+    const { root } = this.#runSpec.spec
+    return root && realpathSync(root)
+  }
+
+  #searchPath(): string {
+    const root = this.#root
+    return [...(root === undefined ? [] : builtPath(this.#values.folder, root)), servicePath()].join(delimiter)
+  }
+
   #find(command: string, where: string): string {
     const { folder } = this.#values
-    const found = findCommand(command, folder, servicePath())
+    const found = findCommand(command, folder, this.#searchPath())
     const isOwn = command.includes('/') && !isAbsolute(command)
     const problem = found !== undefined && isOwn ? startProblem(found) : undefined
     if (problem !== undefined) throw new RpcError('P2P_SERVICE_START_FAILED', `${where}: ${problem}`)
@@ -230,8 +250,8 @@ export class ProgramEnvironment {
         binds: this.#layout.binds,
         stateDirectory: this.#stateDirectory,
         executable: program,
-        mainExecutable: exec && findCommand(exec.command, folder, servicePath()),
-        program: this.#files ? [this.#files.directory] : [],
+        mainExecutable: exec && findCommand(exec.command, folder, this.#searchPath()),
+        program: [this.#files?.directory, this.#root].filter((path) => path !== undefined),
         libraries: ownNodeFiles(),
         // A local service folder belongs to the node's operator, so it keeps the default access. The directory of a deployed service is
         // replaced by the next version, so it is made read-only, unless the program already stores files there.

@@ -17,7 +17,14 @@ import { SecretMask } from '../../base/secret-mask.ts'
 import type { ContainerEngine } from '../containers/container-engine.ts'
 import type { Caller, ServiceContract } from '../definition/descriptor.ts'
 import type { MethodDispatcher } from '../calls/dispatch/method-dispatcher.ts'
-import type { HostCommand, MethodCallers, ServiceHost, ServiceSpec, ServiceState } from '../definition/service-spec.ts'
+import type {
+  BuildProcess,
+  HostCommand,
+  MethodCallers,
+  ServiceHost,
+  ServiceSpec,
+  ServiceState,
+} from '../definition/service-spec.ts'
 import { dataDirectoryOf, homeDirectoryOf } from '../processes/service-directories.ts'
 import { type KeptRun, outlivesNode, survivorsOf } from '../shim/run-record.ts'
 import type { ShimClient } from '../shim/shim-client.ts'
@@ -296,6 +303,10 @@ export class NodeServiceHost implements ServiceHost {
         throw mask.error(error)
       })
     return exit
+  }
+
+  runBuildProcess(process: BuildProcess): ReturnType<ServiceHost['runBuildProcess']> {
+    return this.#drivers.runBuildProcess(process)
   }
 
   whileStopped(name: string, work: () => Promise<void>, undo?: () => Promise<void>): Promise<string | undefined> {

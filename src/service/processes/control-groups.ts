@@ -12,6 +12,8 @@ export interface ResourceLimits {
   memoryMb?: number | undefined
   cpus?: number | undefined
   processes?: number | undefined
+  /** Gives way to all other groups. */
+  isBackground?: boolean
 }
 
 /** Control group of one instance. */
@@ -71,7 +73,7 @@ export class ControlGroups {
   }
 
   /** @throws a system error when the limits cannot be set */
-  async create(instance: string, { memoryMb, cpus, processes }: ResourceLimits): Promise<ControlGroup> {
+  async create(instance: string, { memoryMb, cpus, processes, isBackground }: ResourceLimits): Promise<ControlGroup> {
     const group = join(this.#directory, `service-${instance.replace('#', '-')}-${process.pid}-${++this.#count}`)
     await mkdir(group)
     try {
@@ -79,6 +81,7 @@ export class ControlGroups {
       if (cpus !== undefined) {
         await writeFile(join(group, 'cpu.max'), `${Math.max(1_000, Math.round(cpus * PERIOD_US))} ${PERIOD_US}`)
       }
+      if (isBackground) await writeFile(join(group, 'cpu.weight'), '1')
       if (processes !== undefined && this.#canCount) await writeFile(join(group, 'pids.max'), String(processes))
     } catch (error) {
       await controlGroupAt(group).remove()

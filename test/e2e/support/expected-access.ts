@@ -29,6 +29,19 @@ const BUILT_IN = [
 ]
 const DIGEST = 'a'.repeat(64)
 const NAMED = { service_name: 'x' }
+const BUILD_JOB = {
+  id: 'x',
+  project: 'x',
+  service: 'x',
+  cache: DIGEST,
+  source: DIGEST,
+  commands: [{ line: 'true', folder: '' }],
+  folder: '',
+  env: {},
+  secrets: {},
+  timeoutMs: 1_000,
+  salt: '',
+}
 const COPY = { ...NAMED, id: 'x-00000000', is_pinned: false }
 
 /** A method whose handler checks the caller comes with valid parameters, because they are validated first. */
@@ -133,6 +146,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
         'projects',
         'projects/{project}',
         'projects/{project}/revisions',
+        'projects/{project}/revisions/{revision}/builds',
         'operations',
         'operations/{id}',
       ].map((path) => `GET /api/${path}`),
@@ -394,11 +408,14 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       ['artifacts/segments', { digest: DIGEST }],
       ['deploy_agent/check_engine', {}],
       ['deploy_agent/delete_copy', COPY],
+      ['deploy_agent/end_build', { id: 'x' }],
       ['deploy_agent/get_plan', {}],
       ['deploy_agent/grant_repository', { name: 'x', node: 'worker-1', access: 'read' }],
       ['deploy_agent/list_copies', { pinned: [] }],
       ['deploy_agent/measure_data', NAMED],
       ['deploy_agent/read_ahead', NAMED],
+      ['deploy_agent/read_build', { id: 'x', digest: DIGEST, offset: 0 }],
+      ['deploy_agent/run_build', { job: BUILD_JOB, known_lines: 0 }],
       ['deploy_agent/read_data', { ...NAMED, entries: 0, offset: 0 }],
       ['deploy_agent/read_files', { ...NAMED, entries: 0, offset: 0 }],
       ['deploy_agent/read_upload', { upload: '00000000-0000-4000-8000-000000000000' }],

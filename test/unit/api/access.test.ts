@@ -335,6 +335,7 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   'PUT /api/projects/{project}': () => ({ path: '/api/projects/shop', init: jsonBody(PROJECT, 'PUT'), status: 202 }),
   'DELETE /api/projects/{project}': () => ({ path: '/api/projects/shop', init: { method: 'DELETE' }, status: 204 }),
   'GET /api/projects/{project}/revisions': () => ({ path: '/api/projects/shop/revisions' }),
+  'GET /api/projects/{project}/revisions/{revision}/builds': () => ({ path: '/api/projects/shop/revisions/1/builds' }),
   'GET /api/projects/{project}/rollback': () => ({ path: '/api/projects/shop/rollback' }),
   'POST /api/projects/{project}/rollback': () => ({
     path: '/api/projects/shop/rollback',

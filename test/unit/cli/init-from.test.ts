@@ -46,7 +46,16 @@ test('describes a site, an image, an unbuilt app and a folder with only a worker
     [{ 'index.php': '', 'wp-includes/version.php': '' }, { web: { ...APP, volumes: ['uploads:wp-content/uploads'] } }],
     [
       { 'package.json': '{"name":"my-app","dependencies":{"node-red":"5"}}', Procfile: 'web: node-red' },
-      { web: { ...APP, volumes: ['home:~'] } },
+      { web: { ...APP, build: true, volumes: ['home:~'] } },
+    ],
+    [{ 'package.json': '{"scripts":{"build":"astro build"}}' }, { web: { ...APP, build: true } }],
+    [
+      {
+        'pnpm-workspace.yaml': 'packages:\n  - "apps/*" # sites\n  - lib\n',
+        'apps/api/package.json': '{"scripts":{"start":"node dist/main.js"}}',
+        'lib/package.json': '{"scripts":{"build":"tsc"}}',
+      },
+      { api: { ...APP, path: 'apps/api', build: true } },
     ],
     [{ Procfile: 'worker: ./a\nrelease: ./b' }, { worker: { ...APP, command: './a', release: './b' } }],
   ]

@@ -12,6 +12,7 @@ import { Section } from '../section.tsx'
 import { Ago } from '../time.tsx'
 import { actorName, escapeInvisible } from '../visible-text.ts'
 import { RollBackProjectButton } from './roll-back-project.tsx'
+import { BuildLogButton } from './build-log.tsx'
 
 const EVERY_MS = 5_000
 
@@ -51,6 +52,12 @@ export function Revisions({ project }: { project: string }) {
     cell: ({ number, state, is_running: isRunning }) =>
       state === 'succeeded' && !isRunning && <RollBackProjectButton project={project} revision={number} />,
   }
+  const build: Column<Revision> = {
+    title: 'Build',
+    cell: ({ number, built_services: built = [] }) =>
+      built.length > 0 && <BuildLogButton project={project} revision={number} />,
+  }
+  const columns = data?.revisions.some(({ built_services: built }) => built?.length) ? [...COLUMNS, build] : COLUMNS
   return (
     <Section title="Revisions">
       {error && <ErrorMessage>{messageOf(error)}</ErrorMessage>}
@@ -60,7 +67,7 @@ export function Revisions({ project }: { project: string }) {
         label="Revisions"
         rows={data?.revisions ?? []}
         keyOf={({ number }) => String(number)}
-        columns={hasRole(session.me, 'operator') ? [...COLUMNS, action] : COLUMNS}
+        columns={hasRole(session.me, 'operator') ? [...columns, action] : columns}
         empty={data && <p className="muted">No revisions yet.</p>}
       />
     </Section>

@@ -6,7 +6,14 @@ import { CliError, DeployError, messageOf } from '../../../base/errors.ts'
 import { isServiceName } from '../../../base/service-name.ts'
 import { decodeText } from '../../../base/text-encoding.ts'
 import { parseUse } from '../../../base/uses.ts'
-import { packBundle, packImage, type ProjectSettings, type ReservedFile } from '../../../bundles/index.ts'
+import {
+  type PackedSource,
+  packBundle,
+  packImage,
+  packSource,
+  type ProjectSettings,
+  type ReservedFile,
+} from '../../../bundles/index.ts'
 import { startOrder } from '../../../deploy/index.ts'
 import { escapePlaceholders } from '../../../service/index.ts'
 import type { CliContext } from '../../context.ts'
@@ -27,6 +34,7 @@ import { type ProjectFlags, refuseServiceFlags } from './project-flags.ts'
 import type { Member, Project } from './project.ts'
 import { reservedFiles } from './reserved-files.ts'
 import { MANIFEST_KEYS, type ServiceKeys } from './service-keys.ts'
+import { buildRequest, buildSettings, requireBuilds } from './build-key.ts'
 
 const FILE_BYTES_MAX = 1_024 * 1_024
 
@@ -181,6 +189,7 @@ function keyProblems({ cli, file, flags }: FileContext, keys: ServiceKeys): [key
       'exec',
       '"exec" is not for a container; use "container.files", "container.env" or "container.cwd"',
     ],
+    [image !== undefined && keys.build, 'build', '"build" is for a folder, and an image is already built; remove one'],
     [login !== undefined && listOf(hosts).length === 0, 'login', '"login" requires "hosts"'],
     [after && dependsOn, 'dependsOn', '"after" and "dependsOn" cannot be combined; remove one'],
     [
@@ -199,13 +208,16 @@ function keyProblems({ cli, file, flags }: FileContext, keys: ServiceKeys): [key
   return problems.flatMap(([isProblem, key, text]) => (isProblem ? [[key, text] as [string, string]] : []))
 }
 
+function secretName(project: string, name: string): string {
+  return name.includes('/') ? name.replace(/^\//, '') : `${project}/${name}`
+}
+
 /** Resolves the names in a service's keys. Flags on the command line apply to every service. */
 function specOfKeys({ file, flags, names }: FileContext, keys: ServiceKeys, env: [string, unknown][]): ServiceSettings {
   const mapped = (entries: [string, unknown][], map = (text: string) => text) =>
     entries.length > 0 ? Object.fromEntries(entries.map(([name, value]) => [name, map(String(value))])) : undefined
   const unlessEmpty = (list: string[]) => (list.length > 0 ? list : undefined)
   const inCluster = (text: string): string => text.replace(/^[^:=]+/, (key) => names.get(key) ?? key)
-  const secretName = (name: string): string => (name.includes('/') ? name.replace(/^\//, '') : `${file.name}/${name}`)
   const dependencies = keys.dependsOn?.map((each) =>
     typeof each === 'string' ? each : `${each.service}${each.healthy ? '=healthy' : ''}`,
   )
@@ -220,7 +232,7 @@ function specOfKeys({ file, flags, names }: FileContext, keys: ServiceKeys, env:
     label: mapped(Object.entries({ ...keys.label, ...specOf(flags).label })),
     env: mapped(env),
     'env-file': unlessEmpty(listOf(keys['env-file'])),
-    secrets: mapped(Object.entries(keys.secrets ?? {}), secretName),
+    secrets: mapped(Object.entries(keys.secrets ?? {}), (name) => secretName(file.name, name)),
     uses: mapped(Object.entries(keys.uses ?? {}), inCluster),
     grant: unlessEmpty([...listOf(keys.grant), ...(flags.grant ?? [])]),
     'healthy-for': (job ? undefined : flags.healthyFor) ?? keys['healthy-for'],
@@ -232,7 +244,9 @@ function specOfKeys({ file, flags, names }: FileContext, keys: ServiceKeys, env:
 /** Points an error of the packer at the key that caused it. */
 function withKey(error: unknown): never {
   const reason = error instanceof DeployError ? error.details['reason'] : undefined
-  throw reason === 'volumes' || reason === 'scratch' ? new SpecError(reason, messageOf(error), { cause: error }) : error
+  throw reason === 'volumes' || reason === 'scratch' || reason === 'build'
+    ? new SpecError(reason, messageOf(error), { cause: error })
+    : error
 }
 
 /** @throws {SpecError} */
@@ -267,6 +281,7 @@ async function memberOf(context: FileContext, key: string, keys: ServiceKeys): P
   }
   const folder = keys.path === undefined ? undefined : resolve(cli.workingDirectory, keys.path)
   const { path, image, command, port, pull, platform } = keys
+  const build = buildSettings(keys.build)
   const isShared = (variable: string): boolean => Object.hasOwn(file.env ?? {}, variable)
   return {
     name,
@@ -274,6 +289,8 @@ async function memberOf(context: FileContext, key: string, keys: ServiceKeys): P
     namesImage: folder === undefined,
     async prepare(uploads) {
       const secretsOf = async (): Promise<string[]> => Object.keys(body.secrets ?? {})
+      if (build) await requireBuilds(uploads.session, file.name)
+      let source: PackedSource | undefined
       const bundle = await uploads.upload(
         {
           job: spec.job ?? false,
@@ -296,10 +313,13 @@ async function memberOf(context: FileContext, key: string, keys: ServiceKeys): P
             secretsOf,
             releaseOf: async () => body.release,
           }
-          const packed = await (folder === undefined
-            ? packImage(image as string, output, options, cli.workingDirectory)
-            : packBundle(folder, output, options)
-          ).catch(withKey)
+          if (build && folder !== undefined) source = await packSource(folder, output, options, build).catch(withKey)
+          const packed =
+            source ??
+            (await (folder === undefined
+              ? packImage(image as string, output, options, cli.workingDirectory)
+              : packBundle(folder, output, options)
+            ).catch(withKey))
           // A static site has no use for the variables of the whole project, which is not a mistake.
           const isUnused = packed.runs === 'files' && Object.keys(spec.env ?? {}).every(isShared)
           if (!packed.manifest.manifest.container) context.programs.add(key)
@@ -343,10 +363,27 @@ async function memberOf(context: FileContext, key: string, keys: ServiceKeys): P
       return {
         service: name,
         request,
+        build:
+          build &&
+          source &&
+          buildRequest(build, source.build, {
+            ofService: keys.secrets ?? {},
+            inCluster: (own) => secretName(file.name, own),
+          }),
         hosts: (spec.hosts ?? []).map((host) => ({ host, ...loginBody(keys.login ?? web?.login) })),
         // An environment must not take over a service that the file names for production.
         adopts: keys.name !== undefined && !file.inherits(['services', key, 'name']),
-        definition: JSON.stringify({ path, image, command, port, pull, platform, volumes: keys.volumes, ...manifest }),
+        definition: JSON.stringify({
+          path,
+          build: keys.build,
+          image,
+          command,
+          port,
+          pull,
+          platform,
+          volumes: keys.volumes,
+          ...manifest,
+        }),
       }
     },
   }

@@ -25,7 +25,6 @@ const MEANT: Readonly<Record<string, string>> = {
   replicas: 'count',
   environment: 'env',
   dependson: 'after',
-  build: 'path',
   schedule: 'cron',
   domains: 'hosts',
   healthcheck: 'health',

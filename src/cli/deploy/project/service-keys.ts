@@ -9,6 +9,7 @@ import { COUNT } from '../../../deploy/contract/deployment-schemas.ts'
 import { PROJECT_SERVICES_MAX } from '../../../deploy/contract/project-schemas.ts'
 import { MANIFEST_FIELDS } from '../../../service/index.ts'
 import { PROJECT_BACKUP, SERVICE_BACKUP_KEYS } from './project-backups.ts'
+import { BUILD_KEY } from './build-key.ts'
 
 const NAME = z.string().refine(isServiceName, 'must be 1 to 63 letters, digits, "_" or "-", starting with a letter')
 const TEXT = z.string().trim().min(1)
@@ -66,6 +67,7 @@ const FLAG_KEYS = {
 const OWN_KEYS = {
   backup: SERVICE_BACKUP_KEYS.describe("Backup settings that override the project's, or false for no backups"),
   path: TEXT.describe('Folder to deploy, relative to the file'),
+  build: BUILD_KEY.describe('Install and build on a node: true, a build command, or settings'),
   command: TEXT.max(4_096).describe("Shell command that replaces the detected one, or the image's"),
   volumes: listOf(
     z

@@ -7,6 +7,7 @@ import type { Session } from '../connect.ts'
 import { INTERRUPTED, labelledView, type RolloutProgress } from './follow-rollout.ts'
 import { followJobRun } from './report-job-run.ts'
 import { watchUntil } from './watch-until.ts'
+import { buildLogText } from '../../output/build-log.ts'
 
 type Step = Operation['steps'][number]
 
@@ -82,9 +83,15 @@ function progressHint({ id }: Operation, watch: FollowOptions['watch']): string 
 function stepsView(cli: CliContext): (steps: readonly Step[]) => void {
   const style = styler(cli.stderr, cli.environment)
   const write = (line: string): void => void cli.stderr.write(`${line}\n`)
-  const shown: { view?: RolloutProgress; lines: Set<string>; last?: string | undefined; hasEnded?: boolean }[] = []
+  const shown: {
+    view?: RolloutProgress
+    lines: Set<string>
+    last?: string | undefined
+    printed?: number
+    hasEnded?: boolean
+  }[] = []
   return (steps) => {
-    for (const [index, { title, service = '', state, message, notes = [], rollout }] of steps.entries()) {
+    for (const [index, { title, service = '', state, message, notes = [], log, rollout }] of steps.entries()) {
       const own = (shown[index] ??= { lines: new Set() })
       if (own.hasEnded) continue
       for (const note of notes) if (!own.lines.has(note) && note !== own.last) write(plain(note))
@@ -93,8 +100,10 @@ function stepsView(cli: CliContext): (steps: readonly Step[]) => void {
       if (state === 'waiting' || state === 'running') {
         if (message !== undefined && message !== own.last && !own.lines.has(message)) write(plain(message))
         own.last = message
-        continue
       }
+      if (log) cli.stderr.write(buildLogText(log, own.printed))
+      own.printed = log?.total ?? 0
+      if (state === 'waiting' || state === 'running') continue
       own.hasEnded = true
       if (rollout && state !== 'skipped' && (state === 'succeeded' || rollout.state !== 'succeeded'))
         write(outcomeText(rollout, style))

@@ -18,7 +18,7 @@ import { Imports } from './imports.ts'
 import { moveSteps } from './move-steps.ts'
 import { OperationRunner, type OperationRunnerNeeds } from './operation-runner.ts'
 import { serviceText } from './operation-text.ts'
-import type { OperationRules } from './operation.ts'
+import type { OperationRules, StepRunner } from './operation.ts'
 import { ServiceChanges } from './service-changes.ts'
 import { serviceRules } from './service-rules.ts'
 import { type ServiceStepNeeds, serviceSteps } from './service-steps.ts'
@@ -31,6 +31,7 @@ export interface OperationsNeeds
   records: ProjectStore
   backups: ClusterBackups
   router: () => HostRouter
+  build: StepRunner<'build'>
 }
 
 /** Gives the runner every kind of step and operation. */
@@ -58,6 +59,7 @@ export function createOperations(needs: OperationsNeeds): {
       ...moveSteps(needs),
       ...dataSteps({ ...needs, holds }),
       ...hostSteps(router, records),
+      build: needs.build,
       schedule: { run: (step, context) => backups.schedule(step, context) },
       import: { run: (step, context) => imports.run(step, context) },
     },

@@ -286,9 +286,10 @@ export class OperationRun {
       waitFor: (work) => waitFor(work),
       complete: (work) => waitFor(work, this.#continuing.signal),
       save,
-      report: (message) => {
-        if (this.#operation.steps[index]?.message === message) return
-        change({ message })
+      report: (message, log) => {
+        const shown = this.#operation.steps[index]
+        if (shown?.message === message && shown.log === log) return
+        change({ message, ...(log && { log }) })
         // The caller may be a check of `until`, which `onChange` would run again.
         queueMicrotask(onChange)
       },

@@ -157,7 +157,7 @@ export class OperationRunner implements Operations {
 
   list(): OperationStatus[] {
     const operations = this.#needs.store.all().toReversed()
-    return operations.map((operation) => this.#statusOf(operation))
+    return operations.map((operation) => this.#statusOf(operation, operation.state === 'running'))
   }
 
   get(id: number): OperationStatus | undefined {
@@ -217,7 +217,10 @@ export class OperationRunner implements Operations {
     }
   }
 
-  #statusOf({ steps, recovery: _recovery, cancellation, ...operation }: StoredOperation): OperationStatus {
+  #statusOf(
+    { steps, recovery: _recovery, cancellation, ...operation }: StoredOperation,
+    hasLogs = true,
+  ): OperationStatus {
     const shown = (step: Step): OperationStatus['steps'][number] => {
       const { title, state, message, notes, isUndo } = step
       const service = 'service' in step ? step.service : undefined
@@ -231,6 +234,7 @@ export class OperationRunner implements Operations {
         host,
         message,
         notes,
+        ...(hasLogs && step.log && { log: step.log }),
         isUndo,
         rollout: hasRollout ? rolloutStatus(plan) : undefined,
       }

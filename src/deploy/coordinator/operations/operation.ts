@@ -4,6 +4,7 @@ import type { BackupSettings } from '../../../data/contract/service-backups.ts'
 import type { DeployRequest, MoveRequest } from '../../contract/deployment.ts'
 import type { Cancellation, OperationKind, OperationStatus, OperationTarget } from '../../contract/operation.ts'
 import type { HostRoute } from '../../contract/host-steps.ts'
+import type { Build, BuildLog } from '../../contract/build.ts'
 
 /* The stored form of operations. A step records whatever it needs to be repeated after a change of leader. */
 
@@ -44,6 +45,24 @@ export type Action =
       back?: DeployRequest
       /** The nodes that will probably run it. Set if it waits for other steps and has a new bundle. */
       prefetchOn?: readonly NodeId[]
+    }
+  | {
+      action: 'build'
+      /** The service. Other steps have `service`, which means that they change it. */
+      built: string
+      source: string
+      build: Build
+      /** Of the nodes that may build. */
+      labels: Readonly<Record<string, string>>
+      env: Readonly<Record<string, string>>
+      secrets: readonly { variable: string; name: string; version: number }[]
+      cache: string
+      /** Set if the node must not reuse its previous build. */
+      isFresh?: boolean
+      startedAtMs?: number
+      nodeId?: NodeId
+      /** The resulting bundle. */
+      artifact?: string
     }
   | { action: 'start' | 'restart'; service: string; generation?: number }
   | { action: 'stop'; service: string; wasRunning?: boolean }
@@ -117,7 +136,7 @@ export interface BackupSource {
   isLatest?: boolean
 }
 
-type StepStatus = Pick<OperationStatus['steps'][number], 'title' | 'state' | 'message' | 'notes' | 'isUndo'>
+type StepStatus = Pick<OperationStatus['steps'][number], 'title' | 'state' | 'message' | 'notes' | 'log' | 'isUndo'>
 
 /** Other steps are named by their index, which is always lower. */
 interface StepOrder {
@@ -160,7 +179,7 @@ export interface StepContext<Name extends Action['action'] = Action['action']> {
   /** Changes the step, and resolves once that is durable. */
   save(changes: Partial<Step<Name>>): Promise<void>
   /** Shows progress, which is not stored. */
-  report(message: string): void
+  report(message: string, log?: BuildLog): void
   /** Waits until no other operation works on a target, and keeps it busy for the rest of the step. */
   claim(target: OperationTarget): Promise<void>
 }

@@ -20,6 +20,7 @@ import {
   stepsOf,
   WAIT_MS_MAX,
 } from './operation.ts'
+import { withBuiltBundle } from '../builds/build-results.ts'
 
 export interface ServiceStepNeeds {
   state: DesiredState
@@ -58,7 +59,12 @@ export function serviceSteps(
   }
   return {
     deploy: {
-      run: (step, context) => deploy(needs, step, context),
+      run: (step, context) =>
+        deploy(
+          needs,
+          { ...step, request: step.request && withBuiltBundle(context.operation(), step.request) },
+          context,
+        ),
       isMet: ({ watchedWith = [] }, needed) =>
         needed.state === 'succeeded' ||
         (needed.action === 'deploy' && watchedWith.includes(needed.service) && isHealthy(needs, needed)),

@@ -25,10 +25,13 @@ import { planSchedules, type ScheduleChange } from './plan-schedules.ts'
 import { limitsFor, pruneDenials, serviceDenials } from './project-rights.ts'
 import { indexesOf } from './project-steps.ts'
 import type { ProjectStore } from './project-store.ts'
+import { type PlannedBuild, planBuild } from '../builds/plan-build.ts'
+import type { Reconciler } from '../reconciler.ts'
 
 export interface ProjectNeeds extends Pick<DeploymentPreviewNeeds, 'clock' | 'state' | 'secrets' | 'artifacts'> {
   orchestrator: StoredOrchestrator
   records: ProjectStore
+  reconciler: Pick<Reconciler, 'planNodes'>
   operations: OperationRunner
   backupRecord: (directory: string) => BackupRecord | undefined
 }
@@ -37,6 +40,7 @@ export interface PlannedProject {
   plan: ProjectPlan
   /** These and the schedules carry out the plan, unless it has refusals. */
   rollouts: PlannedStep[]
+  builds: PlannedBuild[]
   schedules: ScheduleChange[]
   /** What the project's services would be afterwards, including the unlisted ones. */
   deployments: Deployment[]
@@ -62,6 +66,7 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
   const unlisted = ownedServices(needs, project).filter((name) => !wanted.some(({ service }) => service === name))
   const previews: DeployPlan[] = []
   const rollouts: PlannedStep[] = []
+  const builds: PlannedBuild[] = []
   const restored: string[] = []
   let plans = state.plans()
   const projects = [
@@ -80,20 +85,26 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
       previews.push({ ...NO_CHANGE, service, refusals: denials })
       continue
     }
-    const own = requestOf(request, each)
+    let own = requestOf(request, each)
     const current = state.plan(service)
     const replaces = current && !isKeptStopped(current.rollout) ? [] : predecessors(needs, each, unlisted)
     if (request.prune) plans = plans.filter((plan) => !replaces.includes(plan.service))
     const changed = secretValues.filter(({ name, value }) => !secrets.isLatest(name, value)).map(({ name }) => name)
     const pinned = ownValue(rollback?.services ?? {}, service)?.secretVersions ?? {}
-    const prepared = await orchestrator.prepare(own, {
+    const assumed = {
       plans,
-      secretVersion: (name) =>
+      secretVersion: (name: string) =>
         changed.includes(name) ? secrets.nextVersion(name) : secrets.version(name, ownValue(pinned, name)),
-    })
+    }
+    const build = each.build && (await planBuild(needs, request, { own, build: each.build, assumed }))
+    if (build) builds.push(build)
+    if (build?.record.artifact !== undefined) own = { ...own, artifact: build.record.artifact }
+    const prepared = await orchestrator.prepare(own, assumed)
     const preview = withoutIdleRuns(prepared.preview, current)
     const refusals = [...preview.refusals, ...ownRefusals(needs, request, each, replaces)]
-    previews.push({ ...preview, refusals })
+    for (const refusal of build?.refusals ?? [])
+      if (!refusals.some(({ message }) => message === refusal.message)) refusals.push(refusal)
+    previews.push({ ...preview, refusals, ...(build?.step && { notes: [...(preview.notes ?? []), ...build.notes] }) })
     const step = {
       action: 'deploy',
       title: `${rollback ? 'Roll back' : 'Deploy'} ${service}`,
@@ -122,6 +133,7 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
             watchedWith: neededBy(deployment).filter(isWatched),
           }),
       ...(direct.length > 0 &&
+        !build?.step &&
         preview.changes.some(({ path }) => path === 'artifact') && {
           prefetchOn: preview.nodes.flatMap(({ nodeId, to }) => (to > 0 ? nodeId : [])),
         }),
@@ -140,6 +152,7 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
   return {
     plan: { project, services: previews, unlisted, warnings, refusals, backups, ...(rollback && { restored }) },
     rollouts,
+    builds,
     schedules,
     deployments: result.map((plan) => deploymentOf(plan)),
   }
@@ -250,14 +263,17 @@ function assumedPlan(
 function ownRefusals(
   needs: ProjectNeeds,
   { project, prune, force, rollback }: ProjectRequest,
-  { service, adopts, secretValues = [] }: WantedService,
+  { service, adopts, build, request, secretValues = [] }: WantedService,
   replaces: readonly string[],
 ): DeployPlan['refusals'] {
   const plans = needs.state.plans()
   const current = needs.state.plan(service)
   const isLone =
     current && deploymentOf(current).project === undefined && !ownedServices(needs, project).includes(service)
+  const isSource = needs.artifacts.get(request.artifact ?? '')?.isSource === true
   const messages = [
+    isSource && !build && 'its source was never built: deploy it again, or choose another revision',
+    !isSource && build && 'its bundle is not the source of a build: deploy it again',
     isLone &&
       !adopts &&
       !force &&

@@ -17,6 +17,7 @@ import { plansOf, type ProjectNeeds } from './plan-project.ts'
 import { restartSteps, returnSteps, revertSteps } from './project-steps.ts'
 import type { StoredDeploy } from './project-store.ts'
 import { runningRevision } from './revisions.ts'
+import { builtDefinitions, withBuilds } from '../builds/build-results.ts'
 
 type ResultNeeds = Pick<ProjectNeeds, 'state' | 'records' | 'orchestrator'>
 type RuleNeeds = ResultNeeds & { backups: Pick<ClusterBackups, 'restoreCommands'> }
@@ -84,8 +85,9 @@ async function finishDeploy(needs: RuleNeeds, operation: StoredOperation): Promi
       if (!deploymentOf(plan).isStopped) await orchestrator.stop(plan.service, by)
   }
   const releasedAtMs = releaseTimeOf(operation)
-  const revision = records.revisions(subject).find(({ number }) => number === operation.revision)
-  if (revision) {
+  const planned = records.revisions(subject).find(({ number }) => number === operation.revision)
+  if (planned) {
+    const revision = withBuilds(state, operation, planned)
     const deploy = storedDeployOf(operation)
     // A revision that was converted from an earlier release did not know the results of its waiting steps.
     const deployments = revision.isProvisional
@@ -98,7 +100,10 @@ async function finishDeploy(needs: RuleNeeds, operation: StoredOperation): Promi
       cancelledBy: deploy.cancelledBy,
       ...(releasedAtMs !== undefined && { releasedAtMs }),
     })
-    await records.update(subject, () => ({ deploy }))
+    await records.update(subject, ({ definitions }) => ({
+      deploy,
+      definitions: definitions && builtDefinitions(operation, definitions),
+    }))
   }
   if (operation.state === 'succeeded') return runningText(needs, subject)
   const [left, again] = [servicesLeft(rollouts), kind === 'deploy' ? 'deploy' : 'roll back']

@@ -38,6 +38,23 @@ export function deploySteps({ rollouts, schedules, hosts, owners, pruned }: Depl
   return steps
 }
 
+/** Puts the builds first, one after another. Nothing else happens unless all of them succeed. */
+export function afterBuilds(builds: readonly PlannedStep[], steps: readonly PlannedStep[]): PlannedStep[] {
+  if (builds.length === 0) return [...steps]
+  const shifted = (indexes: readonly number[] = []): number[] => indexes.map((index) => index + builds.length)
+  // A node reuses its previous build, so services with the same variables come together.
+  const idOf = (step: PlannedStep): string => (step.action === 'build' ? JSON.stringify([step.cache, step.env]) : '')
+  const ordered = [...Map.groupBy(builds, idOf).values()].flat()
+  return [
+    ...ordered.map((step, index) => ({ ...step, needs: index > 0 ? [index - 1] : [] })),
+    ...steps.map((step) => ({
+      ...step,
+      after: shifted(step.after),
+      needs: [...allOf(builds), ...shifted(step.needs)],
+    })),
+  ]
+}
+
 /** Clients stop before what they use, and start after it. A failure does not hold up the rest, which would otherwise stay down. */
 export function controlSteps(action: 'stop' | 'start' | 'restart', plans: readonly ServicePlan[]): PlannedStep[] {
   const clientsOf = stopOrderOf(plans.map((plan) => deploymentOf(plan)))

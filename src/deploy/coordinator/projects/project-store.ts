@@ -3,6 +3,7 @@ import { SerialQueue } from '../../../base/serial-queue.ts'
 import type { Deployment, DeployRequest } from '../../contract/deployment.ts'
 import type { HostRoute, RoutedHost } from '../../contract/host-steps.ts'
 import type { ProjectDeploy, ProjectStatus, RevisionStatus, ServiceDefinitions } from '../../contract/project.ts'
+import type { RevisionBuild } from '../../contract/build.ts'
 
 const PROJECTS = 'deploy/project/'
 const REVISIONS = 'deploy/revision/'
@@ -34,8 +35,16 @@ export interface ProjectRecord extends Pick<ProjectStatus, 'name' | 'hosts' | 'f
   deploy?: StoredDeploy | undefined
 }
 
+export interface StoredBuild extends RevisionBuild {
+  /** Identifies everything that went into it. */
+  key: string
+  source: string
+  artifact?: string | undefined
+}
+
 /** The whole project as one deploy specified it. */
-export interface Revision extends Omit<RevisionStatus, 'services' | 'isRunning' | 'undoRelease'> {
+export interface Revision extends Omit<RevisionStatus, 'services' | 'isRunning' | 'undoRelease' | 'builtServices'> {
+  builds?: readonly StoredBuild[]
   /** Includes the services in `unlisted`. */
   deployments: readonly Deployment[]
   /** Just before its first release command began. */

@@ -25,10 +25,12 @@ import { rolloutStatus } from '../service-status.ts'
 import { convertEarlierDeploy } from './earlier-deploys.ts'
 import { ownedServices, planProject, plansOf, type ProjectNeeds, servicesOf, stillNeeded } from './plan-project.ts'
 import { revisionOf, storedDeployOf } from './project-results.ts'
-import { controlSteps, deploySteps, moveStepsFor, removalSteps } from './project-steps.ts'
+import { afterBuilds, controlSteps, deploySteps, moveStepsFor, removalSteps } from './project-steps.ts'
 import type { Revision } from './project-store.ts'
 import { changesSecrets, isSameRevision } from './revisions.ts'
 import { rollbackRequest } from './rollback-request.ts'
+import type { RevisionBuild } from '../../contract/build.ts'
+import { buildsOf } from '../builds/build-results.ts'
 
 export interface StoredProjectsNeeds extends ProjectNeeds {
   log: Logger
@@ -92,8 +94,10 @@ export class StoredProjects implements Projects {
       const { number, state, by, atMs, file, source, reason, rollbackTo, changedServices, deployments } = revision
       const undoRelease =
         revision.releasedAtMs === undefined ? [] : this.#needs.restoreCommands(project, revision.releasedAtMs)
+      const builtServices = revision.builds?.flatMap((build) => (build.state === 'reused' ? [] : build.service))
       return {
         ...(undoRelease.length > 0 && { undoRelease }),
+        ...(builtServices && { builtServices }),
         number,
         state,
         by,
@@ -108,6 +112,17 @@ export class StoredProjects implements Projects {
         isRunning: number === running,
       }
     })
+  }
+
+  builds(project: string, number: number): RevisionBuild[] {
+    const revision = this.#needs.records.revisions(project).find((each) => each.number === number)
+    if (!revision) {
+      const message = `${project} has no revision ${number}. List its revisions with: p2p history ${project}`
+      throw new DeployError('P2P_DEPLOY_NO_EARLIER', message, { project })
+    }
+    const running = this.#needs.operations.workingOn(targetOf(project))
+    const builds = running?.revision === number ? buildsOf(running, revision) : (revision.builds ?? [])
+    return builds.map(({ service, state, nodeId, message, log }) => ({ service, state, nodeId, message, log }))
   }
 
   rollbackRequest(choice: RollbackChoice): ProjectRequest {
@@ -141,16 +156,21 @@ export class StoredProjects implements Projects {
       requireAccepted(await this.plan(request))
       await operations.abandon(replaced.id, `Superseded: ${actorOf(by)} has changed ${project} in the meantime`)
     }
-    const { plan, rollouts, schedules, deployments } = await planProject(this.#needs, request)
+    const { plan, rollouts, builds, schedules, deployments } = await planProject(this.#needs, request)
     requireAccepted(plan)
     const names = [...services.map(({ service }) => service), ...ownedServices(this.#needs, project)]
     const values = services.flatMap(({ secretValues = [] }) => secretValues)
-    const definitions = services.flatMap(({ service, definition, request: { artifact } }) =>
-      definition ? { service, artifact, definition } : [],
-    )
+    const definitions = services.flatMap(({ service, definition, request: { artifact } }) => {
+      const built = builds.find(({ record }) => record.service === service)?.record.artifact
+      return definition ? { service, artifact: built ?? artifact, definition } : []
+    })
     const owners = [...new Set([...records.get(project).knownServices, ...names])]
     const pruned = prune ? plan.unlisted : []
-    const steps = deploySteps({ rollouts, schedules, hosts, owners, pruned })
+    const steps = afterBuilds(
+      builds.flatMap(({ step }) => step ?? []),
+      deploySteps({ rollouts, schedules, hosts, owners, pruned }),
+    )
+    for (const { step, record } of builds) if (step) await this.#needs.artifacts.replicate?.(record.source)
     const [latest] = records.revisions(project)
     const revision: Revision = {
       by,
@@ -158,6 +178,7 @@ export class StoredProjects implements Projects {
       source,
       reason,
       definitions,
+      ...(builds.length > 0 && { builds: builds.map(({ record }) => record) }),
       hosts: hosts.owned,
       unlisted: plan.unlisted,
       number: (latest?.number ?? 0) + 1,

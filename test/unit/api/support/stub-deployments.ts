@@ -382,6 +382,7 @@ export const stubProjects: Projects = {
   get: () => PROJECT,
   servicesOf: () => PROJECT.services,
   definitions: () => [],
+  builds: () => [],
   plan: async ({ project }) => ({ project, services: [], unlisted: [], warnings: [], refusals: [] }),
   deploy: async () => PROJECT,
   revisions: () => [REVISION],

@@ -66,6 +66,10 @@ export class StubHost implements ServiceHost {
     throw new RpcError('P2P_RPC_NO_INSTANCE', 'Nobody answers browsers here')
   }
 
+  runBuildProcess(): never {
+    throw new Error('a simulated node does not build')
+  }
+
   states(): ServiceState[] {
     const deployed = [...this.specs].map(([name, spec]): ServiceState => {
       const { state: is, isStopped, reason } = this.#states.get(name) ?? { state: 'running', isStopped: false }

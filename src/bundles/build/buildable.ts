@@ -1,0 +1,27 @@
+import { join, posix } from 'node:path'
+import { dependenciesOf, readPackageJson } from '../archive/installed-packages.ts'
+import { has } from '../detect/project.ts'
+import { findSource, isPackageOf } from './source-files.ts'
+
+const PACKAGE_LISTS = ['requirements.txt', 'pyproject.toml', 'composer.json', 'Gemfile', 'go.mod']
+
+export function hasBuildScript(folder: string): boolean {
+  return readPackageJson(folder).scripts?.['build'] !== undefined
+}
+
+/** Whether a folder has packages to install, or something to build. */
+export function needsBuild(folder: string): boolean {
+  const hasPackages = dependenciesOf(readPackageJson(folder)).length > 0
+  return hasPackages || hasBuildScript(folder) || PACKAGE_LISTS.some((name) => has(folder, name))
+}
+
+/** Lists the packages of a workspace that have a start script, or build a page. @param root a real path */
+export async function workspaceApps(root: string): Promise<string[]> {
+  if (!has(root, 'pnpm-workspace.yaml') && !readPackageJson(root).workspaces) return []
+  const isApp = (folder: string): boolean =>
+    readPackageJson(folder).scripts?.['start'] !== undefined || (hasBuildScript(folder) && has(folder, 'index.html'))
+  return (await findSource(root)).paths
+    .filter((path) => path.endsWith('/package.json'))
+    .map((path) => posix.dirname(path))
+    .filter((path) => isPackageOf(root, path) && isApp(join(root, path)))
+}

@@ -1,0 +1,43 @@
+/*
+ * The build tool, a process that does a node's file work for builds. `prepare` and `pack` run in the build's sandbox, because the build
+ * controls the files that they read. Notes go to standard output, and the cause of a failure to standard error.
+ */
+import { execFileSync } from 'node:child_process'
+import { join } from 'node:path'
+import { Readable } from 'node:stream'
+import { text } from 'node:stream/consumers'
+import { createGunzip } from 'node:zlib'
+import { messageOf } from '../../base/errors.ts'
+import { ByteReader } from '../archive/byte-reader.ts'
+import { KEPT_PACKAGES } from '../contract/build.ts'
+import type { SourceSettings } from './pack-source.ts'
+
+const [task, directory = '', ...rest] = process.argv.slice(2)
+
+try {
+  if (task === 'prepare') {
+    const { prepareFolder } = await import('./prepare-folder.ts')
+    const source = { content: process.stdin, digest: rest[0] ?? '', sizeBytes: Number(rest[1]) }
+    if (await prepareFolder(directory, source, rest[2] === 'keep')) process.exitCode = KEPT_PACKAGES
+  } else if (task === 'pack') {
+    const { packOutput } = await import('./pack-output.ts')
+    const settings = JSON.parse(await text(process.stdin)) as SourceSettings
+    for (const note of await packOutput(join(directory, 'app'), settings, rest[0] ?? ''))
+      process.stdout.write(`${note}\n`)
+  } else {
+    const { unpackLayers } = await import('./layers.ts')
+    const input = new ByteReader(process.stdin)
+    // Each layer comes from the earlier directory, or else as that many bytes of the input.
+    const [earlier = '', ...listed] = rest
+    const layers = listed.map((each) => {
+      const [digest = '', size] = each.split(':')
+      const content = () =>
+        Readable.from(input.stream(Number(size), undefined)).compose(createGunzip({ chunkSize: 1_024 * 1_024 }))
+      return { digest, from: size === undefined ? earlier : content }
+    })
+    await unpackLayers(layers, directory)
+    if (process.platform !== 'win32') execFileSync('sync', process.platform === 'linux' ? ['-f', directory] : [])
+  }
+} catch (error) {
+  process.stderr.write(`${messageOf(error)}\n`, () => process.exit(1))
+}

@@ -1,0 +1,102 @@
+import { execFileSync } from 'node:child_process'
+import { copyFileSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { appendFile } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
+import { satisfies, validRange } from 'semver'
+import { RUNTIME_PROGRAMS } from '../../service/index.ts'
+import { readPackageJson } from '../archive/installed-packages.ts'
+import { readBundle } from '../archive/read-bundle.ts'
+import { has, text } from '../detect/project.ts'
+import { staysInside } from './links.ts'
+import { SOURCE_SETTINGS_PATH, type SourceSettings } from './pack-source.ts'
+
+/** Folders that make the next build faster. Apart from packages, everything else starts afresh, so that no deleted file survives. */
+export const CACHE_FOLDERS = ['.next/cache', '.angular/cache', '.parcel-cache']
+
+export interface SourceBundle {
+  content: AsyncIterable<Uint8Array>
+  digest: string
+  sizeBytes: number
+}
+
+/**
+ * Replaces the previous build in `work/app` with a bundle's source, and adds the Node.js that it asks for.
+ * @param mayKeep whether the previous build has installed the same packages
+ * @returns whether its node_modules were kept
+ */
+export async function prepareFolder(
+  work: string,
+  { content, ...bundle }: SourceBundle,
+  mayKeep: boolean,
+): Promise<boolean> {
+  const [root, previous] = [join(work, 'app'), join(work, 'previous')]
+  for (const path of [previous, join(work, 'tmp')]) removeTree(path)
+  if (has(work, 'app')) renameSync(root, previous)
+  for (const name of ['app', 'tmp', 'home']) mkdirSync(join(work, name), { recursive: true })
+  const place = (path: string): string => {
+    mkdirSync(dirname(join(root, path)), { recursive: true })
+    return join(root, path)
+  }
+  const { files } = await readBundle(content, {
+    ...bundle,
+    signal: new AbortController().signal,
+    async onFile({ path, isExecutable }, parts) {
+      writeFileSync(place(path), '', { mode: isExecutable ? 0o755 : 0o644 })
+      for await (const part of parts) await appendFile(join(root, path), part)
+    },
+  })
+  const { folder, links } = JSON.parse(readFileSync(join(root, SOURCE_SETTINGS_PATH), 'utf8')) as SourceSettings
+  rmSync(join(root, SOURCE_SETTINGS_PATH))
+  for (const [path, target] of Object.entries(links)) if (staysInside(path, target)) symlinkSync(target, place(path))
+  for (const path of CACHE_FOLDERS.map((each) => join(folder, each)))
+    if (has(previous, path) && !has(root, path)) renameSync(join(previous, path), place(path))
+  provideNode([join(root, folder), root], join(work, 'home'))
+  const own = join(root, folder, RUNTIME_PROGRAMS, 'node')
+  const version = execFileSync(has('', own) ? own : 'node', ['--version'], { encoding: 'utf8' })
+  const keeps = mayKeep && text(work, 'node-version') === version
+  writeFileSync(join(work, 'node-version'), version)
+  for (const { path } of keeps ? files.filter((file) => basename(file.path) === 'package.json') : []) {
+    const packages = join(dirname(path), 'node_modules')
+    if (has(previous, packages)) renameSync(join(previous, packages), join(root, packages))
+  }
+  removeTree(previous)
+  return keeps
+}
+
+function removeTree(path: string): void {
+  try {
+    rmSync(path, { recursive: true, force: true })
+  } catch {
+    // Go makes its directories read-only.
+    execFileSync('chmod', ['-R', 'u+rwX', path])
+    rmSync(path, { recursive: true, force: true })
+  }
+}
+
+/** npm verifies the download's checksum. @param folders the service's, and then its workspace */
+function provideNode(folders: readonly [string, string], home: string): void {
+  const [range, origin] =
+    folders
+      .flatMap((folder) => [
+        [text(folder, '.nvmrc').trim(), '.nvmrc'],
+        [text(folder, '.node-version').trim(), '.node-version'],
+        [readPackageJson(folder).engines?.node, 'engines.node'],
+      ])
+      .find(([wanted]) => wanted && validRange(wanted) !== null) ?? []
+  if (range === undefined) return
+  const installed = execFileSync('node', ['--version'], { encoding: 'utf8' }).trim()
+  if (satisfies(installed, range)) return
+  const name = `node-${process.platform === 'darwin' && process.arch === 'arm64' ? 'bin-' : ''}${process.platform}-${process.arch}`
+  process.stdout.write(`Installing Node.js ${range}, because ${origin} asks for it and this node has ${installed}\n`)
+  const prefix = join(home, 'node')
+  const options = ['--no-save', '--no-audit', '--no-fund', '--ignore-scripts', '--no-bin-links', '--prefix', prefix]
+  try {
+    execFileSync('npm', ['install', ...options, `${name}@${range}`], { stdio: ['ignore', 'inherit', 'inherit'] })
+  } catch (error) {
+    const fix = `Correct ${origin}, or install that version and npm on the node`
+    throw new Error(`npm could not install Node.js ${range}, and this node has ${installed}. ${fix}`, { cause: error })
+  }
+  const programs = join(folders[0], RUNTIME_PROGRAMS)
+  mkdirSync(programs, { recursive: true })
+  copyFileSync(join(prefix, 'node_modules', name, 'bin/node'), join(programs, 'node'))
+}

@@ -1,0 +1,59 @@
+import { z } from 'zod'
+import { describe } from '../../base/schema-docs.ts'
+
+/** Limits of a build's output. */
+export const OUTPUT_LIMITS = { entriesMax: 500_000, bytesMax: 4 * 1_024 ** 3, layersMax: 256 } as const
+
+/** A relative path that cannot leave its folder. It is empty for the folder itself. */
+export const INNER_FOLDER = z
+  .string()
+  .max(1_024)
+  .refine(
+    (path) => path === '' || path.split('/').every((name) => !/^\.{0,2}$|[\\\0]/.test(name)),
+    'must be a path inside the source',
+  )
+
+export const BUILD_COMMAND = z.strictObject({
+  line: describe(z.string().min(1).max(4_096), 'Shell command'),
+  folder: describe(INNER_FOLDER, 'Where it runs, within the source'),
+  inputs: describe(
+    z.string().max(64).optional(),
+    'A hash of all that it depends on, if it only writes node_modules. It is skipped while that is unchanged',
+  ),
+  advice: describe(z.string().max(256).optional(), 'What to check if it fails'),
+})
+
+export type BuildCommand = z.infer<typeof BUILD_COMMAND>
+
+/** A file that a build has produced: a layer if it has `diffId`, and otherwise the bundle. */
+export const BUILT_FILE = z.strictObject({
+  digest: z.string().regex(/^[0-9a-f]{64}$/),
+  sizeBytes: z.int().min(1),
+  diffId: z
+    .string()
+    .regex(/^[0-9a-f]{64}$/)
+    .optional(),
+})
+
+export type BuiltFile = z.infer<typeof BUILT_FILE>
+
+/** The files of a program that was built on a node. They are in layers, which are separate artifacts. */
+export const BUNDLE_OUTPUT = z.strictObject({
+  layers: z.array(BUILT_FILE.required()).max(OUTPUT_LIMITS.layersMax),
+  /** The service's own folder, within a workspace. */
+  folder: INNER_FOLDER,
+  /** Set if there is native code, such as `linux/x64`. */
+  platform: z.string().max(64).optional(),
+})
+
+export type BundleOutput = z.infer<typeof BUNDLE_OUTPUT>
+
+/** The list of {@link BuiltFile}s in the directory to which the build tool packs. Each file there is named after its digest. */
+export const BUILT_LIST_NAME = 'files.json'
+
+/** The exit code with which the build tool says that it has kept the previous node_modules. */
+export const KEPT_PACKAGES = 20
+
+/** The subfolders of an unpacked bundle that hold a build's output, and the list of each layer's entries. */
+export const OUTPUT_FOLDER = 'app'
+export const LISTS_FOLDER = 'layers'

@@ -1,0 +1,39 @@
+import { execFile } from 'node:child_process'
+import { readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { DAY_MS } from '../../../base/time.ts'
+
+const run = promisify(execFile)
+
+/** The limits of all build directories on a node, apart from the one in use. */
+const CACHE_BYTES_MAX = 10 * 1_024 ** 3
+const UNUSED_MS_MAX = 14 * DAY_MS
+/** Holds a directory's size. It is written when a build ends. */
+const SIZE_FILE = 'size'
+
+export async function removeCache(directory: string): Promise<void> {
+  const remove = (): Promise<void> => rm(directory, { recursive: true, force: true })
+  // Go makes its directories read-only.
+  await remove().catch(() => run('chmod', ['-R', 'u+rwX', directory]).then(remove))
+}
+
+export async function recordSize(directory: string): Promise<void> {
+  const { stdout } = await run('nice', ['du', '-sk', directory])
+  await writeFile(join(directory, SIZE_FILE), String(Number.parseInt(stdout, 10) * 1_024))
+}
+
+/** Removes the directories that were used least recently, and those whose first build was interrupted. */
+export async function pruneCaches(root: string, nowMs: number, bytesMax = CACHE_BYTES_MAX): Promise<void> {
+  const measured = async (name: string) => {
+    const file = join(root, name, SIZE_FILE)
+    const [size, facts] = await Promise.all([readFile(file, 'utf8'), stat(file)]).catch(() => [])
+    return { directory: join(root, name), bytes: Number(size), usedAtMs: facts?.mtimeMs ?? 0 }
+  }
+  const caches = await Promise.all((await readdir(root).catch(() => [])).map(measured))
+  let keptBytes = 0
+  for (const { directory, bytes, usedAtMs } of caches.sort((a, b) => b.usedAtMs - a.usedAtMs)) {
+    if (keptBytes + bytes <= bytesMax && nowMs - usedAtMs < UNUSED_MS_MAX) keptBytes += bytes
+    else await removeCache(directory)
+  }
+}

@@ -1,0 +1,84 @@
+import { z } from 'zod'
+import type { Internal } from '../../base/field-names.ts'
+import { describe } from '../../base/schema-docs.ts'
+import { DAY_MS } from '../../base/time.ts'
+import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/variables.ts'
+import { BUILD_COMMAND, BUILT_FILE, INNER_FOLDER } from '../../bundles/contract/build.ts'
+import { DIGEST, LABELS, SERVICE_NAME } from './deployment-schemas.ts'
+
+export const BUILD_TIMEOUT_MS = 30 * 60_000
+export const BUILD_MEMORY_MB = z.int().min(64).max(1_048_576)
+/** How much of a build's log its node keeps for the leader. */
+export const BUILD_OUTPUT = { linesMax: 1_000, charactersMax: 500 } as const
+
+/** How a service's source becomes its bundle. */
+export const BUILD = z.strictObject({
+  commands: z.array(BUILD_COMMAND).min(1).max(64),
+  folder: describe(INNER_FOLDER, "The service's folder within the source"),
+  secrets: describe(
+    z
+      .record(z.string().regex(VARIABLE_NAME, VARIABLE_NAME_RULE), z.string().min(1).max(128))
+      .refine((names) => Object.keys(names).length <= 8, 'must have at most 8 secrets')
+      .optional(),
+    'The secrets that the build gets, by variable',
+  ),
+  labels: describe(LABELS.optional(), "Labels of the nodes that may build it, instead of the service's placement"),
+  memory_mb: describe(BUILD_MEMORY_MB.optional(), "By default, half of the node's memory"),
+  timeout_ms: describe(z.int().min(1_000).max(DAY_MS).optional(), '30 minutes by default'),
+})
+
+export type Build = Internal<typeof BUILD>
+
+export const BUILD_LOG = describe(
+  z.object({ lines: z.array(z.string()), total: z.int() }),
+  'The last lines of a build, and the number of lines that it has printed',
+)
+
+export type BuildLog = Internal<typeof BUILD_LOG>
+
+export const REVISION_BUILDS = z.object({
+  builds: z.array(
+    z.object({
+      service: z.string(),
+      state: describe(
+        z.enum(['waiting', 'running', 'succeeded', 'failed', 'skipped', 'reused']),
+        'In the state `reused`, an earlier revision had already built the same',
+      ),
+      node_id: z.string().optional(),
+      message: z.string().optional(),
+      log: BUILD_LOG.optional(),
+    }),
+  ),
+})
+
+export type RevisionBuild = Internal<typeof REVISION_BUILDS>['builds'][number]
+
+/** What the leader asks a node to build. */
+export const BUILD_JOB = z.strictObject({
+  id: z.string().max(200),
+  project: SERVICE_NAME,
+  service: SERVICE_NAME,
+  /** Builds with the same value share their caches, and so must trust each other. */
+  cache: DIGEST,
+  source: DIGEST,
+  commands: BUILD.shape.commands,
+  folder: INNER_FOLDER,
+  env: z.record(z.string(), z.string()),
+  secrets: z.record(z.string(), z.string()),
+  memoryMb: BUILD_MEMORY_MB.optional(),
+  timeoutMs: z.int(),
+  /** The output of an earlier job is reused only if this is equal too. */
+  salt: z.string().max(200),
+})
+
+export type BuildJob = z.infer<typeof BUILD_JOB>
+
+export const BUILD_PROGRESS = z.object({
+  state: z.enum(['waiting', 'running', 'succeeded', 'failed']),
+  log: BUILD_LOG,
+  reason: z.string().optional(),
+  /** The layers, and then the bundle. */
+  files: z.array(BUILT_FILE).optional(),
+})
+
+export type BuildProgress = z.infer<typeof BUILD_PROGRESS>

@@ -1,0 +1,188 @@
+import { assert } from '../../../base/assert.ts'
+import { codeOf, DeployError, messageOf } from '../../../base/errors.ts'
+import type { NodeId, NodeIdentity } from '../../../base/identity.ts'
+import type { Random } from '../../../base/random.ts'
+import { spanText } from '../../../base/relative-time.ts'
+import { type Clock, delay, HOUR_MS } from '../../../base/time.ts'
+import type { BuiltFile } from '../../../bundles/contract/build.ts'
+import { type Caller, contextOfNode } from '../../../service/index.ts'
+import { BUILD_PROGRESS, BUILD_TIMEOUT_MS, type BuildJob, type BuildLog } from '../../contract/build.ts'
+import { isGone } from '../../plan/plan-node.ts'
+import type { SecretStore } from '../../secrets/secret-store.ts'
+import type { DesiredState } from '../desired-state.ts'
+import { type Step, type StepContext, type StepResult, type StepRunner, stepsOf } from '../operations/operation.ts'
+import type { OrchestratorArtifacts } from '../orchestrator-artifacts.ts'
+import type { Reconciler } from '../reconciler.ts'
+import { builderProblem, chooseBuilder } from './plan-build.ts'
+
+export interface BuildStepNeeds {
+  clock: Clock
+  random: Random
+  calls: Caller
+  identity: NodeIdentity
+  state: Pick<DesiredState, 'plans'>
+  reconciler: Pick<Reconciler, 'planNodes'>
+  secrets: Pick<SecretStore, 'value'>
+  artifacts: Pick<OrchestratorArtifacts, 'uploads' | 'replicate'>
+}
+
+const CALL_TIMEOUT_MS = 30_000
+const RETRY_MS = 1_000
+/** A build fails if its node responds with nothing but errors for this long. */
+const ERRORS_MS_MAX = 90_000
+/** The time for waiting behind other builds and for interrupted attempts, in addition to the build's own limit. */
+const WAITING_MS_MAX = HOUR_MS
+/** The logs of all builds of one deploy are stored with its operation and its revision. */
+const LOG_CHARACTERS_MAX = 96 * 1_024
+
+/** The step that has a node build a service, and stores the result like an upload. See docs/adr/0045-builds.md. */
+export function buildStep(needs: BuildStepNeeds): StepRunner<'build'> {
+  return { run: async (step, context) => new BuildFollower(needs, step, context).run() }
+}
+
+class BuildFollower {
+  readonly #needs: BuildStepNeeds
+  readonly #step: Step<'build'>
+  readonly #context: StepContext<'build'>
+  readonly #job: BuildJob
+  #nodeId: NodeId | undefined
+  #log: BuildLog = { lines: [], total: 0 }
+  /** The number of lines that have arrived from the current attempt. */
+  #known = 0
+
+  constructor(needs: BuildStepNeeds, step: Step<'build'>, context: StepContext<'build'>) {
+    this.#needs = needs
+    this.#step = step
+    this.#context = context
+    this.#nodeId = step.nodeId
+    const { id, atMs, subject: project } = context.operation()
+    const { built: service, cache, source, env, secrets, build } = step
+    this.#job = {
+      id: `${id}.${atMs}.${service}`,
+      project,
+      service,
+      cache,
+      source,
+      env,
+      commands: [...build.commands],
+      folder: build.folder,
+      secrets: Object.fromEntries(secrets.map((each) => [each.variable, this.#valueOf(each)])),
+      memoryMb: build.memoryMb,
+      timeoutMs: build.timeoutMs ?? BUILD_TIMEOUT_MS,
+      salt: JSON.stringify([step.isFresh && atMs, secrets.map(({ version }) => version)]),
+    }
+  }
+
+  async run(): Promise<StepResult> {
+    const { clock } = this.#needs
+    const context = this.#context
+    const startedAtMs = this.#step.startedAtMs ?? clock.wallMs()
+    await context.save({ startedAtMs })
+    try {
+      const result = await this.#follow(startedAtMs)
+      this.#release()
+      return result
+    } catch (error) {
+      // The next leader continues with the same build.
+      if (!context.signal.aborted || context.operation().cancellation) this.#release()
+      throw error
+    }
+  }
+
+  async #follow(startedAtMs: number): Promise<StepResult> {
+    const { clock } = this.#needs
+    const context = this.#context
+    const { service, timeoutMs } = this.#job
+    for (let respondedAtMs = clock.nowMs(); clock.wallMs() - startedAtMs < timeoutMs + WAITING_MS_MAX; ) {
+      const nodeId = await this.#builder()
+      try {
+        const params = { job: this.#job, known_lines: this.#known }
+        const { state, log, reason, files } = BUILD_PROGRESS.parse(
+          await context.waitFor(this.#call('run_build', params)),
+        )
+        this.#addLines(log)
+        const message =
+          state === 'waiting' ? `Waiting for another build on ${nodeId}` : `Building ${service} on ${nodeId}`
+        context.report(message, this.#log)
+        if (state === 'failed') return { state, message: `on ${nodeId}, ${reason}` }
+        if (files) {
+          await context.save({ artifact: await context.waitFor(this.#collect(files)) })
+          return { state: 'succeeded', message: `Built ${service} in ${spanText(clock.wallMs() - startedAtMs)}` }
+        }
+        respondedAtMs = clock.nowMs()
+      } catch (error) {
+        context.signal.throwIfAborted()
+        const isFinal = /^P2P_(BUNDLE_|ARTIFACT_(NO_ROOM|TOO_LARGE))/.test(codeOf(error) ?? '')
+        if (isFinal || clock.nowMs() - respondedAtMs > ERRORS_MS_MAX)
+          return { state: 'failed', message: `the build on ${nodeId} did not arrive: ${messageOf(error)}` }
+        await context.waitFor(delay(clock, RETRY_MS, context.signal))
+      }
+    }
+    const waited = spanText(timeoutMs + WAITING_MS_MAX)
+    return { state: 'failed', message: `it had not ended after ${waited}. Add nodes that may build, or deploy later` }
+  }
+
+  /** Keeps the node until it counts as lost, and then starts again on another. */
+  async #builder(): Promise<NodeId> {
+    const { reconciler, state } = this.#needs
+    const nodes = reconciler.planNodes()
+    if (nodes.some((node) => node.nodeId === this.#nodeId && !isGone(node))) return this.#nodeId as NodeId
+    const nodeId = chooseBuilder(nodes, state.plans(), this.#step)
+    if (nodeId === undefined)
+      throw new DeployError('P2P_DEPLOY_REFUSED', builderProblem(nodes, this.#step.labels) ?? '')
+    await this.#context.save({ nodeId })
+    this.#known = 0
+    this.#nodeId = nodeId
+    return nodeId
+  }
+
+  #addLines({ lines, total }: BuildLog): void {
+    const added = total < this.#known ? total : total - this.#known
+    this.#known = total
+    if (added === 0) return
+    const all = added > lines.length ? [...lines] : [...this.#log.lines, ...lines]
+    let left = LOG_CHARACTERS_MAX / stepsOf(this.#context.operation(), 'build').length
+    const tooOld = all.findLastIndex((line) => (left -= Buffer.byteLength(line) + 3) < 0)
+    this.#log = { lines: all.slice(tooOld + 1), total: this.#log.total + added }
+  }
+
+  /** Copies the files that this coordinator lacks, which verifies them and signs the bundle. @returns the bundle's digest */
+  async #collect(files: readonly BuiltFile[]): Promise<string> {
+    const { uploads, replicate } = this.#needs.artifacts
+    assert(uploads, 'a coordinator whose nodes build accepts uploads')
+    const { id, service } = this.#job
+    const authorise = (named: string): void => {
+      if (named !== service) throw new DeployError('P2P_BUNDLE_INVALID', `it is a bundle of ${named}`)
+    }
+    uploads.findLayers(files.flatMap(({ diffId }) => diffId ?? []))
+    for (const file of files) {
+      const { digest, sizeBytes } = file
+      const { offset } = await uploads.begin(file)
+      if (offset < sizeBytes) {
+        const chunks = await this.#call('read_build', { id, digest, offset })
+        await uploads.append(digest, offset, chunks as AsyncIterable<Uint8Array>)
+      }
+      await uploads.commit(digest, authorise)
+    }
+    const { digest } = files.at(-1) as BuiltFile
+    await replicate?.(digest)
+    return digest
+  }
+
+  /** A node that misses this ends the build by itself, a little later. */
+  #release(): void {
+    if (this.#nodeId !== undefined)
+      this.#call('end_build', { id: this.#job.id }, new AbortController().signal).catch(() => {})
+  }
+
+  #call(method: string, params: object, signal = this.#context.signal): Promise<unknown> {
+    const context = contextOfNode(this.#needs, this.#needs.identity, 'orchestrator', CALL_TIMEOUT_MS, signal)
+    return this.#needs.calls.call(`deploy_agent/${method}`, params, context, this.#nodeId)
+  }
+
+  #valueOf({ name, version }: { name: string; version: number }): string {
+    const value = this.#needs.secrets.value(name, version)
+    if (value !== undefined) return value
+    throw new DeployError('P2P_DEPLOY_SECRET_UNKNOWN', `secret ${name} is not set: run p2p secrets set ${name}`)
+  }
+}

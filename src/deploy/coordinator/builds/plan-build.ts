@@ -1,0 +1,122 @@
+import { hash } from 'node:crypto'
+import { NODE_FEATURES } from '../../../base/member.ts'
+import type { Build } from '../../contract/build.ts'
+import type { DeployPlan, DeployRequest } from '../../contract/deployment.ts'
+import type { ProjectRequest } from '../../contract/project.ts'
+import { isEligible, outdatedText, type PlanNode, type ServicePlan } from '../../plan/index.ts'
+import type { PlannedStep } from '../operations/operation.ts'
+import type { OrchestratorArtifacts } from '../orchestrator-artifacts.ts'
+import type { ProjectStore, StoredBuild } from '../projects/project-store.ts'
+import type { Reconciler } from '../reconciler.ts'
+import type { StoredOrchestrator } from '../stored-orchestrator.ts'
+
+interface PlanBuildNeeds {
+  records: Pick<ProjectStore, 'revisions'>
+  artifacts: Pick<OrchestratorArtifacts, 'get'>
+  orchestrator: Pick<StoredOrchestrator, 'prepare'>
+  reconciler: Pick<Reconciler, 'planNodes'>
+}
+
+type Assumed = NonNullable<Parameters<StoredOrchestrator['prepare']>[1]>
+
+export interface PlannedBuild {
+  /** It has `artifact` if an earlier revision has built the same. */
+  record: StoredBuild
+  step?: PlannedStep
+  refusals: DeployPlan['refusals']
+  notes: string[]
+}
+
+const REQUIRES = { requires: ['builds'] } as const
+
+/** Plans the build of one service. @param own its request, whose bundle is the source */
+export async function planBuild(
+  { records, artifacts, orchestrator, reconciler }: PlanBuildNeeds,
+  { project, limits, force }: ProjectRequest,
+  { own, build, assumed }: { own: DeployRequest; build: Build; assumed: Assumed },
+): Promise<PlannedBuild> {
+  const { service, artifact: source = '' } = own
+  const { commands, folder, secrets = {} } = build
+  const labels = build.labels ?? own.placement?.labels ?? {}
+  // The values of placeholders exist only where the service runs.
+  const env = Object.fromEntries(
+    Object.entries(own.env ?? {})
+      .flatMap(([name, value]) => (value === null || /\{(uses|volume):/.test(value) ? [] : [[name, value] as const]))
+      .sort(([a], [b]) => (a < b ? -1 : 1)),
+  )
+  const pinned = Object.entries(secrets).map(([variable, name]) => ({
+    variable,
+    name,
+    version: assumed.secretVersion(name) ?? 0,
+  }))
+  const key = idOf([source, commands, folder, env, pinned, labels])
+  const earlier = records
+    .revisions(project)
+    .flatMap(({ builds = [] }) => builds)
+    .find((each) => each.key === key && artifacts.get(each.artifact ?? ''))
+  const record = { service, key, source }
+  const refusals: DeployPlan['refusals'][number][] = []
+  if (pinned.length > 0) {
+    // A build may read exactly those secrets that the service itself could be given.
+    const { preview } = await orchestrator.prepare({ ...own, secrets }, assumed)
+    const denied = preview.refusals.filter(({ code }) => /_(ACCESS_DENIED|SECRET_UNKNOWN)$/.test(code))
+    refusals.push(...denied.map((refusal) => ({ ...refusal, key: 'build' })))
+  }
+  if (earlier && !force)
+    return { record: { ...record, artifact: earlier.artifact, state: 'reused' }, refusals, notes: [] }
+  const problem = builderProblem(reconciler.planNodes(), labels)
+  if (problem !== undefined) refusals.push({ code: 'P2P_DEPLOY_REFUSED', message: problem, key: 'build' })
+  // A build can leave anything in its caches, and read what others have left there.
+  const owner = limits && !limits.projects.includes(project) ? service : ''
+  const cache = idOf([project, owner, Object.values(secrets).sort(), commands.map(({ line }) => line), folder])
+  const step = {
+    action: 'build',
+    title: `Build ${service}`,
+    built: service,
+    source,
+    build,
+    labels,
+    env,
+    cache,
+  } as const
+  return {
+    record: { ...record, state: 'waiting' },
+    step: { ...step, secrets: pinned, ...(force && { isFresh: true }) },
+    refusals,
+    notes: commands.map(({ line, folder: within }) => `A node will run${within && ` in ${within}`}: ${line}`),
+  }
+}
+
+function idOf(value: unknown): string {
+  return hash('sha256', JSON.stringify(value))
+}
+
+function labelled(nodes: readonly PlanNode[], labels: Record<string, string>): PlanNode[] {
+  return nodes.filter((node) => node.status === 'alive' && isEligible(node, { placement: { labels } }))
+}
+
+/** Explains why no node can build. Every coordinator must know builds, because it may have to take over. */
+export function builderProblem(nodes: readonly PlanNode[], labels: Record<string, string>): string | undefined {
+  const outdated = (some: readonly PlanNode[]): string[] => some.flatMap((node) => outdatedText(node, REQUIRES) ?? [])
+  const matching = labelled(nodes, labels)
+  const texts = outdated(nodes.filter(({ role, status }) => role === 'coordinator' && status === 'alive'))
+  if (outdated(matching).length === matching.length) texts.push(...outdated(matching))
+  if (texts.length > 0) return `${[...new Set(texts)].join('; ')}: run p2p upgrade`
+  if (matching.length > 0) return undefined
+  const wanted = Object.entries(labels).map((pair) => pair.join('='))
+  return `no node is available for ${NODE_FEATURES.builds}${wanted.length > 0 ? ` with the labels ${wanted.join(', ')}: correct "build.label" or "label"` : ': see p2p nodes'}`
+}
+
+/** Prefers a node without data, then a worker, and otherwise always the same one, which has the caches. */
+export function chooseBuilder(
+  nodes: readonly PlanNode[],
+  plans: readonly ServicePlan[],
+  { labels, cache }: { labels: Record<string, string>; cache: string },
+): string | undefined {
+  const withData = new Set(plans.flatMap(({ data = [] }) => data.map(({ nodeId }) => nodeId)))
+  const rank = ({ nodeId, role }: PlanNode): string =>
+    `${Number(withData.has(nodeId))}${Number(role === 'coordinator')}${idOf([cache, nodeId])}`
+  return labelled(nodes, labels)
+    .filter((node) => outdatedText(node, REQUIRES) === undefined)
+    .sort((a, b) => (rank(a) < rank(b) ? -1 : 1))[0]?.nodeId
+}

@@ -1,0 +1,184 @@
+import assert from 'node:assert/strict'
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  realpathSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { Readable } from 'node:stream'
+import { test, type TestContext } from 'node:test'
+import { gunzipSync } from 'node:zlib'
+import { buildCommands } from '../../../src/bundles/build/commands.ts'
+import { type Entry, packLayers, unpackLayers } from '../../../src/bundles/build/layers.ts'
+import { innerTarget } from '../../../src/bundles/build/links.ts'
+import { findSource, installationInputs } from '../../../src/bundles/build/source-files.ts'
+import { pruneCaches } from '../../../src/deploy/agent/builds/build-caches.ts'
+import { commitFolder } from '../../support/git-repository.ts'
+import { writeFolder } from './archive/support.ts'
+
+async function folderOf(t: TestContext, files: Record<string, string> = {}): Promise<string> {
+  const folder = realpathSync(mkdtempSync(join(tmpdir(), 'p2p-build-')))
+  t.after(() => rmSync(folder, { recursive: true, force: true }))
+  await writeFolder(folder, files)
+  return folder
+}
+
+async function commandsOf(folder: string): Promise<string> {
+  const { install, build } = buildCommands(await findSource(folder))
+  return [...install, ...build].map(({ line, folder: within }) => `${within}$ ${line}`).join('\n')
+}
+
+test('chooses the commands from the files', async (t) => {
+  const app = { 'package.json': '{"scripts":{"build":"vite build"}}' }
+  const django = {
+    'manage.py': "os.environ.setdefault('DJANGO_SETTINGS_MODULE', 'shop.settings')",
+    'shop/settings.py': 'STATIC_ROOT = "staticfiles"',
+  }
+  const cases: [files: Record<string, string>, expected: RegExp][] = [
+    [app, /^\$ npm install --include=dev.*\n\$ npm run build$/],
+    [{ ...app, 'package-lock.json': '' }, /^\$ npm ci /],
+    [{ ...app, 'pnpm-lock.yaml': "lockfileVersion: '6.0'" }, /pnpm@8\n.*--frozen-lockfile\n\$ pnpm run build$/],
+    [{ ...app, 'yarn.lock': '' }, /yarn@1\n.*--frozen-lockfile\n\$ yarn run build$/],
+    [{ 'package.json': '{"packageManager":"yarn@4.9.1+sha1.00"}', 'yarn.lock': '' }, /dist@4\.9\.1\n.*--immutable$/],
+    [{ ...django, 'requirements.txt': 'Django' }, /-r requirements.txt\n.* gunicorn\n.*collectstatic --noinput$/],
+    [{ 'pyproject.toml': '[project]', 'uv.lock': '' }, /^\$ uv export .*--locked.* uv pip install --target/],
+    [{ ...app, 'composer.json': '{}' }, /^\$ composer install --no-dev.*\n\$ npm install/],
+    [{ Gemfile: '', 'Gemfile.lock': 'propshaft', 'bin/rails': '' }, /deployment true.*\n.*assets:precompile$/],
+    [{ 'go.mod': 'module example.com/shop/v2', 'cmd/server/main.go': '' }, /-o bin\/shop \.\/cmd\/server$/],
+    [{ 'index.html': '' }, /^$/],
+  ]
+  for (const [files, expected] of cases) assert.match(await commandsOf(await folderOf(t, files)), expected)
+})
+
+test("installs a workspace at its root, and builds a package's dependencies first", async (t) => {
+  const own = (name: string, needs?: string): string =>
+    JSON.stringify({ name, scripts: { build: 'tsc' }, dependencies: needs && { [needs]: '*' } })
+  const root = await folderOf(t, {
+    'package.json': '{"workspaces":["apps/*","lib/**"]}',
+    'apps/web/package.json': own('web', 'ui'),
+    'apps/other/package.json': own('other'),
+    'lib/a/ui/package.json': own('ui', 'web'),
+    'tools/package.json': own('tools', 'ui'),
+  })
+  assert.match(
+    await commandsOf(join(root, 'apps/web')),
+    /^\$ npm install.*\nlib\/a\/ui\$ npm run build\napps\/web\$ npm run build$/,
+  )
+  assert.equal((await findSource(join(root, 'tools'))).root, join(root, 'tools'))
+})
+
+test('the source has what git does not ignore, without credentials', async (t) => {
+  const root = await folderOf(t, {
+    '.gitignore': 'dist\n.env.local',
+    '.env.production': 'API=public',
+    '.npmrc': `//registry.example/:_authToken=\${NPM_TOKEN}`,
+    'lib/.npmrc': '//registry.example/:_authToken=literal',
+    'deleted.js': '',
+    'p2p.yaml': '',
+  })
+  commitFolder(root)
+  rmSync(join(root, 'deleted.js'))
+  await writeFolder(root, { 'dist/old.js': '', '.env.local': '', '.env': '', 'new.js': '', 'node_modules/a/b.js': '' })
+  const { paths, leftOut } = await findSource(root)
+  assert.deepEqual(paths, ['.env.production', '.gitignore', '.npmrc', 'new.js'])
+  assert.deepEqual(leftOut, ['lib/.npmrc', '.env'])
+})
+
+test('a link is rewritten if it stays inside, and refused otherwise', async (t) => {
+  const root = await folderOf(t, { 'a/b/file': '' })
+  const targets = ['../b/file', join(root, 'a/b/file'), './../b/../b/', '../../..', tmpdir(), 'missing/../../../..']
+  const found = targets.map((target, index) => {
+    symlinkSync(target, join(root, `a/b/${index}`))
+    return innerTarget(root, `a/b/${index}`)
+  })
+  assert.deepEqual(found, ['../b/file', 'file', '.', undefined, undefined, undefined])
+})
+
+test('layers restore files, links and empty folders, and a change rewrites one layer', async (t) => {
+  const contents = Array.from(
+    { length: 40 },
+    (_, index) => [`lib/${index}`, String(index % 10).repeat(400_000)] as const,
+  )
+  const [root, directory] = [await folderOf(t, Object.fromEntries(contents)), await folderOf(t)]
+  const entries: Entry[] = [
+    { type: 'link', path: 'bin/tool', target: '../lib/7' },
+    { type: 'folder', path: 'empty' },
+    ...contents.map(([path, text]): Entry => ({ type: 'file', path, sizeBytes: text.length, isExecutable: false })),
+  ]
+  const before = await packLayers(root, entries, directory, [])
+  writeFileSync(join(root, 'lib/7'), 'x'.repeat(400_000))
+  const { layers, hasNativeCode } = await packLayers(root, entries, directory, before.layers)
+  assert.deepEqual([layers.filter((layer) => !before.layers.includes(layer)).length, hasNativeCode], [1, false])
+  assert.ok(layers.length > 2)
+  const [earlier, later] = [await folderOf(t), await folderOf(t)]
+  const stored = ({ digest }: { digest: string }) => ({
+    digest,
+    from: () => Readable.from([gunzipSync(readFileSync(join(directory, digest)))]),
+  })
+  await unpackLayers(before.layers.map(stored), earlier)
+  const sources = layers.map((layer) => (before.layers.includes(layer) ? { ...layer, from: earlier } : stored(layer)))
+  await unpackLayers(sources, later)
+  const copy = join(later, 'app')
+  assert.equal(statSync(join(copy, 'lib/39')).nlink, 2)
+  utimesSync(join(copy, 'lib/39'), 2 ** 31, 2 ** 31)
+  await assert.rejects(unpackLayers(sources, await folderOf(t)), /has changed/)
+  for (const [path] of contents) assert.ok(readFileSync(join(copy, path)).equals(readFileSync(join(root, path))), path)
+  assert.deepEqual([readlinkSync(join(copy, 'bin/tool')), readdirSync(join(copy, 'empty'))], ['../lib/7', []])
+})
+
+test('no entry of a layer leaves its folder', async (t) => {
+  const link = (path: string, target: string): Entry => ({ type: 'link', path, target })
+  const file = (path: string, sizeBytes = 0): Entry => ({ type: 'file', path, sizeBytes, isExecutable: false })
+  const cases: Entry[][] = [
+    [file('../escaped')],
+    [file('/escaped')],
+    [file('large', 5 * 2 ** 30)],
+    [link('a', '..')],
+    [link('a', '/')],
+    [link('a', '.'), link('b', 'a/..')],
+    [link('a', '.'), link('a/b', '..')],
+  ]
+  for (const entries of cases) {
+    const parent = await folderOf(t)
+    const content = entries.map((entry) => {
+      const bytes = Buffer.from(`0000${JSON.stringify(entry)}`)
+      bytes.writeUInt32BE(bytes.length - 4)
+      return bytes
+    })
+    await assert.rejects(
+      unpackLayers([{ digest: 'a', from: () => Readable.from(content) }], parent),
+      /not allowed|more than|EEXIST/,
+    )
+    assert.deepEqual(readdirSync(parent), ['app', 'layers'])
+  }
+})
+
+test('caches are pruned by size and age', async (t) => {
+  const root = await folderOf(t, { 'small/size': '10', 'large/size': '101' })
+  mkdirSync(join(root, 'interrupted'))
+  await pruneCaches(root, Date.now(), 100)
+  assert.deepEqual(readdirSync(root), ['small'])
+  await pruneCaches(root, Date.now() + 15 * 86_400_000)
+  assert.deepEqual(readdirSync(root), [])
+})
+
+test('node_modules is kept only while nothing that decides it has changed', async (t) => {
+  const files = { 'package.json': '{}', 'package-lock.json': 'one', 'app.js': 'one' }
+  const inputsOf = async (changes: Record<string, string>) =>
+    installationInputs(await findSource(await folderOf(t, { ...files, ...changes })))
+  const first = await inputsOf({})
+  assert.ok(first)
+  assert.equal(await inputsOf({ 'app.js': 'two' }), first)
+  for (const changes of ['package-lock.json', '.npmrc', 'lib/package.json'].map((path) => ({ [path]: 'two' })))
+    assert.notEqual(await inputsOf(changes), first)
+  assert.equal(await inputsOf({ 'package.json': '{"scripts":{"postinstall":"node app.js"}}' }), undefined)
+})

@@ -2,9 +2,11 @@
 import { busyboxImage, NO_ENGINE, startEngine } from './support/engine.ts'
 import assert from 'node:assert/strict'
 import { mkdirSync, realpathSync, writeFileSync } from 'node:fs'
+import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { NEW_POSTGRES, RESTIC } from '../../scripts/parts.ts'
+import { familyOf } from '../../src/service/processes/linux-processes.ts'
 import { startCluster } from './support/cluster.ts'
 import { isLeftOut } from './support/left-out.ts'
 import { eventually, makeHome, p2pRunner } from './support/node-process.ts'
@@ -101,6 +103,38 @@ test('PostgreSQL in containers', { skip: NO_ENGINE || (missing && `needs ${missi
   const before = await contents('shop')
   const major = async () => (await inside('shop', 'psql -Atc "show server_version"')).slice(0, 2)
 
+  await t.test('a backup that fails halfway does not crash the server', async () => {
+    // A crash empties unlogged tables.
+    await inside('shop', 'psql -c "create unlogged table witness as select 1"')
+    const dump = 'touch /tmp/begun; (cat /dev/zero | while head -c 1000; do sleep 1; done) | cat'
+    await run(
+      'backups',
+      'set',
+      'shop',
+      '--to',
+      'node:coordinator-1',
+      '--dump',
+      dump,
+      '--load',
+      'cat',
+      '--cron',
+      '0 0 29 2 *',
+    )
+    const failed = assert.rejects(run('backups', 'run', 'shop'), /SIGKILL/)
+    await inside('shop', 'until [ -f /tmp/begun ]; do sleep 1; done')
+    const processes = await familyOf(cluster.nodes['coordinator-1']?.pid as number)
+    const isRestic = (pid: number) =>
+      readFile(`/proc/${pid}/comm`, 'utf8').then(
+        (name) => name === 'restic\n',
+        () => false,
+      )
+    for (const pid of processes) if (await isRestic(pid)) process.kill(pid, 'SIGKILL')
+    await failed
+    assert.equal(await inside('shop', 'psql -qAtc "table witness" -c "drop table witness"'), '1\n')
+    await run('backups', 'set', 'shop', '--to', 'node:coordinator-1', '--cron', '0 0 29 2 *')
+    await run('backups', 'run', 'shop')
+  })
+
   await t.test('a deploy of another major version is refused, with a command that converts the data', async () => {
     const refusal = await deploy('shop', 18).catch(String)
     const [, command = ''] =
@@ -124,6 +158,10 @@ test('PostgreSQL in containers', { skip: NO_ENGINE || (missing && `needs ${missi
     assert.doesNotMatch(upgraded, /old version's pg_dumpall/)
     await deploy('shop', 18)
     assert.deepEqual([await contents('shop'), await major()], [before, '18'])
+    await assert.rejects(
+      run('backups', 'restore', 'shop', '--yes'),
+      /files of PostgreSQL 15, but shop-db runs 18.*--into/,
+    )
   })
 
   await t.test('a copy and its log go into a service with another superuser and password', async () => {

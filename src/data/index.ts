@@ -3,6 +3,7 @@ export {
   BACKUPS_MAX,
   type BackupTask,
   type LogCursor,
+  type LogDamage,
   type LogSpan,
   MISSING_REMEDY,
   PRUNED_MAX,

@@ -257,7 +257,7 @@ echo "${ROWS}" | runuser -u postgres -- postgres --single ${APP.database}`
     await eventually(pieces, (after) => before.some((id) => !after.includes(id)))
   })
 
-  await t.test('refuses a damaged piece, and leaves the data alone', async () => {
+  await t.test('refuses a damaged piece, leaves the data alone, and ends the period before it', async () => {
     const packs = () => globSync(join(cluster.repository('db_wal'), 'data/*/*'))
     await untilCovered()
     const before = packs()
@@ -270,6 +270,13 @@ echo "${ROWS}" | runuser -u postgres -- postgres --single ${APP.database}`
     assert.notEqual(code, 0)
     assert.match(stderr, /The log cannot be read after \d{4}-\S+Z\. Restore to an earlier time with --at/)
     assert.equal(await readRows(), moments.at(-1)?.rows)
+    const lastReadable = /cannot be read after (\S+Z)/.exec(stderr)?.[1]
+    await until(({ log_problem: problem }) => /a part of it is damaged/.test(problem ?? ''))
+    await write(1)
+    await untilCovered()
+    await until(({ recoverable = [] }) =>
+      recoverable.every(({ from, to }) => from > (lastReadable ?? '') || to <= (lastReadable ?? '')),
+    )
   })
 
   await t.test('gives up the period when the log exceeds its limit, and begins again', async () => {

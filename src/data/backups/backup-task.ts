@@ -62,6 +62,10 @@ export type LogCursor = z.infer<typeof LOG_CURSOR>
 const LOG_SPAN = z.object({ chain: LOG_CHAIN, start: z.number(), end: z.number(), time: TIME })
 export type LogSpan = z.infer<typeof LOG_SPAN>
 
+/** A piece of the log that is listed but cannot be read: the time that the log reaches before it, and its own. */
+const LOG_DAMAGE = z.object({ after: TIME, until: TIME })
+export type LogDamage = z.infer<typeof LOG_DAMAGE>
+
 /** Keeps restic's command line short enough. */
 export const PRUNED_MAX = 1_000
 
@@ -168,7 +172,12 @@ export type TaskProgress = z.infer<typeof TASK_PROGRESS>
 export const TASK_EVENT = z.union([
   TASK_PROGRESS,
   z.object({ result: TASK_RESULT }),
-  z.object({ failure: TEXT, data: RESTORE_EFFECT.optional() }),
+  z.object({
+    failure: TEXT,
+    data: RESTORE_EFFECT.optional(),
+    is_missing: z.boolean().optional(),
+    log_damage: LOG_DAMAGE.optional(),
+  }),
 ])
 export type TaskEvent = z.infer<typeof TASK_EVENT>
 

@@ -23,6 +23,7 @@ import {
 import {
   type BackupTask,
   isConnectionFailure,
+  type LogDamage,
   type RepositoryAccess,
   type TaskEvent,
   type TaskOf,
@@ -33,7 +34,7 @@ import { DatabaseBackups } from './database-backups.ts'
 import { BackupRestorer, type BackupRestorerNeeds } from './backup-restorer.ts'
 import { copyFiles, type CopyFilesNeeds } from './copy-files.ts'
 import type { Destinations, OpenRepository } from './destinations.ts'
-import type { WriteChunk } from './repository.ts'
+import { failureKindOf, type WriteChunk } from './repository.ts'
 import { PostgresUpgrades } from './postgres-upgrade.ts'
 import { startRestic } from './restic-process.ts'
 import { checkRestore } from './restore-check.ts'
@@ -63,6 +64,7 @@ interface Claim {
 }
 
 interface Run {
+  logDamage?: LogDamage
   signal: AbortSignal
   progress: TaskProgress
   data?: RestoreEffect | undefined
@@ -114,7 +116,13 @@ export class NodeBackups {
         return { result: await this.#perform(task, run) }
       } catch (error) {
         const failure = cutReason(messageOf(signal.aborted ? signal.reason : error))
-        return { failure, ...(run.data && { data: run.data }) }
+        const isMissing = failureKindOf(error) === 'missing'
+        return {
+          failure,
+          ...(run.data && { data: run.data }),
+          ...(isMissing && { is_missing: true }),
+          ...(run.logDamage && { log_damage: run.logDamage }),
+        }
       } finally {
         this.#claims.delete(running)
         if (this.#running.get(key) === running) this.#running.delete(key)
@@ -343,7 +351,7 @@ export class NodeBackups {
       }
       enter(run, 'starting')
     }
-    const openOwnLog = async () => log && openLog(log.repository, task)
+    const openOwnLog = async () => log && openLog(log.repository, task, (damage) => (run.logDamage = damage))
     const isOtherService = task.repository.name !== task.directory
     const isIsolated = task.action === 'verify' || !task.without_isolation
     const restore = {

@@ -4,11 +4,11 @@ import { abortAfter, type Clock, MINUTE_MS, untilAborted } from '../../base/time
 import { TAR_BLOCK_BYTES } from '../../bundles/index.ts'
 import { LOG_CHAIN } from '../contract/service-backups.ts'
 import { encodeHeaders, TAR_TYPES } from '../directories/tar-format.ts'
-import { PRUNED_MAX, type TaskOf, type TaskResult } from './backup-task.ts'
+import { type LogDamage, PRUNED_MAX, type TaskOf, type TaskResult } from './backup-task.ts'
 import { expiredPieces, type LogPiece, nextPiece, piecesToReplay, spansOf } from './log-pieces.ts'
 import type { CopySource } from './postgres-copy.ts'
 import { CONNECTION } from './postgres-tools.ts'
-import type { Repository, WriteChunk } from './repository.ts'
+import { failureKindOf, type Repository, type WriteChunk } from './repository.ts'
 import { COMMON, factsOf, type ScriptRunner } from './service-script.ts'
 
 /*
@@ -292,6 +292,7 @@ export async function scanLog(repository: Repository, keep: TaskOf<'scan_log'>['
 export async function openLog(
   repository: Repository,
   { id: base, server, replay }: CopySource['task'],
+  onDamage: (damage: LogDamage) => void,
 ): ReturnType<CopySource['openLog']> {
   if (!server || !replay) return undefined
   const { from } = replay
@@ -302,6 +303,7 @@ export async function openLog(
       try {
         yield* repository.readFile(id, FILE)
       } catch (cause) {
+        if (failureKindOf(cause) === 'damaged') onDamage({ after: reached, until: time })
         const others = `Restore to an earlier time with --at, or backup ${base} alone by its ID`
         throw new Error(`The log cannot be read after ${reached}. ${others}. ${messageOf(cause)}`, { cause })
       }

@@ -110,6 +110,11 @@ class RepositoryError extends Error {
   }
 }
 
+/** Returns why restic failed, if that is known. */
+export function failureKindOf(error: unknown): RepositoryError['kind'] {
+  return error instanceof RepositoryError ? error.kind : undefined
+}
+
 /** Takes one chunk of a backup, and resolves when it no longer needs the chunk's memory. */
 export type WriteChunk = (chunk: Uint8Array) => Promise<void>
 

@@ -4,6 +4,7 @@ import type { Logger } from '../../../base/log.ts'
 import type { Random } from '../../../base/random.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import type { BackupOperation } from '../../../data/contract/service-backups.ts'
+import type { LogDamage } from '../../../data/index.ts'
 
 const RUNNING_MAX = 4
 const REMEMBERED_MAX = 8
@@ -15,6 +16,8 @@ export interface BackupWork {
   signal: AbortSignal
   /** Whether a restore is waiting for this operation, which then no longer waits for a lost node. */
   delaysRestore(): boolean
+  /** Called if a node finds a part of the log damaged. */
+  onLogDamage?: (damage: LogDamage) => void
   /** Set by work that had nothing to do. The state changes only together with the message. */
   isSkipped?: true
 }

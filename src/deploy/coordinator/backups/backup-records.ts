@@ -79,6 +79,8 @@ export interface LogEnd {
   checked: string
   /** For each physical copy after which the repository lacks a part of the log, the last time that it reaches. */
   reach?: Record<string, string> | undefined
+  /** Like `reach`, for a part that is listed but could not be read. Listing cannot tell whether that has changed. */
+  readable?: Record<string, string> | undefined
 }
 
 /** Holds the records in memory and in the cluster's store. A record is never changed in place. */

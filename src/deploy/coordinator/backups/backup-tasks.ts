@@ -39,6 +39,8 @@ type AgentCall = [method: string, params: object]
 /** Sends backup tasks to nodes, each with the least access to the repository that it needs. */
 export class BackupTasks {
   readonly #needs: BackupTasksNeeds
+  /** The repositories that the last task on them did not find. */
+  readonly #missing = new Set<string>()
 
   constructor(needs: BackupTasksNeeds) {
     this.#needs = needs
@@ -64,6 +66,10 @@ export class BackupTasks {
     throw new Error(
       `Secret ${secret} has no credentials. Write lines such as AWS_ACCESS_KEY_ID=… and AWS_SECRET_ACCESS_KEY=…`,
     )
+  }
+
+  isMissing(name: string, { to }: BackupSettings): boolean {
+    return this.#missing.has(placeOf({ name, to }))
   }
 
   /** @returns the node's result, with the repository's path if it is on a node */
@@ -113,7 +119,12 @@ export class BackupTasks {
     const resume: AgentCall | undefined = id === undefined ? undefined : ['resume_backup_task', { id }]
     for await (const item of this.#stream(nodeId, ['run_backup_task', { task, id }], resume, operation)) {
       const event = TASK_EVENT.parse(item)
-      if ('failure' in event) throw new Error(`On ${nodeId}: ${event.failure}`)
+      if ('repository' in task && 'result' in event) this.#missing.delete(placeOf(task.repository))
+      if ('failure' in event) {
+        if ('repository' in task && event.is_missing) this.#missing.add(placeOf(task.repository))
+        if (event.log_damage) operation.onLogDamage?.(event.log_damage)
+        throw new Error(`On ${nodeId}: ${event.failure}`)
+      }
       if ('result' in event) return event.result
       if (!isUpkeep) Object.assign(status, event)
     }
@@ -182,4 +193,8 @@ function accessFor(task: BackupTask): StoreAccess {
   if (task.action === 'prune' || task.action === 'forget' || (task.action === 'scan_log' && task.keep)) return 'full'
   const adds = task.action === 'backup' || task.action === 'store_log'
   return adds || (task.action === 'open' && task.if_missing === 'create') ? 'append' : 'read'
+}
+
+function placeOf({ to, name }: Pick<RepositoryAccess, 'to' | 'name'>): string {
+  return `${to} ${name}`
 }

@@ -269,7 +269,12 @@ export class ClusterBackups implements ServiceBackups {
 
   verify(name: string, by: string): BackupOperation {
     this.#newest(name)
-    return this.#start(name, 'verify', by, (operation) => this.#restores.verify(this.#newest(name), operation))
+    return this.#start(name, 'verify', by, (operation) => {
+      const part = this.#newest(name)
+      return this.#continuous.replaying(name, part.backup.server?.chain, operation, (work) =>
+        this.#restores.verify(part, work),
+      )
+    })
   }
 
   startAll({ names, action }: Parameters<ServiceBackups['startAll']>[0], by: string): Started {
@@ -299,6 +304,10 @@ export class ClusterBackups implements ServiceBackups {
       const message = await this.#maker.scan(name, this.#configured(name), nodeId, operation)
       await this.#continuous.flush(this.#directories().get(name), operation.signal)
       await this.#continuous.scan(name, nodeId, operation)
+      if (await this.#continuous.forgetDamage(name))
+        operation.status.notes.push(
+          'Warning: a part of the log was damaged, and a scan does not read it. The times after it are listed again, but restore only if you have repaired the repository',
+        )
       return message
     })
   }
@@ -351,7 +360,9 @@ export class ClusterBackups implements ServiceBackups {
         until === undefined ? until : replayFor(name, this.#recoverable(name, target), backup, until, isLatest)
       until = replay?.until
       const part = { name, record, backup, target, nodeId, replay }
-      copy = await this.#restores.stage(part, { is_held: isHeld, without_isolation: withoutIsolation }, operation)
+      copy = await this.#continuous.replaying(name, backup.server?.chain, operation, (work) =>
+        this.#restores.stage(part, { is_held: isHeld, without_isolation: withoutIsolation }, work),
+      )
       return `Backup ${id} ${copy === undefined ? 'waits for its services to stop' : 'is staged'}`
     })
     return failure ?? { copy, backup: { ...source, until }, notes }
@@ -454,7 +465,9 @@ export class ClusterBackups implements ServiceBackups {
     const { clock, artifacts } = this.#needs
     const record = this.#records.all.get(name)
     const lastGood = record?.backups[0]
-    const { shown, latest } = this.#recoverable(name, directory)
+    // A restore may still be tried, because the repository may be back.
+    const isMissing = record?.settings !== undefined && this.#tasks.isMissing(name, record.settings)
+    const { shown = [], latest } = isMissing ? {} : this.#recoverable(name, directory)
     const hasData = lastGood !== undefined || (directory?.hasData === true && !record?.isEmpty)
     const status: ServiceBackupStatus = {
       name,

@@ -6,13 +6,23 @@ import { spanText } from '../../../base/relative-time.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { type Clock, DAY_MS, isoTime, MINUTE_MS, untilAborted } from '../../../base/time.ts'
 import { destinationOf } from '../../../data/contract/service-backups.ts'
-import type { LogCursor, RepositoryAccess, TaskResult } from '../../../data/index.ts'
+import type { LogCursor, LogDamage, RepositoryAccess, TaskResult } from '../../../data/index.ts'
 import type { ConfiguredRecord } from './backup-maker.ts'
 import { newBackupWork, type BackupWork } from './backup-operations.ts'
 import type { BackupRecords, LogEnd } from './backup-records.ts'
 import type { BackupTasks } from './backup-tasks.ts'
 import type { DataDirectory } from './data-directories.ts'
-import { hasChains, isContinuous, latest, LOG_SUFFIX, logRepository, reachOf, retainedChains } from './log-periods.ts'
+import {
+  completedAt,
+  hasChains,
+  isAfter,
+  isContinuous,
+  latest,
+  LOG_SUFFIX,
+  logRepository,
+  reachOf,
+  retainedChains,
+} from './log-periods.ts'
 import { type Recoverable, recoverable, type RecoverableFacts } from './recoverable.ts'
 
 /** A lost machine costs the commits of this interval, and of the time that it takes to store a piece. */
@@ -196,6 +206,41 @@ export class ContinuousBackups {
       ...((hasNewHole || isCurrentCut) && { gap }),
       ...(isCurrentCut && { chain: undefined }),
     })
+  }
+
+  /** Runs work that replays a chain. If a part of it is damaged, the periods end before that part, and a new physical copy follows. */
+  async replaying<T>(
+    name: string,
+    chain: string | undefined,
+    operation: BackupWork,
+    work: (operation: BackupWork) => Promise<T>,
+  ): Promise<T> {
+    let damage: LogDamage | undefined
+    try {
+      return await work({ ...operation, onLogDamage: (found) => (damage = found) })
+    } finally {
+      if (damage && chain !== undefined) await this.#cut(name, chain, damage)
+    }
+  }
+
+  async #cut(name: string, chain: string, { after, until }: LogDamage): Promise<void> {
+    const [progress, known] = [this.#progressOf(name), this.#ends(name)[chain]]
+    const { bases = [] } = this.#chains(name).find((each) => each.chain === chain) ?? {}
+    const affected = bases.filter(({ time }) => isAfter(until, time))
+    if (!known) return
+    const readable = Object.fromEntries(affected.map((base) => [base.id, latest(completedAt(base), after)]))
+    progress.ends[chain] = { ...known, readable: { ...known.readable, ...readable } }
+    const isCurrentCut = this.#needs.records.all.get(name)?.log?.chain === chain && affected[0] === bases[0]
+    if (isCurrentCut) progress.attemptedMs = -Infinity
+    await this.#save(name, { gap: this.#gap('a part of it is damaged'), ...(isCurrentCut && { chain: undefined }) })
+  }
+
+  /** Offers the times after a damaged part again, because the user may have repaired the repository. @returns whether there were any */
+  async forgetDamage(name: string): Promise<boolean> {
+    const damaged = Object.entries(this.#ends(name)).filter(([, { readable }]) => readable)
+    for (const [chain, known] of damaged) this.#progressOf(name).ends[chain] = { ...known, readable: undefined }
+    if (damaged.length > 0) await this.#save(name)
+    return damaged.length > 0
   }
 
   /** Ends the chain, because the directory now has another history. Data that was set aside may bring the slot of an ended chain back. */

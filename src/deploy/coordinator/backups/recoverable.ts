@@ -48,7 +48,9 @@ export function recoverable({ record, ends, receiver, nowMs, openUntil }: Recove
   const isUsable = ({ id }: ServiceBackup): boolean => !unusable.has(id)
   const current = record.log?.chain
   const periods = retainedChains(record, ends, nowMs).flatMap(({ chain, bases }) => {
-    const { changed, checked, reach = {} } = ends[chain] ?? {}
+    const { changed, checked, reach: listed = {}, readable = {} } = ends[chain] ?? {}
+    const reach = { ...listed }
+    for (const [id, time] of Object.entries(readable)) if (isAfter(reach[id] ?? checked ?? time, time)) reach[id] = time
     const stored = chain === current ? (openUntil ?? checked) : checked
     const byEnd = Map.groupBy(bases.filter(isUsable), (base) => latest(completedAt(base), reach[base.id] ?? stored))
     return [...byEnd].map(([to, copies]): LogPeriod => {

@@ -50,7 +50,8 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
     if (task.action === 'prune' && node.isLocked) return { failure: 'It is locked' }
     const to = task.repository.to.replace(/\/$/, '')
     const ifMissing = task.action === 'open' ? task.if_missing : 'fail'
-    if (!node.repositories.has(to) && ifMissing === 'fail') return { failure: 'The repository is missing' }
+    if (!node.repositories.has(to) && ifMissing === 'fail')
+      return { failure: 'The repository is missing', is_missing: true }
     if (!node.repositories.has(to) && ifMissing === 'create') node.repositories.set(to, [])
     const backups = node.repositories.get(to) ?? []
     const result: TaskResult = { backups }
@@ -135,6 +136,19 @@ test('a known repository that is missing or empty is an error, until the user st
   node.repositories.clear()
   assert.match(await set({ new_repository: true }), /^succeeded[^]*no longer in the repository: 11111111/)
   assert.equal(listed(), '')
+})
+
+test('nothing is shown as recoverable while the repository is missing', async () => {
+  const { node, backups, set, run, scan } = leader()
+  await set()
+  await run()
+  const [stored = []] = node.repositories.values()
+  node.repositories.clear()
+  await scan()
+  assert.equal(backups.get('db').latest_recoverable, undefined)
+  node.repositories.set('/nas', stored)
+  await scan()
+  assert.equal(backups.get('db').latest_recoverable, stored[0]?.time)
 })
 
 test('no repository is created at an earlier destination, or for an existing key', async () => {

@@ -50,6 +50,14 @@ test('a physical copy does not extend a period whose log was not stored', () => 
   assert.deepEqual([baseFor(flushed, at(40)), baseFor(flushed, at(55))], [copy(10), copy(50)])
 })
 
+test('a damaged piece ends the period of the copies before it, although it is listed', () => {
+  const ends = { a: { ...until(50), readable: { 'copy 10': at(20) } } }
+  assert.deepEqual(ask([copy(40), copy(10)], ends).shown, [
+    { from: at(40), to: at(50) },
+    { from: at(10), to: at(20) },
+  ])
+})
+
 test('offers the files of another major version only to a service that runs it', () => {
   const [backups, ends] = [[copy(40, 'b', 18), files(35), copy(10)], { a: until(30), b: until(50) }]
   const upgraded = ask(backups, ends, { receiver: { name: 'db', majorVersion: 18 } })

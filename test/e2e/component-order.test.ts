@@ -21,7 +21,7 @@ const NODE = `
   artifact store, bundle folders, bundle folders, coordinator,
   tunnels, service, gossip, kept neighbours, log-shipper, path optimiser, path monitor,
   revocations, known coordinators, CA of the cluster, record, certificate record, tasks,
-  control plane, deploy-agent, program-agent, bundle mirror, gateway, machine-sampler, metrics-reporter`
+  control plane, deploy-agent, builds, program-agent, bundle mirror, gateway, machine-sampler, metrics-reporter`
 const API = 'revoked access tokens, sign-ins, http'
 
 const CONTROL_PLANE = `

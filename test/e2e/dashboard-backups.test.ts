@@ -94,7 +94,14 @@ test('the dashboard operates a project, and backs up and restores its volume', {
   assert.equal(await inside('cat "$UPLOADS/note"'), 'first\n')
 
   await page.getByRole('button', { name: 'Stop…' }).click()
-  await dialog.getByRole('button', { name: 'Stop', exact: true }).click()
+  // The action must wait for the rate limit, which the page's own refreshes can use up.
+  const refusal = await dialog.getByRole('button', { name: 'Stop', exact: true }).evaluate(async (button) => {
+    let status = 200
+    for (let sent = 0; sent < 500 && status === 200; sent++) status = (await fetch('/api/hosts')).status
+    button.click()
+    return status
+  })
+  assert.equal(refusal, 429)
   await page.getByRole('status').getByText('Stop succeeded').waitFor()
   assert.deepEqual(errors, [])
 })

@@ -30,6 +30,11 @@ interface RpcResponse<Result> {
   error?: { code: number; message: string; data?: unknown }
 }
 
+export const TOO_MANY_REQUESTS = 429
+
+/** Limits on waiting for the node's rate limit. A longer wait is shown as an error. */
+const RATE_LIMIT = { retriesMax: 10, waitSecondsMax: 2 }
+
 let bearer: string | undefined
 let onUnauthorized: () => void = () => {}
 
@@ -57,9 +62,8 @@ export async function call<Route extends ApiRoute>(
   if (bearer !== undefined) headers['authorization'] = `Bearer ${bearer}`
   if (init.body !== undefined) headers['content-type'] = 'application/json'
   if (init.bytes) headers['content-type'] = 'application/octet-stream'
-  let response: Response
-  try {
-    response = await fetch(path, {
+  const send = (): Promise<Response> =>
+    fetch(path, {
       method,
       headers,
       credentials: 'same-origin',
@@ -67,6 +71,10 @@ export async function call<Route extends ApiRoute>(
       ...(init.bytes && { body: init.bytes }),
       ...(init.signal && { signal: init.signal }),
     })
+  let response: Response
+  try {
+    // Queries have their own retries.
+    response = await (method === 'GET' || init.isLogin ? send() : sendWithinRateLimit(send))
   } catch (error) {
     if (init.signal?.aborted) throw error
     throw new ApiError(0, 'UNREACHABLE', 'Cannot reach the node. Check that it is running.')
@@ -80,6 +88,20 @@ export async function call<Route extends ApiRoute>(
     problem?.code ?? 'UNKNOWN',
     problem?.detail ?? `Request failed with HTTP ${response.status}`,
   )
+}
+
+/**
+ * Repeats a request that the rate limit refused, which is safe because it did not run. The page's own refreshes can use up the limit just
+ * before the user acts.
+ */
+async function sendWithinRateLimit(send: () => Promise<Response>): Promise<Response> {
+  for (let retries = 0; ; retries++) {
+    const response = await send()
+    const waitSeconds = Number(response.headers.get('retry-after') ?? Infinity)
+    const mayRetry = response.status === TOO_MANY_REQUESTS && waitSeconds <= RATE_LIMIT.waitSecondsMax
+    if (!mayRetry || retries === RATE_LIMIT.retriesMax) return response
+    await new Promise((resolve) => setTimeout(resolve, waitSeconds * 1000))
+  }
 }
 
 /**

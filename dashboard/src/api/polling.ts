@@ -1,6 +1,4 @@
-import { ApiError } from './http.ts'
-
-const TOO_MANY_REQUESTS = 429
+import { ApiError, TOO_MANY_REQUESTS } from './http.ts'
 
 /** Whether the node rejected the request permanently, as opposed to being busy, failing or unreachable. */
 export function isRejected(error: unknown): boolean {

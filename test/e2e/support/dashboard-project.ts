@@ -61,6 +61,7 @@ function directory(name: string, services: string[], hours: number[], format: Ba
     ...(good && {
       settings: { to: 's3:https://s3.example.org/backups' },
       last_good: good,
+      latest_recoverable: good.time,
       next_run: hoursAgo(-18.5),
       verification: { time: good.time, id: good.id, is_good: true, detail: 'The copy became healthy' },
     }),

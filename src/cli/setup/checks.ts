@@ -80,7 +80,7 @@ function installationProblem(machine: Machine): string | undefined {
   if (hasVault && typeof settings?.['node_id'] !== 'string')
     return `has a node's data in ${DATA_DIRECTORY}, but ${CONFIG_FILE} is missing, invalid or has no node_id. Repair that file, or move the data away`
   if (!hasVault && configText !== undefined && marker === undefined)
-    return `already has ${CONFIG_FILE}, perhaps for another cluster. Delete that file if the machine should start anew`
+    return `already has ${CONFIG_FILE}, perhaps for another cluster. Delete that file to set up the machine from scratch`
   return undefined
 }
 

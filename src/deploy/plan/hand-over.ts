@@ -34,7 +34,7 @@ export function handOver({
     placed += instances
     good += Math.min(instances, healthy.get(nodeId) ?? 0)
   }
-  // Otherwise both a temporary and a leaving instance would stand in for the same unhealthy one.
+  // Otherwise both a temporary and a leaving instance would count as the replacement of the same unhealthy instance.
   for (const [nodeId, instances] of temporary)
     good += Math.min(instances, Math.max(0, (healthy.get(nodeId) ?? 0) - (target.get(nodeId) ?? 0)))
   const retained = new Map<NodeId, number>()

@@ -22,7 +22,7 @@ export interface Recoverable {
   unusable: ReadonlyMap<string, string>
   /** Newest first. */
   periods: LogPeriod[]
-  /** Those of them that users are told about. */
+  /** The periods that are shown to users. */
   shown: Pick<LogPeriod, 'from' | 'to'>[]
   /** The most recent state, and the backup from which it is reached. */
   latest: { backup: ServiceBackup; time: string } | undefined

@@ -8,7 +8,7 @@ import { install, lockedPackages } from './install-program.ts'
 const root = resolve(import.meta.dirname, '..')
 
 /** Update this after each release (docs/internals/checklists/release.md). */
-export const PREVIOUS_RELEASE = { version: '3.5.0', commit: '32186a2b4b274e0f415dc22b850e24f082150c25' }
+export const PREVIOUS_RELEASE = { version: '3.6.0', commit: '1da65559646989e981c64b13f738ba55bffbca21' }
 /** The last release whose services stop with the node process. */
 export const RELEASE_WITHOUT_SHIM = { version: '3.4.0', commit: 'a50d66d806c68a33d7ed3143d410353634cc3bb7' }
 

@@ -8,6 +8,8 @@ export const RETRIES_IDEMPOTENT = 2
 
 /** Time allowed for a node's updated gossip record to reach all other nodes. */
 export const RECORD_MS_MAX = 1_000
+/** Time allowed instead while a node's record is known to be out of date. */
+export const LATE_RECORD_MS_MAX = 5_000
 
 /** Time for a node to stop its services and restart. */
 export const RESTART_MS_MAX = 15_000

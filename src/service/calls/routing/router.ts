@@ -72,13 +72,14 @@ interface RoutedCall {
   retries: number
   /** Whether this node has rejected the call. */
   avoidsHere: boolean
-  /** Nodes on which the call has failed. */
-  tried: Set<NodeId> | undefined
+  /** Nodes on which the call has failed, each with the version of the gossip record that led there. */
+  tried: Map<NodeId, number> | undefined
 }
 
 /** A node that did not run a call, and whether that node's gossip record advertises the method. */
 interface RefusingNode {
   nodeId: NodeId
+  recordVersion: number
   isAdvertised: boolean
 }
 
@@ -240,7 +241,7 @@ export class Router implements Caller, UnreadCaller, OwnCaller {
       return
     }
     if (!call.tried) route.budget.deposit()
-    const { nodeId, breaker } = candidate
+    const { nodeId, recordVersion, breaker } = candidate
     const ended: Reply = {
       resolve: (value) => {
         breaker.succeeded(clock.nowMs())
@@ -248,7 +249,7 @@ export class Router implements Caller, UnreadCaller, OwnCaller {
       },
       reject: (error) => {
         breaker.failed(error, clock.nowMs())
-        void this.#retry(call, { nodeId, isAdvertised: route.isAdvertised }, route.isIdempotent, error)
+        void this.#retry(call, { nodeId, recordVersion, isAdvertised: route.isAdvertised }, route.isIdempotent, error)
       },
     }
     const reply = spanId === undefined ? ended : watchedReply(ended, this.#spanOf(call, spanId, nodeId))
@@ -282,7 +283,7 @@ export class Router implements Caller, UnreadCaller, OwnCaller {
     error: unknown,
   ): Promise<void> {
     if (failedOn === undefined) call.avoidsHere = neverRan(error)
-    else call.tried = (call.tried ?? new Set<NodeId>()).add(failedOn.nodeId)
+    else call.tried = (call.tried ?? new Map<NodeId, number>()).set(failedOn.nodeId, failedOn.recordVersion)
     const hasOther = this.#routes.hasOther(call)
     if (neverRan(error) && (hasOther || this.#isAwaitedHere(call)) && call.elsewhere < ELSEWHERE_MAX - 1) {
       call.elsewhere++
@@ -319,7 +320,7 @@ export class Router implements Caller, UnreadCaller, OwnCaller {
     call.elsewhere++
     const isHere = (): boolean =>
       this.#mayRunHere(target) && (local.find(method) !== undefined || expected.has(serviceOf(method)))
-    if (!isLast && (await this.#routes.hasOtherSoon(call, request.deadlineMs, isHere))) {
+    if (!isLast && (await this.#routes.hasOtherSoon(call, request.deadlineMs, isHere, hasLeft(error)))) {
       call.avoidsHere = false
       this.#run(call)
     } else this.#retryAfterRestart(call, error)

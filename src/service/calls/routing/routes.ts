@@ -4,13 +4,13 @@ import type { NodeId, NodeIdentity } from '../../../base/identity.ts'
 import { isOnline, type Member, type Membership, type NodeRecord } from '../../../base/member.ts'
 import type { Peers } from '../../../base/peer.ts'
 import { type Random, randomInt } from '../../../base/random.ts'
-import type { Clock } from '../../../base/time.ts'
+import type { Clock, Timer } from '../../../base/time.ts'
 import type { ServiceDescription, ServiceDirectory } from '../../definition/descriptor.ts'
 import { type CallTarget, parseMethodName, type PeerRpc } from '../../../rpc/index.ts'
 import { CircuitBreaker } from './circuit-breaker.ts'
 import { isCallable, instanceRank } from './instance-rank.ts'
 import { malformedMethod, unknownMethod } from '../../definition/missing-method.ts'
-import { RECORD_MS_MAX, RESTART_MS_MAX } from './resilience.ts'
+import { LATE_RECORD_MS_MAX, RECORD_MS_MAX, RESTART_MS_MAX } from './resilience.ts'
 import { RetryBudget } from './retry-budget.ts'
 
 const NODES_SHOWN_MAX = 20
@@ -29,6 +29,7 @@ export interface RoutesNeeds {
 /** An instance of a service on another node. */
 export interface Candidate {
   readonly nodeId: NodeId
+  readonly recordVersion: number
   readonly breaker: CircuitBreaker
 }
 
@@ -45,8 +46,8 @@ export interface Route {
 interface Attempted {
   readonly method: string
   readonly target: CallTarget
-  /** Nodes on which the call has failed. */
-  readonly tried: ReadonlySet<NodeId> | undefined
+  /** Nodes on which the call has failed, each with the version of the gossip record that led there. */
+  readonly tried: ReadonlyMap<NodeId, number> | undefined
 }
 
 /** Finds the instances that can run a call and picks one, or explains why none is available. */
@@ -131,24 +132,32 @@ export class Routes {
 
   /** Whether there is an untried node that can run the call. */
   hasOther(call: Attempted): boolean {
-    return this.ifAny(call)?.candidates.some(({ nodeId }) => !call.tried?.has(nodeId)) ?? false
+    return this.ifAny(call)?.candidates.some((candidate) => isUntried(candidate, call)) ?? false
   }
 
   /**
    * Waits for an untried node that can run the call. When a service moves, the old node may stop the service shortly before the new node's
    * gossip record arrives.
    * @param isHere whether this node can run the call now
+   * @param hasLeft whether a node has said that it lacks the service. Gossip is late for as long as it contradicts that
    */
-  hasOtherSoon(call: Attempted, deadlineMs: number, isHere: () => boolean): Promise<boolean> {
+  hasOtherSoon(call: Attempted, deadlineMs: number, isHere: () => boolean, hasLeft: boolean): Promise<boolean> {
     const { clock, membership } = this.#needs
     const { promise, resolve } = Promise.withResolvers<boolean>()
     const hasOther = (): boolean => isHere() || this.hasOther(call)
+    const giveUpAfter = (waitMs: number): Timer =>
+      clock.after(Math.max(0, Math.min(waitMs, deadlineMs - clock.nowMs())), () => resolve(hasOther()))
+    let isLate = hasLeft && this.ifAny(call) !== undefined
+    let limit = giveUpAfter(isLate ? LATE_RECORD_MS_MAX : RECORD_MS_MAX)
     const look = (): void => {
       if (hasOther()) resolve(true)
+      else if (isLate && !this.ifAny(call)) {
+        isLate = false
+        limit.cancel()
+        limit = giveUpAfter(RECORD_MS_MAX)
+      }
     }
     const unsubscribe = membership.onChange(look)
-    const waitMs = Math.max(0, Math.min(RECORD_MS_MAX, deadlineMs - clock.nowMs()))
-    const limit = clock.after(waitMs, () => resolve(hasOther()))
     look()
     return promise.finally(() => {
       unsubscribe()
@@ -176,16 +185,19 @@ export class Routes {
     else this.#known.set(target, new Map([[method, route]]))
   }
 
-  #candidate({ nodeId, services }: NodeRecord, { service, method }: { service: string; method: string }): Candidate {
+  #candidate(
+    { nodeId, recordVersion, services }: NodeRecord,
+    { service, method }: { service: string; method: string },
+  ): Candidate {
     const advertised = services.find(({ name }) => name === service)
     // Callers can pass any name. To bound memory, store no breaker for an unknown service, and share one breaker among unadvertised methods.
-    if (!advertised) return { nodeId, breaker: new CircuitBreaker() }
+    if (!advertised) return { nodeId, recordVersion, breaker: new CircuitBreaker() }
     const key = advertised.methods.includes(method) ? `${service}/${method}` : service
     let breakers = this.#breakers.get(nodeId)
     if (!breakers) this.#breakers.set(nodeId, (breakers = new Map<string, CircuitBreaker>()))
     let breaker = breakers.get(key)
     if (!breaker) breakers.set(key, (breaker = new CircuitBreaker()))
-    return { nodeId, breaker }
+    return { nodeId, recordVersion, breaker }
   }
 
   /** Returns the retry budget of a service. */
@@ -199,19 +211,19 @@ export class Routes {
   }
 
   /** Picks two instances, one by round-robin and one at random. Returns whichever has fewer in-flight calls from this node. */
-  choose({ candidates }: Route, { method, tried }: Attempted): Candidate {
+  choose({ candidates }: Route, call: Attempted): Candidate {
     const first = this.#rotation++ % candidates.length
     const step = candidates.length > 2 ? 1 + randomInt(this.#needs.random, candidates.length - 1) : 1
     const second = (first + step) % candidates.length
     const better = this.#lessBusy(candidates[first] as Candidate, candidates[second] as Candidate)
-    const isNew = !tried?.has(better.nodeId)
+    const isNew = isUntried(better, call)
     if (isNew && better.breaker.isClosed) return better
     const nowMs = this.#needs.clock.nowMs()
     if (isNew && better.breaker.admits(nowMs)) return better
-    const left = candidates.filter(({ nodeId }) => !tried?.has(nodeId))
+    const left = candidates.filter((candidate) => isUntried(candidate, call))
     const found = (left.length > 0 ? left : candidates).find(({ breaker }) => breaker.admits(nowMs))
     if (found) return found
-    throw circuitOpen(method, candidates, nowMs)
+    throw circuitOpen(call.method, candidates, nowMs)
   }
 
   #lessBusy(first: Candidate, second: Candidate): Candidate {
@@ -340,6 +352,11 @@ export class Routes {
         methods.filter(({ isPublic }) => isPublic).map(({ service, name }) => `${service}/${name}`),
       )
   }
+}
+
+/** A node that has published another record since it failed the call counts as untried, because the service may have returned to it. */
+function isUntried({ nodeId, recordVersion }: Candidate, { tried }: Attempted): boolean {
+  return tried?.get(nodeId) !== recordVersion
 }
 
 function bestOf(members: readonly Member[], service: string): Member[] {

@@ -62,7 +62,7 @@ export class StubMembership implements DiallableMembership {
       nodeId,
       role,
       cluster,
-      recordVersion: 1,
+      recordVersion: (this.#members.get(nodeId)?.record.recordVersion ?? 0) + 1,
       softwareVersion: '3.0.0',
       addresses: ['127.0.0.1:1'],
       services,

@@ -4,7 +4,7 @@ import { RpcError, TransportError } from '../../../../../src/base/errors.ts'
 import type { ServiceRecord } from '../../../../../src/base/member.ts'
 import { CircuitBreaker } from '../../../../../src/service/calls/routing/circuit-breaker.ts'
 import { defineService, method, type MethodCall, type ServiceDefinition } from '../../../../../src/service/index.ts'
-import { isTransient, neverRan } from '../../../../../src/service/calls/routing/resilience.ts'
+import { isTransient, LATE_RECORD_MS_MAX, neverRan } from '../../../../../src/service/calls/routing/resilience.ts'
 import { RetryBudget } from '../../../../../src/service/calls/routing/retry-budget.ts'
 import { ManualClock } from '../../../../support/manual-clock.ts'
 import { MemoryNetwork } from '../../support/memory-peers.ts'
@@ -152,7 +152,7 @@ async function within<T>(clock: ManualClock, answer: Promise<T>): Promise<T> {
   const state = { isSettled: false }
   const settled = answer.finally(() => (state.isSettled = true))
   settled.catch(() => {})
-  for (let i = 0; i < 1_000 && !state.isSettled; i++) {
+  for (let i = 0; i < LATE_RECORD_MS_MAX && !state.isSettled; i++) {
     await turn()
     if (!state.isSettled) clock.advance(1)
   }

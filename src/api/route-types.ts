@@ -162,6 +162,9 @@ export interface RouteSchemas {
   'POST /api/deployments/{service}/hosts': { body: typeof deployIn.ROUTE_SERVICE_BODY; response: typeof OPERATION }
   'POST /api/deployments/{service}/scale': { body: typeof deployIn.SCALE_DEPLOYMENT_BODY; response: typeof ROLLOUT }
   'POST /api/deployments/{service}/move': { body: typeof MOVE_REQUEST; response: typeof DEPLOYMENT_STATUS }
+  'GET /api/default-backups': { response: typeof backups.DEFAULT_BACKUPS }
+  'PUT /api/default-backups': { body: typeof backups.SET_DEFAULT_BACKUPS; response: typeof backups.DEFAULT_BACKUPS }
+  'DELETE /api/default-backups': { response: typeof backups.DEFAULT_BACKUPS }
   'GET /api/backups': { response: typeof backups.SERVICE_BACKUP_LIST }
   'PUT /api/backups': { body: typeof backups.CHANGE_BACKUPS; response: typeof backups.STARTED_BACKUPS }
   'POST /api/backups': { body: typeof backups.START_BACKUPS; response: typeof backups.STARTED_BACKUPS }

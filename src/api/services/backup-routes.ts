@@ -6,11 +6,13 @@ import {
   BACKUP_KEY,
   BACKUP_OPERATION,
   CHANGE_BACKUPS,
+  DEFAULT_BACKUPS,
   RESTORE_BACKUP,
   SCAN_BACKUPS,
   SERVICE_BACKUP_DETAILS,
   SERVICE_BACKUP_LIST,
   SET_BACKUPS,
+  SET_DEFAULT_BACKUPS,
   START_BACKUPS,
   STARTED_BACKUPS,
 } from '../../data/contract/service-backups.ts'
@@ -23,6 +25,7 @@ import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
 
 const ONE = { tags: ['deployments'], params: z.object({ name: SERVICE_NAME }) }
+const DEFAULT = { tags: ONE.tags, response: responses({ 200: DEFAULT_BACKUPS }) }
 const STARTS = {
   ...ONE,
   description: 'The operation continues in the background. `GET /api/backups/{name}` has its progress and result.',
@@ -43,6 +46,32 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: SERVICE_BACKUP_LIST }),
     },
     handler: async () => ({ directories: api().list() }),
+  })
+  app.route({
+    method: 'GET',
+    url: '/api/default-backups',
+    schema: { ...DEFAULT, operationId: 'getDefaultBackups', summary: 'Get how new databases are backed up' },
+    handler: async () => api().getDefault(),
+  })
+  app.route({
+    method: 'PUT',
+    url: '/api/default-backups',
+    schema: {
+      ...DEFAULT,
+      operationId: 'setDefaultBackups',
+      summary: 'Check a destination, and back up every new database there',
+      body: SET_DEFAULT_BACKUPS,
+    },
+    handler: async (request) => {
+      request.actNote = `to ${request.body.settings.to}`
+      return api().setDefault(request.body.settings, principalLabel(request.caller))
+    },
+  })
+  app.route({
+    method: 'DELETE',
+    url: '/api/default-backups',
+    schema: { ...DEFAULT, operationId: 'clearDefaultBackups', summary: 'Give new databases no backups' },
+    handler: async ({ caller }) => api().setDefault(undefined, principalLabel(caller)),
   })
   app.route({
     method: 'GET',

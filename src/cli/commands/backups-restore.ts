@@ -39,7 +39,7 @@ async function restore(cli: CliContext, name: string, id: string | undefined, fl
   const targets = into === undefined ? [] : await findDirectories(session, into)
   // The repository may have newer backups than a restored coordinator knows of.
   for (const source of await findDirectories(session, name)) {
-    if (!source.last_good && !(source.has_data && source.settings)) continue
+    if (!source.last_good && !source.is_default && !(source.has_data && source.settings)) continue
     const target = targets.find((each) => each.restore_node === undefined)
     const body = { node: node ?? (source.restore_node === undefined ? undefined : target?.node_id) }
     const scan = await session.call('POST /api/backups/{name}/scan', { params: { name: source.name }, body })

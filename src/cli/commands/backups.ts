@@ -13,10 +13,12 @@ import { plain } from '../output/style.ts'
 import { backupDirectories, findDirectories } from '../session/backup-directories.ts'
 import { connect, type Session } from '../session/connect.ts'
 import { followBackup } from '../session/follow/follow-backup.ts'
+import { registerDefault, scheduleOf, withSchedule } from './backups-default.ts'
 import { registerRestore } from './backups-restore.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   listCommand(command).action(wrap(list))
+  registerDefault(command, wrap)
   setCommand(command).action(wrap(set))
   named(command, 'unset', 'End the schedule, and keep the backups and their key').action(wrap(unset))
   runCommand(command).action(wrap(startNow('run')))
@@ -33,6 +35,7 @@ A name is a service or a project. These are backups of the data of services; for
 coordinator's own state, see "p2p storage". The nodes need restic 0.14 or later.
 
 Examples:
+  p2p backups default --to node:office
   p2p backups set postgres --to node:office
   p2p backups set shop --to s3:https://s3.example.com/backups --credentials backups/s3
   p2p backups run postgres
@@ -52,12 +55,7 @@ const runCommand = (command: Command) => startCommand(command, 'run', 'Make a ba
 const keyCommand = (command: Command) =>
   withOutput(named(command, 'key', 'Print the repository and its password, for restic'))
 const setCommand = (command: Command) =>
-  named(command, 'set', 'Schedule backups, replacing all earlier settings')
-    .option('--to <destination>', "node:NAME, a directory on the service's node, or a restic URL")
-    .option('--credentials <secret>', "secret with the destination's credentials, as NAME=VALUE lines")
-    .option('--cron <schedule>', 'when to back up (default: "0 3 * * *")')
-    .option('--time-zone <name>', 'time zone of the schedule (default: UTC)')
-    .option('--keep <policy>', 'a number of backups, or periods (default: 7d,4w,6m)')
+  withSchedule(named(command, 'set', 'Schedule backups, replacing all earlier settings'))
     .option('--dump <command>', 'shell command that prints the data')
     .option('--load <command>', 'shell command that reads what --dump printed')
     .option('--continuous', "also store PostgreSQL's write-ahead log, for restores to any time")
@@ -167,17 +165,9 @@ function stateText({
 
 /** `p2p backups set NAME` */
 async function set(cli: CliContext, name: string, flags: FlagsOf<typeof setCommand>): Promise<number> {
-  const { to, cron, timeZone, keep, dump, load, files, live, verify, credentials, keySecret } = flags
-  if (to === undefined)
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      'The destination is missing. Add --to with node:NAME, a directory or a restic URL',
-    )
+  const { dump, load, files, live, verify, keySecret } = flags
   const settings: BackupSettings = {
-    to,
-    cron,
-    'time-zone': timeZone,
-    keep: /^\d+$/.test(keep ?? '') ? Number(keep) : keep,
+    ...scheduleOf(flags),
     dump,
     load,
     files,
@@ -185,7 +175,6 @@ async function set(cli: CliContext, name: string, flags: FlagsOf<typeof setComma
     logical: flags.logical,
     continuous: flags.continuous,
     verify,
-    credentials,
   }
   const session = await connect(cli, flags)
   let directories = await findDirectories(session, name)
@@ -266,7 +255,11 @@ function startNow(action: 'run' | 'verify') {
 /** `p2p backups key NAME`. The JSON is one key, or a list of keys if the name stands for several directories. */
 async function key(cli: CliContext, name: string, flags: FlagsOf<typeof keyCommand>): Promise<void> {
   const session = await connect(cli, flags)
-  const directories = await select(session, name, (each) => each.last_good ?? (each.has_data && each.settings))
+  const directories = await select(
+    session,
+    name,
+    (each) => each.last_good ?? each.is_default ?? (each.has_data && each.settings),
+  )
   const keys = await Promise.all(
     directories.map(async ({ name: each }) => ({
       name: each,

@@ -44,7 +44,7 @@ async function exportFile(cli: CliContext, names: string[], flags: FlagsOf<typeo
   const { hosts } = await session.call('GET /api/hosts')
   const directories = await backupDirectories(session)
   const backupOf = (service: string) => {
-    const scheduled = directories.filter((each) => each.settings && each.services.includes(service))
+    const scheduled = directories.filter((each) => each.settings && !each.is_default && each.services.includes(service))
     const { settings } = scheduled.find(({ name }) => name === service) ?? scheduled[0] ?? {}
     return settings && { backup: { ...settings, credentials: settings.credentials && `/${settings.credentials}` } }
   }

@@ -5,7 +5,7 @@ import type { FlagsOf, withChange } from '../options.ts'
 import { routeEach } from '../older-coordinators/service-hosts.ts'
 import { unlessMissing } from '../older-coordinators/unless-missing.ts'
 import { plain } from '../output/style.ts'
-import { mentionMissingBackups } from '../session/backup-directories.ts'
+import { reportNewBackups } from '../session/backup-directories.ts'
 import type { Session } from '../session/connect.ts'
 import { PREPARATION_MS_MAX } from '../session/deployment-path.ts'
 import { followOperation } from '../session/follow/follow-operation.ts'
@@ -36,7 +36,7 @@ export async function applyDeploy(
   const exitCode = await reportRollout(cli, session, rollout, flags)
   if (isJob) return exitCode || reportOnce(cli, session, service, flags)
   if (exitCode === 0 && rollout.from_version === undefined && !flags.detach)
-    await mentionMissingBackups(cli, session, service)
+    await reportNewBackups(cli, session, service)
   if (exitCode === INTERRUPTED && routing?.operation) return exitCode
   const hostsCode = await reportHosts(cli, session, service, routing, exitCode === 0 ? undefined : rollout)
   return exitCode || hostsCode

@@ -23,7 +23,7 @@ export async function backupChanges(session: Session, members: readonly Member[]
   const directories = await backupDirectories(session)
   const changes = members
     .filter(({ name, backup }) => backup && !directories.some(({ services }) => services.includes(name)))
-    .map(({ name, backup }): BackupChange => ({ name, settings: backup, isDeployed: false }))
+    .map(({ name, backup }): BackupChange => ({ name, settings: backup || undefined, isDeployed: false }))
   for (const directory of directories) {
     const users = members.filter(({ name }) => directory.services.includes(name))
     const settings = settingsOfDirectory(

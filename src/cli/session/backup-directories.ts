@@ -3,6 +3,7 @@ import type { ServiceBackupStatus } from '../../data/contract/service-backups.ts
 import type { CliContext } from '../context.ts'
 import { plain } from '../output/style.ts'
 import type { Session } from './connect.ts'
+import { followBackup } from './follow/follow-backup.ts'
 
 /** Lists all data directories with the state of their backups. */
 export async function backupDirectories(session: Session): Promise<ServiceBackupStatus[]> {
@@ -29,16 +30,21 @@ export async function findDirectories(session: Session, name: string): Promise<S
 }
 
 /**
- * Mentions data without backups after the first deploy of a service or volume. Never rejects, because the deploy has succeeded.
+ * After the first deploy of a service or volume, reports the default backups that it has begun, and the data without backups. Never rejects, because the deploy has succeeded.
  * @param withVolumes the services that mount volumes, which count even while they are empty
  */
-export async function mentionMissingBackups(
+export async function reportNewBackups(
   cli: CliContext,
   session: Session,
   name: string,
   withVolumes: readonly string[] = [],
 ): Promise<void> {
   const directories = await findDirectories(session, name).catch(() => [])
+  for (const { name: each, is_default: isDefault, operations, last_good: good } of directories) {
+    const opening = operations.find(({ kind }) => kind === 'set')
+    if (isDefault && opening && (opening.state !== 'succeeded' || !good))
+      await followBackup(cli, session, each, opening).catch(() => {})
+  }
   const covered = new Set(directories.flatMap(({ settings, services }) => (settings ? services : [])))
   // A service's own directory stays empty if its volumes are in another one.
   const expectsData = ({ name: directory, services }: ServiceBackupStatus): boolean =>

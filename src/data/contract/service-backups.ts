@@ -55,6 +55,16 @@ export const BACKUP_SETTINGS = z.strictObject({
 })
 export type BackupSettings = z.infer<typeof BACKUP_SETTINGS>
 
+/** What new databases get. The method depends on the database. */
+const DEFAULT_SETTINGS = BACKUP_SETTINGS.pick({
+  to: true,
+  credentials: true,
+  cron: true,
+  'time-zone': true,
+  keep: true,
+})
+export type DefaultSettings = z.infer<typeof DEFAULT_SETTINGS>
+
 export const BACKUP_DEFAULTS = { cron: '0 3 * * *', 'time-zone': 'UTC', keep: '7d,4w,6m' } as const
 
 /** Returns why the settings contradict each other, if they do. */
@@ -190,6 +200,7 @@ export const SERVICE_BACKUP_STATUS = z
     format: describe(BACKUP_FORMAT, 'What the next backup will hold'),
     settings: describe(BACKUP_SETTINGS.optional(), 'Absent if no backups are scheduled'),
     is_from_file: describe(z.literal(true).optional(), "Set if the settings come from a project's file"),
+    is_default: describe(z.literal(true).optional(), 'Set if the settings come from the default for new databases'),
     left_out: describe(z.array(z.string()).optional(), 'What the services can write but the backups do not hold'),
     advice: describe(z.string().optional(), 'Why the backups are not made in the best way, and how to change that'),
     last_good: SERVICE_BACKUP.optional(),
@@ -235,6 +246,16 @@ export const SET_BACKUPS = z.strictObject({
   new_repository: describe(z.boolean().optional(), 'Starts again if the known repository is missing or empty'),
   dry_run: describe(z.boolean().optional(), 'Checks the node and the destination, and changes nothing'),
   is_from_file: z.boolean().optional(),
+})
+
+export const SET_DEFAULT_BACKUPS = z.strictObject({ settings: DEFAULT_SETTINGS })
+export const DEFAULT_BACKUPS = z.object({
+  settings: describe(DEFAULT_SETTINGS.optional(), 'Absent if new databases get no backups'),
+  unscheduled: describe(
+    z.array(z.object({ name: z.string(), database: z.enum(DATABASES) })),
+    'The data directories of existing databases without backups, which the default does not change',
+  ),
+  notes: describe(z.array(z.string()), 'Warnings from the check of a new destination'),
 })
 
 export const SCAN_BACKUPS = z.strictObject({
@@ -300,4 +321,7 @@ export interface ServiceBackups {
   changeAll(request: z.infer<typeof CHANGE_BACKUPS>, by: string): Promise<z.infer<typeof STARTED_BACKUPS>>
   startAll(request: z.infer<typeof START_BACKUPS>, by: string): z.infer<typeof STARTED_BACKUPS>
   key(name: string): z.infer<typeof BACKUP_KEY>
+  getDefault(): z.infer<typeof DEFAULT_BACKUPS>
+  /** Checks the destination first. Without settings, it clears the default. No existing schedule changes. */
+  setDefault(settings: DefaultSettings | undefined, by: string): Promise<z.infer<typeof DEFAULT_BACKUPS>>
 }

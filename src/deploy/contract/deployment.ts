@@ -66,6 +66,8 @@ export interface DeployRequest extends Internal<typeof schemas.DEPLOY_REQUEST> {
   isComplete?: boolean
   /** Whether the caller may grant privileges. */
   isAdmin?: boolean
+  /** Set if the project's file decides the service's backups. */
+  skipsDefaultBackups?: boolean
   /** Set if the request returns to an earlier revision of a project. Its version may then be older, and its release command does not run. */
   rollback?: { secretVersions: Readonly<Record<string, number>>; isStopped: boolean }
 }

@@ -29,8 +29,11 @@ const WANTED_SERVICE = z.strictObject({
   ),
   hosts: z.array(WANTED_HOST).max(64).optional(),
   backup: describe(
-    BACKUP_SETTINGS.nullable().optional(),
-    'The backups of its data. Null ends a schedule that an earlier request set. Ignored with a warning unless the caller is an admin',
+    z
+      .union([BACKUP_SETTINGS, z.literal(false)])
+      .nullable()
+      .optional(),
+    'The backups of its data. Null ends a schedule that an earlier request set, and false also declines the default for new databases. Only an admin may set or end a schedule; anyone else gets a warning',
   ),
   definition: describe(
     z.string().max(65_536).optional(),

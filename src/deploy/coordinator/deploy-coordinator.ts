@@ -11,6 +11,7 @@ import type { Clock, Timer } from '../../base/time.ts'
 import type { Caller, ServiceDefinition } from '../../service/index.ts'
 import { fixedPorts } from '../../bundles/index.ts'
 import { ClusterBackups } from './backups/cluster-backups.ts'
+import type { DefaultBackups } from './backups/default-backups.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { Orchestrator } from '../contract/orchestrator.ts'
 import type { Drains, Operations, OperationStatus, ServiceRoutes } from '../contract/operation.ts'
@@ -164,6 +165,7 @@ export function createDeployCoordinator(
     isReserved,
     isBackupSecret: (name): boolean => serviceBackups.usesSecret(name),
     restoreAdvice: (service): string[] => serviceBackups.restoreAdvice(service),
+    defaultBackups: (): DefaultBackups => serviceBackups.defaults,
     releaseBackups: (service, isPruned): Promise<void> => serviceBackups.release(service, isPruned),
     versionsKept,
   })

@@ -9,6 +9,7 @@ import { asFileKey, asFlag, type SettingText } from '../contract/setting-text.ts
 import { changeTo, deploymentOf, type PlanNode, type ServicePlan } from '../plan/index.ts'
 import { usesDataOn } from '../plan/move.ts'
 import type { SecretStore } from '../secrets/secret-store.ts'
+import type { DefaultBackups } from './backups/default-backups.ts'
 import type { CallerLedger } from './caller-ledger.ts'
 import type { DesiredState } from './desired-state.ts'
 import { type ContractOfBundle, KnownContracts } from './known-contracts.ts'
@@ -32,6 +33,7 @@ export interface DeploymentPreviewNeeds {
   isBackupSecret: (name: string) => boolean
   /** Says how to restore the backups of a service whose data is unavailable. */
   restoreAdvice: (service: string) => string[]
+  defaultBackups: () => Pick<DefaultBackups, 'notes' | 'schedule'>
 }
 
 /** The state in which a service of a project is planned: that after the services before it have been deployed. */
@@ -100,7 +102,9 @@ export class DeploymentPreview {
     const data = plan
       ? this.#dataAdvice(plan)
       : leftBehind(preview, state.dataLeftOn(request.service), request.isComplete ? asFileKey : asFlag)
-    return { ...prepared, preview: { ...preview, warnings: [...preview.warnings, ...lost, ...data] } }
+    const backups = preview.refusals.length > 0 ? [] : this.#needs.defaultBackups().notes({ ...prepared, request })
+    const notes = backups.length > 0 && { notes: [...(preview.notes ?? []), ...backups] }
+    return { ...prepared, preview: { ...preview, ...notes, warnings: [...preview.warnings, ...lost, ...data] } }
   }
 
   /** A node that has not been seen since the coordinator started has at least the features with which it ran the service. */

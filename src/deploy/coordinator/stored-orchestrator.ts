@@ -169,6 +169,7 @@ export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData
     return this.#serialise(async () => {
       const { preview, deployment } = this.#preview.prepare(request, by, contracts)
       refuse(preview)
+      await this.#needs.defaultBackups().schedule({ request, deployment, preview })
       const isNew = startsRelease(this.#needs.state.plan(request.service), deployment)
       const status = await this.#change(deployment, {
         release: request.rollback ? 'skip' : isNew ? 'run' : undefined,

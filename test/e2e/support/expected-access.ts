@@ -282,7 +282,12 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
   [
     'list service backups',
     VIEWERS,
-    ['GET /api/backups', 'GET /api/backups/{name}', 'GET /api/backups/{name}/restore-points'],
+    [
+      'GET /api/backups',
+      'GET /api/default-backups',
+      'GET /api/backups/{name}',
+      'GET /api/backups/{name}/restore-points',
+    ],
   ],
   [
     'make or test a service backup',
@@ -294,6 +299,8 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     ADMINS,
     [
       'PUT /api/backups',
+      'PUT /api/default-backups',
+      'DELETE /api/default-backups',
       'POST /api/data/upgrades',
       'POST /api/restores',
       'POST /api/restores/plan',

@@ -265,6 +265,12 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
     status: 202,
   }),
   'POST /api/backups/{name}/key': () => ({ path: '/api/backups/shop/key', init: { method: 'POST' } }),
+  'GET /api/default-backups': () => ({ path: '/api/default-backups' }),
+  'PUT /api/default-backups': () => ({
+    path: '/api/default-backups',
+    init: { ...jsonBody({ settings: { to: '/nas' } }), method: 'PUT' },
+  }),
+  'DELETE /api/default-backups': () => ({ path: '/api/default-backups', init: { method: 'DELETE' } }),
   'GET /api/volumes': () => ({ path: '/api/volumes' }),
   'GET /api/data': () => ({ path: '/api/data?service=shop' }),
   'POST /api/data/{service}/{id}/restore': () => ({

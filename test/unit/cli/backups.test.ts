@@ -57,3 +57,15 @@ test('p2p backups restore names the receiver, and does not deny a restore that h
   assert.equal(await lastLine({ message: 'No room' }), 'Cannot restore shop-db into shop-wiki. No room')
   assert.equal(await lastLine({ message: 'It was restored', data: 'restored' }), 'shop-wiki: It was restored')
 })
+
+test('p2p backups default prints the command for each database that it does not change', async (t) => {
+  const { user, node } = await shop(t)
+  const settings = { to: '/my nas', keep: 3 }
+  const unscheduled = [{ name: 'shop-db', database: 'postgres' }]
+  node.answers['PUT /api/default-backups'] = { body: { settings, unscheduled, notes: [] } }
+  const { output, stderr } = await user.run('backups', 'default', '--to', '/my nas', '--keep', '3')
+  assert.match(output, /Destination:? +\/my nas\n/)
+  assert.match(stderr, /p2p backups set shop-db --to '\/my nas' --keep 3 --continuous\n$/)
+  assert.match((await user.run('backups', 'default', '--keep', '3')).stderr, /destination is missing/)
+  assert.match((await user.run('backups', 'default', '--clear', '--to', '/nas')).stderr, /takes no settings/)
+})

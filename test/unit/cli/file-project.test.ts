@@ -102,6 +102,15 @@ test('an environment warns about the hosts and the name of production, and does 
   }
 })
 
+test("an environment warns that its data goes to production's backup destination", async (t) => {
+  const environments = { staging: { backup: { keep: 3 } }, own: { backup: { to: '/other' } }, none: { backup: null } }
+  const file = { services: { web: APP }, backup: { to: '/nas' }, environments }
+  const { stderr } = await prepared(t, file, { environment: 'staging' })
+  assert.match(stderr, /^warning: p2p\.yaml:\d+:\d+: staging inherits "backup", so its data goes to \/nas too/)
+  for (const flags of [{}, { environment: 'own' }, { environment: 'none' }])
+    assert.equal((await prepared(t, file, flags)).stderr, '')
+})
+
 test('refuses an environment that removes a needed service or misspells one, with the line', async (t) => {
   const services = { web: { ...APP, uses: { db: 'db:sql' } }, db: { ...APP, ports: { sql: 0 } } }
   const environments = { staging: { services: { db: null, wbe: { count: 2 } } } }

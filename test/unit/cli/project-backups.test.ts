@@ -14,6 +14,7 @@ services:
   assert.deepEqual(problems, [])
   assert.deepEqual(Object.fromEntries(backups), {
     web: { to: 's3:https://s3.example/b', credentials: 'shop/s3', keep: 5, live: true },
+    cache: false,
     wiki: { to: 'node:office', keep: 5, dump: 'cat $DB', load: 'cat >$DB' },
   })
 })

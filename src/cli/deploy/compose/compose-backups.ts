@@ -19,8 +19,8 @@ const KEYS = z.object({
 export function composeBackups(
   project: string,
   yaml = '{}',
-): { backups: Map<string, BackupSettings>; problems: string[] } {
-  const backups = new Map<string, BackupSettings>()
+): { backups: Map<string, BackupSettings | false>; problems: string[] } {
+  const backups = new Map<string, BackupSettings | false>()
   const unescaped = (_key: unknown, value: unknown): unknown =>
     typeof value === 'string' ? value.replaceAll('$$', '$') : value
   const { data, error } = KEYS.safeParse(parse(yaml, unescaped))
@@ -31,7 +31,7 @@ export function composeBackups(
   for (const [key, service] of Object.entries(data?.services ?? {})) {
     const settings = resolveBackup(project, data?.[KEY], service[KEY])
     if (typeof settings === 'string') problems.push(`services.${key}.${KEY}: ${settings}`)
-    else if (settings) backups.set(key, settings)
+    else if (settings !== undefined) backups.set(key, settings)
   }
   return { backups, problems }
 }

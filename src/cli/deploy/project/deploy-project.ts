@@ -7,7 +7,7 @@ import type { FlagsOf, withChange, withConnection, withOutput } from '../../opti
 import { changesAnything, planText, remarkLines } from '../../output/plan-text.ts'
 import { show } from '../../output/show.ts'
 import { plain, styler } from '../../output/style.ts'
-import { mentionMissingBackups } from '../../session/backup-directories.ts'
+import { reportNewBackups } from '../../session/backup-directories.ts'
 import { connect, type Session } from '../../session/connect.ts'
 import { PREPARATION_MS_MAX } from '../../session/deployment-path.ts'
 import { reportOperation } from '../../session/follow/follow-operation.ts'
@@ -94,7 +94,7 @@ export async function deployProject(
   const withVolumes = body.services.flatMap(({ service, request: { volumes = {} } }) =>
     Object.keys(volumes).length > 0 ? service : [],
   )
-  if (plan.services.some(addsData)) await mentionMissingBackups(cli, session, project.name, withVolumes)
+  if (plan.services.some(addsData)) await reportNewBackups(cli, session, project.name, withVolumes)
   const routed = plan.services.flatMap(({ service, changes }) =>
     changes.some(({ path, to }) => path === 'host' && to) ? service : [],
   )
@@ -160,8 +160,14 @@ async function prepare(
     throw new CliError(first.error.code, lines.join('\n'), {}, { cause: first.error })
   }
   const { prune, force, reason } = flags
-  if (operations)
-    for (const each of services) each.backup = members.find(({ name }) => name === each.service)?.backup ?? null
+  // A coordinator before 3.7 has no default to decline, and would reject `false`.
+  const hasDefault =
+    members.some(({ backup }) => backup === false) &&
+    (await session.call('GET /api/default-backups').catch(unlessMissing))
+  for (const each of operations ? services : []) {
+    const { backup = null } = members.find(({ name }) => name === each.service) ?? {}
+    each.backup = backup === false && !hasDefault ? null : backup
+  }
   return {
     members,
     hasOldCoordinator,

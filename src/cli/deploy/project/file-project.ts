@@ -139,9 +139,19 @@ function cycleProblems(file: ParsedFile): string[] {
   return [problemAt(file, first, key, `dependency cycle: ${found.cycle.join(' → ')}; remove one of the dependencies`)]
 }
 
-/** A host or a name belongs to one project, so an environment that is deployed first would take it from production. */
+/**
+ * A host or a name belongs to one project, so an environment that is deployed first would take it from production. Its backups would fill
+ * production's destination.
+ */
 function inheritanceWarnings({ file, flags }: FileContext): string[] {
-  return Object.entries(file.services).flatMap(([service, keys]) =>
+  const destinations = Object.entries(file.services).flatMap(([service, { backup }]) => {
+    const to = backup === false ? undefined : (backup?.to ?? file.backup?.to)
+    const path = [...(backup && backup.to !== undefined ? ['services', service] : []), 'backup', 'to']
+    return to !== undefined && file.inherits(path)
+      ? `${file.placeOf(path)}: ${flags.environment} inherits "backup", so its data goes to ${to} too; set "backup" in the environment, or remove it there with null`
+      : []
+  })
+  const exclusive = Object.entries(file.services).flatMap(([service, keys]) =>
     (['hosts', 'name'] as const)
       .filter((key) => listOf(keys[key]).length > 0 && file.inherits(['services', service, key]))
       .map((key) =>
@@ -153,6 +163,7 @@ function inheritanceWarnings({ file, flags }: FileContext): string[] {
         ),
       ),
   )
+  return [...exclusive, ...new Set(destinations)]
 }
 
 /** Returns the names in a service's placeholders of one kind. */

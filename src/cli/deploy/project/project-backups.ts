@@ -11,8 +11,9 @@ export function resolveBackup(
   project: string,
   shared: z.infer<typeof PROJECT_BACKUP> | undefined,
   own: z.infer<typeof SERVICE_BACKUP_KEYS> | undefined,
-): BackupSettings | string | undefined {
-  if (own === false || (!shared && !own)) return undefined
+): BackupSettings | false | string | undefined {
+  if (own === false) return false
+  if (!shared && !own) return undefined
   const { live, files, logical, continuous, credentials, ...rest } = shared ?? {}
   const choosesMethod = own?.dump !== undefined || own?.logical === true || own?.continuous === true
   const inherited = {

@@ -22,7 +22,8 @@ export interface Project {
 export interface Member {
   /** Its name in the cluster. */
   name: string
-  backup?: BackupSettings | undefined
+  /** False declines the default for new databases. */
+  backup?: BackupSettings | false | undefined
   /** What it needs from `--grant`. Undefined if the file holds the grants. */
   grants?: readonly string[]
   /** Whether it runs a finished image, so that preparing it builds nothing. */

@@ -33,7 +33,6 @@ import { type DataDirectory, databaseIn, formatOf } from './data-directories.ts'
 import { hasChains, isContinuous, logRepository } from './log-periods.ts'
 import { databaseFolderOf, databaseFolderText, fallbackText, leftOutOf, omissionsOf } from './left-out.ts'
 
-const KEY_BYTES = 32
 const CHAIN_BYTES = 4
 
 export interface BackupMakerNeeds {
@@ -72,35 +71,40 @@ export class BackupMaker {
   /**
    * Changes the settings only once the repository has been opened with them.
    * @param deployed throws if the directory's services have been removed
+   * @param request `isDefault` is set if nobody chose the settings for this database
    */
   async configure(
     deployed: () => DataDirectory,
-    request: Parameters<ServiceBackups['set']>[1],
+    request: Parameters<ServiceBackups['set']>[1] & { isDefault?: boolean },
     operation: BackupWork,
   ): Promise<string> {
-    const { clock, random, records, tasks, artifacts } = this.#needs
-    const { settings, key_secret: keySecret, is_from_file: isFromFile = false } = request
+    const { clock, records, tasks, artifacts } = this.#needs
+    const { settings, key_secret: keySecret, is_from_file: isFromFile = false, isDefault = false } = request
     const { new_repository: mayStartAgain = false, dry_run: isDryRun = false } = request
     const directory = deployed()
     const { name, hasData, deployment } = directory
     const { notes } = operation.status
-    const before = records.all.get(name) ?? {
-      password: toHex(random.bytes(KEY_BYTES)),
-      backups: [],
-      sinceMs: clock.wallMs(),
-    }
+    const before = records.all.get(name) ?? (await records.blank(name, clock.wallMs()))
     // The key is stored first, so that no repository can exist without it.
     if (!records.all.has(name) && !isDryRun) await records.update(name, before)
     const password = keySecret === undefined ? before.password : tasks.secret(keySecret).trim()
     const access = tasks.access(name, settings, password)
     const nodeId = this.#needs.reachableNode(directory)
     // Most services of a project never have data, so they get a repository at their first backup.
-    const isDeferred = deployment.project !== undefined && !hasData && !before.location && keySecret === undefined
+    const isDeferred =
+      !isDefault && deployment.project !== undefined && !hasData && !before.location && keySecret === undefined
     // An empty mount point looks like a new destination, so only the record can tell them apart.
     const isKnown = [before.location ?? [], before.earlierKeys ?? []].flat().some((place) => isAt(place, access))
     const mustExist = (isKnown || keySecret !== undefined) && !mayStartAgain
     const ifMissing = mustExist ? 'fail' : isDryRun ? 'ignore' : 'create'
     const method = await this.#chooseMethod(directory, settings, operation)
+    if (
+      settings.continuous &&
+      method.reason !== undefined &&
+      !isDefault &&
+      databaseIn(directory, artifacts) === 'postgres'
+    )
+      throw new Error(`${name} cannot be backed up continuously: ${method.reason}. Fix that, or omit --continuous`)
     const opened = isDeferred ? undefined : await this.#open(nodeId, access, ifMissing, before, operation)
     if (isDryRun) return `${name} can be backed up to ${settings.to}`
     if (mayStartAgain && settings.continuous && opened && hasChains(opened))
@@ -122,6 +126,8 @@ export class BackupMaker {
       isScheduled: true,
       pausedFor: undefined,
       isFromFile,
+      isDefault,
+      isPending: false,
       load: settings.load ?? before.load,
       warning: undefined,
       ...(!isSameSchedule && { sinceMs: clock.wallMs(), attemptedMs: undefined, failure: undefined }),
@@ -148,7 +154,7 @@ export class BackupMaker {
       notes.push(`${name} is not PostgreSQL, so it is backed up on the schedule only, not continuously`)
     if (settings.live && databaseIn(directory, artifacts))
       notes.push('Warning: a live copy of the files of a database may not be usable. Omit --live')
-    if (opened && !old && keySecret === undefined)
+    if (opened && !old && keySecret === undefined && !isDefault)
       notes.push(`Without its key, no backup can be restored. Save it outside the cluster: p2p backups key ${name}`)
     if (isDeferred) return `${name} will be backed up to ${settings.to} once it has data`
     return `${name} is backed up to ${settings.to} ${methodText(format, settings)}`
@@ -180,8 +186,6 @@ export class BackupMaker {
     if (reason === undefined && format === 'postgres-copy')
       operation.status.notes.push(...unloggedNotes(name, trial).map((text) => `Warning: ${text}`))
     if (reason === undefined) return wanted
-    if (settings.continuous && format === 'postgres-copy')
-      throw new Error(`${name} cannot be backed up continuously: ${reason}. Fix that, or omit --continuous`)
     return { kind: noDump === undefined ? 'logical' : 'files', reason }
   }
 

@@ -1,5 +1,7 @@
+import { createHmac } from 'node:crypto'
 import { type ControlStore, jsonValue, parseJsonValue, put } from '../../../base/control-store.ts'
 import { nextRunMs } from '../../../base/cron.ts'
+import type { Random } from '../../../base/random.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { DAY_MS, HOUR_MS, isoTime, MINUTE_MS } from '../../../base/time.ts'
 import {
@@ -11,6 +13,7 @@ import {
 } from '../../../data/contract/service-backups.ts'
 
 const PREFIX = 'deploy/service-backups/'
+const ROOT_KEY = { entry: 'deploy/backup-root-key', bytes: 32 }
 const RETRY = { afterMs: 10 * MINUTE_MS, countMax: 2 }
 const VERIFY_EVERY_MS = 7 * DAY_MS
 /** How long after its scheduled time a backup is overdue. One that is in progress gets longer. */
@@ -23,6 +26,10 @@ export interface BackupRecord extends Pick<ServiceBackupStatus, 'failure' | 'war
   settings?: BackupSettings
   isScheduled?: boolean
   isFromFile?: boolean
+  /** Set while the settings are those that the default gave it. A removal keeps this, so that the schedule resumes with the next deploy. */
+  isDefault?: boolean
+  /** Set until the repository of a default schedule has been opened, which waits until the database is healthy. */
+  isPending?: boolean
   /** The project that has pruned the directory's last user. The schedule resumes if that project uses the directory again. */
   pausedFor?: string | undefined
   /** Absent until the repository has been created. */
@@ -86,11 +93,13 @@ export interface LogEnd {
 /** Holds the records in memory and in the cluster's store. A record is never changed in place. */
 export class BackupRecords {
   readonly #store: ControlStore
+  readonly #random: Random
   readonly #records = new Map<string, BackupRecord>()
   readonly #changes = new SerialQueue()
 
-  constructor(store: ControlStore) {
+  constructor({ store, random }: { store: ControlStore; random: Random }) {
     this.#store = store
+    this.#random = random
   }
 
   async load(): Promise<void> {
@@ -100,6 +109,25 @@ export class BackupRecords {
 
   get all(): ReadonlyMap<string, BackupRecord> {
     return this.#records
+  }
+
+  /** Returns the key from which the passwords of new repositories are derived, and creates it if there is none. */
+  rootKey(): Promise<Uint8Array> {
+    return this.#changes.run(async () => {
+      const stored = await this.#store.get(ROOT_KEY.entry)
+      if (stored) return stored.value
+      const key = this.#random.bytes(ROOT_KEY.bytes)
+      await put(this.#store, ROOT_KEY.entry, key)
+      return key
+    })
+  }
+
+  /** Returns a first record. A coordinator that was restored from a backup older than the repository derives the same password. */
+  async blank(name: string, sinceMs: number): Promise<BackupRecord> {
+    const password = createHmac('sha256', await this.rootKey())
+      .update(name)
+      .digest('hex')
+    return { password, backups: [], sinceMs }
   }
 
   /** @param change must be a complete record if there is none yet */
@@ -158,8 +186,9 @@ export function scheduleOf(record: BackupRecord): Schedule {
   const verifiedMs = verification ? Date.parse(verification.time) : sinceMs
   // The first backup is tested as soon as the schedule has made one, and so is the next one after a failed test.
   const isTestPending = !verification?.is_good && attemptedMs > verifiedMs && goodMs > verifiedMs
+  const isFirstDue = record.isDefault && record.attemptedMs === undefined && (record.isPending || backups.length === 0)
   const schedule = {
-    backupMs: Math.min(after(attemptedMs), retryMs),
+    backupMs: isFirstDue ? sinceMs : Math.min(after(attemptedMs), retryMs),
     isRetry: retryMs < after(attemptedMs),
     expectedMs: after(Math.max(sinceMs, goodMs)),
     verifyMs: backups.length === 0 ? Infinity : verifiedMs + (isTestPending ? 0 : VERIFY_EVERY_MS),

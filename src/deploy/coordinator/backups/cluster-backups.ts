@@ -1,10 +1,11 @@
 import type { ControlStore } from '../../../base/control-store.ts'
 import { formatBytes, toHex } from '../../../base/bytes.ts'
 import { scheduleProblem } from '../../../base/cron.ts'
+import { cutReason } from '../../../base/cut-text.ts'
 import { DeployError, messageOf } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import type { Logger } from '../../../base/log.ts'
-import { isOnline } from '../../../base/member.ts'
+import { isOnline, type Membership } from '../../../base/member.ts'
 import { type Recovery, requireConfirmed } from '../../../base/recovery.ts'
 import { isServiceName } from '../../../base/service-name.ts'
 import { delay, isoTime, type Timer } from '../../../base/time.ts'
@@ -13,6 +14,7 @@ import {
   type BackupOperation,
   type BackupSettings,
   backupSettingsProblem,
+  type DefaultSettings,
   type ServiceBackups,
   type ServiceBackupStatus,
   unloggedNotes,
@@ -37,7 +39,7 @@ import {
   type StoredOperation,
 } from '../operations/operation.ts'
 import type { OperationStore } from '../operations/operation-store.ts'
-import { type BackupRecord, BackupRecords, lateSinceMs, scheduleOf } from './backup-records.ts'
+import { type BackupRecord, BackupRecords, lateSinceMs, scheduleOf, withFailedAttempt } from './backup-records.ts'
 import { BackupRestores, type BackupToRead } from './backup-restores.ts'
 import { BackupTasks, type BackupTasksNeeds } from './backup-tasks.ts'
 import { homeWarnings } from '../home-warnings.ts'
@@ -51,6 +53,7 @@ import {
   refusal,
 } from './data-directories.ts'
 import { ContinuousBackups, LOG_EVERY_MS } from './continuous-backups.ts'
+import { DefaultBackups } from './default-backups.ts'
 import { adviceFor, differencesOf, leftOutOf } from './left-out.ts'
 import { hasChains, LOG_SUFFIX } from './log-periods.ts'
 import { latestOf, replayFor, type RestoreFacts, type RestorePart } from './plan-restore.ts'
@@ -70,6 +73,7 @@ const SCHEDULE = 'schedule'
 export interface ClusterBackupsNeeds extends BackupTasksNeeds, Pick<BackupMakerNeeds, 'artifacts'> {
   operations: Pick<OperationStore, 'all' | 'get'>
   log: Logger
+  membership: Pick<Membership, 'get' | 'members'>
   store: ControlStore
   recovery: Recovery
   state: DesiredState
@@ -82,6 +86,7 @@ type Started = ReturnType<ServiceBackups['startAll']>
 
 /** Checks the users' requests, follows the schedules, and reports the state of every directory's backups. */
 export class ClusterBackups implements ServiceBackups {
+  readonly defaults: DefaultBackups
   readonly #needs: ClusterBackupsNeeds
   readonly #records: BackupRecords
   readonly #operations: BackupOperations
@@ -90,10 +95,11 @@ export class ClusterBackups implements ServiceBackups {
   readonly #restores: BackupRestores
   readonly #continuous: ContinuousBackups
   #timers: Timer[] = []
+  #unsubscribe: (() => void) | undefined
 
   constructor(needs: ClusterBackupsNeeds) {
     this.#needs = needs
-    this.#records = new BackupRecords(needs.store)
+    this.#records = new BackupRecords(needs)
     this.#operations = new BackupOperations(needs)
     this.#tasks = new BackupTasks(needs)
     const shared = {
@@ -106,6 +112,7 @@ export class ClusterBackups implements ServiceBackups {
       majorVersionOf: this.#majorVersionOf.bind(this),
       prepareLog: (name: string, nodeId: NodeId, work: BackupWork) => this.#continuous.prepare(name, nodeId, work),
     }
+    this.defaults = new DefaultBackups(shared)
     this.#maker = new BackupMaker(shared)
     this.#restores = new BackupRestores(shared)
     this.#continuous = new ContinuousBackups({
@@ -116,13 +123,14 @@ export class ClusterBackups implements ServiceBackups {
     })
   }
 
-  load(): Promise<void> {
-    return this.#records.load()
+  async load(): Promise<void> {
+    await this.#records.load()
+    await this.defaults.load()
   }
 
   /** Whether a secret holds the credentials of a destination. */
   usesSecret(name: string): boolean {
-    return [...this.#records.all.values()].some(({ settings }) => settings?.credentials === name)
+    return [this.defaults, ...this.#records.all.values()].some(({ settings }) => settings?.credentials === name)
   }
 
   /** Says how to restore each directory of a service whose data is unavailable. */
@@ -162,7 +170,14 @@ export class ClusterBackups implements ServiceBackups {
   }
 
   start(): void {
-    const { clock } = this.#needs
+    const { clock, log, reconciler } = this.#needs
+    // Every backup of the coordinator must have it, also one from before the first repository.
+    this.#records
+      .rootKey()
+      .catch((error: unknown) =>
+        log.warning('Failed to create the key of service backups', { reason: messageOf(error) }),
+      )
+    this.#unsubscribe = reconciler.onChange(() => this.#openPending())
     this.#timers = [
       clock.every(CHECK_MS, () => this.#startDue()),
       clock.every(LOG_EVERY_MS, () => this.#continuous.tick(() => this.#directories())),
@@ -170,6 +185,7 @@ export class ClusterBackups implements ServiceBackups {
   }
 
   async stop(): Promise<void> {
+    this.#unsubscribe?.()
     for (const timer of this.#timers) timer.cancel()
     await Promise.all([this.#operations.stop(), this.#continuous.stop()])
   }
@@ -195,9 +211,7 @@ export class ClusterBackups implements ServiceBackups {
 
   set(name: string, request: Request<'set'>, by: string): BackupOperation {
     const { settings } = request
-    const { cron = BACKUP_DEFAULTS.cron, 'time-zone': zone = BACKUP_DEFAULTS['time-zone'] } = settings
-    const problem = backupSettingsProblem(settings) ?? scheduleProblem(cron, zone)
-    if (problem !== undefined) throw new DeployError('P2P_DEPLOY_INVALID', `Invalid backup settings: ${problem}`)
+    requireValid(settings)
     const directory = this.#directory(name)
     if (directory.hasData && directory.nodes.length > 1) throw refusal(name, separateDataText(directory))
     const { project } = directory.deployment
@@ -213,10 +227,27 @@ export class ClusterBackups implements ServiceBackups {
     })
   }
 
+  getDefault(): ReturnType<ServiceBackups['getDefault']> {
+    const unscheduled = [...this.#directories().values()].flatMap((directory) => {
+      const database = databaseIn(directory, this.#needs.artifacts)
+      return database && !this.record(directory.name)?.isScheduled ? { name: directory.name, database } : []
+    })
+    return { settings: this.defaults.settings, unscheduled, notes: [] }
+  }
+
+  async setDefault(settings: DefaultSettings | undefined, by: string): ReturnType<ServiceBackups['setDefault']> {
+    requireConfirmed(this.#needs.recovery, 'Backups cannot be changed')
+    if (settings) requireValid(settings)
+    const notes = settings ? await this.defaults.check(settings) : []
+    await this.defaults.save(settings)
+    this.#needs.log.info('The default for the backups of new databases changed', { to: settings?.to, by })
+    return { ...this.getDefault(), notes }
+  }
+
   async unset(name: string, by: string): Promise<void> {
     this.#configured(name)
     requireConfirmed(this.#needs.recovery, 'Backups cannot be changed')
-    await this.#records.update(name, { isScheduled: false, isFromFile: false, pausedFor: undefined })
+    await this.#records.update(name, { isScheduled: false, isFromFile: false, isDefault: false, pausedFor: undefined })
     await this.#continuous.end(this.#directories().get(name))
     this.#needs.log.info('Service backups are no longer scheduled', { service: name, by })
   }
@@ -262,6 +293,7 @@ export class ClusterBackups implements ServiceBackups {
 
   run(name: string, by: string, point?: string): BackupOperation {
     this.#requireRunnable(name)
+    this.#open(name)
     return this.#start(name, 'backup', by, (operation) =>
       this.#maker.backUp(this.#directory(name), { isScheduled: by === SCHEDULE, point }, operation),
     )
@@ -297,8 +329,8 @@ export class ClusterBackups implements ServiceBackups {
   }
 
   scan(name: string, { node }: Request<'scan'>, by: string): BackupOperation {
-    const { location } = this.#configured(name)
-    if (!location) throw noBackups(name)
+    if (!this.#configured(name).location && !this.#isPending(name)) throw noBackups(name)
+    this.#open(name)
     const nodeId = node ?? this.#reachableNode(this.#directories().get(name))
     return this.#start(name, 'scan', by, async (operation) => {
       const message = await this.#maker.scan(name, this.#configured(name), nodeId, operation)
@@ -436,12 +468,59 @@ export class ClusterBackups implements ServiceBackups {
     return this.#operations.start(...request)
   }
 
+  #isPending(name: string): boolean {
+    const { isScheduled = false, isPending = false } = this.record(name) ?? {}
+    return isScheduled && isPending
+  }
+
+  /** Opens the repositories of the new databases that have become healthy. */
+  #openPending(): void {
+    const { clock, recovery } = this.#needs
+    const due = [...this.#records.all].filter(
+      ([name, record]) => this.#isPending(name) && scheduleOf(record).backupMs <= clock.wallMs(),
+    )
+    if (due.length === 0 || recovery.pendingSinceMs !== undefined) return
+    const directories = this.#directories()
+    for (const [name] of due) {
+      const directory = directories.get(name)
+      if (directory?.plan.rollout.state !== 'succeeded' || directory.deployment.isStopped) continue
+      if (!this.#isUnavailable(directory) && !this.#isRestoring(name)) this.#open(name)
+    }
+  }
+
+  /** Completes a default schedule as `set` would, unless that is done or in progress. A failure counts as that of the first backup. */
+  #open(name: string): void {
+    if (!this.#isPending(name) || this.#operations.running(name) > 0) return
+    const deployed = (): DataDirectory => {
+      if (this.#isPending(name)) return this.#directory(name)
+      throw new Error('Its schedule has ended in the meantime')
+    }
+    this.#start(name, 'set', 'the default', async (operation) => {
+      try {
+        const settings = await this.defaults.placed(deployed(), this.#reachableNode(deployed()), operation)
+        return await this.#maker.configure(deployed, { settings, isDefault: true }, operation)
+      } catch (error) {
+        operation.signal.throwIfAborted()
+        const attemptedMs = this.#needs.clock.wallMs()
+        const failure = { time: isoTime(attemptedMs), reason: cutReason(messageOf(error)) }
+        await this.#records.update(name, {
+          failure,
+          attemptedMs,
+          failedAttempts: withFailedAttempt(this.#configured(name)),
+        })
+        throw error
+      }
+    })
+    void this.#operations.settled(name).then(() => this.#isPending(name) || this.#startDue())
+  }
+
   #startDue(): void {
+    this.#openPending()
     const { clock, recovery } = this.#needs
     const { all } = this.#records
     const nowMs = clock.wallMs()
     const due = [...all]
-      .filter(([, record]) => record.isScheduled)
+      .filter(([, record]) => record.isScheduled && !record.isPending)
       .map(([name, record]) => ({ name, ...scheduleOf(record) }))
       .filter(
         ({ name, backupMs, verifyMs }) => Math.min(backupMs, verifyMs) <= nowMs && !this.#operations.running(name),
@@ -497,6 +576,7 @@ export class ClusterBackups implements ServiceBackups {
       ...(leftOut.length > 0 && { left_out: leftOut }),
       settings: record.settings,
       ...(record.isFromFile && { is_from_file: true }),
+      ...(record.isDefault && { is_default: true }),
       ...(Number.isFinite(backupMs) && { next_run: isoTime(backupMs) }),
       ...(lateMs !== undefined && { late_since: isoTime(lateMs) }),
       failure: record.failure,
@@ -665,4 +745,10 @@ export class ClusterBackups implements ServiceBackups {
       takeBack()
     }
   }
+}
+
+function requireValid(settings: BackupSettings): void {
+  const { cron = BACKUP_DEFAULTS.cron, 'time-zone': zone = BACKUP_DEFAULTS['time-zone'] } = settings
+  const problem = backupSettingsProblem(settings) ?? scheduleProblem(cron, zone)
+  if (problem !== undefined) throw new DeployError('P2P_DEPLOY_INVALID', `Invalid backup settings: ${problem}`)
 }

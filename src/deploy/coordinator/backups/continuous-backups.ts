@@ -126,7 +126,7 @@ export class ContinuousBackups {
   /** Whether a running database has no open period until it gets a physical copy. */
   needsCopy(directory: DataDirectory): boolean {
     const record = this.#needs.records.all.get(directory.name)
-    if (!record || !isContinuous(record) || record.log?.chain !== undefined) return false
+    if (!record || !isContinuous(record) || record.isPending || record.log?.chain !== undefined) return false
     // A copy of a new, empty database would become the newest backup, just before the user restores the real one.
     const awaitsRestore = record.inherited?.includes(record.backups[0]?.id ?? '')
     return !awaitsRestore && this.#needs.serverNode(directory) !== undefined

@@ -58,7 +58,7 @@ export function dataDirectories(plans: readonly ServicePlan[]): Map<string, Data
 
 /** Returns the database whose files are in the directory. A database's other directories have ordinary files. */
 export function databaseIn(
-  directory: DataDirectory,
+  directory: Pick<DataDirectory, 'name' | 'services' | 'deployment'>,
   artifacts: Pick<OrchestratorArtifacts, 'get'>,
 ): Database | undefined {
   const { name, deployment } = directory
@@ -69,7 +69,7 @@ export function databaseIn(
 
 /** Returns the database that the directory's only user runs. A dump would leave out what other services keep in a shared directory. */
 export function databaseOfSoleUser(
-  directory: DataDirectory,
+  directory: Pick<DataDirectory, 'services' | 'deployment'>,
   artifacts: Pick<OrchestratorArtifacts, 'get'>,
 ): Database | undefined {
   const service = artifacts.get(directory.deployment.artifact)

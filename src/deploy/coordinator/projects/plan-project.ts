@@ -186,6 +186,8 @@ function requestOf(request: ProjectRequest, wanted: WantedService): DeployReques
     project,
     ...(isComplete && { isComplete }),
     ...(isAdmin && { isAdmin }),
+    // Nobody else's settings are applied, and the default is better than no backups.
+    ...((wanted.backup === false || (wanted.backup && isAdmin)) && { skipsDefaultBackups: true }),
     ...(force && { force }),
     ...(request.emptyVolumes && { emptyVolumes: true }),
     ...(reason !== undefined && { reason }),

@@ -32,7 +32,10 @@ export function planSchedules(
     const current = record?.isScheduled || isPaused ? record : undefined
     const wanted = settingsOfDirectory(directory, listed)
     const isDescribed = listed.some(({ backup }) => backup !== undefined)
-    const differs = wanted ? !isDeepStrictEqual(wanted, current?.settings) : isDescribed && current?.isFromFile
+    const isDeclined = current?.isDefault && listed.some(({ backup }) => backup === false)
+    const differs = wanted
+      ? !isDeepStrictEqual(wanted, current?.settings)
+      : isDeclined || (isDescribed && current?.isFromFile)
     // After a disaster, the rollouts wait for a restore, which needs the new destination.
     const waitsFor = existing.has(directory) ? [] : users
     if (differs && isAdmin) changes.push({ directory, waitsFor, settings: wanted ?? 'none' })

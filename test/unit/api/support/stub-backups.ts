@@ -19,5 +19,7 @@ export const stubBackups: ServiceBackups = {
   scan: started('scan'),
   changeAll: async () => ({ operations: [] }),
   startAll: () => ({ operations: [] }),
+  getDefault: () => ({ unscheduled: [], notes: [] }),
+  setDefault: async (settings) => ({ settings, unscheduled: [], notes: [] }),
   key: (name) => ({ repository: `/backups/${name}`, password: 'x' }),
 }

@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { Readable } from 'node:stream'
 import type { NodeId, NodeIdentity, Principal } from '../../../../src/base/identity.ts'
 import { RpcError } from '../../../../src/base/errors.ts'
 import { silentLogger } from '../../../../src/base/log.ts'
@@ -320,11 +321,13 @@ export class Cluster {
   async #dispatch(nodeId: NodeId, name: string, params: object, caller: Principal): Promise<unknown> {
     const [service, method] = name.split('/') as [string, string]
     const worker = this.workers.get(nodeId)
+    if (this.backupTask && (nodeId === 'c1' ? this.coordinator : worker?.agent)) {
+      if (method === 'run_backup_task') return this.backupTask(nodeId, (params as { task: unknown }).task)
+      if (method === 'grant_repository') return Readable.from([{ path: '/state/service-backups' }])
+    }
     const services = nodeId === 'c1' ? this.coordinator?.services : worker?.agent && [worker.agent.service]
     const found = services?.find((candidate) => candidate.name === service)
     if (!found) throw new RpcError('P2P_RPC_NO_INSTANCE', `${nodeId} does not run ${name}`)
-    if (method === 'run_backup_task' && this.backupTask)
-      return this.backupTask(nodeId, (params as { task: unknown }).task)
     const checked = await found.methods[method]?.params?.['~standard'].validate(params)
     if (!checked || checked.issues) throw new RpcError('P2P_RPC_INVALID_PARAMS', JSON.stringify(checked?.issues))
     return callMethod(found, method, checked.value as object, caller)

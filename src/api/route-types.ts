@@ -231,6 +231,7 @@ export interface RouteSchemas {
   'POST /api/artifacts': { body: typeof deployIn.BEGIN_UPLOAD_BODY; response: typeof artifacts.UPLOAD }
   'PUT /api/artifacts/{digest}': { query: typeof deployIn.UPLOAD_PART_QUERY; response: typeof artifacts.UPLOAD }
   'GET /api/secrets': { response: typeof deploy.SECRETS }
+  'PUT /api/secrets': { body: typeof deployIn.SET_SECRETS_BODY; response: typeof deploy.SECRETS }
   'PUT /api/secrets/{name}': { body: typeof deployIn.SET_SECRET_BODY; response: typeof deploy.SECRET }
   'DELETE /api/secrets/{name}': object
 

@@ -66,6 +66,11 @@ export function observedSecrets(secrets: Secrets, development: Development): Sec
       development.onSecret(name)
       return facts
     },
+    async setAll(values, by) {
+      const facts = await secrets.setAll(values, by)
+      for (const { name } of values) development.onSecret(name)
+      return facts
+    },
     delete: (...secret) => secrets.delete(...secret),
   }
 }

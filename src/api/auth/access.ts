@@ -218,6 +218,7 @@ export const ACCESS = {
   'POST /api/artifacts': OPERATORS,
   'PUT /api/artifacts/{digest}': OPERATORS,
   'GET /api/secrets': OPERATORS, // names, never values
+  'PUT /api/secrets': OPERATORS, // operators: only secrets that a service uses
   'PUT /api/secrets/{name}': OPERATORS, // operators: only secrets that a service uses
   'DELETE /api/secrets/{name}': ADMINS,
 

@@ -1,4 +1,5 @@
 import { z } from 'zod'
+import { TRANSACTION_OPERATIONS_MAX } from '../../base/control-store.ts'
 import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { COUNT, DIGEST, SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import { WANTED_HOST } from '../../deploy/contract/project-schemas.ts'
@@ -100,6 +101,14 @@ export const SET_SECRET_BODY = z.strictObject({
     description:
       '`rollout` (default) updates the services that use the secret. `store` leaves that to their next deploy. `compare` changes nothing and only reports `is_unchanged`',
   }),
+})
+
+export const SET_SECRETS_BODY = z.strictObject({
+  secrets: z
+    .array(z.strictObject({ name: z.string().min(1).max(128), value: SET_SECRET_BODY.shape.value }))
+    .min(1)
+    .max(TRANSACTION_OPERATIONS_MAX, `must be at most ${TRANSACTION_OPERATIONS_MAX} at a time. Split them up`)
+    .refine((all) => new Set(all.map(({ name }) => name)).size === all.length, 'must not have a name twice'),
 })
 
 export const CANCEL_OPERATION_BODY = z

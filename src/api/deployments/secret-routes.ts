@@ -3,13 +3,13 @@ import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
 import { accessRoleOf } from '../auth/access.ts'
-import { principalLabel } from '../../base/identity.ts'
+import { type Principal, principalLabel } from '../../base/identity.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { toSnakeCase } from '../../base/field-names.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses } from '../server/response-schemas.ts'
-import { SET_SECRET_BODY } from './requests.ts'
+import { SET_SECRET_BODY, SET_SECRETS_BODY } from './requests.ts'
 
 const PARAMS = z.object({
   name: z.string().min(1).max(128).register(SCHEMA_DOCS, {
@@ -21,6 +21,18 @@ const PARAMS = z.object({
 export function registerSecretRoutes(app: App, needs: RouteNeeds): void {
   const secrets = coordinatorPart(needs.secrets, needs.membership, 'store secrets')
   const tags = ['secrets']
+
+  /** An operator already controls everything that a service receives. The other secrets may be the cluster's own, such as backup credentials. */
+  function requireSettable(names: readonly string[], caller: Principal): void {
+    const used = secrets()
+      .list()
+      .flatMap(({ name, usedBy }) => (usedBy.length > 0 ? name : []))
+    const secret = names.find((name) => !used.includes(name))
+    if (secret === undefined || accessRoleOf(caller) === 'admin') return
+    throw new RpcError('P2P_RPC_ACCESS_DENIED', `No service uses the secret ${secret}, so only an admin may set it`, {
+      secret,
+    })
+  }
 
   app.route({
     method: 'GET',
@@ -48,15 +60,28 @@ export function registerSecretRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: SECRET }),
     },
     handler: async ({ params: { name }, body: { value, mode }, caller }) => {
-      // An operator already controls everything that a service receives. The other secrets may be the cluster's own, such as backup credentials.
-      const isUsed = secrets()
-        .list()
-        .some((secret) => secret.name === name && secret.usedBy.length > 0)
-      if (!isUsed && accessRoleOf(caller) !== 'admin') {
-        const message = `No service uses the secret ${name}, so only an admin may set it`
-        throw new RpcError('P2P_RPC_ACCESS_DENIED', message, { secret: name })
-      }
+      requireSettable([name], caller)
       return toSnakeCase(await secrets().set(name, value, principalLabel(caller), mode))
+    },
+  })
+
+  app.route({
+    method: 'PUT',
+    url: '/api/secrets',
+    schema: {
+      operationId: 'setSecrets',
+      summary: 'Set several secrets, all or none; each service that uses them is updated once',
+      description: 'An operator may set only secrets that a service uses.',
+      tags,
+      body: SET_SECRETS_BODY,
+      response: responses({ 200: SECRETS }),
+    },
+    handler: async (request) => {
+      const { body, caller } = request
+      const names = body.secrets.map(({ name }) => name)
+      request.actNote = names.join(', ')
+      requireSettable(names, caller)
+      return { secrets: toSnakeCase(await secrets().setAll(body.secrets, principalLabel(caller))) }
     },
   })
 

@@ -301,7 +301,8 @@ export async function addSecretVariables(
   if (!isDetected && !project) return []
   const all = new Set([...(manifest.secrets ?? []), ...((await secretsOf?.(manifest.name as string)) ?? [])])
   const isMentioned = (name: string): boolean =>
-    manifest.secrets?.includes(name) === true || JSON.stringify(manifest).includes(`{secret:${name}}`)
+    manifest.secrets?.includes(name) === true ||
+    ['}', '|url}'].some((end) => JSON.stringify(manifest).includes(`{secret:${name}${end}`))
   const names = [...all].filter((name) => /^[A-Za-z_]\w*$/.test(name) && (isDetected || !isMentioned(name))).sort()
   const program = programOf(manifest)
   if (!program || names.length === 0) return []

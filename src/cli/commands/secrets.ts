@@ -11,10 +11,12 @@ import { plain } from '../output/style.ts'
 import { askSecret } from '../prompt.ts'
 import { readSecretFrom } from '../read-secret.ts'
 import { connect } from '../session/connect.ts'
+import { registerImport } from './secrets-import.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   listSecretsCommand(command).action(wrap(listSecrets))
   setSecretCommand(command).action(wrap(setSecret))
+  registerImport(command, wrap)
   deleteSecretCommand(command).action(wrap(deleteSecret))
   command.addHelpText(
     'after',
@@ -24,6 +26,7 @@ Values are never passed as arguments, which other users can see in the process l
 Examples:
   p2p secrets set shop/db                        prompt for the value
   p2p secrets set shop/tls-key < key.pem
+  p2p secrets import shop .env                   store shop/NAME for each line
   p2p deploy ./shop --secret db_password=shop/db
 `,
   )
@@ -74,6 +77,7 @@ async function setSecret(cli: CliContext, name: string, flags: FlagsOf<typeof se
       `Warning: the value is shorter than ${MASKED_CHARACTERS_MIN} characters, so it is not masked in logs and errors\n`,
     )
   }
+  for (const warning of secret.warnings ?? []) cli.stderr.write(`Warning: ${plain(warning)}\n`)
   const users = secret.used_by.map(plain).join(', ')
   const more = users === '' || secret.is_unchanged ? '' : `; rolling out to ${users}`
   cli.stderr.write(

@@ -1,6 +1,7 @@
 import { CliError, codeOf } from '../../base/errors.ts'
-import { ENGINE_LABEL, NODE_FEATURES } from '../../base/member.ts'
+import { ENGINE_LABEL, NODE_FEATURES, type NodeFeature } from '../../base/member.ts'
 import type { PackedBundle } from '../../bundles/index.ts'
+import { encodesSecrets } from '../../service/index.ts'
 import { plain } from '../output/style.ts'
 import { findDeployment } from '../session/all-services.ts'
 import type { Session } from '../session/connect.ts'
@@ -51,7 +52,9 @@ export async function checkOptions(
   const { service, manifest } = packed.manifest
   const name = plain(service)
   if (!manifest.container) refuseContainerFlags(spec, `${name} is not a container`, nameOf)
-  if (manifest.exec?.volumes ?? manifest.scratch?.length) await requireProgramFolders(session, name)
+  if (manifest.exec?.volumes ?? manifest.scratch?.length)
+    await requireFeature('programFolders', session.call('GET /api/operations', { query: { subject: name } }))
+  if (encodesSecrets(manifest)) await requireFeature('urlSecrets', session.call('GET /api/default-backups'))
   if (packed.runs === 'files') {
     const provided = [
       ...namesSet(spec.secrets).map((secret) => `${nameOf('secrets')} ${secret}`),
@@ -124,10 +127,10 @@ function usage(message: string): CliError {
   return new CliError('P2P_CLI_USAGE', message)
 }
 
-/** A coordinator of an earlier release would ignore `scratch`. It is recognised by a route of the same release. */
-async function requireProgramFolders(session: Session, name: string): Promise<void> {
-  const failure = await session.call('GET /api/operations', { query: { subject: name } }).then(() => undefined, codeOf)
+/** A coordinator of an earlier release would ignore the feature. @param probe a request to a route of the feature's release */
+async function requireFeature(feature: NodeFeature, probe: Promise<unknown>): Promise<void> {
+  const failure = await probe.then(() => undefined, codeOf)
   if (failure !== 'P2P_HTTP_NOT_FOUND') return
-  const message = `The coordinator runs an earlier release, which does not support ${NODE_FEATURES.programFolders}. Run p2p upgrade first`
+  const message = `The coordinator runs an earlier release, which does not support ${NODE_FEATURES[feature]}. Run p2p upgrade first`
   throw new CliError('P2P_DEPLOY_REFUSED', message)
 }

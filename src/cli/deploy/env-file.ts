@@ -1,11 +1,16 @@
-import { CliError } from '../../base/errors.ts'
+import { createReadStream } from 'node:fs'
+import { resolve } from 'node:path'
+import { CliError, messageOf } from '../../base/errors.ts'
 import { VARIABLE_CHARACTERS_MAX, VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/variables.ts'
+import type { CliContext } from '../context.ts'
+import { SpecError } from './spec-keys.ts'
 
 /*
  * `util.parseEnv` is not used, because it loses data silently: it skips malformed lines, lets an unclosed quote swallow the following
  * variables, and cuts `a#b` and `"a\"b"` short. The syntax is that of Docker Compose, without interpolation.
  */
 
+const FILE_BYTES_MAX = 1_024 * 1_024
 const BLANK = /[^\S\n]*(?:#[^\n]*)?(?:\n|$)/y
 const ASSIGNMENT = /[^\S\n]*(?:export[ \t]+)?([^\s=]*)[ \t]*=/y
 const QUOTED = /[ \t]*(?:"((?:[^"\\]|\\[^])*)"|'([^']*)'|`([^`]*)`)/y
@@ -16,6 +21,26 @@ export interface FileVariable {
   name: string
   value: string
   line: number
+}
+
+/**
+ * Reads an env file, or stdin if there is none.
+ * @param described names it if it cannot be read
+ */
+export async function readEnvFile(cli: CliContext, file: string | undefined, described: string): Promise<Uint8Array> {
+  const chunks: Buffer[] = []
+  let length = 0
+  try {
+    for await (const chunk of file === undefined ? cli.input : createReadStream(resolve(cli.workingDirectory, file))) {
+      chunks.push(Buffer.from(chunk))
+      length += chunks.at(-1)?.length ?? 0
+      if (length > FILE_BYTES_MAX) break
+    }
+  } catch (error) {
+    throw new SpecError('env-file', `Cannot read ${described}: ${messageOf(error)}`, { cause: error })
+  }
+  if (length <= FILE_BYTES_MAX) return Buffer.concat(chunks)
+  throw new CliError('P2P_CLI_USAGE', `${file ?? described} is larger than 1 MiB, so it is probably not an env file`)
 }
 
 /**

@@ -1,15 +1,10 @@
-import { createReadStream } from 'node:fs'
-import { resolve } from 'node:path'
-import { buffer } from 'node:stream/consumers'
-import { CliError, messageOf } from '../../base/errors.ts'
+import { CliError } from '../../base/errors.ts'
 import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/variables.ts'
 import type { CliContext } from '../context.ts'
 import { plain } from '../output/style.ts'
-import { parseEnvFile } from './env-file.ts'
+import { parseEnvFile, readEnvFile } from './env-file.ts'
 import { asFlag } from '../../deploy/contract/setting-text.ts'
-import { type NameOf, SpecError } from './spec-keys.ts'
-
-const FILE_BYTES_MAX = 1_024 * 1_024
+import type { NameOf } from './spec-keys.ts'
 
 export interface VariableFlags {
   env?: string[] | undefined
@@ -51,7 +46,7 @@ export async function mergeVariables(
     found.set(name, { value, place })
   }
   for (const file of envFile) {
-    const variables = parseEnvFile(await readEnvFile(cli, file, nameOf), file)
+    const variables = parseEnvFile(await readEnvFile(cli, file, `${nameOf('env-file')} ${file}`), file)
     // Node.js reads the --env-file itself first, unless it is started with "--", so a pipe may already be empty.
     if (variables.length === 0)
       throw usage(`${file} contains no variables. If it is a pipe, use a regular file instead`)
@@ -90,18 +85,6 @@ function assignmentOf(text: string): [name: string, value: string] {
 function removalOf(name: string): [name: string, value: null] {
   if (VARIABLE_NAME.test(name)) return [name, null]
   throw usage(`Cannot unset "${name.replace(/=.*/s, '=…')}": expected only the name of a variable`)
-}
-
-async function readEnvFile(cli: CliContext, file: string, nameOf: NameOf): Promise<Uint8Array> {
-  const bytes = await buffer(createReadStream(resolve(cli.workingDirectory, file), { end: FILE_BYTES_MAX })).catch(
-    (error: unknown) => {
-      throw new SpecError('env-file', `Cannot read ${nameOf('env-file')} ${file}: ${messageOf(error)}`, {
-        cause: error,
-      })
-    },
-  )
-  if (bytes.length > FILE_BYTES_MAX) throw usage(`${file} is larger than 1 MiB, so it is probably not an env file`)
-  return bytes
 }
 
 function usage(message: string): CliError {

@@ -20,6 +20,14 @@ export const SECRET = z
       .literal(true)
       .optional()
       .register(SCHEMA_DOCS, { description: 'Present after a PUT if the secret already had that value' }),
+    is_new: z
+      .literal(true)
+      .optional()
+      .register(SCHEMA_DOCS, { description: 'Present after a PUT that created the secret' }),
+    warnings: z
+      .array(z.string())
+      .optional()
+      .register(SCHEMA_DOCS, { description: 'Present after a PUT if the value would break a URL in a variable' }),
   })
   .register(SCHEMA_DOCS, { id: 'Secret' })
 

@@ -4,6 +4,11 @@ import type { SECRET } from './api-schemas.ts'
 /** Secret metadata. The value is sent only to services that reference the secret. */
 export type SecretFacts = Internal<typeof SECRET>
 
+export interface SecretValue {
+  name: string
+  value: string
+}
+
 /** `rollout` updates the services that use the secret. `store` leaves that to their next deploy. `compare` changes nothing. */
 export const SECRET_MODES = ['rollout', 'store', 'compare'] as const
 export type SecretMode = (typeof SECRET_MODES)[number]
@@ -19,6 +24,8 @@ export interface Secrets {
    * @throws {DeployError} P2P_DEPLOY_INVALID
    */
   set(name: string, value: string, by: string, mode?: SecretMode): Promise<SecretFacts>
+  /** Like `set`, but stores all of the values or none, and rolls them out together. */
+  setAll(values: readonly SecretValue[], by: string): Promise<SecretFacts[]>
   /** Masks the stored values, current and earlier, of the secrets that a service uses. */
   mask(service: string, text: string): string
   /** Deletes a secret. @throws {DeployError} P2P_DEPLOY_SECRET_UNKNOWN; P2P_DEPLOY_REFUSED if a deployment references it */

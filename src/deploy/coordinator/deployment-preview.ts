@@ -4,7 +4,7 @@ import type { Membership } from '../../base/member.ts'
 import { ownValue } from '../../base/own-value.ts'
 import type { Clock } from '../../base/time.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
-import type { DeployPlan, DeployRequest } from '../contract/deployment.ts'
+import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
 import { asFileKey, asFlag, type SettingText } from '../contract/setting-text.ts'
 import { changeTo, deploymentOf, type PlanNode, type ServicePlan } from '../plan/index.ts'
 import { usesDataOn } from '../plan/move.ts'
@@ -18,6 +18,7 @@ import type { PlanSizeLimit } from './plan-size-limit.ts'
 import { type PreparationInput, type PreparedDeployment, prepareDeployment } from './prepare-deployment.ts'
 import { lostPrivateCalls } from './private-calls.ts'
 import type { Reconciler } from './reconciler.ts'
+import { brokenUrlWarnings } from './url-secrets.ts'
 import { homeWarnings } from './home-warnings.ts'
 
 export interface DeploymentPreviewNeeds {
@@ -102,9 +103,21 @@ export class DeploymentPreview {
     const data = plan
       ? this.#dataAdvice(plan)
       : leftBehind(preview, state.dataLeftOn(request.service), request.isComplete ? asFileKey : asFlag)
+    // A refused request may name secrets that are not the caller's.
+    const urls = preview.refusals.length > 0 ? [] : this.#brokenUrls(prepared.deployment)
     const backups = preview.refusals.length > 0 ? [] : this.#needs.defaultBackups().notes({ ...prepared, request })
     const notes = backups.length > 0 && { notes: [...(preview.notes ?? []), ...backups] }
-    return { ...prepared, preview: { ...preview, ...notes, warnings: [...preview.warnings, ...lost, ...data] } }
+    return {
+      ...prepared,
+      preview: { ...preview, ...notes, warnings: [...preview.warnings, ...lost, ...data, ...urls] },
+    }
+  }
+
+  #brokenUrls(deployment: Deployment): string[] {
+    const { artifacts, secrets } = this.#needs
+    return brokenUrlWarnings(deployment, artifacts.get(deployment.artifact)?.manifest, (name) =>
+      secrets.value(name, ownValue(deployment.secretVersions ?? {}, name) ?? 0),
+    )
   }
 
   /** A node that has not been seen since the coordinator started has at least the features with which it ran the service. */

@@ -1,16 +1,22 @@
 import { DeployError } from '../../base/errors.ts'
 import { SecretMask } from '../../base/secret-mask.ts'
 import type { SecretStore } from '../secrets/secret-store.ts'
-import type { SecretFacts, SecretMode, Secrets } from '../contract/secrets.ts'
+import type { SecretFacts, SecretMode, Secrets, SecretValue } from '../contract/secrets.ts'
+import { deploymentOf, type ServicePlan } from '../plan/index.ts'
+import type { DesiredState } from './desired-state.ts'
+import type { OrchestratorArtifacts } from './orchestrator-artifacts.ts'
 import type { Reconciler } from './reconciler.ts'
 import type { StoredOrchestrator } from './stored-orchestrator.ts'
+import { brokenUrlWarnings } from './url-secrets.ts'
 
 export interface ManagedSecretsNeeds {
   store: SecretStore
   orchestrator: Pick<StoredOrchestrator, 'usersOf'>
   reconciler: Reconciler
-  /** Rolls out the latest value of a secret to the services that use it. */
-  renew: (name: string, by: string) => Promise<void>
+  state: Pick<DesiredState, 'plan'>
+  artifacts: Pick<OrchestratorArtifacts, 'get'>
+  /** Rolls out the latest values of secrets to the services that use them. */
+  renew: (names: readonly string[], by: string) => Promise<void>
 }
 
 /** Stores secrets and updates the services that use them. */
@@ -27,18 +33,43 @@ export class ManagedSecrets implements Secrets {
       .map((facts) => ({ ...facts, usedBy: this.#needs.orchestrator.usersOf(facts.name) }))
   }
 
-  async set(name: string, value: string, by: string, mode: SecretMode = 'rollout'): Promise<SecretFacts> {
+  async set(name: string, value: string, by: string, mode?: SecretMode): Promise<SecretFacts> {
+    return (await this.setAll([{ name, value }], by, mode))[0] as SecretFacts
+  }
+
+  async setAll(values: readonly SecretValue[], by: string, mode: SecretMode = 'rollout'): Promise<SecretFacts[]> {
     const { store, orchestrator, reconciler, renew } = this.#needs
-    const result = await reconciler.inTurn(async () => {
-      const isUnchanged = store.isLatest(name, value)
-      const facts =
-        mode === 'compare'
-          ? (store.facts().find((secret) => secret.name === name) ?? { name, version: 0, updatedAtMs: 0, by })
-          : await store.set(name, value, by)
-      return { ...facts, usedBy: orchestrator.usersOf(name), ...(isUnchanged && { isUnchanged }) }
+    const results = await reconciler.inTurn(async () => {
+      const changes = values.map(({ name, value }) => ({
+        name,
+        ...(store.isLatest(name, value) && { isUnchanged: true as const }),
+        ...(store.version(name) === undefined && mode !== 'compare' && { isNew: true as const }),
+        ...this.#warningsOf({ name, value }),
+      }))
+      if (mode !== 'compare') await store.setAll(values, by)
+      const stored = new Map(store.facts().map((facts) => [facts.name, facts]))
+      return changes.map((change) => ({
+        ...(stored.get(change.name) ?? { version: 0, updatedAtMs: 0, by }),
+        usedBy: orchestrator.usersOf(change.name),
+        ...change,
+      }))
     })
-    if (mode === 'rollout') await renew(name, by)
-    return result
+    if (mode === 'rollout')
+      await renew(
+        values.map(({ name }) => name),
+        by,
+      )
+    return results
+  }
+
+  #warningsOf({ name, value }: SecretValue): Pick<SecretFacts, 'warnings'> {
+    const { orchestrator, state, artifacts } = this.#needs
+    const warnings = orchestrator.usersOf(name).flatMap((service) => {
+      const deployment = deploymentOf(state.plan(service) as ServicePlan)
+      const { manifest } = artifacts.get(deployment.artifact) ?? {}
+      return brokenUrlWarnings(deployment, manifest, (secret) => (secret === name ? value : undefined))
+    })
+    return warnings.length > 0 ? { warnings } : {}
   }
 
   mask(service: string, text: string): string {

@@ -1,5 +1,5 @@
 import type { NodeFeature } from '../../base/member.ts'
-import { CONTAINER_OPTIONS, type Manifest, programOf } from '../../service/index.ts'
+import { CONTAINER_OPTIONS, encodesSecrets, type Manifest, programOf } from '../../service/index.ts'
 import type { Deployment, DeployPlan } from '../contract/deployment.ts'
 import { outdatedText, type PlanNode, type ServicePlan, isEligible } from '../plan/index.ts'
 
@@ -29,6 +29,7 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     stagedRestore: false,
     // The plan only warns, so that a service which already runs on such a node can still be updated.
     stopFirstOnWrite: false,
+    urlSecrets: encodesSecrets(manifest),
     uses: deployment.uses !== undefined,
     // Earlier releases know only a container's folders in its own data directory.
     volumes:

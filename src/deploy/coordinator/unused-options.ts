@@ -7,7 +7,8 @@ import { applyChanges } from './next-deployment.ts'
 /** Whether a manifest contains the placeholder for a secret or configuration value. */
 export function hasPlaceholder(manifest: Manifest, kind: 'secret' | 'config', name: string): boolean {
   if (kind === 'secret' && manifest.container?.envSecret === name) return true
-  return JSON.stringify([programOf(manifest), manifest.env]).includes(`{${kind}:${name}}`)
+  const text = JSON.stringify([programOf(manifest), manifest.env])
+  return text.includes(`{${kind}:${name}}`) || text.includes(`{${kind}:${name}|url}`)
 }
 
 /** Warns about each requested option that has no effect on this kind of service. */

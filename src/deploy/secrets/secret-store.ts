@@ -3,7 +3,7 @@ import { type ControlStore, jsonValue, parseJsonValue } from '../../base/control
 import { DeployError } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Clock } from '../../base/time.ts'
-import type { SecretFacts } from '../contract/secrets.ts'
+import type { SecretFacts, SecretValue } from '../contract/secrets.ts'
 
 /** Number of recent values that are kept for each secret, so that a rollback can restore an earlier value. */
 const VERSIONS_MAX = 5
@@ -97,26 +97,33 @@ export class SecretStore {
 
   /** Stores a value as a new version, unless it equals the latest value. @throws {DeployError} P2P_DEPLOY_INVALID */
   async set(name: string, value: string, by: string): Promise<Omit<SecretFacts, 'usedBy'>> {
-    const problem = secretProblem(name, value)
-    if (problem !== undefined) throw invalid(problem, name)
-    const bytes = Buffer.byteLength(value)
-    const unchanged = this.isLatest(name, value) && this.facts().find((facts) => facts.name === name)
-    if (unchanged) return unchanged
-    const existing = this.#secrets.get(name)
-    const { versions = [] } = existing ?? {}
-    if (versions.length === 0 && this.facts().length >= SECRETS_MAX) {
-      throw invalid(`The limit of ${SECRETS_MAX} secrets has been reached. Delete an unused secret`, name)
+    await this.setAll([{ name, value }], by)
+    return this.facts().find((facts) => facts.name === name) as Omit<SecretFacts, 'usedBy'>
+  }
+
+  /** Like {@link set}, in one transaction. The names must differ. */
+  async setAll(values: readonly SecretValue[], by: string): Promise<void> {
+    const changed = new Map<string, StoredSecret>()
+    let [count, sum] = [this.facts().length, this.#bytes()]
+    for (const { name, value } of values) {
+      const problem = secretProblem(name, value)
+      if (problem !== undefined) throw invalid(problem, name)
+      if (this.isLatest(name, value)) continue
+      const { versions = [] } = this.#secrets.get(name) ?? {}
+      if (versions.length === 0 && ++count > SECRETS_MAX) {
+        throw invalid(`The limit of ${SECRETS_MAX} secrets has been reached. Delete an unused secret`, name)
+      }
+      sum += Buffer.byteLength(value)
+      if (sum > SECRETS_BYTES_MAX) {
+        const message = `Secrets would total ${sum} bytes; the limit is ${SECRETS_BYTES_MAX}. Delete an unused secret`
+        throw invalid(message, name)
+      }
+      const version = this.nextVersion(name)
+      const newest = { version, value, atMs: this.#clock.wallMs(), by }
+      changed.set(name, { lastVersion: version, versions: [newest, ...versions].slice(0, VERSIONS_MAX) })
     }
-    const sum = this.#bytes() + bytes
-    if (sum > SECRETS_BYTES_MAX) {
-      const message = `Secrets would total ${sum} bytes; the limit is ${SECRETS_BYTES_MAX}. Delete an unused secret`
-      throw invalid(message, name)
-    }
-    const version = this.nextVersion(name)
-    const newest = { version, value, atMs: this.#clock.wallMs(), by }
-    await this.#save(name, { lastVersion: version, versions: [newest, ...versions].slice(0, VERSIONS_MAX) })
-    this.#log.info('Secret updated', { name, version, by })
-    return { name, version, updatedAtMs: newest.atMs, by }
+    if (changed.size > 0) await this.#save([...changed])
+    for (const [name, { lastVersion: version }] of changed) this.#log.info('Secret updated', { name, version, by })
   }
 
   /** Deletes a secret. @throws {DeployError} P2P_DEPLOY_SECRET_UNKNOWN */
@@ -125,7 +132,7 @@ export class SecretStore {
     if (versions.length === 0) {
       throw new DeployError('P2P_DEPLOY_SECRET_UNKNOWN', `Secret ${name} not found`, { name })
     }
-    await this.#save(name, { lastVersion, versions: [] })
+    await this.#save([[name, { lastVersion, versions: [] }]])
     this.#log.info('Secret deleted', { name, by })
   }
 
@@ -134,9 +141,11 @@ export class SecretStore {
     return values.reduce((sum, { value }) => sum + Buffer.byteLength(value), 0)
   }
 
-  async #save(name: string, secret: StoredSecret): Promise<void> {
-    await this.#store.transact({ operations: [{ type: 'put', key: PREFIX + name, value: jsonValue(secret) }] })
-    this.#secrets.set(name, secret)
+  async #save(secrets: readonly (readonly [name: string, StoredSecret])[]): Promise<void> {
+    await this.#store.transact({
+      operations: secrets.map(([name, secret]) => ({ type: 'put', key: PREFIX + name, value: jsonValue(secret) })),
+    })
+    for (const [name, secret] of secrets) this.#secrets.set(name, secret)
   }
 }
 

@@ -16,7 +16,7 @@ export interface Placeholders {
   instance: string
   /** `{config:name}` */
   config: Readonly<Record<string, unknown>>
-  /** `{secret:name}` */
+  /** `{secret:name}`, or `{secret:name|url}` to percent-encode it */
   secrets: Readonly<Record<string, string>>
   /** `{file:name}`: the path of a file from `exec.files`. */
   files: Readonly<Record<string, string>>
@@ -25,7 +25,8 @@ export interface Placeholders {
 }
 
 /** Other text in braces is left as it is. `{brace}` expands to `{`. */
-const PLACEHOLDER = /\{(port|folder|data|instance|config|secret|file|brace)(?::([\w.-]+))?\}/g
+const PLACEHOLDER =
+  /\{(port|folder|data|instance|config|secret|file|brace)(?::([\w.-]+))?((?<=\{secret:[\w.-]+)\|url)?\}/g
 const USE_PLACEHOLDER = /\{uses:([\w.-]+)\}/g
 
 /**
@@ -35,11 +36,19 @@ const USE_PLACEHOLDER = /\{uses:([\w.-]+)\}/g
  * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if a placeholder has no value
  */
 export function expandPlaceholders(text: string, values: Placeholders, where: string): string {
-  const expanded = text.replace(PLACEHOLDER, (match, kind: string, name: string | undefined) => {
-    const value = valueOf(kind, name, values)
-    return value ?? noValue(match, where)
-  })
+  const expanded = text.replace(
+    PLACEHOLDER,
+    (match, kind: string, name: string | undefined, inUrl: string | undefined) => {
+      const value = valueOf(kind, name, values) ?? noValue(match, where)
+      return inUrl ? encodeURIComponent(value.toWellFormed()) : value
+    },
+  )
   return expandUses(expandVolumes(expanded, values), values.uses, where)
+}
+
+/** Whether a manifest, or a part of one, has a placeholder that percent-encodes a secret. */
+export function encodesSecrets(manifest: object): boolean {
+  return /\{secret:[\w.-]+\|url\}/.test(JSON.stringify(manifest))
 }
 
 /** Expands only `{volume:…}`, and only for the service's volumes, because a service without any may use that text for something else. */

@@ -46,6 +46,7 @@ const SENTENCES: Readonly<Record<string, string>> = {
   'DELETE /api/deployments/{service}': 'removed {}',
   'POST /api/deployments/{service}/restart': 'restarted {}',
   'POST /api/dashboard/control-service': 'changed a service',
+  'PUT /api/secrets': 'imported secrets',
   'PUT /api/secrets/{name}': 'set the secret {}',
   'DELETE /api/secrets/{name}': 'deleted the secret {}',
 }

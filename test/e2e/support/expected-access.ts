@@ -322,7 +322,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     ['GET /api/deployments/{service}/env', 'GET /api/projects/{project}/definitions', 'system/get_config'],
   ],
   ['list secrets', OPERATORS, ['GET /api/secrets']],
-  ['set a secret that a service uses', OPERATORS, ['PUT /api/secrets/{name}']],
+  ['set a secret that a service uses', OPERATORS, ['PUT /api/secrets', 'PUT /api/secrets/{name}']],
   ['retry or drop tasks', OPERATORS, ['system/retry_tasks', 'system/drop_tasks']],
   ['control metrics reporting', OPERATORS, ['metrics_reporter/control_reporter', 'metrics_reporter/set_interval']],
   [

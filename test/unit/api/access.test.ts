@@ -379,6 +379,10 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   'GET /api/recovery': () => ({ path: '/api/recovery' }),
   'POST /api/recovery/confirm': () => ({ path: '/api/recovery/confirm', init: jsonBody({ services: 'backup' }) }),
   'GET /api/secrets': () => ({ path: '/api/secrets' }),
+  'PUT /api/secrets': () => ({
+    path: '/api/secrets',
+    init: jsonBody({ secrets: [{ name: 'shop/db', value: 'x' }] }, 'PUT'),
+  }),
   'PUT /api/secrets/{name}': () => ({ path: '/api/secrets/shop%2Fdb', init: jsonBody({ value: 'x' }, 'PUT') }),
   'DELETE /api/secrets/{name}': () => ({
     path: '/api/secrets/shop%2Fdb',

@@ -168,7 +168,7 @@ function inheritanceWarnings({ file, flags }: FileContext): string[] {
 
 /** Returns the names in a service's placeholders of one kind. */
 function placeholdersOf({ command, env, exec, container }: ServiceKeys, kind: 'volume' | 'secret'): string[] {
-  const found = JSON.stringify([command, env, exec, container]).matchAll(/\{(\w+):([\w.-]+)\}/g)
+  const found = JSON.stringify([command, env, exec, container]).matchAll(/\{(\w+):([\w.-]+)(?:\|url)?\}/g)
   return [...found].flatMap(([, each, name = '']) => (each === kind ? name : []))
 }
 

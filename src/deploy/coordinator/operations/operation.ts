@@ -66,8 +66,8 @@ export type Action =
     }
   | { action: 'start' | 'restart'; service: string; generation?: number }
   | { action: 'stop'; service: string; wasRunning?: boolean }
-  /** Rolls out the latest value of a secret. */
-  | { action: 'renew'; service: string; secret: string; generation?: number }
+  /** Rolls out the latest value of a secret, and of the `others` that were set with it. */
+  | { action: 'renew'; service: string; secret: string; others?: readonly string[]; generation?: number }
   /** Cancels the rollout of the generation `undone`. If that has already succeeded, returns to the generation `to`. */
   | { action: 'revert'; service: string; undone: number; to?: number | undefined }
   /** Lasts while a client sends an archive, which replaces one of the directories. */
@@ -220,6 +220,10 @@ export function stepsOf<Name extends Action['action']>(
   ...names: Name[]
 ): Step<Name>[] {
   return steps.filter((step): step is Step & Step<Name> => names.includes(step.action as Name))
+}
+
+export function secretsOf({ secret, others = [] }: Step<'renew'>): string[] {
+  return [secret, ...others]
 }
 
 /** Returns the time before which none of an operation's release commands can have changed anything. */

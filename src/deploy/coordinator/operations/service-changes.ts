@@ -21,7 +21,15 @@ import type { Imports } from './imports.ts'
 import { isWaitedFor, type OperationRunner } from './operation-runner.ts'
 import type { OperationStore } from './operation-store.ts'
 import { actorOf, busyError, busyText } from './operation-text.ts'
-import { hasEnded, type PlannedStep, REPLACEABLE, type Step, stepsOf, type StoredOperation } from './operation.ts'
+import {
+  hasEnded,
+  type PlannedStep,
+  REPLACEABLE,
+  secretsOf,
+  type Step,
+  stepsOf,
+  type StoredOperation,
+} from './operation.ts'
 
 export interface ServiceChangesNeeds {
   state: DesiredState
@@ -176,20 +184,28 @@ export class ServiceChanges {
     return this.#needs.orchestrator.prepareCommand(service, node)
   }
 
-  /** Rolls out a secret to each project that uses an earlier value. The operation waits for its turn, however long that takes. */
-  async renewSecret(secret: string, by: string): Promise<void> {
+  /** Rolls out secrets to each project that uses an earlier value, once per service. The operation waits for its turn, however long that takes. */
+  async renewSecrets(names: readonly string[], by: string): Promise<void> {
     const { orchestrator, runner, store } = this.#needs
-    const queued = store.running().flatMap((operation) => stepsOf(operation, 'renew'))
-    const isQueued = (service: string): boolean =>
-      queued.some((step) => step.service === service && step.secret === secret && !step.claimed && !hasEnded(step))
-    const services = orchestrator
-      .usersOf(secret)
-      .filter((service) => orchestrator.outdatedSecrets(service, [secret]).length > 0 && !isQueued(service))
+    const queued = store
+      .running()
+      .flatMap((operation) => stepsOf(operation, 'renew'))
+      .filter((step) => !step.claimed && !hasEnded(step))
+    const dueFor = (service: string): string[] =>
+      orchestrator
+        .outdatedSecrets(service, names)
+        .filter((name) => !queued.some((step) => step.service === service && secretsOf(step).includes(name)))
+    const stepOf = (service: string): PlannedStep => {
+      const [secret = '', ...others] = dueFor(service)
+      const title = `Roll out ${others.length > 0 ? `${others.length + 1} secrets` : secret} to ${service}`
+      return { action: 'renew', title, service, secret, ...(others.length > 0 && { others }) }
+    }
+    const services = [...new Set(names.flatMap((name) => orchestrator.usersOf(name)))].filter(
+      (service) => dueFor(service).length > 0,
+    )
     for (const users of Map.groupBy(services, (service) => JSON.stringify(this.#targetOf({ service }))).values()) {
       const [service = ''] = users
-      const steps = users.map(
-        (each): PlannedStep => ({ action: 'renew', title: `Roll out ${secret} to ${each}`, service: each, secret }),
-      )
+      const steps = users.map(stepOf)
       const only = users.length === 1 && { service }
       await runner.begin({ ...this.#targetOf({ service }), ...only, kind: 'secret', by, steps })
     }

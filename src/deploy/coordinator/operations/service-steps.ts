@@ -12,6 +12,7 @@ import {
   hasEnded,
   JOB_WAIT_MS_MAX,
   OWN_LIMIT,
+  secretsOf,
   type Step,
   type StepContext,
   type StepResult,
@@ -103,7 +104,7 @@ async function renew(needs: ServiceStepNeeds, step: Step<'renew'>, context: Step
     await context.until(() => state.plan(service)?.rollout.state !== 'running', OWN_LIMIT)
     // Secrets that were set meanwhile go out with this rollout, which leaves their own steps nothing to do.
     const pending = store.running().flatMap((operation) => stepsOf(operation, 'renew'))
-    const secrets = pending.flatMap((each) => (each.service === service && !hasEnded(each) ? each.secret : []))
+    const secrets = pending.flatMap((each) => (each.service === service && !hasEnded(each) ? secretsOf(each) : []))
     if (orchestrator.outdatedSecrets(service, secrets).length === 0) return { state: 'succeeded' }
     generation = state.lastGeneration(service) + 1
     await context.save({ generation })

@@ -330,6 +330,10 @@ export class StubSecrets implements Secrets {
     return this.#facts(name, by)
   }
 
+  setAll(values: Parameters<Secrets['setAll']>[0], by: string): Promise<SecretFacts[]> {
+    return Promise.all(values.map(({ name, value }) => this.set(name, value, by)))
+  }
+
   async delete(name: string): Promise<void> {
     if (!this.values.delete(name)) throw new DeployError('P2P_DEPLOY_SECRET_UNKNOWN', `There is no secret ${name}`)
   }

@@ -219,3 +219,42 @@ test('keeps secrets across coordinator restarts, and on nodes without a coordina
   await cluster.startCoordinator()
   assert.equal(secrets().list()[0]?.version, 1)
 })
+
+test('stores several secrets all or none, and restarts their service once', async () => {
+  const values = (value: string) => ['a', 'b', 'c'].map((name) => ({ name, value }))
+  assert.ok((await secrets().setAll(values('one'), ADA)).every(({ isNew }) => isNew))
+  const artifact = cluster.upload('web', '1.0.0', { manifest: { secrets: ['a', 'b', 'c'] } })
+  await cluster.orchestrator.deploy({ service: 'web', artifact, ...ON_WORKERS }, ADA)
+  await cluster.ended('web')
+  await assert.rejects(
+    secrets().setAll([...values('two'), { name: 'no name', value: 'two' }], ADA),
+    /Invalid secret name/,
+  )
+  assert.ok((await secrets().setAll(values('one'), ADA)).every(({ isUnchanged }) => isUnchanged))
+  await secrets().setAll(values('two'), ADA)
+  for (let seconds = 0; seconds < 60; seconds++) await cluster.pass(1_000)
+  assert.deepEqual(given(), { a: 'two', b: 'two', c: 'two' })
+  assert.equal(cluster.orchestrator.get('web').deployment.generation, 2)
+})
+
+test('reports a secret that would break a URL, without its value', async () => {
+  const env = {
+    BROKEN: 'pg://me:{secret:password}@db/x',
+    ENCODED: 'pg://me:{secret:password|url}@db/x',
+    QUERY: 'pg://db/x?user=me&password={secret:password}',
+    PLAIN: '{secret:password}',
+  }
+  const artifact = cluster.upload('web', '1.0.0', { manifest: { secrets: ['password'], env } })
+  const request = { service: 'web', artifact, ...ON_WORKERS }
+  const variablesIn = (warnings: readonly string[] = []): string[] => {
+    assert.ok(!warnings.join().includes(CANARY))
+    return warnings.flatMap((text) => /break the URL in (\w+) of web/.exec(text)?.[1] ?? [])
+  }
+  await secrets().set('password', `${CANARY}/`, ADA)
+  assert.deepEqual(variablesIn((await cluster.orchestrator.plan(request)).warnings), ['BROKEN'])
+  await cluster.orchestrator.deploy(request, ADA)
+  assert.ok(cluster.orchestrator.get('web').deployment.requires?.includes('urlSecrets'))
+  const cases = { '+': ['QUERY'], '#': ['BROKEN', 'QUERY'], '%z': ['BROKEN', 'QUERY'], '%2F': [], '-_=': [] }
+  for (const [end, broken] of Object.entries(cases))
+    assert.deepEqual(variablesIn((await secrets().set('password', CANARY + end, ADA, 'store')).warnings), broken, end)
+})

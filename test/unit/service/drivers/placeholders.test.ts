@@ -22,6 +22,13 @@ test('expands each placeholder and leaves other braces unchanged', () => {
   )
 })
 
+test('percent-encodes a secret on request, and nothing else', () => {
+  const key = 'a/b+c=@:%#? ü{uses:db}'
+  const url = expandPlaceholders('pg://me:{secret:key|url}@{uses:db}/x', { ...VALUES, secrets: { key } }, 'x')
+  assert.deepEqual([decodeURIComponent(new URL(url).password), new URL(url).port], [key, '61001'])
+  assert.equal(expandPlaceholders('{config:name|url} {data|url}', VALUES, 'x'), '{config:name|url} {data|url}')
+})
+
 test('does not expand placeholders inside values', () => {
   const values = { ...VALUES, config: { name: '{secret:key}' } }
   assert.equal(expandPlaceholders('{config:name}', values, 'x'), '{secret:key}')

@@ -79,7 +79,7 @@ async function run(cli: CliContext, flags: DefaultFlags): Promise<void> {
     ...(unscheduled.length > 0 ? ['These databases already exist, and have no backups. To set them up:'] : []),
     ...unscheduled.map(
       ({ name, database }) =>
-        `  p2p backups set ${name} ${options.join(' ')}${database === 'postgres' ? ' --continuous' : ''}`,
+        `p2p backups set ${name} ${options.join(' ')}${database === 'postgres' ? ' --continuous' : ''}`,
     ),
   ]
   for (const line of lines) cli.stderr.write(`${plain(line)}\n`)

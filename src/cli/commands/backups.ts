@@ -78,7 +78,9 @@ async function list(cli: CliContext, name: string | undefined, flags: FlagsOf<ty
   const session = await connect(cli, flags)
   const ago = (time: string): string => relativeTime(Date.parse(time), cli.wallMs())
   if (name === undefined) {
-    const rows = (await backupDirectories(session)).filter((row) => row.has_data || (row.settings && !row.project))
+    const rows = (await backupDirectories(session)).filter(
+      (row) => row.has_data || row.is_default || (row.settings && !row.project),
+    )
     await showRows(
       cli,
       flags.output,

@@ -74,7 +74,7 @@ async function importSecrets(
   say(
     'To pass them to a service as variables, add this to the service in p2p.yaml. Settings that are not secret belong under "env":',
   )
-  for (const line of ['secrets:', ...unused.map((name) => `  ${name}: ${name}`)]) say(`    ${line}`)
+  for (const line of ['secrets:', ...unused.map((name) => `  ${name}: ${name}`)]) cli.stderr.write(`    ${line}\n`)
 }
 
 /** Reads the variables that have a value, and reports each line that does not count as it is written. */

@@ -50,7 +50,7 @@ export async function reportNewBackups(
   const expectsData = ({ name: directory, services }: ServiceBackupStatus): boolean =>
     services.some((service) => withVolumes.includes(service) && (service !== directory || !covered.has(service)))
   const missing = directories
-    .filter((each) => !each.settings && (each.has_data || expectsData(each)))
+    .filter((each) => !each.settings && (each.has_data || each.format !== 'files' || expectsData(each)))
     .map((each) => each.name)
   if (missing.length === 0) return
   for (const subject of covered.size === 0 ? [plain(name)] : missing.map(plain))

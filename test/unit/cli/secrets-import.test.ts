@@ -34,7 +34,7 @@ test('p2p secrets import sends a file in one request, and prints only names', as
   assert.deepEqual(sent(), [{ secrets }, { secrets }])
   assert.match(output, /shop\/KEY +created[^]*shop\/TOKEN +updated/)
   assert.match(stderr, /\.env:4 overrides \.env:1\n.*skipped EMPTY.*\n.*TOKEN is stored as written/)
-  assert.match(stderr, /Rolling out to shop-web\n.*\n +secrets:\n +KEY: KEY\n$/)
+  assert.match(stderr, /Rolling out to shop-web\n.*\n {4}secrets:\n {6}KEY: KEY\n$/)
   assert.doesNotMatch(output + stderr, /hunter2/)
 })
 

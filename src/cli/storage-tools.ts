@@ -78,7 +78,7 @@ export interface StorageTools {
   /** Restores the newest backup from the configured locations. @param cluster selects a cluster if several share a location */
   restoreNewest(
     access: StorageAccess,
-    backup: NonNullable<NodeConfig['backup']>,
+    backup: Pick<NonNullable<NodeConfig['backup']>, 'places' | 'credentials'>,
     cluster: string | undefined,
   ): Promise<StorageCheck & { found: FoundBackup }>
   /** Changes the vault's key without re-encrypting its data. @returns the new recovery key, if requested */

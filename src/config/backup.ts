@@ -1,4 +1,5 @@
 import { z } from 'zod'
+import { isNodeId } from '../base/identity.ts'
 import { isLoopback } from '../base/is-loopback.ts'
 import { percentDecode } from '../base/percent-decode.ts'
 import { parseDuration } from './duration.ts'
@@ -65,6 +66,8 @@ const PLACE = PATH.superRefine((text, context) => {
   const address = text.startsWith('s3:') ? readS3Address(text) : undefined
   if (typeof address === 'string')
     context.addIssue({ code: 'custom', params: { reason: `invalid S3 address: ${address}` } })
+  if (text.startsWith('node:') && !isNodeId(text.slice('node:'.length)))
+    context.addIssue({ code: 'custom', params: { reason: 'expected node:NAME, with a name from p2p nodes' } })
 }).refine((text) => !/^[a-z]+:\/\//.test(text) || text.startsWith('s3:'))
 
 /** The `backup` key: how often a coordinator backs up its vault, and where to. */

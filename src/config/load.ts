@@ -243,6 +243,7 @@ function backupOf(
 ): NodeConfig['backup'] {
   if (!backup) return undefined
   const places = backup.to.map((name): BackupTarget => {
+    if (name.startsWith('node:')) return { kind: 'node', name, nodeId: name.slice('node:'.length) }
     const address = parseS3Address(name)
     if (!address) return { kind: 'folder', name, path: resolvePath(homeDirectory, name) }
     return {

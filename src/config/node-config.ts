@@ -6,6 +6,7 @@ import type { InterfaceKind } from '../base/interface-fact.ts'
 /** A backup destination. `name` is the value as written in the config file. */
 export type BackupTarget =
   | { readonly kind: 'folder'; readonly name: string; readonly path: string }
+  | { readonly kind: 'node'; readonly name: string; readonly nodeId: string }
   | {
       readonly kind: 's3'
       readonly name: string

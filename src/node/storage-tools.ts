@@ -91,7 +91,11 @@ export function createStorageTools() {
 
     restore: async (access: Access, file: string) => restore(access, await keyOf(access), file),
 
-    restoreNewest: async (access: Access, backup: NonNullable<NodeConfig['backup']>, cluster: string | undefined) => {
+    restoreNewest: async (
+      access: Access,
+      backup: Pick<NonNullable<NodeConfig['backup']>, 'places' | 'credentials'>,
+      cluster: string | undefined,
+    ) => {
       const { withNewestBackup } = await import('./backup/fetch-backup.ts')
       trustSystemAuthorities()
       const key = await keyOf(access)

@@ -1,6 +1,7 @@
 /* Runs the commands of docs/guides/disaster-recovery.md as they appear on the page. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test, type TestContext } from 'node:test'
@@ -42,6 +43,10 @@ services:
   app: { <<: *all, path: web, command: sh app.sh, after: [db], env: { DATA: "{data}" } }
 backup: { to: "${to}", cron: "0 0 29 2 *" }
 `,
+    '../blog/p2p.yaml': `name: blog
+services:
+  db: { count: 1, healthy-for: 0s, label: { role: worker }, path: ../shop/db, grant: [net], secrets: { password: /shop/password } }
+`,
   }
   for (const [path, content] of Object.entries(files)) {
     fs.mkdirSync(dirname(join(folder, path)), { recursive: true })
@@ -50,12 +55,18 @@ backup: { to: "${to}", cron: "0 0 29 2 *" }
 }
 
 /** Creates machines that have nothing but the coordinator's config file, the application's source and what is in `safe`. */
-async function newMachines(t: TestContext, safe: string, to = join(safe, 'nas')) {
+async function newMachines(t: TestContext, safe: string, to = join(safe, 'nas'), settings: object = {}) {
   const home = makeHome(t)
   const cwd = home.directory
   const port = await freePort()
   const local = { bind_address: '127.0.0.1', rate_limit_enabled: false }
-  const config = home.config('coordinator', { ...local, coordinator_mode: true, port, plot_file: 'dist/services/plot' })
+  const config = home.config('coordinator', {
+    ...local,
+    coordinator_mode: true,
+    port,
+    plot_file: 'dist/services/plot',
+    ...settings,
+  })
   writeShop(join(cwd, 'shop'), to)
   const run = p2pRunner({ cwd })
   const env: Record<string, string> = { PATH, XDG_CONFIG_HOME: join(cwd, 'xdg'), HOME: cwd }
@@ -85,9 +96,10 @@ async function newMachines(t: TestContext, safe: string, to = join(safe, 'nas'))
     async addWorker(nodeId: string, invitation: string) {
       const values = { ...local, port: await freePort(), coordinator_addresses: [`127.0.0.1:${port}`] }
       const token = /P2P1-[\w-]+/.exec(invitation)?.[0] ?? ''
-      const node = startNode(t, makeHome(t).config(nodeId, values), { env: { PATH, P2P_JOIN_TOKEN: token } })
+      const own = makeHome(t)
+      const node = startNode(t, own.config(nodeId, values), { env: { PATH, P2P_JOIN_TOKEN: token } })
       await node.event('joined')
-      return node
+      return { stop: () => node.stop(), stateDirectory: join(own.directory, 'data', nodeId) }
     },
     /** Runs a block of the guide, and types what its reader would. @returns the output */
     async follow(block = '', recoveryKey = ''): Promise<string> {
@@ -137,18 +149,29 @@ test('the guide to losing every machine', { timeout: 900_000, skip: missing && `
   await lost.run('exec', 'shop-db', '--', 'sh', '-c', fill)
   await lost.run('exec', 'shop-web', '--', 'sh', '-c', 'echo picture >"$UPLOADS/a"')
   await lost.run('backups', 'run', 'shop')
+  // Nor of this database.
+  await lost.run('backups', 'default', '--to', 'node:coordinator')
+  assert.match(await lost.shell('p2p deploy blog'), /blog-db will be backed up continuously to node:coordinator/)
+  await eventually(
+    () => lost.shell('p2p backups blog-db'),
+    (output) => output.includes('postgres-copy'),
+  )
+  await lost.run('exec', 'blog-db', '--', 'sh', '-c', `${PSQL} -c 'create table posts as select 7'`)
+  await lost.run('backups', 'blog-db', '--scan')
   await Promise.all([worker.stop(), coordinator.stop()])
   fs.renameSync(join(lost.cwd, 'data/coordinator/service-backups'), join(safe, 'nas'))
 
   await t.test("with the coordinator's backup", async (own) => {
     const machines = await newMachines(own, safe)
-    const [restoreCoordinator, restoreData] = blocksOf(page, "With the coordinator's backup")
+    const [restoreCoordinator, restoreData, , restoreNewer] = blocksOf(page, "With the coordinator's backup")
     await machines.addWorker('worker-2', await machines.follow(restoreCoordinator, recoveryKey))
     const output = await machines.follow(restoreData)
     assert.match(output, /If that is lost, restore a backup: p2p backups restore shop-db --node worker-2/)
     assert.match(output, /Make sure that worker-1 is switched off[^]*Done: Restored .* of shop-db on worker-2/)
     assert.match(output, /worker-1 is not responding, and may still be running shop-db/)
     assert.equal(await machines.contents(), '42\npicture\n')
+    assert.match(await machines.follow(restoreNewer), /The repository has backups of an earlier blog-db/)
+    assert.equal(await machines.run('exec', 'blog-db', '--', 'sh', '-c', `${PSQL} -c 'table posts'`), '7\n')
   })
 
   await t.test("with the coordinator's backup and another build", async (own) => {
@@ -190,4 +213,33 @@ test('the guide to losing every machine', { timeout: 900_000, skip: missing && `
       await machines.shell(`${AS_POSTGRES} pg_ctl stop -m immediate`)
     }
   })
+})
+
+test('the guide to a backup on a node', { timeout: 300_000 }, async (t) => {
+  const safe = temporaryDirectory(t)
+  const machines = await newMachines(t, safe, undefined, { backup: { every: '6h', to: 'node:worker-1' } })
+  const coordinator = await machines.startCoordinator()
+  const { recoveryKey } = await coordinator.event('vault-created')
+  await machines.logIn()
+  // These make the vault larger than one chunk.
+  for (const name of ['a', 'b', 'c'])
+    await machines.shell(`p2p secrets set ${name}`, randomBytes(45_000).toString('base64'))
+  const worker = await machines.addWorker('worker-1', await machines.shell('p2p token create'))
+  await eventually(
+    () => machines.shell('p2p status -o json'),
+    (status) => status.includes('"last_good"'),
+  )
+  await coordinator.stop()
+  for (const lost of ['data', 'dist']) fs.rmSync(join(machines.cwd, lost), { recursive: true })
+  await assert.rejects(
+    machines.shell(`P2P_RECOVERY_KEY=${recoveryKey} p2p storage restore --config config/coordinator.yaml`),
+    /Copy coordinator-backups from the state directory of worker-1/,
+  )
+  fs.cpSync(join(worker.stateDirectory, 'coordinator-backups'), join(safe, 'coordinator-backups'), { recursive: true })
+  await machines.follow(blocksOf(guide('disaster-recovery'), 'From a backup on a node')[0], recoveryKey)
+  assert.match(await machines.shell('p2p secrets list'), /^c +1 /m)
+  await eventually(
+    () => machines.shell('p2p nodes'),
+    (nodes) => /^worker-1 .*alive/m.test(nodes),
+  )
 })

@@ -1,3 +1,4 @@
+import { stat } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { type Command, Option } from '@commander-js/extra-typings'
 import { formatBytes } from '../../base/bytes.ts'
@@ -168,7 +169,9 @@ const restoreStorageCommand = (command: Command) =>
   withVault(
     command
       .command('restore [file]')
-      .description('Restore the vault from a backup (default: the newest in the configured backup locations)'),
+      .description(
+        'Restore the vault from a backup, or the newest in a directory (default: the configured backup locations)',
+      ),
   ).option('--cluster <name>', 'cluster to restore, if several share a backup location')
 
 /** `p2p storage restore [FILE]` */
@@ -177,12 +180,16 @@ async function restoreStorage(
   file: string | undefined,
   flags: FlagsOf<typeof restoreStorageCommand>,
 ): Promise<void> {
-  const { tools, access, backup } = await open(cli, flags)
-  if (file !== undefined) {
-    const { entries } = await tools.restore(access, resolve(cli.workingDirectory, file))
+  const { tools, access, backup: configured } = await open(cli, flags)
+  const path = resolve(cli.workingDirectory, file ?? '')
+  if (file !== undefined && !(await stat(path).catch(() => undefined))?.isDirectory()) {
+    const { entries } = await tools.restore(access, path)
     cli.stderr.write(`Restored ${access.storagePath} from ${file}: ${entries} entries\n`)
     return
   }
+  const credentials = { file: undefined, secretName: undefined }
+  const backup =
+    file === undefined ? configured : { places: [{ kind: 'folder', name: file, path } as const], credentials }
   if (!backup) throw new CliError('P2P_CLI_USAGE', 'No backup locations are configured. Specify a backup FILE')
   const { entries, found } = await tools.restoreNewest(access, backup, flags.cluster)
   cli.stderr.write(`Restored ${access.storagePath} from ${found.name} in ${found.from}: ${entries} entries\n`)

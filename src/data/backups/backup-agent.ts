@@ -11,9 +11,11 @@ import {
   requireService,
   contextOfNode,
 } from '../../service/index.ts'
+import { HOSTED_VAULTS_DIRECTORY, VAULT_REQUEST } from '../contract/hosted-vaults.ts'
 import { BACKUP_TASK, DIRECTORY_NAME, STORE_ACCESS, STORE_REQUEST, TASK_IDLE_MS_MAX } from './backup-task.ts'
 import { Destinations } from './destinations.ts'
 import { HostedRepositories } from './hosted-repositories.ts'
+import { serveVaults } from './hosted-vaults.ts'
 import { NodeBackups, type NodeBackupsNeeds } from './node-backups.ts'
 
 const AGENT = 'deploy_agent'
@@ -26,7 +28,7 @@ export interface BackupAgentNeeds extends Omit<NodeBackupsNeeds, 'destinations'>
   calls: Caller
 }
 
-/** This node's part in the backups of service data. */
+/** This node's part in the backups of service data, and in those of the coordinator. */
 export interface BackupAgent extends Pick<NodeBackups, 'load' | 'stop'> {
   /** Methods of the built-in service `deploy_agent`. */
   methods: NonNullable<ServiceDefinition['methods']>
@@ -86,6 +88,17 @@ export function createBackupAgent(needs: BackupAgentNeeds): BackupAgent {
         handler({ name, request }, { caller, signal }) {
           requireService(caller, `${AGENT}/use_repository`, AGENT)
           return hosted.serve(caller.nodeId, name, request, signal)
+        },
+      }),
+      use_coordinator_backups: method({
+        ...internal,
+        stream: false,
+        description:
+          "Lists, reads or changes the backups of the coordinator's vault on this node; called by the leader",
+        params: z.strictObject({ request: VAULT_REQUEST }),
+        handler({ request }, { caller }) {
+          requireLeader(caller, `${AGENT}/use_coordinator_backups`, 'orchestrator', membership)
+          return serveVaults(join(needs.stateDirectory, HOSTED_VAULTS_DIRECTORY), request)
         },
       }),
       read_upload: method({

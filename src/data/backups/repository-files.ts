@@ -56,10 +56,8 @@ export class RepositoryFiles {
   /** Adds a file durably. An existing file is never replaced. */
   async write(path: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     const [target, incoming] = [this.#pathOf(path), join(this.#root, INCOMING, randomUUID())]
-    const { bavail, bsize } = await statfs(this.#root)
     // Pruning, which frees space, needs a lock.
-    if (bavail * bsize < RESERVE_BYTES && !path.startsWith('locks/'))
-      throw new Error(`the disk of ${this.#root} is almost full. Free up space there`)
+    if (!path.startsWith('locks/')) await requireFreeSpace(this.#root)
     for (const file of [target, incoming]) await mkdir(dirname(file), { recursive: true, mode: 0o700 })
     const hash = createHash('sha256')
     async function* hashed(): AsyncGenerator<Uint8Array> {
@@ -118,7 +116,12 @@ function ifMissing(error: unknown): undefined {
   return undefined
 }
 
-async function syncDirectory(path: string): Promise<void> {
+export async function requireFreeSpace(directory: string): Promise<void> {
+  const { bavail, bsize } = await statfs(directory)
+  if (bavail * bsize < RESERVE_BYTES) throw new Error(`the disk of ${directory} is almost full. Free up space there`)
+}
+
+export async function syncDirectory(path: string): Promise<void> {
   if (process.platform === 'win32') return
   const directory = await open(path, 'r')
   await directory.sync().finally(() => directory.close())

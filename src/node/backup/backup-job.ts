@@ -1,10 +1,11 @@
 import { readFile } from 'node:fs/promises'
 import { messageOf, StorageError } from '../../base/errors.ts'
 import type { BackupTarget } from '../../config/index.ts'
+import type { VaultResponse } from '../../data/contract/hosted-vaults.ts'
 import { systemClock } from '../../platform/index.ts'
 import { storeBackup, type UnlockKey } from '../../storage/index.ts'
 import { drillBackup } from './drill.ts'
-import { openPlace } from './open-place.ts'
+import { type AskNode, openPlace, type PlaceNeeds } from './open-place.ts'
 
 /** Input of the backup process. Sent over IPC because it contains secrets. */
 export interface BackupJob {
@@ -28,11 +29,18 @@ export interface DestinationResult {
   warnings?: string[]
 }
 
+/** The process cannot call nodes, so it asks the coordinator to. */
+export interface NodeQuestion {
+  id: number
+  question: Parameters<AskNode>
+}
+export type NodeAnswer = { id: number } & ({ response: VaultResponse } | { failure: string })
+
 /** Writes the copy to all destinations in parallel, so that a hung destination does not block the others. */
 export async function runBackupJob(
   job: BackupJob,
   onResult: (result: DestinationResult) => void,
-  onProgress?: () => void,
+  needs?: Omit<PlaceNeeds, 'onWarning'>,
 ): Promise<void> {
   const bytes = await readFile(job.file)
   await Promise.all(
@@ -41,7 +49,7 @@ export async function runBackupJob(
       const onWarning = (warning: string): void => void warnings.add(warning)
       const result: DestinationResult = { to: target.name }
       try {
-        await storeBackup(openPlace(target, onWarning, onProgress), bytes, {
+        await storeBackup(openPlace(target, { ...needs, onWarning }), bytes, {
           cluster: job.cluster,
           keep: job.keep,
           nowMs: systemClock.wallMs(),

@@ -1,8 +1,10 @@
 import { spawn } from 'node:child_process'
+import { messageOf } from '../../base/errors.ts'
 import { type Clock, idleTimer } from '../../base/time.ts'
 import { asWorkload } from '../../platform/os/index.ts'
 import { backupProcessEntry } from '../release-files.ts'
-import type { BackupJob, DestinationResult } from './backup-job.ts'
+import type { BackupJob, DestinationResult, NodeAnswer, NodeQuestion } from './backup-job.ts'
+import type { AskNode } from './open-place.ts'
 
 /**
  * Runs a backup job in a separate process.
@@ -10,14 +12,14 @@ import type { BackupJob, DestinationResult } from './backup-job.ts'
  */
 export type RunBackup = (job: BackupJob, signal: AbortSignal) => Promise<DestinationResult[]>
 
-/** Time limit for writing and test-restoring all copies. It restarts whenever a transfer to or from a bucket makes progress. */
+/** Time limit for writing and test-restoring all copies. It restarts whenever a transfer to or from a bucket or a node makes progress. */
 const PROCESS_MS_MAX = 15 * 60_000
 
 /**
  * Returns a function that runs a backup process. The function resolves only after the process has exited, so a second process never starts
  * while the first is hung.
  */
-export function backupRunner(clock: Clock): RunBackup {
+export function backupRunner(clock: Clock, asker: (signal: AbortSignal) => AskNode): RunBackup {
   return (job, signal) =>
     new Promise((resolve, reject) => {
       const { entry, nodeArgs } = backupProcessEntry()
@@ -40,9 +42,18 @@ export function backupRunner(clock: Clock): RunBackup {
       const end = (): void => void child.kill('SIGKILL')
       const limit = idleTimer(clock, PROCESS_MS_MAX, end)
       signal.addEventListener('abort', end, { once: true })
-      child.on('message', (message) => {
+      const answer = async ({ id, question }: NodeQuestion): Promise<void> => {
+        const outcome = await asker(signal)(...question).then(
+          (response) => ({ response }),
+          (error: unknown) => ({ failure: messageOf(error) }),
+        )
+        // The process may have exited meanwhile.
+        child.send({ id, ...outcome } satisfies NodeAnswer, () => {})
+      }
+      child.on('message', (message: 'progress' | NodeQuestion | DestinationResult) => {
         if (message === 'progress') limit.restart()
-        else results.push(message as DestinationResult)
+        else if ('question' in message) void answer(message)
+        else results.push(message)
       })
       child.once('error', reject)
       child.once('exit', () => {

@@ -22,7 +22,7 @@ export interface FoundBackup {
  * @throws {StorageError} P2P_STORAGE_NOT_FOUND if there is no backup; errors from `use` are passed on
  */
 export async function withNewestBackup<T>(
-  { places, credentials }: NonNullable<NodeConfig['backup']>,
+  { places, credentials }: Pick<NonNullable<NodeConfig['backup']>, 'places' | 'credentials'>,
   cluster: string | undefined,
   use: (file: string) => Promise<T>,
 ): Promise<T & { found: FoundBackup }> {

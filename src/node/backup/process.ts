@@ -1,4 +1,11 @@
-import { type BackupJob, type DestinationResult, runBackupJob } from './backup-job.ts'
+import {
+  type BackupJob,
+  type DestinationResult,
+  type NodeAnswer,
+  type NodeQuestion,
+  runBackupJob,
+} from './backup-job.ts'
+import type { AskNode } from './open-place.ts'
 
 /*
  * Entry point of the process that writes a backup to its destinations and test-restores each copy. A hung network disk can block a process
@@ -15,7 +22,18 @@ process.once('message', (job: BackupJob) => {
     reportedMs = performance.now()
     process.send?.('progress')
   }
-  runBackupJob(job, report, onProgress).then(
+  const waiting = new Map<number, (answer: NodeAnswer) => void>()
+  let lastId = 0
+  process.on('message', (answer: NodeAnswer) => waiting.get(answer.id)?.(answer))
+  const askNode: AskNode = async (...question) => {
+    const id = ++lastId
+    process.send?.({ id, question } satisfies NodeQuestion)
+    const answer = await new Promise<NodeAnswer>((resolve) => waiting.set(id, resolve))
+    waiting.delete(id)
+    if ('failure' in answer) throw new Error(answer.failure)
+    return answer.response
+  }
+  runBackupJob(job, report, { onProgress, askNode }).then(
     () => process.disconnect?.(),
     (error: unknown) => {
       throw error

@@ -20,6 +20,7 @@ export interface ScheduledBackupsNeeds {
   state: Pick<Term, 'store' | 'backup'>
   recovery: Pick<Recovery, 'pendingSinceMs'>
   run: RunBackup
+  isOnline: (nodeId: string) => boolean
   /** Returns the value of a cluster secret. */
   secretValue: (name: string) => string | undefined
 }
@@ -59,6 +60,8 @@ const STATE = 'backup/state'
 const FIRST_AFTER_MS = 30_000
 /** Maximum delay before retrying a failed backup. */
 const RETRY_MS_MAX = 3_600_000
+/** How often to check whether a destination that was offline is back. */
+const NODE_CHECK_MS = 5_000
 /** Maximum age of the last good backup, in backup intervals. */
 const PERIODS_MAX = 3
 
@@ -150,9 +153,12 @@ class VaultBackups implements ScheduledBackups {
     return this.#options.places.map(({ name }) => name)
   }
 
-  #scheduleAfter(delayMs: number): void {
-    this.#timer = this.#needs.clock.after(delayMs, () => {
-      this.#running = this.#backUp()
+  /** @param awaited nodes that have missed a backup, and get one as soon as they are online. In a new cluster, they have not joined yet */
+  #scheduleAfter(delayMs: number, awaited: readonly string[] = []): void {
+    const stepMs = awaited.length > 0 ? Math.min(delayMs, NODE_CHECK_MS) : delayMs
+    this.#timer = this.#needs.clock.after(stepMs, () => {
+      if (stepMs === delayMs || awaited.some(this.#needs.isOnline)) this.#running = this.#backUp()
+      else this.#scheduleAfter(delayMs - stepMs, awaited)
     })
   }
 
@@ -165,6 +171,9 @@ class VaultBackups implements ScheduledBackups {
       this.#scheduleAfter(Math.min(everyMs, RETRY_MS_MAX))
       return
     }
+    const offline = this.#options.places.flatMap((place) =>
+      place.kind === 'node' && !this.#needs.isOnline(place.nodeId) ? place.nodeId : [],
+    )
     const { failures, entries } = await this.#runJob()
     if (this.#stopped.signal.aborted) return
     const { state, clock } = this.#needs
@@ -183,7 +192,7 @@ class VaultBackups implements ScheduledBackups {
     })
     for (const listener of this.#listeners) listener(this.status())
     const hasFailed = [...failures.values()].some((reason) => reason !== undefined)
-    this.#scheduleAfter(hasFailed ? Math.min(everyMs, RETRY_MS_MAX) : everyMs)
+    this.#scheduleAfter(hasFailed ? Math.min(everyMs, RETRY_MS_MAX) : everyMs, hasFailed ? offline : [])
   }
 
   /** @returns the number of entries, and the failure reason for each destination (undefined if its backup succeeded) */

@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import type { HttpApiNeeds } from '../../api/index.ts'
 import { isoTime } from '../../base/time.ts'
 import { contextOfNode } from '../../service/index.ts'
+import { isOnline } from '../../base/member.ts'
 import { dashboardOrigin } from '../../gateway/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
 import { readBackupNotes } from '../backup/backup-notes.ts'
@@ -135,18 +136,30 @@ export async function buildControlPlane(
 
 /** Imports the backup code only if backups are configured. */
 async function createBackups(
-  { node: { unlock, identity, rootKeyEntry }, authority: { ca, recovery }, term }: ControlPlaneNeeds,
+  { node: { unlock, identity, rootKeyEntry, gossip, services }, authority: { ca, recovery }, term }: ControlPlaneNeeds,
   { config: { backup, stateDirectory }, log }: NodeOptions,
   secretValue: (name: string) => string | undefined,
 ): Promise<ScheduledBackups | undefined> {
   if (!backup) return undefined
-  const [{ createScheduledBackups }, { backupRunner }] = await Promise.all([
+  const [{ createScheduledBackups }, { backupRunner }, { nodeAsker }] = await Promise.all([
     import('../backup/scheduled-backups.ts'),
     import('../backup/backup-process.ts'),
+    import('../backup/node-destination.ts'),
   ])
   const fingerprint = ca.trust.ca_fingerprint
+  const hasOtherCoordinators = term.group !== undefined
+  const asker = nodeAsker({ clock, random, identity, membership: gossip, calls: services, hasOtherCoordinators })
   return createScheduledBackups(
-    { clock, files, log, state: term, recovery, secretValue, run: backupRunner(clock) },
+    {
+      clock,
+      files,
+      log,
+      state: term,
+      recovery,
+      secretValue,
+      run: backupRunner(clock, asker),
+      isOnline: (nodeId) => isOnline(gossip.get(nodeId)),
+    },
     { ...backup, unlock, rootKeyEntry, cluster: identity.cluster, fingerprint, stateDirectory },
   )
 }

@@ -431,6 +431,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       ['deploy_agent/resume_backup_task', { id: 'x' }],
       ['deploy_agent/run_backup_task', { task: { action: 'probe' } }],
       ['deploy_agent/take_plan', { plan: '', signature: '', chain: '' }],
+      ['deploy_agent/use_coordinator_backups', { request: { op: 'list' } }],
       ['deploy_agent/use_repository', { name: 'x', request: { op: 'check' } }],
       ['gateway/dial_gateway', { token: 'x', addresses: [] }],
       ['gateway/get_plan', {}],

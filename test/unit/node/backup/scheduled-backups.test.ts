@@ -22,6 +22,7 @@ async function backups(t: TestContext) {
     clock,
     recovery,
     jobs,
+    online: new Set<string>(),
     secrets: {} as Record<string, string>,
     options: {
       places: [NAS, USB] as BackupTarget[],
@@ -39,6 +40,7 @@ async function backups(t: TestContext) {
             backup: (file) => vault.backup(file).then(() => vault.status().entries),
           },
           recovery,
+          isOnline: (nodeId) => scene.online.has(nodeId),
           secretValue: (name) => scene.secrets[name],
           run: async (job) => {
             jobs.push(job)
@@ -144,5 +146,20 @@ test('reads S3 credentials from a secret for each backup, and continues with oth
   await scene.clock.run(7 * HOUR_MS)
   const place = scene.jobs.at(-1)?.places[1] as { accessKeyId?: string; secretAccessKey?: string; problem?: string }
   assert.deepEqual([place.accessKeyId, place.secretAccessKey, place.problem], ['AKID', 'k/+=', undefined])
+  await scheduled.stop()
+})
+
+test('a node that missed a backup gets one as soon as it is online', async (t) => {
+  const scene = await backups(t)
+  scene.options.places = [{ kind: 'node', name: 'node:w1', nodeId: 'w1' }]
+  scene.answer = async () => [{ to: 'node:w1', ...(!scene.online.has('w1') && { failure: 'Node w1 is unknown' }) }]
+  const scheduled = await scene.start()
+  await scene.clock.run(HOUR_MS / 2)
+  assert.deepEqual([scene.jobs.length, scheduled.findings().length], [1, 1])
+  scene.online.add('w1')
+  await scene.clock.run(10_000)
+  assert.deepEqual([scene.jobs.length, scheduled.findings()], [2, []])
+  await scene.clock.run(2 * HOUR_MS)
+  assert.equal(scene.jobs.length, 2)
   await scheduled.stop()
 })

@@ -1,0 +1,45 @@
+import { codeOf, messageOf } from '../../base/errors.ts'
+import type { NodeId, NodeIdentity } from '../../base/identity.ts'
+import { isOnline, type Membership } from '../../base/member.ts'
+import type { Random } from '../../base/random.ts'
+import type { Clock } from '../../base/time.ts'
+import { VAULT_RESPONSE } from '../../data/contract/hosted-vaults.ts'
+import { type Caller, contextOfNode } from '../../service/index.ts'
+import type { AskNode } from './open-place.ts'
+
+const CALL_MS_MAX = 60_000
+
+interface NodeDestinationNeeds {
+  clock: Clock
+  random: Random
+  identity: NodeIdentity
+  membership: Pick<Membership, 'get'>
+  calls: Caller
+  hasOtherCoordinators: boolean
+}
+
+/** Returns the function with which the leader reaches a `node:NAME` destination on behalf of the backup process. */
+export function nodeAsker(needs: NodeDestinationNeeds): (signal: AbortSignal) => AskNode {
+  const { identity, membership, calls } = needs
+  const problemOf = (nodeId: NodeId): string | undefined => {
+    const member = membership.get(nodeId)
+    if (nodeId === identity.nodeId && !needs.hasOtherCoordinators)
+      return `${nodeId} is the only coordinator, so a backup there would be lost with it. Choose another node`
+    if (!isOnline(member)) return `Node ${nodeId} is ${member ? 'offline' : 'unknown'}. Check it with: p2p nodes`
+    return undefined
+  }
+  return (signal) => async (nodeId, request) => {
+    const problem = problemOf(nodeId)
+    if (problem !== undefined) throw new Error(problem)
+    const context = contextOfNode(needs, identity, 'orchestrator', CALL_MS_MAX, signal)
+    try {
+      return VAULT_RESPONSE.parse(
+        await calls.call('deploy_agent/use_coordinator_backups', { request }, context, nodeId),
+      )
+    } catch (cause) {
+      throw codeOf(cause) === 'P2P_RPC_METHOD_NOT_FOUND'
+        ? new Error(`Node ${nodeId} runs an earlier release, which cannot store them. Run p2p upgrade`, { cause })
+        : new Error(`On ${nodeId}: ${messageOf(cause)}`, { cause })
+    }
+  }
+}

@@ -45,7 +45,7 @@ const SLOW_FILES: Record<string, { shard: number; seconds: number }> = {
   'test/e2e/coordinators.test.ts': { shard: 2, seconds: 130 },
   'test/e2e/dashboard.test.ts': { shard: 1, seconds: 620 },
   'test/e2e/database-containers.test.ts': { shard: 3, seconds: 95 },
-  'test/e2e/disaster-recovery.test.ts': { shard: 2, seconds: 160 },
+  'test/e2e/disaster-recovery.test.ts': { shard: 2, seconds: 225 },
   'test/e2e/gateway-restart.test.ts': { shard: 1, seconds: 80 },
   'test/e2e/link-differential.test.ts': { shard: 1, seconds: 110 },
   'test/e2e/membership-networks.test.ts': { shard: 3, seconds: 75 },

@@ -483,7 +483,8 @@ export class ClusterBackups implements ServiceBackups {
     const directories = this.#directories()
     for (const [name] of due) {
       const directory = directories.get(name)
-      if (directory?.plan.rollout.state !== 'succeeded' || directory.deployment.isStopped) continue
+      if (!directory || directory.deployment.isStopped) continue
+      if (!['succeeded', 'rolled-back'].includes(directory.plan.rollout.state)) continue
       if (!this.#isUnavailable(directory) && !this.#isRestoring(name)) this.#open(name)
     }
   }

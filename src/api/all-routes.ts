@@ -1,3 +1,4 @@
+import { registerDatabaseRoutes } from './deployments/database-routes.ts'
 import type { App } from './server/fastify-app.ts'
 import type { RouteNeeds } from './http-needs.ts'
 import { registerAlertRoutes } from './timeline/alert-routes.ts'
@@ -60,6 +61,7 @@ export function registerRoutes(app: App, needs: RouteNeeds, openApi: OpenApiSour
   registerDashboardRoutes(app, needs)
   registerDeploymentRoutes(app, needs)
   registerProjectRoutes(app, needs)
+  registerDatabaseRoutes(app, needs)
   registerOperationRoutes(app, needs)
   registerControlRoutes(app, needs)
   registerBackupRoutes(app, needs)

@@ -1,5 +1,6 @@
 import type { z } from 'zod'
 import type { Registry } from 'prom-client'
+import type { Databases } from '../deploy/contract/database.ts'
 import type { NodeControl } from '../deploy/index.ts'
 import type { Acme, AcmeAdmin, AcmeCall, AcmeResult } from '../pki/contract/acme.ts'
 import type { AuditReader, AuditTrail } from '../base/audit.ts'
@@ -139,6 +140,7 @@ export interface HttpApiNeeds {
   operations?: Operations & Drains & ServiceRoutes & Restores
   artifacts?: ArtifactUploads
   secrets?: Secrets
+  databases?: Databases
   serviceBackups?: ServiceBackups
   recovery?: ClusterRecovery
   hostRecovery?: HostRecovery

@@ -33,6 +33,7 @@ import type * as deployIn from './deployments/requests.ts'
 import type * as artifacts from '../bundles/contract/artifact-schemas.ts'
 import type * as deploy from '../deploy/contract/api-schemas.ts'
 import type * as builds from '../deploy/contract/build.ts'
+import type * as databases from '../deploy/contract/database-schemas.ts'
 import type * as projects from '../deploy/contract/project-schemas.ts'
 import type * as hostsIn from './hosts/requests.ts'
 import type * as hosts from './hosts/schemas.ts'
@@ -214,6 +215,18 @@ export interface RouteSchemas {
     body: typeof deployIn.ROLLBACK_PROJECT_BODY
     response: typeof projects.PROJECT
   }
+  'POST /api/projects/{project}/database-form': {
+    body: typeof databases.DATABASE_FORM_REQUEST
+    response: typeof databases.DATABASE_FORM
+  }
+  'GET /api/databases/{service}': { response: typeof databases.DATABASE_FACTS }
+  'POST /api/databases/{service}/url': {
+    body: typeof deployIn.DATABASE_URL_BODY
+    response: typeof databases.DATABASE_URL
+  }
+  'POST /api/databases/{service}/rotate': { response: typeof OPERATION }
+  'POST /api/databases/{service}/shell': { body: typeof deployIn.DATABASE_SHELL_BODY }
+  'POST /api/databases/{service}/import': { body: typeof deployIn.DATABASE_IMPORT_BODY }
   'POST /api/projects/{project}/stop': { response: typeof OPERATION }
   'POST /api/projects/{project}/start': { response: typeof OPERATION }
   'POST /api/projects/{project}/restart': { response: typeof OPERATION }

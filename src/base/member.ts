@@ -43,6 +43,7 @@ export const NODE_FEATURES = {
   builds: 'builds',
   containerOptions: 'the container options that Compose files use',
   containers: 'containers',
+  databases: 'the key "database"',
   env: 'environment variables',
   hostname: "a container's hostname or domainname",
   imageVariables: "recognising a database by its image's variables",
@@ -125,6 +126,8 @@ export interface NodeRecord {
   platform?: string | undefined
   /** The versions of `node`, `python`, `php` and `ruby` when the node started, as far as they are known. */
   runtimes?: Record<string, string> | undefined
+  /** The database servers that were installed when the node started, such as `postgres:17.2`. */
+  servers?: string[] | undefined
   certificateSerial: string
   /** SHA-256 fingerprints of the root keys that the node trusts. */
   trustedRoots?: string[]

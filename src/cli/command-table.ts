@@ -138,6 +138,12 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       load: () => import('./commands/exec.ts'),
     },
     {
+      name: 'db',
+      usage: '<command>',
+      summary: "Open a database's client, import a dump, or change its password",
+      load: () => import('./commands/db.ts'),
+    },
+    {
       name: 'forward',
       usage: '[options] <target>',
       summary: "Reach a service's port from this machine",

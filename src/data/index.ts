@@ -26,6 +26,7 @@ export {
   unmountedDataPath,
   volumesBesideDatabase,
 } from './backups/databases.ts'
+export { outputOf, runScript } from './backups/service-script.ts'
 export type { MoveItem } from './directories/copy-ahead.ts'
 export type { DataPosition } from './directories/data-stream.ts'
 export { installationId } from './directories/installation.ts'

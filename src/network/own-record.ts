@@ -28,6 +28,7 @@ export type RecordPatch = Partial<
     | 'capacity'
     | 'platform'
     | 'runtimes'
+    | 'servers'
     | 'features'
     | 'certificateSerial'
     | 'trustedRoots'

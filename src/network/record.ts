@@ -70,6 +70,7 @@ const nodeRecord = z.object({
   capacity: z.object({ cpus: z.number().min(0), memoryBytes: z.number().min(0) }),
   platform: z.string().max(32).optional(),
   runtimes: z.record(z.string().max(32), z.string().max(32)).optional(),
+  servers: z.array(z.string().max(32)).optional(),
   certificateSerial: z.string().max(64),
   trustedRoots: z
     .array(z.string().regex(/^[0-9a-f]{64}$/))

@@ -23,7 +23,7 @@ import { LazyCoordination } from './control/lazy-coordination.ts'
 import type { ComponentStack } from './lifecycle.ts'
 import type { NodeStorage } from './open-storage.ts'
 import { nodeLabels, startEngine } from './services/engine.ts'
-import { type ContainerEngine, installedRuntimes } from '../service/index.ts'
+import { type ContainerEngine, installedRuntimes, installedServers } from '../service/index.ts'
 import type { NodeOptions } from './options.ts'
 import type { MachineFacts } from './system/machine-facts.ts'
 import { plainRevocationList } from './trust/plain-revocation-list.ts'
@@ -125,7 +125,7 @@ export async function joinCluster(
   const host = createMachineFacts()
   const addresses = (): string[] => advertisedAddresses(config, transport.address().port)
   const signer = createRecordSigner(credentials)
-  const runtimes = await installedRuntimes()
+  const [runtimes, servers] = await Promise.all([installedRuntimes(), installedServers()])
   let methodPriority: MethodPriority = () => 0
   const gossip = createGossip(
     {
@@ -153,6 +153,7 @@ export async function joinCluster(
         capacity: { cpus: host.cpuCount, memoryBytes: host.memory().totalBytes },
         platform: `${process.platform}-${process.arch}`,
         runtimes,
+        servers,
       },
       seeds: trust.coordinators,
       intervalMsMin: config.gossipIntervalMsMin,

@@ -195,6 +195,12 @@ export const ACCESS = {
   'POST /api/projects/{project}/start': OPERATORS,
   'POST /api/projects/{project}/restart': OPERATORS,
   'POST /api/projects/{project}/move': OPERATORS,
+  'POST /api/projects/{project}/database-form': OPERATORS,
+  'GET /api/databases/{service}': VIEWERS,
+  'POST /api/databases/{service}/url': OPERATORS, // shows the password, as a command could
+  'POST /api/databases/{service}/shell': OPERATORS,
+  'POST /api/databases/{service}/rotate': OPERATORS,
+  'POST /api/databases/{service}/import': ADMINS,
   'GET /api/operations': VIEWERS,
   'GET /api/operations/{id}': VIEWERS,
   'POST /api/operations/{id}/cancel': OPERATORS, // some kinds only for admins
@@ -253,6 +259,7 @@ const DEPLOY_ROUTES: ReadonlySet<RouteKey> = new Set<RouteKey>([
   'GET /api/deployments/{service}/rollback',
   'POST /api/deployments/{service}/rollback',
   'POST /api/projects/{project}/plan',
+  'POST /api/projects/{project}/database-form',
   'PUT /api/projects/{project}',
   'GET /api/projects/{project}/rollback',
   'POST /api/projects/{project}/rollback',

@@ -3,6 +3,7 @@ import { TRANSACTION_OPERATIONS_MAX } from '../../base/control-store.ts'
 import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { COUNT, DIGEST, SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import { WANTED_HOST } from '../../deploy/contract/project-schemas.ts'
+import { SERVICE_COMMAND } from '../../deploy/contract/service-command.ts'
 import { WATCH_QUERY } from '../server/watch-query.ts'
 import { SECRET_MODES } from '../../deploy/contract/secrets.ts'
 import { RECOVERY_CHOICES } from '../../deploy/contract/recovery-choice.ts'
@@ -116,3 +117,15 @@ export const CANCEL_OPERATION_BODY = z
     force: describe(z.boolean().optional(), 'End an operation that is being undone, without undoing anything more'),
   })
   .nullish()
+
+export const DATABASE_URL_BODY = z.strictObject({ port: z.int().min(1).max(65_535) })
+
+export const DATABASE_SHELL_BODY = z.strictObject({
+  args: describe(z.array(z.string().max(32_768)).max(128).default([]), 'Arguments for the client'),
+  is_admin: describe(z.boolean().default(false), "Sign in as the server's admin instead of as an app"),
+  attach: SERVICE_COMMAND.shape.attach,
+})
+
+export const DATABASE_IMPORT_BODY = z.strictObject({
+  replace: describe(z.boolean().default(false), 'Without it, the import fails if the database has tables'),
+})

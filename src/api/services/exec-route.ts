@@ -1,4 +1,5 @@
 import { finished, Readable } from 'node:stream'
+import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { ZodTypeProvider } from 'fastify-type-provider-zod'
 import { z } from 'zod'
 import { cutText } from '../../base/cut-text.ts'
@@ -8,12 +9,13 @@ import type { Membership } from '../../base/member.ts'
 import { redactCommand } from '../../base/redact-command.ts'
 import { SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import {
+  COMMAND_EVENT,
   COMMAND_INPUT,
   COMMAND_INPUT_ACK,
-  COMMAND_EVENT,
-  type CommandInputAck,
   type CommandEvent,
+  type CommandInputAck,
   INPUT_PART_BYTES_MAX,
+  type ServiceCommand,
 } from '../../deploy/contract/service-command.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import type { App } from '../server/fastify-app.ts'
@@ -34,7 +36,8 @@ const NOT_FOUND = 127
 const INPUT_TYPE = 'application/octet-stream'
 
 /** Routes for running a command in a service's environment. */
-export function registerExecRoute(app: App, { clock, membership, services, deployments, secrets }: RouteNeeds): void {
+export function registerExecRoute(app: App, needs: RouteNeeds): void {
+  const { clock, services, secrets } = needs
   app.route({
     method: 'POST',
     url: '/services/:name/exec',
@@ -51,27 +54,8 @@ export function registerExecRoute(app: App, { clock, membership, services, deplo
     handler: async (request, reply) => {
       const { name } = request.params
       const { node, ...command } = request.body
-      const { nodeId, release } = await placeOf({ membership, deployments }, name, node)
-      // Release the service that was prepared for this command, even if the client disconnects before the first line of output.
-      if (release) finished(reply.raw, () => void release())
-      request.actNote = cutText(`on ${nodeId}: ${recordedCommand(command.command, name, secrets)}`, NOTE_LENGTH_MAX)
-      const context = { caller: request.caller, traceId: request.id, deadlineMs: clock.nowMs() + IDLE_MS_MAX }
-      const events = await services
-        .call('deploy_agent/run_command', { service_name: name, ...command }, context, nodeId)
-        .catch((error: unknown) => {
-          if (codeOf(error) !== 'P2P_RPC_METHOD_NOT_FOUND') throw error
-          const message = `Node ${nodeId} runs an earlier release, which cannot run commands. Run p2p upgrade first`
-          throw new RpcError('P2P_RPC_METHOD_NOT_FOUND', message, { node: nodeId })
-        })
-      const lines = linesOf(
-        withRefusal(events as AsyncIterable<CommandEvent>, nodeId, release !== undefined),
-        nodeId,
-        release,
-      )
-      return reply
-        .header('content-type', 'application/x-ndjson')
-        .header('x-p2p-node', nodeId)
-        .send(Readable.from(lines) as never)
+      const note = recordedCommand(command.command, name, secrets)
+      return streamCommand(needs, { service: name, node, command, note }, request, reply)
     },
   })
 
@@ -115,8 +99,43 @@ export function registerExecRoute(app: App, { clock, membership, services, deplo
   })
 }
 
+/** Runs a command for a service, and sends its events as the response. `note` goes into the audit log. */
+export async function streamCommand(
+  needs: RouteNeeds,
+  {
+    service,
+    node,
+    command,
+    note,
+  }: { service: string; node?: NodeId | undefined; command: ServiceCommand; note: string },
+  request: Pick<FastifyRequest, 'actNote' | 'caller' | 'id'>,
+  reply: FastifyReply,
+): Promise<never> {
+  const { nodeId, release } = await placeOf(needs, service, node)
+  // Release the service that was prepared for this command, even if the client disconnects before the first line of output.
+  if (release) finished(reply.raw, () => void release())
+  request.actNote = cutText(`on ${nodeId}: ${note}`, NOTE_LENGTH_MAX)
+  const context = { caller: request.caller, traceId: request.id, deadlineMs: needs.clock.nowMs() + IDLE_MS_MAX }
+  const events = await needs.services
+    .call('deploy_agent/run_command', { service_name: service, ...command }, context, nodeId)
+    .catch((error: unknown) => {
+      if (codeOf(error) !== 'P2P_RPC_METHOD_NOT_FOUND') throw error
+      const message = `Node ${nodeId} runs an earlier release, which cannot run commands. Run p2p upgrade first`
+      throw new RpcError('P2P_RPC_METHOD_NOT_FOUND', message, { node: nodeId })
+    })
+  const lines = linesOf(
+    withRefusal(events as AsyncIterable<CommandEvent>, nodeId, release !== undefined),
+    nodeId,
+    release,
+  )
+  return reply
+    .header('content-type', 'application/x-ndjson')
+    .header('x-p2p-node', nodeId)
+    .send(Readable.from(lines) as never) as never
+}
+
 /** @param secrets undefined on a node that does not store the secrets, and therefore cannot tell which arguments contain one */
-function recordedCommand(words: readonly string[], service: string, secrets: RouteNeeds['secrets']): string {
+export function recordedCommand(words: readonly string[], service: string, secrets: RouteNeeds['secrets']): string {
   if (!secrets && words.length > 1) return `${redactCommand(words.slice(0, 1))} (only the leader records arguments)`
   const line = cutText(words.join('\0'), SEARCHED_LENGTH_MAX)
   return redactCommand((secrets?.mask(service, line) ?? line).split('\0'))
@@ -171,7 +190,7 @@ interface Place {
  * @throws {RpcError} P2P_SERVICE_NOT_FOUND
  */
 async function placeOf(
-  { membership, deployments }: { membership: Membership; deployments: RouteNeeds['deployments'] },
+  { membership, deployments }: RouteNeeds,
   service: string,
   node: NodeId | undefined,
 ): Promise<Place> {

@@ -196,6 +196,19 @@ export async function packImage(
   return packDescribedContainer(await realpath(folder), manifest, output, { ...options, isDetected: true }, [])
 }
 
+/** Packs a program that is installed on the node, so that its bundle holds only the manifest. */
+export async function packInstalled(
+  output: string,
+  options: PackOptions & { name: string; project: ProjectSettings },
+): Promise<PackedBundle> {
+  const { name: service, project } = options
+  const manifest = withSettings({ name: service, version: UNVERSIONED, kind: 'exec' }, project) as Manifest
+  completeSettings(manifest, project)
+  const notes = await addSecretVariables(manifest, options, false)
+  const metadata = { service, version: manifest.version as string, kind: 'exec', manifest } as const
+  return { ...(await packFiles([], metadata, output, options.signal)), notes }
+}
+
 async function packDescribedContainer(
   folder: string,
   manifest: Manifest,

@@ -7,6 +7,7 @@ import { folderProcesses } from '../../bundles/index.ts'
 import type { CliContext } from '../context.ts'
 import { plain } from '../output/style.ts'
 import { readSource } from './folder-source.ts'
+import { proposeDatabases } from './propose-databases.ts'
 import { isFolder } from './service-folder.ts'
 
 /** Process types that Procfiles define for interactive use. They would exit immediately as services. */
@@ -26,7 +27,11 @@ export async function writeProjectFile(cli: CliContext, path: string, chosenName
   const { main, others, storage, isBuilt, apps = [] } = await folderProcesses(folder)
   const volumes = storage ? [`    ${storage.line}`] : []
   const guesses = chosenName ? [] : [`The project is named ${name}, after its ${packageName ? 'package' : 'folder'}`]
-  const lines = [entry('name', name), 'services:']
+  const databases = proposeDatabases(
+    [folder, ...apps.map((app) => join(folder, app))],
+    [...others.keys(), ...apps.map((app) => basename(app))],
+  )
+  const lines = [entry('name', name), 'services:', ...databases.services]
   const build = isBuilt ? ['    build: true'] : []
   if (isBuilt || apps.length > 0)
     guesses.push('A node installs the packages and runs the build. p2p plan shows the commands')
@@ -38,6 +43,7 @@ export async function writeProjectFile(cli: CliContext, path: string, chosenName
       `    ${entry('path', app)}`,
       '    build: true',
       '    grant: [net]',
+      ...databases.envOf(join(folder, app)),
       `    # hosts: [${key.toLowerCase()}.example]`,
     )
     guesses.push(`${key} is the workspace's app in ${app}, and may use the network`)
@@ -48,6 +54,7 @@ export async function writeProjectFile(cli: CliContext, path: string, chosenName
     lines.push(
       ...(main.needsNetwork ? ['    grant: [net]'] : []),
       ...volumes,
+      ...databases.envOf(folder),
       `    # hosts: [${name.toLowerCase().replaceAll('_', '-')}.example]`,
     )
     if (main.needsNetwork) guesses.push('web may use the network')
@@ -74,11 +81,13 @@ export async function writeProjectFile(cli: CliContext, path: string, chosenName
       `    ${entry('command', command)}`,
       '    grant: [net]',
       ...volumes,
+      ...databases.envOf(folder),
     )
     guesses.push(`${type} is a long-running process from the Procfile, and may use the network: ${command}`)
     if (!hasRelease) addRelease(type)
     hasRelease = true
   }
+  guesses.push(...databases.guesses)
   const file = join(path, 'p2p.yaml')
   try {
     writeFileSync(join(folder, 'p2p.yaml'), `${lines.join('\n')}\n`, { flag: 'wx' })

@@ -130,6 +130,7 @@ directory=$P2P_DATA
 /** Images that ignore REDIS_PASSWORD are often given it nevertheless. */
 const REDIS_CLIENT = String.raw`${REDIS}set -- "$(command -v redis-cli || echo valkey-cli)"
 [ -z "$P2P_PORT" ] || set -- "$@" -p "$P2P_PORT"
+[ -n "$REDIS_PASSWORD" ] || REDIS_PASSWORD=$(secret "$REDIS_PASSWORD_FILE")
 [ -z "$REDIS_PASSWORD" ] || [ "$("$@" ping 2>&1)" = PONG ] || export REDISCLI_AUTH="$REDIS_PASSWORD"
 found=$("$@" config get dir | tail -n 1)/$("$@" config get dbfilename | tail -n 1)
 [ "$found" = "$(cd "$directory" && pwd -P)/dump.rdb" ] ||
@@ -220,6 +221,8 @@ const KINDS = Object.keys(TOOLS) as Database[]
 /** Recognises a database server by its image or its command, or PostgreSQL behind a start script by PGDATA. */
 export function databaseOf(service: PackedService): Database | undefined {
   const { manifest } = service
+  const { kind } = manifest.managedDatabase ?? {}
+  if (kind !== undefined) return kind === 'mariadb' ? 'mysql' : kind === 'valkey' ? 'redis' : kind
   const { command, args = [] } = programOf(manifest) ?? {}
   // Bitnami's images have their own paths and variables, and a new member of a replica set accepts no writes.
   if (manifest.container?.image?.includes('bitnami') || args.some((arg) => arg.includes('--replSet'))) return undefined
@@ -258,9 +261,10 @@ function variablesOf({ manifest, image }: PackedService): Partial<Record<string,
   return { ...image?.program?.env, ...manifest.container?.env, ...manifest.env }
 }
 
-/** Returns the major version of a PostgreSQL image, as far as its variables or its tag tell. pgautoupgrade reads older versions too. */
+/** Returns the major version of PostgreSQL. For an image, that is as far as its variables or its tag tell. pgautoupgrade reads older versions too. */
 export function postgresMajorOf(service: PackedService): number | undefined {
-  const { container } = service.manifest
+  const { container, managedDatabase } = service.manifest
+  if (!container && managedDatabase?.kind === 'postgres') return Number.parseInt(managedDatabase.version, 10)
   const env = variablesOf(service)
   if (!container || databaseOf(service) !== 'postgres' || env['PGTARGET'] !== undefined) return undefined
   const [, inPath] = /\/postgresql\/(\d+)\/bin/.exec(env['PATH'] ?? '') ?? []

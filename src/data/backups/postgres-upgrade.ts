@@ -6,13 +6,15 @@ import { messageOf } from '../../base/errors.ts'
 import { dataDirectoryOf, type ServiceSpec } from '../../service/index.ts'
 import { type BackupRestorer, type BackupRestorerNeeds, copyNameOf } from './backup-restorer.ts'
 import type { TaskProgress, TaskResult } from './backup-task.ts'
+import { postgresMajorOf } from './databases.ts'
 import { isolated } from './isolation.ts'
 import { ACCOUNT, CONNECTION, databaseNames, DUMP_ALL, SETTINGS_FILES } from './postgres-tools.ts'
+import { openPrivateNetwork } from './private-network.ts'
 import type { WriteChunk } from './repository.ts'
 import { COMMON, outputOf } from './service-script.ts'
 import { TemporaryCopy } from './temporary-copy.ts'
 
-/* Converts the data of a PostgreSQL container to another major version. The service is held throughout, so nothing can write meanwhile. */
+/* Converts the data of PostgreSQL to another major version. The service is held throughout, so nothing can write meanwhile. */
 
 /** Prints the number of rows of every table. An extension's own tables come with its version. */
 const ROWS = String.raw`${COMMON}${CONNECTION}await psql -Xw -d postgres -c 'SELECT 1'
@@ -76,7 +78,10 @@ export class PostgresUpgrades {
         progress.bytes += chunk.length
         return file.writeFile(chunk)
       }
-      const { rows, notes } = await this.#dump(old, run, output).finally(() => file.close())
+      const { rows, notes } = await (old.manifest.container
+        ? this.#dump(old, run, output)
+        : this.#dumpInstalled(old, run, output)
+      ).finally(() => file.close())
       const check = async (copy: TemporaryCopy): Promise<void> => {
         const found = new Set(await rowsIn(copy, signal))
         const differing = rows.find((line) => !found.has(line))
@@ -130,6 +135,30 @@ export class PostgresUpgrades {
     } finally {
       await tools.stop().finally(() => server.stop())
       for (const name of [serverName, toolsName]) await rm(this.#folderOf(name), { recursive: true, force: true })
+    }
+  }
+
+  /** Starts the installed server on the real data, as a volume. The node has the tools of both versions. */
+  async #dumpInstalled(
+    old: ServiceSpec,
+    { spec, signal }: UpgradeRun,
+    output: WriteChunk,
+  ): Promise<{ rows: string[]; notes: string[] }> {
+    const name = `${copyNameOf(spec.name)}-old`
+    const volumes = { ...old.volumes, old: { name: 'old', directory: old.name, folder: 'main' } }
+    const manifest = { ...old.manifest, env: { ...old.manifest.env, PGDATA: '{volume:old}' } }
+    const network = await openPrivateNetwork(process.getuid?.() === 0)
+    const server = new TemporaryCopy(this.#needs, name, { ...old, manifest, volumes }, network)
+    try {
+      await server.start(true, signal)
+      const rows = await rowsIn(server, signal)
+      const newTools = `PATH=/usr/lib/postgresql/${postgresMajorOf(spec)}/bin:$search\n`
+      const line = `${COMMON}search=$PATH${SETTINGS_FILES}\n${newTools}${DUMP_ALL}`
+      await server.run({ title: 'The dump command', line, output, signal })
+      return { rows, notes: [] }
+    } finally {
+      await server.stop().finally(() => network?.close())
+      await rm(this.#folderOf(name), { recursive: true, force: true })
     }
   }
 

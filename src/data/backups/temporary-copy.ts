@@ -53,7 +53,9 @@ export class TemporaryCopy {
     this.#network = network
     this.#hasPorts = Object.keys(original.manifest.ports ?? {}).length > 0
     const { lease: _lease, ...spec } = original
-    const manifest = { ...spec.manifest, name, restart: { ...RESTART_DEFAULT, policy: 'never' } } as const
+    // The check of a managed database would create its accounts while a dump is being loaded.
+    const health = spec.manifest.managedDatabase && { health: NO_CHECK }
+    const manifest = { ...spec.manifest, ...health, name, restart: { ...RESTART_DEFAULT, policy: 'never' } } as const
     const copy = { ...spec, name, instances: 1, manifest }
     this.#spec = manifest.container ? containerCopy(copy, original.name, shared) : programCopy(copy, network)
   }

@@ -43,6 +43,7 @@ export interface AgentServiceNeeds {
   load(): Promise<void>
   backupMethods?: ServiceDefinition['methods']
   buildMethods?: ServiceDefinition['methods']
+  databaseMethods?: ServiceDefinition['methods']
   take(signed: SignedPlan): Promise<{ revision: number }>
   /** Returns the current plan with its signature. */
   signedPlan(): SignedPlan | undefined
@@ -190,6 +191,7 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
       }),
       ...needs.backupMethods,
       ...needs.buildMethods,
+      ...needs.databaseMethods,
       read_ahead: method({
         description:
           'Streams a first pass of the data of a service that is being moved and still runs; called by the target node',

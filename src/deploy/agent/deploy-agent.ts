@@ -20,6 +20,7 @@ import { CurrentPlan, type RejectedPlans } from './current-plan.ts'
 import { DataMoves } from './data-moves.ts'
 import { DataTransfers, transferCommand } from './data-transfers.ts'
 import { DataUsers } from './data-users.ts'
+import { databaseMethods } from './database-method.ts'
 import { type AgentArtifacts, loadSecrets, specOf, type SpecNeeds } from './deployment-spec.ts'
 import { NodeCopies } from './node-copies.ts'
 import { NodeLeases } from './node-leases.ts'
@@ -181,6 +182,7 @@ class VaultDeployAgent implements DeployAgent {
         load: () => this.#load(),
         backupMethods: this.#backups?.methods,
         buildMethods: needs.buildMethods,
+        databaseMethods: databaseMethods(needs),
         take: (signed) => this.#planQueue.run(() => this.#plan.accept(signed)),
         signedPlan: () => this.#plan.signed,
         control: (service, action, by) => this.#control(service, action, by),

@@ -6,6 +6,7 @@ import { DAY_MS, HOUR_MS } from '../../base/time.ts'
 import { USE_NAME, USE_NAME_RULE, USE_TARGET, USE_TARGET_RULE } from '../../base/uses.ts'
 import { VARIABLE_CHARACTERS_MAX, VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/variables.ts'
 import { GRANTED } from '../../service/contract/permissions.ts'
+import { DATABASE } from './database-schemas.ts'
 import { SOURCE_CHARACTERS_MAX } from './source.ts'
 
 /* Schemas for the desired state. The contents of `config` and the labels are user-defined; everything else is bounded. */
@@ -248,6 +249,7 @@ export const DEPLOYMENT = z
     release_timeout_ms: z.number().optional(),
     job: JOB.optional(),
     is_singleton: describe(z.literal(true).optional(), 'Set if two copies never run at once'),
+    database: describe(DATABASE.optional(), 'Set for a service with the key `database`'),
     is_stopped: z.boolean(),
     source: describe(SOURCE.optional(), 'Where the bundle came from'),
     by: describe(z.string(), 'User who created this generation'),

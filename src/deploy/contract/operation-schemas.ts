@@ -28,6 +28,7 @@ export const OPERATION = z
       'secret',
       'import',
       'route',
+      'rotate',
     ]),
     scope: describe(z.enum(['project', 'service', 'node']), 'What `subject` names'),
     subject: z.string(),

@@ -1,4 +1,5 @@
 import { z } from 'zod'
+import { DATABASE_LOGINS } from '../../base/databases.ts'
 import { USER_ROLES } from '../../base/identity.ts'
 import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { BACKUP_SETTINGS } from '../../data/contract/service-backups.ts'
@@ -7,6 +8,8 @@ import { DEPLOY_PLAN, DEPLOY_REQUEST, ROLLOUT, SERVICE_NAME, SOURCE } from './de
 import { BUILD } from './build.ts'
 
 export const PROJECT_SERVICES_MAX = 128
+
+export const GENERATED_LENGTH = z.int().min(32).max(256)
 
 export const WANTED_HOST = z.strictObject({
   host: z.string().min(1).max(1_024),
@@ -26,6 +29,18 @@ const WANTED_SERVICE = z.strictObject({
       .max(64)
       .optional(),
     'Secrets to store with the deploy. Each name starts with the name of the service and "/"',
+  ),
+  generated_secrets: describe(
+    z
+      .array(
+        z.union([
+          z.strictObject({ name: z.string().max(128), length: GENERATED_LENGTH }),
+          z.strictObject({ name: z.string().max(128), value: z.enum(DATABASE_LOGINS) }),
+        ]),
+      )
+      .max(64)
+      .optional(),
+    'Secrets to create unless they exist: random hexadecimal digits, or the first login of a database. Each name starts with the name of the project and "/"',
   ),
   hosts: z.array(WANTED_HOST).max(64).optional(),
   backup: describe(

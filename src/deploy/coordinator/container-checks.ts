@@ -1,3 +1,4 @@
+import { serverLabel } from '../../base/databases.ts'
 import type { NodeId } from '../../base/identity.ts'
 import { ENGINE_LABEL } from '../../base/member.ts'
 import { hostnameOf } from '../../service/index.ts'
@@ -6,7 +7,7 @@ import type { PlacementRule } from '../contract/deployment.ts'
 import { DEPLOYMENT_DEFAULTS } from '../deployment-defaults.ts'
 import { isKeptStopped, type ServicePlan } from '../plan/index.ts'
 
-/** Requires an engine of the image's platform. The requirement that the previous image added is dropped. */
+/** Requires an engine of the image's platform, or a database's installed server. The requirement that the previous bundle added is dropped. */
 export function withEngineLabel(
   placement: PlacementRule,
   before: ArtifactFacts | undefined,
@@ -15,6 +16,9 @@ export function withEngineLabel(
   const labels = { ...placement.labels }
   if (before?.image && labels[ENGINE_LABEL] === before.image.platform) delete labels[ENGINE_LABEL]
   if (next?.image) labels[ENGINE_LABEL] = next.image.platform
+  const [old, server] = [before, next].map((facts) => facts?.manifest.exec && facts.manifest.managedDatabase)
+  if (old) delete labels[serverLabel(old)]
+  if (server) labels[serverLabel(server)] = 'true'
   return { ...placement, labels }
 }
 

@@ -10,6 +10,7 @@ import type { Recovery } from '../../base/recovery.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import type { Caller, ServiceDefinition } from '../../service/index.ts'
 import { fixedPorts } from '../../bundles/index.ts'
+import type { Databases } from '../contract/database.ts'
 import { ClusterBackups } from './backups/cluster-backups.ts'
 import type { DefaultBackups } from './backups/default-backups.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
@@ -25,6 +26,8 @@ import type { ClusterRecovery } from '../contract/recovery.ts'
 import { CallerLedger } from './caller-ledger.ts'
 import { ClusterCopies, type ClusterCopiesNeeds } from './cluster-copies.ts'
 import { PlanRecovery } from './cluster-recovery.ts'
+import { ClusterDatabases } from './databases/cluster-databases.ts'
+import { accountsStep } from './databases/rotation.ts'
 import { DesiredState } from './desired-state.ts'
 import { engineCheck } from './engine-check.ts'
 import { ManagedSecrets } from './managed-secrets.ts'
@@ -77,6 +80,7 @@ export interface DeployCoordinator extends Component {
   /** Resumes the stored operations and accepts new ones. They need the hosts, which are loaded after this component has started. */
   startOperations(router: HostRouter): void
   readonly secrets: Secrets
+  readonly databases: Databases
   readonly serviceBackups: ServiceBackups
   readonly recovery: ClusterRecovery
   /** Returns a secret's current value for the coordinator's own use, or undefined if it does not exist. */
@@ -185,6 +189,7 @@ export function createDeployCoordinator(
     return hosts
   }
   const shared = { clock, log, state, reconciler, recovery, orchestrator, records, router }
+  const databaseNeeds = { ...moverNeeds, identity, artifacts, orchestrator, secrets: secretStore }
   const { runner, replacements, changes, operations } = createOperations({
     ...shared,
     mover,
@@ -192,10 +197,12 @@ export function createDeployCoordinator(
     artifacts,
     store: operationStore,
     backups: serviceBackups,
+    accounts: accountsStep(databaseNeeds),
     build: buildStep({ ...moverNeeds, identity, artifacts, secrets: secretStore }),
   })
   const projects = new StoredProjects({
     ...shared,
+    random,
     secrets: secretStore,
     artifacts,
     operations: runner,
@@ -228,6 +235,7 @@ export function createDeployCoordinator(
       artifacts,
       renew: (names, by) => changes.renewSecrets(names, by),
     }),
+    databases: new ClusterDatabases({ ...databaseNeeds, operations: runner }),
     secretValue,
     serviceBackups,
     services: [

@@ -11,6 +11,7 @@ import {
 } from '../../bundles/index.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
 import { isFromFile } from '../contract/setting-text.ts'
+import { databaseIn, databaseRefusals, dataProblem } from './databases/database-checks.ts'
 import type { ContractOfBundle } from './known-contracts.ts'
 import { deploymentOf, planDeployment, type PlanNode, type ServicePlan } from '../plan/index.ts'
 import {
@@ -120,7 +121,9 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
     (volume) =>
       `the new version would not use the data of ${volume}: mount a volume of that name ("container.volumes" in manifest.json, or "volumes" in p2p.yaml or a Compose file)`,
   )
-  const unreadable = majorVersionProblem(plan, deployment, input.artifactBefore, input.artifact)
+  const unreadable =
+    dataProblem(deployment, { plan, directories: input.directories }, input.artifactBefore) ??
+    majorVersionProblem(plan, deployment, input.artifactBefore, input.artifact)
   // The data of a stopped service may be about to be replaced.
   const refusesData = unreadable !== undefined && !force && !base?.isStopped
   const broken = [...brokenUses(deployment, input), ...(refusesData ? [] : unused)]
@@ -146,12 +149,15 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
       ...volumeRefusals(request, next, input),
       ...useRefusals(deployment, input),
       ...engineRefusals(request.placement, input.artifact),
+      ...databaseRefusals(deployment, input.artifact),
     ].map((message) => ({
       code: 'P2P_DEPLOY_INVALID',
       message,
     })),
     ...group.refusals,
-    ...(refusesData ? [{ code: 'INCOMPATIBLE', message: unreadable }] : []),
+    ...(refusesData
+      ? [{ code: 'INCOMPATIBLE', message: unreadable, ...(deployment.database && { key: 'database' }) }]
+      : []),
     ...outdatedRefusals(deployment, group.place ? { data: [group.place] } : plan, nodes),
     ...(force ? [] : broken.map((message) => ({ code: 'INCOMPATIBLE', message: `${message}, or use --force` }))),
     ...(force ? [] : busyRefusal(plan)),
@@ -240,8 +246,9 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
   })
   const placement = withEngineLabel(changed.placement, input.artifactBefore, artifact)
   const unnamed = base?.hasUnnamedVolumes && !request.volumes && { hasUnnamedVolumes: true as const }
+  const database = databaseIn(requested)
   const next = withNetwork(
-    { ...changed, placement, ...unnamed, ...releaseSettings(request, kept, requested) },
+    { ...changed, placement, ...unnamed, ...(database && { database }), ...releaseSettings(request, kept, requested) },
     requested,
   )
   const requires = requiredFeatures(next, requested, (artifact?.isSource ?? artifact?.output) !== undefined)

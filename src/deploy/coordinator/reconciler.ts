@@ -1,5 +1,6 @@
 import { toHex } from '../../base/bytes.ts'
 import type { NodeSigner, NodeVerifier } from '../../base/credentials.ts'
+import { serverLabels } from '../../base/databases.ts'
 import { DeployError, messageOf } from '../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../base/identity.ts'
 import { Listeners } from '../../base/listeners.ts'
@@ -429,7 +430,8 @@ export class Reconciler {
     const { clock, membership, state } = this.#needs
     const drained = state.drained()
     const nodes = membership.members().map(({ record, status }): PlanNode => {
-      const { nodeId, role, labels, capacity, features, addresses, paths } = record
+      const { nodeId, role, capacity, features, addresses, paths } = record
+      const labels = record.servers?.length ? { ...record.labels, ...serverLabels(record.servers) } : record.labels
       const awayForMs = this.#awayForMs(nodeId, status)
       const planFailure = this.#sender.failure(nodeId)
       const engineOutage = this.#engineOutageOf(nodeId, isOnline({ status }) ? record.engineOutage : undefined)

@@ -1,3 +1,4 @@
+import { SERVER_LABEL_PREFIX } from '../../base/databases.ts'
 import { plural } from '../../base/plural.ts'
 import { DEPLOYMENT_DEFAULTS } from '../deployment-defaults.ts'
 import type { Deployment, DeployPlan, JobRule } from '../contract/deployment.ts'
@@ -11,7 +12,14 @@ const TEXT_MAX = 80
 /** Fields that are always shown for a new service, even with their default values. */
 const ALWAYS_SHOWN: ReadonlySet<string> = new Set(['version', 'artifact', 'count', 'job'])
 /** Optional fields, which have no default value and are therefore shown for a new service whenever they are set. */
-const UNSET = { env: undefined, uses: undefined, volumes: undefined, release: undefined, releaseTimeoutMs: undefined }
+const UNSET = {
+  database: undefined,
+  env: undefined,
+  uses: undefined,
+  volumes: undefined,
+  release: undefined,
+  releaseTimeoutMs: undefined,
+}
 /** Configuration is compared key by key down to this depth. Deeper objects are compared as a whole. */
 const DEPTH_MAX = 6
 
@@ -40,7 +48,7 @@ function displayText(path: string, value: string | undefined): string | undefine
 }
 
 function fieldsOf(deployment: Deployment): Map<string, string> {
-  const { version, artifact, count, placement, reserve, job, granted, isStopped, release, releaseTimeoutMs } =
+  const { version, artifact, count, placement, reserve, job, granted, isStopped, release, releaseTimeoutMs, database } =
     deployment
   const fields = new Map<string, string>([
     ['version', version],
@@ -52,7 +60,9 @@ function fieldsOf(deployment: Deployment): Map<string, string> {
     if (value !== undefined) fields.set(path, typeof value === 'string' ? value : JSON.stringify(value))
   }
   add('project', deployment.project)
-  for (const [name, value] of sorted(placement.labels)) add(`placement.labels.${name}`, value)
+  if (database) add('database', `${database.kind}:${database.version} (${database.form})`)
+  for (const [name, value] of sorted(placement.labels))
+    if (!name.startsWith(SERVER_LABEL_PREFIX)) add(`placement.labels.${name}`, value)
   add('placement.spreadBy', placement.spreadBy)
   add('placement.perNodeMax', placement.perNodeMax)
   add('update', updateText(deployment))

@@ -11,6 +11,7 @@ const IN_DEPLOYMENT: ReadonlySet<string> = new Set([
   'uses',
   'dependsOn',
   'secrets',
+  'managedDatabase',
 ])
 const HIDDEN = '(hidden)'
 /** Characters that are shown before the first difference of two long values. */

@@ -1,4 +1,5 @@
 import { DEPLOYED_SERVICE } from '../../base/bounds.ts'
+import { databaseTitle, serverLabel } from '../../base/databases.ts'
 import type { NodeId } from '../../base/identity.ts'
 import { ENGINE_LABEL, isOnline } from '../../base/member.ts'
 import { plural } from '../../base/plural.ts'
@@ -74,8 +75,11 @@ export function placementProblems({
     causes.push('Change one of the ports under `ports` (0 means any free port), or add a node.')
   }
   for (const [labels, without] of unlabelled) {
+    const subject = `${names(without)} ${without.length === 1 ? 'has' : 'have'}`
     causes.push(
-      `${names(without)} ${without.length === 1 ? 'has' : 'have'} no label ${labels}. Add the label to a suitable node's configuration, or require different labels.`,
+      deployment.database && labels === `${serverLabel(deployment.database)}=true`
+        ? `${subject} no ${databaseTitle(deployment.database)}. Install it, and restart the node.`
+        : `${subject} no label ${labels}. Add the label to a suitable node's configuration, or require different labels.`,
     )
   }
   for (const capacity of small.slice(0, NAMES_MAX)) {

@@ -15,6 +15,8 @@ export interface DirectoryRecord {
   volumes: Readonly<Record<string, string>>
   /** The folders of a Compose service that 3.0 or 3.1 deployed, which knew no volumes of projects. */
   unnamed?: readonly string[]
+  /** Set once the database that has written it is removed. */
+  database?: Deployment['database']
   /** Absent until a service that uses the directory has been placed. */
   place?: Pick<DataPlace, 'nodeId' | 'installation'>
 }

@@ -39,6 +39,7 @@ export interface Orchestration {
     projects: Projects
     operations: DeployCoordinator['operations']
     secrets: Secrets
+    databases: DeployCoordinator['databases']
     serviceBackups: ServiceBackups
     artifacts: ArtifactRepository
     recovery: ClusterRecovery
@@ -104,6 +105,7 @@ export function createOrchestration(
       projects: coordinator.projects,
       operations: coordinator.operations,
       secrets: coordinator.secrets,
+      databases: coordinator.databases,
       serviceBackups: coordinator.serviceBackups,
       artifacts: repository,
       recovery: coordinator.recovery,

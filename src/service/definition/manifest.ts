@@ -1,3 +1,4 @@
+import { DATABASE_KINDS, DATABASE_NAME, DATABASE_VERSION } from '../../base/databases.ts'
 import { didYouMean } from '../../base/did-you-mean.ts'
 import { PRIVILEGE, PRIVILEGE_RULE, PRIVILEGES_MAX } from '../../base/privileges.ts'
 import { USER_ROLES } from '../../base/identity.ts'
@@ -191,6 +192,15 @@ const MANIFEST = z
     scratch: SCRATCH.optional(),
     /** The default of `scratch`, set by detection. A node of an earlier release may ignore it. */
     detectedScratch: SCRATCH.optional(),
+    /** Set from `database` in `p2p.yaml`. `name` is the database within the server, and `port` the name of its port. */
+    managedDatabase: z
+      .object({
+        kind: z.enum(DATABASE_KINDS),
+        version: z.string().regex(DATABASE_VERSION),
+        name: z.string().regex(DATABASE_NAME),
+        port: WORD,
+      })
+      .optional(),
     /** `ephemeral` marks the data directory as disposable, so the service may move to another node without it. */
     data: z.literal('ephemeral', 'must be "ephemeral" if the data is disposable; otherwise omit it').optional(),
     /**
@@ -246,7 +256,7 @@ export type Manifest = z.infer<typeof MANIFEST>
 export const MANIFEST_FIELDS = MANIFEST.shape
 
 /** Fields that the packer sets. */
-const GENERATED_FIELDS: readonly string[] = ['renamedFrom', 'detectedScratch']
+const GENERATED_FIELDS: readonly string[] = ['renamedFrom', 'detectedScratch', 'managedDatabase']
 /**
  * Known manifest fields. `files` selects what goes into the bundle. An unknown field is accepted unless it looks like a misspelling of a known
  * field.

@@ -51,8 +51,8 @@ export interface SupervisedNeeds {
   random: Random
   log: Logger
   driver: Driver
-  /** Creates the probe for a health check. */
-  probe(check: HealthCheck, run: InstanceRun, runSpec: RunSpec): HealthProbe
+  /** Creates the probe for a health check. A run's settings may change without a restart, so each check asks for them. */
+  probe(check: HealthCheck, run: InstanceRun, runSpec: () => RunSpec): HealthProbe
   /** Absent if no HTTP requests are routed to services. */
   visitors?: WebClients | undefined
   /** Absent if all services stop with the node process. */
@@ -438,7 +438,7 @@ export class InstanceSupervisor {
     const checks = checksOf(this.#spec)
     const isProgram = runsProgram(this.#spec.kind)
     this.#loops = checks.map((check) => {
-      const unmasked = this.#needs.probe(check, run, this.#order)
+      const unmasked = this.#needs.probe(check, run, () => this.#order)
       const probe: HealthProbe = (signal) =>
         unmasked(signal).catch((error: unknown) => {
           throw this.#mask.error(error)

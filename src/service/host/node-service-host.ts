@@ -544,8 +544,8 @@ export class NodeServiceHost implements ServiceHost {
               identity,
               hostnames: () => this.#needs.hostnamesOf?.(spec.name) ?? [],
               execCommand: (script) => {
-                const request = { ...script, mask: runSpec.mask }
-                return run.container?.runCheck(request) ?? this.#drivers.execCommand(runSpec, request)
+                const request = { ...script, mask: runSpec().mask }
+                return run.container?.runCheck(request) ?? this.#drivers.execCommand(runSpec(), request)
               },
             },
             check,

@@ -12,6 +12,7 @@ import { jsonBody, nodeConnection, type StubNode, startStubNode, strangerConnect
 import {
   DIGEST,
   StubDeployments,
+  stubDatabases,
   stubOperations,
   stubProjects,
   StubRecovery,
@@ -44,6 +45,7 @@ function startCoordinator(): Promise<StubNode> {
     dashboard: new StubDashboard(),
     deployments: new StubDeployments(),
     projects: stubProjects,
+    databases: stubDatabases,
     operations: stubOperations(new StubDeployments()),
     serviceBackups: stubBackups,
     artifacts: new StubUploads(),
@@ -348,6 +350,19 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
     init: jsonBody({}),
     status: 202,
   }),
+  'POST /api/projects/{project}/database-form': () => ({
+    path: '/api/projects/shop/database-form',
+    init: jsonBody({ service: 'db', kind: 'postgres', version: '17', labels: {} }),
+  }),
+  'GET /api/databases/{service}': () => ({ path: '/api/databases/db' }),
+  'POST /api/databases/{service}/url': () => ({ path: '/api/databases/db/url', init: jsonBody({ port: 1 }) }),
+  'POST /api/databases/{service}/rotate': () => ({
+    path: '/api/databases/db/rotate',
+    init: { method: 'POST' },
+    status: 202,
+  }),
+  'POST /api/databases/{service}/shell': () => ({ path: '/api/databases/db/shell', init: jsonBody({}), status: 404 }),
+  'POST /api/databases/{service}/import': () => ({ path: '/api/databases/db/import', init: jsonBody({}), status: 404 }),
   'POST /api/projects/{project}/stop': () => ({
     path: '/api/projects/shop/stop',
     init: { method: 'POST' },

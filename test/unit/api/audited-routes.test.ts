@@ -76,6 +76,7 @@ test('audits every restricted route that changes something', () => {
     'POST /api/audit/verify',
     'POST /api/deployments/{service}/plan',
     'POST /api/hosts/{host}/plan',
+    'POST /api/projects/{project}/database-form',
     'POST /api/projects/{project}/plan',
     'POST /p2p/v1/channel',
     'POST /rpc',

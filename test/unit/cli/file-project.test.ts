@@ -47,7 +47,7 @@ async function prepared(
     return bundle
   }
   const [member] = await (await readFileProject(cli, 'p2p.yaml', { job: true, ...flags })).members(session)
-  const wanted = await member?.prepare({ session, upload })
+  const wanted = await member?.prepare({ session, upload, note: () => {} })
   assert.ok(wanted && bundle)
   return { ...wanted, manifest: bundle.manifest, stderr, paths, notes: notes.join('\n') }
 }

@@ -75,3 +75,38 @@ test('writes nothing over an existing file, for an empty folder or with the flag
   assert.deepEqual([mixed.code, mixed.text], [2, undefined])
   assert.match((await mixed.user.run('init')).stderr, /Missing argument/)
 })
+
+test('proposes a database for each driver, and only as a comment if the app supports several', async (t) => {
+  const Procfile = 'web: sleep 60\nworker: sleep 60'
+  const packages = (...names: string[]) => ({
+    'package.json': JSON.stringify({
+      dependencies: Object.fromEntries(names.map((name) => [name, '1'])),
+      devDependencies: { mysql2: '1' },
+    }),
+  })
+  const cases: [files: Record<string, string>, databases: string[]][] = [
+    [packages('pg', 'bullmq'), ['postgres:17', 'redis:8']],
+    [packages('pg', 'sqlite3'), []],
+    [{ 'requirements.txt': '\ufeffDjango>=5\r\npsycopg[binary]==3.2\r\n# redis\r\n' }, ['postgres:17']],
+    [{ 'pyproject.toml': '[project]\ndescription = "redis"\ndependencies = ["flask", "PyMySQL>=1"]\n' }, ['mysql:8.4']],
+    [{ Gemfile: 'gem "pg", "~> 1.1"\n# gem "redis"\n' }, ['postgres:17']],
+    [
+      {
+        'go.mod':
+          'module a\nrequire (\n\tgithub.com/jackc/pgx/v5 v5.7.1\n\tgithub.com/redis/go-redis/v9 v9.0.0 // indirect\n)\n',
+      },
+      ['postgres:17'],
+    ],
+  ]
+  for (const [files, databases] of cases) {
+    const { text = '', stderr } = await init(t, { Procfile, ...files }, 'shop')
+    const { web, worker, ...others } = parseProjectFile(text, 'p2p.yaml').services
+    assert.deepEqual(
+      Object.values(others).map(({ database }) => database),
+      databases,
+      text,
+    )
+    assert.deepEqual([Object.keys(web?.env ?? {}).length, worker?.env], [databases.length, web?.env])
+    assert.match(stderr, /depends on/)
+  }
+})

@@ -21,6 +21,7 @@ import { confirmPlans, wantsEmptyVolumes } from '../confirm-plan.ts'
 import { grantedOf } from '../service-spec.ts'
 import { SpecError } from '../spec-keys.ts'
 import { readSource } from '../folder-source.ts'
+import { outdatedCoordinator } from './database-service.ts'
 import { withGrantCommand } from './grant-command.ts'
 import { isImageError } from '../image/image-reference.ts'
 import { prepareMembers } from './prepare-members.ts'
@@ -201,7 +202,12 @@ async function requestPlan(
 ): Promise<ProjectPlan> {
   if (hasOldCoordinator) return planOneByOne(session, project.name, body)
   const request = { params: { project: project.name }, body, timeoutMs: PREPARATION_MS_MAX }
-  const plan = await session.call('POST /api/projects/{project}/plan', request)
+  const plan = await session.call('POST /api/projects/{project}/plan', request).catch((error: unknown) => {
+    // An earlier release names the unknown field only in its message.
+    const isUnknown =
+      codeOf(error) === 'P2P_HTTP_BODY_INVALID' && /Unrecognized key.*"generated_secrets"/.test(messageOf(error))
+    throw isUnknown ? outdatedCoordinator('generated secrets') : error
+  })
   const worded = (text: string): string => (hasOperations ? text : withKeys(text))
   const located = (each: DeployPlan): DeployPlan => {
     const member = members.find(({ name }) => name === each.service)

@@ -1,8 +1,10 @@
 import type { Deployment, Host } from '../../../api/types.ts'
+import { serverLabel } from '../../../base/databases.ts'
 import { toCamelCase } from '../../../base/field-names.ts'
 import { ENGINE_LABEL } from '../../../base/member.ts'
-import { DEPLOYMENT_DEFAULTS } from '../../../deploy/index.ts'
+import { DATABASE_START_MS, DEPLOYMENT_DEFAULTS } from '../../../deploy/index.ts'
 import { missingGrants, NO_PERMISSIONS } from '../../../bundles/index.ts'
+import { isImpliedByUrl } from './resolve-keys.ts'
 
 export interface ExportedService {
   project: string
@@ -21,6 +23,9 @@ export interface ExportedService {
 export function exportedKeys({ project, keys, deployment, definition, env, hosts, note }: ExportedService): object {
   const { service, count, placement, update, job, release, reserve, secrets, uses = {}, depends_on: after } = deployment
   const { [ENGINE_LABEL]: engine, ...label } = placement.labels
+  const { database } = deployment
+  if (database) delete label[serverLabel(database)]
+  const isWritten = ([name]: [string, string]): boolean => !isImpliedByUrl(name, definition)
   const inFile = (text: string): string => text.replace(/^[^:]+/, (name) => keys.get(name) ?? name)
   const secretName = (name: string): string => {
     const own = name.startsWith(`${project}/`) ? name.slice(project.length + 1) : undefined
@@ -35,6 +40,10 @@ export function exportedKeys({ project, keys, deployment, definition, env, hosts
         `${host} keeps its access rules, but the file does not hold them. On a new cluster, set them with p2p hosts set`,
       )
   }
+  // `{url:db.host}` is deployed as a plain variable with `{uses:db.host}`.
+  const urls = Object.fromEntries(
+    Object.entries(definition['env'] ?? {}).filter(([, text]) => String(text).includes('{url:')),
+  )
   const all = {
     name: service === `${project}-${keys.get(service)}` && deployment.project !== undefined ? undefined : service,
     ...definition,
@@ -46,10 +55,21 @@ export function exportedKeys({ project, keys, deployment, definition, env, hosts
     'per-node': placement.per_node_max,
     memory: reserve.memory_mb || undefined,
     cpus: reserve.cpus || undefined,
-    grant: missingGrants(toCamelCase(deployment.granted), NO_PERMISSIONS),
-    env: { ...(definition['env'] as object | undefined), ...env },
-    secrets: Object.fromEntries(Object.entries(secrets).map(([name, secret]) => [name, secretName(secret)])),
-    uses: Object.fromEntries(Object.entries(uses).map(([name, target]) => [name, inFile(target)])),
+    grant: missingGrants(toCamelCase(deployment.granted), { ...NO_PERMISSIONS, net: database !== undefined }),
+    env: { ...(definition['env'] as object | undefined), ...env, ...urls },
+    secrets: {
+      ...Object.fromEntries(
+        Object.entries(database ? {} : secrets)
+          .filter(isWritten)
+          .map(([name, secret]) => [name, secretName(secret)]),
+      ),
+      ...(definition['secrets'] as object | undefined),
+    },
+    uses: Object.fromEntries(
+      Object.entries(uses)
+        .filter(isWritten)
+        .map(([name, target]) => [name, inFile(target)]),
+    ),
     config: deployment.config,
     after: after.map((each) => `${inFile(each.service)}${each.healthy ? '=healthy' : ''}`),
     ...(update.kind === 'all-at-once'
@@ -62,7 +82,7 @@ export function exportedKeys({ project, keys, deployment, definition, env, hosts
       deployment.healthy_ms === DEPLOYMENT_DEFAULTS.healthyMs ? undefined : durationText(deployment.healthy_ms),
     // A container's default depends on its image.
     deadline:
-      deployment.deadline_ms === DEPLOYMENT_DEFAULTS.deadlineMs && engine === undefined
+      deployment.deadline_ms === (database ? DATABASE_START_MS : engine === undefined && DEPLOYMENT_DEFAULTS.deadlineMs)
         ? undefined
         : durationText(deployment.deadline_ms),
     release: release?.is_from_manifest ? undefined : release?.command,

@@ -2,14 +2,16 @@ import { createReadStream } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import type { DeployRequest } from '../../../api/types.ts'
+import type { DatabaseForm } from '../../../base/databases.ts'
 import { CliError, DeployError, messageOf } from '../../../base/errors.ts'
 import { isServiceName } from '../../../base/service-name.ts'
 import { decodeText } from '../../../base/text-encoding.ts'
 import { parseUse } from '../../../base/uses.ts'
 import {
-  type PackedSource,
   packBundle,
+  type PackedSource,
   packImage,
+  packInstalled,
   packSource,
   type ProjectSettings,
   type ReservedFile,
@@ -27,21 +29,25 @@ import { grantedOf, requestOf, type ServiceSettings } from '../service-spec.ts'
 import { asFileKey } from '../../../deploy/contract/setting-text.ts'
 import { SpecError } from '../spec-keys.ts'
 import { withoutListenAddress } from '../variable-flags.ts'
+import { databaseProblems, expandedKeys, type FileDatabase, formOf } from './database-service.ts'
 import { hintWording } from './hint-wording.ts'
 import { resolveBackup } from './project-backups.ts'
 import { fileError, type ParsedFile, parseProjectFile } from './project-file.ts'
 import { type ProjectFlags, refuseServiceFlags } from './project-flags.ts'
 import type { Member, Project } from './project.ts'
 import { reservedFiles } from './reserved-files.ts'
-import { MANIFEST_KEYS, type ServiceKeys } from './service-keys.ts'
+import { resolveServices } from './resolve-keys.ts'
+import { MANIFEST_KEYS, type ResolvedKeys, type ServiceKeys } from './service-keys.ts'
 import { buildRequest, buildSettings, requireBuilds } from './build-key.ts'
 
 const FILE_BYTES_MAX = 1_024 * 1_024
 
+type ResolvedFile = Omit<ParsedFile, 'services'> & { services: Record<string, ResolvedKeys> }
+
 interface FileContext {
   /** Its working directory is that of the file. */
   cli: CliContext
-  file: ParsedFile
+  file: ResolvedFile
   flags: ProjectFlags
   /** Each service's name in the cluster, by its key. */
   names: ReadonlyMap<string, string>
@@ -56,7 +62,9 @@ export async function readFileProject(cli: CliContext, path: string, flags: Proj
   await deployBody(cli, flags)
   const absolute = resolve(cli.workingDirectory, path)
   const parsed = parseProjectFile(await readText(absolute, path), path, flags.environment)
-  const file = { ...parsed, name: flags.name ?? parsed.name }
+  const resolved = resolveServices(parsed.services)
+  const services = Object.fromEntries([...resolved].map(([key, { keys }]) => [key, keys]))
+  const file = { ...parsed, services, name: flags.name ?? parsed.name }
   const folder = dirname(absolute)
   const entries = Object.entries(file.services)
   const names = new Map(entries.map(([key, { name }]) => [key, name ?? `${file.name}-${key}`]))
@@ -71,14 +79,18 @@ export async function readFileProject(cli: CliContext, path: string, flags: Proj
   }
   const problems = [...nameProblems(context), ...cycleProblems(file)]
   const members: Member[] = []
-  for (const [key, keys] of entries) {
-    const own = keyProblems(context, keys).map(([name, text]) => problemAt(file, key, name, text))
+  for (const [key, { keys, database, problems: unexpanded }] of resolved) {
+    const found = [...unexpanded, ...(database ? databaseProblems(keys, database) : []), ...keyProblems(context, keys)]
+    const own = found.map(([name, text]) => problemAt(file, key, name, text))
     const backup = resolveBackup(file.name, file.backup, keys.backup)
     if (typeof backup === 'string') own.push(problemAt(file, key, 'backup', `backup: ${backup}`))
     problems.push(...own)
     try {
       if (own.length === 0 && typeof backup !== 'string')
-        members.push({ ...(await memberOf(context, key, keys)), backup })
+        members.push({
+          ...(await (database ? databaseMember(context, key, keys, database) : memberOf(context, key, keys))),
+          backup,
+        })
     } catch (error) {
       if (!(error instanceof CliError)) throw error
       problems.push(problemAt(file, key, error instanceof SpecError ? error.key : undefined, error.message))
@@ -99,7 +111,7 @@ async function readText(absolute: string, path: string): Promise<string> {
   }
 }
 
-function problemAt(file: ParsedFile, service: string, key: string | undefined, text: string): string {
+function problemAt(file: ResolvedFile, service: string, key: string | undefined, text: string): string {
   const path = ['services', service, ...(key === undefined ? [] : [key])]
   return `${file.placeOf(path)}: services.${service}: ${text}`
 }
@@ -118,7 +130,7 @@ function nameProblems({ file, names }: FileContext): string[] {
   })
 }
 
-function neededKeys({ after, uses = {}, dependsOn = [] }: ServiceKeys): string[] {
+function neededKeys({ after, uses = {}, dependsOn = [] }: ResolvedKeys): string[] {
   return [
     ...listOf(after).map((text) => text.replace(/=.*/s, '')),
     ...dependsOn.map((each) => (typeof each === 'string' ? each : each.service)),
@@ -126,7 +138,7 @@ function neededKeys({ after, uses = {}, dependsOn = [] }: ServiceKeys): string[]
   ]
 }
 
-function cycleProblems(file: ParsedFile): string[] {
+function cycleProblems(file: ResolvedFile): string[] {
   const found = startOrder(
     Object.entries(file.services).map(([service, keys]) => ({
       service,
@@ -167,13 +179,13 @@ function inheritanceWarnings({ file, flags }: FileContext): string[] {
 }
 
 /** Returns the names in a service's placeholders of one kind. */
-function placeholdersOf({ command, env, exec, container }: ServiceKeys, kind: 'volume' | 'secret'): string[] {
+function placeholdersOf({ command, env, exec, container }: ResolvedKeys, kind: 'volume' | 'secret'): string[] {
   const found = JSON.stringify([command, env, exec, container]).matchAll(/\{(\w+):([\w.-]+)(?:\|url)?\}/g)
   return [...found].flatMap(([, each, name = '']) => (each === kind ? name : []))
 }
 
 /** Returns the keys that contradict each other or the disk, each with the fix. */
-function keyProblems({ cli, file, flags }: FileContext, keys: ServiceKeys): [key: string, text: string][] {
+function keyProblems({ cli, file, flags }: FileContext, keys: ResolvedKeys): [key: string, text: string][] {
   const { path, image, command, exec, login, hosts, after, dependsOn } = keys
   const volumes = listOf(keys.volumes).map((text) => text.replace(/:.*/s, ''))
   const unknown = placeholdersOf(keys, 'volume').find((name) => !volumes.includes(name))
@@ -183,7 +195,16 @@ function keyProblems({ cli, file, flags }: FileContext, keys: ServiceKeys): [key
   const outside = listOf(keys.volumes).find((text) => /[:/\\]\.\.([:/\\]|$)|:\.\/?$/.test(text))
   const problems: [isProblem: unknown, key: string, text: string][] = [
     [path !== undefined && image !== undefined, 'image', '"path" and "image" cannot be combined; remove one'],
-    [path === undefined && image === undefined, 'path', 'it needs "path", such as "path: .", or "image"'],
+    [
+      (path ?? image ?? keys.database) === undefined,
+      'path',
+      'it needs "path", such as "path: .", or "image" or "database"',
+    ],
+    [
+      keys.settings && keys.database === undefined,
+      'settings',
+      '"settings" is for a service with "database"; use "env" or "config"',
+    ],
     [path !== undefined && !isFolder(cli, path), 'path', `the folder ${path} does not exist; correct "path"`],
     [
       command !== undefined && (exec?.command ?? exec?.args),
@@ -224,7 +245,11 @@ function secretName(project: string, name: string): string {
 }
 
 /** Resolves the names in a service's keys. Flags on the command line apply to every service. */
-function specOfKeys({ file, flags, names }: FileContext, keys: ServiceKeys, env: [string, unknown][]): ServiceSettings {
+function specOfKeys(
+  { file, flags, names }: FileContext,
+  keys: ResolvedKeys,
+  env: [string, unknown][],
+): ServiceSettings {
   const mapped = (entries: [string, unknown][], map = (text: string) => text) =>
     entries.length > 0 ? Object.fromEntries(entries.map(([name, value]) => [name, map(String(value))])) : undefined
   const unlessEmpty = (list: string[]) => (list.length > 0 ? list : undefined)
@@ -260,8 +285,32 @@ function withKey(error: unknown): never {
     : error
 }
 
+/** How a database is packed depends on its form, which the coordinator decides. @throws {SpecError} */
+async function databaseMember(
+  context: FileContext,
+  key: string,
+  keys: ResolvedKeys,
+  database: FileDatabase,
+): Promise<Member> {
+  const memberAs = (form: DatabaseForm): Promise<Member> => memberOf(context, key, expandedKeys(keys, database, form))
+  const member = await memberAs('container')
+  const request = {
+    project: context.file.name,
+    service: member.name,
+    labels: specOfKeys(context, keys, []).label ?? {},
+  }
+  return {
+    ...member,
+    async prepare(uploads) {
+      const { form, reason } = await formOf(uploads.session, request, keys, database)
+      if (reason !== undefined) uploads.note(`${member.name}: ${reason}`)
+      return (form === 'container' ? member : await memberAs(form)).prepare(uploads)
+    },
+  }
+}
+
 /** @throws {SpecError} */
-async function memberOf(context: FileContext, key: string, keys: ServiceKeys): Promise<Member> {
+async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): Promise<Member> {
   const { cli, file, names, reserved } = context
   const name = names.get(key) as string
   // A deployment's variables are passed as written. Those with placeholders go into the manifest, where the node expands them.
@@ -272,7 +321,9 @@ async function memberOf(context: FileContext, key: string, keys: ServiceKeys): P
   const { job, ...body } = await requestOf(cli, spec, asFileKey)
   for (const [variable] of expanded) delete body.env?.[variable]
   const manifest: Record<string, unknown> = Object.fromEntries(
-    Object.entries(keys).filter(([each]) => each in MANIFEST_KEYS && each !== 'dependsOn'),
+    Object.entries(keys).filter(
+      ([each]) => (each in MANIFEST_KEYS && each !== 'dependsOn') || each === 'managedDatabase',
+    ),
   )
   if (expanded.length > 0) manifest['env'] = Object.fromEntries(expanded)
   const listens = (spec.hosts ?? keys.port ?? keys.ports ?? keys.web) !== undefined
@@ -291,7 +342,7 @@ async function memberOf(context: FileContext, key: string, keys: ServiceKeys): P
     volumes: volumes.map(([volume, path, mode]) => ({ name: volume, path, isReadOnly: mode === 'ro' })),
   }
   const folder = keys.path === undefined ? undefined : resolve(cli.workingDirectory, keys.path)
-  const { path, image, command, port, pull, platform } = keys
+  const { image, port, pull, platform } = keys
   const build = buildSettings(keys.build)
   const isShared = (variable: string): boolean => Object.hasOwn(file.env ?? {}, variable)
   return {
@@ -327,9 +378,11 @@ async function memberOf(context: FileContext, key: string, keys: ServiceKeys): P
           if (build && folder !== undefined) source = await packSource(folder, output, options, build).catch(withKey)
           const packed =
             source ??
-            (await (folder === undefined
-              ? packImage(image as string, output, options, cli.workingDirectory)
-              : packBundle(folder, output, options)
+            (await (folder !== undefined
+              ? packBundle(folder, output, options)
+              : image !== undefined
+                ? packImage(image, output, options, cli.workingDirectory)
+                : packInstalled(output, options)
             ).catch(withKey))
           // A static site has no use for the variables of the whole project, which is not a mistake.
           const isUnused = packed.runs === 'files' && Object.keys(spec.env ?? {}).every(isShared)
@@ -381,21 +434,35 @@ async function memberOf(context: FileContext, key: string, keys: ServiceKeys): P
             ofService: keys.secrets ?? {},
             inCluster: (own) => secretName(file.name, own),
           }),
+        ...(keys.generated.length > 0 && {
+          generated_secrets: keys.generated.map((each) => ({ ...each, name: secretName(file.name, each.name) })),
+        }),
         hosts: (spec.hosts ?? []).map((host) => ({ host, ...loginBody(keys.login ?? web?.login) })),
         // An environment must not take over a service that the file names for production.
         adopts: keys.name !== undefined && !file.inherits(['services', key, 'name']),
-        definition: JSON.stringify({
-          path,
-          build: keys.build,
-          image,
-          command,
-          port,
-          pull,
-          platform,
-          volumes: keys.volumes,
-          ...manifest,
-        }),
+        definition: JSON.stringify(definitionOf(keys.written)),
       }
     },
   }
+}
+
+/** Returns the keys that `p2p export` cannot read from a deployment. */
+function definitionOf(keys: ServiceKeys): object {
+  const { path, build, image, database, settings, command, port, pull, platform, volumes } = keys
+  const manifest = Object.entries(keys).filter(([key]) => key in MANIFEST_KEYS && key !== 'dependsOn')
+  const env = Object.entries(keys.env ?? {}).filter(([, value]) => hasPlaceholders(String(value)))
+  const secrets = Object.entries(keys.secrets ?? {}).filter(
+    ([, value]) => database !== undefined || typeof value !== 'string',
+  )
+  const own = { path, build, image, database, settings, command, port, pull, platform, volumes }
+  return {
+    ...own,
+    ...Object.fromEntries(manifest),
+    ...(env.length > 0 && { env: Object.fromEntries(env) }),
+    ...(secrets.length > 0 && { secrets: Object.fromEntries(secrets) }),
+  }
+}
+
+function hasPlaceholders(text: string): boolean {
+  return escapePlaceholders(text) !== text || text.includes('{url:')
 }

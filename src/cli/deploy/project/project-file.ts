@@ -112,12 +112,13 @@ interface Overrides {
 }
 
 /**
- * Gives each service the variables of the whole project. From lowest to highest precedence: the project, the service, the environment, and the
+ * Gives each service, except a database, the variables of the whole project. From lowest to highest precedence: the project, the service, the environment, and the
  * environment's service.
  */
 function withSharedVariables(project: ProjectFile, overrides: Overrides): ProjectFile {
   if (!project.env) return project
   const services = Object.entries(project.services).map(([key, service]) => {
+    if (service.database !== undefined) return [key, service] as const
     const shared = Object.entries(project.env ?? {}).filter(([name]) => !Object.hasOwn(service.secrets ?? {}, name))
     const layers = [service.env, overrides.env, overrides.services?.[key]?.env]
     const env = layers.reduce<Mapping>((all, layer) => merged(all, layer ?? {}), Object.fromEntries(shared))
@@ -199,6 +200,7 @@ function issueLines(issue: z.core.$ZodIssue, file: Mapping): [Path, string][] {
 }
 
 function wrongFormText([, , key, inner]: Path): string {
+  if (key === 'secrets') return "must be a secret's name, or { generate: true }"
   if (key === 'count') return 'must be a whole number, or "every"'
   if (inner !== undefined && (key === 'env' || key === 'label'))
     return 'must be text: put a value that starts with { or [ in quotes, and write "" for an empty one'

@@ -39,6 +39,8 @@ export type WantedService = ProjectRequest['services'][number]
 /** Uploads the bundles of one project, without building or sending anything twice. */
 export interface Uploads {
   session: Session
+  /** Tells the user of a decision. */
+  note(text: string): void
   /**
    * @param flags the service's own settings, which choose its image's platform and port
    * @param worded rewords the packer's notes and errors

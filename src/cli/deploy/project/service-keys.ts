@@ -1,4 +1,5 @@
 import { z } from 'zod'
+import type { ProjectRequest } from '../../../api/types.ts'
 import { USER_ROLES } from '../../../base/identity.ts'
 import { DEPLOYED_SERVICE } from '../../../base/bounds.ts'
 import { isServiceName } from '../../../base/service-name.ts'
@@ -6,8 +7,9 @@ import { USE_NAME, USE_NAME_RULE, USE_TARGET, USE_TARGET_RULE } from '../../../b
 import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../../base/variables.ts'
 import { parseDuration } from '../../../config/duration.ts'
 import { COUNT } from '../../../deploy/contract/deployment-schemas.ts'
-import { PROJECT_SERVICES_MAX } from '../../../deploy/contract/project-schemas.ts'
-import { MANIFEST_FIELDS } from '../../../service/index.ts'
+import { GENERATED_LENGTH, PROJECT_SERVICES_MAX } from '../../../deploy/contract/project-schemas.ts'
+import { type Manifest, MANIFEST_FIELDS } from '../../../service/index.ts'
+import { DATABASE_KEY, SETTINGS_KEY } from './database-keys.ts'
 import { PROJECT_BACKUP, SERVICE_BACKUP_KEYS } from './project-backups.ts'
 import { BUILD_KEY } from './build-key.ts'
 
@@ -40,9 +42,14 @@ const FLAG_KEYS = {
   secrets: z
     .record(
       z.string().min(1).max(128),
-      z.string().regex(/^\/?[A-Za-z0-9][\w./-]*$/, "must be a secret's name, not its value"),
+      z.union([
+        z.string().regex(/^\/?[A-Za-z0-9][\w./-]*$/, "must be a secret's name, not its value"),
+        z.strictObject({ generate: z.literal(true), length: GENERATED_LENGTH.optional() }),
+      ]),
     )
-    .describe('Secrets by variable. NAME is the secret PROJECT/NAME; A/B and /NAME are names in the cluster'),
+    .describe(
+      'Secrets by variable. NAME is the secret PROJECT/NAME; A/B and /NAME are names in the cluster; { generate: true } creates PROJECT/VARIABLE',
+    ),
   uses: z
     .record(z.string().regex(USE_NAME, USE_NAME_RULE), z.string().regex(USE_TARGET, USE_TARGET_RULE))
     .describe('Ports of other services, as SERVICE:PORT, for {uses:NAME}'),
@@ -66,6 +73,10 @@ const FLAG_KEYS = {
 
 const OWN_KEYS = {
   backup: SERVICE_BACKUP_KEYS.describe("Backup settings that override the project's, or false for no backups"),
+  database: DATABASE_KEY.describe(
+    'Run a database: postgres, mysql, mariadb, redis or valkey, with its version, such as "postgres:17"',
+  ),
+  settings: SETTINGS_KEY.describe("Settings of a database's server"),
   path: TEXT.describe('Folder to deploy, relative to the file'),
   build: BUILD_KEY.describe('Install and build on a node: true, a build command, or settings'),
   command: TEXT.max(4_096).describe("Shell command that replaces the detected one, or the image's"),
@@ -86,6 +97,7 @@ const {
   renamedFrom: _renamedFrom,
   instances: _instances,
   detectedScratch: _detected,
+  managedDatabase: _managed,
   ...fields
 } = MANIFEST_FIELDS
 const { env: _env, secrets: _secrets, uses: _uses, config: _config, release: _release, ...MANIFEST_ONLY } = fields
@@ -100,6 +112,15 @@ export const MANIFEST_KEYS = {
 
 export const SERVICE = z.strictObject({ ...OWN_KEYS, ...FLAG_KEYS, ...MANIFEST_KEYS }).partial()
 export type ServiceKeys = z.input<typeof SERVICE>
+
+/** A service's keys without `{ generate: true }` and `{url:…}`. */
+export interface ResolvedKeys extends Omit<ServiceKeys, 'secrets'>, Pick<Manifest, 'managedDatabase'> {
+  secrets?: Record<string, string> | undefined
+  /** The secrets that the coordinator creates, as the file would name them. */
+  generated: NonNullable<ProjectRequest['services'][number]['generated_secrets']>
+  /** The keys as the file has them. */
+  written: ServiceKeys
+}
 
 const SERVICES = z
   .record(z.string().regex(/^[A-Za-z0-9][\w-]*$/, 'must consist of letters, digits, "_" or "-"'), SERVICE)

@@ -1,5 +1,6 @@
 import { dirname } from 'node:path'
 import type { CliContext } from '../../context.ts'
+import { plain } from '../../output/style.ts'
 import { allDeployments } from '../../session/all-services.ts'
 import type { Session } from '../../session/connect.ts'
 import type { SharedImages } from '../image/deploy-image.ts'
@@ -45,6 +46,7 @@ export function createUploads(session: Session, project: string): (cli: CliConte
     (await session.call('GET /api/artifacts')).artifacts.some((artifact) => artifact.digest === digest)
   return (cli) => ({
     session,
+    note: (text) => void cli.stderr.write(`${plain(text)}\n`),
     async upload(flags, pack, folder, worded) {
       const sibling = folder === undefined ? undefined : uploadedFor.get(folder)
       const bundle = await packThenUpload(

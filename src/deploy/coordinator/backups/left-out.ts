@@ -105,7 +105,7 @@ export function differencesOf(
   const hasSeeds = database === 'mongodb' && (isOtherService || !service?.manifest.container)
   const isOwn = !isOtherService && service && holdsDatabase(name, service, { ...deployment, name: deployment.service })
   return [
-    ...(isOwn ? passwordNotes(name, databaseOf(service), format) : []),
+    ...(isOwn && !deployment.database ? passwordNotes(name, databaseOf(service), format) : []),
     ...(keeps === undefined ? [] : [`${name} keeps ${keeps}`]),
     ...(hasSeeds ? [`Collections that the init scripts of ${name} create exist even if the backup lacks them`] : []),
     ...omissionsOf(name, service, format),

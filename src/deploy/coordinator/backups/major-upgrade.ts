@@ -11,7 +11,7 @@ export interface PlannedUpgrade {
   upgrade: { next: DeployRequest; back: DeployRequest }
 }
 
-/** Says why a new image of PostgreSQL cannot read the service's data, if it cannot. */
+/** Says why a new version of PostgreSQL cannot read the service's data, if it cannot. */
 export function majorVersionProblem(
   plan: ServicePlan | undefined,
   { service, artifact }: Deployment,
@@ -36,10 +36,14 @@ export function planUpgrade(
       name,
       `The bundle ${artifact} is unknown or has expired. Deploy again, and use the command that it prints`,
     )
-  if (![before, next].every((each) => each?.manifest.container && databaseOf(each) === 'postgres'))
+  if (
+    ![before, next].every(
+      (each) => each && (each.manifest.container ?? each.manifest.managedDatabase) && databaseOf(each) === 'postgres',
+    )
+  )
     throw refusal(
       name,
-      `Only PostgreSQL in a container can be converted. Otherwise, back ${name} up with --logical, and restore that into the new version`,
+      `Only PostgreSQL in a container or with the key "database" can be converted. Otherwise, back ${name} up with --logical, and restore that into the new version`,
     )
   if (artifact === deployment.artifact) throw refusal(name, `${name} already runs that bundle`)
   if (services.length > 1 || Object.values(deployment.volumes ?? {}).some(({ directory }) => directory !== name))
@@ -59,7 +63,7 @@ function requestFor(
 ): DeployRequest {
   const mounted = Object.values(manifest?.container?.volumes ?? {})
   const kept = Object.entries(volumes ?? {}).flatMap(([local, { name }]) =>
-    mounted.includes(local) ? [[local, name] as const] : [],
+    mounted.includes(local) || !manifest?.container ? [[local, name] as const] : [],
   )
   return {
     service,

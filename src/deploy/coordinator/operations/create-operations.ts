@@ -2,6 +2,7 @@ import type { Drains, OperationKind, Operations, ServiceRoutes } from '../../con
 import type { HostRouter } from '../../contract/host-steps.ts'
 import type { Orchestrator } from '../../contract/orchestrator.ts'
 import type { ClusterBackups } from '../backups/cluster-backups.ts'
+import { rotationRules } from '../databases/rotation.ts'
 import { servicesOf } from '../projects/plan-project.ts'
 import { projectRules } from '../projects/project-results.ts'
 import type { ProjectStore } from '../projects/project-store.ts'
@@ -32,6 +33,7 @@ export interface OperationsNeeds
   backups: ClusterBackups
   router: () => HostRouter
   build: StepRunner<'build'>
+  accounts: StepRunner<'accounts'>
 }
 
 /** Gives the runner every kind of step and operation. */
@@ -50,6 +52,7 @@ export function createOperations(needs: OperationsNeeds): {
     drain: drainRules(orchestrator),
     restore: restoreRules(needs.state),
     upgrade: upgradeRules,
+    rotate: rotationRules,
   }
   const runner = new OperationRunner({
     ...needs,
@@ -60,6 +63,7 @@ export function createOperations(needs: OperationsNeeds): {
       ...dataSteps({ ...needs, holds }),
       ...hostSteps(router, records),
       build: needs.build,
+      accounts: needs.accounts,
       schedule: { run: (step, context) => backups.schedule(step, context) },
       import: { run: (step, context) => imports.run(step, context) },
     },

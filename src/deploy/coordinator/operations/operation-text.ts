@@ -18,6 +18,7 @@ const VERBS: Readonly<Record<OperationKind, string>> = {
   secret: 'rolling out a secret to',
   import: 'importing data into',
   route: 'routing hosts to',
+  rotate: 'changing a database password in',
 }
 
 export function actorOf(by: string): string {

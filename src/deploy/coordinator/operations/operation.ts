@@ -68,6 +68,8 @@ export type Action =
   | { action: 'stop'; service: string; wasRunning?: boolean }
   /** Rolls out the latest value of a secret, and of the `others` that were set with it. */
   | { action: 'renew'; service: string; secret: string; others?: readonly string[]; generation?: number }
+  /** The first and the last step of changing a database's password. */
+  | { action: 'accounts'; database: string; call: 'add' | 'apply' }
   /** Cancels the rollout of the generation `undone`. If that has already succeeded, returns to the generation `to`. */
   | { action: 'revert'; service: string; undone: number; to?: number | undefined }
   /** Lasts while a client sends an archive, which replaces one of the directories. */

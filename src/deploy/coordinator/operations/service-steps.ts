@@ -1,6 +1,7 @@
 import { DeployError } from '../../../base/errors.ts'
 import type { ArtifactStore } from '../../../bundles/index.ts'
 import type { DeploymentStatus, DeployRequest } from '../../contract/deployment.ts'
+import { targetOf } from '../../contract/operation.ts'
 import { deploymentOf, isJobRunning, isKeptStopped, jobProgress, type ServicePlan } from '../../plan/index.ts'
 import type { ClusterBackups } from '../backups/cluster-backups.ts'
 import type { DesiredState } from '../desired-state.ts'
@@ -97,10 +98,13 @@ export function serviceSteps(
 async function renew(needs: ServiceStepNeeds, step: Step<'renew'>, context: StepContext<'renew'>): Promise<StepResult> {
   const { state, orchestrator, store } = needs
   const { service } = step
-  const { scope, subject, by } = context.operation()
+  const { scope, subject, kind, by } = context.operation()
   let { generation } = step
   if (generation === undefined || state.lastGeneration(service) < generation) {
-    await context.claim({ scope, subject })
+    // A rotation holds its own project from the start.
+    const plan = state.plan(service)
+    const target = plan ? targetOf(deploymentOf(plan)) : { scope, subject }
+    if (kind !== 'rotate' || target.subject !== subject) await context.claim(target)
     await context.until(() => state.plan(service)?.rollout.state !== 'running', OWN_LIMIT)
     // Secrets that were set meanwhile go out with this rollout, which leaves their own steps nothing to do.
     const pending = store.running().flatMap((operation) => stepsOf(operation, 'renew'))

@@ -21,6 +21,7 @@ import type { BackupRecord } from '../backups/backup-records.ts'
 import { isWaitedFor, type OperationRunner } from '../operations/operation-runner.ts'
 import { type PlannedStep, REPLACEABLE, stepsOf } from '../operations/operation.ts'
 import { restoredAccess } from '../rollback.ts'
+import { generationRefusals, missingSecrets } from './generated-secrets.ts'
 import { planSchedules, type ScheduleChange } from './plan-schedules.ts'
 import { limitsFor, pruneDenials, serviceDenials } from './project-rights.ts'
 import { indexesOf } from './project-steps.ts'
@@ -73,6 +74,7 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
     ...records.all().map(({ name }) => name),
     ...plans.map((plan) => deploymentOf(plan)).flatMap((each) => each.project ?? each.network ?? []),
   ]
+  const generated = missingSecrets(needs, wanted).map(({ name }) => name)
   const ordered = inOrder(wanted, (service) => requestedNeeds(needs, service))
   // Clients go back before what they use, unless they would wait for a service that is not there.
   const isReversed =
@@ -94,17 +96,29 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
     const assumed = {
       plans,
       secretVersion: (name: string) =>
-        changed.includes(name) ? secrets.nextVersion(name) : secrets.version(name, ownValue(pinned, name)),
+        changed.includes(name) || generated.includes(name)
+          ? secrets.nextVersion(name)
+          : secrets.version(name, ownValue(pinned, name)),
     }
     const build = each.build && (await planBuild(needs, request, { own, build: each.build, assumed }))
     if (build) builds.push(build)
     if (build?.record.artifact !== undefined) own = { ...own, artifact: build.record.artifact }
     const prepared = await orchestrator.prepare(own, assumed)
     const preview = withoutIdleRuns(prepared.preview, current)
-    const refusals = [...preview.refusals, ...ownRefusals(needs, request, each, replaces)]
+    const refusals = [
+      ...preview.refusals,
+      ...ownRefusals(needs, request, each, replaces),
+      ...generationRefusals(needs, project, each),
+    ]
     for (const refusal of build?.refusals ?? [])
       if (!refusals.some(({ message }) => message === refusal.message)) refusals.push(refusal)
-    previews.push({ ...preview, refusals, ...(build?.step && { notes: [...(preview.notes ?? []), ...build.notes] }) })
+    const created = missingSecrets(needs, [each]).map(({ name }) => name)
+    const notes = [
+      ...(preview.notes ?? []),
+      ...(build?.step ? build.notes : []),
+      ...(created.length > 0 && refusals.length === 0 ? [`The coordinator generates ${created.join(', ')}`] : []),
+    ]
+    previews.push({ ...preview, refusals, ...(notes.length > 0 && { notes }) })
     const step = {
       action: 'deploy',
       title: `${rollback ? 'Roll back' : 'Deploy'} ${service}`,

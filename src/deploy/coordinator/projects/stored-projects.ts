@@ -1,5 +1,6 @@
 import { DeployError, messageOf } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/log.ts'
+import type { Random } from '../../../base/random.ts'
 import type { Recovery } from '../../../base/recovery.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import type { MoveRequest } from '../../contract/deployment.ts'
@@ -23,6 +24,7 @@ import { type PlannedStep, REPLACEABLE, type StoredOperation } from '../operatio
 import type { Reconciler } from '../reconciler.ts'
 import { rolloutStatus } from '../service-status.ts'
 import { convertEarlierDeploy } from './earlier-deploys.ts'
+import { missingSecrets, randomSecret } from './generated-secrets.ts'
 import { ownedServices, planProject, plansOf, type ProjectNeeds, servicesOf, stillNeeded } from './plan-project.ts'
 import { revisionOf, storedDeployOf } from './project-results.ts'
 import { afterBuilds, controlSteps, deploySteps, moveStepsFor, removalSteps } from './project-steps.ts'
@@ -34,6 +36,7 @@ import { buildsOf } from '../builds/build-results.ts'
 
 export interface StoredProjectsNeeds extends ProjectNeeds {
   log: Logger
+  random: Random
   reconciler: Reconciler
   recovery: Pick<Recovery, 'number'>
   router: () => HostRouter
@@ -199,15 +202,20 @@ export class StoredProjects implements Projects {
       steps.length === schedules.length &&
       !changesSecrets(revision) &&
       isSameRevision(latest, revision)
+    // A rollback never restores these, so the revision does not list them.
+    const generated = missingSecrets(this.#needs, services).map((secret) => ({
+      name: secret.name,
+      value: 'value' in secret ? secret.value : randomSecret(this.#needs.random, secret.length),
+    }))
     await records.update(project, (record) => ({
       definitions,
       knownServices: owners,
-      secrets: [...new Set([...record.secrets, ...values.map(({ name }) => name)])],
+      secrets: [...new Set([...record.secrets, ...[...values, ...generated].map(({ name }) => name)])],
       // A host stays the project's until it has been removed, which a failed deploy does not do.
       hosts: [...new Set([...hosts.owned.map(({ host }) => host), ...hosts.removed])].sort(),
       ...(!isIdle && { file, source }),
     }))
-    await this.#adopt(project, names, values, by)
+    await this.#adopt(project, names, [...values, ...generated], by)
     const planned = { ...target, kind: rollback ? 'rollback' : 'deploy', by, steps } as const
     const operation = !isIdle
       ? await operations.begin({ ...planned, revision: revision.number }, ...records.prepareRevision(project, revision))

@@ -2,6 +2,7 @@ import type { RouteNeeds } from '../../../../src/api/http-needs.ts'
 import { createHash } from 'node:crypto'
 import { DeployError } from '../../../../src/base/errors.ts'
 import { SecretMask } from '../../../../src/base/secret-mask.ts'
+import type { Databases } from '../../../../src/deploy/contract/database.ts'
 import type { RollbackPreview } from '../../../../src/deploy/contract/rollback.ts'
 import type {
   ArtifactUploads,
@@ -380,6 +381,15 @@ const OPERATION = {
   atMs: 0,
   steps: [],
 } as const
+
+export const stubDatabases: Databases = {
+  formOf: () => ({ form: 'container' }),
+  facts: async () => ({ version: '17.2', sizeBytes: 0, connections: 0, isEmpty: true }),
+  url: () => ({ url: 'redis://127.0.0.1', target: 'db:redis' }),
+  shellCommand: () => ['psql'],
+  importCommand: () => ['psql'],
+  rotate: async () => OPERATION,
+}
 
 export const stubProjects: Projects = {
   list: () => [PROJECT],

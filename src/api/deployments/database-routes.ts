@@ -1,0 +1,121 @@
+import { z } from 'zod'
+import { toSnakeCase } from '../../base/field-names.ts'
+import { principalLabel } from '../../base/identity.ts'
+import {
+  DATABASE_FACTS,
+  DATABASE_FORM,
+  DATABASE_FORM_REQUEST,
+  DATABASE_URL,
+} from '../../deploy/contract/database-schemas.ts'
+import { PROJECT_NAME, SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
+import { OPERATION } from '../../deploy/contract/operation-schemas.ts'
+import { COMMAND_EVENT, COMMAND_SECONDS_MAX } from '../../deploy/contract/service-command.ts'
+import type { RouteNeeds } from '../http-needs.ts'
+import { coordinatorPart } from '../server/coordinator-only.ts'
+import type { App } from '../server/fastify-app.ts'
+import { responses } from '../server/response-schemas.ts'
+import { recordedCommand, streamCommand } from '../services/exec-route.ts'
+import { DATABASE_IMPORT_BODY, DATABASE_SHELL_BODY, DATABASE_URL_BODY } from './requests.ts'
+
+const AS_EXEC = 'The response has the format of `POST /services/{name}/exec`'
+
+/** Routes for the services with the key `database`. Coordinator only. */
+export function registerDatabaseRoutes(app: App, needs: RouteNeeds): void {
+  const databases = coordinatorPart(needs.databases, needs.membership, 'manage databases')
+  const shared = { tags: ['deployments'], params: z.object({ service: SERVICE_NAME }) }
+
+  app.route({
+    method: 'POST',
+    url: '/api/projects/:project/database-form',
+    schema: {
+      ...shared,
+      operationId: 'getDatabaseForm',
+      summary: 'Ask whether a database runs as a container or as the installed server',
+      params: z.object({ project: PROJECT_NAME }),
+      body: DATABASE_FORM_REQUEST,
+      response: responses({ 200: DATABASE_FORM }),
+    },
+    handler: async ({ body }) => databases().formOf(body),
+  })
+
+  app.route({
+    method: 'GET',
+    url: '/api/databases/:service',
+    schema: {
+      ...shared,
+      operationId: 'getDatabase',
+      summary: 'Ask a database for its version, size and connections',
+      response: responses({ 200: DATABASE_FACTS }),
+    },
+    handler: async ({ params }) => toSnakeCase(await databases().facts(params.service)),
+  })
+
+  app.route({
+    method: 'POST',
+    url: '/api/databases/:service/url',
+    schema: {
+      ...shared,
+      operationId: 'revealDatabaseUrl',
+      summary: 'Get the URL of a database at a forwarded port, with the password of its apps',
+      body: DATABASE_URL_BODY,
+      response: responses({ 200: DATABASE_URL }),
+    },
+    handler: async ({ params, body }) => databases().url(params.service, body.port),
+  })
+
+  app.route({
+    method: 'POST',
+    url: '/api/databases/:service/rotate',
+    schema: {
+      ...shared,
+      operationId: 'rotateDatabasePassword',
+      summary: "Change the password of a database's apps, and restart them",
+      response: responses({ 202: OPERATION }),
+    },
+    handler: async ({ params, caller }, reply) =>
+      reply.code(202).send(toSnakeCase(await databases().rotate(params.service, principalLabel(caller)))),
+  })
+
+  app.route({
+    method: 'POST',
+    url: '/api/databases/:service/shell',
+    schema: {
+      ...shared,
+      operationId: 'openDatabaseShell',
+      summary: "Run a database's own client",
+      description: `${AS_EXEC}.`,
+      body: DATABASE_SHELL_BODY,
+      response: responses({ 200: COMMAND_EVENT }),
+    },
+    handler: async (request, reply) => {
+      const { service } = request.params
+      const { args, is_admin: isAdmin, attach } = request.body
+      const command = {
+        command: databases().shellCommand(service, args, isAdmin),
+        attach,
+        timeout_seconds: COMMAND_SECONDS_MAX,
+      }
+      const note = recordedCommand([isAdmin ? 'admin' : 'app', ...args], service, needs.secrets)
+      return streamCommand(needs, { service, command, note }, request, reply)
+    },
+  })
+
+  app.route({
+    method: 'POST',
+    url: '/api/databases/:service/import',
+    schema: {
+      ...shared,
+      operationId: 'importDatabase',
+      summary: 'Replace the contents of a database with a dump, and keep the previous ones',
+      description: `${AS_EXEC}. Send the dump, which may be gzipped, as the input of the returned \`run\`.`,
+      body: DATABASE_IMPORT_BODY,
+      response: responses({ 200: COMMAND_EVENT }),
+    },
+    handler: async (request, reply) => {
+      const { service } = request.params
+      const words = databases().importCommand(service, request.body.replace)
+      const command = { command: words, attach: { input: true }, timeout_seconds: COMMAND_SECONDS_MAX }
+      return streamCommand(needs, { service, command, note: 'a dump' }, request, reply)
+    },
+  })
+}

@@ -1,0 +1,167 @@
+import { createReadStream } from 'node:fs'
+import { open } from 'node:fs/promises'
+import { resolve } from 'node:path'
+import type { Command } from '@commander-js/extra-typings'
+import type { Deployment } from '../../api/types.ts'
+import { DATABASES } from '../../base/databases.ts'
+import { CliError, messageOf } from '../../base/errors.ts'
+import { confirm } from '../confirm.ts'
+import type { CliContext, Input } from '../context.ts'
+import { type ActionWrapper, countOption, type FlagsOf, withConnection } from '../options.ts'
+import { plain } from '../output/style.ts'
+import { allDeployments } from '../session/all-services.ts'
+import { connect, type Session } from '../session/connect.ts'
+import { reportOperation } from '../session/follow/follow-operation.ts'
+import { attachment, followCommand } from './follow-command.ts'
+
+/** The usual port may belong to a server on the user's machine. */
+const LOCAL_PORT_OFFSET = 10_000
+const NAME = ['<name>', 'a database, or a project that has one'] as const
+
+export function register(command: Command, wrap: ActionWrapper): void {
+  command.addHelpText(
+    'after',
+    `
+These commands are for services with the key "database" in p2p.yaml.
+
+Examples:
+  p2p db shell shop-db
+  p2p db shell shop-db -- -c 'SELECT count(*) FROM orders'
+  p2p db import shop-db latest.dump
+  p2p db rotate shop-db
+  p2p db url shop-db
+`,
+  )
+  shellCommand(command).action(wrap(shell))
+  importCommand(command).action(wrap(importDump))
+  rotateCommand(command).action(wrap(rotate))
+  urlCommand(command).action(wrap(url))
+}
+
+const shellCommand = (command: Command) =>
+  withConnection(
+    command
+      .command('shell')
+      .argument(...NAME)
+      .argument('[arguments...]', 'for the client, after --')
+      .description("Open the database's own client, signed in as the apps are"),
+  ).option('--admin', "sign in as the server's admin")
+
+const importCommand = (command: Command) =>
+  withConnection(
+    command
+      .command('import')
+      .argument(...NAME)
+      .argument('[file]', 'a dump, which may be gzipped, or - for standard input', '-')
+      .description('Replace the contents of the database with a dump, and keep the previous ones'),
+  ).option('-y, --yes', 'replace existing tables without asking')
+
+const rotateCommand = (command: Command) =>
+  withConnection(
+    command
+      .command('rotate')
+      .argument(...NAME)
+      .description('Change the password of the apps, and restart them'),
+  ).option('-y, --yes', 'restart the apps without asking')
+
+const urlCommand = (command: Command) =>
+  withConnection(
+    command
+      .command('url')
+      .argument(...NAME)
+      .description('Print the URL, with its password, to use with p2p forward'),
+  ).addOption(countOption('--port <number>', 'the forwarded port (default: the usual port plus 10000)', 1, 65_535))
+
+/** `p2p db shell NAME` @returns the exit code of the client */
+async function shell(
+  cli: CliContext,
+  name: string,
+  args: string[],
+  flags: FlagsOf<typeof shellCommand>,
+): Promise<number> {
+  const session = await connect(cli, flags)
+  const { service } = await findDatabase(session, name)
+  const terminal = cli.input.isTTY === true && cli.output.isTTY === true
+  const attach = attachment(cli, { terminal, interactive: true })
+  const body = { args, is_admin: flags.admin, attach }
+  return followCommand(cli, session, service, attach, (options) =>
+    session.call('POST /api/databases/{service}/shell', { ...options, params: { service }, body }),
+  )
+}
+
+/** `p2p db import NAME FILE` */
+async function importDump(
+  cli: CliContext,
+  name: string,
+  file: string,
+  flags: FlagsOf<typeof importCommand>,
+): Promise<number> {
+  if (file === '-' && cli.input.isTTY)
+    throw new CliError('P2P_CLI_USAGE', `Name the dump, or pipe it in: p2p db import ${plain(name)} FILE`)
+  const session = await connect(cli, flags)
+  const { service } = await findDatabase(session, name)
+  const params = { service }
+  let replace = flags.yes === true
+  if (!replace && cli.input.isTTY && !(await session.call('GET /api/databases/{service}', { params })).is_empty) {
+    await confirm(cli, `The dump replaces the data of ${plain(service)}. The previous data is kept. Continue?`, '--yes')
+    replace = true
+  }
+  const input = file === '-' ? cli.input : await openDump(cli, file)
+  const reader: CliContext = Object.create(cli, { input: { value: input } })
+  const exitCode = await followCommand(reader, session, service, { input: true }, (options) =>
+    session.call('POST /api/databases/{service}/import', { ...options, params, body: { replace } }),
+  )
+  return exitCode === 0 || exitCode === 130 ? exitCode : 1
+}
+
+async function openDump(cli: CliContext, file: string): Promise<Input> {
+  try {
+    const handle = await open(resolve(cli.workingDirectory, file))
+    if (!(await handle.stat()).isDirectory()) return createReadStream('', { fd: handle })
+    await handle.close()
+    throw new Error('it is a directory. Make a dump that is one file')
+  } catch (error) {
+    throw new CliError('P2P_CLI_USAGE', `Cannot read ${plain(file)}: ${messageOf(error)}`, {}, { cause: error })
+  }
+}
+
+/** `p2p db rotate NAME` */
+async function rotate(cli: CliContext, name: string, flags: FlagsOf<typeof rotateCommand>): Promise<number> {
+  const session = await connect(cli, flags)
+  const { service } = await findDatabase(session, name)
+  if (!flags.yes && cli.input.isTTY)
+    await confirm(
+      cli,
+      `The apps of ${plain(service)} restart, and other clients need the new password. Continue?`,
+      '--yes',
+    )
+  const started = await session.call('POST /api/databases/{service}/rotate', { params: { service } })
+  return reportOperation(cli, session, started, { output: 'table' })
+}
+
+/** `p2p db url NAME` */
+async function url(cli: CliContext, name: string, flags: FlagsOf<typeof urlCommand>): Promise<void> {
+  const session = await connect(cli, flags)
+  const { service, database } = await findDatabase(session, name)
+  const port = flags.port ?? DATABASES[database.kind].port + LOCAL_PORT_OFFSET
+  const found = await session.call('POST /api/databases/{service}/url', { params: { service }, body: { port } })
+  cli.output.write(`${plain(found.url)}\n`)
+  cli.stderr.write(`It works while this runs: p2p forward ${plain(found.target)} --port ${port}\n`)
+}
+
+async function findDatabase(
+  session: Session,
+  name: string,
+): Promise<Required<Pick<Deployment, 'service'>> & { database: NonNullable<Deployment['database']> }> {
+  const all = (await allDeployments(session)).flatMap(({ deployment: { service, project, database } }) =>
+    database ? { service, project, database } : [],
+  )
+  const [found, other] =
+    [all.filter(({ service }) => service === name), all.filter(({ project }) => project === name)].find(
+      (some) => some.length > 0,
+    ) ?? []
+  if (found && !other) return found
+  const listed = all.filter(({ project }) => !found || project === name).map(({ service }) => service)
+  const problem = found ? 'has several databases. Name one' : 'is not a service with the key "database". Databases'
+  throw new CliError('P2P_CLI_USAGE', plain(`${name} ${problem}: ${listed.join(', ') || 'none'}`))
+}

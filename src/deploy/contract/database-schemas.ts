@@ -1,0 +1,47 @@
+import { z } from 'zod'
+import { DATABASE_FORMS, DATABASE_KINDS, DATABASE_VERSION } from '../../base/databases.ts'
+import type { Internal } from '../../base/field-names.ts'
+import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
+
+const KIND_AND_VERSION = { kind: z.enum(DATABASE_KINDS), version: z.string().regex(DATABASE_VERSION) }
+
+/** What a deployment says about a service with the key `database`. */
+export const DATABASE = z.object({
+  ...KIND_AND_VERSION,
+  form: describe(z.enum(DATABASE_FORMS), 'A `program` is the server that is installed on the node'),
+})
+
+export const DATABASE_FACTS = z
+  .object({
+    version: describe(z.string(), 'The version that the server reports'),
+    size_bytes: describe(z.number(), "The app's database, or the memory that Redis or Valkey uses"),
+    connections: z.int(),
+    connections_max: z.int().optional(),
+    is_empty: z.boolean(),
+  })
+  .register(SCHEMA_DOCS, { id: 'DatabaseFacts' })
+
+export const DATABASE_FORM_REQUEST = z.strictObject({
+  ...KIND_AND_VERSION,
+  service: z.string().max(63),
+  form: describe(DATABASE.shape.form.optional(), 'Set if the file leaves no choice'),
+  labels: describe(z.record(z.string().max(63), z.string().max(255)), 'The labels that the service requires'),
+})
+
+export const DATABASE_FORM = DATABASE.pick({ form: true }).extend({
+  reason: describe(z.string().optional(), 'Set if the form is chosen now, and not the one that the service has'),
+})
+
+export const DATABASE_URL = z.object({
+  url: describe(z.string(), 'Contains the password'),
+  target: describe(z.string(), 'The port to forward, as `SERVICE:PORT`'),
+})
+
+/** The functions of a database's tools that the leader calls. */
+export const DATABASE_CALLS = ['facts', 'add', 'apply'] as const
+export const DATABASE_CALL_MS_MAX = 60_000
+export type DatabaseCall = (typeof DATABASE_CALLS)[number]
+
+export type ServiceDatabase = Internal<typeof DATABASE>
+export type DatabaseFacts = Internal<typeof DATABASE_FACTS>
+export type DatabaseFormRequest = Internal<typeof DATABASE_FORM_REQUEST>

@@ -1,0 +1,85 @@
+import { coerce, compare, type SemVer } from 'semver'
+import { DATABASES, databaseTitle, isRedis } from '../../../base/databases.ts'
+import { databaseOf, type PackedService, postgresMajorOf, unmountedDataPath } from '../../../data/index.ts'
+import type { Manifest } from '../../../service/index.ts'
+import type { ServiceDatabase } from '../../contract/database-schemas.ts'
+import type { Deployment } from '../../contract/deployment.ts'
+import { deploymentOf, type ServicePlan } from '../../plan/index.ts'
+import type { DirectoryRecord } from '../../plan/volume-directories.ts'
+
+export function databaseIn(manifest: Manifest | undefined): ServiceDatabase | undefined {
+  if (!manifest?.managedDatabase) return undefined
+  const { kind, version } = manifest.managedDatabase
+  return { kind, version, form: manifest.container ? 'container' : 'program' }
+}
+
+/** The state that says which data a service has. */
+export interface ServiceHistory {
+  plan: ServicePlan | undefined
+  directories: readonly DirectoryRecord[]
+}
+
+/** Whether a service has data on a node. A removed service has it until it is deleted. */
+export function hasData(service: string, { plan, directories }: ServiceHistory): boolean {
+  return plan ? Boolean(plan.data?.length) : directories.some((each) => each.directory === service && each.place)
+}
+
+/** Returns the database that has written a service's data. */
+export function databaseOfData(service: string, history: ServiceHistory): ServiceDatabase | undefined {
+  const { plan, directories } = history
+  if (!hasData(service, history)) return undefined
+  return plan ? deploymentOf(plan).database : directories.find(({ directory }) => directory === service)?.database
+}
+
+/** Returns what is wrong with a database's bundle, whatever its data. */
+export function databaseRefusals({ database, env }: Deployment, service: PackedService | undefined): string[] {
+  if (!database || !service) return []
+  const major = postgresMajorOf(service)
+  const path = unmountedDataPath(service, env)
+  return [
+    ...(major === undefined || major === Number.parseInt(database.version, 10)
+      ? []
+      : [`its image has PostgreSQL ${major}, but "database" says ${database.version}: make them agree`]),
+    ...(path === undefined
+      ? []
+      : [`its image keeps the data in ${path}, which is on no volume: add "volumes: [data:${path}]"`]),
+  ]
+}
+
+/**
+ * Says why a database could not use the service's data, or could not give it back. The major upgrade of a running PostgreSQL has its own check.
+ * @param before the bundle that runs
+ */
+export function dataProblem(
+  { service, database: next }: Deployment,
+  history: ServiceHistory,
+  before: PackedService | undefined,
+): string | undefined {
+  if (!next || !hasData(service, history)) return undefined
+  const known = databaseOfData(service, history)
+  const form = known?.form ?? (before && databaseOf(before) && (before.manifest.container ? 'container' : 'program'))
+  const move = 'To change that, add a database with another name, and copy the data with p2p db import'
+  const written = known && `${known.kind}:${known.version}`
+  if (known && known.kind !== next.kind && !(isRedis(known.kind) && isRedis(next.kind)))
+    return `its data is of ${databaseTitle(known)}, and not of ${DATABASES[next.kind].title}. Keep "${written}". ${move}`
+  if (form && form !== next.form)
+    return `its data belongs to ${form === 'container' ? 'a container' : 'the installed server'}, so it would start empty. ${move}`
+  if (known?.kind !== next.kind) return undefined
+  const order = compareVersions(next, known)
+  if (order < 0)
+    return `its data is of ${databaseTitle(known)}, which version ${next.version} cannot read. Keep "${written}"`
+  if (order === 0 || isRedis(next.kind)) return undefined
+  if (next.kind !== 'postgres')
+    return `${databaseTitle(next)} converts the data of version ${known.version} in place, and cannot go back. Run p2p backups run ${service} first, and then deploy with --force`
+  return history.plan
+    ? undefined
+    : `its data is of ${databaseTitle(known)}. Deploy "${written}" first, and then change the version`
+}
+
+/** Compares the numbers that decide the format of the data, as far as both versions have them. */
+function compareVersions(a: ServiceDatabase, b: ServiceDatabase): number {
+  const lengths = [a, b].map(({ version }) => version.split('.').length)
+  const length = Math.min(a.kind === 'postgres' ? 1 : 2, ...lengths)
+  const [first, second] = [a, b].map(({ version }) => coerce(version.split('.').slice(0, length).join('.')))
+  return compare(first as SemVer, second as SemVer)
+}

@@ -1,0 +1,65 @@
+import { toHex } from '../../../base/bytes.ts'
+import { DATABASE_SECRETS } from '../../../base/databases.ts'
+import type { Random } from '../../../base/random.ts'
+import type { DeployPlan } from '../../contract/deployment.ts'
+import type { ProjectRequest } from '../../contract/project.ts'
+import { deploymentOf } from '../../plan/index.ts'
+import { type SecretStore, secretProblem } from '../../secrets/secret-store.ts'
+import { databaseOfData, hasData } from '../databases/database-checks.ts'
+import type { DesiredState } from '../desired-state.ts'
+
+type WantedService = ProjectRequest['services'][number]
+export type GeneratedSecret = NonNullable<WantedService['generatedSecrets']>[number]
+
+interface GenerationNeeds {
+  state: Pick<DesiredState, 'plan' | 'plans' | 'directories'>
+  secrets: Pick<SecretStore, 'version' | 'nextVersion'>
+}
+
+/** Hexadecimal digits need no escaping anywhere. */
+export function randomSecret(random: Random, length: number): string {
+  return toHex(random.bytes(Math.ceil(length / 2))).slice(0, length)
+}
+
+/** Returns the secrets that a deploy has to generate. Services that name the same secret share it. */
+export function missingSecrets({ secrets }: GenerationNeeds, services: readonly WantedService[]): GeneratedSecret[] {
+  const wanted = services.flatMap(({ generatedSecrets = [] }) => generatedSecrets)
+  return wanted.filter(
+    ({ name }, index) =>
+      secrets.version(name) === undefined && wanted.findIndex((other) => other.name === name) === index,
+  )
+}
+
+/** Data may be locked or encrypted with a secret, so a new value never takes the place of one that is gone. */
+export function generationRefusals(
+  needs: GenerationNeeds,
+  project: string,
+  wanted: WantedService,
+): DeployPlan['refusals'] {
+  const { state, secrets } = needs
+  const { service, request } = wanted
+  const history = { plan: state.plan(service), directories: state.directories() }
+  const isDatabase = request.secrets?.[DATABASE_SECRETS.admin] !== undefined
+  const mayNeedIt = isDatabase
+    ? hasData(service, history)
+    : history.directories.some((each) => each.project === project && each.place) ||
+      state.plans().some((plan) => plan.data?.length && deploymentOf(plan).project === project)
+  const problemOf = ({ name }: GeneratedSecret): string | undefined => {
+    if (!name.startsWith(`${project}/`)) return `the name of the generated secret ${name} must start with ${project}/`
+    if (!mayNeedIt) return secretProblem(name, '')
+    if (secrets.nextVersion(name) > 1)
+      return `the secret ${name} was deleted, and the existing data may depend on it. Set it again with p2p secrets set ${name}, or delete the data with p2p data`
+    // Redis keeps no accounts with its data, and has no secret for its user.
+    const hasAccounts = request.secrets?.[DATABASE_SECRETS.user] !== undefined
+    if (!hasAccounts || request.secrets?.[DATABASE_SECRETS.admin] !== name) return secretProblem(name, '')
+    return databaseOfData(service, history)
+      ? `it has data, but the secret ${name} does not exist. Set it to the admin's password with p2p secrets set ${name}`
+      : 'it has data, whose password is unknown. Name that under "secrets", as POSTGRES_PASSWORD or MYSQL_ROOT_PASSWORD. See "Convert an existing database" in docs/guides/databases.md'
+  }
+  return missingSecrets(needs, [wanted]).flatMap((secret) => {
+    const message = problemOf(secret)
+    return message === undefined
+      ? []
+      : { code: 'P2P_DEPLOY_REFUSED', message, key: isDatabase ? 'database' : 'secrets' }
+  })
+}

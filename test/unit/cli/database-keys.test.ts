@@ -1,0 +1,98 @@
+import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { stringify } from 'yaml'
+import type { CliContext } from '../../../src/cli/context.ts'
+import { expandedKeys } from '../../../src/cli/deploy/project/database-service.ts'
+import { readFileProject } from '../../../src/cli/deploy/project/file-project.ts'
+import { parseProjectFile } from '../../../src/cli/deploy/project/project-file.ts'
+import { resolveServices } from '../../../src/cli/deploy/project/resolve-keys.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
+
+const DB = { database: 'postgres:17' }
+
+function resolved(services: object, more: object = {}) {
+  return resolveServices(parseProjectFile(stringify({ name: 'shop', services, ...more }), 'p2p.yaml').services)
+}
+
+function expanded(db: object, form: 'container' | 'program' = 'container') {
+  const { keys, database } = resolved({ db }).get('db') ?? assert.fail()
+  return expandedKeys(keys, database ?? assert.fail(), form)
+}
+
+function read(t: TestContext, services: object) {
+  const folder = temporaryDirectory(t)
+  writeFileSync(join(folder, 'p2p.yaml'), stringify({ name: 'shop', services }))
+  const cli = { workingDirectory: folder, stderr: { write: () => {} } } as unknown as CliContext
+  return readFileProject(cli, 'p2p.yaml', { job: true })
+}
+
+test('a URL becomes secrets and a use, and a part brings only what it needs', () => {
+  const services = resolved({
+    db: DB,
+    '2nd': { database: 'valkey:8' },
+    web: { path: '.', env: { URL: '{url:db}?sslmode=disable', CACHE: '{url:2nd}' } },
+    report: { path: '.', uses: { db: 'other:sql' }, env: { AT: '{url:db.host}/{url:db.name}' } },
+  })
+  const [web, report] = ['web', 'report'].map((key) => services.get(key)?.keys)
+  assert.match(
+    String(web?.env?.['URL']),
+    /^postgresql:\/\/\{secret:db\.user\}:\{secret:db\.password\S*\}@\{uses:db\}\/app\?sslmode=disable$/,
+  )
+  assert.match(String(web?.env?.['CACHE']), /^redis:\/\/default:\{secret:db2nd\.password\S*\}@\{uses:db2nd\}\/0$/)
+  assert.deepEqual(web?.uses, { db: 'db:sql', db2nd: '2nd:redis' })
+  assert.deepEqual(Object.values(web?.secrets ?? {}), ['db.user', 'db.password', '2nd.password'])
+  assert.deepEqual([report?.env, report?.secrets], [{ AT: '{uses:url-db.host}/app' }, undefined])
+  assert.deepEqual(report?.uses, { db: 'other:sql', 'url-db': 'db:sql' })
+})
+
+test('a database does not get the variables of the project, and a file without one keeps the text {url:…}', () => {
+  const services = resolved({ db: DB, web: { path: '.' } }, { env: { DATABASE_URL: '{url:db}' } })
+  assert.deepEqual([services.get('db')?.keys.env, services.get('web')?.keys.uses], [undefined, { db: 'db:sql' }])
+  const { keys, problems } = resolved({ web: { path: '.', env: { FORMAT: '{url:path}' } } }).get('web') ?? assert.fail()
+  assert.deepEqual([keys.env, problems], [{ FORMAT: '{url:path}' }, []])
+})
+
+test('memory sets the defaults, which the settings override', () => {
+  const args = (db: object) => (expanded(db).container as { args: string[] }).args.join(' ')
+  assert.match(args({ ...DB, memory: 2_048 }), /^postgres -c shared_buffers=512MB -c effective_cache_size=1536MB/)
+  assert.match(
+    args({ ...DB, memory: 2_048, settings: { shared_buffers: '1GB' } }),
+    /^postgres -c shared_buffers=1GB -c effective/,
+  )
+  assert.match(args({ database: 'mariadb:11.4', memory: 1_000 }), /^mariadbd .*--innodb_buffer_pool_size=500M$/)
+  assert.match(args({ database: 'redis:8', settings: { appendonly: false, save: '' } }), / appendonly no save ""$/)
+})
+
+test("the official image's variables adopt existing data, whose password is not generated", () => {
+  const { secrets, generated, managedDatabase } = expanded({
+    ...DB,
+    secrets: { POSTGRES_PASSWORD: 'password' },
+    env: { POSTGRES_USER: 'shop' },
+  })
+  assert.deepEqual(secrets, { 'admin.password': 'password', 'app.user': 'db.user', 'app.password': 'db.password' })
+  assert.deepEqual([generated.map(({ name }) => name), managedDatabase?.name], [['db.user', 'db.password'], 'shop'])
+})
+
+for (const [services, expected] of [
+  [{ db: { database: 'postgress:17' } }, /:4:15: .*unknown kind "postgress"; did you mean postgres\?/],
+  [{ db: { database: 'mongodb:8' } }, /use one of postgres, .* with "image"/],
+  [{ db: { database: 'postgres' } }, /:4:15: .*needs a major version, as in "postgres:17"/],
+  [{ db: { database: 'mysql:latest' } }, /needs a major version/],
+  [{ db: { database: 'postgres:17-alpine' } }, /database: "postgres:17" and image: "postgres:17-alpine"/],
+  [{ db: { ...DB, count: 2 } }, /:5:12: .*a database runs once/],
+  [{ db: { ...DB, hosts: 'db.example' } }, /"hosts" does not apply to a database/],
+  [{ db: { ...DB, settings: { Port: 1 } } }, /Port cannot be changed/],
+  [{ db: { database: 'redis:8', settings: { save: '1\nrequirepass x' } } }, /must be one line/],
+  [{ db: { ...DB, env: { POSTGRES_PASSWORD: 'x' } } }, /must be a secret/],
+  [{ db: { ...DB, env: { POSTGRES_DB: "a'; b" } } }, /the database name/],
+  [{ db: { database: 'mysql:8.4', secrets: { MYSQL_ROOT_PASSWORD: 'root' } } }, /name the existing database too/],
+  [{ db: DB, web: { path: '.', env: { A: '{url:bd}' } } }, /bd is not a service with "database"/],
+  [{ db: DB, web: { path: '.', env: { A: '{url:db.pass}' } } }, /the parts are host, port, user, password, name/],
+  [{ db: DB, web: { path: '.', release: 'migrate {url:db}' } }, /every user of the machine can read a command/],
+  [{ web: { path: '.', settings: { a: 1 } } }, /"settings" is for a service with "database"/],
+  [{ web: { path: '.', secrets: { KEY: { generate: false } } } }, /\{ generate: true \}|expected true/],
+] as const) {
+  test(`refuses ${JSON.stringify(services)}`, (t) => assert.rejects(read(t, services), expected))
+}

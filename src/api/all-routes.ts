@@ -26,6 +26,7 @@ import { registerLogRoutes } from './logs/log-routes.ts'
 import { registerMetricsRoute } from './metrics/metrics-route.ts'
 import { registerOidcRoutes } from './users/oidc/oidc-routes.ts'
 import { registerPasskeyRoutes } from './users/passkeys/passkey-routes.ts'
+import { registerPreviewRoutes } from './deployments/preview-routes.ts'
 import { registerRecoveryRoutes } from './deployments/recovery-routes.ts'
 import { registerSecretRoutes } from './deployments/secret-routes.ts'
 import { registerServiceRoutes } from './services/service-routes.ts'
@@ -62,6 +63,7 @@ export function registerRoutes(app: App, needs: RouteNeeds, openApi: OpenApiSour
   registerDeploymentRoutes(app, needs)
   registerProjectRoutes(app, needs)
   registerDatabaseRoutes(app, needs)
+  registerPreviewRoutes(app, needs)
   registerOperationRoutes(app, needs)
   registerControlRoutes(app, needs)
   registerBackupRoutes(app, needs)

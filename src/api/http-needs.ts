@@ -29,6 +29,7 @@ import type { DashboardSource, MachineReading } from '../telemetry/contract/dash
 import type { PortConnector } from '../gateway/index.ts'
 import type { Drains, Operations, ServiceRoutes } from '../deploy/contract/operation.ts'
 import type { Restores } from '../deploy/contract/restores.ts'
+import type { Previews } from '../deploy/contract/previews.ts'
 import type { Projects } from '../deploy/contract/project.ts'
 import type { Orchestrator } from '../deploy/contract/orchestrator.ts'
 import type { ClusterRecovery } from '../deploy/contract/recovery.ts'
@@ -137,6 +138,7 @@ export interface HttpApiNeeds {
   auditReader?: AuditReader
   deployments?: Orchestrator
   projects?: Projects
+  previews?: Previews
   operations?: Operations & Drains & ServiceRoutes & Restores
   artifacts?: ArtifactUploads
   secrets?: Secrets

@@ -34,6 +34,7 @@ import type * as artifacts from '../bundles/contract/artifact-schemas.ts'
 import type * as deploy from '../deploy/contract/api-schemas.ts'
 import type * as builds from '../deploy/contract/build.ts'
 import type * as databases from '../deploy/contract/database-schemas.ts'
+import type * as previews from '../deploy/contract/preview-schemas.ts'
 import type * as projects from '../deploy/contract/project-schemas.ts'
 import type * as hostsIn from './hosts/requests.ts'
 import type * as hosts from './hosts/schemas.ts'
@@ -199,6 +200,10 @@ export interface RouteSchemas {
   'POST /api/deployments/{service}/stop': { response: typeof DEPLOYMENT_STATUS }
   'POST /api/deployments/{service}/restart': { response: typeof ROLLOUT }
   'DELETE /api/deployments/{service}': object
+  'GET /api/previews': { response: typeof previews.PREVIEWS }
+  'PUT /api/previews/{project}': { body: typeof previews.ALLOW_PREVIEWS; response: typeof previews.PREVIEW_SETTINGS }
+  'DELETE /api/previews/{project}': object
+  'DELETE /api/previews/{project}/{name}': { response: typeof previews.PREVIEW }
   'GET /api/projects': { response: typeof projects.PROJECTS }
   'GET /api/projects/{project}': { query: typeof WATCH_QUERY; response: typeof projects.PROJECT }
   'GET /api/projects/{project}/definitions': { response: typeof projects.PROJECT_DEFINITIONS }

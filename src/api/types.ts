@@ -27,6 +27,7 @@ import type * as cluster from './cluster/schemas.ts'
 import type * as coordinators from './coordinators/schemas.ts'
 import type * as dashboard from './dashboard/schemas.ts'
 import type { OPERATION } from '../deploy/contract/operation-schemas.ts'
+import type * as previews from '../deploy/contract/preview-schemas.ts'
 import type * as projects from '../deploy/contract/project-schemas.ts'
 import type * as artifacts from '../bundles/contract/artifact-schemas.ts'
 import type * as deployments from '../deploy/contract/api-schemas.ts'
@@ -82,6 +83,8 @@ export type DeploymentHistoryEntry = z.infer<typeof HISTORY_ENTRY>
 export type DeployRequest = z.input<typeof DEPLOY_REQUEST>
 export type DeployPlan = z.infer<typeof DEPLOY_PLAN>
 export type Deployment = DeploymentStatus['deployment']
+export type Preview = z.infer<typeof previews.PREVIEW>
+export type PreviewSettings = z.infer<typeof previews.PREVIEW_SETTINGS>
 export type Project = z.infer<typeof projects.PROJECT>
 export type Operation = z.infer<typeof OPERATION>
 export type Revision = z.infer<typeof projects.REVISION>

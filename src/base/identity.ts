@@ -66,10 +66,10 @@ export function includesRole(role: UserRole, other: UserRole): boolean {
 }
 
 /**
- * Rights of a service account. `metrics` can only read metrics. `deploy` has the viewer role and can also deploy. `viewer` and `operator`
- * match the user roles. A service account is never an admin.
+ * Rights of a service account. `metrics` can only read metrics. `deploy` has the viewer role and can also deploy. `previews` can only
+ * deploy and remove the previews of its projects. `viewer` and `operator` match the user roles. A service account is never an admin.
  */
-export const SERVICE_ACCOUNT_RIGHTS = ['metrics', 'viewer', 'deploy', 'operator'] as const
+export const SERVICE_ACCOUNT_RIGHTS = ['metrics', 'viewer', 'deploy', 'previews', 'operator'] as const
 export type ServiceAccountRights = (typeof SERVICE_ACCOUNT_RIGHTS)[number]
 
 /** The verified caller of a request: a node (by certificate), or a user or service account (by token). */
@@ -77,7 +77,7 @@ export type Principal =
   | { kind: 'anonymous' }
   | { kind: 'node'; nodeId: NodeId; role: NodeRole; service?: string }
   /** `rights` is set for a service account whose permissions do not correspond to a user role. Services see such an account as a viewer. */
-  | { kind: 'person'; name: string; role: UserRole; rights?: 'metrics' | 'deploy' }
+  | { kind: 'person'; name: string; role: UserRole; rights?: 'metrics' | 'deploy' | 'previews' }
 
 export const ANONYMOUS: Principal = { kind: 'anonymous' }
 

@@ -50,6 +50,7 @@ export const NODE_FEATURES = {
   name: '--name',
   physicalBackups: 'physical and continuous backups of PostgreSQL',
   portVariables: 'container.portVariables (used by Compose files)',
+  previews: 'previews',
   programFolders: "volumes and scratch folders in a program's folder or home",
   proxyProtocol: 'the PROXY protocol',
   release: 'release commands',

@@ -102,6 +102,12 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       load: () => import('./commands/projects.ts'),
     },
     {
+      name: 'previews',
+      usage: '[options]',
+      summary: 'List, allow and remove previews: short-lived copies of a project',
+      load: () => import('./commands/previews.ts'),
+    },
+    {
       name: 'services',
       usage: '[options] [name]',
       summary: 'List services, or show a service and its methods',

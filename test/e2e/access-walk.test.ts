@@ -19,7 +19,7 @@ import { MemoryStore } from '../support/memory-store.ts'
 import { openssl } from '../unit/pki/openssl.ts'
 import { certifyWorker, openPeersOf, realNeeds } from './support/certified-worker.ts'
 import { send, succeeded, upload } from './support/deployments.ts'
-import { type Caller, CALLERS, EXPECTED } from './support/expected-access.ts'
+import { type Caller, CALLERS, EXPECTED, FOR_PREVIEWS } from './support/expected-access.ts'
 import { callMethod } from './support/node-api.ts'
 import { isLeftOut } from './support/left-out.ts'
 import { freePort, makeHome, p2p, startNode } from './support/node-process.ts'
@@ -91,8 +91,8 @@ function askOver(
       },
       (incoming) => {
         const status = incoming.statusCode as number
-        // Streams never finish, and the response headers already show whether access was granted.
-        if (incoming.headers['content-type']?.includes('event-stream')) {
+        // Streams never finish and archives are large. The response headers already show whether access was granted.
+        if (/event-stream|gzip/.test(incoming.headers['content-type'] ?? '')) {
           incoming.destroy()
           resolve({ status, body: '' })
           return
@@ -141,6 +141,8 @@ async function walk(ask: Ask, caller: Caller, client: () => Promise<Client>): Pr
   let credentials = await client()
   for (const { effect, allowed, key, params, verb, pattern } of WAYS) {
     if (caller === 'service' && pattern !== undefined) continue
+    // It may read only the deployments of its previews, and `x` is none.
+    if (caller === 'previews' && key === 'GET /api/deployments/{service}') continue
     const call = caller === 'service' ? rpc('probe/attempt', { key, params }) : rpc(key, params)
     // An array is a valid body for no route, so a permitted request changes as little as possible.
     const { status, body } =
@@ -154,7 +156,8 @@ async function walk(ask: Ask, caller: Caller, client: () => Promise<Client>): Pr
     // Without HTTP/2, nobody gets a channel. An open route may still reject the credential in its request.
     if (status === 505 || (status === 401 && allowed === CALLERS)) continue
     const isDenied = status === 401 || status === 403 || (!pattern && body.includes('P2P_RPC_ACCESS_DENIED'))
-    if (isDenied === allowed.includes(caller)) wrong.push(`${effect}: ${key}: ${status} ${body.slice(0, 200)}`)
+    const isExpected = allowed.includes(caller) || (caller === 'previews' && FOR_PREVIEWS.includes(key))
+    if (isDenied === isExpected) wrong.push(`${effect}: ${key}: ${status} ${body.slice(0, 200)}`)
   }
   return wrong
 }
@@ -173,10 +176,12 @@ test('every route and built-in method of a real node admits exactly the expected
   const account = (body: object) => send<Client>(admin, 'POST', '/api/users', body).then(({ token }) => ({ token }))
   const metrics = await account({ name: 'scraper', program: 'metrics' })
   const limited = await account({ name: 'ci', program: 'deploy', services: ['x'] })
+  const previews = await account({ name: 'branches', program: 'previews', projects: ['x'] })
   const user = (role: string) => async () => ({ token: await tokenFor(role) })
   const clients: Record<Caller, () => Promise<Client>> = {
     anonymous: async () => ({}),
     metrics: async () => metrics,
+    previews: async () => previews,
     viewer: user('viewer'),
     limited: async () => limited,
     operator: user('operator'),

@@ -83,6 +83,7 @@ export const ACCESS = {
   // Installation on a new machine (docs/internals/install.md).
   'GET /install': 'open',
   'POST /install/program': 'open', // the credential is in the body
+  'GET /install/cli': OPERATORS,
 
   // ACME: each request is signed by its account, and creating an account requires a credential (docs/reference/acme.md).
   'GET /acme/directory': 'open',
@@ -201,6 +202,10 @@ export const ACCESS = {
   'POST /api/databases/{service}/shell': OPERATORS,
   'POST /api/databases/{service}/rotate': OPERATORS,
   'POST /api/databases/{service}/import': ADMINS,
+  'GET /api/previews': VIEWERS,
+  'PUT /api/previews/{project}': ADMINS, // may hand out another project's data
+  'DELETE /api/previews/{project}': ADMINS,
+  'DELETE /api/previews/{project}/{name}': OPERATORS,
   'GET /api/operations': VIEWERS,
   'GET /api/operations/{id}': VIEWERS,
   'POST /api/operations/{id}/cancel': OPERATORS, // some kinds only for admins
@@ -248,6 +253,7 @@ export const ACCESS = {
  * rollback need, and the list of the data that they affect.
  */
 const DEPLOY_ROUTES: ReadonlySet<RouteKey> = new Set<RouteKey>([
+  'GET /install/cli',
   'GET /api/images',
   'GET /api/layers',
   'GET /api/segments',
@@ -269,6 +275,33 @@ const DEPLOY_ROUTES: ReadonlySet<RouteKey> = new Set<RouteKey>([
   'POST /api/hosts/{host}/plan',
 ])
 
+/** The only routes that a service account with `previews` rights may call. Those that list applications show it only its previews. */
+const PREVIEW_ROUTES: ReadonlySet<RouteKey> = new Set<RouteKey>([
+  'GET /install/cli',
+  'GET /auth/session',
+  'GET /api/status',
+  'GET /cluster/nodes',
+  'GET /api/gateways',
+  'GET /api/hosts',
+  'GET /api/images',
+  'GET /api/layers',
+  'GET /api/segments',
+  'GET /api/artifacts',
+  'GET /api/artifacts/{digest}',
+  'POST /api/artifacts',
+  'PUT /api/artifacts/{digest}',
+  'GET /api/deployments',
+  'GET /api/deployments/{service}',
+  'GET /api/projects',
+  'POST /api/projects/{project}/database-form',
+  'POST /api/projects/{project}/plan',
+  'PUT /api/projects/{project}',
+  'GET /api/operations',
+  'GET /api/operations/{id}',
+  'GET /api/previews',
+  'DELETE /api/previews/{project}/{name}',
+])
+
 /** A key of the access table, such as `GET /services/{name}`. */
 export type RouteKey = keyof typeof ACCESS
 
@@ -285,6 +318,7 @@ export function isAllowed(key: RouteKey, principal: Principal): boolean {
   if (rule === 'open') return true
   const rights = principal.kind === 'person' ? principal.rights : undefined
   if (rights === 'metrics') return key === 'GET /metrics' || key === 'GET /metrics/targets'
+  if (rights === 'previews') return PREVIEW_ROUTES.has(key)
   if (rights === 'deploy' && DEPLOY_ROUTES.has(key)) return true
   const role = accessRoleOf(principal)
   return role !== undefined && rule.includes(role)

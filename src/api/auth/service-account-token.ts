@@ -42,6 +42,7 @@ export function serviceAccountOf(
       return { kind: 'person', name, role: rights }
     case 'metrics':
     case 'deploy':
+    case 'previews':
       return { kind: 'person', name, role: 'viewer', rights }
     default:
       throw new RpcError(

@@ -59,10 +59,11 @@ export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
       tags: ['cluster'],
       response: responses({ 200: NODE_STATUS }),
     },
-    handler: async () => {
+    handler: async ({ caller }) => {
       const { record } = membership.self()
       const health = healthOf({ clock, services, nodeId: () => record.nodeId })
-      const problems = needs.problems?.list()
+      // Problems quote the output of services.
+      const problems = caller.kind === 'person' && caller.rights === 'previews' ? undefined : needs.problems?.list()
       const attention = problems?.all.filter(({ severity }) => severity !== 'info')
       const unprotected =
         problems?.all.flatMap(({ cause, service = '' }) => (cause === 'no-service-backup' ? service : [])) ?? []

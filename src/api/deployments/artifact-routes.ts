@@ -11,7 +11,7 @@ import type { App } from '../server/fastify-app.ts'
 import { toSnakeCase } from '../../base/field-names.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses } from '../server/response-schemas.ts'
-import { limitsOf, requireOwnBundle } from '../users/service-limits.ts'
+import { limitsOf, requireOwnBundle, viewLimitsOf } from '../users/service-limits.ts'
 import { BEGIN_UPLOAD_BODY, IMAGES_QUERY, LAYERS_QUERY, SEGMENTS_QUERY, UPLOAD_PART_QUERY } from './requests.ts'
 
 const BUNDLE_TYPE = 'application/octet-stream'
@@ -47,7 +47,11 @@ export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
       tags,
       response: responses({ 200: ARTIFACTS }),
     },
-    handler: async () => ({ artifacts: toSnakeCase(await uploads().list()) }),
+    handler: async ({ caller }) => {
+      const shown = viewLimitsOf(caller, needs)?.services
+      const artifacts = await uploads().list()
+      return { artifacts: toSnakeCase(artifacts.filter(({ service }) => shown?.includes(service) ?? true)) }
+    },
   })
 
   app.route({

@@ -27,7 +27,7 @@ import { isAllowed } from '../auth/access.ts'
 import type { App } from '../server/fastify-app.ts'
 import { toCamelCase, toSnakeCase } from '../../base/field-names.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { limitsOf, requireOwnService } from '../users/service-limits.ts'
+import { limitsOf, requireOwnService, viewLimitsOf } from '../users/service-limits.ts'
 import { rolloutEvents } from './rollout-stream.ts'
 import { watchDeployments, WATCHED } from './watch-deployments.ts'
 import { WATCH_QUERY } from '../server/watch-query.ts'
@@ -92,7 +92,7 @@ function registerReadRoutes(app: App, needs: RouteNeeds, { api, apiFor }: Access
     handler: async ({ query, caller }, reply) => {
       const deployments = api()
       await watchDeployments(needs, query, caller, reply)
-      return { deployments: toSnakeCase(deployments.list()) }
+      return { deployments: toSnakeCase(deployments.list(viewLimitsOf(caller, needs)?.services)) }
     },
   })
 
@@ -109,6 +109,7 @@ function registerReadRoutes(app: App, needs: RouteNeeds, { api, apiFor }: Access
       response: responses({ 200: DEPLOYMENT_STATUS }),
     },
     handler: async ({ params: { service }, query, caller }, reply) => {
+      requireOwnService(viewLimitsOf(caller, needs), service)
       apiFor(service)
       await watchDeployments(needs, query, caller, reply)
       return toSnakeCase(apiFor(service).get(service))

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
 import { toSnakeCase } from '../../base/field-names.ts'
-import { principalLabel } from '../../base/identity.ts'
+import { type Principal, principalLabel } from '../../base/identity.ts'
 import { OPERATION, OPERATIONS } from '../../deploy/contract/operation-schemas.ts'
 import type { OperationKind, OperationStatus } from '../../deploy/contract/operation.ts'
 import { accessRoleOf } from '../auth/access.ts'
@@ -11,6 +11,7 @@ import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
 import { WATCH_QUERY } from '../server/watch-query.ts'
 import { CANCEL_OPERATION_BODY, NUMBER_TEXT, OPERATIONS_QUERY } from './requests.ts'
+import { viewLimitsOf } from '../users/service-limits.ts'
 import { watchDeployments, WATCHED } from './watch-deployments.ts'
 
 const tags = ['deployments']
@@ -22,11 +23,16 @@ const ADMIN_KINDS: readonly OperationKind[] = ['restore', 'upgrade', 'import', '
 export function registerOperationRoutes(app: App, needs: RouteNeeds): void {
   const operations = coordinatorPart(needs.operations, needs.membership, 'manage operations')
 
-  function known(id: number): OperationStatus {
+  function known(id: number, caller: Principal): OperationStatus {
     const found = operations().get(id)
-    if (found) return found
+    if (found && visibleTo(caller)(found)) return found
     const message = `Operation ${id} is unknown, or too old. List the recent ones with: p2p operations`
     throw new RpcError('P2P_DEPLOY_UNKNOWN_OPERATION', message, { operation: id })
+  }
+
+  function visibleTo(caller: Principal): (operation: OperationStatus) => boolean {
+    const shown = viewLimitsOf(caller, needs)?.projects
+    return ({ scope, subject }) => !shown || (scope === 'project' && shown.includes(subject))
   }
 
   app.route({
@@ -44,7 +50,7 @@ export function registerOperationRoutes(app: App, needs: RouteNeeds): void {
       operations()
       await watchDeployments(needs, query, caller, reply)
       const isAsked = ({ subject }: OperationStatus): boolean => (query.subject ?? subject) === subject
-      return { operations: toSnakeCase(operations().list().filter(isAsked)) }
+      return { operations: toSnakeCase(operations().list().filter(isAsked).filter(visibleTo(caller))) }
     },
   })
 
@@ -61,9 +67,9 @@ export function registerOperationRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: OPERATION }),
     },
     handler: async ({ params: { id }, query, caller }, reply) => {
-      known(id)
+      known(id, caller)
       await watchDeployments(needs, query, caller, reply)
-      return toSnakeCase(known(id))
+      return toSnakeCase(known(id, caller))
     },
   })
 
@@ -82,7 +88,7 @@ export function registerOperationRoutes(app: App, needs: RouteNeeds): void {
     },
     handler: async (request, reply) => {
       const { params, body, caller } = request
-      const { id, kind, subject, service = subject, by: owner } = known(params.id)
+      const { id, kind, subject, service = subject, by: owner } = known(params.id, caller)
       const [by, role] = [principalLabel(caller), accessRoleOf(caller)]
       const isToken = caller.kind === 'person' && caller.rights === 'deploy'
       const denial =

@@ -28,7 +28,7 @@ import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
 import { WATCH_QUERY } from '../server/watch-query.ts'
-import { limitsOf, requireOwnProject } from '../users/service-limits.ts'
+import { limitsOf, requireOwnPreviews, requireOwnProject, viewLimitsOf } from '../users/service-limits.ts'
 import { planHosts } from './project-hosts.ts'
 import { NUMBER_TEXT, ROLLBACK_PROJECT_BODY, ROLLBACK_PROJECT_QUERY } from './requests.ts'
 import { watchDeployments, WATCHED } from './watch-deployments.ts'
@@ -47,6 +47,7 @@ const CONTROLS = [
 export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
   const projects = coordinatorPart(needs.projects, needs.membership, 'manage projects')
   const operations = coordinatorPart(needs.operations, needs.membership, 'manage projects')
+  const previews = coordinatorPart(needs.previews, needs.membership, 'manage projects')
   const gatewayAdmin = coordinatorPart(needs.gatewayAdmin, needs.membership, 'manage gateways and hosts')
 
   /** @throws {RpcError} P2P_DEPLOY_UNKNOWN_SERVICE */
@@ -62,15 +63,27 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
   }
 
   /** @throws {RpcError} P2P_RPC_ACCESS_DENIED if the caller is limited to other projects */
-  function rightsOf(project: string, caller: Principal): Omit<RollbackChoice, 'revision' | 'force'> {
+  function rightsOf(
+    project: string,
+    caller: Principal,
+    preview?: ProjectRequest['preview'],
+  ): Omit<RollbackChoice, 'revision' | 'force'> {
     const limits = limitsOf(caller, needs)
-    requireOwnProject(limits, project, projects().servicesOf(project))
-    const expectedProjects = (limits && needs.people?.admin?.list().flatMap((user) => user.projects ?? [])) ?? []
+    if (preview) requireOwnPreviews(limits, preview.project)
+    else requireOwnProject(limits, project, projects().servicesOf(project))
+    const expectedProjects =
+      ((limits ?? preview) && needs.people?.admin?.list().flatMap((user) => user.projects ?? [])) ?? []
     return { project, limits, expectedProjects, isAdmin: accessRoleOf(caller) === 'admin' }
   }
 
+  function requestOf(project: string, body: z.output<typeof PROJECT_REQUEST>, caller: Principal): ProjectRequest {
+    return previews().confine({ ...toCamelCase(body), ...rightsOf(project, caller, body.preview) })
+  }
+
   async function planned(request: ProjectRequest, caller: Principal) {
-    const limits = limitsOf(caller, needs)
+    // A preview has the same limits whoever deploys it.
+    const ofPreview = request.preview && { name: principalLabel(caller), previewsOf: [request.preview.project] }
+    const limits = ofPreview && request.limits ? { ...ofPreview, ...request.limits } : limitsOf(caller, needs)
     // The project's plan refuses the services that the caller may not add.
     const names = request.services.map(({ service }) => service)
     const account = limits && { ...limits, services: [...limits.services, ...names] }
@@ -79,14 +92,23 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
   }
 
   function rollbackOf(project: string, choice: Pick<RollbackChoice, 'revision' | 'force'>, caller: Principal) {
-    return projects().rollbackRequest({ ...choice, ...rightsOf(known(project).name, caller) })
+    return previews().confine(projects().rollbackRequest({ ...choice, ...rightsOf(known(project).name, caller) }))
   }
 
   app.route({
     method: 'GET',
     url: '/api/projects',
     schema: { operationId: 'listProjects', summary: 'List projects', tags, response: responses({ 200: PROJECTS }) },
-    handler: async () => ({ projects: toSnakeCase(projects().list()) }),
+    handler: async ({ caller }) => {
+      const shown = viewLimitsOf(caller, needs)?.projects
+      return {
+        projects: toSnakeCase(
+          projects()
+            .list()
+            .filter(({ name }) => shown?.includes(name) ?? true),
+        ),
+      }
+    },
   })
 
   app.route({
@@ -135,7 +157,7 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: PROJECT_PLAN }),
     },
     handler: async ({ params: { project }, body, caller }) =>
-      toSnakeCase((await planned({ ...toCamelCase(body), ...rightsOf(project, caller) }, caller)).plan),
+      toSnakeCase((await planned(requestOf(project, body, caller), caller)).plan),
   })
 
   app.route({
@@ -153,7 +175,7 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
     },
     handler: async (incoming, reply) => {
       const { params, body, caller } = incoming
-      const request = { ...toCamelCase(body), ...rightsOf(params.project, caller) }
+      const request = requestOf(params.project, body, caller)
       const { plan, steps } = await planned(request, caller)
       requireAccepted(plan)
       const status = await projects().deploy(request, steps, principalLabel(caller))

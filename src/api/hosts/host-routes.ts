@@ -23,7 +23,7 @@ import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
-import { type LimitedAccount, limitsOf, requireOwnHost } from '../users/service-limits.ts'
+import { type LimitedAccount, limitsOf, requireOwnHost, viewLimitsOf } from '../users/service-limits.ts'
 import { DASHBOARD_NAME, loosensLogin, requireMayRoute, requireSameProtection } from './host-rights.ts'
 import { inheritedRules, requireKnownPort, settingsOf } from './host-settings.ts'
 import { GATEWAY, GATEWAYS, CUSTOM_CERTIFICATE, CUSTOM_CERTIFICATES, HOST, HOST_FINDINGS, HOSTS } from './schemas.ts'
@@ -48,12 +48,14 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
       tags,
       response: responses({ 200: HOSTS }),
     },
-    handler: async () => {
+    handler: async ({ caller }) => {
       const admin = gatewayAdmin()
       const stats = new Map(needs.dashboard?.hosts().map((each) => [each.host, each]))
       const hosts = admin.hosts()
       const table = new HostTable(hosts)
-      return { hosts: hosts.map((host) => ({ ...hostView(admin, host, table), ...stats.get(formatHost(host)) })) }
+      const own = viewLimitsOf(caller, needs)?.services
+      const shown = hosts.filter(({ service = '' }) => own?.includes(service) ?? true)
+      return { hosts: shown.map((host) => ({ ...hostView(admin, host, table), ...stats.get(formatHost(host)) })) }
     },
   })
 

@@ -1,14 +1,22 @@
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import type { FastifyReply } from 'fastify'
 import { z } from 'zod'
-import { RpcError } from '../../base/errors.ts'
+import { DeployError, RpcError } from '../../base/errors.ts'
+import { otherLeaderAddress } from '../server/coordinator-headers.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses, bodyOf, HEX_256 } from '../server/response-schemas.ts'
 import { ARCHITECTURES } from '../../base/architecture.ts'
+import type { ReleaseDownload } from './machine-installer.ts'
 
 /** Matches a hostname or IP address with an optional port. No other characters are allowed, because the value is embedded in a shell script. */
 const ADDRESS = /^([A-Za-z0-9.-]+|\[[0-9A-Fa-f:.]+\])(:\d{1,5})?$/
+
+const ARCHITECTURE = z
+  .enum(ARCHITECTURES)
+  .optional()
+  .register(SCHEMA_DOCS, { description: "CPU architecture of the machine. Defaults to the coordinator's" })
 
 /** Routes that install P2P Core on a new machine (docs/internals/install.md). Coordinator only. */
 export function registerInstallRoutes(app: App, { machineInstaller, membership }: RouteNeeds): void {
@@ -43,25 +51,38 @@ export function registerInstallRoutes(app: App, { machineInstaller, membership }
           description:
             'SHA-256 of a string that consists of `p2p-core program ` and the last part of a join token. Downloading does not use up the token',
         }),
-        architecture: z
-          .enum(ARCHITECTURES)
-          .optional()
-          .register(SCHEMA_DOCS, { description: "CPU architecture of the machine. Defaults to the coordinator's" }),
+        architecture: ARCHITECTURE,
       }),
       response: responses({ 200: bodyOf('application/gzip', 'A tar archive') }),
     },
-    handler: async (request, reply) => {
-      const { sizeBytes, digest, content } = await installer().download(
-        request.body.credential,
-        request.body.architecture,
-      )
-      return reply
-        .type('application/gzip')
-        .header('content-length', sizeBytes)
-        .header('p2p-sha256', digest)
-        .send(content)
+    handler: async ({ body }, reply) =>
+      sendRelease(reply, await installer().download(body.credential, body.architecture)),
+  })
+
+  app.route({
+    method: 'GET',
+    url: '/install/cli',
+    schema: {
+      operationId: 'downloadCli',
+      summary: 'Download the same archive with a deploy token, for the `p2p` command of a CI job',
+      description: 'The header `p2p-sha256` has its checksum. A standby redirects to the leader.',
+      tags,
+      querystring: z.strictObject({ architecture: ARCHITECTURE }),
+      response: responses({ 200: bodyOf('application/gzip', 'A tar archive') }),
+    },
+    handler: async ({ query, url, host }, reply) => {
+      // Unlike `p2p`, curl cannot find the leader by itself.
+      const leader = otherLeaderAddress(membership, host)
+      if (leader !== undefined) return reply.redirect(`https://${leader}${url}`, 307)
+      const obstacle = (query.architecture ?? process.arch) === process.arch ? await installer().obstacle() : undefined
+      if (obstacle !== undefined) throw new DeployError('P2P_DEPLOY_REFUSED', obstacle)
+      return sendRelease(reply, await installer().release(query.architecture))
     },
   })
+}
+
+function sendRelease(reply: FastifyReply, { sizeBytes, digest, content }: ReleaseDownload): FastifyReply {
+  return reply.type('application/gzip').header('content-length', sizeBytes).header('p2p-sha256', digest).send(content)
 }
 
 /** @throws {RpcError} P2P_RPC_INVALID_PARAMS */

@@ -31,4 +31,6 @@ export interface MachineInstaller {
    * @throws {PkiError} P2P_PKI_TOKEN_INVALID, P2P_PKI_TOKEN_EXPIRED, P2P_PKI_TOKEN_USED_UP, P2P_PKI_BUSY
    */
   download(credential: string, architecture?: Architecture): Promise<ReleaseDownload>
+  /** Like {@link download}, for a caller that has signed in. */
+  release(architecture?: Architecture): Promise<ReleaseDownload>
 }

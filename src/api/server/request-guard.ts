@@ -133,7 +133,9 @@ function authenticationRequired({ connection }: GateRequest): RpcError {
 
 function accessDenied(key: RouteKey, principal: Principal): RpcError {
   if (principal.kind === 'person' && principal.rights !== undefined) {
-    const may = principal.rights === 'metrics' ? 'read metrics' : 'deploy and view'
+    const may = { metrics: 'read metrics', deploy: 'deploy and view', previews: 'deploy and remove previews' }[
+      principal.rights
+    ]
     const message = `${principal.name} is a service account that can only ${may}`
     return new RpcError('P2P_RPC_ACCESS_DENIED', message, { caller: principalLabel(principal) })
   }

@@ -88,7 +88,8 @@ export const USER = z
         'The rights of a service account, which signs in with a token. `metrics` allows only reading metrics. Absent for users',
     }),
     projects: z.array(z.string()).optional().register(SCHEMA_DOCS, {
-      description: 'The projects that a `deploy` account may deploy in addition to `services`',
+      description:
+        'The projects that a `deploy` account may deploy in addition to `services`, or whose previews a `previews` account may deploy',
     }),
     services: z.array(z.string()).optional().register(SCHEMA_DOCS, {
       description: 'The only services that a `deploy` account may change. Absent if it may change all',

@@ -146,10 +146,10 @@ export function registerSignInRoutes(
       const shown = 'link' in body ? body.link : 'credential' in body ? body.credential : ''
       if (isServiceAccountToken(shown)) {
         const { name, role, rights } = serviceAccountOf(shown, known().users.serviceAccounts())
-        if (rights === 'metrics')
+        if (rights === 'metrics' || rights === 'previews')
           throw new RpcError(
             'P2P_RPC_ACCESS_DENIED',
-            `${name} cannot sign in: this service account can only read metrics`,
+            `${name} cannot sign in: this service account can only ${rights === 'metrics' ? 'read metrics' : 'deploy previews'}`,
           )
         request.actNote = name
         await request.recordAct({ name, role })

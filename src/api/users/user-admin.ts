@@ -95,6 +95,8 @@ export class UserAdmin {
     const { users, clock, random, log } = this.#needs
     return users.exclusive(async () => {
       this.#requireFree(name)
+      if (rights === 'previews' && !projects)
+        throw new RpcError('P2P_RPC_INVALID_PARAMS', 'A token for previews needs a project. Name one with --project')
       if (users.serviceAccounts().length >= SERVICE_ACCOUNTS_MAX) {
         const message = `The cluster already has the maximum of ${SERVICE_ACCOUNTS_MAX} service accounts. Remove one with: p2p users remove NAME`
         throw new RpcError('P2P_RPC_TOO_MANY_ITEMS', message)

@@ -18,7 +18,7 @@ export interface StoredUser {
   program?: { rights: ServiceAccountRights; hash: string }
   /** The only services that an account with `deploy` rights may change. Absent if it may change all. */
   services?: string[] | undefined
-  /** The projects that it may deploy in addition to `services`. */
+  /** The projects that it may deploy in addition to `services`. With the rights `previews`, only their previews. */
   projects?: string[] | undefined
 }
 

@@ -54,6 +54,7 @@ Exit codes: 0 deployed, 1 refused or failed, 130 interrupted; with --once, the p
 Examples:
   p2p deploy                                    the project in ./p2p.yaml
   p2p deploy --environment staging
+  p2p deploy --preview new-cart
   p2p deploy compose.yaml --host web=shop.example --grant net
   p2p deploy ./shop                             deploy or update a single service
   p2p deploy ./shop --count 3 --label disk=ssd --grant net

@@ -122,7 +122,7 @@ const addUserCommand = (command: Command) =>
     .option('--service <name>', 'limit a deploy token to this service, its hosts and its secrets (repeatable)', collect)
     .option(
       '--project <name>',
-      'limit a deploy token to this project, including its first deploy (repeatable)',
+      'limit a deploy or previews token to this project, including its first deploy (repeatable)',
       collect,
     )
 
@@ -130,7 +130,8 @@ const addUserCommand = (command: Command) =>
 async function addUser(cli: CliContext, name: string, flags: FlagsOf<typeof addUserCommand>): Promise<void> {
   const { role, program, service: services, project: projects } = flags
   if (services && program !== 'deploy') throw new CliError('P2P_CLI_USAGE', '--service requires --program deploy')
-  if (projects && program !== 'deploy') throw new CliError('P2P_CLI_USAGE', '--project requires --program deploy')
+  if (projects && program !== 'deploy' && program !== 'previews')
+    throw new CliError('P2P_CLI_USAGE', '--project requires --program deploy or --program previews')
   const session = await connect(cli, flags)
   const body =
     program === undefined

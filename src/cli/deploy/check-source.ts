@@ -43,7 +43,12 @@ export async function checkProjectSource(
   cli: CliContext,
   projects: readonly Project[],
   { name, file, folder, source = {} }: Pick<Project, 'name' | 'file' | 'source'> & { folder: string },
-  flags: { name?: string | undefined; environment?: string | undefined; force?: boolean | undefined },
+  flags: {
+    name?: string | undefined
+    environment?: string | undefined
+    preview?: string | undefined
+    force?: boolean | undefined
+  },
 ): Promise<void> {
   const current = projects.find((project) => project.name === name)
   if (current?.source && isDifferent(current.source, source)) {
@@ -51,7 +56,7 @@ export async function checkProjectSource(
     return confirmTakeover(cli, name, plain(text), flags)
   }
   await warnOfOlderCommit(cli, name, folder, source, current?.source)
-  if (current || (flags.name ?? flags.environment) !== undefined) return
+  if (current || (flags.name ?? flags.environment ?? flags.preview) !== undefined) return
   const other = projects.find((project) => project.file === file && isSame(project.source ?? {}, source))
   if (!other) return
   const text = `${originText(source)} already runs as the project ${other.name}. This deploy adds a separate project, ${name}. To update ${other.name} instead, use --name ${other.name}`

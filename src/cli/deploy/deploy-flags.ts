@@ -19,6 +19,7 @@ export const withDeployment = optionSet((command) =>
   command
     .optionsGroup('Projects:')
     .option('--environment <name>', 'apply this environment of p2p.yaml, as the project NAME-ENVIRONMENT')
+    .option('--preview <name>', 'deploy the preview of this name or branch, from the environment "preview"')
     .option('--merge <file>', 'merge this Compose file over the others (repeatable)', collect)
     .option('--prune', 'remove the services that are no longer in the file; their data is kept')
     .optionsGroup('Options:')

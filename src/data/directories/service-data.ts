@@ -83,7 +83,7 @@ export interface DataImport {
   discard(): Promise<void>
 }
 
-/** Operations on this node's service data directories, used for moves, exports and imports. A directory is never modified while its service is running. Only `drop` and `deleteCopy` delete data; whatever else is in the way is kept as a copy. */
+/** Operations on this node's service data directories, used for moves, exports and imports. A directory is never modified while its service is running. Only `drop`, `deleteCopy` and `erase` delete data; whatever else is in the way is kept as a copy. */
 export interface ServiceData {
   measure(directoryName: string): Promise<DataSize>
   /** Whether the service's data directory contains any data. */
@@ -138,6 +138,8 @@ export interface ServiceData {
   /** Omits what it cannot determine before the signal is aborted. */
   measureCopy(copy: StoredCopy, signal: AbortSignal): Promise<{ sizeBytes?: number; modifiedMs?: number }>
   deleteCopy(copy: StoredCopy): Promise<void>
+  /** Deletes the data directory and everything beside it: its copies, and the service's home. */
+  erase(directoryName: string): Promise<void>
 }
 
 /**
@@ -571,6 +573,7 @@ export function createServiceData(
           return signal.aborted ? {} : { sizeBytes }
         })
         .catch(() => ({})),
+    erase: (directoryName) => remove(dirname(directoryOf(directoryName))),
     async deleteCopy({ directoryName, path, isInside }) {
       if (path === directoryOf(directoryName)) {
         const { isAttached, mounts } = await disksOf(path)

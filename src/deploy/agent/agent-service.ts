@@ -13,6 +13,7 @@ import {
 } from '../../service/index.ts'
 import { COPY_CHANGE_MS_MAX, COPY_ID, COPY_LIST_MS_MAX, DATA_COPY } from '../../data/contract/data-copies.ts'
 import type { MoveItem, DataSize } from '../../data/index.ts'
+import { SERVICE_NAME } from '../contract/deployment-schemas.ts'
 import type { PlanReport } from '../model.ts'
 import type { SignedPlan } from '../signed-plan.ts'
 import {
@@ -44,12 +45,13 @@ export interface AgentServiceNeeds {
   backupMethods?: ServiceDefinition['methods']
   buildMethods?: ServiceDefinition['methods']
   databaseMethods?: ServiceDefinition['methods']
+  removeBuildCaches?: ((project: string) => Promise<void>) | undefined
   take(signed: SignedPlan): Promise<{ revision: number }>
   /** Returns the current plan with its signature. */
   signedPlan(): SignedPlan | undefined
   control(service: string, action: ControlAction, by: string): Promise<void>
   measure(service: string): Promise<DataSize>
-  copies: Pick<NodeCopies, 'list' | 'restore' | 'delete'>
+  copies: Pick<NodeCopies, 'list' | 'restore' | 'delete' | 'erase'>
   engineProblem(): Promise<string | undefined>
   /** Streams a service's data to the node that the service is moving to. */
   send(request: DataRequest, signal: AbortSignal): AsyncIterable<MoveItem>
@@ -178,6 +180,20 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
       }),
       restore_copy: copyMethod('restore'),
       delete_copy: copyMethod('delete'),
+      erase_project: method({
+        description: 'Deletes the data and the build caches of a removed preview; called by the leader',
+        public: true,
+        requiredRole: 'admin',
+        timeoutMs: COPY_CHANGE_MS_MAX,
+        params: z.strictObject({ project: SERVICE_NAME, directories: z.array(SERVICE_NAME) }),
+        result: z.object({}),
+        async handler({ project, directories }, { caller }) {
+          requireLeader(caller, 'deploy_agent/erase_project', 'orchestrator', needs.membership)
+          for (const directory of directories) await needs.copies.erase(directory)
+          await needs.removeBuildCaches?.(project)
+          return {}
+        },
+      }),
       check_engine: method({
         description: "Returns why this node's container engine does not respond, if it has one; called by coordinators",
         public: true,

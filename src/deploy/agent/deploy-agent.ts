@@ -49,6 +49,7 @@ export interface DeployAgentNeeds extends Omit<AgentClientNeeds, 'identity'> {
   stateDirectory?: string
   /** A simulated node cannot build either. */
   buildMethods?: ServiceDefinition['methods']
+  removeBuildCaches?: (project: string) => Promise<void>
   /** Returns the ID assigned to this node's disk at setup. @throws {Error} if the ID is unavailable */
   installation(): Promise<string>
   /** Returns the time since the machine booted, including any time spent suspended. */
@@ -183,6 +184,7 @@ class VaultDeployAgent implements DeployAgent {
         backupMethods: this.#backups?.methods,
         buildMethods: needs.buildMethods,
         databaseMethods: databaseMethods(needs),
+        removeBuildCaches: needs.removeBuildCaches,
         take: (signed) => this.#planQueue.run(() => this.#plan.accept(signed)),
         signedPlan: () => this.#plan.signed,
         control: (service, action, by) => this.#control(service, action, by),

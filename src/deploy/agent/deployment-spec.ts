@@ -59,7 +59,7 @@ export async function specOf(
   const secrets = await needs.secretsOf(deployment, signal)
   const { folder, root, manifest, kind, image } = await needs.artifacts.ensure(deployment.artifact, signal, onProgress)
   signal.throwIfAborted()
-  const { env, uses, dependsOn, volumes } = deployment
+  const { env, uses, dependsOn, volumes, callsOnly } = deployment
   // A service can always read its own directory.
   const granted = { ...deployment.granted, read: [folder, ...deployment.granted.read] }
   return {
@@ -79,6 +79,7 @@ export async function specOf(
     ...(uses && { uses }),
     dependsOn,
     ...(volumes && { volumes }),
+    ...(callsOnly && { callsOnly }),
     generation: deployment.processGeneration,
   }
 }

@@ -114,6 +114,16 @@ export class NodeCopies {
     })
   }
 
+  /** Deletes all files of a directory whose services have been removed. @throws {DeployError} P2P_DEPLOY_BUSY */
+  erase(directory: string): Promise<void> {
+    const { data, host, users } = this.#needs
+    return this.#needs.exclusively(directory, async () => {
+      if (users.of(directory).length > 0 || host.states().some(({ name }) => name === directory))
+        throw new DeployError('P2P_DEPLOY_BUSY', `${directory} has not stopped yet`, { service: directory })
+      await data.erase(directory).finally(() => this.rescan())
+    })
+  }
+
   #change(directory: string, id: string, isPinned: boolean, work: (copy: StoredCopy) => Promise<void>): Promise<void> {
     const { nodeId } = this.#needs
     return this.#needs.exclusively(directory, async () => {

@@ -39,6 +39,8 @@ export interface Deployment extends Omit<Internal<typeof schemas.DEPLOYMENT>, 'e
   network?: string
   /** Set for a Compose service of 3.0 or 3.1, whose manifest alone lists its volumes. */
   hasUnnamedVolumes?: true
+  /** Set for a service of a preview: the only services that it may call. It has no events. */
+  callsOnly?: readonly string[]
   /** Features that a node's release must support to run this deployment. */
   requires?: readonly NodeFeature[]
 }
@@ -62,6 +64,10 @@ export interface DeployRequest extends Internal<typeof schemas.DEPLOY_REQUEST> {
   limitedTo?: readonly string[]
   /** Set with `limitedTo` if the caller has the service's whole project: its secrets, volumes and network, and the secrets that the request stores. */
   projectLimit?: { project: string; secrets: readonly string[] }
+  /** Set with `projectLimit` for a service of a preview: the original project, and the preview's services. */
+  preview?: { project: string; services: readonly string[] }
+  /** Runs the release command even if nothing has changed. */
+  repeatsRelease?: boolean
   /** Whether omitted fields get their defaults instead of keeping their values. */
   isComplete?: boolean
   /** Whether the caller may grant privileges. */

@@ -36,4 +36,6 @@ export interface HostRouter {
    */
   route(route: HostRoute, owners: readonly string[], by: string, settings?: object): Promise<void>
   remove(host: string): Promise<void>
+  /** Deletes the certificates that were issued for a removed host, unless its name is still in use. */
+  deleteCertificates(host: string): Promise<void>
 }

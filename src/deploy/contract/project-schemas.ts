@@ -4,8 +4,9 @@ import { USER_ROLES } from '../../base/identity.ts'
 import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { BACKUP_SETTINGS } from '../../data/contract/service-backups.ts'
 import { OPERATION, OPERATION_STATE, STEP_STATE } from './operation-schemas.ts'
-import { DEPLOY_PLAN, DEPLOY_REQUEST, ROLLOUT, SERVICE_NAME, SOURCE } from './deployment-schemas.ts'
+import { DEPLOY_PLAN, DEPLOY_REQUEST, PROJECT_NAME, ROLLOUT, SERVICE_NAME, SOURCE } from './deployment-schemas.ts'
 import { BUILD } from './build.ts'
+import { PREVIEW_NAME } from './preview-schemas.ts'
 
 export const PROJECT_SERVICES_MAX = 128
 
@@ -70,6 +71,10 @@ export const PROJECT_REQUEST = z.strictObject({
   force: DEPLOY_REQUEST.shape.force,
   empty_volumes: DEPLOY_REQUEST.shape.empty_volumes,
   reason: DEPLOY_REQUEST.shape.reason,
+  preview: describe(
+    z.strictObject({ project: PROJECT_NAME, name: PREVIEW_NAME }).optional(),
+    'Deploy a preview of this project, with the limits of previews. The path must name `PROJECT-preview-NAME`',
+  ),
 })
 
 export const PROJECT_PLAN = z

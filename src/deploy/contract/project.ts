@@ -20,6 +20,8 @@ export interface ProjectRequest extends Internal<typeof schemas.PROJECT_REQUEST>
   /** The projects for which tokens exist. They may not have been deployed yet. */
   expectedProjects?: readonly string[]
   isAdmin: boolean
+  /** What `Previews.confine` has found out about a preview's request. */
+  confinement?: Pick<ProjectPlan, 'warnings' | 'refusals'> & { sharedSecrets: readonly string[] }
   /** Set if the request was made from an earlier revision. */
   rollback?: {
     to: number

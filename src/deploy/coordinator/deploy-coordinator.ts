@@ -18,6 +18,7 @@ import type { Orchestrator } from '../contract/orchestrator.ts'
 import type { Drains, Operations, OperationStatus, ServiceRoutes } from '../contract/operation.ts'
 import type { Restores } from '../contract/restores.ts'
 import type { HostRouter } from '../contract/host-steps.ts'
+import type { Previews } from '../contract/previews.ts'
 import type { Projects } from '../contract/project.ts'
 import type { ServiceBackups } from '../../data/contract/service-backups.ts'
 import { SecretStore } from '../secrets/secret-store.ts'
@@ -35,6 +36,8 @@ import type { OrchestratorArtifacts } from './orchestrator-artifacts.ts'
 import { createOrchestratorService } from './orchestrator-service.ts'
 import { createOperations, withOperations } from './operations/create-operations.ts'
 import { OperationStore } from './operations/operation-store.ts'
+import { PreviewStore } from './previews/preview-store.ts'
+import { StoredPreviews } from './previews/stored-previews.ts'
 import { bundlesOf } from './projects/revisions.ts'
 import { ProjectStore } from './projects/project-store.ts'
 import { StoredProjects } from './projects/stored-projects.ts'
@@ -76,6 +79,7 @@ export interface DeployCoordinatorOptions {
 export interface DeployCoordinator extends Component {
   readonly orchestrator: Orchestrator
   readonly projects: Projects
+  readonly previews: Previews
   readonly operations: Operations & Drains & ServiceRoutes & Restores
   /** Resumes the stored operations and accepts new ones. They need the hosts, which are loaded after this component has started. */
   startOperations(router: HostRouter): void
@@ -117,6 +121,7 @@ export function createDeployCoordinator(
   const callers = new CallerLedger(store, clock)
   const secretStore = new SecretStore({ store, clock, log })
   const records = new ProjectStore(store)
+  const previewStore = new PreviewStore(store)
   const operationStore = new OperationStore(store)
   let hosts: HostRouter | undefined
   const reconciler = new Reconciler(
@@ -206,8 +211,20 @@ export function createDeployCoordinator(
     secrets: secretStore,
     artifacts,
     operations: runner,
+    admit: (request, by): Promise<void> => previews.admit(request, by),
     backupRecord: (directory) => serviceBackups.record(directory),
     restoreCommands: (project, atMs) => serviceBackups.restoreCommands(project, atMs),
+  })
+  const previews = new StoredPreviews({
+    ...shared,
+    ...moverNeeds,
+    identity,
+    projects,
+    runner,
+    changes,
+    store: previewStore,
+    secrets: secretStore,
+    restores: operations,
   })
   const entrance = withOperations(orchestrator, changes)
   let removal: Timer | undefined
@@ -215,6 +232,7 @@ export function createDeployCoordinator(
     name: 'orchestrator',
     orchestrator: entrance,
     projects,
+    previews,
     operations,
     startOperations(provided) {
       hosts = provided
@@ -222,6 +240,7 @@ export function createDeployCoordinator(
       reconciler.requestPass()
       runner.start()
       void projects.start()
+      previews.start()
     },
     recovery: new PlanRecovery(
       { clock, random, log, calls, verifier, recovery, state, reconciler, artifacts, secrets: secretStore },
@@ -250,6 +269,7 @@ export function createDeployCoordinator(
             })
             await secretStore.load()
             await records.load()
+            await previewStore.load()
             await operationStore.load()
             await callers.load()
             await serviceBackups.load()
@@ -276,7 +296,7 @@ export function createDeployCoordinator(
     },
     async stop() {
       removal?.cancel()
-      await Promise.all([runner.stop(), serviceBackups.stop()])
+      await Promise.all([previews.stop(), runner.stop(), serviceBackups.stop()])
       await reconciler.stop()
     },
   }

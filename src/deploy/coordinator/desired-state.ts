@@ -186,6 +186,18 @@ export class DesiredState {
     return this.#left.get(service) ?? []
   }
 
+  /** Lists the removed services that last belonged to a project. */
+  formerServicesOf(project: string): string[] {
+    return [...this.#formerProjects].flatMap(([service, former]) => (former === project ? service : []))
+  }
+
+  /** Records that a removed service's data has been deleted. */
+  async forgetDataLeft(service: string): Promise<void> {
+    if (!this.#left.has(service)) return
+    await this.#commit([{ type: 'delete', key: LEFT + service }])
+    this.#left.delete(service)
+  }
+
   /** Reads the history of a service, newest first. */
   async history(service: string): Promise<HistoryEntry[]> {
     const entries = await this.#store.range(`${HISTORY}${service}/`)

@@ -3,6 +3,7 @@ import { ownValue } from '../../base/own-value.ts'
 import { parseUse } from '../../base/uses.ts'
 import type { ContainerProgram, Manifest, NetworkSegment } from '../../service/index.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
+import { previewPrefixOf } from '../contract/previews.ts'
 import { missingGrants, missingPrivileges, NO_PERMISSIONS } from '../../bundles/index.ts'
 import { deploymentOf, lastGood, type ServicePlan } from '../plan/index.ts'
 
@@ -10,6 +11,7 @@ export interface LimitContext {
   /** The services that the caller may deploy; undefined if the caller is not limited. */
   limitedTo: readonly string[] | undefined
   projectLimit?: DeployRequest['projectLimit']
+  preview?: DeployRequest['preview']
   isAdmin: boolean | undefined
   /** The service's plan before the change. */
   plan: ServicePlan | undefined
@@ -21,10 +23,11 @@ export interface LimitContext {
 /**
  * Authorises the deployment that results from a deploy or a rollback. A limited token may keep whatever the service has now, but may not gain
  * access to another service's secrets or data. That includes the version to which a failed rollout would return. Only an admin may add a
- * privilege.
+ * privilege. A preview has no such exceptions.
  */
 export function limitRefusals(next: Deployment, context: LimitContext): DeployPlan['refusals'] {
   const { limitedTo, plan } = context
+  if (context.preview) return previewRefusals(next, { ...context, plan: undefined })
   const fallback = plan && lastGood(plan)
   const held = plan ? deploymentOf(plan).granted : NO_PERMISSIONS
   const gained = new Set(
@@ -42,9 +45,17 @@ export function limitRefusals(next: Deployment, context: LimitContext): DeployPl
   }))
 }
 
+function previewRefusals(next: Deployment, context: LimitContext): DeployPlan['refusals'] {
+  const outside = next.dependsOn.filter(({ service }) => !context.limitedTo?.includes(service))
+  return [...gainedAccess(next, context), ...outside.map(({ service }) => `depend on ${service}`)].map((action) => ({
+    code: 'P2P_RPC_ACCESS_DENIED',
+    message: `a preview cannot ${action}: change that for previews`,
+  }))
+}
+
 function gainedAccess(
   result: Deployment,
-  { limitedTo = [], projectLimit, plan, manifestOf, isBackupSecret }: LimitContext,
+  { limitedTo = [], projectLimit, preview, plan, manifestOf, isBackupSecret }: LimitContext,
 ): string[] {
   const current = plan && deploymentOf(plan)
   const knownSecrets = [...Object.values(current?.secrets ?? {}), ...(projectLimit?.secrets ?? [])]
@@ -77,7 +88,11 @@ function gainedAccess(
   return [
     ...(joins ? [`add a service to the project ${result.project}`] : []),
     ...volumes.map(({ name }) => `mount the volume ${name}`),
-    ...secrets.map((name) => `use the secret ${name}, whose name does not start with ${prefix}`),
+    ...secrets.map((name) =>
+      preview
+        ? `use the secret ${name}, but only generated ones and those under ${previewPrefixOf(preview.project)}/ that nothing else uses`
+        : `use the secret ${name}, whose name does not start with ${prefix}`,
+    ),
     ...credentials.map((name) => `use the secret ${name}, which holds the credentials of backups`),
     ...replaced.map(([name]) => `restore an earlier value of the secret ${name}`),
     ...uses.map((target) => `use ${target}`),

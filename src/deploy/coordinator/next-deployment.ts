@@ -30,6 +30,7 @@ export function nextDeployment(next: NextDeployment): Deployment {
   const kept = keptFrom(request, base)
   const job = request.job === undefined ? kept?.job : request.job
   const project = request.project ?? base?.project
+  const callsOnly = request.preview?.services ?? base?.callsOnly
   const source = request.source ?? retainedSource(base, artifact)
   const current = kept ?? DEPLOYMENT_DEFAULTS
   const growsBatches = request.growsBatches ?? (!request.update && (!kept || kept.growsBatches))
@@ -55,6 +56,7 @@ export function nextDeployment(next: NextDeployment): Deployment {
     secretVersions,
     ...(Object.keys(uses).length > 0 && { uses, usesOverrides }),
     ...(next.volumes && { volumes: next.volumes }),
+    ...(callsOnly && { callsOnly }),
     granted: request.granted ?? current.granted,
     dependsOn: request.dependsOn ?? current.dependsOn,
     reserve: request.reserve ?? current.reserve,
@@ -120,5 +122,6 @@ const PROCESS_FIELDS = [
   'uses',
   'volumes',
   'granted',
+  'callsOnly',
   'job',
 ] as const

@@ -134,6 +134,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
       ? limitRefusals(deployment, {
           limitedTo: request.limitedTo,
           projectLimit: request.projectLimit,
+          preview: request.preview,
           isAdmin: request.isAdmin,
           plan,
           manifestOf: input.manifestOf,

@@ -21,6 +21,7 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     // The leader checks this for each backup.
     physicalBackups: false,
     portVariables: manifest.container?.portVariables !== undefined,
+    previews: deployment.callsOnly !== undefined,
     programFolders: manifest.exec?.volumes !== undefined || Boolean(manifest.scratch?.length),
     // This is a setting of gateways.
     proxyProtocol: false,

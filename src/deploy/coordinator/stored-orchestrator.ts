@@ -170,7 +170,7 @@ export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData
       const { preview, deployment } = this.#preview.prepare(request, by, contracts)
       refuse(preview)
       await this.#needs.defaultBackups().schedule({ request, deployment, preview })
-      const isNew = startsRelease(this.#needs.state.plan(request.service), deployment)
+      const isNew = request.repeatsRelease ?? startsRelease(this.#needs.state.plan(request.service), deployment)
       const status = await this.#change(deployment, {
         release: request.rollback ? 'skip' : isNew ? 'run' : undefined,
         regroup: request,

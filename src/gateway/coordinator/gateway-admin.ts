@@ -53,7 +53,12 @@ export interface GatewayAdminNeeds
 export function createGatewayAdmin(
   needs: GatewayAdminNeeds,
   identity: NodeIdentity,
-): GatewayAdmin & Component & { readonly recovery: HostRecovery; onHostsChange(listener: () => void): void } {
+): GatewayAdmin &
+  Component & {
+    readonly recovery: HostRecovery
+    onHostsChange(listener: () => void): void
+    deleteIssuedCertificates(name: string): Promise<void>
+  } {
   return new StoredGatewayAdmin(needs, identity)
 }
 
@@ -165,6 +170,13 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
   async removeHost(host: Pick<Host, 'name' | 'path'>): Promise<boolean> {
     this.#requireChangeable()
     return this.#hosts.remove(host)
+  }
+
+  /** Deletes the certificates that were issued for a hostname, unless a host still has that name. */
+  async deleteIssuedCertificates(name: string): Promise<void> {
+    if (this.hosts().some((host) => host.name === name)) return
+    await this.#public?.delete(name)
+    await this.#own.delete({ name })
   }
 
   /**

@@ -79,10 +79,12 @@ export class OwnCertificates {
     return [...this.#known.keys()].flatMap((key) => (key.startsWith(OF_GATEWAY) ? key.slice(OF_GATEWAY.length) : []))
   }
 
-  async deleteGateway(gateway: NodeId): Promise<void> {
-    const key = keyOf({ gateway })
+  async delete(subject: CertificateSubject): Promise<void> {
+    const key = keyOf(subject)
     await this.#needs.store.transact({ operations: [{ type: 'delete', key: OWN_CERTIFICATES + key }] })
     this.#known.delete(key)
+    this.#reminders.get(key)?.cancel()
+    this.#reminders.delete(key)
   }
 }
 

@@ -155,6 +155,12 @@ export class PublicCertificates {
     this.#managed.delete(name)
   }
 
+  /** Deletes the certificate of a name that no longer needs one. */
+  async delete(name: string): Promise<void> {
+    await this.#needs.store.transact({ operations: [{ type: 'delete', key: PREFIX + name }] })
+    this.#stored.delete(name)
+  }
+
   /** Orders a new certificate immediately. @returns false if the name is not managed here */
   renew(name: string): boolean {
     const desired = this.#managed.get(name)

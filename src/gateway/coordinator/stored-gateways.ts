@@ -244,7 +244,7 @@ export class StoredGateways {
     const { ownCertificates } = this.#needs
     if (isAdopting) await this.#store(gateway)
     // The certificate in the backup may have been revoked since.
-    await ownCertificates.deleteGateway(gateway.nodeId)
+    await ownCertificates.delete({ gateway: gateway.nodeId })
     await ownCertificates.of({ gateway: gateway.nodeId })
   }
 
@@ -335,7 +335,7 @@ export class StoredGateways {
       })
     }
     await authority.revokeGateway(nodeId)
-    await ownCertificates.deleteGateway(nodeId)
+    await ownCertificates.delete({ gateway: nodeId })
   }
 
   async #sendPlan(

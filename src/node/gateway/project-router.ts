@@ -27,5 +27,6 @@ export function projectRouter(admin: ReturnType<typeof createGatewayAdmin>, cloc
       )
     },
     remove: async (host) => void (await admin.removeHost(parseHost(host))),
+    deleteCertificates: (host) => admin.deleteIssuedCertificates(parseHost(host).name),
   }
 }

@@ -169,6 +169,7 @@ export async function createDeployments(
     {
       ...common,
       buildMethods: builds.methods,
+      removeBuildCaches: (project) => builds.removeCaches(project),
       store: vault.store,
       host: services.host,
       artifacts: {

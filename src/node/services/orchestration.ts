@@ -37,6 +37,7 @@ export interface Orchestration {
   admin: {
     deployments: Orchestrator
     projects: Projects
+    previews: DeployCoordinator['previews']
     operations: DeployCoordinator['operations']
     secrets: Secrets
     databases: DeployCoordinator['databases']
@@ -103,6 +104,7 @@ export function createOrchestration(
     admin: {
       deployments: coordinator.orchestrator,
       projects: coordinator.projects,
+      previews: coordinator.previews,
       operations: coordinator.operations,
       secrets: coordinator.secrets,
       databases: coordinator.databases,

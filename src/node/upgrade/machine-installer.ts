@@ -115,6 +115,10 @@ class ArchiveInstaller implements MachineInstaller, Component {
 
   async download(credential: string, architecture?: Architecture): Promise<ReleaseDownload> {
     await this.#needs.enrolment.checkDownload(credential)
+    return this.release(architecture)
+  }
+
+  async release(architecture?: Architecture): Promise<ReleaseDownload> {
     const isOwn = this.#machine !== undefined && (architecture ?? process.arch) === process.arch
     const { file, sizeBytes, digest } = isOwn
       ? { ...(await this.#archiveOnce()), file: this.#file() }

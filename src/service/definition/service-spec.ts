@@ -37,6 +37,8 @@ export interface ServiceSpec {
   uses?: Uses
   /** The services that this service stops before, in addition to those in `uses`. Defaults to those in the manifest. */
   dependsOn?: readonly { service: string }[]
+  /** If set, the service may call only these services, and can neither publish nor receive events. */
+  callsOnly?: readonly string[]
   /** The volumes of the service's project, by the names that the service uses. */
   volumes?: Readonly<Record<string, Volume>>
   /** Port on 127.0.0.1 where a debugger can attach to the process. */

@@ -7,5 +7,6 @@ export const NO_HOSTS: HostRouter = {
   onChange() {},
   find: () => undefined,
   route: () => assert.fail('the simulation has no hosts'),
+  deleteCertificates: () => assert.fail('the simulation has no hosts'),
   remove: () => assert.fail('the simulation has no hosts'),
 }

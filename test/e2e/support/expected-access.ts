@@ -3,7 +3,17 @@
  * cannot need different roles. access-walk.test.ts fails for a route or method that has no row.
  */
 
-export const CALLERS = ['service', 'anonymous', 'metrics', 'viewer', 'limited', 'operator', 'admin', 'worker'] as const
+export const CALLERS = [
+  'service',
+  'anonymous',
+  'metrics',
+  'previews',
+  'viewer',
+  'limited',
+  'operator',
+  'admin',
+  'worker',
+] as const
 export type Caller = (typeof CALLERS)[number]
 
 const ADMINS: Caller[] = ['admin']
@@ -43,6 +53,21 @@ const BUILD_JOB = {
   salt: '',
 }
 const COPY = { ...NAMED, id: 'x-00000000', is_pinned: false }
+
+/** A token for previews is in no row. It gets only these routes and the open ones. */
+export const FOR_PREVIEWS = [
+  ...['/install/cli', '/auth/session', '/cluster/nodes'].map((path) => `GET ${path}`),
+  ...'status gateways hosts images layers segments artifacts artifacts/{digest} deployments deployments/{service}'
+    .split(' ')
+    .map((path) => `GET /api/${path}`),
+  ...['projects', 'operations', 'operations/{id}', 'previews'].map((path) => `GET /api/${path}`),
+  'POST /api/artifacts',
+  'PUT /api/artifacts/{digest}',
+  'POST /api/projects/{project}/database-form',
+  'POST /api/projects/{project}/plan',
+  'PUT /api/projects/{project}',
+  'DELETE /api/previews/{project}/{name}',
+]
 
 /** A method whose handler checks the caller comes with valid parameters, because they are validated first. */
 type Way = string | [method: string, params: object]
@@ -143,6 +168,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
         'hosts',
         'certificates',
         'deployments',
+        'previews',
         'projects',
         'projects/{project}',
         'projects/{project}/revisions',
@@ -217,6 +243,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     "deploy within the token's limits",
     DEPLOYERS,
     [
+      'GET /install/cli',
       'GET /api/images',
       'GET /api/layers',
       'GET /api/segments',
@@ -242,6 +269,8 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     OPERATORS,
     ['orchestrator/install_service', 'update_manager/start_update', 'update_manager/rollback'],
   ],
+  ['remove a preview', OPERATORS, ['DELETE /api/previews/{project}/{name}']],
+  ['allow previews', ADMINS, ['PUT /api/previews/{project}', 'DELETE /api/previews/{project}']],
   ['scale a service', OPERATORS, ['POST /api/deployments/{service}/scale', 'orchestrator/scale_service']],
   [
     'start, stop or restart a service',
@@ -425,6 +454,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       ['deploy_agent/check_engine', {}],
       ['deploy_agent/delete_copy', COPY],
       ['deploy_agent/end_build', { id: 'x' }],
+      ['deploy_agent/erase_project', { project: 'x', directories: [] }],
       ['deploy_agent/get_plan', {}],
       ['deploy_agent/grant_repository', { name: 'x', node: 'worker-1', access: 'read' }],
       ['deploy_agent/list_copies', { pinned: [] }],

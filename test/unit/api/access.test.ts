@@ -14,6 +14,7 @@ import {
   StubDeployments,
   stubDatabases,
   stubOperations,
+  stubPreviews,
   stubProjects,
   StubRecovery,
   StubSecrets,
@@ -46,6 +47,7 @@ function startCoordinator(): Promise<StubNode> {
     deployments: new StubDeployments(),
     projects: stubProjects,
     databases: stubDatabases,
+    previews: stubPreviews,
     operations: stubOperations(new StubDeployments()),
     serviceBackups: stubBackups,
     artifacts: new StubUploads(),
@@ -141,6 +143,7 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   'POST /internal/cert-request': () => ({ path: '/internal/cert-request', init: jsonBody(CERTIFICATE_REQUEST) }),
   'GET /install': () => ({ path: '/install' }),
   'POST /install/program': () => ({ path: '/install/program', init: jsonBody({ credential: 'a'.repeat(64) }) }),
+  'GET /install/cli': () => ({ path: '/install/cli' }),
   'GET /acme/directory': () => ({ path: '/acme/directory' }),
   'GET /acme/new-nonce': () => ({ path: '/acme/new-nonce', status: 204 }),
   'GET /acme/renewal-info/{certificate}': () => ({ path: '/acme/renewal-info/AAAA.BBBB' }),
@@ -381,6 +384,17 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   'POST /api/projects/{project}/move': () => ({
     path: '/api/projects/shop/move',
     init: jsonBody({ to: 'worker-1' }),
+    status: 202,
+  }),
+  'GET /api/previews': () => ({ path: '/api/previews' }),
+  'PUT /api/previews/{project}': () => ({
+    path: '/api/previews/shop',
+    init: { ...jsonBody({ hosts: ['*.shop.example'] }), method: 'PUT' },
+  }),
+  'DELETE /api/previews/{project}': () => ({ path: '/api/previews/shop', init: { method: 'DELETE' }, status: 204 }),
+  'DELETE /api/previews/{project}/{name}': () => ({
+    path: '/api/previews/shop/cart',
+    init: { method: 'DELETE' },
     status: 202,
   }),
   'POST /api/deployments/{service}/hosts': () => ({

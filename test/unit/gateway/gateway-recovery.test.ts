@@ -66,7 +66,7 @@ async function start(t: TestContext) {
     revisions,
     drains: { has: () => false },
     authority: { isRevoked: (nodeId: string) => revoked.has(nodeId), revokeGateway: async () => {} },
-    ownCertificates: { gateways: () => [], deleteGateway: async () => {} },
+    ownCertificates: { gateways: () => [], delete: async () => {} },
     planOf: (gateway: Gateway) =>
       revisions.sign({
         gateway,

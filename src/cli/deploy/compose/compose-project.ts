@@ -3,12 +3,14 @@ import type { Deployment, DeployRequest } from '../../../api/types.ts'
 import { CliError } from '../../../base/errors.ts'
 import { ENGINE_LABEL } from '../../../base/member.ts'
 import { missingGrants, NO_PERMISSIONS, packContainer } from '../../../bundles/index.ts'
+import { previewProjectOf } from '../../../deploy/contract/previews.ts'
 import type { CliContext } from '../../context.ts'
 import { plain } from '../../output/style.ts'
 import { deployBody } from '../deploy-flags.ts'
 import { imageError, isImageError } from '../image/image-reference.ts'
 import { grantedOf } from '../service-spec.ts'
 import { loginBody } from '../host-login.ts'
+import { previewNameFrom, withPreviewName } from '../project/preview.ts'
 import { type ProjectFlags, refuseServiceFlags } from '../project/project-flags.ts'
 import type { Member, Project } from '../project/project.ts'
 import { composeBackups } from './compose-backups.ts'
@@ -30,7 +32,10 @@ export async function readComposeProject(
   refuseServiceFlags(flags, ['host', 'login', 'merge'], 'a Compose file')
   const { force: _force, reason: _reason, ...requested } = await deployBody(cli, flags)
   const found = await readComposeFile(cli, file, ...others)
-  const project = { ...found, name: flags.name ?? found.name }
+  const original = flags.name ?? found.name
+  const preview =
+    flags.preview === undefined ? undefined : { project: original, name: previewNameFrom(cli, flags.preview) }
+  const project = { ...found, name: preview ? previewProjectOf(original, preview.name) : original }
   const folder = dirname(resolve(cli.workingDirectory, file))
   const { backups, problems } = composeBackups(project.name, project.yaml)
   project.problems.push(...problems)
@@ -40,10 +45,11 @@ export async function readComposeProject(
     ({ platform = flags.platform }) => flags.platform !== undefined && platform !== flags.platform,
   )
   if (other) throw refusal(file, [`services.${other.key}.platform: it contradicts --platform; remove one of them`])
-  const hosts = hostsOf(services, flags.host ?? [])
+  const hosts = hostsOf(services, preview ? withPreviewName(flags.host ?? [], preview.name) : (flags.host ?? []))
   const placeOf = (path: readonly string[]): string => placeInFiles(cli, [file, ...others], path)
   return {
     name: project.name,
+    preview,
     file,
     folder,
     isComplete: false,

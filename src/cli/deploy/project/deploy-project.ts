@@ -11,6 +11,7 @@ import { reportNewBackups } from '../../session/backup-directories.ts'
 import { connect, type Session } from '../../session/connect.ts'
 import { PREPARATION_MS_MAX } from '../../session/deployment-path.ts'
 import { reportOperation } from '../../session/follow/follow-operation.ts'
+import { followPreview, requirePreviews } from '../../session/follow/follow-preview.ts'
 import { INTERRUPTED } from '../../session/follow/follow-rollout.ts'
 import { hostAdvice } from '../../session/host-advice.ts'
 import { askGrants } from '../ask-grants.ts'
@@ -49,10 +50,9 @@ export async function planProject(
     plan = await requestPlan(session, project, prepared)
   }
   if (!prepared.hasOldCoordinator) plan.backups ??= await backupChanges(session, prepared.members)
-  await show(cli, flags.output, plan.services, () => projectText(cli, cli.output, plan, prepared, flags))
-  if (flags.output !== 'table')
-    cli.stderr.write(projectText(cli, cli.stderr, { ...plan, services: [] }, prepared, flags))
-  const isPruned = flags.prune === true && plan.unlisted.length > 0
+  await show(cli, flags.output, plan.services, () => projectText(cli, cli.output, plan, prepared))
+  if (flags.output !== 'table') cli.stderr.write(projectText(cli, cli.stderr, { ...plan, services: [] }, prepared))
+  const isPruned = prepared.body.prune === true && plan.unlisted.length > 0
   return {
     isRefused: refusalsOf(plan).length > 0,
     hasChanges: isPruned || Boolean(plan.backups?.length) || plan.services.some(changesAnything),
@@ -75,7 +75,7 @@ export async function deployProject(
     body.empty_volumes = true
     plan = await requestPlan(session, project, prepared)
   }
-  cli.stderr.write(projectText(cli, cli.stderr, plan, prepared, flags))
+  cli.stderr.write(projectText(cli, cli.stderr, plan, prepared))
   const refusals = refusalsOf(plan)
   if (refusals.length > 0) {
     cli.stderr.write(`Nothing was changed${refusals.every(isForceable) ? '. Use --force to deploy anyway' : ''}\n`)
@@ -95,11 +95,12 @@ export async function deployProject(
   const withVolumes = body.services.flatMap(({ service, request: { volumes = {} } }) =>
     Object.keys(volumes).length > 0 ? service : [],
   )
-  if (plan.services.some(addsData)) await reportNewBackups(cli, session, project.name, withVolumes)
+  if (project.preview) exitCode = await waitUntilSeeded(cli, session, project.name)
+  else if (plan.services.some(addsData)) await reportNewBackups(cli, session, project.name, withVolumes)
   const routed = plan.services.flatMap(({ service, changes }) =>
     changes.some(({ path, to }) => path === 'host' && to) ? service : [],
   )
-  if (routed.length === 0) return 0
+  if (exitCode !== 0 || routed.length === 0) return exitCode
   const { hosts } = await session.call('GET /api/hosts')
   cli.stderr.write(
     await hostAdvice(
@@ -109,6 +110,20 @@ export async function deployProject(
     ),
   )
   return 0
+}
+
+/** @returns the exit code */
+async function waitUntilSeeded(cli: CliContext, session: Session, project: string): Promise<number> {
+  let isSeeding = false
+  const last = await followPreview(cli, session, project, ({ state }) => {
+    if (state === 'seeding' && !isSeeding) cli.stderr.write('Seeding the preview with data\n')
+    isSeeding = state === 'seeding'
+    return !isSeeding
+  })
+  if (last === 'interrupted') return INTERRUPTED
+  const problem = last === 'gone' ? 'The preview has been removed meanwhile' : last.problem
+  if (problem !== undefined) cli.stderr.write(`${plain(problem)}\n`)
+  return problem === undefined ? 0 : 1
 }
 
 function addsData({ from_version: from, changes }: DeployPlan): boolean {
@@ -136,6 +151,7 @@ async function prepare(
     session.call('GET /api/projects').catch((error: unknown) => unlessOldRelease(error, project)),
     readSource(project.folder),
     session.call('GET /api/operations', { query: { subject: project.name } }).catch(unlessMissing),
+    project.preview && requirePreviews(session),
   ])
   const hasOldCoordinator = known === undefined
   const file = basename(project.file)
@@ -160,9 +176,12 @@ async function prepare(
     const lines = problems.map(({ member, error }) => `${member.placeOf?.(keyOf(error))}: ${messageOf(error)}`)
     throw new CliError(first.error.code, lines.join('\n'), {}, { cause: first.error })
   }
-  const { prune, force, reason } = flags
+  const { force, reason } = flags
+  const { preview } = project
+  const prune = preview ? true : flags.prune
   // A coordinator before 3.7 has no default to decline, and would reject `false`.
   const hasDefault =
+    !preview &&
     members.some(({ backup }) => backup === false) &&
     (await session.call('GET /api/default-backups').catch(unlessMissing))
   for (const each of operations ? services : []) {
@@ -173,7 +192,7 @@ async function prepare(
     members,
     hasOldCoordinator,
     hasOperations: operations !== undefined,
-    body: { services, is_complete: project.isComplete, prune, force, reason, file, source },
+    body: { services, is_complete: project.isComplete, prune, force, reason, file, source, preview },
   }
 }
 
@@ -251,8 +270,7 @@ function projectText(
   cli: CliContext,
   stream: CliContext['output'],
   planned: ProjectPlan,
-  { members }: Prepared,
-  { prune }: ProjectFlags,
+  { members, body: { prune } }: Prepared,
 ): string {
   const { plan, advice } = withGrantCommand(planned, members, cli.argv)
   const style = styler(stream, cli.environment)

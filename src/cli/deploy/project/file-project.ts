@@ -27,10 +27,12 @@ import { loginBody } from '../host-login.ts'
 import { isFolder } from '../service-folder.ts'
 import { grantedOf, requestOf, type ServiceSettings } from '../service-spec.ts'
 import { asFileKey } from '../../../deploy/contract/setting-text.ts'
+import { PREVIEW_ENVIRONMENT } from '../../../deploy/contract/previews.ts'
 import { SpecError } from '../spec-keys.ts'
 import { withoutListenAddress } from '../variable-flags.ts'
 import { databaseProblems, expandedKeys, type FileDatabase, formOf } from './database-service.ts'
 import { hintWording } from './hint-wording.ts'
+import { previewFile, previewNameFrom } from './preview.ts'
 import { resolveBackup } from './project-backups.ts'
 import { fileError, type ParsedFile, parseProjectFile } from './project-file.ts'
 import { type ProjectFlags, refuseServiceFlags } from './project-flags.ts'
@@ -52,19 +54,28 @@ interface FileContext {
   /** Each service's name in the cluster, by its key. */
   names: ReadonlyMap<string, string>
   reserved: readonly ReservedFile[]
+  /** The keys of the services whose hosts a preview leaves out. */
+  unrouted: readonly string[]
   /** The keys of the services that have turned out not to be containers. */
   programs: Set<string>
 }
 
 /** Reads `p2p.yaml`. @throws {CliError} P2P_CLI_USAGE with the file, line and fix of every problem */
-export async function readFileProject(cli: CliContext, path: string, flags: ProjectFlags): Promise<Project> {
+export async function readFileProject(cli: CliContext, path: string, provided: ProjectFlags): Promise<Project> {
+  const flags = provided.preview === undefined ? provided : { ...provided, environment: PREVIEW_ENVIRONMENT }
   refuseServiceFlags(flags, ['environment'], 'p2p.yaml')
   await deployBody(cli, flags)
   const absolute = resolve(cli.workingDirectory, path)
   const parsed = parseProjectFile(await readText(absolute, path), path, flags.environment)
-  const resolved = resolveServices(parsed.services)
+  const original = flags.name ?? (parsed.variants[0] ?? parsed).name
+  const preview =
+    flags.preview === undefined ? undefined : { project: original, name: previewNameFrom(cli, flags.preview) }
+  const { file: written, unrouted } = preview
+    ? previewFile(cli, parsed, preview)
+    : { file: { ...parsed, name: flags.name ?? parsed.name }, unrouted: [] }
+  const resolved = resolveServices(written.services)
   const services = Object.fromEntries([...resolved].map(([key, { keys }]) => [key, keys]))
-  const file = { ...parsed, services, name: flags.name ?? parsed.name }
+  const file = { ...written, services }
   const folder = dirname(absolute)
   const entries = Object.entries(file.services)
   const names = new Map(entries.map(([key, { name }]) => [key, name ?? `${file.name}-${key}`]))
@@ -75,6 +86,7 @@ export async function readFileProject(cli: CliContext, path: string, flags: Proj
     flags,
     names,
     reserved,
+    unrouted,
     programs: new Set<string>(),
   }
   const problems = [...nameProblems(context), ...cycleProblems(file)]
@@ -97,8 +109,8 @@ export async function readFileProject(cli: CliContext, path: string, flags: Proj
     }
   }
   if (problems.length > 0) throw fileError(problems)
-  for (const warning of inheritanceWarnings(context)) cli.stderr.write(`warning: ${plain(warning)}\n`)
-  return { name: file.name, file: path, folder, isComplete: true, members: async () => members }
+  for (const warning of preview ? [] : inheritanceWarnings(context)) cli.stderr.write(`warning: ${plain(warning)}\n`)
+  return { name: file.name, preview, file: path, folder, isComplete: true, members: async () => members }
 }
 
 async function readText(absolute: string, path: string): Promise<string> {
@@ -437,7 +449,10 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
         ...(keys.generated.length > 0 && {
           generated_secrets: keys.generated.map((each) => ({ ...each, name: secretName(file.name, each.name) })),
         }),
-        hosts: (spec.hosts ?? []).map((host) => ({ host, ...loginBody(keys.login ?? web?.login) })),
+        hosts: (context.unrouted.includes(key) ? [] : (spec.hosts ?? [])).map((host) => ({
+          host,
+          ...loginBody(keys.login ?? web?.login),
+        })),
         // An environment must not take over a service that the file names for production.
         adopts: keys.name !== undefined && !file.inherits(['services', key, 'name']),
         definition: JSON.stringify(definitionOf(keys.written)),

@@ -6,7 +6,7 @@ export type ProjectFlags = PackFlags & { yes?: boolean; merge?: string[]; login?
 
 /** The flags that mean something for every kind of project. The others describe a single service. */
 const COMMON_FLAGS =
-  'name label grant pull platform force yes emptyVolumes reason deadline healthyFor prune detach output url profile'
+  'name label grant pull platform force yes emptyVolumes reason deadline healthyFor prune preview detach output url profile'
 
 /** @throws {CliError} P2P_CLI_USAGE if a flag describes a single service */
 export function refuseServiceFlags(flags: ProjectFlags, allowed: readonly string[], kind: string): void {

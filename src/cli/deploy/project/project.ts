@@ -4,10 +4,12 @@ import type { ContainerOptions, PackedBundle, PackOptions } from '../../../bundl
 import type { Session } from '../../session/connect.ts'
 import type { PackFlags } from '../check-options.ts'
 import type { UploadedBundle } from '../pack-and-upload.ts'
+import type { PreviewChoice } from './preview.ts'
 
 /** An application as `p2p.yaml` or a Compose file describes it. */
 export interface Project {
   name: string
+  preview?: PreviewChoice | undefined
   /** The file as the user named it. */
   file: string
   /** Absolute path of the file's directory. */

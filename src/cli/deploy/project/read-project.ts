@@ -20,6 +20,8 @@ export async function readProject(
   target: string | undefined,
   flags: ProjectFlags,
 ): Promise<Project | undefined> {
+  if (flags.preview !== undefined && flags.environment !== undefined)
+    throw new CliError('P2P_CLI_USAGE', '--preview always applies the environment "preview". Remove --environment')
   const file = flags.image === undefined ? fileOf(cli, target ?? '.') : undefined
   if (file !== undefined && PROJECT_FILE.test(basename(file))) {
     return (await import('./file-project.ts')).readFileProject(cli, file, flags)
@@ -30,6 +32,8 @@ export async function readProject(
     return (await import('../compose/compose-project.ts')).readComposeProject(cli, [first, ...others], flags)
   if (flags.merge) throw new CliError('P2P_CLI_USAGE', '--merge requires a Compose file')
   if (flags.prune) throw new CliError('P2P_CLI_USAGE', '--prune requires a p2p.yaml or a Compose file')
+  if (flags.preview !== undefined)
+    throw new CliError('P2P_CLI_USAGE', '--preview requires a p2p.yaml or a Compose file')
   return undefined
 }
 

@@ -1,4 +1,5 @@
 import type { DeploymentStatus } from '../../../api/types.ts'
+import { codeOf } from '../../../base/errors.ts'
 import type { CliContext } from '../../context.ts'
 import { type OutputFormat, show } from '../../output/show.ts'
 import { plain } from '../../output/style.ts'
@@ -91,7 +92,11 @@ export async function followJobRun(
 async function showLastLines(cli: CliContext, session: Session, { deployment }: DeploymentStatus): Promise<void> {
   const { service, at_ms: sinceMs } = deployment
   const query = { service, since: new Date(sinceMs).toISOString(), limit: LINES_SHOWN_MAX }
-  const { logs, total } = await session.call('GET /api/logs', { query })
+  const { logs, total } = await session.call('GET /api/logs', { query }).catch((error: unknown) => {
+    // A token for previews reads no logs.
+    if (codeOf(error) !== 'P2P_RPC_ACCESS_DENIED') throw error
+    return { logs: [], total: 0 }
+  })
   if (total > logs.length)
     cli.stderr.write(
       `Showing the last ${logs.length} of ${total} lines. To see more, run: p2p logs ${plain(service)}\n`,

@@ -16,7 +16,11 @@ const SAVED_POLLS_MAX = 6
 const RETRY_MS = 2_000
 
 type WatchedRoute =
-  'GET /api/deployments' | 'GET /api/deployments/{service}' | 'GET /api/projects/{project}' | 'GET /api/operations/{id}'
+  | 'GET /api/deployments'
+  | 'GET /api/deployments/{service}'
+  | 'GET /api/projects/{project}'
+  | 'GET /api/operations/{id}'
+  | 'GET /api/previews'
 
 /**
  * Polls `route`, as a long poll if it has `X-P2P-Index`, until `isEnough` returns true. Retries if the coordinator is unreachable or restarts, since the

@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process'
-import { readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
+import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { DAY_MS } from '../../../base/time.ts'
@@ -11,11 +11,25 @@ const CACHE_BYTES_MAX = 10 * 1_024 ** 3
 const UNUSED_MS_MAX = 14 * DAY_MS
 /** Holds a directory's size. It is written when a build ends. */
 const SIZE_FILE = 'size'
+/** Holds the name of the project that a directory belongs to. */
+const PROJECT_FILE = 'project'
 
 export async function removeCache(directory: string): Promise<void> {
   const remove = (): Promise<void> => rm(directory, { recursive: true, force: true })
   // Go makes its directories read-only.
   await remove().catch(() => run('chmod', ['-R', 'u+rwX', directory]).then(remove))
+}
+
+export async function removeCachesOf(root: string, project: string): Promise<void> {
+  for (const name of await readdir(root).catch(() => [])) {
+    const owner = await readFile(join(root, name, PROJECT_FILE), 'utf8').catch(() => undefined)
+    if (owner === project) await removeCache(join(root, name))
+  }
+}
+
+export async function recordOwner(directory: string, project: string): Promise<void> {
+  await mkdir(directory, { recursive: true, mode: 0o700 })
+  await writeFile(join(directory, PROJECT_FILE), project)
 }
 
 export async function recordSize(directory: string): Promise<void> {

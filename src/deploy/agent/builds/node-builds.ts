@@ -12,7 +12,7 @@ import { CHUNK_BYTES_MAX, inPieces } from '../../../bundles/index.ts'
 import { type Call, method, requireLeader, type ServiceDefinition } from '../../../service/index.ts'
 import { BUILD_JOB, BUILD_OUTPUT, BUILD_PROGRESS, type BuildJob, type BuildProgress } from '../../contract/build.ts'
 import { OutputTail } from '../output-tail.ts'
-import { pruneCaches, recordSize } from './build-caches.ts'
+import { pruneCaches, recordSize, removeCachesOf } from './build-caches.ts'
 import { type BuildNeeds, outputDirectoryOf, runBuild } from './run-build.ts'
 
 /** A build continues without a leader for this long, so that the next leader finds it. */
@@ -48,6 +48,8 @@ export class NodeBuilds {
   readonly #turn = new Semaphore(1)
   readonly #builds = new Map<string, RunningBuild>()
   #pruning: Timer | undefined
+  /** The project whose build has the turn. */
+  #building: string | undefined
 
   constructor(needs: NodeBuildsNeeds) {
     this.#needs = needs
@@ -63,6 +65,13 @@ export class NodeBuilds {
     this.#pruning = undefined
     for (const id of this.#builds.keys()) this.#end(id)
     await this.#turn.run(async () => {})
+  }
+
+  /** @throws {DeployError} P2P_DEPLOY_BUSY until its last build has ended */
+  async removeCaches(project: string): Promise<void> {
+    this.#endBuildsOf(project)
+    if (this.#building === project) throw new DeployError('P2P_DEPLOY_BUSY', `A build of ${project} has not ended yet`)
+    await removeCachesOf(this.#root, project)
   }
 
   /** The methods of `deploy_agent` that concern builds. */
@@ -125,7 +134,7 @@ export class NodeBuilds {
   #begin(job: BuildJob): RunningBuild {
     const { clock, log: nodeLog } = this.#needs
     // A project has one build at a time, so an earlier one belongs to a deploy that was replaced.
-    for (const [id, other] of this.#builds) if (other.project === job.project) this.#end(id)
+    this.#endBuildsOf(job.project)
     if (this.#builds.size >= BUILDS_MAX || !this.#pruning)
       throw new DeployError('P2P_DEPLOY_BUSY', 'The node cannot accept a build now')
     const directory = join(this.#root, job.cache.slice(0, 16))
@@ -134,6 +143,7 @@ export class NodeBuilds {
     this.#builds.set(job.id, build)
     const released = new Promise((resolve) => ended.signal.addEventListener('abort', resolve))
     const run = async (): Promise<void> => {
+      this.#building = job.project
       build.progress = { state: 'running' }
       nodeLog.info('Build started', { service: job.service })
       build.progress = await runBuild(this.#needs, job, { directory, log, cancelled: ended.signal }).then(
@@ -147,6 +157,7 @@ export class NodeBuilds {
       await released
       // A build that filled the disk has no directory any more.
       await recordSize(directory).catch(() => {})
+      this.#building = undefined
       await this.#prune()
     }
     // It rejects only if the build is ended while it waits.
@@ -176,6 +187,10 @@ export class NodeBuilds {
   #keep(id: string, build: RunningBuild): void {
     build.expiry?.cancel()
     if (!build.ended.signal.aborted) build.expiry = this.#needs.clock.after(ABANDONED_MS, () => this.#end(id))
+  }
+
+  #endBuildsOf(project: string): void {
+    for (const [id, build] of this.#builds) if (build.project === project) this.#end(id)
   }
 
   #end(id: string): void {

@@ -13,7 +13,7 @@ import { type ArtifactStore, readSourceBundle } from '../../../bundles/index.ts'
 import { type BuildProcess, builtPath, PYTHON_PACKAGES, type ServiceHost } from '../../../service/index.ts'
 import type { BuildJob } from '../../contract/build.ts'
 import type { OutputTail } from '../output-tail.ts'
-import { pruneCaches, removeCache } from './build-caches.ts'
+import { pruneCaches, recordOwner, removeCache } from './build-caches.ts'
 
 export interface BuildNeeds {
   clock: Clock
@@ -85,6 +85,7 @@ async function build(
   const [work, output, keyFile] = [join(directory, 'work'), outputDirectoryOf(directory), join(directory, 'key')]
   const [root, home] = [join(work, 'app'), join(work, 'home')]
   const folder = join(root, job.folder)
+  await recordOwner(directory, job.project)
   for (const path of [work, output]) await mkdir(path, { recursive: true, mode: 0o700 })
   const memoryMb = job.memoryMb ?? Math.floor(memoryBytes / 2 / 2 ** 20)
   const mask = new SecretMask(Object.values(job.secrets))

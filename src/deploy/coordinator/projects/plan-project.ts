@@ -154,11 +154,17 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
       request: own,
     })
   }
-  const refusals = [...projectRefusals(needs, request), ...pruneRefusals(request, unlisted, plans)]
+  const { confinement } = request
+  const refusals = [
+    ...(confinement?.refusals ?? []),
+    ...projectRefusals(needs, request),
+    ...pruneRefusals(request, unlisted, plans),
+  ]
   const names = [...wanted.map(({ service }) => service), ...unlisted]
   const result = plans.filter(({ service }) => names.includes(service))
   const remaining = result.filter(({ service }) => !request.prune || !unlisted.includes(service))
   const { changes: schedules, warnings } = planSchedules(request, remaining, state.plans(), needs.backupRecord)
+  warnings.push(...(confinement?.warnings ?? []))
   const backups = schedules.map(({ directory: name, settings }) => ({
     name,
     settings: settings === 'none' ? undefined : settings === 'resumed' ? needs.backupRecord(name)?.settings : settings,

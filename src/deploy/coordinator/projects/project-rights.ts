@@ -22,20 +22,24 @@ interface RightsContext {
 
 /** Returns the limits under which a service of the project is deployed; see `limitRefusals`. */
 export function limitsFor(
-  { project, limits, services, rollback }: ProjectRequest,
+  { project, limits, services, rollback, preview, confinement }: ProjectRequest,
   { secretValues = [] }: WantedService,
-): Pick<DeployRequest, 'limitedTo' | 'projectLimit'> {
+): Pick<DeployRequest, 'limitedTo' | 'projectLimit' | 'preview'> {
   if (!limits) return {}
   if (!limits.projects.includes(project)) return { limitedTo: limits.services }
+  const names = services.map(({ service }) => service)
+  const stored = rollback?.ownSecrets ?? secretValues.map(({ name }) => name)
   return {
-    limitedTo: [...new Set([...limits.services, ...services.map(({ service }) => service)])],
-    projectLimit: { project, secrets: rollback?.ownSecrets ?? secretValues.map(({ name }) => name) },
+    limitedTo: [...new Set([...limits.services, ...names])],
+    projectLimit: { project, secrets: [...stored, ...(confinement?.sharedSecrets ?? [])] },
+    ...(preview && { preview: { project: preview.project, services: names.toSorted() } }),
   }
 }
 
 /** Returns why the caller may not deploy this service's name or store its secrets. */
 export function serviceDenials(wanted: WantedService, context: RightsContext): Refusals {
-  const messages = [nameDenial(wanted.service, context), ...secretDenials(wanted, context)]
+  const denial = context.request.preview ? previewNameDenial : nameDenial
+  const messages = [denial(wanted.service, context), ...secretDenials(wanted, context)]
   return messages.flatMap((message) => (message === undefined ? [] : { code: 'P2P_RPC_ACCESS_DENIED', message }))
 }
 
@@ -76,6 +80,26 @@ function nameDenial(service: string, { request, record, projects, state }: Right
   if (state.dataLeftOn(service).length > 0)
     return `a token for the project ${project} cannot use the data that an earlier ${service} has left: ${fix}`
   return undefined
+}
+
+/** A preview's removal deletes the data of its services, so it must never get a name that anything else has, or has had. */
+function previewNameDenial(service: string, { request, projects, state }: RightsContext): string | undefined {
+  const { project, limits, expectedProjects = [] } = request
+  if (limits?.services.includes(service)) return undefined
+  if (!service.startsWith(`${project}-`))
+    return `the names of this preview's services must start with ${project}-: remove "name" for previews`
+  // The record of a preview goes with its data, whereas that of another project stays.
+  const former = state.formerProjectOf(service)
+  const isFree =
+    former === project ||
+    state.lastGeneration(service) === 0 ||
+    (former !== undefined && !projects.includes(former) && state.dataLeftOn(service).length === 0)
+  const isReserved = [...projects, ...expectedProjects].some(
+    (other) => other.startsWith(`${project}-`) && `${service}-`.startsWith(`${other}-`),
+  )
+  return isFree && !isReserved && !state.plan(service)
+    ? undefined
+    : `the name ${service} belongs to another project or service: give the preview another name`
 }
 
 function secretDenials({ service, secretValues = [] }: WantedService, context: RightsContext): string[] {

@@ -98,6 +98,14 @@ export class ProjectStore {
     })
   }
 
+  /** Only for a project that has left nothing behind. */
+  delete(name: string): Promise<void> {
+    return this.#changes.run(async () => {
+      await this.#store.transact({ operations: [{ type: 'delete', key: PROJECTS + name }] })
+      this.#records.delete(name)
+    })
+  }
+
   /** Newest first. */
   revisions(name: string): readonly Revision[] {
     return this.#revisions.get(name) ?? []

@@ -40,6 +40,8 @@ export interface StoredProjectsNeeds extends ProjectNeeds {
   reconciler: Reconciler
   recovery: Pick<Recovery, 'number'>
   router: () => HostRouter
+  /** Has the last word on a deploy, before it changes anything. */
+  admit: (request: ProjectRequest, by: string) => Promise<void>
   /** Returns the commands that return a project's databases to a time. */
   restoreCommands: (project: string, atMs: number) => string[]
 }
@@ -157,10 +159,12 @@ export class StoredProjects implements Projects {
     const replaced = operations.workingOn(target)
     if (replaced) {
       requireAccepted(await this.plan(request))
+      await this.#needs.admit(request, by)
       await operations.abandon(replaced.id, `Superseded: ${actorOf(by)} has changed ${project} in the meantime`)
     }
     const { plan, rollouts, builds, schedules, deployments } = await planProject(this.#needs, request)
     requireAccepted(plan)
+    await this.#needs.admit(request, by)
     const names = [...services.map(({ service }) => service), ...ownedServices(this.#needs, project)]
     const values = services.flatMap(({ secretValues = [] }) => secretValues)
     const definitions = services.flatMap(({ service, definition, request: { artifact } }) => {

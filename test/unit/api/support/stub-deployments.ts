@@ -16,6 +16,7 @@ import type {
   DeploymentStatus,
 } from '../../../../src/deploy/contract/deployment.ts'
 import type { DrainState, Orchestrator } from '../../../../src/deploy/contract/orchestrator.ts'
+import type { Previews, PreviewStatus } from '../../../../src/deploy/contract/previews.ts'
 import type { Projects } from '../../../../src/deploy/contract/project.ts'
 import type { ClusterRecovery, RecoveryDifferences } from '../../../../src/deploy/contract/recovery.ts'
 import type { SecretFacts, Secrets } from '../../../../src/deploy/contract/secrets.ts'
@@ -389,6 +390,27 @@ export const stubDatabases: Databases = {
   shellCommand: () => ['psql'],
   importCommand: () => ['psql'],
   rotate: async () => OPERATION,
+}
+
+const PREVIEW: PreviewStatus = {
+  project: 'shop',
+  name: 'cart',
+  runsAs: 'shop-preview-cart',
+  state: 'ready',
+  hosts: ['cart.shop.example'],
+  by: 'person:ada',
+  deployedAtMs: 1,
+  expiresAtMs: 2,
+}
+
+export const stubPreviews: Previews = {
+  settings: () => [],
+  allow: async () => {},
+  disallow: async () => {},
+  list: () => [PREVIEW],
+  reserve: async () => PREVIEW,
+  remove: async () => ({ ...PREVIEW, state: 'removing' }),
+  confine: (request) => request,
 }
 
 export const stubProjects: Projects = {

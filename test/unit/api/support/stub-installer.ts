@@ -6,5 +6,6 @@ export const stubInstaller: MachineInstaller = {
   keyPins: async () => ['sha256//A='],
   obstacle: async () => undefined,
   script: async (address) => `# ${address}\n`,
-  download: async () => ({ sizeBytes: 4, digest: 'd'.repeat(64), content: Readable.from([Buffer.from('tar!')]) }),
+  download: () => stubInstaller.release(),
+  release: async () => ({ sizeBytes: 4, digest: 'd'.repeat(64), content: Readable.from([Buffer.from('tar!')]) }),
 }

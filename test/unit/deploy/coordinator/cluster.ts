@@ -320,6 +320,8 @@ export class Cluster {
 
   async #dispatch(nodeId: NodeId, name: string, params: object, caller: Principal): Promise<unknown> {
     const [service, method] = name.split('/') as [string, string]
+    // The coordinator of this cluster runs no services, so it has nothing to erase.
+    if (nodeId === 'c1' && method === 'erase_project') return {}
     const worker = this.workers.get(nodeId)
     if (this.backupTask && (nodeId === 'c1' ? this.coordinator : worker?.agent)) {
       if (method === 'run_backup_task') return this.backupTask(nodeId, (params as { task: unknown }).task)
@@ -349,6 +351,7 @@ export class Cluster {
         })
       },
       remove: async (host) => void this.hosts.delete(host),
+      deleteCertificates: async () => {},
     }
   }
 

@@ -291,3 +291,48 @@ test('a restore replaces all data or none, whatever fails, and whenever it is ca
   await fc.assert(property, { numRuns: Number(process.env['P2P_TEST_RUNS'] ?? 20), endOnFailure: true })
   assert.ok(seen.has('failed') && seen.has('true') && seen.has('Cancelled'))
 })
+
+test('a new preview is seeded once, also across a change of leader, and its release command then runs again', async () => {
+  await using shop = await start()
+  const { cluster, leader } = shop
+  const dataOf = (service: string): string => cluster.dataOf('w1', `shop-preview-a-${service}`)
+  const released: string[] = []
+  cluster.host('w1').runCommand = async () => {
+    released.push(existsSync(dataOf('db')) ? readdirSync(dataOf('db')).join() : '')
+    return { code: 0, signal: null }
+  }
+  const settings = { project: 'shop', hosts: [], isPublic: false, max: 2, expireMs: 86_400_000 }
+  const deploy = async (name: string): Promise<void> => {
+    const project = `shop-preview-${name}`
+    const services = ['app', 'db'].map((key) => {
+      const service = `${project}-${key}`
+      cluster.host('w1').data.add(service)
+      const request = { artifact: cluster.upload(service, '1.0.0'), placement: { labels: { node: 'w1' } } }
+      return { service, request: { ...request, ...(key === 'app' && { release: 'migrate' }) } }
+    })
+    const request = leader().previews.confine({ project, services, isAdmin: true, preview: { project: 'shop', name } })
+    await leader().projects.deploy(request, { first: [], last: [], removed: [], owned: [] }, 'ada')
+  }
+  const until = async (...states: string[]) => {
+    for (let turn = 0; turn < 600 && !states.includes(leader().previews.list().at(-1)?.state ?? ''); turn++)
+      await cluster.pass(500)
+    return leader().previews.list().at(-1)
+  }
+  await leader().previews.allow({ ...settings, seed: 'nothing' }, 'ada')
+  await assert.rejects(deploy('a'), /seeded from nothing, which has no backup/)
+  await leader().previews.allow({ ...settings, seed: 'shop' }, 'ada')
+  await deploy('a')
+  await cluster.killCoordinator()
+  await cluster.startCoordinator()
+  assert.equal((await until('ready', 'failed'))?.problem, undefined)
+  assert.deepEqual(released, ['', 'tuesday'])
+  writeFileSync(join(dataOf('db'), 'written'), '')
+  await deploy('a')
+  await cluster.pass(30_000)
+  assert.deepEqual(readdirSync(dataOf('db')), ['tuesday', 'written'])
+  assert.deepEqual(shop.live(), ['w1 today', 'w1 today'])
+
+  shop.faults.unreadable = 'shop-preview-b-db'
+  await deploy('b')
+  assert.match((await until('ready', 'failed'))?.problem ?? '', /^Seeding from shop failed: .*truncated/)
+})

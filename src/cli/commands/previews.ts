@@ -60,7 +60,14 @@ async function list(cli: CliContext, flags: FlagsOf<typeof listCommand>): Promis
   for (const line of [...problems, ...settings.map(settingsText)]) cli.stderr.write(`${plain(line)}\n`)
 }
 
-function settingsText({ project, hosts, is_public: isPublic, max, expire_ms: expireMs, seed }: PreviewSettings) {
+function settingsText({
+  project,
+  hosts,
+  is_public: isPublic,
+  max,
+  expire_ms: expireMs,
+  seed,
+}: PreviewSettings): string {
   const parts = [
     `up to ${max}`,
     hosts.length === 0 ? 'without hosts' : `at ${hosts.join(' and ')} ${isPublic ? 'for everyone' : 'behind a login'}`,

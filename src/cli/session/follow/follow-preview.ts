@@ -1,11 +1,11 @@
-import type { Preview } from '../../../api/types.ts'
+import type { ApiResult, Preview } from '../../../api/types.ts'
 import { CliError, codeOf } from '../../../base/errors.ts'
 import type { CliContext } from '../../context.ts'
 import type { Session } from '../connect.ts'
 import { watchUntil } from './watch-until.ts'
 
 /** Lists the previews. @throws {CliError} P2P_DEPLOY_REFUSED if the coordinator predates them */
-export function requirePreviews(session: Session) {
+export function requirePreviews(session: Session): Promise<ApiResult<'GET /api/previews'>> {
   return session.call('GET /api/previews').catch((error: unknown) => {
     if (codeOf(error) !== 'P2P_HTTP_NOT_FOUND') throw error
     const message = 'The coordinator runs an earlier release, which does not support previews. Run p2p upgrade first'
@@ -25,13 +25,12 @@ export async function followPreview(
 ): Promise<Preview | 'gone' | 'interrupted'> {
   const interruption = cli.interruption()
   const { signal } = interruption
-  const own = ({ previews }: { previews: Preview[] }) => previews.find((preview) => preview.runs_as === runsAs)
   try {
     const last = await watchUntil(cli, session, 'GET /api/previews', {
       signal,
-      isEnough: (response) => [own(response)].every((preview) => !preview || isEnough(preview)),
+      isEnough: ({ previews }) => previews.every((preview) => preview.runs_as !== runsAs || isEnough(preview)),
     })
-    return own(last) ?? 'gone'
+    return last.previews.find((preview) => preview.runs_as === runsAs) ?? 'gone'
   } catch (error) {
     if (!signal.aborted) throw error
     cli.stderr.write('That continues in the background. Check progress: p2p previews\n')

@@ -1,7 +1,8 @@
-import { codeOf, DeployError, messageOf } from '../../../base/errors.ts'
+import { DeployError, messageOf } from '../../../base/errors.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { isServiceName } from '../../../base/service-name.ts'
 import type { Timer } from '../../../base/time.ts'
+import type { OperationTarget } from '../../contract/operation.ts'
 import {
   type Previews,
   type PreviewSettings,
@@ -248,11 +249,11 @@ export class StoredPreviews implements Previews {
 
   /** Starts whatever is due for the chosen previews. Each has one task at a time. */
   #advance(isChosen: (record: PreviewRecord) => boolean): void {
-    const { clock, log, reconciler } = this.#needs
+    const { log, reconciler } = this.#needs
     if (!this.#timer || this.#stopped.signal.aborted || !reconciler.hasHeardFromNodes()) return
     for (const record of this.#store.previews.all().filter(isChosen)) {
-      const { runsAs, seed, removal, expiresAtMs } = record
-      const isOver = removal !== undefined || expiresAtMs <= clock.wallMs()
+      const { runsAs, seed, removal } = record
+      const isOver = removal !== undefined || this.#hasExpired(record)
       if (this.#working.has(runsAs) || (!isOver && !(seed && this.#isDeployed(runsAs)))) continue
       this.#working.add(runsAs)
       void (seed && !isOver ? this.#seed(record, seed) : this.#continueRemoval(runsAs))
@@ -261,14 +262,18 @@ export class StoredPreviews implements Previews {
     }
   }
 
+  /** A preview that is being deployed is still wanted. */
+  #hasExpired({ runsAs, expiresAtMs }: PreviewRecord): boolean {
+    return expiresAtMs <= this.#needs.clock.wallMs() && !this.#needs.runner.workingOn(targetOf(runsAs))
+  }
+
   #isDeployed(project: string): boolean {
     const { records, runner } = this.#needs
     return records.get(project).deploy?.state === 'succeeded' && !runner.workingOn(targetOf(project))
   }
 
   async #continueRemoval(runsAs: string): Promise<void> {
-    const { clock, log } = this.#needs
-    await this.#change(runsAs, (record) => record.expiresAtMs <= clock.wallMs() && this.#beginRemoval(record, 'expiry'))
+    await this.#change(runsAs, (record) => this.#hasExpired(record) && this.#beginRemoval(record, 'expiry'))
     const { removal } = this.#store.previews.get(runsAs) ?? {}
     if (!removal) return
     const work = this.#removals.get(runsAs) ?? new PreviewRemoval(this.#needs, runsAs, removal)
@@ -277,7 +282,7 @@ export class StoredPreviews implements Previews {
     // A new preview may have taken the name.
     await this.#change(runsAs, (record) => record.removal === removal && this.#store.previews.delete(runsAs))
     this.#removals.delete(runsAs)
-    log.info('Preview removed', { project: runsAs, by: removal.by })
+    this.#needs.log.info('Preview removed', { project: runsAs, by: removal.by })
   }
 
   /** Restores the seed into a preview whose first deploy has succeeded, and migrates it with the preview's release commands. */
@@ -299,7 +304,7 @@ export class StoredPreviews implements Previews {
         if (result !== 'succeeded') throw refusal(`${service}: ${reason}`)
       }
     } catch (error) {
-      if (!(error instanceof DeployError) || codeOf(error) === 'P2P_DEPLOY_BUSY') throw error
+      if (!(error instanceof DeployError) || error.code === 'P2P_DEPLOY_BUSY') throw error
       failure = `Seeding from ${from} failed: ${error.message}. To try again, remove the preview and deploy it`
     }
     await save({ seed: undefined, problem: failure })
@@ -317,8 +322,8 @@ export class StoredPreviews implements Previews {
   }
 }
 
-function targetOf(project: string) {
-  return { scope: 'project', subject: project } as const
+function targetOf(project: string): OperationTarget {
+  return { scope: 'project', subject: project }
 }
 
 function refusal(message: string): DeployError {

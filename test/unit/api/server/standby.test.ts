@@ -10,7 +10,7 @@ function threeCoordinators(): MemberTable {
     .coordinator('c', { term: 2 })
 }
 
-test('a standby names the leader and redirects the dashboard to it', async () => {
+test('a standby names the leader and redirects the dashboard and the download of the CLI to it', async () => {
   await using node = await startStubNode({ membership: threeCoordinators() })
   const refusal = await node.ask('/api/secrets', { token: await node.tokenFor('admin') })
   assert.equal(refusal.json().code, 'P2P_HTTP_COORDINATOR_ONLY')
@@ -19,6 +19,11 @@ test('a standby names the leader and redirects the dashboard to it', async () =>
   const page = await node.ask('/dashboard/nodes?tab=1', { redirect: 'manual' })
   assert.equal(page.status, 302)
   assert.equal(page.headers.get('location'), 'https://c.test:8001/dashboard/nodes?tab=1')
+  const cli = await node.ask('/install/cli?architecture=x64', {
+    token: await node.tokenFor('admin'),
+    redirect: 'manual',
+  })
+  assert.equal(cli.headers.get('location'), 'https://c.test:8001/install/cli?architecture=x64')
 })
 
 test('without a leader, the error names the missing coordinators and the cause', async () => {

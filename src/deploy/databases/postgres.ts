@@ -24,7 +24,7 @@ const START = String.raw`start() {
  * A login acts as the database's owner, so its tables belong to both logins. The images trust connections from their own loopback address, so
  * signing in proves nothing there: the login's comment records which secrets it was given.
  */
-const ACCOUNTS = String.raw`mark() { cat "$files/admin" "$files/user" "$files/password" | cksum; }
+const ACCOUNTS = String.raw`mark() { cat "$files/admin" "$files/user" "$files/password" | sha256sum | cut -c 1-8; }
 change() {
   { cat <<'END'
 SET log_statement = none; SET log_min_duration_statement = -1; SET log_min_error_statement = panic;

@@ -5,12 +5,16 @@ const ADMIN = 'p2p'
 
 /**
  * The settings go through standard input, because every user of the machine can read arguments. With an append-only file, the server ignores
- * dump.rdb, but it accepts the same content as that file. An image's entry point changes to the server's user.
+ * dump.rdb, but it accepts the same content as that file. One that is no longer written is set aside, or it would later replace newer data.
+ * An image's entry point changes to the server's user.
  */
 const START = String.raw`start() {
   set -e
   cd "$P2P_DATABASE_DIRECTORY"
-  case " $* " in *' appendonly no '*) ;; *) [ ! -f dump.rdb ] || [ -n "$(find . -maxdepth 2 -name '*.aof')" ] || cp dump.rdb appendonly.aof;; esac
+  case " $* " in
+    *' appendonly no '*) for log in appendonly.aof appendonlydir; do [ ! -e $log ] || { rm -rf $log.unused; mv $log $log.unused; }; done;;
+    *) [ ! -f dump.rdb ] || [ -f appendonly.aof ] || [ -f appendonlydir/appendonly.aof.manifest ] || cp dump.rdb appendonly.aof;;
+  esac
   exec $entry $kind-server - <<END
 $bind
 port $port

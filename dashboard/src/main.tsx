@@ -3,7 +3,7 @@ import './mantine.css'
 import { QueryClient, QueryClientProvider } from '@tanstack/react-query'
 import { RouterProvider } from '@tanstack/react-router'
 import { createRoot } from 'react-dom/client'
-import { isRejected } from './api/polling.ts'
+import { isRejected, retryAfterFailure } from './api/polling.ts'
 import { SessionGate } from './components/sign-in/session-gate.tsx'
 import { router } from './router.tsx'
 import './styles/scales.css'
@@ -33,6 +33,7 @@ const queries = new QueryClient({
     queries: {
       networkMode: 'always',
       retry: (failures, error) => failures < 2 && !isRejected(error),
+      refetchInterval: retryAfterFailure,
       refetchOnWindowFocus: false,
       staleTime: 2_000,
     },

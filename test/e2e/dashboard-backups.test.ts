@@ -85,10 +85,10 @@ test('the dashboard operates a project, and backs up and restores its volume', {
   await page.getByRole('row', { name: /^3 \(running\) Rollback to 1/ }).waitFor()
   assert.equal(await inside('echo "${RELEASE:-first}"'), 'first\n')
 
-  await page.getByRole('row', { name: /^shop-web .*[KM]i?B$/ }).waitFor()
+  await page.getByRole('row', { name: /^shop-web .* w1 1.0.0 .*[KM]i?B$/ }).waitFor()
   await inside('echo third >"$UPLOADS/note"')
   await page.getByRole('button', { name: 'Restore…' }).click()
-  await dialog.getByText('shop_volumes goes back to backup').waitFor()
+  await dialog.getByText(/The changes of the last .* are lost in shop_volumes/).waitFor()
   await dialog.getByRole('button', { name: 'Replace the data' }).click()
   await page.getByRole('status').getByText('Restore succeeded').waitFor()
   assert.equal(await inside('cat "$UPLOADS/note"'), 'first\n')

@@ -109,6 +109,9 @@ async function credentialField(page: Page) {
   return page.getByLabel('Operator credential', { exact: true })
 }
 
+/** Playwright's own `waitForFunction` needs `eval`, which the Content Security Policy forbids. */
+const waitUntil = (page: Page, expression: string) => eventually(() => page.evaluate(expression), Boolean)
+
 function isAsWideAsTheScreen(page: Page): Promise<boolean> {
   return page.evaluate('document.documentElement.scrollWidth <= window.innerWidth')
 }
@@ -899,7 +902,7 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
   await t.test('groups services by project, and warns that its next deploy undoes a manual change', async (t) => {
     const own = await startDashboardStub(t, { isCalm: true, hasProject: true })
     const { page, complaints } = await enter(t, browser, own, '', { viewport: { width: 1120, height: 800 } })
-    const group = page.getByRole('rowgroup').filter({ hasText: 'Project tickets' })
+    const group = page.getByRole('rowgroup').filter({ hasText: 'tickets-confirmation-mailer' })
     const members = ['tickets', 'tickets-confirmation-mailer', 'tickets-db', 'tickets-web']
     const name = group.getByRole('link', { name: 'tickets-confirmation-mailer' })
     const [whole, cell] = [await name.boundingBox(), await name.locator('..').boundingBox()]
@@ -914,8 +917,9 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
 
     await page.setViewportSize(SCREENS.phone)
     await group.getByRole('link', { name: 'tickets', exact: true }).click()
-    await page.getByText('3f0a9c1', { exact: true }).waitFor()
-    await page.getByRole('row', { name: /^tickets-web failed The release command exited/ }).waitFor()
+    await page.getByRole('definition').getByText('11c4e7b', { exact: true }).waitFor()
+    await page.getByRole('row', { name: /^12 .* tickets-web: The release command exited.* failed$/ }).waitFor()
+    await page.getByRole('row', { name: /^tickets-db postgres:17 on worker-berlin-1/ }).waitFor()
     await page.getByRole('row', { name: /^tickets-db backed up 5 h/ }).waitFor()
     assert.ok(await isAsWideAsTheScreen(page))
     assert.deepEqual(await violationsOf(page), [])
@@ -938,6 +942,91 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     await page.getByRole('alert').filter({ hasText: 'tickets-web belongs to the project tickets' }).waitFor()
     assert.deepEqual(own.acts, [])
     assert.deepEqual(complaints, [])
+  })
+
+  await t.test('leads with projects, and shows the logs, rollback and restore of one', async (t) => {
+    const own = await startDashboardStub(t, { isCalm: true, hasProject: true })
+    const { page, complaints } = await enter(t, browser, own)
+    const row = page.getByRole('row', { name: /^tickets last deploy failed harbour.example revision 11/ })
+    await row.waitFor()
+    assert.equal(await page.getByRole('heading', { level: 2 }).first().innerText(), 'Projects')
+    await row.getByRole('link', { name: 'tickets' }).click()
+    await page.getByText('Revision 12 failed').waitFor()
+    await page.getByRole('row', { name: /^tickets-db 1 of 1 worker-berlin-1 postgres:17/ }).waitFor()
+    const logs = page.getByRole('region', { name: 'Log lines' })
+    for (const text of ['checkpoint complete', 'POST /orders']) await logs.getByText(text).waitFor()
+    assert.equal(await logs.locator('.log-row').count(), 3)
+    assert.deepEqual(await violationsOf(page), [])
+    await page.getByLabel('Service whose logs are shown').selectOption('tickets-web')
+    await logs.getByText('checkpoint complete').waitFor({ state: 'detached' })
+
+    const dialog = page.getByRole('dialog')
+    await page.getByRole('button', { name: 'Roll back to 10…' }).click()
+    await dialog.getByRole('row', { name: /^Commit 11c4e7b Round prices.* 10c4e7b Send tickets/ }).waitFor()
+    await dialog.getByRole('row', { name: 'env.CURRENCY EUR CHF' }).waitFor()
+    assert.doesNotMatch(await dialog.innerText(), /9f8e7d6c5b4a/)
+    await dialog.getByRole('button', { name: 'Cancel' }).click()
+
+    await page.getByRole('button', { name: 'Restore…' }).first().click()
+    await dialog.getByText('The changes of the last 2 d are lost').waitFor()
+    await dialog.getByText('was not backed up together').waitFor()
+    assert.equal(await dialog.getByText('IDs of their own').isVisible(), false)
+    await dialog.getByLabel('Restore into').selectOption('tickets-staging')
+    await dialog.getByText('All data in tickets-staging-db').waitFor()
+    assert.deepEqual(await violationsOf(page), [])
+    await dialog.getByRole('button', { name: 'Replace the data' }).click()
+    await heading(page, 'Project tickets-staging').waitFor()
+    const request = { name: 'tickets', id: '5b1d0c05', into: 'tickets-staging', backups: { 'tickets-db': '5b1d0c05' } }
+    assert.deepEqual(own.acts, [`POST /api/restores ${JSON.stringify(request)}`])
+    assert.deepEqual(complaints, [])
+  })
+
+  await t.test('wraps log lines on a phone, and follows the newest', async (t) => {
+    const lines = stubLines(300).map((line) => ({ ...line, message: `${line.message.repeat(3)} end ${line.seq}` }))
+    const own = await startDashboardStub(t, { lines })
+    const { page, complaints } = await enter(t, browser, own, '/logs', { viewport: SCREENS.phone })
+    // The rows follow each other without overlapping, hold all their text, and the newest ends at the bottom.
+    await waitUntil(
+      page,
+      `(() => {
+      const rows = [...document.querySelectorAll('.log-row')]
+      const boxes = rows.map((row) => row.getBoundingClientRect())
+      return rows.at(-1)?.textContent.includes('end 300') &&
+        Math.abs(boxes.at(-1).bottom - document.querySelector('.log').getBoundingClientRect().bottom) < 2 &&
+        boxes.every((box, index) => box.height > 40 && (index === 0 || Math.abs(box.top - boxes[index - 1].bottom) < 1)) &&
+        rows.every((row) => row.scrollWidth <= row.clientWidth)
+    })()`,
+    )
+    await page.goto(`${own.url}/dashboard/logs?at=${lines[150]?.timestamp}`)
+    await waitUntil(
+      page,
+      `(() => {
+      const box = document.querySelector('.log-row[data-at=true]')?.getBoundingClientRect()
+      return box && document.elementFromPoint(box.x + 30, box.y + 5)?.closest('.log-row')?.textContent.includes('end 151')
+    })()`,
+    )
+    assert.deepEqual(complaints, [])
+  })
+
+  await t.test('never shows a refused request as an empty list, and recovers without a reload', async (t) => {
+    const own = await startDashboardStub(t, { isCalm: true, hasProject: true })
+    const { page } = await enter(t, browser, own)
+    await heading(page, 'All systems operational').waitFor()
+    const refused = /\/api\/(logs|projects\/tickets\/revisions|backups)\b/
+    const json = { code: 'P2P_RPC_RATE_LIMITED', detail: 'Too many requests from person:ada' }
+    await page.route(refused, (route) => route.fulfill({ status: 429, json }))
+    await page.getByRole('link', { name: 'tickets', exact: true }).first().click()
+    const empty = page.getByText(/No (logs|revisions) yet/)
+    await heading(page, 'Project tickets').waitFor()
+    assert.equal(await empty.count(), 0)
+    await page.getByRole('region', { name: 'Recent logs' }).getByRole('alert').getByText(json.detail).waitFor()
+    const banner = page.getByText('Part of this page is missing or out of date')
+    await banner.waitFor()
+    assert.equal(await empty.count(), 0)
+    await page.unroute(refused)
+    await page.getByText('POST /orders').waitFor()
+    await page.getByText('Revision 12 failed').waitFor()
+    await banner.waitFor({ state: 'detached' })
   })
 
   await t.test('restores a backup after saying what is lost, and follows the restore to its end', async (t) => {
@@ -1164,7 +1253,7 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     assert.equal(await page.getByLabel('Level').inputValue(), 'ERROR')
     // Clicking the link of the current page clears its filters.
     await navLink(page, 'Logs').click()
-    await page.waitForFunction("document.querySelector('[aria-label=Level]').value === ''")
+    await waitUntil(page, "document.querySelector('[aria-label=Level]').value === ''")
     // Go from the live tail to a point in time, and back.
     await page.getByLabel('Time').fill('yesterday 22:00')
     await page.keyboard.press('Enter')

@@ -12,3 +12,10 @@ export function isRejected(error: unknown): boolean {
 export function pollEvery(ms: number): (query: { state: { error: Error | null } }) => number | false {
   return ({ state }) => (isRejected(state.error) ? false : ms)
 }
+
+const RETRY_EVERY_MS = 5_000
+
+/** The `refetchInterval` of a query that is not polled. It is repeated until it succeeds or is rejected permanently. */
+export function retryAfterFailure({ state: { error } }: { state: { error: Error | null } }): number | false {
+  return error !== null && !isRejected(error) && RETRY_EVERY_MS
+}

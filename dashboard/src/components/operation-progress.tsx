@@ -7,6 +7,7 @@ import { useLatestOperation } from '../live/use-operations.ts'
 import { ConfirmButton } from './confirm-button.tsx'
 import { type Column, DataTable } from './data-table.tsx'
 import { RolloutProgress } from './deploy/rollout.tsx'
+import { formatCount } from './format.ts'
 import { Section } from './section.tsx'
 import { State, toneOf } from './state.tsx'
 import { Ago, useNow } from './time.tsx'
@@ -80,13 +81,16 @@ export function LatestOperation({ scope, subject, service }: Pick<Operation, 'sc
         {message !== undefined && (
           <p className={state === 'failed' && !isCancelled ? 'bad wrap' : 'wrap'}>{escapeInvisible(message)}</p>
         )}
-        <DataTable
-          label="Steps of the operation"
-          rows={steps.map((step, index) => ({ ...step, index }))}
-          keyOf={({ index }) => String(index)}
-          columns={STEPS}
-          empty={null}
-        />
+        <details open={state === 'running' || (state === 'failed' && operation.revision === undefined)}>
+          <summary>{formatCount(steps.length, 'step')}</summary>
+          <DataTable
+            label="Steps of the operation"
+            rows={steps.map((step, index) => ({ ...step, index }))}
+            keyOf={({ index }) => String(index)}
+            columns={STEPS}
+            empty={null}
+          />
+        </details>
         {steps.map(
           ({ title, state: own, log }) =>
             log && own !== 'succeeded' && <BuildLines key={title} log={log} linesMax={BUILD_LINES_MAX} />,

@@ -34,12 +34,16 @@ export function Users() {
       />
       {invited?.invitation && <InvitationLink invited={invited} />}
       {invited?.token !== undefined && <ServiceAccountToken name={invited.user.name} token={invited.token} />}
-      {users.error && <ErrorMessage>{messageOf(users.error)}</ErrorMessage>}
+      {users.error && rows.length > 0 && <ErrorMessage>{messageOf(users.error)}</ErrorMessage>}
       <DataTable
         label="Users"
         rows={rows}
         keyOf={({ name }) => name}
-        empty={<Empty title="No users yet">Start by inviting yourself as an admin.</Empty>}
+        empty={
+          <Empty title="No users yet" query={users}>
+            Start by inviting yourself as an admin.
+          </Empty>
+        }
         columns={[
           {
             title: 'Name',

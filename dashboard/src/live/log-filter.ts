@@ -9,7 +9,7 @@ export interface LogFilter {
   level: LogLevel | ''
   /** Substring of the logger name. */
   logger: string
-  /** Exact service name. */
+  /** Exact service name, or several separated by commas. */
   service: string
   /** Matches the requests to this host and other lines about it. */
   host: string
@@ -40,13 +40,14 @@ export function matcherOf({
 }: LogFilter): (line: LogLine) => boolean {
   const minLevel = level === '' ? 0 : LOG_LEVELS.indexOf(level)
   const loggerPart = logger.toLowerCase()
+  const loggers = service.split(',').map((name) => `Service.${name}.`)
   const prefixes = wordsOf(search).map((word) => new RegExp(`(?<![\\p{L}\\p{N}])${word}`, 'u'))
   return (line) => {
     if (nodeId !== '' && line.node_id !== nodeId) return false
     if (traceId !== '' && line.trace_id !== traceId) return false
     if (LOG_LEVELS.indexOf(line.level) < minLevel) return false
     if (loggerPart !== '' && !line.logger_name.toLowerCase().includes(loggerPart)) return false
-    if (service !== '' && !`${line.logger_name}.`.startsWith(`Service.${service}.`)) return false
+    if (service !== '' && !loggers.some((each) => `${line.logger_name}.`.startsWith(each))) return false
     if (host !== '' && line.fields?.['host'] !== host) return false
     if (prefixes.length === 0) return true
     const text = plain(`${line.message} ${line.fields ? JSON.stringify(line.fields) : ''}`)

@@ -45,6 +45,12 @@ function summaryOf({ deployment, wanted, running, healthy }: DeploymentStatus): 
   return { name: deployment.service, wanted, running, healthy, versions: [deployment.version], nodes: [] }
 }
 
+/** Returns the nodes that have an instance of a service, or its data. */
+export function nodesOf({ nodes, status }: ShownService): string[] {
+  const running = status?.instances.map(({ node_id: nodeId }) => nodeId) ?? nodes
+  return [...new Set([...running, ...(status?.data?.node_ids ?? [])])].sort()
+}
+
 /** Whether the service needs attention. */
 export function isUnhealthy({ tone, trouble, isBuiltIn }: ShownService): boolean {
   // Built-in services lose instances whenever a node is down. That is reported as a problem of the node, not of the service.

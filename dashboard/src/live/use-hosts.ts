@@ -8,11 +8,11 @@ import type { Tone } from '../components/state.tsx'
 const EVERY_MS = 4_000
 
 /** Polls the hosts that gateways route to services. */
-export function useHosts() {
+export function useHosts(everyMs = EVERY_MS) {
   return useQuery({
     queryKey: ['hosts'],
     queryFn: async ({ signal }) => (await call('GET /api/hosts', { signal })).hosts,
-    refetchInterval: pollEvery(EVERY_MS),
+    refetchInterval: pollEvery(everyMs),
   })
 }
 

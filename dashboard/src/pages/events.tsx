@@ -3,7 +3,7 @@ import { keepPreviousData, useInfiniteQuery, useQuery } from '@tanstack/react-qu
 import { getRouteApi } from '@tanstack/react-router'
 import type { ApiQuery, TimelineEvent } from '../../../src/api/types.ts'
 import { pollEvery, isRejected } from '../api/polling.ts'
-import { call, messageOf } from '../api/http.ts'
+import { call } from '../api/http.ts'
 import { hasRole } from '../api/session.ts'
 import { AlertsPanel } from '../components/alerts/alerts.tsx'
 import { PageHeader } from '../components/page-header.tsx'
@@ -120,12 +120,10 @@ function Timeline() {
       ) : (
         <section className="section" aria-label="Timeline">
           {rows.length === 0 ? (
-            <Empty title={emptyTitle(events.error, isFiltered)}>
-              {events.error
-                ? messageOf(events.error)
-                : isFiltered
-                  ? 'Try a different type, node or service.'
-                  : 'Deployments, node changes, health changes, certificate events and alerts appear here.'}
+            <Empty title={isFiltered ? 'No matching events' : 'No events yet'} query={events}>
+              {isFiltered
+                ? 'Try a different type, node or service.'
+                : 'Deployments, node changes, health changes, certificate events and alerts appear here.'}
             </Empty>
           ) : (
             <TimelineRows events={rows} />
@@ -149,11 +147,6 @@ function isChosen(event: TimelineEvent, { kind, node, service }: Chosen): boolea
     (node === '' || event.node_id === node) &&
     (service === '' || event.service === service)
   )
-}
-
-function emptyTitle(error: unknown, isFiltered: boolean): string {
-  if (error) return 'Timeline unavailable on this node'
-  return isFiltered ? 'No matching events' : 'No events yet'
 }
 
 function queryOf({ kind, node, service }: Chosen, cursor: string | null): ApiQuery<'GET /api/events'> {
@@ -192,8 +185,8 @@ function Audit() {
       rows={audit.data ?? []}
       keyOf={({ node_id: node, seq, time }) => `${node} ${seq} ${time}`}
       empty={
-        <Empty title="No audit records yet">
-          {audit.error ? messageOf(audit.error) : 'Actions by operators and admins are recorded here before they run.'}
+        <Empty title="No audit records yet" query={audit}>
+          Actions by operators and admins are recorded here before they run.
         </Empty>
       }
       columns={[

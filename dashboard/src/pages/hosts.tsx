@@ -32,13 +32,13 @@ export function HostsPage() {
           since: <span className="bad">{down} down</span>,
         })}
         lead={
-          chosen === undefined
+          chosen === undefined || error
             ? 'Hostnames that gateways route to your services.'
             : `Host ${escapeInvisible(chosen)} no longer exists.`
         }
         action={<HostButton />}
       >
-        {error && <ErrorMessage>{messageOf(error)}</ErrorMessage>}
+        {error && hosts.length > 0 && <ErrorMessage>{messageOf(error)}</ErrorMessage>}
       </PageHeader>
       <div className="page">
         <DataTable
@@ -47,7 +47,7 @@ export function HostsPage() {
           keyOf={({ host }) => host}
           columns={COLUMNS}
           empty={
-            <Empty title="No hosts yet">
+            <Empty title="No hosts yet" query={{ isPending, error }}>
               Add one here, or when you deploy: <code>p2p deploy ./shop --host shop.example</code>
             </Empty>
           }

@@ -10,6 +10,7 @@ import { NewDeployButton } from '../components/deploy/new-deploy-button.tsx'
 import { LastDay, LastHour } from '../components/graphs/overview-lanes.tsx'
 import { usePending } from '../components/nodes/pending.tsx'
 import { BY_PROJECT } from '../components/projects/project-link.tsx'
+import { ProjectTable } from '../components/projects/project-table.tsx'
 import { Section } from '../components/section.tsx'
 import { callsColumn, FAILED, LATENCY, RUNNING, SERVICE_NAME, VERSION } from '../components/services/service-table.tsx'
 import { Mark, toneOf } from '../components/state.tsx'
@@ -21,13 +22,14 @@ import { isQuiet, type Problem, problemOfNode } from '../live/problems.ts'
 import { useAlerts } from '../live/use-alerts.ts'
 import { useDeployments } from '../live/use-deployments.ts'
 import { useCluster } from '../live/use-live.ts'
+import { useProjects } from '../live/use-projects.ts'
 import { useServices } from '../live/use-services.ts'
 import { useProblems } from '../live/use-problems.ts'
 
-/** Maximum number of rows per table. The Services and Nodes pages have the full lists. */
+/** Maximum number of rows per table. The Projects, Services and Nodes pages have the full lists. */
 const ROWS_MAX = 12
 
-/** Overview page: the most important status as a headline, then a summary of the cluster. */
+/** Overview page: the most important status as a headline, then the projects and a summary of the cluster. */
 export function OverviewPage() {
   const view = useCluster((view) => view)
   const troubles = useProblems()
@@ -41,6 +43,12 @@ export function OverviewPage() {
   const first = urgent[0] ?? troubles[0]
   const userServices = services.filter((service) => !service.isBuiltIn || isUnhealthy(service))
   const isBusy = deployments.some(({ rollout }) => rollout?.state === 'running')
+  const timeline =
+    troubles.length + recovered.length + pending.length > 0 || isBusy ? (
+      <LastHour troubles={troubles} recovered={recovered} pending={pending} services={services} />
+    ) : (
+      <LastDay services={services} nodes={members} />
+    )
   return (
     <>
       {first ? (
@@ -60,11 +68,9 @@ export function OverviewPage() {
         <HealthyHeader services={services} nodes={members.length} />
       )}
       <div className="page">
-        {troubles.length + recovered.length + pending.length > 0 || isBusy ? (
-          <LastHour troubles={troubles} recovered={recovered} pending={pending} services={services} />
-        ) : (
-          <LastDay services={services} nodes={members} />
-        )}
+        {urgent.length > 0 && timeline}
+        <Projects />
+        {urgent.length === 0 && timeline}
         <div className="split">
           <Section
             title="Services"
@@ -111,6 +117,24 @@ export function OverviewPage() {
         <Calls calls={view.calls} nodes={members.map(({ node_id }) => node_id)} />
       </div>
     </>
+  )
+}
+
+/** Renders nothing in a cluster without projects. */
+function Projects() {
+  const projects = useProjects().data ?? []
+  if (projects.length === 0) return null
+  return (
+    <Section
+      title="Projects"
+      actions={
+        <Link className="link" to="/projects">
+          View all {projects.length}
+        </Link>
+      }
+    >
+      <ProjectTable projects={projects} rowsMax={ROWS_MAX} />
+    </Section>
   )
 }
 

@@ -1,37 +1,31 @@
 import { NativeSelect } from '@mantine/core'
-import { getRouteApi, Link } from '@tanstack/react-router'
-import { useState } from 'react'
+import { getRouteApi } from '@tanstack/react-router'
+import { type ReactNode, useState } from 'react'
 import type { Project } from '../../../src/api/types.ts'
-import { commitText } from '../../../src/deploy/contract/source.ts'
 import { messageOf } from '../api/http.ts'
 import { hasRole } from '../api/session.ts'
 import { BackupSummary } from '../components/backups/backup-summary.tsx'
-import { type Column, DataTable } from '../components/data-table.tsx'
-import { RolloutState } from '../components/deploy/rollout.tsx'
-import { Empty, ErrorMessage } from '../components/empty.tsx'
-import { formatCount } from '../components/format.ts'
+import { HostLinks } from '../components/hosts/host-links.tsx'
 import { PageLoading } from '../components/loading.tsx'
 import { ShortLog } from '../components/logs/short-log.tsx'
 import { LatestOperation } from '../components/operation-progress.tsx'
 import { PageHeader } from '../components/page-header.tsx'
+import { Commit } from '../components/projects/commit.tsx'
 import { ProjectActions } from '../components/projects/project-actions.tsx'
 import { ProjectLink } from '../components/projects/project-link.tsx'
+import { ProjectServices } from '../components/projects/project-services.tsx'
 import { RestorePoints } from '../components/projects/restore-points.tsx'
-import { Revisions } from '../components/projects/revisions.tsx'
-import { USAGE_COLUMNS } from '../components/projects/usage-columns.tsx'
-import { Facts, Section } from '../components/section.tsx'
-import { RUNNING, SERVICE_NAME, VERSION } from '../components/services/service-table.tsx'
-import { Ago } from '../components/time.tsx'
-import { actorName, escapeInvisible } from '../components/visible-text.ts'
-import { isUnhealthy } from '../live/shown-service.ts'
+import { LatestFailure, Revisions } from '../components/projects/revisions.tsx'
+import { Facts } from '../components/section.tsx'
+import { escapeInvisible } from '../components/visible-text.ts'
+import { environmentsOf, projectState } from '../live/project-state.ts'
+import { useHosts } from '../live/use-hosts.ts'
 import { useCluster, useLive } from '../live/use-live.ts'
 import { useProjects } from '../live/use-projects.ts'
 import { useServices } from '../live/use-services.ts'
 
 const route = getRouteApi('/projects/$project')
 const PROJECTS = { to: '/projects', text: 'Projects' } as const
-
-type Deploy = NonNullable<Project['deploy']>
 
 /** A project's source, hosts and volumes, its services, operations, logs, revisions and backups. */
 export function ProjectPage() {
@@ -52,42 +46,28 @@ export function ProjectPage() {
     )
   }
   const services = all.filter((service) => project.services.includes(service.name))
-  const unhealthy = services.filter(isUnhealthy)
-  const count = formatCount(project.services.length, 'service')
-  const tone = unhealthy.some((service) => service.tone === 'bad') ? 'bad' : 'warn'
-  const failed = project.deploy?.state === 'failed' && project.deploy.cancelled_by === undefined && project.deploy
+  const { tone, word } = projectState(project, all)
   return (
     <>
       <PageHeader
         title={`Project ${escapeInvisible(name)}`}
         crumb={PROJECTS}
+        tone={tone}
+        since={word}
         actions={
           hasRole(session.me, 'operator') && project.services.length > 0 ? (
-            <ProjectActions key={name} project={project} />
+            <ProjectActions key={name} project={project} services={services} />
           ) : undefined
         }
-        {...(unhealthy.length > 0
-          ? { tone, since: `${unhealthy.length} of ${count} unhealthy` }
-          : failed
-            ? { tone, since: 'last deploy failed' }
-            : { since: count })}
-      />
-      <div className="page">
-        <Summary project={project} environments={environmentsOf(project, data ?? [])} />
+      >
+        <LatestFailure project={project} />
+      </PageHeader>
+      <div className="page" key={name}>
+        <Summary project={project} environments={environmentsOf(name, data ?? [])} />
         <LatestOperation scope="project" subject={name} />
-        <Section title="Services">
-          <DataTable
-            label="Services"
-            className="table-aligned"
-            rows={services}
-            keyOf={(service) => service.name}
-            columns={[SERVICE_NAME, RUNNING, VERSION, ...USAGE_COLUMNS]}
-            empty={<Empty title="No services">Its volumes and secrets are kept for the next deploy.</Empty>}
-          />
-        </Section>
-        {failed && <FailedDeploy deploy={failed} />}
-        <ProjectLog key={name} services={project.services} />
-        <Revisions project={name} />
+        <ProjectServices services={services} />
+        <ProjectLog services={project.services} />
+        <Revisions project={project} />
         <BackupSummary of={({ project: owner }) => owner === name} />
         <RestorePoints project={name} />
       </div>
@@ -95,27 +75,16 @@ export function ProjectPage() {
   )
 }
 
-/** An environment is a project of its own. It comes from the same file, and its name extends that of the main one. */
-function environmentsOf(project: Project, all: readonly Project[]): string[] {
-  const placeOf = ({ source, file }: Project): string => [source?.remote, source?.path, file].join('/')
-  const names = all.flatMap((other) => (placeOf(other) === placeOf(project) ? other.name : []))
-  const isOf = (main: string, name: string): boolean => name === main || name.startsWith(`${main}-`)
-  const [main = project.name] = names.filter((name) => isOf(name, project.name)).sort()
-  return names.filter((name) => name !== project.name && isOf(main, name))
-}
-
 function ProjectLog({ services }: { services: string[] }) {
   const [chosen, setChosen] = useState('')
-  // The last service depends on the others, so it is usually the application.
-  const service = services.includes(chosen) ? chosen : services.at(-1)
-  if (service === undefined) return null
+  const service = services.includes(chosen) ? chosen : ''
+  if (services.length === 0) return null
   return (
-    <ShortLog of={{ service }}>
+    <ShortLog of={{ service: service || services.join(',') }}>
       <NativeSelect
         aria-label="Service whose logs are shown"
-        size="xs"
         value={service}
-        data={services}
+        data={[{ value: '', label: 'All services' }, ...services]}
         onChange={(event) => setChosen(event.currentTarget.value)}
       />
     </ShortLog>
@@ -124,57 +93,18 @@ function ProjectLog({ services }: { services: string[] }) {
 
 function Summary({ project, environments }: { project: Project; environments: string[] }) {
   const { file, source, hosts, volumes } = project
-  const others = environments.map((name) => <ProjectLink key={name} project={name} />)
+  const routed = useHosts().data?.filter(({ host }) => hosts.includes(host)) ?? []
   const place = [source?.remote, source?.path, file].filter((part) => part !== undefined).join('/')
-  const links = hosts.map((host) => (
-    <Link key={host} className="link" to="/hosts" search={{ host }}>
-      {escapeInvisible(host)}
-    </Link>
-  ))
-  return (
-    <Facts
-      facts={[
-        ['File', escapeInvisible(place) || 'unknown'],
-        ['Commit', <span title={source?.commit}>{commitText(source) ?? 'unknown'}</span>],
-        ['Hosts', hosts.length > 0 ? <span className="addresses">{links}</span> : 'none'],
-        ['Volumes', escapeInvisible(volumes.join(', ')) || 'none'],
-        ['Other environments', others.length > 0 ? <span className="addresses">{others}</span> : 'none'],
-      ]}
-    />
-  )
-}
-
-const STEPS: Column<Deploy['steps'][number]>[] = [
-  { title: 'Service', cell: ({ service }) => <span className="name">{escapeInvisible(service)}</span> },
-  { title: 'Status', cell: ({ state }) => <RolloutState state={state} /> },
-  {
-    title: 'Generation',
-    kind: 'wide',
-    cell: ({ from, generation }) => (generation === undefined ? '–' : `${from ?? 'new'} → ${generation}`),
-  },
-  { title: 'Reason', kind: 'fits', cell: ({ reason, rollout }) => escapeInvisible(reason ?? rollout?.reason ?? '') },
-]
-
-function FailedDeploy({ deploy: { number, state, reason, by, at_ms: atMs, steps } }: { deploy: Deploy }) {
-  return (
-    <Section title="Last deploy">
-      <div className="form">
-        <p className="addresses">
-          <RolloutState state={state} />
-          <span className="muted">
-            Deploy {number}, started <Ago at={atMs} /> by {actorName(by)}
-          </span>
-        </p>
-        {reason !== undefined && <ErrorMessage>{escapeInvisible(reason)}</ErrorMessage>}
-        <DataTable
-          label="Steps"
-          className="table-aligned"
-          rows={steps}
-          keyOf={({ service }) => service}
-          columns={STEPS}
-          empty={<p className="muted">No service had to change.</p>}
-        />
-      </div>
-    </Section>
-  )
+  const list = (items: ReactNode) => <span className="addresses">{items}</span>
+  const facts: [string, ReactNode][] = [
+    ['Hosts', routed.length > 0 ? list(<HostLinks hosts={routed} />) : escapeInvisible(hosts.join(', '))],
+    ['Commit', source?.commit && <Commit source={source} />],
+    ['File', escapeInvisible(place)],
+    ['Volumes', escapeInvisible(volumes.join(', '))],
+    [
+      'Environments',
+      environments.length > 0 && list(environments.map((name) => <ProjectLink key={name} project={name} />)),
+    ],
+  ]
+  return <Facts facts={facts.filter(([, value]) => Boolean(value))} />
 }

@@ -2,7 +2,7 @@ import { versionText } from '../../../src/deploy/contract/deployment.ts'
 import { useQuery } from '@tanstack/react-query'
 import { getRouteApi, Link } from '@tanstack/react-router'
 import type { DeploymentStatus, Rollout, ServicePoint, ServiceUsagePoint } from '../../../src/api/types.ts'
-import { ApiError, call } from '../api/http.ts'
+import { ApiError, call, messageOf } from '../api/http.ts'
 import { BackupSummary } from '../components/backups/backup-summary.tsx'
 import { ServiceBackups } from '../components/backups/service-backups.tsx'
 import { PageHeader } from '../components/page-header.tsx'
@@ -60,9 +60,9 @@ export function ServicePage() {
     return (
       <>
         <PageHeader
-          title={`Service ${escapeInvisible(name)} not found`}
+          title={`Service ${escapeInvisible(name)} ${deployment.error ? 'is unavailable' : 'not found'}`}
           crumb={SERVICES}
-          lead="It may have been removed or renamed."
+          lead={deployment.error ? messageOf(deployment.error) : 'It may have been removed or renamed.'}
         />
         <div className="page">
           <Link className="link" to="/services">
@@ -78,7 +78,7 @@ export function ServicePage() {
   const isShownInHeader = shown?.trouble?.cause === 'deploy'
   return (
     <>
-      <Head name={name} shown={shown} status={status} />
+      <Head name={name} shown={shown} status={status} isLocal={deployment.data === null} />
       <nav className="tabs" aria-label="Service tabs">
         {TABS.filter(({ value }) => value === undefined || hasTab[value]).map(({ value, text }) => (
           <Link
@@ -150,10 +150,13 @@ function Head({
   name,
   shown,
   status,
+  isLocal,
 }: {
   name: string
   shown: ShownService | undefined
   status: DeploymentStatus | undefined
+  /** Whether it is known to have no deployment. */
+  isLocal: boolean
 }) {
   const { trouble } = shown ?? {}
   const deployment = status?.deployment
@@ -200,9 +203,9 @@ function Head({
           (shown?.word ?? 'not running')
         )
       }
-      {...(status === undefined
-        ? { lead: 'This service runs as part of its nodes and was not installed with p2p deploy.' }
-        : leadOf(status))}
+      {...(status
+        ? leadOf(status)
+        : isLocal && { lead: 'This service runs as part of its nodes and was not installed with p2p deploy.' })}
       actions={
         <>
           {status && (isStopped ? <StartButton service={name} appearance="main" /> : <RestartButton status={status} />)}
@@ -234,7 +237,8 @@ function Now({
   shown: ShownService | undefined
   status: DeploymentStatus | undefined
 }) {
-  const history = useHistory(name, status !== undefined).data ?? []
+  const query = useHistory(name, status !== undefined)
+  const history = query.data ?? []
   const rollback = useRollbackPreview(name, '', status !== undefined).data
   return (
     <>
@@ -246,7 +250,7 @@ function Now({
         <div className="split">
           <Section title="Last change">
             {history.length === 0 ? (
-              <Empty title="No changes yet" />
+              <Empty title="No changes yet" query={query} />
             ) : (
               <VersionTable history={history} generation={status.deployment.generation} preview={rollback} />
             )}
@@ -261,7 +265,7 @@ function Now({
           text: versionText(entry.deployment.version),
         }))}
       />
-      {status && <VersionHistory service={name} history={history} status={status} />}
+      {status && history.length > 0 && <VersionHistory service={name} history={history} status={status} />}
       <Methods service={name} />
     </>
   )

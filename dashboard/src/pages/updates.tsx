@@ -31,7 +31,7 @@ export function UpdatesPage() {
   return (
     <>
       <PageHeader title="Updates" action={<NewDeployButton />}>
-        {deployments.error && <ErrorMessage>{messageOf(deployments.error)}</ErrorMessage>}
+        {deployments.error && rows.length > 0 && <ErrorMessage>{messageOf(deployments.error)}</ErrorMessage>}
       </PageHeader>
       <div className="page">
         {(running.length > 0 || isUpgrading) && (
@@ -49,7 +49,7 @@ export function UpdatesPage() {
             )}
           </Section>
         )}
-        <Deployments rows={rows} />
+        <Deployments />
         <ReleaseStatus upgrade={upgrade.data ?? undefined} />
         <Bundles deployments={rows} />
       </div>
@@ -70,7 +70,9 @@ function useUpgrade() {
   })
 }
 
-function Deployments({ rows }: { rows: DeploymentStatus[] }) {
+function Deployments() {
+  const query = useDeployments()
+  const rows = query.data ?? []
   return (
     <Section title="Deployed services" note={`${rows.length}`}>
       <DataTable
@@ -78,7 +80,7 @@ function Deployments({ rows }: { rows: DeploymentStatus[] }) {
         rows={rows}
         keyOf={({ deployment }) => deployment.service}
         empty={
-          <Empty title="No deployments yet">
+          <Empty title="No deployments yet" query={query}>
             Deploy a service from its folder: <code>p2p deploy ./my-service</code>
           </Empty>
         }

@@ -42,6 +42,8 @@ export const RESTORE_PLAN = z.object({
   backups: describe(z.record(NAME, BACKUP_ID), 'The backup that each directory goes back to'),
   services: describe(z.array(z.string()), 'The services that are stopped meanwhile'),
   consequences: describe(z.array(z.string()), 'Show these before asking for confirmation'),
+  summary: describe(z.string(), 'What is replaced and how much is lost, in one sentence'),
+  warnings: describe(z.array(z.string()), 'The consequences that must be shown even beside the summary'),
 })
 export type RestorePlan = z.infer<typeof RESTORE_PLAN>
 

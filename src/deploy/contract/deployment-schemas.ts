@@ -317,6 +317,10 @@ export const DEPLOYMENT_STATUS = z
         ),
       }),
     ),
+    container: describe(
+      z.object({ image: z.string().optional() }).optional(),
+      'Set if the service is a container. `image` is absent if the deploy has built it',
+    ),
     rollout: ROLLOUT.optional(),
     problems: describe(z.array(z.string()), 'Reasons why fewer instances are running than desired'),
     data: describe(

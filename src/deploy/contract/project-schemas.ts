@@ -123,6 +123,10 @@ export const REVISION = z
     number: describe(z.int(), 'Starts at 1 for each project'),
     state: describe(OPERATION_STATE, 'The result of its deploy'),
     cancelled_by: OPERATION.shape.cancelled_by,
+    failures: describe(
+      z.array(z.object({ service: z.string().optional(), message: z.string() })).optional(),
+      'Why its deploy failed. Before 3.7, this was kept only for the latest deploy',
+    ),
     is_running: describe(z.boolean(), 'Whether this is the revision that the project runs'),
     rollback_to: describe(z.int().optional(), 'The earlier revision that it repeats'),
     services: z.array(z.string()),
@@ -137,6 +141,7 @@ export const REVISION = z
     ),
     by: z.string(),
     at_ms: z.number(),
+    ended_at_ms: z.number().optional(),
   })
   .register(SCHEMA_DOCS, { id: 'Revision' })
 

@@ -1,6 +1,7 @@
 import type { NodeId } from '../../base/identity.ts'
 import type { FailureCause } from '../../base/failure-cause.ts'
 import { parseUse, unreachableUse } from '../../base/uses.ts'
+import type { Manifest } from '../../service/index.ts'
 import type { AssignmentReport, PlanReport } from '../model.ts'
 import { type RolloutStatus, type DeploymentStatus, visibleDeployment } from '../contract/deployment.ts'
 import { deploymentOf, isKeptStopped, movePhase, type ServicePlan } from '../plan/index.ts'
@@ -15,8 +16,7 @@ export interface StatusInput {
   drained: ReadonlySet<NodeId>
   placement: Placement
   group?: readonly string[] | undefined
-  /** Whether the manifest declares the data disposable. */
-  isEphemeral?: boolean
+  manifest?: Pick<Manifest, 'data' | 'container'> | undefined
   /** Explains why a node cannot get the singleton's lease. */
   leaseObstacle?: (nodeId: NodeId) => string | undefined
 }
@@ -28,7 +28,7 @@ export function serviceStatus({
   drained,
   placement,
   group,
-  isEphemeral,
+  manifest,
   leaseObstacle,
 }: StatusInput): DeploymentStatus {
   const { wanted, problems, dataProblem } = placement
@@ -62,7 +62,7 @@ export function serviceStatus({
   const isStuck = !plan.job && (problems.length > 0 || failsToStart || instances.some(keepsCrashing))
   const stays = isStuck ? plan.nodes.map(({ nodeId }) => nodeId).filter((nodeId) => drained.has(nodeId)) : []
   const unreachable = unreachableUses(plan, ownReports, reports)
-  const unusedDataOn = isEphemeral ? [] : nodesWithUnusedData(plan, reports)
+  const unusedDataOn = manifest?.data === 'ephemeral' ? [] : nodesWithUnusedData(plan, reports)
   const reasons = [
     ...withCause('deploy', keptStopped(plan)),
     // With no instances to place, the planner's only other objection is a restore that has not been confirmed.
@@ -77,6 +77,7 @@ export function serviceStatus({
     running: running.length,
     wanted: plan.job ? wanted : stillWanted(plan.service, wanted, reports),
     instances,
+    ...(manifest?.container && { container: { image: manifest.container.image } }),
     rollout: rolloutStatus(plan),
     problems: reasons.map(({ text }) => text),
     ...(reasons[0]?.cause && { cause: reasons[0].cause }),

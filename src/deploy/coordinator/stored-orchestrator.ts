@@ -569,7 +569,7 @@ export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData
       drained: state.drained(),
       placement,
       group: state.index().groups.get(plan.service),
-      isEphemeral: this.#needs.artifacts.get(deploymentOf(plan).artifact)?.manifest.data === 'ephemeral',
+      manifest: this.#needs.artifacts.get(deploymentOf(plan).artifact)?.manifest,
       leaseObstacle: (nodeId) => reconciler.leaseObstacle(plan.service, nodeId),
     })
   }

@@ -8,35 +8,102 @@ const NOW_MS = Date.now()
 const MIB = 2 ** 20
 const hoursAgo = (hours: number): string => new Date(NOW_MS - hours * 3_600_000).toISOString()
 
+const SUBJECTS = ['Show the seat map before checkout', 'Round prices to whole cents', 'Send tickets as PDF']
+const RELEASE_FAILURE = 'The release command exited with 1: column "seat" of relation "orders" already exists'
+
+const sourceOf = (number: number) => ({
+  remote: 'git.example.org/harbour/tickets',
+  commit: `${number}c4e7b2a5e7b2a4c6d8e0f1a3b5c7d9e1f2a4b6`,
+  subject: SUBJECTS[12 - number],
+})
+
 export const PROJECT: Project = {
   name: 'tickets',
   services: ['tickets-db', 'tickets-web', 'tickets-confirmation-mailer'],
   volumes: ['db', 'uploads'],
   hosts: ['harbour.example'],
   file: 'p2p.yaml',
-  source: { remote: 'git.example.org/harbour/tickets', commit: '3f0a9c1d5e7b2a4c6d8e0f1a3b5c7d9e1f2a4b6c' },
-  deploy: {
-    number: 12,
-    state: 'failed',
-    by: 'program:ci',
-    at_ms: NOW_MS - 7_200_000,
-    steps: [
-      { service: 'tickets-db', state: 'succeeded', from: 2, generation: 3 },
-      { service: 'tickets-web', state: 'failed', from: 8, generation: 9, reason: 'The release command exited with 1' },
-      { service: 'tickets-confirmation-mailer', state: 'skipped', reason: 'It depends on tickets-web' },
-    ],
-  },
+  source: sourceOf(11),
+  revision: { number: 11, source: sourceOf(11), differing_services: [] },
+  deploy: { number: 12, state: 'failed', by: 'program:ci', at_ms: NOW_MS - 7_200_000, steps: [] },
 }
 
-const REVISIONS: Revision[] = [12, 11, 10].map((number) => ({
+export const STAGING: Project = {
+  ...PROJECT,
+  name: 'tickets-staging',
+  services: ['tickets-staging-db', 'tickets-staging-web'],
+  hosts: ['staff.harbour.example'],
+  source: sourceOf(12),
+  revision: { number: 31, source: sourceOf(12), differing_services: [] },
+  deploy: { number: 31, state: 'succeeded', by: 'program:ci', at_ms: NOW_MS - 9_000_000, steps: [] },
+}
+
+const revision = (number: number): Revision => ({
   number,
   state: number === 12 ? 'failed' : 'succeeded',
+  ...(number === 12 && { failures: [{ service: 'tickets-web', message: RELEASE_FAILURE }] }),
   is_running: number === 11,
   services: PROJECT.services,
   changed_services: ['tickets-web'],
-  source: { commit: `${number}c4e7b2a`, subject: 'Show the seat map before checkout' },
+  built_services: ['tickets-web'],
+  source: sourceOf(number),
   by: 'program:ci',
   at_ms: NOW_MS - (13 - number) * 7_200_000,
+})
+
+const ROLLBACK: ApiResult<'GET /api/projects/{project}/rollback'> = {
+  revision: revision(10),
+  prunes: true,
+  plan: {
+    project: PROJECT.name,
+    services: PROJECT.services.map((service) => ({
+      service,
+      from_version: '1.8.0',
+      to_version: '1.8.0',
+      changes:
+        service === 'tickets-web'
+          ? [
+              { path: 'artifact', from: '9f8e7d6c5b4a', to: '0a1b2c3d4e5f' },
+              { path: 'env.CURRENCY', from: 'EUR', to: 'CHF' },
+            ]
+          : [],
+      nodes: [],
+      incompatible: [],
+      refusals: [],
+      warnings: [],
+    })),
+    unlisted: [],
+    warnings: [],
+    refusals: [],
+  },
+}
+
+export function restorePlan({ into }: { into?: string }): ApiResult<'POST /api/restores/plan'> {
+  const warnings = ['Warning: tickets_volumes was not backed up together with 5b1d0c05, so it gets its nearest backup']
+  return {
+    backups: { 'tickets-db': '5b1d0c05' },
+    services: into === undefined ? PROJECT.services : STAGING.services,
+    summary:
+      into === undefined
+        ? 'The changes of the last 2 d are lost in tickets-db, tickets_volumes'
+        : `All data in ${into}-db, ${into}_volumes is replaced with data of tickets that is 2 d old`,
+    consequences: ['The backups of 5b1d0c05 have IDs of their own', ...warnings],
+    warnings,
+  }
+}
+
+/** What the project's services have logged, oldest first. */
+export const PROJECT_LINES = [
+  ['tickets-db', 'checkpoint complete: wrote 214 buffers (1.3%); 0 WAL file(s) added, 0 removed, 1 recycled'],
+  ['tickets-web', 'POST /orders 201 in 38 ms'],
+  ['tickets-confirmation-mailer', 'sent the tickets of order 48213'],
+].map(([service, message = ''], index) => ({
+  timestamp: new Date(NOW_MS - 3 + index).toISOString(),
+  node_id: 'worker-berlin-1',
+  level: 'INFO',
+  logger_name: `Service.${service}`,
+  message,
+  seq: 1_000_000 + index,
 }))
 
 function directory(name: string, services: string[], hours: number[], format: BackupDetails['format']): BackupDetails {
@@ -82,8 +149,10 @@ const DIRECTORIES: BackupDetails[] = [
 ]
 
 export const PROJECT_ROUTES = {
-  '/api/projects': { projects: [PROJECT] },
-  '/api/projects/tickets/revisions': { revisions: REVISIONS },
+  '/api/projects': { projects: [PROJECT, STAGING] },
+  '/api/projects/tickets/revisions': { revisions: [12, 11, 10].map(revision) },
+  '/api/projects/tickets/rollback': ROLLBACK,
+  '/api/projects/tickets-staging/revisions': { revisions: [] },
   '/api/backups/tickets/restore-points': {
     restore_points: DATABASE_BACKUPS.backups.map((backup) => ({
       id: backup.id,

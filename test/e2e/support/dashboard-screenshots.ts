@@ -22,6 +22,7 @@ const PAGES: Record<string, [path: string, cluster: Partial<StubOptions>]> = {
   services: ['/services', { ...BAD, services: 200 }],
   service: ['/services/payments', BAD],
   grouped: ['/services', { ...BAD, hasProject: true }],
+  projects: ['/projects', PROJECT],
   project: ['/projects/tickets', PROJECT],
   backups: ['/services/tickets-web?tab=backups', PROJECT],
   deploying: ['/services/shop', BAD],

@@ -6,7 +6,7 @@ import { type WebSocket, WebSocketServer } from 'ws'
 import { systemFiles } from '../../../src/platform/index.ts'
 import { readDashboardFile } from '../../../src/api/dashboard/dashboard-files.ts'
 import { DASHBOARD_POLICY } from '../../../src/api/dashboard/dashboard-page-routes.ts'
-import { PROJECT, PROJECT_ROUTES } from './dashboard-project.ts'
+import { PROJECT, PROJECT_LINES, PROJECT_ROUTES, restorePlan, STAGING } from './dashboard-project.ts'
 import type { Cleanup } from './node-process.ts'
 import type { Gateway, Host, WhyAnswer } from '../../../src/api/types.ts'
 
@@ -666,6 +666,7 @@ const PLAN = {
 
 /** A new bundle of payments is refused until its permissions are granted. */
 function planFor(pathname: string, body: string): object {
+  if (pathname === '/api/restores/plan') return restorePlan(JSON.parse(body))
   if (!pathname.includes('/payments/') || body.includes('"granted"')) return PLAN
   const grant = ['net', 'write=/var/lib/payments']
   return { ...PLAN, refusals: [{ code: 'P2P_DEPLOY_REFUSED', message: 'permissions are not granted', grant }] }
@@ -1087,8 +1088,17 @@ function calmAnswers(): Record<string, unknown> {
 }
 
 function addProject(answers: Record<string, unknown>): void {
-  const statuses = PROJECT.services.map((service) => ({
-    deployment: { ...deployment(3, '1.8.0', 7_200, ''), service, project: PROJECT.name, count: 1 },
+  const members = [PROJECT, STAGING].flatMap(({ name, services }) =>
+    services.map((service) => ({ project: name, service })),
+  )
+  const statuses = members.map(({ project, service }) => ({
+    deployment: {
+      ...deployment(3, '1.8.0', project === PROJECT.name ? 7_200 : 90_000, ''),
+      service,
+      project,
+      count: 1,
+    },
+    ...(service.endsWith('-db') && { container: { image: 'postgres:17' } }),
     wanted: 1,
     running: 1,
     healthy: 1,
@@ -1119,7 +1129,7 @@ export async function startDashboardStub(t: Cleanup, chosen: Partial<StubOptions
   const acts: string[] = []
   const subscriptions: DashboardStub['subscriptions'] = []
   /** Oldest first. */
-  const written = [...options.lines]
+  const written: StubLine[] = [...options.lines, ...(options.hasProject ? PROJECT_LINES : [])]
   /** Newest first. */
   const events: StubEvent[] = EVENTS.map(([severity, kind, title, s, more], id) => ({
     id: String(id),
@@ -1326,7 +1336,7 @@ function logPage(written: readonly StubLine[], query: URLSearchParams): object {
       line.timestamp <= until &&
       [null, line.node_id].includes(query.get('node_id')) &&
       [null, line.trace_id].includes(query.get('trace_id')) &&
-      [null, line.logger_name.replace('Service.', '')].includes(query.get('service')) &&
+      (query.get('service')?.split(',').includes(line.logger_name.replace('Service.', '')) ?? true) &&
       words.every((word) => `${line.message} ${JSON.stringify(line.fields ?? {})}`.toLowerCase().includes(word))
     if (isChosen) logs.push(line)
   }

@@ -1,42 +1,37 @@
 import { TextInput } from '@mantine/core'
-import { useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import { periodsText } from '../../../../src/data/contract/backup-progress.ts'
 import type { ServiceBackupStatus } from '../../../../src/data/contract/service-backups.ts'
-import { call } from '../../api/http.ts'
-import { ConfirmButton } from '../confirm-button.tsx'
+import { StyledButton } from '../confirm-button.tsx'
+import { Dialog } from '../dialog.tsx'
 import { escapeInvisible } from '../visible-text.ts'
+import { RestoreForm } from './restore-form.tsx'
 
 /** Returns a continuously backed up database to a time. The coordinator refuses one outside its periods. */
-export function RestoreToTimeButton({ status: { name, recoverable = [] } }: { status: ServiceBackupStatus }) {
-  const queries = useQueryClient()
-  const [chosen, setChosen] = useState<string>()
-  const time = chosen ?? recoverable[0]?.to.slice(0, 19) ?? ''
-  // The browser omits seconds that are zero.
-  const at = `${time.padEnd(19, ':00')}Z`
+export function RestoreToTimeButton({ status: { name, project, recoverable = [] } }: { status: ServiceBackupStatus }) {
+  const [time, setTime] = useState<string>()
+  const close = (): void => setTime(undefined)
   return (
-    <ConfirmButton
-      text="Restore to a time…"
-      title={`Restore ${escapeInvisible(name)} to a time`}
-      confirm="Replace the data"
-      isDangerous
-      perform={() => call('POST /api/restores', { body: { name, at } })}
-      onDone={() => void queries.invalidateQueries()}
-    >
-      <div className="form wrap">
-        <TextInput
-          type="datetime-local"
-          step={1}
-          label="Time in UTC"
-          description={`The log covers ${periodsText(recoverable)}.`}
-          value={time}
-          onChange={(event) => setChosen(event.currentTarget.value)}
-        />
-        <p>
-          <b>{escapeInvisible(name)}</b> is stopped briefly, and <b>loses every later change</b>. The current data is
-          kept until an admin deletes it.
-        </p>
-      </div>
-    </ConfirmButton>
+    <>
+      <StyledButton onClick={() => setTime(recoverable[0]?.to.slice(0, 19) ?? '')}>Restore to a time…</StyledButton>
+      {time !== undefined && (
+        <Dialog title={`Restore ${escapeInvisible(name)} to a time`} isOpen onClose={close}>
+          <div className="form wrap">
+            <TextInput
+              type="datetime-local"
+              step={1}
+              label="Time in UTC"
+              description={`The log covers ${periodsText(recoverable)}.`}
+              value={time}
+              onChange={(event) => setTime(event.currentTarget.value)}
+            />
+            {time !== '' && (
+              // The browser omits seconds that are zero.
+              <RestoreForm request={{ name, at: `${time.padEnd(19, ':00')}Z` }} project={project} onClose={close} />
+            )}
+          </div>
+        </Dialog>
+      )}
+    </>
   )
 }

@@ -15,6 +15,7 @@ import { shortTime } from '../format.ts'
 import { ServiceChangeNote } from '../projects/project-note.tsx'
 import { ShortTime, useNow } from '../time.tsx'
 import { escapeInvisible } from '../visible-text.ts'
+import { type ChangeRow, changeRows, ChangeTable, commitRows } from './change-table.tsx'
 
 const EVERY_MS = 10_000
 
@@ -154,42 +155,16 @@ export function VersionTable(props: {
   const [current, earlier] = [find(generation), find(target?.generation)]
   if (!current) return null
   const changes = preview?.changes.filter(({ path }) => path !== 'version') ?? []
-  const rows: [name: string, now: React.ReactNode, then: React.ReactNode][] = [
+  const rows: ChangeRow[] = [
     [
       'Version',
       escapeInvisible(versionText(current.version)),
       target && <b>{escapeInvisible(versionText(target.version))}</b>,
     ],
-    ...changes.map(({ path, from = '–', to = '–' }): (typeof rows)[number] => [
-      escapeInvisible(path),
-      escapeInvisible(from),
-      <b>{escapeInvisible(to)}</b>,
-    ]),
+    ...commitRows(current.source, earlier?.source),
+    ...changeRows(changes, `generation ${target?.generation}`),
     ['Deployed', <ShortTime at={current.at_ms} />, earlier && <ShortTime at={earlier.at_ms} />],
     ['Reason', escapeInvisible(current.reason) || '–', earlier && (escapeInvisible(earlier.reason) || '–')],
   ]
-  return (
-    <table className="table change">
-      <thead>
-        <tr>
-          <th scope="col">
-            <span className="hidden-text">Property</span>
-          </th>
-          <th scope="col">Current</th>
-          {target && <th scope="col">After rollback</th>}
-        </tr>
-      </thead>
-      <tbody>
-        {rows.map(([name, nowCell, thenCell]) => (
-          <tr key={name}>
-            <th scope="row" className="fits">
-              {name}
-            </th>
-            <td className="fits">{nowCell}</td>
-            {target && <td className="fits">{thenCell}</td>}
-          </tr>
-        ))}
-      </tbody>
-    </table>
-  )
+  return <ChangeTable groups={[{ rows }]} isCompared={target !== undefined} />
 }

@@ -3,7 +3,6 @@ import { commitText } from '../../../../src/deploy/contract/source.ts'
 import type { DeploymentHistoryEntry, DeploymentStatus } from '../../../../src/api/types.ts'
 import { DataTable } from '../data-table.tsx'
 import { DeployButton } from './deploy.tsx'
-import { Empty } from '../empty.tsx'
 import { reasonSentence } from '../alerts/reason.ts'
 import { RolloutState } from './rollout.tsx'
 import { Section } from '../section.tsx'
@@ -30,7 +29,7 @@ export function VersionHistory(props: {
         label="Version history"
         rows={history}
         keyOf={({ deployment }) => String(deployment.generation)}
-        empty={<Empty title="No history yet" />}
+        empty={null}
         columns={[
           {
             title: 'Version',

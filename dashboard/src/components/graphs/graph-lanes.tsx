@@ -2,7 +2,7 @@ import { useQuery } from '@tanstack/react-query'
 import { useNavigate } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
 import type { ApiQuery, HostHistory, NodeHistory, ServiceHistory } from '../../../../src/api/types.ts'
-import { pollEvery } from '../../api/polling.ts'
+import { isRejected, pollEvery } from '../../api/polling.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { RANGES, useRange } from '../../live/range.ts'
 import { Empty } from '../empty.tsx'
@@ -108,7 +108,11 @@ export function GraphLanes<A extends Point, B extends Point>(props: {
       axis={axis}
       head={<Segments label="Time range" options={RANGES} value={range} onChange={setRange} />}
     >
-      {lanes.length === 0 && <Empty title="No metrics yet">{error ? messageOf(error) : empty}</Empty>}
+      {lanes.length === 0 && (
+        <Empty title={error && !isRejected(error) ? 'Failed to load the metrics' : 'No metrics yet'}>
+          {error ? messageOf(error) : empty}
+        </Empty>
+      )}
       {lanes.map(({ graph: { lines, end, isCounter, ...graph }, points }, index) => {
         const times = points.map(({ timestamp }) => toUnixMs(timestamp) / 1000)
         const series = lines.map(({ name, field }) => {

@@ -17,7 +17,8 @@ import { escapeInvisible } from '../visible-text.ts'
 export function GatewayTable() {
   const { session } = useLive()
   const queries = useQueryClient()
-  const gateways = useGateways().data ?? []
+  const query = useGateways()
+  const gateways = query.data ?? []
   const isAdmin = hasRole(session.me, 'admin')
   const onDone = (): void => void queries.invalidateQueries({ queryKey: ['gateways'] })
   return (
@@ -30,7 +31,11 @@ export function GatewayTable() {
         label="Gateways"
         rows={gateways}
         keyOf={(gateway) => gateway.node_id}
-        empty={<Empty title="No gateways">Add a gateway to make your services reachable from outside.</Empty>}
+        empty={
+          <Empty title="No gateways" query={query}>
+            Add a gateway to make your services reachable from outside.
+          </Empty>
+        }
         columns={[
           {
             title: 'Node',

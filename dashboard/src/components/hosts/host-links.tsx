@@ -22,18 +22,23 @@ export function ServiceAddresses({ service }: { service: string }) {
   return (
     <p className="addresses">
       <span className="muted">Hosts</span>
-      {hosts.map((host) => (
-        <span key={host.host} className="state">
-          <Link to="/hosts" search={{ host: host.host }} title={`${hostState(host).word}: view host details`}>
-            <Mark tone={hostState(host).tone} />
-            <span className="hidden-text">
-              {escapeInvisible(host.host)}: {hostState(host).word}
-            </span>
-          </Link>
-          <SiteLink host={host} />
-          {addressOf(host) === undefined && escapeInvisible(host.host)}
-        </span>
-      ))}
+      <HostLinks hosts={hosts} />
     </p>
   )
+}
+
+/** Links to the site of each host, after an icon for its state that links to its details. */
+export function HostLinks({ hosts }: { hosts: readonly Host[] }) {
+  return hosts.map((host) => (
+    <span key={host.host} className="state">
+      <Link to="/hosts" search={{ host: host.host }} title={`${hostState(host).word}: view host details`}>
+        <Mark tone={hostState(host).tone} />
+        <span className="hidden-text">
+          {escapeInvisible(host.host)}: {hostState(host).word}
+        </span>
+      </Link>
+      <SiteLink host={host} />
+      {addressOf(host) === undefined && escapeInvisible(host.host)}
+    </span>
+  ))
 }

@@ -50,11 +50,11 @@ export function LogAround(props: {
       >
         <div className="filters">{filters}</div>
         <LogDensity lines={lines} at={at} onChoose={onMoment} />
-        {error && <ErrorMessage>{messageOf(error)}</ErrorMessage>}
+        {error && lines.length > 0 && <ErrorMessage>{messageOf(error)}</ErrorMessage>}
       </PageHeader>
       {lines.length === 0 && !isPending ? (
         <div className="page">
-          <Empty title="No logs at this time">
+          <Empty title="No logs at this time" query={{ isPending, error }}>
             No matching lines were logged around this time, or they are no longer retained.
           </Empty>
         </div>

@@ -82,7 +82,10 @@ export function LogFilters({ filter, onChange }: { filter: LogFilter; onChange: 
           { value: '', label: 'All services' },
           {
             group: 'Services',
-            items: names.map((name) => ({ value: `service ${name}`, label: escapeInvisible(name) })),
+            items: names.map((name) => ({
+              value: `service ${name}`,
+              label: escapeInvisible(name.replaceAll(',', ', ')),
+            })),
           },
           {
             group: 'P2P Core components',

@@ -76,7 +76,7 @@ export function LogLive(props: {
         }
       >
         <div className="filters">{filters}</div>
-        {earlier.error && <ErrorMessage>{messageOf(earlier.error)}</ErrorMessage>}
+        {earlier.error && lines.length > 0 && <ErrorMessage>{messageOf(earlier.error)}</ErrorMessage>}
         {dropped > 0 && (
           <div className="note" role="status">
             {formatCount(dropped, 'line')} {dropped === 1 ? 'was' : 'were'} dropped because logs arrived too fast or
@@ -95,7 +95,7 @@ export function LogLive(props: {
       </PageHeader>
       {lines.length === 0 && !earlier.isPending ? (
         <div className="page">
-          <Empty title="No matching lines">
+          <Empty title="No matching lines" query={earlier}>
             {Object.keys(logQueryOf(filter)).length === 0
               ? 'Lines appear here as nodes log them.'
               : 'Try a lower level or a shorter search. New matching lines appear here.'}

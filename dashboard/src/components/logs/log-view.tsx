@@ -1,11 +1,14 @@
+import { useMediaQuery } from '@mantine/hooks'
 import { useVirtualizer } from '@tanstack/react-virtual'
-import { memo, useEffect, useLayoutEffect, useRef } from 'react'
+import { memo, useCallback, useEffect, useLayoutEffect, useRef } from 'react'
 import type { LogLine } from '../../../../src/api/types.ts'
 import { keyOf } from '../../live/log-buffer.ts'
 import { timeOfDay } from '../format.ts'
 import { escapeInvisible } from '../visible-text.ts'
 
 const ROW_PX = 20
+/** On these screens, lines wrap, so each row has to be measured. */
+const NARROW = '(max-width: 720px)'
 /** Maximum number of characters shown in a row. Opening the row shows the full line. */
 const ROW_CHARACTERS_MAX = 600
 /** Earlier lines are fetched when the user scrolls within this distance of the top. */
@@ -44,7 +47,11 @@ export function LogView(props: {
   const isLeaving = useRef(false)
   const { lines, version, isFollowing, onFollow, at, selected, onSelect, onEarlier, onLater } = props
   following.current = isFollowing
+  const wraps = useMediaQuery(NARROW, false, { getInitialValueInEffect: false })
+  // A measured height belongs to its line, whose index changes when earlier lines arrive.
+  const keyAt = useCallback((index: number) => (lines[index] ? keyOf(lines[index]) : index), [lines])
   const rows = useVirtualizer({
+    ...(wraps && { getItemKey: keyAt }),
     count: lines.length,
     getScrollElement: () => box.current,
     estimateSize: () => ROW_PX,
@@ -52,6 +59,7 @@ export function LogView(props: {
     // Render with the next batch instead of synchronously during scrolling.
     useFlushSync: false,
   })
+  const heightPx = rows.getTotalSize()
 
   useLayoutEffect(() => {
     const element = box.current
@@ -59,18 +67,20 @@ export function LogView(props: {
     const before = first.current
     first.current = lines[0]
     // Scroll past the end and let the browser clamp the position. Reading `scrollHeight` would force a second layout.
-    if (isFollowing) element.scrollTop = (lines.length + 1) * ROW_PX
+    if (isFollowing) element.scrollTop = heightPx + ROW_PX
     // Earlier lines were prepended, so keep the visible lines in place.
-    else if (before && before !== lines[0]) element.scrollTop += Math.max(0, lines.indexOf(before)) * ROW_PX
-  }, [isFollowing, lines, version])
+    else if (before && before !== lines[0])
+      element.scrollTop += rows.measurementsCache[lines.indexOf(before)]?.start ?? 0
+  }, [isFollowing, lines, version, rows, heightPx])
 
   const shownAt = useRef<LogLine>(undefined)
   useLayoutEffect(() => {
     const index = at ? lines.indexOf(at) : -1
     if (index < 0 || !box.current || shownAt.current === at) return
     shownAt.current = at
-    box.current.scrollTop = index * ROW_PX - box.current.clientHeight / 2
-  }, [at, lines])
+    if (wraps) rows.scrollToIndex(index, { align: 'center' })
+    else box.current.scrollTop = index * ROW_PX - box.current.clientHeight / 2
+  }, [at, lines, rows, wraps])
 
   useEffect(() => {
     const element = box.current
@@ -122,8 +132,8 @@ export function LogView(props: {
   const choose = (event: React.KeyboardEvent): void => {
     if (event.key !== 'Enter' || !onSelect || !box.current) return
     // Keyboard users start at the bottom visible line and move on with the arrow keys.
-    const index = Math.floor((box.current.scrollTop + box.current.clientHeight) / ROW_PX) - 1
-    const line = selected ?? lines[Math.min(index, lines.length - 1)]
+    const bottom = rows.getVirtualItemForOffset(box.current.scrollTop + box.current.clientHeight - ROW_PX)
+    const line = selected ?? (bottom && lines[bottom.index])
     if (line) onSelect(line)
   }
 
@@ -141,7 +151,7 @@ export function LogView(props: {
           choose(event)
         }}
       >
-        <div className="log-rows" style={{ height: rows.getTotalSize() }}>
+        <div className="log-rows" style={{ height: heightPx }}>
           {shown.map(({ index, start }) => {
             const line = lines[index]
             return (
@@ -149,9 +159,10 @@ export function LogView(props: {
                 <LogRow
                   // While following new lines, recycle the rows that scroll out of view. Updating their text is cheaper than creating new
                   // elements.
-                  key={isFollowing ? index % shown.length : keyOf(line)}
+                  key={isFollowing && !wraps ? index % shown.length : keyOf(line)}
                   line={line}
                   top={start}
+                  {...(wraps && { index, measure: rows.measureElement })}
                   isSelected={line === selected}
                   isAt={line === at}
                   onSelect={onSelect}
@@ -173,6 +184,8 @@ export function LogView(props: {
 const LogRow = memo(function LogRow(props: {
   line: LogLine
   top: number
+  index?: number
+  measure?: (row: HTMLDivElement | null) => void
   isSelected: boolean
   isAt: boolean
   onSelect: ((line: LogLine) => void) | undefined
@@ -182,6 +195,8 @@ const LogRow = memo(function LogRow(props: {
   const message = line.message.slice(0, ROW_CHARACTERS_MAX)
   return (
     <div
+      ref={props.measure}
+      data-index={props.index}
       className={`log-row level-${line.level}`}
       style={{ transform: `translateY(${props.top}px)` }}
       data-selected={props.isSelected}
@@ -201,7 +216,7 @@ const LogRow = memo(function LogRow(props: {
         <span className="long">{SHORT_LEVELS[line.level]?.slice(1)}</span>
       </span>
       <span className="log-node">{escapeInvisible(line.node_id)}</span>
-      <span className="log-logger muted">{escapeInvisible(line.logger_name)}</span>
+      <span className="log-logger muted">{escapeInvisible(line.logger_name.replace(/^Service\./, ''))}</span>
       <span>
         {escapeInvisible(message)}
         <span className="log-fields">{escapeInvisible(fieldsText(line, ROW_CHARACTERS_MAX - message.length))}</span>

@@ -11,13 +11,13 @@ import { Section } from '../section.tsx'
 
 const EARLIER_LINES = 200
 
-/** Live tail of the logs of one node or service. The children are further controls. */
+/** Live tail of the logs of one node, or of the services in a comma-separated list. The children are further controls. */
 export function ShortLog(props: { of: { node: string } | { service: string }; children?: ReactNode }) {
   const { cluster } = useLive()
   const [isFollowing, setFollowing] = useState(true)
   const { node = '', service = '' } = props.of as { node?: string; service?: string }
   const filter = useMemo(() => ({ ...NO_FILTER, nodeId: node, service }), [node, service])
-  useQuery({
+  const earlier = useQuery({
     queryKey: ['lines', filter],
     queryFn: async ({ signal }) => {
       const query = { ...logQueryOf(filter), limit: EARLIER_LINES }
@@ -41,10 +41,12 @@ export function ShortLog(props: { of: { node: string } | { service: string }; ch
       }
     >
       {lines.length === 0 ? (
-        <Empty title="No logs yet">Lines appear here as they are logged.</Empty>
+        <Empty title="No logs yet" query={earlier}>
+          Lines appear here as they are logged.
+        </Empty>
       ) : (
         <LogView
-          className={`log-short ${node === '' ? 'log-of-service' : 'log-of-node'}`}
+          className={`log-short ${node !== '' ? 'log-of-node' : service.includes(',') ? 'log-of-services' : 'log-of-service'}`}
           lines={lines}
           version={version}
           isFollowing={isFollowing}

@@ -3,6 +3,7 @@ import { useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import type { Project } from '../../../../src/api/types.ts'
 import { call } from '../../api/http.ts'
+import { nodesOf, type ShownService } from '../../live/shown-service.ts'
 import { useCluster } from '../../live/use-live.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
 import { escapeInvisible } from '../visible-text.ts'
@@ -27,13 +28,14 @@ const CONTROLS = [
 ] as const
 
 /** Buttons for operators. Each starts one operation, which the coordinator runs. */
-export function ProjectActions({ project }: { project: Project }) {
+export function ProjectActions({ project, services }: { project: Project; services: readonly ShownService[] }) {
   const queries = useQueryClient()
   const refresh = (): void => void queries.invalidateQueries()
+  const isRunning = services.every(({ running, status }) => running > 0 && !status?.deployment.is_stopped)
   return (
     <>
-      {(project.deploy?.number ?? 0) > 1 && <RollBackProjectButton project={project.name} />}
-      {CONTROLS.map(({ verb, route, effect }) => (
+      {(project.deploy?.number ?? 0) > 1 && <RollBackProjectButton project={project} />}
+      {CONTROLS.filter(({ verb }) => verb !== 'Start' || !isRunning).map(({ verb, route, effect }) => (
         <ConfirmButton
           key={verb}
           text={`${verb}…`}
@@ -45,12 +47,14 @@ export function ProjectActions({ project }: { project: Project }) {
           {effect}
         </ConfirmButton>
       ))}
-      <MoveProjectButton project={project.name} onDone={refresh} />
+      <MoveProjectButton project={project.name} services={services} onDone={refresh} />
     </>
   )
 }
 
-function MoveProjectButton({ project, onDone }: { project: string; onDone: () => void }) {
+function MoveProjectButton(props: { project: string; services: readonly ShownService[]; onDone: () => void }) {
+  const { project, services, onDone } = props
+  const places = Map.groupBy(services, (service) => nodesOf(service).join(', ') || 'no node')
   const nodes = useCluster((view) => view.nodes)
   const [to, setTo] = useState('')
   const ids = nodes.filter(({ status, drain }) => status === 'alive' && !drain).map(({ node_id: id }) => id)
@@ -63,6 +67,11 @@ function MoveProjectButton({ project, onDone }: { project: string; onDone: () =>
       onDone={onDone}
     >
       <div className="form">
+        {[...places].map(([place, some]) => (
+          <p key={place} className="wrap">
+            {escapeInvisible(`Now on ${place}: ${some.map(({ name }) => name).join(', ')}`)}
+          </p>
+        ))}
         <NativeSelect
           label="To"
           value={to}

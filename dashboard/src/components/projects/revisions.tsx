@@ -1,75 +1,112 @@
 import { useQuery } from '@tanstack/react-query'
-import type { Revision } from '../../../../src/api/types.ts'
-import { commitText } from '../../../../src/deploy/contract/source.ts'
-import { call, messageOf } from '../../api/http.ts'
-import { pollEvery } from '../../api/polling.ts'
+import { Link } from '@tanstack/react-router'
+import type { Project, Revision } from '../../../../src/api/types.ts'
+import { call } from '../../api/http.ts'
 import { hasRole } from '../../api/session.ts'
 import { useLive } from '../../live/use-live.ts'
 import { type Column, DataTable } from '../data-table.tsx'
 import { RolloutState } from '../deploy/rollout.tsx'
-import { ErrorMessage } from '../empty.tsx'
+import { Empty } from '../empty.tsx'
 import { Section } from '../section.tsx'
 import { Ago } from '../time.tsx'
 import { actorName, escapeInvisible } from '../visible-text.ts'
-import { RollBackProjectButton } from './roll-back-project.tsx'
 import { BuildLogButton } from './build-log.tsx'
+import { Commit } from './commit.tsx'
+import { RollBackProjectButton } from './roll-back-project.tsx'
 
-const EVERY_MS = 5_000
-
-const COLUMNS: Column<Revision>[] = [
-  {
-    title: 'Revision',
-    kind: 'fits',
-    cell: ({ number, is_running: isRunning, rollback_to: target, source }) => (
-      <>
-        {isRunning ? <b>{number} (running)</b> : number} {target !== undefined && `Rollback to ${target} `}
-        <span className="muted" title={source?.commit}>
-          {escapeInvisible([commitText(source), source?.subject].filter(Boolean).join(' '))}
-        </span>
-      </>
-    ),
-  },
-  {
-    title: 'Result',
-    cell: ({ state, cancelled_by: cancelledBy }) => (
-      <RolloutState state={cancelledBy === undefined ? state : 'cancelled'} />
-    ),
-  },
-  { title: 'Deployed', kind: 'wide', cell: ({ at_ms: atMs }) => <Ago at={atMs} /> },
-  { title: 'By', kind: 'widest', cell: ({ by }) => actorName(by) },
-]
+/** Fetches the revisions again whenever the project's status shows that they have changed. */
+function useRevisions({ name: project, deploy, revision }: Project) {
+  return useQuery({
+    queryKey: ['projects', project, 'revisions', deploy?.at_ms, deploy?.state, revision?.number],
+    queryFn: async ({ signal }) =>
+      (await call('GET /api/projects/{project}/revisions', { params: { project }, signal })).revisions,
+    placeholderData: (before, query) => (query?.queryKey[1] === project ? before : undefined),
+  })
+}
 
 /** A project's revisions, newest first. Operators can roll back to each. */
-export function Revisions({ project }: { project: string }) {
-  const { session } = useLive()
-  const { data, error } = useQuery({
-    queryKey: ['projects', project, 'revisions'],
-    queryFn: ({ signal }) => call('GET /api/projects/{project}/revisions', { params: { project }, signal }),
-    refetchInterval: pollEvery(EVERY_MS),
-  })
-  const action: Column<Revision> = {
-    title: 'Action',
-    cell: ({ number, state, is_running: isRunning }) =>
-      state === 'succeeded' && !isRunning && <RollBackProjectButton project={project} revision={number} />,
+export function Revisions({ project }: { project: Project }) {
+  const isOperator = hasRole(useLive().session.me, 'operator')
+  const query = useRevisions(project)
+  const columns: Column<Revision>[] = [
+    {
+      title: 'Revision',
+      kind: 'fits fills',
+      cell: (revision) => {
+        const { number, is_running: isRunning, rollback_to: target, source } = revision
+        return (
+          <>
+            {isRunning ? <b>{number} (running)</b> : number} {target !== undefined && `Rollback to ${target} `}
+            <Commit source={source} />
+            <div className="bad">
+              <Failures revision={revision} />
+            </div>
+            <div className="narrow">{actions(revision)}</div>
+          </>
+        )
+      },
+    },
+    {
+      title: 'Result',
+      cell: ({ state, cancelled_by: cancelledBy }) => (
+        <RolloutState state={cancelledBy === undefined ? state : 'cancelled'} />
+      ),
+    },
+    { title: 'Deployed', kind: 'wide', cell: ({ at_ms: atMs }) => <Ago at={atMs} /> },
+    { title: 'By', kind: 'widest', cell: ({ by }) => actorName(by) },
+    { title: '', kind: 'num wide', cell: actions },
+  ]
+  function actions({ number, state, is_running: isRunning, built_services: built = [] }: Revision) {
+    return (
+      <span className="buttons">
+        {built.length > 0 && <BuildLogButton project={project.name} revision={number} />}
+        {isOperator && state === 'succeeded' && !isRunning && (
+          <RollBackProjectButton project={project} revision={number} />
+        )}
+      </span>
+    )
   }
-  const build: Column<Revision> = {
-    title: 'Build',
-    cell: ({ number, built_services: built = [] }) =>
-      built.length > 0 && <BuildLogButton project={project} revision={number} />,
-  }
-  const columns = data?.revisions.some(({ built_services: built }) => built?.length) ? [...COLUMNS, build] : COLUMNS
   return (
     <Section title="Revisions">
-      {error && <ErrorMessage>{messageOf(error)}</ErrorMessage>}
       <DataTable
         // The table would otherwise keep its order while it has the focus, and put a new revision last.
-        key={data?.revisions[0]?.number}
+        key={query.data?.[0]?.number}
         label="Revisions"
-        rows={data?.revisions ?? []}
+        className="table-lines table-roomy"
+        rows={query.data ?? []}
         keyOf={({ number }) => String(number)}
-        columns={hasRole(session.me, 'operator') ? [...columns, action] : columns}
-        empty={data && <p className="muted">No revisions yet.</p>}
+        columns={columns}
+        empty={<Empty title="No revisions yet" query={query} />}
       />
     </Section>
   )
+}
+
+/** Says why the latest deploy has failed. Renders nothing if it has not. */
+export function LatestFailure({ project }: { project: Project }) {
+  const latest = useRevisions(project).data?.[0]
+  if (!latest?.failures?.length) return null
+  return (
+    <div className="lead">
+      <p>
+        Revision {latest.number} failed <Ago at={latest.ended_at_ms ?? latest.at_ms} />.{' '}
+        {Boolean(latest.built_services?.length) && <BuildLogButton project={project.name} revision={latest.number} />}
+      </p>
+      <Failures revision={{ ...latest, failures: latest.failures.slice(0, 1) }} />
+    </div>
+  )
+}
+
+function Failures({ revision: { failures = [], ended_at_ms: endedAtMs, at_ms: atMs } }: { revision: Revision }) {
+  const at = new Date(endedAtMs ?? atMs).toISOString()
+  return failures.map(({ service, message }) => (
+    <p key={service ?? ''}>
+      {escapeInvisible(service === undefined ? message : `${service}: ${message}`)}{' '}
+      {service !== undefined && (
+        <Link className="link underlined" to="/logs" search={{ service, at }}>
+          Logs
+        </Link>
+      )}
+    </p>
+  ))
 }

@@ -1,33 +1,41 @@
 import { Button } from '@mantine/core'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
-import type { ApiResult } from '../../../../src/api/types.ts'
-import { revisionText } from '../../../../src/deploy/contract/source.ts'
+import type { ApiResult, Project } from '../../../../src/api/types.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { StyledButton } from '../confirm-button.tsx'
+import { type ChangeRow, changeRows, ChangeTable, commitRows } from '../deploy/change-table.tsx'
 import { Dialog } from '../dialog.tsx'
 import { ErrorMessage } from '../empty.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 
 type Preview = ApiResult<'GET /api/projects/{project}/rollback'>
 
+const DEPLOYED_AGAIN: ChangeRow[] = [['Service', 'removed', <b>deployed again</b>]]
+
 /** Previews a rollback and asks for confirmation. Without `revision`, the coordinator chooses the target. */
-export function RollBackProjectButton({ project, revision }: { project: string; revision?: number }) {
+export function RollBackProjectButton({ project, revision }: { project: Project; revision?: number }) {
   const [isOpen, setOpen] = useState(false)
   return (
     <>
       <StyledButton appearance={revision === undefined ? 'plain' : 'link'} onClick={() => setOpen(true)}>
         {revision === undefined ? 'Roll back…' : `Roll back to ${revision}…`}
       </StyledButton>
-      <Dialog title={`Roll back ${escapeInvisible(project)}`} isOpen={isOpen} onClose={() => setOpen(false)}>
+      <Dialog
+        title={`Roll back ${escapeInvisible(project.name)}`}
+        isWide
+        isOpen={isOpen}
+        onClose={() => setOpen(false)}
+      >
         <RollBackForm project={project} revision={revision} onClose={() => setOpen(false)} />
       </Dialog>
     </>
   )
 }
 
-function RollBackForm(props: { project: string; revision: number | undefined; onClose: () => void }) {
-  const { project, revision, onClose } = props
+function RollBackForm(props: { project: Project; revision: number | undefined; onClose: () => void }) {
+  const { revision, onClose } = props
+  const { name: project, revision: running } = props.project
   const queries = useQueryClient()
   const { data: preview, error } = useQuery({
     queryKey: ['projects', project, 'rollback', revision],
@@ -51,7 +59,7 @@ function RollBackForm(props: { project: string; revision: number | undefined; on
   const failure = rolling.error ?? error
   return (
     <div className="form">
-      {preview ? <Plan preview={preview} /> : !error && <p className="muted">Computing changes…</p>}
+      {preview ? <Plan preview={preview} running={running} /> : !error && <p className="muted">Computing changes…</p>}
       {failure && <ErrorMessage>{messageOf(failure)}</ErrorMessage>}
       <div className="form-row">
         <Button
@@ -73,7 +81,7 @@ function refusalsOf({ plan }: Preview): string[] {
   return [plan, ...plan.services].flatMap(({ refusals }) => refusals.map(({ message }) => `Refused: ${message}`))
 }
 
-function Plan({ preview }: { preview: Preview }) {
+function Plan({ preview, running }: { preview: Preview; running: Project['revision'] }) {
   const { revision, plan, prunes } = preview
   const lines = (texts: readonly string[], className = '') =>
     [...new Set(texts)].map((text) => (
@@ -90,19 +98,19 @@ function Plan({ preview }: { preview: Preview }) {
     ...plan.services.flatMap(({ warnings }) => warnings),
     ...(plan.restored ?? []),
   ]
+  const rows: ChangeRow[] = [
+    ['Revision', running?.number ?? '–', <b>{revision.number}</b>],
+    ...commitRows(running?.source, revision.source),
+  ]
+  const groups = plan.services.map(({ service, from_version: from, changes }) => ({
+    title: service,
+    rows: from === undefined ? DEPLOYED_AGAIN : changeRows(changes, `revision ${revision.number}`),
+  }))
+  const unchanged = groups.flatMap((group) => (group.rows.length === 0 ? group.title : []))
   return (
     <>
-      {lines([`Returns to ${revisionText(revision)}. Data is not rolled back.`])}
-      {plan.services.map(({ service, from_version: from, changes }) => (
-        <div key={service}>
-          <b>{escapeInvisible(service)}</b>
-          {from === undefined
-            ? lines(['Deployed again'])
-            : changes.length === 0
-              ? lines(['No changes'], 'muted')
-              : lines(changes.map((change) => `${change.path}: ${change.from ?? '–'} → ${change.to ?? '–'}`))}
-        </div>
-      ))}
+      <ChangeTable groups={[{ rows }, ...groups.filter((group) => group.rows.length > 0)]} />
+      {lines([`${unchanged.length > 0 ? `Unchanged: ${unchanged.join(', ')}. ` : ''}Data is not rolled back.`])}
       {lines(cautions, 'warn')}
       {lines(refusalsOf(preview), 'bad')}
     </>

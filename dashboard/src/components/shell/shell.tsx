@@ -6,6 +6,7 @@ import type { ClusterView } from '../../live/cluster-view.ts'
 import { usePageTitle } from '../../live/page-title.ts'
 import { isQuiet, nodesWithProblems, type Problem, problemOfNode } from '../../live/problems.ts'
 import { isUnhealthy, type ShownService } from '../../live/shown-service.ts'
+import { useFailedRequest } from '../../live/use-failed-request.ts'
 import { useServices } from '../../live/use-services.ts'
 import { useCluster, useLive } from '../../live/use-live.ts'
 import { useProblems } from '../../live/use-problems.ts'
@@ -33,13 +34,13 @@ import {
 import { usePending } from '../nodes/pending.tsx'
 import { toneOf } from '../state.tsx'
 
-/** Navigation links. Phones show the first four and put the rest under "More". */
+/** Navigation links. Phones show the first five and put the rest under "More". */
 const LINKS = [
   { to: '/', key: '1', text: 'Overview', icon: <OverviewIcon /> },
+  { to: '/projects', key: 'p', text: 'Projects', icon: <ProjectsIcon /> },
   { to: '/services', key: '2', text: 'Services', icon: <ServicesIcon /> },
   { to: '/nodes', key: '3', text: 'Nodes', icon: <NodesIcon /> },
   { to: '/logs', key: '4', text: 'Logs', icon: <LogsIcon /> },
-  { to: '/projects', key: 'p', text: 'Projects', icon: <ProjectsIcon /> },
   { to: '/events', key: '5', text: 'Events', icon: <EventsIcon /> },
   { to: '/hosts', key: '6', text: 'Hosts', icon: <HostsIcon /> },
   { to: '/tasks', key: 't', text: 'Tasks', icon: <TasksIcon /> },
@@ -48,7 +49,7 @@ const LINKS = [
   { to: '/certificates', key: '8', text: 'Certificates', icon: <CertificatesIcon /> },
   { to: '/people', key: '9', text: 'Users', icon: <UsersIcon /> },
 ] as const
-const ON_PHONE = 4
+const ON_PHONE = 5
 /** Number of navigation links that are used daily. They come first, and a gap separates them from the other links. */
 const DAILY = 8
 
@@ -233,6 +234,7 @@ function ConnectionBanner() {
   const connection = useCluster((view) => view.connection)
   const isLoaded = useCluster((view) => view.isLoaded)
   const heardAt = useCluster((view) => view.heardAt)
+  const failure = useFailedRequest()
   const isBack = useJustReconnected(connection)
   return (
     <div className="banners" aria-live="polite">
@@ -246,7 +248,12 @@ function ConnectionBanner() {
           )}
         </div>
       )}
-      {isBack && <div className="banner banner-ok">Reconnected. The data is up to date.</div>}
+      {connection !== 'offline' && failure !== undefined && (
+        <div className="banner">
+          <b>Part of this page is missing or out of date.</b> {failure}
+        </div>
+      )}
+      {isBack && failure === undefined && <div className="banner banner-ok">Reconnected. The data is up to date.</div>}
     </div>
   )
 }

@@ -12,7 +12,7 @@ export function createRestores(backups: ClusterBackups, replacements: DataReplac
     const facts = backups.restoreFacts()
     const named = (name: string): string[] => (isExact ? [name] : directoriesNamed(facts, name))
     const { name, into, without_isolation: withoutIsolation } = request
-    const { parts, consequences } = planRestore(facts, request, named(name), into === undefined ? into : named(into))
+    const { parts, ...texts } = planRestore(facts, request, named(name), into === undefined ? into : named(into))
     for (const part of parts) backups.requireRestorable(part)
     const replaced = parts.map(
       ({ name: source, backup: { id }, target, nodeId, replay }): Replacement => ({
@@ -21,7 +21,7 @@ export function createRestores(backups: ClusterBackups, replacements: DataReplac
         backup: { name: source, id, withoutIsolation, until: replay?.until, isLatest: request.at === undefined },
       }),
     )
-    return { replaced, consequences, ids: Object.fromEntries(parts.map((part) => [part.name, part.backup.id])) }
+    return { replaced, texts, ids: Object.fromEntries(parts.map((part) => [part.name, part.backup.id])) }
   }
   return {
     restorePoints(name) {
@@ -30,9 +30,15 @@ export function createRestores(backups: ClusterBackups, replacements: DataReplac
       return restorePoints(new Map([...facts.backups].filter(([each]) => names.includes(each))))
     },
     planRestore(request) {
-      const { replaced, consequences, ids } = plan(request)
+      const { replaced, texts, ids } = plan(request)
       const { services, warnings } = replacements.preview(replaced)
-      return { backups: ids, services, consequences: [...consequences, ...warnings] }
+      return {
+        backups: ids,
+        services,
+        consequences: [...texts.consequences, ...warnings],
+        summary: texts.summary,
+        warnings: [...texts.warnings, ...warnings],
+      }
     },
     restore: (request, by) => replacements.begin(() => plan(request).replaced, by),
     upgradeData: (service, artifact, by) => replacements.begin(() => [backups.planUpgrade(service, artifact)], by),

@@ -2,7 +2,7 @@ import { DeployError } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import { spanText } from '../../../base/relative-time.ts'
 import { periodsText } from '../../../data/contract/backup-progress.ts'
-import type { RestoreRequest } from '../../../data/contract/restores.ts'
+import type { RestorePlan, RestoreRequest } from '../../../data/contract/restores.ts'
 import { type BackupFormat, type ServiceBackup, unloggedNotes } from '../../../data/contract/service-backups.ts'
 import { separateDataText } from './backup-maker.ts'
 import { type DataDirectory, noBackups, refusal } from './data-directories.ts'
@@ -70,7 +70,7 @@ export function planRestore(
   request: RestoreRequest,
   names: readonly string[],
   into: readonly string[] | undefined,
-): { parts: RestorePart[]; consequences: string[] } {
+): { parts: RestorePart[] } & Pick<RestorePlan, 'consequences' | 'summary' | 'warnings'> {
   const { name, id, node, at } = request
   if (id !== undefined && at !== undefined) throw refusal(name, 'Give either the ID of a backup or --at, not both')
   const available = new Map([...facts.backups].filter(([each]) => names.includes(each)))
@@ -88,6 +88,11 @@ export function planRestore(
         : new Map([...choices].map(([each, choice]) => [each, { backup: latestOf(each, choice), isGuess: false }]))
   if (!chosen) throw unknownBackup(name, id)
   const consequences = id !== undefined && chosen.size > 1 ? [`The backups of ${id} have IDs of their own`] : []
+  const warnings: string[] = []
+  const warn = (text: string): void => {
+    consequences.push(text)
+    warnings.push(text)
+  }
   const parts: RestorePart[] = []
   const add = (source: string, preferred: ServiceBackup, target: DataDirectory, nodeId: NodeId): void => {
     const confirmed = request.backups?.[source] ?? preferred.id
@@ -98,22 +103,23 @@ export function planRestore(
     if (choice.unusable.has(backup.id)) throw unusableBackup(source, choice, backup.id)
     const period = periodOf(choice, backup)
     const until = id === undefined && period ? (at ?? period.to) : undefined
-    const age = spanText(Math.max(0, facts.wallMs - Date.parse(until ?? backup.time)))
+    const part = { name: source, backup, target, nodeId, replay: until === undefined ? until : { until } }
+    const age = ageText(facts, [part])
     const what = `backup ${backup.id}${until === undefined ? '' : ` and its log up to ${until}`}`
-    parts.push({ name: source, backup, target, nodeId, replay: until === undefined ? until : { until } })
+    parts.push(part)
     consequences.push(
       source === target.name
         ? `${source} goes back to ${what}, and loses the changes of the last ${age}`
         : `All data of ${target.name} is replaced with ${what} of ${source}, which is ${age} old`,
       ...facts.differences(target, backup.format, source !== target.name),
-      ...unloggedNotes(source, backup.server).map((text) => `Warning: ${text}`),
     )
+    for (const text of unloggedNotes(source, backup.server)) warn(`Warning: ${text}`)
   }
   for (const [source, { backup, isGuess }] of [...chosen].sort(([a], [b]) => a.localeCompare(b))) {
     const target = targetOf(source)
     if (target.nodes.length > 1) throw refusal(target.name, separateDataText(target))
     if (isGuess)
-      consequences.push(
+      warn(
         at === undefined
           ? `Warning: ${source} was not backed up together with ${id}, so it gets its nearest backup`
           : `Warning: ${source} has no continuous backup, so it gets its backup of ${backup.time}`,
@@ -132,9 +138,7 @@ export function planRestore(
     for (const other of others) {
       const newest = facts.backups.has(other.name) && latestOf(other.name, facts.recoverable(other.name, other))
       mentioned.add(other.name)
-      consequences.push(
-        `${other.name} must be on the same node${newest ? '' : ', and has no backup, so it starts empty'}`,
-      )
+      warn(`${other.name} must be on the same node${newest ? '' : ', and has no backup, so it starts empty'}`)
       if (newest) add(other.name, newest, other, nodeId)
     }
   }
@@ -142,12 +146,21 @@ export function planRestore(
     (each) => !chosen.has(each) && !mentioned.has(each) && mayHaveData(facts.directories.get(each)),
   )
   if (skipped.length > 0)
-    consequences.push(`These have no known backup, so any data of theirs stays as it is: ${skipped.join(', ')}`)
+    warn(`These have no known backup, so any data of theirs stays as it is: ${skipped.join(', ')}`)
   for (const nodeId of new Set(parts.flatMap(({ target }) => target.nodes.filter((each) => !facts.isOnline(each)))))
-    consequences.push(
+    warn(
       `Make sure that ${nodeId} is switched off. If it is only cut off, it keeps accepting writes, which are not merged`,
     )
-  return { parts, consequences }
+  const [replaced, age] = [parts.map(({ target }) => target.name).join(', '), ageText(facts, parts)]
+  const summary = parts.every((part) => part.name === part.target.name)
+    ? `The changes of the last ${age} are lost in ${replaced}`
+    : `All data in ${replaced} is replaced with data of ${name} that is ${age} old`
+  return { parts, consequences, summary, warnings }
+}
+
+/** Formats the age of the oldest data that is restored. */
+function ageText({ wallMs }: RestoreFacts, parts: readonly RestorePart[]): string {
+  return spanText(Math.max(0, ...parts.map(({ backup, replay }) => wallMs - Date.parse(replay?.until ?? backup.time))))
 }
 
 /** A directory without continuous backups gets its last backup before the time, or else its first. */

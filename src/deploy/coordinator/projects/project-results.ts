@@ -1,6 +1,6 @@
 import { toSnakeCase } from '../../../base/field-names.ts'
 import { placesOf } from '../../contract/move-progress.ts'
-import type { ProjectDeploy, ProjectStatus } from '../../contract/project.ts'
+import type { ProjectDeploy, ProjectStatus, RevisionStatus } from '../../contract/project.ts'
 import { revisionText } from '../../contract/source.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import type { ClusterBackups } from '../backups/cluster-backups.ts'
@@ -22,6 +22,8 @@ import { builtDefinitions, withBuilds } from '../builds/build-results.ts'
 type ResultNeeds = Pick<ProjectNeeds, 'state' | 'records' | 'orchestrator'>
 type RuleNeeds = ResultNeeds & { backups: Pick<ClusterBackups, 'restoreCommands'> }
 export type ProjectKind = 'deploy' | 'rollback' | 'stop' | 'start' | 'restart' | 'move' | 'remove'
+
+const FAILURES = { countMax: 8, charactersMax: 2_000 }
 
 /** Records and words the results of a project's operations. */
 export function projectRules(needs: RuleNeeds): Record<ProjectKind, OperationRules> {
@@ -98,6 +100,8 @@ async function finishDeploy(needs: RuleNeeds, operation: StoredOperation): Promi
       deployments,
       state: deploy.state,
       cancelledBy: deploy.cancelledBy,
+      failures: failuresOf(deploy),
+      endedAtMs: operation.endedAtMs,
       ...(releasedAtMs !== undefined && { releasedAtMs }),
     })
     await records.update(subject, ({ definitions }) => ({
@@ -144,6 +148,15 @@ export function storedDeployOf(operation: StoredOperation): StoredDeploy {
     steps: stepsOf(operation, 'deploy').map(stepOf),
     last: { routes: [], removedHosts: [], pruned: stepsOf(operation, 'remove').map(({ service }) => service) },
   }
+}
+
+/** Says why a deploy has failed, briefly enough to store that with its revision. */
+export function failuresOf({ state, cancelledBy, steps, reason }: StoredDeploy): RevisionStatus['failures'] {
+  if (state !== 'failed' || cancelledBy !== undefined) return undefined
+  const failed = steps.filter((step) => step.state === 'failed')
+  return [{ service: undefined, reason }, ...failed]
+    .flatMap(({ service, reason: text }) => (text ? { service, message: text.slice(0, FAILURES.charactersMax) } : []))
+    .slice(0, FAILURES.countMax)
 }
 
 /** Returns the revision that a project runs, as its status shows it. */

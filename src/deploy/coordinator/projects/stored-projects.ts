@@ -26,7 +26,7 @@ import { rolloutStatus } from '../service-status.ts'
 import { convertEarlierDeploy } from './earlier-deploys.ts'
 import { missingSecrets, randomSecret } from './generated-secrets.ts'
 import { ownedServices, planProject, plansOf, type ProjectNeeds, servicesOf, stillNeeded } from './plan-project.ts'
-import { revisionOf, storedDeployOf } from './project-results.ts'
+import { failuresOf, revisionOf, storedDeployOf } from './project-results.ts'
 import { afterBuilds, controlSteps, deploySteps, moveStepsFor, removalSteps } from './project-steps.ts'
 import type { Revision } from './project-store.ts'
 import { changesSecrets, isSameRevision } from './revisions.ts'
@@ -95,6 +95,7 @@ export class StoredProjects implements Projects {
 
   revisions(project: string): RevisionStatus[] {
     const running = revisionOf(this.#needs, project)?.number
+    const { deploy } = this.#needs.records.get(project)
     return this.#needs.records.revisions(project).map((revision) => {
       const { number, state, by, atMs, file, source, reason, rollbackTo, changedServices, deployments } = revision
       const undoRelease =
@@ -113,6 +114,8 @@ export class StoredProjects implements Projects {
         rollbackTo,
         changedServices,
         cancelledBy: revision.cancelledBy,
+        failures: revision.failures ?? (deploy?.number === number ? failuresOf(deploy) : undefined),
+        endedAtMs: revision.endedAtMs,
         services: deployments.map(({ service }) => service),
         isRunning: number === running,
       }

@@ -438,7 +438,7 @@ export function stubOperations(
     cancel: async () => OPERATION,
     routeAfter: async () => OPERATION,
     restorePoints: () => [],
-    planRestore: () => ({ backups: {}, services: [], consequences: [] }),
+    planRestore: () => ({ backups: {}, services: [], consequences: [], summary: '', warnings: [] }),
     restore: async () => OPERATION,
     upgradeData: async () => OPERATION,
     restoreDirectory: async () => ({

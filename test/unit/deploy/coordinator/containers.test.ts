@@ -40,6 +40,12 @@ test('refuses a deploy or move to a node whose engine is stopped, before anythin
   assert.equal(await deploy(next), 'succeeded')
 })
 
+test("the status names a container's image", async (t) => {
+  const { orchestrator, request, deploy } = await start(t)
+  await deploy(request({ image: 'nginx:1.29' }))
+  assert.deepEqual(orchestrator.get('db').container, { image: 'nginx:1.29' })
+})
+
 test('refuses a rollback that would leave a volume unused, unless it is forced', async (t) => {
   const { cluster, orchestrator, request, deploy } = await start(t)
   await deploy(request({ volumes: { '/old': 'old' } }))

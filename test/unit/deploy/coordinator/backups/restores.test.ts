@@ -150,9 +150,14 @@ test('says which backup it guesses for a directory that the restore point lacks'
   shop.leader().serviceBackups.run('shop-db', 'ada')
   await shop.settle()
   const [alone] = shop.leader().operations.restorePoints('shop')
-  const { consequences } = shop.leader().operations.planRestore({ name: 'shop', id: alone?.id })
+  const { consequences, summary, warnings } = shop.leader().operations.planRestore({ name: 'shop', id: alone?.id })
   assert.deepEqual(alone?.missing, ['shop-app'])
   assert.match(consequences.join('\n'), /shop-app was not backed up together with/)
+  assert.match(summary, /^The changes of the last \d+ \w+ are lost in shop-app, shop-db$/)
+  assert.deepEqual(
+    warnings,
+    consequences.filter((text) => text.includes('not backed up together')),
+  )
 })
 
 test('names the directories that it has no backup of', async () => {

@@ -1,0 +1,71 @@
+import { Link } from '@tanstack/react-router'
+import type { ReactNode } from 'react'
+import type { Project } from '../../../../src/api/types.ts'
+import { type ProjectState, projectState } from '../../live/project-state.ts'
+import { useHosts } from '../../live/use-hosts.ts'
+import { useServices } from '../../live/use-services.ts'
+import { type Column, DataTable } from '../data-table.tsx'
+import { SiteLink } from '../hosts/host-links.tsx'
+import { State, type Tone } from '../state.tsx'
+import { Ago } from '../time.tsx'
+import { escapeInvisible } from '../visible-text.ts'
+import { Commit } from './commit.tsx'
+
+type Row = Project & { state: ProjectState }
+
+/** The table needs only the hosts' addresses, which rarely change. */
+const HOSTS_EVERY_MS = 60_000
+const RANKS: Record<Tone, number> = { bad: 0, warn: 1, busy: 2, ok: 2, off: 2 }
+
+const COLUMNS: Column<Row>[] = [
+  {
+    title: 'Project',
+    sortBy: ({ name }) => name,
+    cell: ({ name }) => (
+      <Link className="link name" to="/projects/$project" params={{ project: name }}>
+        {escapeInvisible(name)}
+      </Link>
+    ),
+  },
+  { title: 'Status', cell: ({ state }) => <State {...state} /> },
+  { title: 'Site', kind: 'wide', cell: ({ hosts }) => <Site names={hosts} /> },
+  {
+    title: 'Runs',
+    kind: 'wide grow',
+    cell: ({ revision }) =>
+      revision ? (
+        <>
+          revision {revision.number}
+          {revision.differing_services.length > 0 && ', partly'} <Commit source={revision.source} />
+        </>
+      ) : (
+        '–'
+      ),
+  },
+  { title: 'Last deploy', kind: 'num', cell: ({ deploy }) => (deploy ? <Ago at={deploy.at_ms} /> : '–') },
+]
+
+/** Lists projects, those with problems first. */
+export function ProjectTable(props: { projects: readonly Project[]; rowsMax?: number; empty?: ReactNode }) {
+  const services = useServices()
+  const rows = props.projects
+    .map((project) => ({ ...project, state: projectState(project, services) }))
+    .sort((a, b) => RANKS[a.state.tone] - RANKS[b.state.tone])
+    .slice(0, props.rowsMax)
+  return (
+    <DataTable
+      label="Projects"
+      className="table-roomy"
+      rows={rows}
+      keyOf={({ name }) => name}
+      columns={COLUMNS}
+      empty={props.empty}
+    />
+  )
+}
+
+/** Links to the first of a project's hosts that a browser can open. */
+export function Site({ names }: { names: readonly string[] }) {
+  const host = useHosts(HOSTS_EVERY_MS).data?.find((each) => names.includes(each.host) && !each.host.startsWith('*'))
+  return host ? <SiteLink host={host} /> : escapeInvisible(names[0] ?? '–')
+}

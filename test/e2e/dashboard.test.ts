@@ -981,6 +981,19 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     assert.deepEqual(complaints, [])
   })
 
+  await t.test("shows a database's facts on its own page and its project's, or why they are unknown", async (t) => {
+    const own = await startDashboardStub(t, { isCalm: true, hasProject: true })
+    const { page } = await enter(t, browser, own, '/services/tickets-db')
+    const facts = page.getByRole('region', { name: 'Database tickets-db' })
+    for (const text of ['postgres 17.6', '894 MB', '12 of 100', /^any time from .+ to /])
+      await facts.getByText(text).waitFor()
+    const json = { code: 'P2P_DEPLOY_REFUSED', detail: 'The server does not answer' }
+    await page.route('**/api/databases/*', (route) => route.fulfill({ status: 409, json }))
+    await page.goto(`${own.url}/dashboard/projects/tickets`)
+    await facts.getByText(json.detail).waitFor()
+    assert.match(await facts.innerText(), /postgres 17\s+Size\s+unknown\s+Connections\s+unknown/)
+  })
+
   await t.test('wraps log lines on a phone, and follows the newest', async (t) => {
     const lines = stubLines(300).map((line) => ({ ...line, message: `${line.message.repeat(3)} end ${line.seq}` }))
     const own = await startDashboardStub(t, { lines })

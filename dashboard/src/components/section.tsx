@@ -14,10 +14,10 @@ export function Section(props: { title: string; note?: ReactNode; actions?: Reac
   )
 }
 
-/** A list of name-value pairs. */
-export function Facts({ facts }: { facts: [name: string, value: ReactNode][] }) {
+/** A list of name-value pairs. @param isRow puts them side by side, except on phones */
+export function Facts({ facts, isRow = false }: { facts: [name: string, value: ReactNode][]; isRow?: boolean }) {
   return (
-    <dl className="facts">
+    <dl className={isRow ? 'facts facts-row' : 'facts'}>
       {facts.map(([name, value]) => (
         <Fact key={name} name={name} value={value} />
       ))}

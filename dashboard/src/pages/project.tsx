@@ -17,6 +17,7 @@ import { ProjectServices } from '../components/projects/project-services.tsx'
 import { RestorePoints } from '../components/projects/restore-points.tsx'
 import { LatestFailure, Revisions } from '../components/projects/revisions.tsx'
 import { Facts } from '../components/section.tsx'
+import { DatabaseFacts } from '../components/services/databases.tsx'
 import { escapeInvisible } from '../components/visible-text.ts'
 import { environmentsOf, projectState } from '../live/project-state.ts'
 import { useHosts } from '../live/use-hosts.ts'
@@ -66,6 +67,7 @@ export function ProjectPage() {
         <Summary project={project} environments={environmentsOf(name, data ?? [])} />
         <LatestOperation scope="project" subject={name} />
         <ProjectServices services={services} />
+        {services.map(({ name: service, status }) => status && <DatabaseFacts key={service} status={status} />)}
         <ProjectLog services={project.services} />
         <Revisions project={project} />
         <BackupSummary of={({ project: owner }) => owner === name} />

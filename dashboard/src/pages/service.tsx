@@ -11,6 +11,7 @@ import { Empty } from '../components/empty.tsx'
 import { formatAmount, bytes, milliseconds, toUnixMs, percent } from '../components/format.ts'
 import { type GraphGroup, GraphLanes, useMetricsHistory } from '../components/graphs/graph-lanes.tsx'
 import { ServiceAddresses } from '../components/hosts/host-links.tsx'
+import { DatabaseFacts } from '../components/services/databases.tsx'
 import { Instances } from '../components/services/instances.tsx'
 import { PageLoading } from '../components/loading.tsx'
 import { JobRuns } from '../components/services/job-runs.tsx'
@@ -243,6 +244,7 @@ function Now({
   return (
     <>
       {status && <JobRuns status={status} />}
+      {status && <DatabaseFacts status={status} />}
       <ShortLog of={{ service: name }} />
       <Instances service={name} status={status} />
       <BackupSummary of={({ services }) => services.includes(name)} />

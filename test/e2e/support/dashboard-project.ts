@@ -135,7 +135,10 @@ function directory(name: string, services: string[], hours: number[], format: Ba
   }
 }
 
-export const DATABASE_BACKUPS = directory('tickets-db', ['tickets-db'], [5.5, 29.5, 53.5], 'postgres')
+export const DATABASE_BACKUPS = {
+  ...directory('tickets-db', ['tickets-db'], [5.5, 29.5, 53.5], 'postgres'),
+  recoverable: [{ from: hoursAgo(53.5), to: hoursAgo(0) }],
+}
 
 /** One directory with good backups, one whose last backup failed, and one without any. */
 const DIRECTORIES: BackupDetails[] = [
@@ -161,6 +164,7 @@ export const PROJECT_ROUTES = {
       missing: ['tickets_volumes'],
     })),
   },
+  '/api/databases/tickets-db': { version: '17.6', size_bytes: 894 * MIB, connections: 12, connections_max: 100 },
   '/api/backups': { directories: DIRECTORIES },
   ...Object.fromEntries(DIRECTORIES.map((details) => [`/api/backups/${details.name}`, details])),
 }

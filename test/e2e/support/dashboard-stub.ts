@@ -1097,6 +1097,7 @@ function addProject(answers: Record<string, unknown>): void {
       service,
       project,
       count: 1,
+      ...(service === 'tickets-db' && { database: { kind: 'postgres', version: '17', form: 'container' } }),
     },
     ...(service.endsWith('-db') && { container: { image: 'postgres:17' } }),
     wanted: 1,

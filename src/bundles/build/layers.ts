@@ -20,6 +20,7 @@ import { dirname, join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { createGzip } from 'node:zlib'
 import { formatBytes } from '../../base/bytes.ts'
+import { Semaphore } from '../../base/semaphore.ts'
 import { bundleError } from '../archive/bundle-error.ts'
 import { ByteReader } from '../archive/byte-reader.ts'
 import { type BundleOutput, LISTS_FOLDER, OUTPUT_FOLDER, OUTPUT_LIMITS } from '../contract/build.ts'
@@ -39,6 +40,8 @@ const PACKAGES = /(^|\/)(node_modules|vendor|\.p2p)\//
 /** Each of the two groups has about this many layers at most, or fewer that have {@link LAYER_BYTES_MIN}. */
 const LAYERS_PER_GROUP = 24
 const LAYER_BYTES_MIN = 2 * 1_024 * 1_024
+/** Compression takes most of the time, so it gets every thread of Node.js's pool. */
+const COMPRESSING_MAX = 4
 /** The first bytes of an ELF and of a Mach-O file. */
 const NATIVE = [0x7f454c46, 0xcffaedfe]
 
@@ -110,21 +113,20 @@ export async function packLayers(
 ): Promise<{ layers: Layer[]; hasNativeCode: boolean }> {
   let hasNativeCode = false
   const { packages = [], app = [] } = Object.groupBy(entries, ({ path }) => (PACKAGES.test(path) ? 'packages' : 'app'))
-  const layers: Layer[] = []
-  for (const own of [...divide(packages), ...divide(app)]) {
+  const pack = async (own: readonly Entry[]): Promise<Layer> => {
     const content = (): Generator<Buffer> => contentOf(root, own, () => (hasNativeCode = true))
     const plain = createHash('sha256')
     for (const chunk of content()) plain.update(chunk)
     const diffId = plain.digest('hex')
-    layers.push(
-      existing.find((layer) => layer.diffId === diffId) ?? { diffId, ...(await compress(content(), directory)) },
-    )
+    return existing.find((layer) => layer.diffId === diffId) ?? compress(content(), diffId, directory)
   }
+  const threads = new Semaphore(COMPRESSING_MAX)
+  const layers = await Promise.all([...divide(packages), ...divide(app)].map((own) => threads.run(() => pack(own))))
   return { layers, hasNativeCode }
 }
 
-async function compress(content: Iterable<Buffer>, directory: string): Promise<Omit<Layer, 'diffId'>> {
-  const [digest, unfinished] = [createHash('sha256'), join(directory, 'layer.new')]
+async function compress(content: Iterable<Buffer>, diffId: string, directory: string): Promise<Layer> {
+  const [digest, unfinished] = [createHash('sha256'), join(directory, `${diffId}.new`)]
   const file = createWriteStream(unfinished)
   const gzip = createGzip({ level: 1, chunkSize: CHUNK_BYTES })
   await pipeline(
@@ -132,7 +134,7 @@ async function compress(content: Iterable<Buffer>, directory: string): Promise<O
     gzip.on('data', (chunk: Buffer) => digest.update(chunk)),
     file,
   )
-  const layer = { digest: digest.digest('hex'), sizeBytes: file.bytesWritten }
+  const layer = { diffId, digest: digest.digest('hex'), sizeBytes: file.bytesWritten }
   renameSync(unfinished, join(directory, layer.digest))
   return layer
 }

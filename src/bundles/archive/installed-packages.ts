@@ -23,6 +23,7 @@ interface PackageJson {
   version?: string
   scripts?: Record<string, string>
   packageManager?: string
+  devEngines?: { packageManager?: { name?: string; version?: string } }
   workspaces?: string[] | { packages?: string[] }
   engines?: { node?: string }
   dependencies?: Record<string, string>

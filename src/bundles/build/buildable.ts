@@ -4,6 +4,8 @@ import { has } from '../detect/project.ts'
 import { findSource, isPackageOf } from './source-files.ts'
 
 const PACKAGE_LISTS = ['requirements.txt', 'pyproject.toml', 'composer.json', 'Gemfile', 'go.mod']
+/** Signs of an app that needs no start script: Vite's page, and the settings of Nuxt, Astro and SvelteKit. Libraries may have them too. */
+const APP_FILES = ['index.html', 'nuxt.config.ts', 'astro.config.mjs', 'astro.config.ts', 'src/app.html']
 
 export function hasBuildScript(folder: string): boolean {
   return readPackageJson(folder).scripts?.['build'] !== undefined
@@ -19,7 +21,8 @@ export function needsBuild(folder: string): boolean {
 export async function workspaceApps(root: string): Promise<string[]> {
   if (!has(root, 'pnpm-workspace.yaml') && !readPackageJson(root).workspaces) return []
   const isApp = (folder: string): boolean =>
-    readPackageJson(folder).scripts?.['start'] !== undefined || (hasBuildScript(folder) && has(folder, 'index.html'))
+    readPackageJson(folder).scripts?.['start'] !== undefined ||
+    (hasBuildScript(folder) && !('exports' in readPackageJson(folder)) && APP_FILES.some((file) => has(folder, file)))
   return (await findSource(root)).paths
     .filter((path) => path.endsWith('/package.json'))
     .map((path) => posix.dirname(path))

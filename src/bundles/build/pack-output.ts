@@ -12,6 +12,7 @@ import {
 } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { dirname, join, posix } from 'node:path'
+import { DeployError } from '../../base/errors.ts'
 import { isWebAppManifest, type Manifest, PYTHON_PACKAGES } from '../../service/index.ts'
 import { bundleError } from '../archive/bundle-error.ts'
 import { type BuiltProgram, packBundle, type PackOptions, readJsonFile } from '../archive/pack-bundle.ts'
@@ -20,9 +21,9 @@ import { protectPrivateFiles } from '../archive/private-files.ts'
 import { isAtOrBelow } from '../archive/reserved-files.ts'
 import { type PackedBundle, packFiles } from '../archive/write-bundle.ts'
 import { BUILT_LIST_NAME, type BuiltFile, type BundleOutput } from '../contract/build.ts'
-import { APP_SHELL } from '../detect/detect-service.ts'
+import { APP_SHELL, usesSdk } from '../detect/detect-service.ts'
 import { knownProgram } from '../detect/known-program.ts'
-import { siteFolder } from '../detect/node-apps.ts'
+import { shellStartScript, siteFolder } from '../detect/node-apps.ts'
 import { hasRouter } from '../detect/php-site.ts'
 import { has, isRunnable, text } from '../detect/project.ts'
 import { checkLimits, type Entry, packLayers } from './layers.ts'
@@ -50,13 +51,12 @@ export async function packOutput(
   for (const path of [list, output]) rmSync(path, { force: true })
   const options: PackOptions = {
     name,
-    project: settings.project,
     reserved: settings.reserved.map((path) => ({ path: join(folder, path) })),
     secretsOf: async () => secrets,
     releaseOf: async () => release,
     packBuilt: (program) => packProgram(root, settings, program, { output, directory, existing }),
   }
-  const packed = (await packSite(folder, output, settings, options)) ?? (await packBundle(folder, output, options))
+  const packed = await packDetected(folder, output, settings, options)
   const { digest, sizeBytes, manifest, notes = [] } = packed
   renameSync(output, join(directory, digest))
   const files: BuiltFile[] = [...(manifest.output?.layers ?? []), { digest, sizeBytes }]
@@ -65,18 +65,43 @@ export async function packOutput(
   return notes
 }
 
-/** @returns undefined unless the build has produced pages, and nothing else says what to run */
+/** Adds what can only be detected in a built folder: its pages, and a start script that needs its packages' commands. */
+async function packDetected(
+  folder: string,
+  output: string,
+  settings: SourceSettings,
+  options: PackOptions,
+): Promise<PackedBundle> {
+  const { service, project } = settings
+  const found = await readJsonFile(folder, 'manifest.json')
+  const { kind, exec, web } = { ...(isWebAppManifest(found) ? {} : found), ...project.manifest } as Manifest
+  const program = knownProgram(folder)
+  if ((project.command ?? kind ?? exec ?? web?.files) || isRunnable(program))
+    return packBundle(folder, output, { ...options, project })
+  const script = program || usesSdk(folder) ? undefined : shellStartScript(folder)
+  if (script !== undefined) {
+    const started = { ...project, command: `npm run ${script}`, listens: true }
+    const packed = await packBundle(folder, output, { ...options, project: started })
+    const note = `${service} runs the script "${script}" of package.json in a shell (override with "command" in p2p.yaml)`
+    return { ...packed, notes: [note, ...(packed.notes ?? [])] }
+  }
+  const site = siteFolder(folder)
+  if (site !== undefined) return packSite(folder, output, { ...settings, site, web }, options)
+  return packBundle(folder, output, { ...options, project }).catch((error: unknown) => {
+    if (!(error instanceof DeployError) || !/^(not-built|no-service)$/.test(String(error.details['reason'])))
+      throw error
+    throw new Error(
+      `the build has produced nothing to run, so correct it or set "command" or "web.files". ${error.message}`,
+    )
+  })
+}
+
 async function packSite(
   folder: string,
   output: string,
-  { service, version, project }: SourceSettings,
+  { service, version, project, site, web }: SourceSettings & { site: string; web: Manifest['web'] },
   options: PackOptions,
-): Promise<PackedBundle | undefined> {
-  const found = await readJsonFile(folder, 'manifest.json')
-  const { kind, exec, web } = { ...(isWebAppManifest(found) ? {} : found), ...project.manifest } as Manifest
-  if (project.command ?? kind ?? exec ?? web?.files) return undefined
-  const site = siteFolder(folder)
-  if (site === undefined || isRunnable(knownProgram(folder))) return undefined
+): Promise<PackedBundle> {
   const pages = join(folder, site)
   const isSinglePage = APP_SHELL.test(text(pages, 'index.html')) && !has(pages, '404.html')
   const served = { ...(isSinglePage && { fallback: 'index.html' }), ...web, files: '.' }
@@ -99,9 +124,12 @@ async function packProgram(
     if (has(folder, from)) cpSync(join(folder, from), join(folder, to), { recursive: true })
   const { exec } = manifest
   if (exec && has(folder, PYTHON_PACKAGES)) exec.env = { PYTHONPATH: `{folder}/${PYTHON_PACKAGES}`, ...exec.env }
+  // A workspace may keep the command at its root, which is in the PATH.
+  if (exec && !has(folder, exec.command)) exec.command = exec.command.replace(/^\.\/node_modules\/\.bin\//, '')
   const hasRelease = (settings.release ?? manifest.release) !== undefined
-  // A release command may need more than the server does.
-  const listed = hasRelease && program?.files ? undefined : manifest['files']
+  // A release command may need more than the server does, and a Go program may open any file.
+  const listed =
+    (hasRelease || has(folder, 'go.mod')) && program?.files === manifest['files'] ? undefined : manifest['files']
   const select = (): Entry[] => entriesOf(root, settings.folder, Array.isArray(listed) ? listed.map(String) : [])
   let entries = select()
   if (exec && (hasRouter(exec) || manifest.web?.files !== undefined)) {

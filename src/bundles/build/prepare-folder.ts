@@ -11,7 +11,13 @@ import { staysInside } from './links.ts'
 import { SOURCE_SETTINGS_PATH, type SourceSettings } from './pack-source.ts'
 
 /** Folders that make the next build faster. Apart from packages, everything else starts afresh, so that no deleted file survives. */
-export const CACHE_FOLDERS = ['.next/cache', '.angular/cache', '.parcel-cache']
+export const CACHE_FOLDERS = [
+  '.next/cache',
+  '.angular/cache',
+  '.parcel-cache',
+  'tmp/cache/assets',
+  'tmp/cache/bootsnap',
+]
 
 export interface SourceBundle {
   content: AsyncIterable<Uint8Array>

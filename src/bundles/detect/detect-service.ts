@@ -66,7 +66,7 @@ function hasServiceCode(folder: string, script: string | undefined): boolean {
   return script !== undefined && (script.includes(SDK_PACKAGE) || /\bexport\s+(default\b|class Run\b)/.test(script))
 }
 
-function usesSdk(folder: string): boolean {
+export function usesSdk(folder: string): boolean {
   return MAIN_FILES.some((name) => text(folder, name).includes(SDK_PACKAGE))
 }
 

@@ -2,7 +2,8 @@ import { DeployError } from '../../base/errors.ts'
 import { isWebAppManifest, type Manifest } from '../../service/index.ts'
 import { readJsonFile } from '../archive/pack-bundle.ts'
 import { detectionNotes, detectService } from './detect-service.ts'
-import { frameworkFolders, volumesLine } from './framework-folders.ts'
+import { type FrameworkFolders, frameworkFolders, volumesLine } from './framework-folders.ts'
+import { shellStartScript } from './node-apps.ts'
 import { expandScript, procfileOf, withPython3 } from './procfile.ts'
 import { hasBuildScript, needsBuild, workspaceApps } from '../build/buildable.ts'
 
@@ -12,6 +13,7 @@ export interface FolderProcesses {
   main?: { notes: string[]; needsNetwork: boolean }
   /** Set if the folder runs as a program whose framework needs volumes. `line` is for `p2p.yaml`. */
   storage?: { framework: string; line: string } | undefined
+  key?: FrameworkFolders['key']
   /** Set if a node should install and build it. */
   isBuilt?: boolean
   /** The folders of a workspace's apps, if the workspace itself runs nothing. */
@@ -41,15 +43,22 @@ export async function folderProcesses(folder: string): Promise<FolderProcesses> 
     const line = framework && volumesLine(framework)
     const storage = framework && line ? { framework: framework.name, line } : undefined
     // An image has its own programs, so its commands stay as they are written.
-    const isBuilt = (kind === 'program' || raw['exec'] !== undefined) && needsBuild(folder)
-    return { main: { notes, needsNetwork }, storage, isBuilt, others: kind === 'dockerfile' ? new Map(lines) : others }
+    const isBuilt =
+      kind === 'site' ? hasBuildScript(folder) : (kind === 'program' || raw['exec'] !== undefined) && needsBuild(folder)
+    return {
+      main: { notes, needsNetwork },
+      storage,
+      key: framework?.key,
+      isBuilt,
+      others: kind === 'dockerfile' ? new Map(lines) : others,
+    }
   } catch (error) {
     if (!(error instanceof DeployError)) throw error
     const apps = await workspaceApps(folder)
     if (apps.length > 0) return { apps, others: new Map() }
     const isBuilt = needsBuild(folder)
     const isUnbuilt = error.details['reason'] === 'not-built'
-    if (isBuilt && (isUnbuilt || (hasBuildScript(folder) && others.size === 0)))
+    if (isBuilt && (isUnbuilt || ((hasBuildScript(folder) || shellStartScript(folder)) && others.size === 0)))
       return { main: { notes: ['What web runs is detected after its build'], needsNetwork: true }, isBuilt, others }
     if (isUnbuilt) return { main: { notes: [error.message], needsNetwork: true }, others }
     if (error.details['reason'] === 'no-service' && lines.some(([type]) => type !== 'release'))

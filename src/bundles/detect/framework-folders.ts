@@ -3,12 +3,14 @@ import { dependenciesOf, readPackageJson } from '../archive/installed-packages.t
 import { standalonePlace } from './node-apps.ts'
 import { has, text } from './project.ts'
 
-/** The folders that a framework or application writes to. */
+/** The folders that a framework or application writes to, and its key. */
 export interface FrameworkFolders {
   name: string
   scratch: string[]
   /** Folders with users' files, by the name of their volume. */
   volumes: Record<string, string>
+  /** The variable of a random key without which it does not start. */
+  key?: { variable: string; length?: number }
 }
 
 /** @param folder an absolute path */
@@ -22,12 +24,17 @@ export function frameworkFolders(folder: string): FrameworkFolders | undefined {
       /^[^#\n]*\bstorage["'/]/m.test(text(folder, `config/${name}.yml`)),
     )
     const scratch = ['tmp', 'tmp/pids', 'tmp/sockets', 'log']
-    return { name: 'Rails', scratch, volumes: stores ? { storage: 'storage' } : {} }
+    return {
+      name: 'Rails',
+      scratch,
+      volumes: stores ? { storage: 'storage' } : {},
+      key: { variable: 'SECRET_KEY_BASE' },
+    }
   }
   if (hasAll('artisan', 'bootstrap/app.php')) {
     const framework = ['cache', 'sessions', 'views'].map((name) => `storage/framework/${name}`)
     const scratch = ['bootstrap/cache', ...framework, 'storage/logs']
-    return { name: 'Laravel', scratch, volumes: { storage: 'storage/app' } }
+    return { name: 'Laravel', scratch, volumes: { storage: 'storage/app' }, key: { variable: 'APP_KEY', length: 32 } }
   }
   if (hasAll('bin/console', 'config/bundles.php'))
     return { name: 'Symfony', scratch: ['var/cache', 'var/log'], volumes: {} }

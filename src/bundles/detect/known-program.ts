@@ -4,7 +4,7 @@ import { goProgram, javaProgram } from './compiled-apps.ts'
 import { builtApp, nextApp, nodeApp } from './node-apps.ts'
 import { phpSite } from './php-site.ts'
 import { procfileApp } from './procfile.ts'
-import { type LookupResult, has, isRunnable, type KnownProgram, names } from './project.ts'
+import { type LookupResult, has, isRunnable, type KnownProgram, names, text } from './project.ts'
 import { pythonApp } from './python-apps.ts'
 
 /**
@@ -54,6 +54,14 @@ function rubyApp(folder: string): LookupResult {
     const hint =
       'Rails needs the secret RAILS_MASTER_KEY or SECRET_KEY_BASE, because config/master.key is not packed. To migrate its database, set "release: ruby bin/rails db:prepare"'
     return { name: 'a Rails app', why: 'it has bin/rails', exec, hint }
+  }
+  if (/^ {4}puma \(/m.test(text(folder, 'Gemfile.lock'))) {
+    const args = ['exec', 'puma', '-b', 'tcp://127.0.0.1:{port}']
+    return {
+      name: 'a Rack app',
+      why: 'it has config.ru and Puma',
+      exec: { command: 'bundle', args, env: { RACK_ENV: 'production' } },
+    }
   }
   const first = 'Specify its server in a Procfile, such as "web: bundle exec puma -b tcp://127.0.0.1:$PORT"'
   return { name: 'a Ruby program', first }

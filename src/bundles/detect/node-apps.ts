@@ -20,6 +20,13 @@ export function builtApp(folder: string): LookupResult {
     }
     return { name: 'a SvelteKit app', why: 'it has build/handler.js', exec: { ...node('build'), env } }
   }
+  const { devDependencies = {} } = readPackageJson(folder)
+  const hasNoOutput = has(folder, '.svelte-kit/output') && siteFolder(folder) === undefined
+  if (hasNoOutput && '@sveltejs/adapter-auto' in devDependencies)
+    return {
+      name: 'a SvelteKit app',
+      first: 'Replace adapter-auto with adapter-node or adapter-static, and build it again',
+    }
   const astro = 'dist/server/entry.mjs'
   if (!has(folder, astro)) return undefined
   const hint =
@@ -60,13 +67,23 @@ export function standalonePlace(folder: string): string | undefined {
   return places.find((path) => has(folder, `${path}/server.js`))
 }
 
-/** Common output folders of site generators. `public` is omitted because it often holds source files rather than output. */
-const SITES = ['dist', 'out', 'build', '_site', '.output/public', 'build/client']
+/** Common output folders of site generators. `public` counts only for some, because it often holds source files rather than output. */
+const SITES = [
+  'dist',
+  'out',
+  'build',
+  '_site',
+  '.output/public',
+  'build/client',
+  '.vitepress/dist',
+  'docs/.vitepress/dist',
+]
 
 /** Returns the subfolder that holds a site's built pages. */
 export function siteFolder(folder: string): string | undefined {
   const angular = names(folder, 'dist').map((project) => `dist/${project}/browser`)
-  return [...SITES, ...angular].find((path) => has(folder, `${path}/index.html`))
+  const writesPublic = dependenciesOf(readPackageJson(folder)).some((name) => name === 'gatsby' || name === 'hexo')
+  return [...SITES, ...angular, ...(writesPublic ? ['public'] : [])].find((path) => has(folder, `${path}/index.html`))
 }
 
 /** Detects a static site project whose build output is in a subfolder. */
@@ -77,6 +94,8 @@ export function builtSite(folder: string): UnreadyProgram | undefined {
     : { name: 'a static site project', first: `Its built pages are in ${site}. Deploy that folder` }
 }
 
+const CALLS_SCRIPT = /^(?:npm run|yarn(?: run)?|pnpm(?: run)?) (\S+)$/
+const START_SCRIPTS = ['start:prod', 'start']
 /** Development servers, which some projects use as their start script. */
 const DEVELOPMENT = /^(dev|develop|serve|react-scripts|vite|nodemon)$/
 /** Matches npm package commands that run the project's own server code. Other commands, such as http-server, only serve static files. */
@@ -121,16 +140,27 @@ export function withoutNodemon(line: string): string {
   return line.replace(/^nodemon(?= [\w./-]+\.[cm]?js$)/, 'node')
 }
 
+/** Returns the name of a start script that needs a shell and ends by starting a server, as `prisma migrate deploy && node dist/main.js` does. */
+export function shellStartScript(folder: string): string | undefined {
+  const { scripts = {} } = readPackageJson(folder)
+  const key = START_SCRIPTS.find((name) => typeof scripts[name] === 'string')
+  if (key === undefined || startScript(folder).exec.command !== '') return undefined
+  const last = String(scripts[key]).split(/&&|;/).at(-1)?.trim() ?? ''
+  const words = (scripts[CALLS_SCRIPT.exec(last)?.[1] ?? ''] ?? last).split(/\s+/)
+  const isServer = words.some((word) => word === 'node' || APP_SERVER.test(word))
+  return isServer && !words.some((word) => DEVELOPMENT.test(word)) ? key : undefined
+}
+
 /** Returns the command that `npm start` runs. It is empty if there is no start script or the script needs a shell. */
 function startScript(folder: string): Pick<KnownProgram, 'why' | 'exec'> {
   const { scripts = {} } = readPackageJson(folder)
-  const key = ['start:prod', 'start'].find((name) => typeof scripts[name] === 'string')
+  const key = START_SCRIPTS.find((name) => typeof scripts[name] === 'string')
   if (key === undefined && has(folder, 'package.json') && has(folder, 'server.js')) {
     const exec = { command: 'node', args: ['server.js'], env: { ...NODE_ENV } }
     return { why: 'it has package.json and server.js', exec }
   }
   const script = (name = ''): string => (typeof scripts[name] === 'string' ? scripts[name] : '')
-  const [, other = key] = /^(?:npm run|yarn(?: run)?|pnpm(?: run)?) (\S+)$/.exec(script(key)) ?? []
+  const [, other = key] = CALLS_SCRIPT.exec(script(key)) ?? []
   const { command, args, env } = parseCommand(withoutNodemon(script(other)))
   return { why: `package.json has the script "${key}"`, exec: { command, args, env: { ...NODE_ENV, ...env } } }
 }

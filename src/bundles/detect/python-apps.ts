@@ -14,7 +14,7 @@ function djangoSite(folder: string): LookupResult {
     name: 'a Django site',
     why: 'it has manage.py',
     exec: gunicorn(`${project.join('.')}.wsgi`),
-    hint: 'ALLOWED_HOSTS must include the hostname. Deploy static files as a separate site: run python manage.py collectstatic, then deploy STATIC_ROOT with --host NAME/static',
+    hint: 'ALLOWED_HOSTS must include the hostname. Gunicorn serves no static files: use WhiteNoise, or deploy what collectstatic writes to STATIC_ROOT as a site at HOST/static',
   }
 }
 

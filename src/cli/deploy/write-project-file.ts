@@ -24,8 +24,10 @@ export async function writeProjectFile(cli: CliContext, path: string, chosenName
   const packageName = (await readSource(folder))?.package?.replace(/\/v\d+$/, '').replace(/.*\//, '')
   const name = chosenName ?? nearServiceName(packageName ?? basename(folder))
   if (name === undefined) throw usage('Cannot derive a name for the project. Specify one: p2p init NAME --from FOLDER')
-  const { main, others, storage, isBuilt, apps = [] } = await folderProcesses(folder)
+  const { main, others, storage, key: secret, isBuilt, apps = [] } = await folderProcesses(folder)
   const volumes = storage ? [`    ${storage.line}`] : []
+  const length = secret?.length === undefined ? '' : `, length: ${secret.length}`
+  const secrets = secret ? [`    secrets: { ${secret.variable}: { generate: true${length} } }`] : []
   const guesses = chosenName ? [] : [`The project is named ${name}, after its ${packageName ? 'package' : 'folder'}`]
   const databases = proposeDatabases(
     [folder, ...apps.map((app) => join(folder, app))],
@@ -54,11 +56,16 @@ export async function writeProjectFile(cli: CliContext, path: string, chosenName
     lines.push(
       ...(main.needsNetwork ? ['    grant: [net]'] : []),
       ...volumes,
+      ...secrets,
       ...databases.envOf(folder),
       `    # hosts: [${name.toLowerCase().replaceAll('_', '-')}.example]`,
     )
     if (main.needsNetwork) guesses.push('web may use the network')
     if (storage) guesses.push(`${storage.framework} keeps the files that its users save in ${storage.line}`)
+    if (secret)
+      guesses.push(
+        `The first deploy generates ${secret.variable}. If the app already has data, set its own key instead`,
+      )
   }
   const release = others.get('release')
   const addRelease = (service: string): void => {
@@ -81,6 +88,7 @@ export async function writeProjectFile(cli: CliContext, path: string, chosenName
       `    ${entry('command', command)}`,
       '    grant: [net]',
       ...volumes,
+      ...secrets,
       ...databases.envOf(folder),
     )
     guesses.push(`${type} is a long-running process from the Procfile, and may use the network: ${command}`)

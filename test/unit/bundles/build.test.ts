@@ -20,7 +20,10 @@ import { gunzipSync } from 'node:zlib'
 import { buildCommands } from '../../../src/bundles/build/commands.ts'
 import { type Entry, packLayers, unpackLayers } from '../../../src/bundles/build/layers.ts'
 import { innerTarget } from '../../../src/bundles/build/links.ts'
+import { packOutput } from '../../../src/bundles/build/pack-output.ts'
 import { findSource, installationInputs } from '../../../src/bundles/build/source-files.ts'
+import { folderProcesses } from '../../../src/bundles/detect/folder-processes.ts'
+import { NO_PERMISSIONS } from '../../../src/bundles/permissions.ts'
 import { pruneCaches } from '../../../src/deploy/agent/builds/build-caches.ts'
 import { commitFolder } from '../../support/git-repository.ts'
 import { writeFolder } from './archive/support.ts'
@@ -43,17 +46,40 @@ test('chooses the commands from the files', async (t) => {
     'manage.py': "os.environ.setdefault('DJANGO_SETTINGS_MODULE', 'shop.settings')",
     'shop/settings.py': 'STATIC_ROOT = "staticfiles"',
   }
+  const dependencies = `dependencies = [\n  "fastapi[standard]>=1", # or "flask"\n  "a; os_name == 'nt'",\n]`
+  const rails = { Gemfile: '', 'Gemfile.lock': 'sprockets', 'bin/rails': '' }
+  const go = (...mains: string[]) => ({
+    'go.mod': 'module example.com/shop/v2',
+    ...Object.fromEntries(mains.map((path) => [path, 'func main() {}'])),
+  })
   const cases: [files: Record<string, string>, expected: RegExp][] = [
     [app, /^\$ npm install --include=dev.*\n\$ npm run build$/],
     [{ ...app, 'package-lock.json': '' }, /^\$ npm ci /],
     [{ ...app, 'pnpm-lock.yaml': "lockfileVersion: '6.0'" }, /pnpm@8\n.*--frozen-lockfile\n\$ pnpm run build$/],
     [{ ...app, 'yarn.lock': '' }, /yarn@1\n.*--frozen-lockfile\n\$ yarn run build$/],
-    [{ 'package.json': '{"packageManager":"yarn@4.9.1+sha1.00"}', 'yarn.lock': '' }, /dist@4\.9\.1\n.*--immutable$/],
-    [{ ...django, 'requirements.txt': 'Django' }, /-r requirements.txt\n.* gunicorn\n.*collectstatic --noinput$/],
-    [{ 'pyproject.toml': '[project]', 'uv.lock': '' }, /^\$ uv export .*--locked.* uv pip install --target/],
-    [{ ...app, 'composer.json': '{}' }, /^\$ composer install --no-dev.*\n\$ npm install/],
-    [{ Gemfile: '', 'Gemfile.lock': 'propshaft', 'bin/rails': '' }, /deployment true.*\n.*assets:precompile$/],
-    [{ 'go.mod': 'module example.com/shop/v2', 'cmd/server/main.go': '' }, /-o bin\/shop \.\/cmd\/server$/],
+    [
+      { 'package.json': '{"packageManager":"yarn@4.9.1+sha1.00"}', 'yarn.lock': '' },
+      /dist@4\.9\.1\n.*\n.*--immutable$/,
+    ],
+    [{ ...app, 'yarn.lock': '__metadata:\n  version: 6' }, /dist@3\n\$ yarn config set nodeLinker node-modules\n/],
+    [{ 'package.json': '{"devEngines":{"packageManager":{"name":"pnpm","version":"^11.2.0"}}}' }, /pnpm@11\.2\.0\n/],
+    [
+      { ...django, 'requirements.txt': 'Django' },
+      /-r requirements.txt\n.* gunicorn\n.*compileall.*\n.*collectstatic --noinput$/,
+    ],
+    [
+      { 'pyproject.toml': '[project]', 'uv.lock': '' },
+      /^\$ command -v uv .*\n\$ uv export .*--locked.* uv pip install /,
+    ],
+    [{ 'pyproject.toml': `[project]\n${dependencies}` }, /python 'fastapi\[standard\]>=1' 'a; os_name == "nt"'\n/],
+    [{ 'pyproject.toml': `[build-system]\n[project]\n${dependencies}` }, /python \.\n/],
+    [{ ...app, 'composer.json': '{}' }, /^\$ \S+ composer install --no-dev.*\n\$ npm install/],
+    [rails, /deployment true.*\n.*assets:precompile$/],
+    [{ ...rails, 'config/application.rb': '# require "sprockets/railtie"' }, /bundle install$/],
+    [go('cmd/other/main.go'), /^[^\n]*-o bin\/shop \.\/cmd\/other$/],
+    [go('cmd/main.go'), /^[^\n]*-o bin\/shop \.\/cmd$/],
+    [go('server.go', 'cmd/migrate/main.go'), /-o bin\/shop \.\n.*-o bin\/migrate \.\/cmd\/migrate$/],
+    [go('cmd/api/main.go', 'cmd/worker/main.go'), /-o bin\/shop \.\/cmd\/api\n.*-o bin\/worker \.\/cmd\/worker$/],
     [{ 'index.html': '' }, /^$/],
   ]
   for (const [files, expected] of cases) assert.match(await commandsOf(await folderOf(t, files)), expected)
@@ -74,6 +100,48 @@ test("installs a workspace at its root, and builds a package's dependencies firs
     /^\$ npm install.*\nlib\/a\/ui\$ npm run build\napps\/web\$ npm run build$/,
   )
   assert.equal((await findSource(join(root, 'tools'))).root, join(root, 'tools'))
+})
+
+test('detects what a built folder runs', async (t) => {
+  const notesOf = async (packageJson: object, files: Record<string, string>): Promise<string> => {
+    const root = await folderOf(t, { 'package.json': JSON.stringify(packageJson), ...files })
+    const project = { manifest: {}, listens: true, hasHosts: true, permissions: NO_PERMISSIONS, volumes: [] }
+    const settings = {
+      service: 'web',
+      version: '1.0.0',
+      folder: '',
+      project,
+      secrets: [],
+      release: undefined,
+      reserved: [],
+      links: {},
+    }
+    return packOutput(root, settings, await folderOf(t)).then((notes) => notes.join('\n'), String)
+  }
+  const page = { 'dist/index.html': '' }
+  const cases: [packageJson: object, files: Record<string, string>, expected: RegExp][] = [
+    [{ scripts: { start: 'prisma migrate deploy && npm run go', go: 'node a.js' } }, page, /runs the script "start"/],
+    [{ scripts: { start: 'node a.js && vite' } }, page, /static site/],
+    [{ dependencies: { hexo: '7' } }, { 'public/index.html': '' }, /has written public\/index.html/],
+    [{}, { 'docs/.vitepress/dist/index.html': '' }, /static site/],
+    [{ scripts: { start: 'node dist/main' } }, { 'dist/src/main.js': '' }, /produced nothing to run/],
+    [{ devDependencies: { '@sveltejs/adapter-auto': '6' } }, { '.svelte-kit/output/a': '' }, /with adapter-node/],
+    [{}, { 'config.ru': '', 'Gemfile.lock': '    puma (6.4.2)' }, /"bundle exec puma /],
+  ]
+  for (const [packageJson, files, expected] of cases) assert.match(await notesOf(packageJson, files), expected)
+})
+
+test('a first project file builds sites with a build script, and the apps of a workspace', async (t) => {
+  const built = '{"scripts":{"build":"true"}}'
+  assert.ok((await folderProcesses(await folderOf(t, { 'package.json': built, 'index.html': '' }))).isBuilt)
+  const root = await folderOf(t, {
+    'package.json': '{"workspaces":["*"]}',
+    'shop/package.json': built,
+    'shop/nuxt.config.ts': '',
+    'ui/package.json': '{"scripts":{"build":"true"},"exports":"./index.js"}',
+    'ui/src/app.html': '',
+  })
+  assert.deepEqual((await folderProcesses(root)).apps, ['shop'])
 })
 
 test('the source has what git does not ignore, without credentials', async (t) => {

@@ -42,6 +42,10 @@ test('describes a site, an image, an unbuilt app and a folder with only a worker
       { Dockerfile: '', Procfile: 'job: python a.py' },
       { web: APP, job: { ...APP, command: 'python a.py' } },
     ],
+    [
+      { artisan: '', 'bootstrap/app.php': '', 'public/index.php': '' },
+      { web: { ...APP, volumes: ['storage:storage/app'], secrets: { APP_KEY: { generate: true, length: 32 } } } },
+    ],
     [{ 'pom.xml': '' }, { web: APP }],
     [{ 'index.php': '', 'wp-includes/version.php': '' }, { web: { ...APP, volumes: ['uploads:wp-content/uploads'] } }],
     [

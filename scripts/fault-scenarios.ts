@@ -1,6 +1,6 @@
 /*
  * The fault scenarios in test/faults/, which put three coordinators and a worker through one fault each. Together they take over an hour, so
- * each run takes a sample, which includes two applications of the gallery.
+ * each run takes a sample, which includes three or four applications of the gallery.
  */
 import { APPS, type AppName } from './gallery.ts'
 import { inSample } from './sample.ts'
@@ -69,6 +69,7 @@ const WHOLE = {
   redis: [7, 'round-trip', 65, [...ROUND_TRIP, 'redis-server']],
   valkey: [5, 'round-trip', 45, [...ROUND_TRIP, 'valkey server']],
   sqlite: [1, 'round-trip', 55, WITH_DJANGO],
+  'package-managers': [4, 'package-managers', 110, ['go, composer, bundler', 'uv, pip', 'bubblewrap']],
 } satisfies Record<string, [shard: number, file: string, seconds: number, needs?: string | string[]]>
 
 export type ScenarioName = keyof typeof WHOLE | AppName | `${keyof typeof PART_COUNTS}-${number}`
@@ -96,7 +97,7 @@ export const SCENARIOS: readonly Scenario[] = [
   ...APPS.map(([name, { shard, seconds }]) => ({
     name,
     shard,
-    file: 'gallery',
+    file: name.startsWith('new-') ? 'new-projects' : 'gallery',
     seconds,
     needs: [name, 'bubblewrap', 'restic 0.14', 'curl'],
   })),

@@ -11,6 +11,8 @@ interface GalleryApp {
   condaPackage?: string
 }
 
+const RAILS = ['ruby-rails', 'ruby-bundler', 'ruby-sqlite3', 'puma']
+
 const GALLERY = {
   'node-red': { shard: 1, seconds: 150 },
   verdaccio: { shard: 2, seconds: 130 },
@@ -22,8 +24,17 @@ const GALLERY = {
     debianPackages: ['php-cli', 'php-mysql', 'mariadb-server-core', 'mariadb-client'],
   },
   dokuwiki: { shard: 4, seconds: 100, debianPackages: ['php-cli', 'php-xml', 'php-phpseclib'] },
-  rails: { shard: 4, seconds: 90, debianPackages: ['ruby-rails', 'ruby-bundler', 'ruby-sqlite3', 'puma'] },
+  rails: { shard: 4, seconds: 90, debianPackages: RAILS },
   radicale: { shard: 1, seconds: 30, debianPackages: ['python3-radicale'] },
+  'new-nextjs': { shard: 1, seconds: 120 },
+  'new-pnpm-workspace': { shard: 2, seconds: 100 },
+  'new-vite': { shard: 3, seconds: 50 },
+  'new-django': {
+    shard: 3,
+    seconds: 50,
+    debianPackages: ['python3-django', 'python3-whitenoise', 'python3-gunicorn', 'python3-pip'],
+  },
+  'new-rails': { shard: 4, seconds: 60, debianPackages: RAILS },
 } satisfies Record<string, GalleryApp>
 
 export type AppName = keyof typeof GALLERY

@@ -68,6 +68,9 @@ export const SEAWEEDFS = join(condaFolder('seaweedfs'), 'bin/weed')
 /** Directory of `gitea`. */
 export const GITEA = join(condaFolder('gitea'), 'bin')
 
+/** Directories of `go` and `uv`. */
+export const [GO, UV] = [join(condaFolder('go-nocgo'), 'bin'), join(condaFolder('uv'), 'bin')]
+
 /** Returns the copy of an example that has its application's code. */
 export function fetchedApp(name: AppName): string {
   return join(PARTS_DIRECTORY, 'gallery', name)
@@ -474,6 +477,22 @@ export const PARTS: readonly Part[] = [
       'libsort-naturally-perl',
       'libterm-readkey-perl',
     ],
+  },
+  {
+    name: 'go, composer, bundler',
+    tier: 'scenarios',
+    usedBy: 'builds with each package manager',
+    isThere: () => existsSync(join(GO, 'go')) && hasPackages(['composer', 'ruby-bundler']),
+    debianPackages: ['composer', 'ruby-bundler'],
+    condaPackage: 'go-nocgo',
+  },
+  {
+    name: 'uv, pip',
+    tier: 'scenarios',
+    usedBy: 'builds with each package manager',
+    isThere: () => existsSync(join(UV, 'uv')) && hasPackages(['python3-pip']),
+    debianPackages: ['python3-pip'],
+    condaPackage: 'uv',
   },
   ...APPS.map(([name, { debianPackages = [], condaPackage }]): Part => {
     const hasScript = existsSync(join(exampleOf(name), 'fetch.sh'))

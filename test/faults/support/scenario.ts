@@ -2,15 +2,13 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { test } from 'node:test'
-import { needsOf, type ScenarioName } from '../../../scripts/fault-scenarios.ts'
-import { isLeftOut } from '../../e2e/support/left-out.ts'
-import { withCleanup } from '../../support/cleanup.ts'
+import type { ScenarioName } from '../../../scripts/fault-scenarios.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { send, upload } from '../../e2e/support/deployments.ts'
 import { makeMachines, type TestMachine } from '../../e2e/support/namespaces.ts'
 import { type Cleanup, eventually, p2p } from '../../e2e/support/node-process.ts'
 import { type Cluster, type ClusterOptions, COORDINATORS, keepWriting, seconds, startWithShop } from './coordinators.ts'
+import { scenario as defineScenario } from './define-scenario.ts'
 
 export const NODES = [...COORDINATORS, 'w1']
 
@@ -18,13 +16,12 @@ export const NODES = [...COORDINATORS, 'w1']
 const started: Cluster[] = []
 const LOG_CHARACTERS = 6_000
 
-/** Defines a test that `npm run test:full` runs for some commits. @param run resolves with what it has observed, which is printed */
+/** Defines a scenario that prints its clusters' logs if it fails. */
 export function scenario(name: ScenarioName, title: string, run: (cleanup: Cleanup) => Promise<string>): void {
-  const missing = needsOf(name).find(isLeftOut)
-  test(`${name}: ${title}`, { skip: missing !== undefined && `needs ${missing}` }, async (t) => {
+  defineScenario(name, title, async (cleanup) => {
     started.length = 0
     try {
-      t.diagnostic(await withCleanup(run))
+      return await run(cleanup)
     } catch (error) {
       for (const cluster of started) {
         for (const nodeId of NODES) console.log(`# ${nodeId}\n${cluster.node(nodeId).output().slice(-LOG_CHARACTERS)}`)

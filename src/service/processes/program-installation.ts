@@ -10,6 +10,8 @@ const MARKS = ['pyvenv.cfg', 'conda-meta', 'lib/jvm.cfg', 'include/node', 'libex
 /** The parts of such an installation. It may share its directory with other files, as a venv does that was created in a project's root. */
 const PARTS =
   'bin sbin shims lib lib64 libexec include share etc conf ssl versions installs plugins pyenv.d rbenv.d pyvenv.cfg version release'
+/** The parts of Go's own directory, which conda keeps in `go`. */
+const GO_PARTS = ['bin', 'lib', 'pkg', 'src', 'go.env', 'VERSION']
 const SYSTEM_PREFIXES = ['/', '/usr', '/usr/local']
 /** Linux allows a script to be the interpreter of another, up to this depth. */
 const INTERPRETERS_MAX = 4
@@ -44,7 +46,12 @@ export function installedWith(program: string): string[] {
   if (SYSTEM_PREFIXES.includes(prefix)) return []
   const isProduct =
     /^(s?bin|shims)$/.test(basename(dirname(program))) && MARKS.some((mark) => existsSync(join(prefix, mark)))
-  return [...programLibraries(program), ...(isProduct ? PARTS.split(' ').map((name) => join(prefix, name)) : [])]
+  const go = [prefix, ...(isProduct ? [join(prefix, 'go')] : [])].find((root) => existsSync(join(root, 'pkg/tool')))
+  return [
+    ...programLibraries(program),
+    ...(isProduct ? PARTS.split(' ').map((name) => join(prefix, name)) : []),
+    ...(go === undefined ? [] : GO_PARTS.map((name) => join(go, name))),
+  ]
 }
 
 /** Whether the directory is a Python virtual environment. */

@@ -2,7 +2,7 @@
 import type { z } from 'zod'
 
 /** These fields hold user-defined objects, whose keys are not renamed. */
-const OPEN = ['labels', 'config', 'env', 'secrets', 'ports', 'uses', 'volumes'] as const
+const OPEN = ['labels', 'config', 'env', 'secrets', 'ports', 'uses', 'volumes', 'args'] as const
 type OpenField = (typeof OPEN)[number]
 const isOpen = (key: string): boolean => (OPEN as readonly string[]).includes(key)
 

@@ -46,6 +46,7 @@ export const NODE_FEATURES = {
   databases: 'the key "database"',
   env: 'environment variables',
   hostname: "a container's hostname or domainname",
+  imageBuilds: 'building a Dockerfile',
   imageVariables: "recognising a database by its image's variables",
   name: '--name',
   physicalBackups: 'physical and continuous backups of PostgreSQL',

@@ -167,7 +167,7 @@ async function startUser(t: TestContext, platform = 'linux/amd64') {
     layers.map((layer) => repository.findLayers([diffIdOf(layer)]).length > 0)
   /** Makes the coordinator say that a service runs the bundle that was stored last. */
   const markDeployed = async (service: string): Promise<void> => {
-    const image = await repository.findImage(store.list().at(-1)?.digest ?? '')
+    const [image] = await repository.findImages(store.list().at(-1)?.digest ?? '')
     node.answers['GET /api/images'] = { body: { images: [{ service, ...image }] } }
   }
   node.answers['GET /api/images'] = { body: { images: [] } }

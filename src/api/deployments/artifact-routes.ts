@@ -93,7 +93,7 @@ export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
       operationId: 'listDeployedImages',
       summary: "List the images that a service, or a project's services, are deployed with",
       description:
-        'A deploy keeps them until `--pull`. Built images, and services that the caller may not deploy, are omitted.',
+        'A deploy keeps them until `--pull`. The base images of builds on nodes are included. Built images, and services that the caller may not deploy, are omitted.',
       tags,
       querystring: IMAGES_QUERY,
       response: responses({ 200: DEPLOYED_IMAGES }),
@@ -102,12 +102,14 @@ export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
       const [store, allowed] = [uploads(), limitsOf(caller, needs)?.services]
       const ofProject = query.project === undefined ? [] : (needs.projects?.get(query.project)?.services ?? [])
       const services = [...ofProject, ...(query.service === undefined ? [] : [query.service])]
+      const sources = query.project === undefined ? [] : (needs.projects?.sources(query.project) ?? [])
+      const bundles = [
+        ...(needs.deployments?.list(services) ?? []).map(({ deployment }) => deployment),
+        ...sources.map(({ service, source }) => ({ service, artifact: source })),
+      ]
       const images = []
-      for (const { deployment } of needs.deployments?.list(services) ?? []) {
-        const { service, artifact } = deployment
-        const image = allowed?.includes(service) === false ? undefined : await store.findImage(artifact)
-        if (image) images.push({ service, ...image })
-      }
+      for (const { service, artifact } of bundles.filter((each) => allowed?.includes(each.service) !== false))
+        for (const image of await store.findImages(artifact)) images.push({ service, ...image })
       return { images }
     },
   })

@@ -6,7 +6,7 @@ import { SERVICE_KINDS, type ServiceKind } from '../../base/service-name.ts'
 import { utf8 } from '../../base/bytes.ts'
 import { messageOf } from '../../base/errors.ts'
 import { type JsonSchema, type Manifest, parseStoredManifest } from '../../service/index.ts'
-import { BUNDLE_IMAGE, type BundleImage, parseImageConfig } from '../image/bundle-image.ts'
+import { BASE_IMAGE, type BaseImage, BUNDLE_IMAGE, type BundleImage, parseImageConfig } from '../image/bundle-image.ts'
 import { bundleError } from './bundle-error.ts'
 import { BUNDLE_LIMITS } from './bundle-limits.ts'
 import { checkNames, FILES_PER_TURN } from './entry-name.ts'
@@ -46,8 +46,10 @@ export interface BundleManifest {
   methods?: readonly BundleMethod[]
   /** Set for kind `container`. */
   image?: BundleImage
-  /** Set if a node has yet to build the files. The manifest then has a stand-in for the command. */
+  /** Set if a node has yet to build the files. The manifest then has a stand-in for the command, or `image` is one. */
   isSource?: true
+  /** Set for the source of an image. */
+  bases?: readonly BaseImage[]
   /** Set for a program that a node has built. */
   output?: BundleOutput
   /** The files, sorted by path in UTF-16 code unit order. The bundle's entries are in the same order. */
@@ -81,6 +83,7 @@ const MANIFEST = z.strictObject({
     .optional(),
   image: BUNDLE_IMAGE.optional(),
   isSource: z.literal(true).optional(),
+  bases: z.array(BASE_IMAGE).max(32).optional(),
   output: BUNDLE_OUTPUT.optional(),
   files: z.array(z.unknown()),
 })
@@ -212,13 +215,17 @@ function checkService({ service, version, kind, manifest }: BundleManifest): voi
   }
 }
 
-function checkImage({ kind, image, output, files }: BundleManifest): void {
+function checkImage({ kind, image, bases, isSource, output, files }: BundleManifest): void {
   if (output && (kind !== 'exec' || files.length > 0))
     throw invalid('output', 'has the layers of a build, so it must be a program without files of its own.')
   if ((kind === 'container') !== (image !== undefined)) {
     throw invalid('image', 'must have an image if and only if its kind is "container". Deploy it with p2p deploy.')
   }
-  if (!image) return
+  if (bases && !(image && isSource)) throw invalid('image', 'has base images, so it must be the source of an image.')
+  for (const each of image ? [image, ...(bases ?? [])] : []) checkLayers(each)
+}
+
+function checkLayers(image: BundleImage): void {
   let diffIds: string[]
   try {
     diffIds = parseImageConfig(image.config).diffIds

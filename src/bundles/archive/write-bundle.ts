@@ -6,6 +6,7 @@ import { pipeline } from 'node:stream/promises'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { createGzip } from 'node:zlib'
 import type { BaseBundle } from '../contract/artifact-uploads.ts'
+import type { BuildCommand, ImageBuild } from '../contract/build.ts'
 import type { ArtifactDigest } from '../contract/artifact.ts'
 import { joinChunks } from './join-chunks.ts'
 import { bundleError } from './bundle-error.ts'
@@ -41,6 +42,8 @@ export interface PackedBundle {
   native?: readonly NativePackage[]
   /** Set to `files` for a static site without code, and to `detected` for a program whose start command was auto-detected. Otherwise undefined. */
   runs?: 'files' | 'detected' | undefined
+  /** Set if the bundle is source: how a node builds it. */
+  build?: { folder: string; commands: BuildCommand[]; image?: ImageBuild }
   /** Sentences that describe what was detected, and any warnings. */
   notes?: readonly string[]
 }

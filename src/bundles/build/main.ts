@@ -1,5 +1,5 @@
 /*
- * The build tool, a process that does a node's file work for builds. `prepare` and `pack` run in the build's sandbox, because the build
+ * The build tool, a process that does a node's file work for builds. All tasks but unpacking run in the build's sandbox, because the build
  * controls the files that they read. Notes go to standard output, and the cause of a failure to standard error.
  */
 import { execFileSync } from 'node:child_process'
@@ -9,7 +9,7 @@ import { text } from 'node:stream/consumers'
 import { createGunzip } from 'node:zlib'
 import { messageOf } from '../../base/errors.ts'
 import { ByteReader } from '../archive/byte-reader.ts'
-import { KEPT_PACKAGES } from '../contract/build.ts'
+import { type ContextRequest, KEPT_PACKAGES } from '../contract/build.ts'
 import type { SourceSettings } from './pack-source.ts'
 
 const [task, directory = '', ...rest] = process.argv.slice(2)
@@ -24,6 +24,14 @@ try {
     const settings = JSON.parse(await text(process.stdin)) as SourceSettings
     for (const note of await packOutput(join(directory, 'app'), settings, rest[0] ?? ''))
       process.stdout.write(`${note}\n`)
+  } else if (task === 'context') {
+    const { prepareContext } = await import('../dockerfile/build-tasks.ts')
+    const source = { content: process.stdin, digest: rest[0] ?? '', sizeBytes: Number(rest[1]) }
+    // Build arguments may be confidential, and other users can see a command line.
+    await prepareContext(directory, source, JSON.parse(process.env['P2P_CONTEXT'] ?? '') as ContextRequest)
+  } else if (task === 'image') {
+    const { packBuiltImage } = await import('../dockerfile/build-tasks.ts')
+    await packBuiltImage(directory, process.stdin, rest[0] ?? '')
   } else {
     const { unpackLayers } = await import('./layers.ts')
     const input = new ByteReader(process.stdin)

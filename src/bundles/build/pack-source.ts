@@ -5,7 +5,7 @@ import { utf8 } from '../../base/bytes.ts'
 import { isWebAppManifest, MAIN_FILES, type Manifest } from '../../service/index.ts'
 import { bundleError } from '../archive/bundle-error.ts'
 import { checkSubmodules, missingSubmodules, refuseLfsPointers } from '../archive/incomplete-checkout.ts'
-import { addSecretVariables, type PackOptions, readJsonFile, readService } from '../archive/pack-bundle.ts'
+import { addSecretVariables, packBundle, type PackOptions, readJsonFile, readService } from '../archive/pack-bundle.ts'
 import { fileOnDisk, generatedFile, type PackedFile } from '../archive/packed-file.ts'
 import type { ProjectSettings } from '../archive/project-settings.ts'
 import { applyReserved, isAtOrBelow } from '../archive/reserved-files.ts'
@@ -34,12 +34,9 @@ export interface SourceSettings {
   links: Record<string, string>
 }
 
-export interface PackedSource extends PackedBundle {
-  build: { folder: string; commands: BuildCommand[] }
-}
-
 /**
  * Packs the source of a service that a node will build. What it runs is only known afterwards, so the manifest has a stand-in for its command.
+ * The source of a container comes from `options.imageOf`.
  * @param own commands that replace the detected ones; false for none
  * @throws {DeployError} the errors of `packBundle`; those about the key `build` have that as their reason
  */
@@ -47,10 +44,16 @@ export async function packSource(
   folder: string,
   output: string,
   options: PackOptions & { name: string; project: ProjectSettings },
-  own: { install?: string | false | undefined; command?: string | false | undefined },
-): Promise<PackedSource> {
+  own: { install?: string | false | undefined; command?: string | false | undefined; secrets?: unknown },
+): Promise<PackedBundle> {
   const { name: service, project } = options
   const absolute = await realpath(folder)
+  if (await isContainer(absolute, options)) {
+    const key = (['install', 'command', 'secrets'] as const).find((each) => own[each] !== undefined)
+    if (key === undefined) return packBundle(folder, output, options)
+    const fix = 'Remove it, or set "container: false" to build without the Dockerfile'
+    throw refusal(`build.${key}`, `does not apply to ${service}, which is a container. ${fix}`)
+  }
   const { manifest } = await readService(absolute, { name: service, project: await standIn(absolute, project) })
   await addSecretVariables(manifest, options, true)
   const source = await findSource(absolute)
@@ -100,16 +103,30 @@ export async function packSource(
   return { ...packed, notes, build: { folder: source.folder, commands } }
 }
 
+async function writtenManifest(folder: string, project: ProjectSettings): Promise<Manifest> {
+  const found = await readJsonFile(folder, 'manifest.json')
+  return { ...(isWebAppManifest(found) ? {} : found), ...project.manifest } as Manifest
+}
+
+/** @throws {DeployError} if nothing would be built */
+async function isContainer(
+  folder: string,
+  { name, project }: { name: string; project: ProjectSettings },
+): Promise<boolean> {
+  const { container, kind, exec, web } = await writtenManifest(folder, project)
+  if (container?.image !== undefined)
+    throw refusal('container.image', 'names an image that is already built. Remove it or "build"')
+  if (container !== undefined) return Boolean(container)
+  if (!DOCKERFILES.some((file) => has(folder, file))) return false
+  // A TypeScript service, `exec` and `web.files` take precedence over a Dockerfile, and may not have been built yet.
+  if (kind ?? exec ?? web?.files) return false
+  return (await readService(folder, { name, project })).detection.kind === 'dockerfile'
+}
+
 /** Returns settings that ask for the same ports and permissions as the built service will, but need none of its files. */
 async function standIn(folder: string, project: ProjectSettings): Promise<ProjectSettings> {
-  const found = await readJsonFile(folder, 'manifest.json')
-  const { kind, exec, container, web } = { ...(isWebAppManifest(found) ? {} : found), ...project.manifest } as Manifest
+  const { kind, exec, web } = await writtenManifest(folder, project)
   const isDescribed = kind ?? exec ?? web?.files
-  const dockerfile = DOCKERFILES.find((name) => has(folder, name))
-  if (container || (dockerfile && !isDescribed && (container as unknown) !== false)) {
-    const sentence = `makes the service a container, which "build" cannot build. Remove "build" to build the image on this machine, or set "container: false"`
-    throw refusal(dockerfile ?? 'container', sentence)
-  }
   if (exec && project.command === undefined) return project
   const { files: _files, fallback: _fallback, ...rest } = web ?? {}
   const isDetected = project.command === undefined && !isDescribed && !has(folder, MAIN_FILES[0])

@@ -27,8 +27,7 @@ const SETTINGS = /^\.(npmrc|yarnrc\.yml)$/
 const LITERAL_TOKEN = /(_auth|_authToken|_password|npmAuth\w+)\s*[=:]\s*(?!["']?\$\{)\S/
 
 /** Lists the files that git does not ignore, or outside a checkout, all but the installed packages. @param absolute a real path */
-export async function findSource(absolute: string): Promise<Source> {
-  const root = workspaceOf(absolute) ?? absolute
+export async function findSource(absolute: string, root = workspaceOf(absolute) ?? absolute): Promise<Source> {
   const { committed, others } = (await listedByGit(root)) ?? { committed: [], others: walk(root, '') }
   const leftOut: string[] = []
   const isWanted = (path: string, isCommitted: boolean): boolean => {

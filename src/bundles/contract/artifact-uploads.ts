@@ -36,8 +36,8 @@ export interface ArtifactUploads {
   list(): Promise<StoredArtifact[]>
   /** Returns those of the layers that are stored, and retains them for the bundle that is about to be uploaded. */
   findLayers(diffIds: readonly string[]): StoredLayer[]
-  /** Returns the image of a bundle that names one. Returns undefined if the bundle is missing or corrupted. */
-  findImage(digest: ArtifactDigest): Promise<{ name: string; config: string } | undefined>
+  /** Returns the images that a bundle names: its own, or the base images of a source. A missing or corrupted bundle has none. */
+  findImages(digest: ArtifactDigest): Promise<{ name: string; config: string }[]>
   /** Returns the service's newest bundle, if it has segments. */
   findBase(service: string): Promise<BaseBundle | undefined>
   /** Returns the state of an upload, or undefined if the bundle is not stored and is not being uploaded. */

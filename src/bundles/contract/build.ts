@@ -25,6 +25,27 @@ export const BUILD_COMMAND = z.strictObject({
 
 export type BuildCommand = z.infer<typeof BUILD_COMMAND>
 
+export const IMAGE_BUILD = z.strictObject({
+  args: describe(z.record(z.string().max(256), z.string().max(8_192)), 'Build arguments'),
+  labels: describe(z.record(z.string().max(256), z.string().max(8_192)), 'Labels of the image'),
+  cache: describe(z.boolean().optional(), 'Set to false to run every step again'),
+})
+
+export type ImageBuild = z.infer<typeof IMAGE_BUILD>
+
+/** What the build tool needs in order to write {@link CONTEXT_ARCHIVE}. */
+export interface ContextRequest {
+  args: ImageBuild['args']
+  /** The key of the label that marks the build's cache. */
+  label: string
+  /** The name that each of the source's base images has in the engine. */
+  tags: string[]
+}
+
+/** The build context that a node sends to its engine, and the rewritten Dockerfile in it. */
+export const CONTEXT_ARCHIVE = 'context.tar'
+export const ENGINE_DOCKERFILE = '.p2p-dockerfile'
+
 /** A file that a build has produced: a layer if it has `diffId`, and otherwise the bundle. */
 export const BUILT_FILE = z.strictObject({
   digest: z.string().regex(/^[0-9a-f]{64}$/),

@@ -20,14 +20,7 @@ interface IgnoreRule {
 export async function checkBuildContext(context: string, dockerfile?: string): Promise<void> {
   const root = await realpath(context).catch(() => undefined)
   if (root === undefined) return
-  const rules = await ignoreRules([
-    ...(dockerfile === undefined ? [] : [`${dockerfile}.dockerignore`]),
-    join(root, '.dockerignore'),
-    join(root, '.containerignore'),
-  ])
-  const isIgnored = (path: string): boolean =>
-    rules.findLast(({ pattern }) => pattern.test(path))?.isException === false
-  const hasExceptions = rules.some(({ isException }) => isException)
+  const { isIgnored, hasExceptions } = await contextRules(root, dockerfile)
   const refusal = (gap: keyof typeof CHECKOUT_GAPS, path: string): Error => {
     const sentence = `${CHECKOUT_GAPS[gap]}${path === '.' ? '' : ', or add it to .dockerignore'}.`
     return bundleError('P2P_BUNDLE_FOLDER_INVALID', 'build-context', join(context, path), sentence)
@@ -46,6 +39,22 @@ export async function checkBuildContext(context: string, dockerfile?: string): P
     }
   }
   await checkFolder('.')
+}
+
+/** Reads the ignore file of a Dockerfile, or else that of its context. */
+export async function contextRules(
+  root: string,
+  dockerfile: string | undefined,
+): Promise<{ isIgnored: (path: string) => boolean; hasExceptions: boolean }> {
+  const rules = await ignoreRules([
+    ...(dockerfile === undefined ? [] : [`${dockerfile}.dockerignore`]),
+    join(root, '.dockerignore'),
+    join(root, '.containerignore'),
+  ])
+  return {
+    isIgnored: (path) => rules.findLast(({ pattern }) => pattern.test(path))?.isException === false,
+    hasExceptions: rules.some(({ isException }) => isException),
+  }
 }
 
 /** What cannot be read is left to the engine too, which fails only if the build needs it. */

@@ -21,6 +21,11 @@ export const BUNDLE_IMAGE = z.strictObject({
 
 export type BundleImage = z.infer<typeof BUNDLE_IMAGE>
 
+/** An image that a Dockerfile starts from or copies from. */
+export const BASE_IMAGE = BUNDLE_IMAGE.omit({ port: true }).extend({ name: z.string().max(1_024) })
+
+export type BaseImage = z.infer<typeof BASE_IMAGE>
+
 /** The parts of an image's configuration that P2P Core reads (OCI Image Format Specification, config.md). Durations are in nanoseconds. */
 const IMAGE_CONFIG = z.object({
   os: z.string().regex(/^\w{1,32}$/),
@@ -30,8 +35,10 @@ const IMAGE_CONFIG = z.object({
   config: z
     .object({
       Entrypoint: z.array(z.string()).nullish(),
-      // Bundles of earlier releases were accepted without a look at it.
+      // Bundles of earlier releases were accepted without a look at these three.
       Env: z.array(z.string()).nullish().catch(undefined),
+      Shell: z.array(z.string()).nullish().catch(undefined),
+      OnBuild: z.array(z.string()).nullish().catch(undefined),
       Cmd: z.array(z.string()).nullish(),
       ExposedPorts: z.record(z.string(), z.unknown()).nullish(),
       Volumes: z.record(z.string(), z.unknown()).nullish(),

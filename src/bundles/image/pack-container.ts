@@ -4,15 +4,18 @@ import { type ContainerProgram, type Manifest, manifestNotes, parseManifest } fr
 import { bundleError } from '../archive/bundle-error.ts'
 import { generatedFile } from '../archive/packed-file.ts'
 import { protectPrivateFiles } from '../archive/private-files.ts'
-import { type PackedBundle, packFiles } from '../archive/write-bundle.ts'
+import { type PackedBundle, packFiles, type SegmentOptions } from '../archive/write-bundle.ts'
 import type { StoredLayer } from '../contract/artifact-uploads.ts'
+import type { ImageSource } from '../dockerfile/image-source.ts'
 import { parseImageConfig } from './bundle-image.ts'
 import { withImageDefaults } from './image-defaults.ts'
 import { mountedFiles } from './mounted-files.ts'
 
-/** An image that the user's machine has built or pulled. */
+/** An image that the user's machine has built or pulled, or that a node will build. */
 export interface LocalImage {
   config: string
+  /** Set if a node will build it. `config` is then a stand-in without layers. */
+  source?: ImageSource | undefined
   /** The value of `--port`, from this deploy or an earlier one. */
   port?: number | undefined
   /** Jobs get no default port, because they share an image with a server but do not listen. */
@@ -21,7 +24,7 @@ export interface LocalImage {
   upload(): Promise<StoredLayer[]>
 }
 
-export interface ContainerOptions {
+export interface ContainerOptions extends SegmentOptions {
   imageOf(container: ContainerProgram, service: string, folder: string): Promise<LocalImage>
   /** Whether no manifest describes the container, so that it gets the image's port. */
   isDetected?: boolean
@@ -49,7 +52,7 @@ export async function packContainer(
   const texts = Object.entries(options.texts ?? {}).map(([path, text]) => generatedFile(path, utf8(text)))
   const selection = await mountedFiles(folder, written, texts)
   const local = await options.imageOf(container, service, folder)
-  const { config, port, isJob } = local
+  const { config, source, port, isJob } = local
   const wantsPort = options.isDetected === true && !isJob && written.permissions?.net === true
   const { manifest, notes } = withImageDefaults(written, parseImageConfig(config), {
     port,
@@ -63,16 +66,19 @@ export async function packContainer(
   notes.push(
     ...(await protectPrivateFiles(selection, manifest, { hasOwnManifest: true, credentialFix: options.credentialFix })),
     ...manifestNotes(manifest),
+    ...(source?.notes ?? []),
   )
   const image = { config, layers: await local.upload(), ...(port !== undefined && { port }) }
-  const files = [...selection.files.values()].sort((a, b) => (a.path < b.path ? -1 : 1))
+  const files = [...selection.files.values(), ...(source?.files ?? [])].sort((a, b) => (a.path < b.path ? -1 : 1))
   const packed = await packFiles(
     files,
-    { service, version, kind: 'container', manifest, image },
+    { service, version, kind: 'container', manifest, image, ...(source && { isSource: true, bases: source.bases }) },
     output,
     options.signal,
+    source && options,
   )
-  return { ...packed, leftOut: [...selection.leftOut].sort(), notes }
+  const build = source && { folder: '', commands: [], image: source.build }
+  return { ...packed, leftOut: [...selection.leftOut].sort(), notes, ...(build && { build }) }
 }
 
 /** Lets a manifest be validated before the image has provided its port, which `web` and `health` may already refer to. */

@@ -18,6 +18,8 @@ export interface ArtifactFacts {
   methods?: readonly BundleMethod[]
   /** Set for kind `container`. A bundle that was stored before 3.6 has no `program`. */
   image?: { platform: string; layers: readonly StoredLayer[]; port?: number | undefined; program?: ImageProgram }
+  /** The layers of a source's base images. */
+  baseLayers?: readonly StoredLayer[]
   isSource?: BundleManifest['isSource']
   output?: BundleManifest['output']
   fileCount: number
@@ -33,7 +35,7 @@ export function factsOf(
   bundle: BundleManifest,
   stored: Pick<ArtifactFacts, 'digest' | 'sizeBytes' | 'storedAtMs' | 'signed'>,
 ): ArtifactFacts {
-  const { service, version, kind, manifest, methods, image, isSource, output, files } = bundle
+  const { service, version, kind, manifest, methods, image, bases, isSource, output, files } = bundle
   const config = image && parseImageConfig(image.config)
   return {
     ...stored,
@@ -45,6 +47,7 @@ export function factsOf(
     ...(config && {
       image: { platform: config.platform, layers: image.layers, port: image.port, program: programIn(config) },
     }),
+    ...(bases && { baseLayers: bases.flatMap(({ layers }) => layers) }),
     ...(isSource && { isSource }),
     ...(output && { output }),
     fileCount: files.length,
@@ -57,9 +60,14 @@ export function fixedPorts(facts: Pick<ArtifactFacts, 'manifest'> | undefined): 
   return Object.values(facts?.manifest.ports ?? {}).filter((port) => port !== 0)
 }
 
-/** Returns the layers that a bundle lists, of an image or of a build. */
+/** Returns the layers that a bundle lists, of an image, of a build, or of a source's base images. */
 export function layersOf(
-  bundle: Pick<ArtifactFacts | BundleManifest, 'image' | 'output'> | undefined,
+  bundle:
+    | (Pick<ArtifactFacts | BundleManifest, 'image' | 'output'> &
+        Pick<ArtifactFacts, 'baseLayers'> &
+        Pick<BundleManifest, 'bases'>)
+    | undefined,
 ): readonly StoredLayer[] {
-  return (bundle?.image ?? bundle?.output)?.layers ?? []
+  const ofBases = bundle?.baseLayers ?? bundle?.bases?.flatMap(({ layers }) => layers) ?? []
+  return [...((bundle?.image ?? bundle?.output)?.layers ?? []), ...ofBases]
 }

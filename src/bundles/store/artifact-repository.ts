@@ -100,10 +100,10 @@ export class ArtifactRepository implements ArtifactUploads, Component {
     return this.#store.reserveLayers(diffIds)
   }
 
-  async findImage(digest: ArtifactDigest): Promise<{ name: string; config: string } | undefined> {
-    const { sizeBytes = 0, manifest } = this.#store.get(digest) ?? {}
+  async findImages(digest: ArtifactDigest): Promise<{ name: string; config: string }[]> {
+    const { sizeBytes = 0, manifest, baseLayers } = this.#store.get(digest) ?? {}
     const name = manifest?.container?.image
-    if (name === undefined) return undefined
+    if (name === undefined && !baseLayers) return []
     const { signal } = this.#stopped
     const bundle = await this.#run(() =>
       readBundle(this.#store.read(digest, 0, signal), { digest, sizeBytes, signal, skips: () => true }),
@@ -111,7 +111,8 @@ export class ArtifactRepository implements ArtifactUploads, Component {
       // A deploy must be able to replace a corrupted bundle.
       if (signal.aborted || isUnreadable(error)) throw error
     })
-    return bundle?.image && { name, config: bundle.image.config }
+    const named = bundle?.image && name !== undefined ? [{ name, ...bundle.image }] : (bundle?.bases ?? [])
+    return named.map((image) => ({ name: image.name, config: image.config }))
   }
 
   async findBase(service: string): Promise<BaseBundle | undefined> {

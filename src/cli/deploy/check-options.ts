@@ -1,6 +1,6 @@
 import { CliError, codeOf } from '../../base/errors.ts'
 import { ENGINE_LABEL, NODE_FEATURES, type NodeFeature } from '../../base/member.ts'
-import type { PackedBundle } from '../../bundles/index.ts'
+import type { PackedBundle, PackOptions } from '../../bundles/index.ts'
 import { encodesSecrets } from '../../service/index.ts'
 import { plain } from '../output/style.ts'
 import { findDeployment } from '../session/all-services.ts'
@@ -10,7 +10,12 @@ import type { ServiceSettings } from './service-spec.ts'
 import { asFlag } from '../../deploy/contract/setting-text.ts'
 import { type NameOf, SpecError } from './spec-keys.ts'
 
-export type PackFlags = DeployFlags & { host?: string[] }
+export type PackFlags = DeployFlags & {
+  host?: string[]
+  /** Whether the project file asks for a node to build the image. */
+  buildsOnNode?: boolean
+  reserved?: PackOptions['reserved']
+}
 
 /**
  * Returns the names of the secrets that a service will have after the deploy: the ones given with `--secret`, plus the ones kept from its

@@ -38,6 +38,7 @@ export interface UploadedBundle {
   service: string
   version: string
   manifest: Manifest
+  build?: PackedBundle['build']
 }
 
 const BAR_WIDTH = 24
@@ -200,7 +201,7 @@ export async function packThenUpload(
       ? { digest: stored, wasSent: false }
       : await upload(packed).catch(uploadFullBundle)
     if (!wasSent) cli.stderr.write('The coordinator already has this bundle\n')
-    return { digest, service, version, manifest: manifest.manifest }
+    return { digest, service, version, manifest: manifest.manifest, ...(packed.build && { build: packed.build }) }
   } catch (error) {
     if (isDiskFull(error)) {
       const message = `The disk containing ${tmpdir()} is full; nothing was deployed. Free up space, or set TMPDIR to a directory on another disk`

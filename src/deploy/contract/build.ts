@@ -3,7 +3,7 @@ import type { Internal } from '../../base/field-names.ts'
 import { describe } from '../../base/schema-docs.ts'
 import { DAY_MS } from '../../base/time.ts'
 import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/variables.ts'
-import { BUILD_COMMAND, BUILT_FILE, INNER_FOLDER } from '../../bundles/contract/build.ts'
+import { BUILD_COMMAND, BUILT_FILE, IMAGE_BUILD, INNER_FOLDER } from '../../bundles/contract/build.ts'
 import { DIGEST, LABELS, SERVICE_NAME } from './deployment-schemas.ts'
 
 export const BUILD_TIMEOUT_MS = 30 * 60_000
@@ -13,7 +13,11 @@ export const BUILD_OUTPUT = { linesMax: 1_000, charactersMax: 500 } as const
 
 /** How a service's source becomes its bundle. */
 export const BUILD = z.strictObject({
-  commands: z.array(BUILD_COMMAND).min(1).max(64),
+  commands: z.array(BUILD_COMMAND).max(64),
+  image: describe(
+    IMAGE_BUILD.optional(),
+    "Set instead of `commands` if the source has a Dockerfile for the node's engine",
+  ),
   folder: describe(INNER_FOLDER, "The service's folder within the source"),
   secrets: describe(
     z
@@ -62,6 +66,7 @@ export const BUILD_JOB = z.strictObject({
   cache: DIGEST,
   source: DIGEST,
   commands: BUILD.shape.commands,
+  image: IMAGE_BUILD.optional(),
   folder: INNER_FOLDER,
   env: z.record(z.string(), z.string()),
   secrets: z.record(z.string(), z.string()),

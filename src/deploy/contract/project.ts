@@ -50,6 +50,8 @@ export interface Projects {
   revisions(project: string): RevisionStatus[]
   /** @throws {DeployError} P2P_DEPLOY_NO_EARLIER if there is no such revision */
   builds(project: string, revision: number): RevisionBuild[]
+  /** Returns the source bundles of the latest revision's builds. */
+  sources(project: string): { service: string; source: string }[]
   /** Returns the request that deploys an earlier revision. @throws {DeployError} P2P_DEPLOY_NO_EARLIER, P2P_DEPLOY_BUSY */
   rollbackRequest(choice: RollbackChoice): ProjectRequest
   /** Plans each service as if the secrets were set and the services before it were deployed. Changes nothing. */

@@ -191,8 +191,10 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
     ...unknownMethods(input, deployment),
     ...undescribedValues(contracts.after?.methods ?? []),
   ]
-  // The rest of the manifest is only known after the build.
-  const known = input.artifact?.isSource && before && { ...before.manifest, env: next.manifest.env }
+  // The rest of a program's manifest is only known after the build.
+  const known = input.artifact?.isSource &&
+    !input.artifact.image &&
+    before && { ...before.manifest, env: next.manifest.env }
   const changes = changesWithManifest(before, known ? { deployment, manifest: known } : next)
   const notes = [...retainedVariableNotes(request, base, next), ...release.notes, ...shared.notes]
   const confirmations = [...(group.confirmations ?? []), ...shared.confirmations]
@@ -252,7 +254,8 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
     { ...changed, placement, ...unnamed, ...(database && { database }), ...releaseSettings(request, kept, requested) },
     requested,
   )
-  const requires = requiredFeatures(next, requested, (artifact?.isSource ?? artifact?.output) !== undefined)
+  const isBuilt = !artifact?.image && (artifact?.isSource ?? artifact?.output) !== undefined
+  const requires = requiredFeatures(next, requested, isBuilt)
   return requires.length > 0 ? { ...next, requires } : next
 }
 

@@ -14,6 +14,8 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     databases: manifest.managedDatabase !== undefined,
     env: Object.keys({ ...manifest.env, ...deployment.env }).length > 0,
     hostname: (manifest.container?.hostname ?? manifest.container?.domainname) !== undefined,
+    // The leader checks this for each build. Any node can run the image.
+    imageBuilds: false,
     // The leader checks this for each backup.
     imageVariables: false,
     // A program does not know its own service name.

@@ -158,6 +158,7 @@ export async function createDeployments(
     ...common,
     log: log.child('DeployAgent'),
     host: services.host,
+    engine: engine?.builds,
     store,
     tool,
     stateDirectory,

@@ -13,6 +13,7 @@ import { filesOf, survivorsOf } from '../shim/run-record.ts'
 import type { ShimClient } from '../shim/shim-client.ts'
 import { AddressFile } from './address-file.ts'
 import { type GuardedContainer, guardContainers, STOP_LABEL, stopScript } from './container-guard.ts'
+import { EngineBuilds } from './engine-builds.ts'
 import { EngineClient, ignoreStatuses } from './engine-client.ts'
 import { EngineHealth } from './engine-health.ts'
 import { EngineImages } from './engine-images.ts'
@@ -46,6 +47,7 @@ export class ContainerEngine implements Component {
   readonly health: EngineHealth
   readonly images: EngineImages
   readonly networks: EngineNetworks
+  readonly builds: EngineBuilds
   readonly stateDirectory: string
   /** Labels for everything that this process creates. */
   readonly labels: Readonly<Record<string, string>>
@@ -81,6 +83,7 @@ export class ContainerEngine implements Component {
     this.images = new EngineImages(needs.clock, this.client, installation)
     const addresses = new AddressFile(this.#needs.log, join(stateDirectory, 'container-addresses.json'))
     this.networks = new EngineNetworks(this.client, installation, addresses)
+    this.builds = new EngineBuilds(needs.clock, this.client, this.networks, installation)
     this.labels = { [INSTALLATION_LABEL]: installation, [PROCESS_LABEL]: toHex(needs.random.bytes(8)) }
     for (const { record } of survivorsOf(needs.shim)) {
       if (!record.container) continue

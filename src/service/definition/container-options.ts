@@ -17,7 +17,7 @@ const TMPFS_OPTION = /^(r[ow]|(no)?(exec|suid|dev|atime)|relatime|(size|mode|uid
 const DEFAULT_CAPABILITIES =
   'CHOWN DAC_OVERRIDE FOWNER FSETID KILL NET_BIND_SERVICE SETFCAP SETGID SETPCAP SETUID SYS_CHROOT'.split(' ')
 
-/** How the user's engine builds the image. It is not stored in the bundle. */
+/** How the image is built. It is not stored in the bundle. */
 export const BUILD = z.strictObject({
   /** Relative to the service's folder, or a URL. */
   context: PATH.optional(),

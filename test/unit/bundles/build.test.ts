@@ -18,9 +18,10 @@ import { Readable } from 'node:stream'
 import { test, type TestContext } from 'node:test'
 import { gunzipSync } from 'node:zlib'
 import { buildCommands } from '../../../src/bundles/build/commands.ts'
-import { type Entry, packLayers, unpackLayers } from '../../../src/bundles/build/layers.ts'
+import { checkLimits, type Entry, packLayers, unpackLayers } from '../../../src/bundles/build/layers.ts'
 import { innerTarget } from '../../../src/bundles/build/links.ts'
 import { packOutput } from '../../../src/bundles/build/pack-output.ts'
+import { packSource } from '../../../src/bundles/build/pack-source.ts'
 import { findSource, installationInputs } from '../../../src/bundles/build/source-files.ts'
 import { folderProcesses } from '../../../src/bundles/detect/folder-processes.ts'
 import { NO_PERMISSIONS } from '../../../src/bundles/permissions.ts'
@@ -169,6 +170,17 @@ test('a link is rewritten if it stays inside, and refused otherwise', async (t) 
     return innerTarget(root, `a/b/${index}`)
   })
   assert.deepEqual(found, ['../b/file', 'file', '.', undefined, undefined, undefined])
+  const project = { manifest: {}, listens: false, hasHosts: false, permissions: {}, volumes: [] } as never
+  await assert.rejects(
+    packSource(root, join(await folderOf(t), 'bundle'), { name: 'web', project }, { command: 'true' }),
+    /"a\/b\/3" is a symbolic link that leaves the folder.*"files": \["!a\/b\/3"\]/,
+  )
+})
+
+test('an output may have 500,000 files and 4 GiB, and no more', () => {
+  checkLimits(500_000, 4 * 2 ** 30)
+  assert.throws(() => checkLimits(500_001, 0), /more than 500000 files\. Delete what the service does not need/)
+  assert.throws(() => checkLimits(1, 4 * 2 ** 30 + 1), /more than 4(\.0)? GiB/)
 })
 
 test('layers restore files, links and empty folders, and a change rewrites one layer', async (t) => {

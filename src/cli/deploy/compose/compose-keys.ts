@@ -17,7 +17,7 @@ export const COMPOSE_KEYS: readonly KeyRow[] = [
   [
     'supported',
     'build',
-    'Built by your engine, with its secrets, SSH agent or keys, and caches. A service whose `image` is built by another service gets that build',
+    'Built by your engine, with its secrets, SSH agent or keys, and caches. Without an engine, a node builds it. A service whose `image` is built by another service gets that build',
   ],
   ['supported', 'environment', 'Stored as the secret `PROJECT-SERVICE/env`'],
   [

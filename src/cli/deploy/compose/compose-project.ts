@@ -108,15 +108,13 @@ function memberOf(
     grants: missingGrants({ ...NO_PERMISSIONS, ...manifest.permissions }, NO_PERMISSIONS),
     namesImage: manifest.container?.image !== undefined,
     async prepare(uploads) {
-      const bundle = await uploads.upload(
-        { ...flags, label, ...(platform && { platform }) },
-        (file, { imageOf, signal }) =>
-          packContainer(folder, manifest, file, { imageOf, texts, credentialFix: CREDENTIAL_FIX, signal }).catch(
-            (error: unknown) => {
-              if (!isImageError(error)) throw asMountError(service.key, error)
-              throw imageError(`${placeOf(['services', service.key, 'image'])}: ${error.message}`)
-            },
-          ),
+      const bundle = await uploads.upload({ ...flags, label, ...(platform && { platform }) }, (file, shared) =>
+        packContainer(folder, manifest, file, { ...shared, texts, credentialFix: CREDENTIAL_FIX }).catch(
+          (error: unknown) => {
+            if (!isImageError(error)) throw asMountError(service.key, error)
+            throw imageError(`${placeOf(['services', service.key, 'image'])}: ${error.message}`)
+          },
+        ),
       )
       if (!bundle) return undefined
       const request: DeployRequest = {
@@ -132,6 +130,7 @@ function memberOf(
       return {
         service: name,
         request,
+        ...(bundle.build && { build: bundle.build }),
         secret_values: Object.entries(service.secrets).map(([own, value]) => ({ name: `${name}/${own}`, value })),
         hosts: hosts.map((host) => ({ host, ...loginBody(flags.login) })),
       }

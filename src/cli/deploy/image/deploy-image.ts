@@ -6,7 +6,8 @@ import { CliError, codeOf } from '../../../base/errors.ts'
 import { ENGINE_LABEL } from '../../../base/member.ts'
 import { plural } from '../../../base/plural.ts'
 import type { StoredLayer } from '../../../bundles/contract/artifact-uploads.ts'
-import type { ContainerOptions, LocalImage } from '../../../bundles/index.ts'
+import { type ContainerOptions, imageSource, type LocalImage } from '../../../bundles/index.ts'
+import type { ContainerProgram } from '../../../service/index.ts'
 import type { CliContext } from '../../context.ts'
 import { relativeTime } from '../../../base/relative-time.ts'
 import { plain } from '../../output/style.ts'
@@ -16,6 +17,7 @@ import { currentDeployment, type PackFlags } from '../check-options.ts'
 import { type DeployedImages, findDeployedImage, listDeployedImages } from './deployed-image.ts'
 import { type ObtainedImage, withoutVariant } from './image-request.ts'
 import { layerSender } from './layer-sender.ts'
+import { buildsOnNode } from './choose-builder.ts'
 import { obtainImage } from './obtain-image.ts'
 
 /** Maximum number of layers in one query, which keeps its URL short. */
@@ -39,6 +41,8 @@ export interface SharedImages {
   images: Map<string, Promise<{ config: string; layers: StoredLayer[] } | undefined>>
   /** By diff ID. */
   layers: Map<string, Promise<StoredLayer | undefined>>
+  /** The names of the images that nodes will build. */
+  builtTags: Set<string>
   /** Rejects if the caller may not deploy. */
   access?: Promise<unknown>
 }
@@ -78,11 +82,13 @@ export async function localImage(
   const platform = await platformOf(needs, service, current?.placement.labels ?? {})
   const pull = flags.pull === true
   const { image: name } = container
+  const isOnNode = name === undefined && needs.shared !== undefined && (await buildsOnNode(needs, service))
   const images = name === undefined ? [] : await deployedImages(needs, service, current)
   const deployed = name === undefined || pull ? undefined : findDeployedImage(images ?? [], { service, name, platform })
   const key = JSON.stringify([name ?? [folder, container.build], platform, pull, deployed?.facts.id])
-  const { known, report } = await joinUpload(needs.shared?.images, key, signal)
   const obtain = async (): Promise<Pick<LocalImage, 'config' | 'upload'>> => {
+    const { known, report } = await joinUpload(needs.shared?.images, key, signal)
+    if (known) return { config: known.config, upload: async () => known.layers }
     const directory = await mkdtemp(join(needs.temporary, 'image-'))
     let found: Map<string, StoredLayer> | undefined
     const isStored = async (diffIds: readonly string[]): Promise<boolean> => {
@@ -99,7 +105,7 @@ export async function localImage(
     }
     return { config: image.config, upload }
   }
-  const image = known ? { config: known.config, upload: async () => known.layers } : await obtain()
+  const image = await (isOnNode ? unbuiltImage(needs, container.build ?? {}, { service, folder, platform }) : obtain())
   // In a project, the file says everything.
   const stored =
     current && !needs.shared
@@ -114,6 +120,28 @@ export async function localImage(
     port: flags.port ?? storedPort,
     isJob: flags.once === true || flags.cron !== undefined || (flags.job && current?.job !== undefined),
   }
+}
+
+/** Collects the source of an image that a node will build. Its base images are obtained and uploaded like any other. */
+async function unbuiltImage(
+  needs: ImageNeeds,
+  build: NonNullable<ContainerProgram['build']>,
+  { service, folder, platform }: { service: string; folder: string; platform: string },
+): Promise<Pick<LocalImage, 'config' | 'source' | 'upload'>> {
+  const { flags, shared } = needs
+  const untagged = (name: string): string => name.replace(/:latest$/, '')
+  const ofBases = { ...needs, flags: { ...flags, ...(build.pull && { pull: true as const }) } }
+  const storeBase = async (image: string) => {
+    if (shared?.builtTags.has(untagged(image))) {
+      const message = `Cannot build ${service} on a node: it needs ${image}, which another service builds. Make that a stage of its own Dockerfile, or deploy from a machine with Docker or Podman`
+      throw new CliError('P2P_DEPLOY_REFUSED', message)
+    }
+    const base = await localImage(ofBases, { image }, service, folder)
+    return { config: base.config, layers: await base.upload() }
+  }
+  const source = await imageSource(build, { folder, platform, reserved: flags.reserved ?? [], storeBase })
+  for (const tag of build.tags ?? []) shared?.builtTags.add(untagged(tag))
+  return { config: source.config, source, upload: async () => [] }
 }
 
 /** One request serves a whole project, except for a service that it is about to adopt. */

@@ -59,7 +59,7 @@ export class EngineCommand {
     const command = await EngineCommand.findIfInstalled(cli, signal)
     if (command) return command
     throw toolFailed(
-      'Neither docker nor podman is installed on this machine, which needs one to build an image or to read a Compose file. Install one of them. To deploy a folder without its Dockerfile, set "container": false in manifest.json',
+      'Neither docker nor podman is installed on this machine, which needs one to build an image or to read a Compose file. Install one of them. A node can build the image of a service in p2p.yaml. To deploy a folder without its Dockerfile, set "container": false in manifest.json',
     )
   }
 

@@ -4,14 +4,19 @@ import { mkdtemp, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { messageOf } from '../../../base/errors.ts'
 import { isDiskFull } from '../../../base/system-errors.ts'
-import { checkBuildContext, DOCKERFILES, parseImageConfig } from '../../../bundles/index.ts'
+import {
+  checkBuildContext,
+  DOCKERFILES,
+  parseImageConfig,
+  SavedArchive,
+  type SavedImage,
+} from '../../../bundles/index.ts'
 import type { CliContext } from '../../context.ts'
 import { buildArguments, isRemoteContext } from './build-arguments.ts'
 import { type EngineCommand, toolFailed } from './engine-command.ts'
 import { imageError } from './image-reference.ts'
 import { type ImageRequest, type ObtainedImage, withoutVariant } from './image-request.ts'
 import { KnownImages } from './known-images.ts'
-import { SavedArchive, type SavedImage } from './saved-image.ts'
 
 /** How an export shows that the engine lacks a layer. It then leaves out the image's configuration too. */
 const INCOMPLETE = /^blobs\/\S+ is missing|content digest .* not found/

@@ -1,11 +1,11 @@
 import { rm } from 'node:fs/promises'
 import { Semaphore } from '../../../base/semaphore.ts'
 import type { StoredLayer } from '../../../bundles/contract/artifact-uploads.ts'
+import { gzippedLayer } from '../../../bundles/index.ts'
 import type { CliContext } from '../../context.ts'
 import type { Session } from '../../session/connect.ts'
 import { transferView, uploadWithProgress } from '../upload-with-progress.ts'
 import type { ObtainedImage } from './image-request.ts'
-import { gzippedLayer } from './saved-image.ts'
 
 /** How many layers are downloaded or compressed at a time. Each stays on the disk until it is uploaded. */
 const LAYERS_AHEAD_MAX = 3

@@ -2,7 +2,7 @@ import { z } from 'zod'
 import type { ProjectRequest } from '../../../api/types.ts'
 import { CliError, codeOf } from '../../../base/errors.ts'
 import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../../base/variables.ts'
-import type { PackedSource } from '../../../bundles/index.ts'
+import type { PackedBundle } from '../../../bundles/index.ts'
 import { parseDuration } from '../../../config/duration.ts'
 import { DAY_MS } from '../../../base/time.ts'
 import { BUILD_MEMORY_MB } from '../../../deploy/contract/build.ts'
@@ -45,7 +45,7 @@ export function buildSettings(key: z.input<typeof BUILD_KEY> | undefined): Build
 /** @param secrets `ofService` has the service's own, by variable. `inCluster` resolves a name in the file */
 export function buildRequest(
   { secrets: listed = {}, label, memory, timeout }: BuildSettings,
-  detected: PackedSource['build'],
+  detected: NonNullable<PackedBundle['build']>,
   { ofService, inCluster }: { ofService: Readonly<Record<string, string>>; inCluster: (name: string) => string },
 ): ProjectRequest['services'][number]['build'] {
   const named =

@@ -9,7 +9,6 @@ import { decodeText } from '../../../base/text-encoding.ts'
 import { parseUse } from '../../../base/uses.ts'
 import {
   packBundle,
-  type PackedSource,
   packImage,
   packInstalled,
   packSource,
@@ -364,7 +363,6 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
     async prepare(uploads) {
       const secretsOf = async (): Promise<string[]> => Object.keys(body.secrets ?? {})
       if (build) await requireBuilds(uploads.session, file.name)
-      let source: PackedSource | undefined
       const bundle = await uploads.upload(
         {
           job: spec.job ?? false,
@@ -376,6 +374,8 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
           pull: spec.pull || undefined,
           platform: spec.platform,
           host: spec.hosts,
+          buildsOnNode: build !== undefined,
+          reserved,
           label: spec.label && Object.entries(spec.label).map((pair) => pair.join('=')),
         },
         async (output, shared) => {
@@ -387,15 +387,14 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
             secretsOf,
             releaseOf: async () => body.release,
           }
-          if (build && folder !== undefined) source = await packSource(folder, output, options, build).catch(withKey)
-          const packed =
-            source ??
-            (await (folder !== undefined
-              ? packBundle(folder, output, options)
-              : image !== undefined
-                ? packImage(image, output, options, cli.workingDirectory)
-                : packInstalled(output, options)
-            ).catch(withKey))
+          const packed = await (folder !== undefined
+            ? build
+              ? packSource(folder, output, options, build)
+              : packBundle(folder, output, options)
+            : image !== undefined
+              ? packImage(image, output, options, cli.workingDirectory)
+              : packInstalled(output, options)
+          ).catch(withKey)
           // A static site has no use for the variables of the whole project, which is not a mistake.
           const isUnused = packed.runs === 'files' && Object.keys(spec.env ?? {}).every(isShared)
           if (!packed.manifest.manifest.container) context.programs.add(key)
@@ -404,7 +403,7 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
           await checkOptions(uploads.session, packed, isUnused ? { ...own, env: undefined } : own, asFileKey)
           const { env } = body
           if (isUnused) delete body.env
-          if (folder === undefined || ('build' in keys && keys.build)) return packed
+          if (folder === undefined || packed.build) return packed
           const labels = async () => spec.label ?? {}
           const local = { folder, env, labels, force: context.flags.force, isInProject: true }
           return checkLocalBuild(cli, uploads.session, packed, local)
@@ -440,9 +439,8 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
         service: name,
         request,
         build:
-          build &&
-          source &&
-          buildRequest(build, source.build, {
+          bundle.build &&
+          buildRequest(build ?? {}, bundle.build, {
             ofService: keys.secrets ?? {},
             inCluster: (own) => secretName(file.name, own),
           }),

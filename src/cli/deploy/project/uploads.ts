@@ -36,7 +36,7 @@ export function withSharedLists(session: Session, isEager = false): Session {
 
 /** @returns a function that provides the uploads of one service */
 export function createUploads(session: Session, project: string): (cli: CliContext) => Uploads {
-  const shared: SharedImages = { project, images: new Map(), layers: new Map() }
+  const shared: SharedImages = { project, images: new Map(), layers: new Map(), builtTags: new Set() }
   /** The service for which each folder was uploaded last. The next one is sent as a patch of it, which differs only in the manifest. */
   const uploadedFor = new Map<string, string>()
   const hashes = new Map<string, string>()

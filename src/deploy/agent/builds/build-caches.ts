@@ -1,8 +1,10 @@
 import { execFile } from 'node:child_process'
+import { existsSync } from 'node:fs'
 import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { DAY_MS } from '../../../base/time.ts'
+import type { EngineBuilds } from '../../../service/index.ts'
 
 const run = promisify(execFile)
 
@@ -32,13 +34,19 @@ export async function recordOwner(directory: string, project: string): Promise<v
   await writeFile(join(directory, PROJECT_FILE), project)
 }
 
-export async function recordSize(directory: string): Promise<void> {
+/** @param engineBytes the size of what belongs to the cache in the container engine */
+export async function recordSize(directory: string, engineBytes = 0): Promise<void> {
   const { stdout } = await run('nice', ['du', '-sk', directory])
-  await writeFile(join(directory, SIZE_FILE), String(Number.parseInt(stdout, 10) * 1_024))
+  await writeFile(join(directory, SIZE_FILE), String(Number.parseInt(stdout, 10) * 1_024 + engineBytes))
 }
 
-/** Removes the directories that were used least recently, and those whose first build was interrupted. */
-export async function pruneCaches(root: string, nowMs: number, bytesMax = CACHE_BYTES_MAX): Promise<void> {
+/** Removes the directories that were used least recently, and those whose first build was interrupted, each with its images. */
+export async function pruneCaches(
+  root: string,
+  nowMs: number,
+  bytesMax = CACHE_BYTES_MAX,
+  engine?: EngineBuilds,
+): Promise<void> {
   const measured = async (name: string) => {
     const file = join(root, name, SIZE_FILE)
     const [size, facts] = await Promise.all([readFile(file, 'utf8'), stat(file)]).catch(() => [])
@@ -50,4 +58,7 @@ export async function pruneCaches(root: string, nowMs: number, bytesMax = CACHE_
     if (keptBytes + bytes <= bytesMax && nowMs - usedAtMs < UNUSED_MS_MAX) keptBytes += bytes
     else await removeCache(directory)
   }
+  if (!engine || !existsSync(root)) return
+  const kept = await readdir(root)
+  await engine.keepOnly((cache) => kept.includes(cache))
 }

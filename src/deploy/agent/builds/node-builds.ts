@@ -72,6 +72,8 @@ export class NodeBuilds {
     this.#endBuildsOf(project)
     if (this.#building === project) throw new DeployError('P2P_DEPLOY_BUSY', `A build of ${project} has not ended yet`)
     await removeCachesOf(this.#root, project)
+    // Their images follow once no build uses the engine.
+    if (this.#needs.engine) void this.#turn.run(() => this.#prune())
   }
 
   /** The methods of `deploy_agent` that concern builds. */
@@ -137,7 +139,8 @@ export class NodeBuilds {
     this.#endBuildsOf(job.project)
     if (this.#builds.size >= BUILDS_MAX || !this.#pruning)
       throw new DeployError('P2P_DEPLOY_BUSY', 'The node cannot accept a build now')
-    const directory = join(this.#root, job.cache.slice(0, 16))
+    const cache = job.cache.slice(0, 16)
+    const directory = join(this.#root, cache)
     const [log, ended] = [new OutputTail(clock, BUILD_OUTPUT, () => {}), new AbortController()]
     const build: RunningBuild = { project: job.project, directory, log, ended, progress: { state: 'waiting' } }
     this.#builds.set(job.id, build)
@@ -156,7 +159,8 @@ export class NodeBuilds {
       // The next build may replace the files that the leader has yet to read.
       await released
       // A build that filled the disk has no directory any more.
-      await recordSize(directory).catch(() => {})
+      const engineBytes = job.image && (await this.#needs.engine?.sizeOf(cache).catch(() => 0))
+      await recordSize(directory, engineBytes).catch(() => {})
       this.#building = undefined
       await this.#prune()
     }
@@ -167,7 +171,9 @@ export class NodeBuilds {
 
   async #prune(): Promise<void> {
     const { clock, log } = this.#needs
-    await pruneCaches(this.#root, clock.wallMs()).catch((error: unknown) =>
+    // A node that is stopping does not wait for its engine.
+    const engine = this.#pruning && this.#needs.engine
+    await pruneCaches(this.#root, clock.wallMs(), undefined, engine).catch((error: unknown) =>
       log.warning('Failed to remove old build caches', { reason: messageOf(error) }),
     )
   }

@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto'
 import { constants } from 'node:fs'
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { formatBytes } from '../../../base/bytes.ts'
 import { cutText } from '../../../base/cut-text.ts'
@@ -10,14 +10,22 @@ import { SecretMask } from '../../../base/secret-mask.ts'
 import type { Clock } from '../../../base/time.ts'
 import { BUILT_FILE, BUILT_LIST_NAME, type BuiltFile, KEPT_PACKAGES } from '../../../bundles/contract/build.ts'
 import { type ArtifactStore, readSourceBundle } from '../../../bundles/index.ts'
-import { type BuildProcess, builtPath, PYTHON_PACKAGES, type ServiceHost } from '../../../service/index.ts'
+import {
+  type BuildProcess,
+  builtPath,
+  type EngineBuilds,
+  PYTHON_PACKAGES,
+  type ServiceHost,
+} from '../../../service/index.ts'
 import type { BuildJob } from '../../contract/build.ts'
 import type { OutputTail } from '../output-tail.ts'
 import { pruneCaches, recordOwner, removeCache } from './build-caches.ts'
+import { buildImage } from './build-image.ts'
 
 export interface BuildNeeds {
   clock: Clock
   host: Pick<ServiceHost, 'runBuildProcess'>
+  engine?: EngineBuilds | undefined
   store: Pick<ArtifactStore, 'get' | 'read'>
   fetchBundle: (digest: string, signal: AbortSignal) => Promise<void>
   /** The command that starts the build tool, and the files that it needs. */
@@ -49,21 +57,25 @@ export async function runBuild(
 ): Promise<BuiltFile[]> {
   const { clock } = needs
   if (process.platform === 'win32') throw new Error('Windows nodes cannot build. Choose others with "build.label"')
+  const disks = [dirname(dirname(directory)), ...(job.image && needs.engine ? [await needs.engine.directory()] : [])]
   const limits = new AbortController()
   const late = `it timed out after ${spanText(job.timeoutMs)} and was killed. To allow more time, set "build.timeout"`
   const timeout = clock.after(job.timeoutMs, () => limits.abort(new Error(late)))
   const diskProblem = async (): Promise<Error | undefined> => {
-    const { totalBytes, freeBytes } = await needs.disk(dirname(dirname(directory)))
-    if (freeBytes >= Math.min(RESERVED_BYTES, totalBytes / 10)) return undefined
+    // The node may not see the engine's directory.
+    const all = await Promise.all(disks.map((path) => needs.disk(path).catch(() => [])))
+    const { freeBytes } =
+      all.flat().find((disk) => disk.freeBytes < Math.min(RESERVED_BYTES, disk.totalBytes / 10)) ?? {}
+    if (freeBytes === undefined) return undefined
     const fix = 'Free up space, make the build write less, or choose another node with "build.label"'
     return new Error(`the disk is almost full (${formatBytes(freeBytes)} free), so the build was stopped. ${fix}`)
   }
   let full: Error | undefined
   const checkDisk = async (): Promise<void> => {
-    full ??= await diskProblem().catch(() => undefined)
+    full ??= await diskProblem()
     if (full) limits.abort(full)
   }
-  if (await diskProblem()) await pruneCaches(dirname(directory), clock.wallMs(), 0)
+  if (await diskProblem()) await pruneCaches(dirname(directory), clock.wallMs(), 0, needs.engine).catch(() => {})
   const watch = clock.every(DISK_CHECK_MS, () => void checkDisk())
   try {
     return await build(needs, job, { directory, log, signal: AbortSignal.any([cancelled, limits.signal]) })
@@ -78,7 +90,7 @@ export async function runBuild(
 }
 
 async function build(
-  { host, store, fetchBundle, tool, memoryBytes }: BuildNeeds,
+  { host, engine, store, fetchBundle, tool, memoryBytes }: BuildNeeds,
   job: BuildJob,
   { directory, log, signal }: { directory: string; log: OutputTail; signal: AbortSignal },
 ): Promise<BuiltFile[]> {
@@ -120,6 +132,13 @@ async function build(
 
   await fetchBundle(job.source, signal)
   const sizeBytes = store.get(job.source)?.sizeBytes ?? 0
+  if (job.image) {
+    if (!engine) throw new Error('it has no container engine. Choose another node with "build.label"')
+    const read = (digest: string, reading: AbortSignal) => store.read(digest, 0, reading)
+    const place = { cache: basename(directory), work, output, source: { digest: job.source, sizeBytes } }
+    await buildImage(engine, { ...place, read, runTool, memoryMb, log, signal }, job.image)
+    return builtFiles(output)
+  }
   const source = (): AsyncIterable<Uint8Array> => store.read(job.source, 0, signal)
   const { filesId, settings } = await readSourceBundle(source(), { digest: job.source, sizeBytes, signal })
   const key = hash('sha256', JSON.stringify([filesId, job.commands, job.folder, job.env, job.salt]))
@@ -152,6 +171,10 @@ async function build(
     await writeFile(keyFile, `${key} ${packagesKey}`)
   }
   await runTool(['pack', work, output], () => [settings], { writable: [work, output] })
+  return builtFiles(output)
+}
+
+async function builtFiles(output: string): Promise<BuiltFile[]> {
   const flag = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK
   return BUILT_FILE.array().parse(JSON.parse(await readFile(join(output, BUILT_LIST_NAME), { encoding: 'utf8', flag })))
 }

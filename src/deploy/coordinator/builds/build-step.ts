@@ -65,6 +65,7 @@ class BuildFollower {
       source,
       env,
       commands: [...build.commands],
+      ...(build.image && { image: step.isFresh ? { ...build.image, cache: false } : build.image }),
       folder: build.folder,
       secrets: Object.fromEntries(secrets.map((each) => [each.variable, this.#valueOf(each)])),
       memoryMb: build.memoryMb,
@@ -129,7 +130,7 @@ class BuildFollower {
     if (nodes.some((node) => node.nodeId === this.#nodeId && !isGone(node))) return this.#nodeId as NodeId
     const nodeId = chooseBuilder(nodes, state.plans(), this.#step)
     if (nodeId === undefined)
-      throw new DeployError('P2P_DEPLOY_REFUSED', builderProblem(nodes, this.#step.labels) ?? '')
+      throw new DeployError('P2P_DEPLOY_REFUSED', builderProblem(nodes, this.#step.labels, this.#step.build) ?? '')
     await this.#context.save({ nodeId })
     this.#known = 0
     this.#nodeId = nodeId

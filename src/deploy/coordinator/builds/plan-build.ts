@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto'
-import { NODE_FEATURES } from '../../../base/member.ts'
+import { ENGINE_LABEL, NODE_FEATURES, type NodeFeature } from '../../../base/member.ts'
 import type { Build } from '../../contract/build.ts'
 import type { DeployPlan, DeployRequest } from '../../contract/deployment.ts'
 import type { ProjectRequest } from '../../contract/project.ts'
@@ -27,8 +27,6 @@ export interface PlannedBuild {
   notes: string[]
 }
 
-const REQUIRES = { requires: ['builds'] } as const
-
 /** Plans the build of one service. @param own its request, whose bundle is the source */
 export async function planBuild(
   { records, artifacts, orchestrator, reconciler }: PlanBuildNeeds,
@@ -36,11 +34,12 @@ export async function planBuild(
   { own, build, assumed }: { own: DeployRequest; build: Build; assumed: Assumed },
 ): Promise<PlannedBuild> {
   const { service, artifact: source = '' } = own
-  const { commands, folder, secrets = {} } = build
-  const labels = build.labels ?? own.placement?.labels ?? {}
-  // The values of placeholders exist only where the service runs.
+  const { commands, folder, image, secrets = {} } = build
+  const { platform } = artifacts.get(source)?.image ?? {}
+  const labels = { ...(build.labels ?? own.placement?.labels), ...(platform && { [ENGINE_LABEL]: platform }) }
+  // The values of placeholders exist only where the service runs. A Dockerfile gets only its arguments.
   const env = Object.fromEntries(
-    Object.entries(own.env ?? {})
+    Object.entries(image ? {} : (own.env ?? {}))
       .flatMap(([name, value]) => (value === null || /\{(uses|volume):/.test(value) ? [] : [[name, value] as const]))
       .sort(([a], [b]) => (a < b ? -1 : 1)),
   )
@@ -49,13 +48,17 @@ export async function planBuild(
     name,
     version: assumed.secretVersion(name) ?? 0,
   }))
-  const key = idOf([source, commands, folder, env, pinned, labels])
+  const key = idOf([source, commands, folder, env, pinned, labels, ...(image ? [image] : [])])
   const earlier = records
     .revisions(project)
     .flatMap(({ builds = [] }) => builds)
     .find((each) => each.key === key && artifacts.get(each.artifact ?? ''))
   const record = { service, key, source }
   const refusals: DeployPlan['refusals'][number][] = []
+  if (image ? platform === undefined || commands.length + pinned.length > 0 : (platform ?? commands.length === 0)) {
+    const message = 'a program is built with commands, and an image without commands or secrets: correct "build"'
+    refusals.push({ code: 'P2P_DEPLOY_INVALID', message, key: 'build' })
+  }
   if (pinned.length > 0) {
     // A build may read exactly those secrets that the service itself could be given.
     const { preview } = await orchestrator.prepare({ ...own, secrets }, assumed)
@@ -64,11 +67,12 @@ export async function planBuild(
   }
   if (earlier && !force)
     return { record: { ...record, artifact: earlier.artifact, state: 'reused' }, refusals, notes: [] }
-  const problem = builderProblem(reconciler.planNodes(), labels)
+  const problem = builderProblem(reconciler.planNodes(), labels, build)
   if (problem !== undefined) refusals.push({ code: 'P2P_DEPLOY_REFUSED', message: problem, key: 'build' })
   // A build can leave anything in its caches, and read what others have left there.
   const owner = limits && !limits.projects.includes(project) ? service : ''
-  const cache = idOf([project, owner, Object.values(secrets).sort(), commands.map(({ line }) => line), folder])
+  const recipe = image ? service : commands.map(({ line }) => line)
+  const cache = idOf([project, owner, Object.values(secrets).sort(), recipe, folder])
   const step = {
     action: 'build',
     title: `Build ${service}`,
@@ -83,7 +87,9 @@ export async function planBuild(
     record: { ...record, state: 'waiting' },
     step: { ...step, secrets: pinned, ...(force && { isFresh: true }) },
     refusals,
-    notes: commands.map(({ line, folder: within }) => `A node will run${within && ` in ${within}`}: ${line}`),
+    notes: image
+      ? ['A node will build the image']
+      : commands.map(({ line, folder: within }) => `A node will run${within && ` in ${within}`}: ${line}`),
   }
 }
 
@@ -91,32 +97,44 @@ function idOf(value: unknown): string {
   return hash('sha256', JSON.stringify(value))
 }
 
+type BuildKind = Pick<Build, 'image'>
+
+function featureOf({ image }: BuildKind): NodeFeature {
+  return image ? 'imageBuilds' : 'builds'
+}
+
 function labelled(nodes: readonly PlanNode[], labels: Record<string, string>): PlanNode[] {
   return nodes.filter((node) => node.status === 'alive' && isEligible(node, { placement: { labels } }))
 }
 
 /** Explains why no node can build. Every coordinator must know builds, because it may have to take over. */
-export function builderProblem(nodes: readonly PlanNode[], labels: Record<string, string>): string | undefined {
-  const outdated = (some: readonly PlanNode[]): string[] => some.flatMap((node) => outdatedText(node, REQUIRES) ?? [])
+export function builderProblem(
+  nodes: readonly PlanNode[],
+  labels: Record<string, string>,
+  build: BuildKind = {},
+): string | undefined {
+  const requires = [featureOf(build)]
+  const outdated = (some: readonly PlanNode[]): string[] =>
+    some.flatMap((node) => outdatedText(node, { requires }) ?? [])
   const matching = labelled(nodes, labels)
   const texts = outdated(nodes.filter(({ role, status }) => role === 'coordinator' && status === 'alive'))
   if (outdated(matching).length === matching.length) texts.push(...outdated(matching))
   if (texts.length > 0) return `${[...new Set(texts)].join('; ')}: run p2p upgrade`
   if (matching.length > 0) return undefined
   const wanted = Object.entries(labels).map((pair) => pair.join('='))
-  return `no node is available for ${NODE_FEATURES.builds}${wanted.length > 0 ? ` with the labels ${wanted.join(', ')}: correct "build.label" or "label"` : ': see p2p nodes'}`
+  return `no node is available for ${NODE_FEATURES[featureOf(build)]}${wanted.length > 0 ? ` with the labels ${wanted.join(', ')}: correct "build.label" or "label"` : ': see p2p nodes'}`
 }
 
 /** Prefers a node without data, then a worker, and otherwise always the same one, which has the caches. */
 export function chooseBuilder(
   nodes: readonly PlanNode[],
   plans: readonly ServicePlan[],
-  { labels, cache }: { labels: Record<string, string>; cache: string },
+  { labels, cache, build = {} }: { labels: Record<string, string>; cache: string; build?: BuildKind },
 ): string | undefined {
   const withData = new Set(plans.flatMap(({ data = [] }) => data.map(({ nodeId }) => nodeId)))
   const rank = ({ nodeId, role }: PlanNode): string =>
     `${Number(withData.has(nodeId))}${Number(role === 'coordinator')}${idOf([cache, nodeId])}`
   return labelled(nodes, labels)
-    .filter((node) => outdatedText(node, REQUIRES) === undefined)
+    .filter((node) => outdatedText(node, { requires: [featureOf(build)] }) === undefined)
     .sort((a, b) => (rank(a) < rank(b) ? -1 : 1))[0]?.nodeId
 }

@@ -133,6 +133,10 @@ export class StoredProjects implements Projects {
     return builds.map(({ service, state, nodeId, message, log }) => ({ service, state, nodeId, message, log }))
   }
 
+  sources(project: string): { service: string; source: string }[] {
+    return (this.#needs.records.revisions(project)[0]?.builds ?? []).map(({ service, source }) => ({ service, source }))
+  }
+
   rollbackRequest(choice: RollbackChoice): ProjectRequest {
     const running = this.#needs.operations.workingOn(targetOf(choice.project))
     // Which revision to return to depends on the result of a deploy.

@@ -264,8 +264,8 @@ export class StubUploads implements ArtifactUploads {
     return [STORED]
   }
 
-  async findImage(): Promise<undefined> {
-    return undefined
+  async findImages(): Promise<[]> {
+    return []
   }
 
   async findBase(): Promise<undefined> {
@@ -419,6 +419,7 @@ export const stubProjects: Projects = {
   servicesOf: () => PROJECT.services,
   definitions: () => [],
   builds: () => [],
+  sources: () => [],
   plan: async ({ project }) => ({ project, services: [], unlisted: [], warnings: [], refusals: [] }),
   deploy: async () => PROJECT,
   revisions: () => [REVISION],

@@ -103,7 +103,7 @@ test('a limited deploy token lists only its own data', async () => {
 
 test('a limited deploy token reads only the images of its own services', async () => {
   const image = { name: 'postgres:17', config: '{}' }
-  const artifacts = Object.assign(new StubUploads() as ArtifactUploads, { findImage: async () => image })
+  const artifacts = Object.assign(new StubUploads() as ArtifactUploads, { findImages: async () => [image] })
   await using node = await startStubNode({ deployments: new StubDeployments(), artifacts })
   const admin = await node.tokenFor('admin')
   const listed = async (service: string) => {

@@ -6,7 +6,7 @@ import { type TestContext, test } from 'node:test'
 import { gunzipSync, gzipSync, zstdCompressSync } from 'node:zlib'
 import { pack } from 'tar-stream'
 import { silentLogger as log } from '../../../../src/base/log.ts'
-import { gzippedLayer, SavedArchive } from '../../../../src/cli/deploy/image/saved-image.ts'
+import { gzippedLayer, SavedArchive } from '../../../../src/bundles/image/saved-image.ts'
 import type { StoredLayer } from '../../../../src/bundles/contract/artifact-uploads.ts'
 import {
   ArtifactFetcher,

@@ -3,6 +3,7 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { toCamelCase } from '../../../../src/base/field-names.ts'
 import { type BuildNeeds, runBuild } from '../../../../src/deploy/agent/builds/run-build.ts'
 import { OutputTail } from '../../../../src/deploy/agent/output-tail.ts'
 import { BUILD_OUTPUT, type BuildJob } from '../../../../src/deploy/contract/build.ts'
@@ -40,7 +41,14 @@ test('a build goes to a current worker without data, unless its labels say other
   assert.equal(builderProblem(nodes, {}), undefined)
   assert.match(builderProblem(nodes, { node: 'old' }) ?? '', /^old runs an earlier release.*run p2p upgrade$/)
   assert.match(builderProblem(nodes, { size: 'large' }) ?? '', /labels size=large: correct "build\.label"/)
+  const image = { image: { args: {}, labels: {} } }
+  assert.match(builderProblem(nodes, {}, image) ?? '', /^leader runs .* does not support building a Dockerfile/)
   assert.match(builderProblem([node('leader', { features: [] }), node('free')], {}) ?? '', /^leader runs an earlier/)
+})
+
+test("a build's arguments keep their names on the way through the API", () => {
+  const image = { args: { http_proxy: 'a', NODE_ENV: 'b' }, labels: {} }
+  assert.deepEqual(toCamelCase({ image }), { image })
 })
 
 test('a build is stopped before the disk is full, and its files are removed', async (t) => {

@@ -7,9 +7,8 @@ import { buffer } from 'node:stream/consumers'
 import { pipeline } from 'node:stream/promises'
 import { promisify } from 'node:util'
 import { createZstdDecompress, gzip } from 'node:zlib'
-import { extract } from 'tar-stream'
 import { z } from 'zod'
-import { type ImageConfig, parseImageConfig } from '../../../bundles/index.ts'
+import { type ImageConfig, parseImageConfig } from './bundle-image.ts'
 
 /** `manifest.json`, which Docker also writes next to the OCI layout that it has used since version 25. */
 const MANIFEST = z.array(z.object({ Config: z.string(), Layers: z.array(z.string()).nullish() }))
@@ -43,6 +42,7 @@ export class SavedArchive {
   }
 
   async spool(archive: Readable): Promise<void> {
+    const { extract } = await import('tar-stream')
     const entries = extract()
     const spoolEntries = async (): Promise<void> => {
       for await (const entry of entries) {

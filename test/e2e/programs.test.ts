@@ -6,6 +6,7 @@ import { dirname, join, resolve } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { findCommand } from '../../src/service/processes/system-tools.ts'
+import { POSTGRES_PROGRAM, REDIS_PROGRAM } from './support/server-programs.ts'
 import { type ServiceNode, startServices } from './support/service-node.ts'
 
 const PAGE = readFileSync(resolve(import.meta.dirname, '../../docs/guides/programs.md'), 'utf8')
@@ -20,7 +21,7 @@ function filesOf(heading: string): Record<string, string> {
 interface Trial {
   heading: string
   command: string
-  /** Files that the reader is expected to supply. */
+  /** Files that the page does not have. */
   own?: Record<string, string>
   secrets?: Record<string, string>
   /** Sends the program a request and returns the response. */
@@ -45,6 +46,7 @@ const TRIALS: Trial[] = [
   {
     heading: 'PostgreSQL',
     command: '/usr/lib/postgresql/15/bin/postgres',
+    own: POSTGRES_PROGRAM,
     secrets: { password: 'pa55 word' },
     ask: (node, name) =>
       run(node, name, `PGPASSWORD=$(cat "$PASSWORD") psql -U postgres -h "$PGDATA" -Atc 'select 6 * 7'`),
@@ -53,6 +55,7 @@ const TRIALS: Trial[] = [
   {
     heading: 'Redis',
     command: 'redis-server',
+    own: REDIS_PROGRAM,
     ask: (_node, _name, port) => say(port, 'PING\r\nQUIT\r\n'),
     answer: /PONG|LOADING/,
   },
@@ -112,7 +115,7 @@ async function run(node: ServiceNode, name: string, script: string): Promise<str
 }
 
 for (const { heading, command, own = {}, secrets = {}, ask, answer } of TRIALS) {
-  test(`${heading} runs as shown in docs/guides/programs.md, stops cleanly and restarts`, {
+  test(`${heading} runs from its manifest, stops cleanly and restarts`, {
     skip: findCommand(command, '/') === undefined && `there is no ${command}`,
   }, async (t) => {
     const node = await startServices(t, {})

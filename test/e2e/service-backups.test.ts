@@ -8,17 +8,14 @@ import { test } from 'node:test'
 import { MARIADB, MONGO_TOOLS, MONGODB, RESTIC, SEAWEEDFS } from '../../scripts/parts.ts'
 import { startCluster } from './support/cluster.ts'
 import { isLeftOut } from './support/left-out.ts'
+import { POSTGRES_PROGRAM } from './support/server-programs.ts'
 import { eventually, freePort, makeHome, p2p, p2pRunner } from './support/node-process.ts'
 
-const ROOT = join(import.meta.dirname, '../..')
 const lacks = (...parts: string[]) => ({ skip: parts.some(isLeftOut) && `needs ${parts.join(', ')}` })
 const program = (name: string, exec: object, more: object = {}): string =>
   JSON.stringify({ name, version: '1.0.0', exec, ...more })
 const NEVER = '0 0 29 2 *'
 const SERVER = { ports: { main: 0 }, permissions: { net: true } }
-const guide = fs.readFileSync(join(ROOT, 'docs/guides/programs.md'), 'utf8')
-const blockOfGuide = (language: string): string =>
-  new RegExp(`## PostgreSQL[^]*?\`\`\`${language}\n([^]*?)\`\`\``).exec(guide)?.[1] ?? ''
 
 const FILES = {
   'notes/manifest.json': program(
@@ -30,8 +27,8 @@ const FILES = {
 import { createServer } from 'node:http'
 if (existsSync(process.argv[3] + '/corrupt')) { console.error('bad page'); process.exit(1) }
 createServer((_, response) => response.end()).listen(Number(process.argv[2]), '127.0.0.1')`,
-  'postgres/manifest.json': blockOfGuide('json').replace('5432', '0'),
-  'postgres/start.sh': blockOfGuide('sh'),
+  'postgres/manifest.json': POSTGRES_PROGRAM['manifest.json'].replace('5432', '0'),
+  'postgres/start.sh': POSTGRES_PROGRAM['start.sh'],
   'redis/manifest.json': program(
     'redis',
     {

@@ -23,11 +23,8 @@ const STEPS = [...PAGE.matchAll(/^```bash\n([^]*?)^```\n(?:\n```text\n([^]*?)^``
   ([, script = '', shown]) => ({ script, shown }),
 )
 
-const [ROTATE = '', ROTATE_IN_IMAGE = ''] = [
-  ...readFileSync(join(import.meta.dirname, '../../docs/guides/passwords.md'), 'utf8').matchAll(
-    /^```bash\n([^]*?)^```/gm,
-  ),
-].map(([, script]) => script)
+const [, ROTATE_IN_IMAGE = ''] =
+  /^```bash\n([^]*?)^```/m.exec(readFileSync(join(import.meta.dirname, '../../docs/guides/databases.md'), 'utf8')) ?? []
 
 /** The README's quick start and its output. It needs the same cluster as the tutorial. */
 const [, QUICK_START = '', GREETING = ''] =
@@ -37,11 +34,22 @@ const [, QUICK_START = '', GREETING = ''] =
 
 /** Deploys `db`, which behaves like the PostgreSQL image: it reads the password only once, and trusts its Unix socket. */
 const DEPLOY_LIKE_IMAGE = `
-cp -r guestbook/postgres db
+cp -r postgres db
 sed -i -e '/ALTER ROLE/,+1d' -e 's/--auth=/--auth-local=trust --auth-host=/' -e 's/-k ..$/-k "$PGHOST"/' db/start.sh
 sed -i 's/"PGPORT"/"PGHOST": "{data}", &/' db/manifest.json
 echo first | p2p secrets set db/password
 p2p deploy ./db --name db --count 1 --grant net --healthy-for 1s --secret password=db/password
+`
+
+/** Deploys the tutorial's own manifest with a table, and then converts it as docs/guides/databases.md says. */
+const CONVERT = `
+echo "it's a/password" | p2p secrets set old/password
+echo '{ name: old, services: { db: { path: postgres, grant: net, healthy-for: 1s } } }' > p2p.old.yaml
+p2p deploy p2p.old.yaml
+p2p exec old-db -- sh -c 'PGPASSWORD=$(cat "$PASSWORD") psql -U postgres -h 127.0.0.1 -c "create table kept as select 42"'
+sed -i 's/path: postgres, grant: net/database: "postgres:15", secrets: { POSTGRES_PASSWORD: password }/' p2p.old.yaml
+p2p deploy p2p.old.yaml
+p2p db shell old -- -Atc 'table kept'
 `
 
 /** Logs in to a database with the password that its service has been given. */
@@ -181,9 +189,19 @@ test('the tutorial takes a Django project through a migration, a staging copy, a
   await run(`p2p data export guestbook-db db.tar.gz --yes\n${lastPage?.script.trim()} -d name=Spam`)
   await run('p2p data import guestbook-db db.tar.gz --yes')
   assert.equal(await run(lastPage?.script ?? ''), lastPage?.shown, 'an export of the files restores the database too')
-  await run(ROTATE)
+  const rotation = run('p2p db rotate guestbook')
+  assert.deepEqual(
+    await responsesUntil(
+      rotation.catch(() => {}),
+      home,
+    ),
+    [lastPage?.shown?.trim()],
+    'no request fails during a rotation',
+  )
+  await rotation
+  await run('p2p rollback guestbook-db')
   assert.equal(await run(lastPage?.script ?? ''), lastPage?.shown, 'the app logs in with the new password')
-  await run(`p2p rollback guestbook-db\n${logIn('guestbook-db')}`)
+  assert.match(await run(CONVERT), /\n42\n$/)
   await run(`${DEPLOY_LIKE_IMAGE}${ROTATE_IN_IMAGE}${logIn('db')}`)
 
   cpSync(join(import.meta.dirname, '../../examples/hello'), join(cwd, 'examples/hello'), { recursive: true })

@@ -138,7 +138,7 @@ export class PostgresUpgrades {
     }
   }
 
-  /** Starts the installed server on the real data, as a volume. The node has the tools of both versions. */
+  /** Starts the installed server on the real data, as a volume. The node has the tools of both versions, but only the new bundle. */
   async #dumpInstalled(
     old: ServiceSpec,
     { spec, signal }: UpgradeRun,
@@ -148,7 +148,7 @@ export class PostgresUpgrades {
     const volumes = { ...old.volumes, old: { name: 'old', directory: old.name, folder: 'main' } }
     const manifest = { ...old.manifest, env: { ...old.manifest.env, PGDATA: '{volume:old}' } }
     const network = await openPrivateNetwork(process.getuid?.() === 0)
-    const server = new TemporaryCopy(this.#needs, name, { ...old, manifest, volumes }, network)
+    const server = new TemporaryCopy(this.#needs, name, { ...old, folder: spec.folder, manifest, volumes }, network)
     try {
       await server.start(true, signal)
       const rows = await rowsIn(server, signal)

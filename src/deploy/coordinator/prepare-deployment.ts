@@ -11,7 +11,7 @@ import {
 } from '../../bundles/index.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
 import { isFromFile } from '../contract/setting-text.ts'
-import { databaseIn, databaseRefusals, dataProblem } from './databases/database-checks.ts'
+import { databaseIn, databaseRefusals, dataProblem, missingServer } from './databases/database-checks.ts'
 import type { ContractOfBundle } from './known-contracts.ts'
 import { deploymentOf, planDeployment, type PlanNode, type ServicePlan } from '../plan/index.ts'
 import {
@@ -151,6 +151,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
       ...useRefusals(deployment, input),
       ...engineRefusals(request.placement, input.artifact),
       ...databaseRefusals(deployment, input.artifact),
+      ...missingServer(deployment, plan, nodes),
     ].map((message) => ({
       code: 'P2P_DEPLOY_INVALID',
       message,

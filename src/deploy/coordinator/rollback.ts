@@ -54,10 +54,11 @@ export function prepareRollback(
     const preview = previewOf(needs, plan, request, { summary, target, result: deploymentOf(cancelled) })
     return { preview, outcome: { cancelled } }
   }
-  const target =
+  const earlier =
     generation === undefined
       ? lastOtherVersion(current, history)
       : history.find(({ deployment }) => deployment.generation === generation)?.deployment
+  const target = earlier && withCurrentLogins(needs, earlier)
   if (!target) {
     const message =
       generation === undefined
@@ -239,6 +240,17 @@ function secretsOf({ secrets }: Pick<Deployment, 'secrets'>): string[] {
 
 function versionIn({ secretVersions = {} }: Deployment, secret: string): number {
   return ownValue(secretVersions, secret) ?? 0
+}
+
+/** A database and its apps must agree on a password, so the rollback of one of them never brings an earlier one back. */
+function withCurrentLogins({ state, secrets }: RollbackNeeds, earlier: Deployment): Deployment {
+  const logins = state.plans().flatMap((plan) => (deploymentOf(plan).database ? secretsOf(deploymentOf(plan)) : []))
+  const current = secretsOf(earlier).flatMap((name) =>
+    logins.includes(name) ? [[name, secrets.version(name) ?? 0] as const] : [],
+  )
+  return current.length === 0
+    ? earlier
+    : { ...earlier, secretVersions: { ...earlier.secretVersions, ...Object.fromEntries(current) } }
 }
 
 /** Returns the earlier deployment, but with the current count and placement, because a rollback does not change those settings. */

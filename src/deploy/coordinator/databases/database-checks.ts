@@ -1,10 +1,12 @@
+import { isDeepStrictEqual } from 'node:util'
 import { coerce, compare, type SemVer } from 'semver'
-import { DATABASES, databaseTitle, isRedis } from '../../../base/databases.ts'
+import { DATABASES, databaseTitle, isRedis, serverLabel } from '../../../base/databases.ts'
+import { isOnline } from '../../../base/member.ts'
 import { databaseOf, type PackedService, postgresMajorOf, unmountedDataPath } from '../../../data/index.ts'
 import type { Manifest } from '../../../service/index.ts'
 import type { ServiceDatabase } from '../../contract/database-schemas.ts'
 import type { Deployment } from '../../contract/deployment.ts'
-import { deploymentOf, type ServicePlan } from '../../plan/index.ts'
+import { deploymentOf, type PlanNode, type ServicePlan } from '../../plan/index.ts'
 import type { DirectoryRecord } from '../../plan/volume-directories.ts'
 
 export function databaseIn(manifest: Manifest | undefined): ServiceDatabase | undefined {
@@ -44,6 +46,26 @@ export function databaseRefusals({ database, env }: Deployment, service: PackedS
       ? []
       : [`its image keeps the data in ${path}, which is on no volume: add "volumes: [data:${path}]"`]),
   ]
+}
+
+/** A service with data stays on its node whatever the labels, where it would start with another version than the one it asks for. */
+export function missingServer(
+  { database }: Deployment,
+  plan: ServicePlan | undefined,
+  nodes: readonly PlanNode[],
+): string[] {
+  if (database?.form !== 'program' || !plan || isDeepStrictEqual(database, deploymentOf(plan).database)) return []
+  return nodes
+    .filter(
+      (node) =>
+        isOnline(node) &&
+        plan.data?.some(({ nodeId }) => nodeId === node.nodeId) &&
+        !(serverLabel(database) in node.labels),
+    )
+    .map(
+      ({ nodeId }) =>
+        `its data is on ${nodeId}, which has no ${databaseTitle(database)}: install that, and restart the node`,
+    )
 }
 
 /**

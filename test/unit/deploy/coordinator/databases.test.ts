@@ -109,6 +109,7 @@ test('a higher version of MariaDB needs --force, and one of PostgreSQL a convers
   for (const [from, to, expected] of [
     ['mariadb:10.11', 'mariadb:11', /in place, and cannot go back/],
     ['postgres:15', 'postgres:17', /p2p data upgrade shop-db/],
+    ['postgres:15', 'postgres:18', /its data is on w1, which has no PostgreSQL 18/],
   ] as const) {
     const { requestOf, deploy, refusals } = await started(t)
     await deploy(requestOf(from))
@@ -153,4 +154,8 @@ test('a rotation revokes the old login only after the apps have the new one, and
   )
   await ended(await coordinator().databases.rotate('shop-db', 'ada'))
   assert.equal(seen.at(-1), 'app_1 app_1')
+  const current = secretsOf('w2', 'shop-web')['password']
+  await coordinator().orchestrator.rollback('shop-web', 'ada', { generation: 1 })
+  await cluster.ended('shop-web')
+  assert.equal(secretsOf('w2', 'shop-web')['password'], current, 'a rollback keeps the password')
 })

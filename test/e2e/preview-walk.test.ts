@@ -181,7 +181,7 @@ test('a branch gets a preview that reaches nothing of production, and leaves not
   })
 
   await t.test('its removal deletes all of it, and nothing else', async () => {
-    const files = (): string[] => globSync(['services/shop-preview-*', 'builds/*'], { cwd: state })
+    const files = (): string[] => globSync(['services/shop-preview-cart*', 'builds/*'], { cwd: state })
     assert.ok(files().some((file) => file.startsWith('builds')))
     assert.match(await asBranch('previews', 'remove', 'shop', 'cart'), /Removed: shop-preview-cart/)
     assert.deepEqual(files(), [])

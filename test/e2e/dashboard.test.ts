@@ -9,7 +9,7 @@ import { type Browser, type BrowserContextOptions, chromium, type Page } from 'p
 import { packBundle } from '../../src/bundles/archive/pack-bundle.ts'
 import { readBundleManifest } from '../../src/bundles/archive/read-bundle.ts'
 import { BROWSER_FLAGS, chromiumPath } from './support/browser.ts'
-import { DATABASE_BACKUPS } from './support/dashboard-project.ts'
+import { DATABASE_BACKUPS, HOSTILE_BRANCH, PREVIEW } from './support/dashboard-project.ts'
 import {
   ALERTS,
   SILENCES,
@@ -118,7 +118,7 @@ function isAsWideAsTheScreen(page: Page): Promise<boolean> {
 
 /** Matches the labels of buttons that change the cluster, and of the admin-only audit view. */
 const CHANGES =
-  /^(Restart$|Stop…|Scale|Move…|Drain|Deploy…|Roll back|Approve|Revoke|Create|Audit|Acknowledge|Silence|Add (host|gateway)|Edit…|Pause…)/
+  /^(Restart$|Stop…|Scale|Move…|Drain|Deploy…|Roll back|Approve|Revoke|Create|Audit|Acknowledge|Silence|Add (host|gateway)|Edit…|Pause…|Connect|Remove…)/
 
 test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async (t) => {
   const browser = await chromium.launch({ executablePath: chromiumPath(), args: BROWSER_FLAGS })
@@ -947,7 +947,7 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
   await t.test('leads with projects, and shows the logs, rollback and restore of one', async (t) => {
     const own = await startDashboardStub(t, { isCalm: true, hasProject: true })
     const { page, complaints } = await enter(t, browser, own)
-    const row = page.getByRole('row', { name: /^tickets last deploy failed harbour.example revision 11/ })
+    const row = page.getByRole('row', { name: /^tickets 1 preview last deploy failed harbour.example revision 11/ })
     await row.waitFor()
     assert.equal(await page.getByRole('heading', { level: 2 }).first().innerText(), 'Projects')
     await row.getByRole('link', { name: 'tickets' }).click()
@@ -981,17 +981,45 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     assert.deepEqual(complaints, [])
   })
 
-  await t.test("shows a database's facts on its own page and its project's, or why they are unknown", async (t) => {
+  await t.test("shows a database's facts or why they are unknown, and restores it to a time", async (t) => {
     const own = await startDashboardStub(t, { isCalm: true, hasProject: true })
     const { page } = await enter(t, browser, own, '/services/tickets-db')
     const facts = page.getByRole('region', { name: 'Database tickets-db' })
     for (const text of ['postgres 17.6', '894 MB', '12 of 100', /^any time from .+ to /])
       await facts.getByText(text).waitFor()
+    await page.getByRole('navigation', { name: 'Service tabs' }).getByRole('link', { name: 'Backups' }).click()
+    await page.getByRole('button', { name: 'Restore to a time…' }).click()
+    await page.getByLabel('Time in UTC').fill('2026-01-02T03:04')
+    await page.getByRole('button', { name: 'Replace the data' }).click()
+    await page.getByRole('dialog').waitFor({ state: 'detached' })
+    assert.match(own.acts.join(), /^POST \/api\/restores \{"name":"tickets-db","at":"2026-01-02T03:04:00Z","backups"/)
     const json = { code: 'P2P_DEPLOY_REFUSED', detail: 'The server does not answer' }
     await page.route('**/api/databases/*', (route) => route.fulfill({ status: 409, json }))
     await page.goto(`${own.url}/dashboard/projects/tickets`)
     await facts.getByText(json.detail).waitFor()
     assert.match(await facts.innerText(), /postgres 17\s+Size\s+unknown\s+Connections\s+unknown/)
+  })
+
+  await t.test('lists and removes a preview, and shows its branch as text', async (t) => {
+    const own = await startDashboardStub(t, { isCalm: true, hasProject: true })
+    const source = { commit: 'abcdef12', subject: HOSTILE_SERVICE }
+    own.respond('/api/previews', { previews: [{ ...PREVIEW, branch: HOSTILE_BRANCH, source }], settings: [] })
+    const { page, complaints } = await enter(t, browser, own, '/projects/tickets')
+    const dialog = page.getByRole('dialog')
+    const row = page.getByRole('row', { name: /^fix\/<img.*\\u202e abcdef1 <img .* ready .* in 6 d/ })
+    const site = row.getByRole('link', { name: 'www.harbour.example', exact: true })
+    assert.equal(await site.getAttribute('href'), 'https://www.harbour.example')
+    assert.equal(await page.locator('img').count(), 0)
+    await page.getByRole('button', { name: 'Remove…' }).click()
+    await dialog.getByRole('button', { name: 'Remove' }).click()
+    await dialog.waitFor({ state: 'detached' })
+    assert.deepEqual(own.acts, ['DELETE /api/previews/tickets/gift-cards'])
+    assert.deepEqual(complaints, [])
+
+    const viewed = await startDashboardStub(t, { isCalm: true, hasProject: true, role: 'viewer' })
+    const viewer = await enter(t, browser, viewed, '/projects/tickets')
+    await viewer.page.getByText('Sell gift cards').waitFor()
+    assert.deepEqual(await viewer.page.getByRole('button', { name: CHANGES }).allInnerTexts(), [])
   })
 
   await t.test('wraps log lines on a phone, and follows the newest', async (t) => {

@@ -2,6 +2,7 @@ import type { Project } from '../../../src/api/types.ts'
 import { formatCount } from '../components/format.ts'
 import type { Tone } from '../components/state.tsx'
 import { isUnhealthy, type ShownService } from './shown-service.ts'
+import type { ShownProject } from './use-projects.ts'
 
 export interface ProjectState {
   tone: Tone
@@ -9,7 +10,8 @@ export interface ProjectState {
 }
 
 /** Sums up a project in a few words. @param all the services of the cluster */
-export function projectState({ services, operation, deploy }: Project, all: readonly ShownService[]): ProjectState {
+export function projectState(project: ShownProject, all: readonly ShownService[]): ProjectState {
+  const { services, operation, deploy } = project
   const own = all.filter(({ name }) => services.includes(name))
   const unhealthy = own.filter(isUnhealthy)
   const count = formatCount(services.length, 'service')
@@ -20,13 +22,16 @@ export function projectState({ services, operation, deploy }: Project, all: read
   }
   if (deploy?.state === 'failed' && deploy.cancelled_by === undefined)
     return { tone: 'warn', word: 'last deploy failed' }
+  if (services.length === 0 && !deploy) return { tone: 'off', word: 'not deployed yet' }
   if (own.length > 0 && own.every(({ status }) => status?.deployment.is_stopped))
     return { tone: 'off', word: 'stopped' }
   return { tone: own.some(({ tone }) => tone === 'ok') ? 'ok' : 'off', word: count }
 }
 
 /** Lists the other environments of a project. Each is a project from the same file, whose name extends that of the main one. */
-export function environmentsOf(name: string, all: readonly Project[]): string[] {
+export function environmentsOf(name: string, projects: readonly ShownProject[]): string[] {
+  const all = projects.filter(({ preview, services }) => !preview && services.length > 0)
+  if (!all.some((project) => project.name === name)) return []
   const placeOf = (project?: Project): string =>
     [project?.source?.remote, project?.source?.path, project?.file].join('/')
   const place = placeOf(all.find((project) => project.name === name))

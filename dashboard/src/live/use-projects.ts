@@ -1,8 +1,17 @@
 import { useQuery } from '@tanstack/react-query'
+import type { Preview, Project } from '../../../src/api/types.ts'
 import { call } from '../api/http.ts'
 import { pollEvery } from '../api/polling.ts'
+import type { ListQuery } from '../components/empty.tsx'
 
 const EVERY_MS = 5_000
+const PREVIEWS_EVERY_MS = 10_000
+
+export interface ShownProject extends Project {
+  /** Set if this project is a preview of another. */
+  preview: Preview | undefined
+  previews: Preview[]
+}
 
 /** Polls the projects. */
 export function useProjects() {
@@ -11,4 +20,33 @@ export function useProjects() {
     queryFn: async ({ signal }) => (await call('GET /api/projects', { signal })).projects,
     refetchInterval: pollEvery(EVERY_MS),
   })
+}
+
+/** Polls the previews of all projects, and their settings. */
+export function usePreviews() {
+  return useQuery({
+    queryKey: ['previews'],
+    queryFn: ({ signal }) => call('GET /api/previews', { signal }),
+    refetchInterval: pollEvery(PREVIEWS_EVERY_MS),
+  })
+}
+
+/** Returns the projects with their previews. A preview may exist before the first deploy. */
+export function useShownProjects(): ListQuery & { projects: ShownProject[] } {
+  const queries = [useProjects(), usePreviews()] as const
+  const [{ data: deployed }, { data: { previews = [] } = {} }] = queries
+  const names = [
+    ...(deployed ?? []).map(({ name }) => name),
+    ...previews.flatMap(({ project, runs_as: own }) => [project, own]),
+  ]
+  const projects = [...new Set(deployed ? names : [])].sort().map((name) => ({
+    ...(deployed?.find((each) => each.name === name) ?? { name, services: [], volumes: [], hosts: [] }),
+    preview: previews.find(({ runs_as: own }) => own === name),
+    previews: previews.filter(({ project }) => project === name),
+  }))
+  return {
+    projects,
+    isPending: queries.some(({ isLoading }) => isLoading),
+    error: queries.find(({ data, error }) => !data && error)?.error,
+  }
 }

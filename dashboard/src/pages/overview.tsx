@@ -22,7 +22,7 @@ import { isQuiet, type Problem, problemOfNode } from '../live/problems.ts'
 import { useAlerts } from '../live/use-alerts.ts'
 import { useDeployments } from '../live/use-deployments.ts'
 import { useCluster } from '../live/use-live.ts'
-import { useProjects } from '../live/use-projects.ts'
+import { useShownProjects } from '../live/use-projects.ts'
 import { useServices } from '../live/use-services.ts'
 import { useProblems } from '../live/use-problems.ts'
 
@@ -122,7 +122,7 @@ export function OverviewPage() {
 
 /** Renders nothing in a cluster without projects. */
 function Projects() {
-  const projects = useProjects().data ?? []
+  const projects = useShownProjects().projects.filter(({ preview }) => !preview)
   if (projects.length === 0) return null
   return (
     <Section

@@ -1,7 +1,6 @@
 import { NativeSelect } from '@mantine/core'
 import { getRouteApi } from '@tanstack/react-router'
 import { type ReactNode, useState } from 'react'
-import type { Project } from '../../../src/api/types.ts'
 import { messageOf } from '../api/http.ts'
 import { hasRole } from '../api/session.ts'
 import { BackupSummary } from '../components/backups/backup-summary.tsx'
@@ -11,42 +10,45 @@ import { ShortLog } from '../components/logs/short-log.tsx'
 import { LatestOperation } from '../components/operation-progress.tsx'
 import { PageHeader } from '../components/page-header.tsx'
 import { Commit } from '../components/projects/commit.tsx'
+import { Previews } from '../components/projects/previews.tsx'
 import { ProjectActions } from '../components/projects/project-actions.tsx'
 import { ProjectLink } from '../components/projects/project-link.tsx'
 import { ProjectServices } from '../components/projects/project-services.tsx'
 import { RestorePoints } from '../components/projects/restore-points.tsx'
 import { LatestFailure, Revisions } from '../components/projects/revisions.tsx'
-import { Facts } from '../components/section.tsx'
+import { Facts, Section } from '../components/section.tsx'
+import { Ago } from '../components/time.tsx'
 import { DatabaseFacts } from '../components/services/databases.tsx'
 import { escapeInvisible } from '../components/visible-text.ts'
 import { environmentsOf, projectState } from '../live/project-state.ts'
-import { useHosts } from '../live/use-hosts.ts'
 import { useCluster, useLive } from '../live/use-live.ts'
-import { useProjects } from '../live/use-projects.ts'
+import { type ShownProject, useShownProjects } from '../live/use-projects.ts'
 import { useServices } from '../live/use-services.ts'
 
 const route = getRouteApi('/projects/$project')
 const PROJECTS = { to: '/projects', text: 'Projects' } as const
 
-/** A project's source, hosts and volumes, its services, operations, logs, revisions and backups. */
+/** A project's source and hosts, its services, previews, operations, logs, revisions and backups. */
 export function ProjectPage() {
   const { project: name } = route.useParams()
-  const { data, error, isPending } = useProjects()
+  const { projects, error, isPending } = useShownProjects()
   const { session } = useLive()
   const all = useServices()
   const isLoaded = useCluster((view) => view.isLoaded)
-  if (isPending || !isLoaded) return <PageLoading />
-  const project = data?.find((each) => each.name === name)
+  const project = projects.find((each) => each.name === name)
+  if ((isPending && !project) || !isLoaded) return <PageLoading />
   if (!project) {
     return (
       <PageHeader
-        title={`Project ${escapeInvisible(name)} ${data ? 'not found' : 'is unavailable'}`}
+        title={`Project ${escapeInvisible(name)} ${error ? 'is unavailable' : 'not found'}`}
         crumb={PROJECTS}
-        lead={data ? 'It may have been removed or renamed.' : messageOf(error)}
+        lead={error ? messageOf(error) : 'It may have been removed or renamed.'}
       />
     )
   }
   const services = all.filter((service) => project.services.includes(service.name))
+  const environments = environmentsOf(name, projects)
+  const isDeployed = project.services.length > 0 || project.deploy !== undefined
   const { tone, word } = projectState(project, all)
   return (
     <>
@@ -61,17 +63,24 @@ export function ProjectPage() {
           ) : undefined
         }
       >
-        <LatestFailure project={project} />
+        {isDeployed && <LatestFailure project={project} />}
       </PageHeader>
       <div className="page" key={name}>
-        <Summary project={project} environments={environmentsOf(name, data ?? [])} />
+        <div className="split split-even">
+          <Summary project={project} environments={environments} />
+        </div>
         <LatestOperation scope="project" subject={name} />
-        <ProjectServices services={services} />
+        {isDeployed && <ProjectServices services={services} />}
         {services.map(({ name: service, status }) => status && <DatabaseFacts key={service} status={status} />)}
-        <ProjectLog services={project.services} />
-        <Revisions project={project} />
-        <BackupSummary of={({ project: owner }) => owner === name} />
-        <RestorePoints project={name} />
+        <Previews project={project} />
+        {isDeployed && (
+          <>
+            <ProjectLog services={project.services} />
+            <Revisions project={project} />
+            <BackupSummary of={({ project: owner }) => owner === name} />
+            <RestorePoints project={name} />
+          </>
+        )}
       </div>
     </>
   )
@@ -93,13 +102,14 @@ function ProjectLog({ services }: { services: string[] }) {
   )
 }
 
-function Summary({ project, environments }: { project: Project; environments: string[] }) {
-  const { file, source, hosts, volumes } = project
-  const routed = useHosts().data?.filter(({ host }) => hosts.includes(host)) ?? []
+function Summary({ project, environments }: { project: ShownProject; environments: string[] }) {
+  const { file, source, hosts, volumes, preview } = project
   const place = [source?.remote, source?.path, file].filter((part) => part !== undefined).join('/')
   const list = (items: ReactNode) => <span className="addresses">{items}</span>
   const facts: [string, ReactNode][] = [
-    ['Hosts', routed.length > 0 ? list(<HostLinks hosts={routed} />) : escapeInvisible(hosts.join(', '))],
+    ['Preview of', preview && <ProjectLink project={preview.project} />],
+    ['Expires', preview && <Ago at={preview.expires_at_ms} />],
+    ['Hosts', hosts.length > 0 && list(<HostLinks names={hosts} />)],
     ['Commit', source?.commit && <Commit source={source} />],
     ['File', escapeInvisible(place)],
     ['Volumes', escapeInvisible(volumes.join(', '))],
@@ -108,5 +118,12 @@ function Summary({ project, environments }: { project: Project; environments: st
       environments.length > 0 && list(environments.map((name) => <ProjectLink key={name} project={name} />)),
     ],
   ]
-  return <Facts facts={facts.filter(([, value]) => Boolean(value))} />
+  const known = facts.filter(([, value]) => Boolean(value))
+  return (
+    known.length > 0 && (
+      <Section title="Summary">
+        <Facts facts={known} />
+      </Section>
+    )
+  )
 }

@@ -1,23 +1,19 @@
-import { messageOf } from '../api/http.ts'
 import { Empty } from '../components/empty.tsx'
-import { PageLoading } from '../components/loading.tsx'
 import { PageHeader } from '../components/page-header.tsx'
 import { ProjectTable } from '../components/projects/project-table.tsx'
-import { useProjects } from '../live/use-projects.ts'
+import { useShownProjects } from '../live/use-projects.ts'
 
-/** All projects, with the revision that each runs. */
+/** All projects, with the revision that each runs. A preview is listed on the page of its project. */
 export function ProjectsPage() {
-  const { data, error, isPending } = useProjects()
-  if (isPending) return <PageLoading />
-  if (!data) return <PageHeader title="Projects are unavailable" lead={messageOf(error)} />
+  const { projects, ...query } = useShownProjects()
   return (
     <>
       <PageHeader title="Projects" />
       <div className="page">
         <ProjectTable
-          projects={data}
+          projects={projects.filter(({ preview }) => !preview)}
           empty={
-            <Empty title="No projects">
+            <Empty title="No projects" query={query}>
               Run <code>p2p deploy</code> in a folder with a p2p.yaml or a Compose file.
             </Empty>
           }

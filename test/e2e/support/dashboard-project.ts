@@ -1,4 +1,4 @@
-import type { ApiResult, Project, Revision } from '../../../src/api/types.ts'
+import type { ApiResult, Preview, Project, Revision } from '../../../src/api/types.ts'
 
 /* The project and the service backups of the dashboard's stub cluster. */
 
@@ -151,7 +151,23 @@ const DIRECTORIES: BackupDetails[] = [
   directory('payments', ['payments'], [], 'files'),
 ]
 
+export const HOSTILE_BRANCH = 'fix/<img/src=x/onerror=window.wasRun=true>\u202e'
+
+export const PREVIEW: Preview = {
+  project: 'tickets',
+  name: 'gift-cards',
+  runs_as: 'tickets-preview-gift-cards',
+  branch: 'gift-cards',
+  state: 'ready',
+  hosts: ['www.harbour.example'],
+  source: { commit: '7be41d09a2', subject: 'Sell gift cards' },
+  by: 'program:push',
+  deployed_at_ms: NOW_MS - 7_200_000,
+  expires_at_ms: NOW_MS + 6.5 * 86_400_000,
+}
+
 export const PROJECT_ROUTES = {
+  '/api/previews': { previews: [PREVIEW], settings: [{ project: 'tickets', max: 10 }] },
   '/api/projects': { projects: [PROJECT, STAGING] },
   '/api/projects/tickets/revisions': { revisions: [12, 11, 10].map(revision) },
   '/api/projects/tickets/rollback': ROLLBACK,

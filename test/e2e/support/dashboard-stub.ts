@@ -851,6 +851,7 @@ function answersOf(options: StubOptions): Record<string, unknown> {
     '/api/deployments': { deployments: [LEDGER_STATUS, PAYMENTS_STATUS, SHOP_STATUS] },
     '/api/artifacts': { artifacts: ARTIFACTS },
     '/api/projects': { projects: [] },
+    '/api/previews': { previews: [], settings: [] },
     '/api/operations': { operations: [] },
     '/api/backups': { directories: [] },
     '/api/ca/rotation': { rotation: null },

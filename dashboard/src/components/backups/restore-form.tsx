@@ -6,7 +6,7 @@ import type { RestoreRequest } from '../../../../src/data/contract/restores.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { environmentsOf } from '../../live/project-state.ts'
 import { useCluster } from '../../live/use-live.ts'
-import { useProjects } from '../../live/use-projects.ts'
+import { useShownProjects } from '../../live/use-projects.ts'
 import { ErrorMessage } from '../empty.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 
@@ -17,7 +17,7 @@ import { escapeInvisible } from '../visible-text.ts'
 export function RestoreForm(props: { request: RestoreRequest; project: string | undefined; onClose: () => void }) {
   const { request, project, onClose } = props
   const queries = useQueryClient()
-  const projects = useProjects().data ?? []
+  const { projects } = useShownProjects()
   const environments = project === undefined ? [] : environmentsOf(project, projects)
   const online = useCluster((view) => view.nodes).flatMap((each) => (each.status === 'alive' ? each.node_id : []))
   const [into, setInto] = useState('')

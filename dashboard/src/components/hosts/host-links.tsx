@@ -22,23 +22,28 @@ export function ServiceAddresses({ service }: { service: string }) {
   return (
     <p className="addresses">
       <span className="muted">Hosts</span>
-      <HostLinks hosts={hosts} />
+      <HostLinks names={hosts.map(({ host }) => host)} />
     </p>
   )
 }
 
 /** Links to the site of each host, after an icon for its state that links to its details. */
-export function HostLinks({ hosts }: { hosts: readonly Host[] }) {
-  return hosts.map((host) => (
-    <span key={host.host} className="state">
-      <Link to="/hosts" search={{ host: host.host }} title={`${hostState(host).word}: view host details`}>
-        <Mark tone={hostState(host).tone} />
-        <span className="hidden-text">
-          {escapeInvisible(host.host)}: {hostState(host).word}
-        </span>
-      </Link>
-      <SiteLink host={host} />
-      {addressOf(host) === undefined && escapeInvisible(host.host)}
-    </span>
-  ))
+export function HostLinks({ names }: { names: readonly string[] }) {
+  const hosts = useHosts().data
+  return names.map((name) => {
+    const host = hosts?.find((each) => each.host === name)
+    if (!host) return <span key={name}>{escapeInvisible(name)}</span>
+    return (
+      <span key={name} className="state">
+        <Link to="/hosts" search={{ host: name }} title={`${hostState(host).word}: view host details`}>
+          <Mark tone={hostState(host).tone} />
+          <span className="hidden-text">
+            {escapeInvisible(name)}: {hostState(host).word}
+          </span>
+        </Link>
+        <SiteLink host={host} />
+        {addressOf(host) === undefined && escapeInvisible(name)}
+      </span>
+    )
+  })
 }

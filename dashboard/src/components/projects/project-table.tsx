@@ -1,17 +1,18 @@
 import { Link } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
-import type { Project } from '../../../../src/api/types.ts'
 import { type ProjectState, projectState } from '../../live/project-state.ts'
 import { useHosts } from '../../live/use-hosts.ts'
+import type { ShownProject } from '../../live/use-projects.ts'
 import { useServices } from '../../live/use-services.ts'
 import { type Column, DataTable } from '../data-table.tsx'
+import { formatCount } from '../format.ts'
 import { SiteLink } from '../hosts/host-links.tsx'
 import { State, type Tone } from '../state.tsx'
 import { Ago } from '../time.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 import { Commit } from './commit.tsx'
 
-type Row = Project & { state: ProjectState }
+type Row = ShownProject & { state: ProjectState }
 
 /** The table needs only the hosts' addresses, which rarely change. */
 const HOSTS_EVERY_MS = 60_000
@@ -21,10 +22,13 @@ const COLUMNS: Column<Row>[] = [
   {
     title: 'Project',
     sortBy: ({ name }) => name,
-    cell: ({ name }) => (
-      <Link className="link name" to="/projects/$project" params={{ project: name }}>
-        {escapeInvisible(name)}
-      </Link>
+    cell: ({ name, previews }) => (
+      <>
+        <Link className="link name" to="/projects/$project" params={{ project: name }}>
+          {escapeInvisible(name)}
+        </Link>
+        {previews.length > 0 && <span className="wide muted small"> {formatCount(previews.length, 'preview')}</span>}
+      </>
     ),
   },
   { title: 'Status', cell: ({ state }) => <State {...state} /> },
@@ -46,7 +50,7 @@ const COLUMNS: Column<Row>[] = [
 ]
 
 /** Lists projects, those with problems first. */
-export function ProjectTable(props: { projects: readonly Project[]; rowsMax?: number; empty?: ReactNode }) {
+export function ProjectTable(props: { projects: readonly ShownProject[]; rowsMax?: number; empty?: ReactNode }) {
   const services = useServices()
   const rows = props.projects
     .map((project) => ({ ...project, state: projectState(project, services) }))
@@ -65,7 +69,7 @@ export function ProjectTable(props: { projects: readonly Project[]; rowsMax?: nu
 }
 
 /** Links to the first of a project's hosts that a browser can open. */
-export function Site({ names }: { names: readonly string[] }) {
+function Site({ names }: { names: readonly string[] }) {
   const host = useHosts(HOSTS_EVERY_MS).data?.find((each) => names.includes(each.host) && !each.host.startsWith('*'))
   return host ? <SiteLink host={host} /> : escapeInvisible(names[0] ?? '–')
 }

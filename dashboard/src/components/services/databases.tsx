@@ -3,9 +3,8 @@ import type { ReactNode } from 'react'
 import type { DeploymentStatus } from '../../../../src/api/types.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { useBackups } from '../../live/use-backups.ts'
-import { bytes } from '../format.ts'
+import { bytes, dateTime } from '../format.ts'
 import { Facts, Section } from '../section.tsx'
-import { ShortTime } from '../time.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 
 /** Each request signs in to the server. One that it refuses is repeated too, because the server may be starting. */
@@ -47,13 +46,9 @@ function Recoverable({ service }: { service: string }) {
   if (recoverable.length > 0)
     return recoverable.map(({ from, to }) => (
       <div key={from}>
-        any time from <ShortTime at={from} /> to <ShortTime at={to} />
+        any time from {dateTime(from)} to {dateTime(to)}
       </div>
     ))
   if (latest === undefined) return <span className="warn">nothing: it has no backup</span>
-  return (
-    <>
-      a backup, the newest from <ShortTime at={latest} />
-    </>
-  )
+  return `a backup, the newest from ${dateTime(latest)}`
 }

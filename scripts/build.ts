@@ -256,6 +256,7 @@ async function buildProgram(): Promise<void> {
     build({
       entryPoints: {
         p2p: join(root, 'bin/p2p.ts'),
+        'push-client': join(root, 'src/cli/deploy/push-client.ts'),
         index: join(root, 'src/index.ts'),
         service: join(root, 'src/service/sdk/index.ts'),
         decorators: join(root, 'src/service/decorators.ts'),

@@ -71,6 +71,9 @@ export const GITEA = join(condaFolder('gitea'), 'bin')
 /** Directories of `go` and `uv`. */
 export const [GO, UV] = [join(condaFolder('go-nocgo'), 'bin'), join(condaFolder('uv'), 'bin')]
 
+/** Directory of `git-lfs`. */
+export const GIT_LFS = join(condaFolder('git-lfs'), 'bin')
+
 /** Returns the copy of an example that has its application's code. */
 export function fetchedApp(name: AppName): string {
   return join(PARTS_DIRECTORY, 'gallery', name)
@@ -463,6 +466,15 @@ export const PARTS: readonly Part[] = [
     // Installing them would start a server, and give users new rights.
     unpackedPackages: ['openssh-server', 'libwrap0', 'sudo'],
   },
+  ...['gitea', 'git-lfs'].map(
+    (name): Part => ({
+      name: `${name} for repositories`,
+      usedBy: 'deploys of pushes',
+      isThere: () => existsSync(join(condaFolder(name), 'bin', name)),
+      debianPackages: [],
+      condaPackage: name,
+    }),
+  ),
   {
     name: 'needrestart',
     usedBy: 'upgrades of the Debian package',

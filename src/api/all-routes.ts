@@ -28,6 +28,7 @@ import { registerOidcRoutes } from './users/oidc/oidc-routes.ts'
 import { registerPasskeyRoutes } from './users/passkeys/passkey-routes.ts'
 import { registerPreviewRoutes } from './deployments/preview-routes.ts'
 import { registerRecoveryRoutes } from './deployments/recovery-routes.ts'
+import { registerRepositoryRoutes } from './deployments/repository-routes.ts'
 import { registerSecretRoutes } from './deployments/secret-routes.ts'
 import { registerServiceRoutes } from './services/service-routes.ts'
 import { registerTimelineRoutes } from './timeline/timeline-routes.ts'
@@ -64,6 +65,7 @@ export function registerRoutes(app: App, needs: RouteNeeds, openApi: OpenApiSour
   registerProjectRoutes(app, needs)
   registerDatabaseRoutes(app, needs)
   registerPreviewRoutes(app, needs)
+  registerRepositoryRoutes(app, needs)
   registerOperationRoutes(app, needs)
   registerControlRoutes(app, needs)
   registerBackupRoutes(app, needs)

@@ -28,6 +28,7 @@ import type { ChangeFeed } from './server/change-feed.ts'
 import type { DashboardSource, MachineReading } from '../telemetry/contract/dashboard-source.ts'
 import type { PortConnector } from '../gateway/index.ts'
 import type { Drains, Operations, ServiceRoutes } from '../deploy/contract/operation.ts'
+import type { Repositories } from '../deploy/contract/repository.ts'
 import type { Restores } from '../deploy/contract/restores.ts'
 import type { Previews } from '../deploy/contract/previews.ts'
 import type { Projects } from '../deploy/contract/project.ts'
@@ -140,6 +141,7 @@ export interface HttpApiNeeds {
   projects?: Projects
   previews?: Previews
   operations?: Operations & Drains & ServiceRoutes & Restores
+  repositories?: Repositories
   artifacts?: ArtifactUploads
   secrets?: Secrets
   databases?: Databases

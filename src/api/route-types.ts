@@ -36,6 +36,7 @@ import type * as builds from '../deploy/contract/build.ts'
 import type * as databases from '../deploy/contract/database-schemas.ts'
 import type * as previews from '../deploy/contract/preview-schemas.ts'
 import type * as projects from '../deploy/contract/project-schemas.ts'
+import type * as repos from '../deploy/contract/repository.ts'
 import type * as hostsIn from './hosts/requests.ts'
 import type * as hosts from './hosts/schemas.ts'
 import type { FOLLOW_LOGS_QUERY } from './logs/requests.ts'
@@ -236,6 +237,11 @@ export interface RouteSchemas {
   'POST /api/projects/{project}/start': { response: typeof OPERATION }
   'POST /api/projects/{project}/restart': { response: typeof OPERATION }
   'POST /api/projects/{project}/move': { body: typeof MOVE_REQUEST; response: typeof OPERATION }
+  'GET /api/repos': { response: typeof repos.REPOSITORIES }
+  'POST /api/repos': { body: typeof repos.REPOSITORY_REQUEST; response: typeof repos.CONNECTED_REPOSITORY }
+  'DELETE /api/repos/{name}': object
+  'POST /api/repos/{name}/deploy': { body: typeof repos.BRANCH_CHOICE; response: typeof repos.REPOSITORY }
+  'GET /api/repos/{name}/log': { query: typeof repos.BRANCH_CHOICE; response: typeof repos.PUSH_LOG }
   'GET /api/operations': { query: typeof deployIn.OPERATIONS_QUERY; response: typeof OPERATIONS }
   'GET /api/operations/{id}': { query: typeof WATCH_QUERY; response: typeof OPERATION }
   'POST /api/operations/{id}/cancel': { body: typeof deployIn.CANCEL_OPERATION_BODY; response: typeof OPERATION }

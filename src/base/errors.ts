@@ -140,6 +140,7 @@ export const ERROR_CODES = {
   P2P_DEPLOY_REFUSED: { rpc: -32084, http: 409, retryable: false },
   P2P_DEPLOY_SECRET_UNKNOWN: { rpc: -32085, http: 404, retryable: false },
   P2P_DEPLOY_UNKNOWN_OPERATION: { rpc: -32086, http: 404, retryable: false },
+  P2P_DEPLOY_UNKNOWN_REPOSITORY: { rpc: -32086, http: 404, retryable: false },
   P2P_DEPLOY_UNKNOWN_SERVICE: { rpc: -32086, http: 404, retryable: false },
   // service bundles and their storage
   P2P_ARTIFACT_BUSY: { rpc: -32087, http: 409, retryable: true, exit: 75 },

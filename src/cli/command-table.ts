@@ -108,6 +108,12 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       load: () => import('./commands/previews.ts'),
     },
     {
+      name: 'repos',
+      usage: '',
+      summary: 'Connect git repositories, so that a push deploys',
+      load: () => import('./commands/repos.ts'),
+    },
+    {
       name: 'services',
       usage: '[options] [name]',
       summary: 'List services, or show a service and its methods',

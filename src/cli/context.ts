@@ -27,6 +27,8 @@ export interface CliContext {
   /** Command-line arguments, without the executable name. */
   readonly argv: readonly string[]
   readonly environment: Readonly<Record<string, string | undefined>>
+  /** Replaces `P2P_TOKEN` for a caller that must keep its token out of the environment. */
+  readonly token?: string
   readonly workingDirectory: string
   /** The user's home directory. */
   readonly homeDirectory: string

@@ -185,7 +185,10 @@ function apiNeeds(
                 (keys) => keys !== undefined,
               ),
             isLeadershipDisputed: () => !control.isLeading && isLeadershipDisputed(gossip),
-            programs: () => leaderRecord()?.programs ?? [],
+            programs: () => [
+              ...(leaderRecord()?.programs ?? []),
+              ...(control.authority?.people.admin.temporaryAccounts() ?? []),
+            ],
             get recovery() {
               return control.authority?.recovery
             },

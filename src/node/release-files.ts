@@ -77,6 +77,13 @@ export function buildTool(): { command: string[]; readable: string[] } {
   }
 }
 
+/** Returns the command that deploys the checkout of a push, and the files that it needs. */
+export function pushClient(): { command: string[]; readable: string[] } {
+  const entry = isSource ? new URL('../cli/deploy/push-client.ts', here) : new URL('push-client.js', dist)
+  const command = [process.execPath, ...serviceProcessEntry().nodeArgs, fileURLToPath(entry)]
+  return { command, readable: buildTool().readable }
+}
+
 /** Returns the entry point of a coordinator's log store threads. */
 export function logStoreThreadUrl(): URL {
   return isSource ? new URL('../telemetry/logs/thread/main.ts', here) : new URL('log-store-thread.js', dist)

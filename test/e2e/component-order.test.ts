@@ -28,7 +28,7 @@ const CONTROL_PLANE = `
   recovery, certificate authority, bans, enrolment, acme server, token-issuer, people,
   machine installer, built-in services, authority record,
   kept members, CA rotation, orchestrator, upgrades, gateway admin, timeline-sources, alerts,
-  unrecorded certificates, state files`
+  unrecorded certificates, state files, repositories`
 const COORDINATOR_STORES = 'timeline, history copier, log-store, metric-store, built-in services, artifact repository'
 
 function namesIn(text: string): string[] {

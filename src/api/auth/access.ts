@@ -206,6 +206,12 @@ export const ACCESS = {
   'PUT /api/previews/{project}': ADMINS, // may hand out another project's data
   'DELETE /api/previews/{project}': ADMINS,
   'DELETE /api/previews/{project}/{name}': OPERATORS,
+  'GET /api/repos': OPERATORS,
+  'POST /api/repos': ADMINS,
+  'DELETE /api/repos/{name}': ADMINS,
+  'POST /api/repos/{name}/deploy': ADMINS,
+  'GET /api/repos/{name}/log': OPERATORS, // shows the values of variables
+  'POST /api/repos/{name}/webhook': 'open', // the signature is in a header
   'GET /api/operations': VIEWERS,
   'GET /api/operations/{id}': VIEWERS,
   'POST /api/operations/{id}/cancel': OPERATORS, // some kinds only for admins

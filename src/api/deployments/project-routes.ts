@@ -71,8 +71,11 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
     const limits = limitsOf(caller, needs)
     if (preview) requireOwnPreviews(limits, preview.project)
     else requireOwnProject(limits, project, projects().servicesOf(project))
-    const expectedProjects =
-      ((limits ?? preview) && needs.people?.admin?.list().flatMap((user) => user.projects ?? [])) ?? []
+    const expected = (): string[] => [
+      ...(needs.people?.admin?.list().flatMap((user) => user.projects ?? []) ?? []),
+      ...(needs.repositories?.list().map(({ name }) => name) ?? []),
+    ]
+    const expectedProjects = (limits ?? preview) ? expected() : []
     return { project, limits, expectedProjects, isAdmin: accessRoleOf(caller) === 'admin' }
   }
 

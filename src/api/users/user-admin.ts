@@ -3,7 +3,7 @@ import { RpcError } from '../../base/errors.ts'
 import { isUserName } from '../../base/account-rules.ts'
 import type { UserRole, ServiceAccountRights } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
-import { SERVICE_ACCOUNTS_MAX } from '../../base/member.ts'
+import { SERVICE_ACCOUNTS_MAX, type ServiceAccountRecord } from '../../base/member.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
 import { hashOfCredential } from '../auth/operator-credential.ts'
@@ -40,6 +40,7 @@ interface UserAdminNeeds {
 /** Admin operations on users: add, change, reset and remove. */
 export class UserAdmin {
   readonly #needs: UserAdminNeeds
+  readonly #temporary = new Map<string, ServiceAccountRecord & { project: string }>()
 
   constructor(needs: UserAdminNeeds) {
     this.#needs = needs
@@ -53,7 +54,23 @@ export class UserAdmin {
 
   /** Returns what an account is limited to. Without `services`, it is not limited. @throws {RpcError} P2P_AUTH_USER_UNKNOWN */
   limitsOf(name: string): Pick<StoredUser, 'services' | 'projects'> {
-    return this.#needs.users.require(name)
+    const temporary = this.#temporary.get(name)
+    return temporary ? { services: [], projects: [temporary.project] } : this.#needs.users.require(name)
+  }
+
+  /**
+   * Creates a service account for one job. It is neither stored nor published, so only this node accepts its token, and only in this term.
+   * @param name must not be a valid user name
+   */
+  addTemporary(name: string, rights: ServiceAccountRights, project: string): { token: string; revoke: () => void } {
+    assert(!isUserName(name) && !this.#temporary.has(name), `the name ${name} must be free`)
+    const token = newServiceAccountToken(this.#needs.random)
+    this.#temporary.set(name, { name, rights, hash: hashOfCredential(token), project })
+    return { token, revoke: () => void this.#temporary.delete(name) }
+  }
+
+  temporaryAccounts(): Iterable<ServiceAccountRecord> {
+    return this.#temporary.values()
   }
 
   /** Returns the users who are signed in through an identity provider and have no local account, sorted by name. */

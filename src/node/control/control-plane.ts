@@ -15,6 +15,7 @@ import { createSavedMembers } from '../membership/saved-members.ts'
 import type { NodeOptions } from '../options.ts'
 import { projectRouter } from '../gateway/project-router.ts'
 import { createOrchestration, type Orchestration } from '../services/orchestration.ts'
+import { createRepositories } from '../services/repositories.ts'
 import { createTimeline } from '../telemetry/timeline.ts'
 import { createCertificateReissuer } from '../trust/certificate-reissuer.ts'
 import { createOidcLogin } from '../trust/oidc-login.ts'
@@ -58,6 +59,7 @@ export async function buildControlPlane(
   const deployments = createOrchestration(needs, options)
   const gateways = await createGatewayControl(needs, deployments.admin.deployments, options)
   const backups = await createBackups(needs, options, deployments.secretValue)
+  const pushes = createRepositories(needs, deployments.admin, gateways.admin, options)
   const oidc = config.oidc && (await createOidcLogin(config.oidc, log, deployments.secretValue))
   const timeline = createTimeline(
     {
@@ -72,6 +74,7 @@ export async function buildControlPlane(
       findings: () => [
         ...coordinator.metrics.findings(),
         ...gateways.findings(),
+        ...pushes.findings(),
         ...(backups?.findings() ?? []),
         ...(term.group?.problems() ?? []),
       ],
@@ -101,6 +104,7 @@ export async function buildControlPlane(
       ...deployments.admin,
       ...(development && { secrets: observedSecrets(deployments.admin.secrets, development) }),
       machineInstaller,
+      repositories: pushes.repositories,
       ...(oidc && { oidc }),
       ...(term.group && { isCoordinator: term.group.has }),
       dashboard: coordinator.metrics,
@@ -130,6 +134,7 @@ export async function buildControlPlane(
         await stack.start(component)
       }
       deployments.startOperations(projectRouter(gateways.admin, clock))
+      await stack.start(pushes.repositories)
     },
   }
 }

@@ -39,6 +39,7 @@ export interface Authority {
   caRotation: CaRotationDriver
   revocationLog: RevocationLog
   tokenIssuer: TokenIssuer
+  people: NonNullable<HttpApiNeeds['people']>
   /** Issues this node's own certificate. */
   source: CertificateSource
   /** Components used by the HTTP API. */
@@ -108,6 +109,7 @@ export async function startAuthority(
     caRotation,
     revocationLog,
     tokenIssuer,
+    people,
     source: authoritySource(ca, config.nodeId),
     api: { tokenIssuer, people, enrolment, trustAdmin: enrolment, caRotation, acme, acmeAdmin: acme },
     certify(credentials) {

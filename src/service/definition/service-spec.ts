@@ -167,12 +167,14 @@ export interface BuildProcess extends Pick<HostCommand, 'signal' | 'takeOutput' 
   writable: readonly [string, ...string[]]
   readable: readonly string[]
   memoryMb: number
+  /** Runs it at normal priority. At the lowest, a second's work takes minutes on a busy node. */
+  isUrgent?: boolean
 }
 
 /** Runs services on this node. Every operation is idempotent, and operations on the same service are serialised. */
 export interface ServiceHost {
   states(): ServiceState[]
-  /** Runs a process in the sandbox, at the lowest priority. @throws the abort reason */
+  /** Runs a process in the sandbox, by default at the lowest priority. @throws the abort reason */
   runBuildProcess(
     process: BuildProcess,
   ): Promise<{ code: number | null; signal: string | null; ranOutOfMemory?: boolean; isMemoryShortage?: true }>

@@ -11,18 +11,19 @@ const PROCESSES_MAX = 4_096
 const MEMORY_CHECK_MS = 250
 /** A build gives way to every service, and is the first victim of a memory shortage. Under autogrouping, only the session's niceness counts. */
 const IN_BACKGROUND = `{ echo 1000 >/proc/self/oom_score_adj; echo 19 >/proc/self/autogroup; ionice -c 2 -n 7 -p $$; } 2>/dev/null; exec nice -n 19 "$@"`
+const IN_FOREGROUND = `{ echo 1000 >/proc/self/oom_score_adj; } 2>/dev/null; exec "$@"`
 
 /** Runs one process of a build in the sandbox, with the network and the build's own directories. @throws the abort reason */
 export async function runBuildProcess(
   needs: SpawnNeeds,
   { stateDirectory, instance }: { stateDirectory: string; instance: string },
-  { command, cwd, env, path, writable, readable, memoryMb, signal, takeInput, takeOutput }: BuildProcess,
+  { command, cwd, env, path, writable, readable, memoryMb, signal, takeInput, takeOutput, isUrgent }: BuildProcess,
 ): Promise<ProcessExit> {
   signal.throwIfAborted()
   const [folder, ...volumes] = writable
   const child = await spawnProcess(needs, {
     instance,
-    command: ['/bin/sh', '-c', IN_BACKGROUND, 'sh', ...command],
+    command: ['/bin/sh', '-c', isUrgent ? IN_FOREGROUND : IN_BACKGROUND, 'sh', ...command],
     cwd,
     env: { ...env, PATH: [...path, env['PATH'] ?? servicePath()].join(delimiter) },
     confinement: {
@@ -36,7 +37,7 @@ export async function runBuildProcess(
       program: readable,
       libraries: ownNodeFiles(),
     },
-    limits: { memoryMb, processes: PROCESSES_MAX, isBackground: true },
+    limits: { memoryMb, processes: PROCESSES_MAX, isBackground: !isUrgent },
     log: new ServiceLog(needs.clock, silentLogger, { take: () => true }),
     takeInput,
     takeOutput,

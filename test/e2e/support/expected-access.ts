@@ -287,6 +287,13 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       'metrics_dashboard/control_service',
     ],
   ],
+  ['read the state and logs of repositories', OPERATORS, ['GET /api/repos', 'GET /api/repos/{name}/log']],
+  [
+    'connect a repository, or deploy its head',
+    ADMINS,
+    ['POST /api/repos', 'DELETE /api/repos/{name}', 'POST /api/repos/{name}/deploy'],
+  ],
+  ['announce a push with a signed request', CALLERS, ['POST /api/repos/{name}/webhook']],
   ['forward a port', OPERATORS, ['GET /services/{name}/forward/{port}']],
   [
     'run a command',

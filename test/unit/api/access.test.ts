@@ -20,6 +20,7 @@ import {
   StubSecrets,
   StubUploads,
 } from './support/stub-deployments.ts'
+import { stubRepositories } from './support/stub-repositories.ts'
 import { stubInstaller } from './support/stub-installer.ts'
 import { StubAlerts } from './support/stub-alerts.ts'
 import { stubTimeline, stubWhy } from './support/stub-timeline.ts'
@@ -48,6 +49,7 @@ function startCoordinator(): Promise<StubNode> {
     projects: stubProjects,
     databases: stubDatabases,
     previews: stubPreviews,
+    repositories: stubRepositories,
     operations: stubOperations(new StubDeployments()),
     serviceBackups: stubBackups,
     artifacts: new StubUploads(),
@@ -340,6 +342,15 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   'POST /api/coordinators/remove': () => ({ path: '/api/coordinators/remove', init: jsonBody({ nodes: ['w1'] }) }),
   'GET /services/{name}/forward/{port}': () => ({ path: '/services/db/forward/sql', status: 426 }),
   'GET /api/projects': () => ({ path: '/api/projects' }),
+  'GET /api/repos': () => ({ path: '/api/repos' }),
+  'POST /api/repos': () => ({
+    path: '/api/repos',
+    init: jsonBody({ url: 'git@a:b', project: 'shop', branch: 'main' }),
+  }),
+  'DELETE /api/repos/{name}': () => ({ path: '/api/repos/shop', init: { method: 'DELETE' }, status: 204 }),
+  'POST /api/repos/{name}/deploy': () => ({ path: '/api/repos/shop/deploy', init: { method: 'POST' }, status: 202 }),
+  'GET /api/repos/{name}/log': () => ({ path: '/api/repos/shop/log' }),
+  'POST /api/repos/{name}/webhook': () => ({ path: '/api/repos/shop/webhook', init: jsonBody({}), status: 204 }),
   'GET /api/projects/{project}': () => ({ path: '/api/projects/shop' }),
   'GET /api/projects/{project}/definitions': () => ({ path: '/api/projects/shop/definitions' }),
   'POST /api/projects/{project}/plan': () => ({ path: '/api/projects/shop/plan', init: jsonBody(PROJECT) }),

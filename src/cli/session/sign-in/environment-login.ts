@@ -22,7 +22,7 @@ export async function environmentLogin(
   url: string | undefined,
   isChosen = false,
 ): Promise<{ login: Login; finder: LeaderFinder } | undefined> {
-  const token = cli.environment.P2P_TOKEN?.trim()
+  const token = cli.token ?? cli.environment.P2P_TOKEN?.trim()
   const fingerprint = cli.environment.P2P_FINGERPRINT?.trim()
   if (!url || !token || !fingerprint) {
     if (agreesWithStoredLogin(cli, token, fingerprint)) return undefined

@@ -1,0 +1,125 @@
+import { z } from 'zod'
+import { toCamelCase, toSnakeCase } from '../../base/field-names.ts'
+import { principalLabel } from '../../base/identity.ts'
+import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { PROJECT_NAME } from '../../deploy/contract/deployment-schemas.ts'
+import {
+  BRANCH_CHOICE,
+  CONNECTED_REPOSITORY,
+  PUSH_LOG,
+  REPOSITORIES,
+  REPOSITORY,
+  REPOSITORY_REQUEST,
+} from '../../deploy/contract/repository.ts'
+import type { RouteNeeds } from '../http-needs.ts'
+import { coordinatorPart } from '../server/coordinator-only.ts'
+import type { App } from '../server/fastify-app.ts'
+import { responses } from '../server/response-schemas.ts'
+
+const tags = ['deployments']
+const params = z.object({ name: PROJECT_NAME })
+const noContent = (description: string) => responses({ 204: z.undefined().register(SCHEMA_DOCS, { description }) })
+
+/** Routes for the repositories whose pushes are deployed. Coordinator only. */
+export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
+  const repositories = coordinatorPart(needs.repositories, needs.membership, 'watch repositories')
+
+  app.route({
+    method: 'GET',
+    url: '/api/repos',
+    schema: {
+      operationId: 'listRepositories',
+      summary: 'List the connected repositories and their latest pushes',
+      tags,
+      response: responses({ 200: REPOSITORIES }),
+    },
+    handler: async () => ({ repositories: toSnakeCase(repositories().list()) }),
+  })
+
+  app.route({
+    method: 'POST',
+    url: '/api/repos',
+    schema: {
+      operationId: 'addRepository',
+      summary: 'Connect a repository, or change its settings',
+      description: 'A connected repository keeps its credentials, and the settings that the request omits.',
+      tags,
+      body: REPOSITORY_REQUEST,
+      response: responses({ 200: CONNECTED_REPOSITORY }),
+    },
+    handler: async (request) => {
+      const connected = await repositories().add(toCamelCase(request.body), principalLabel(request.caller))
+      const { name, url, branch } = connected.repository
+      request.actNote = `${name} from ${branch} of ${url}`
+      return toSnakeCase(connected)
+    },
+  })
+
+  app.route({
+    method: 'DELETE',
+    url: '/api/repos/:name',
+    schema: {
+      operationId: 'removeRepository',
+      summary: 'Disconnect a repository and delete its credentials. The project and its previews keep running',
+      tags,
+      params,
+      response: noContent('Disconnected'),
+    },
+    handler: async ({ params: { name } }, reply) => {
+      await repositories().remove(name)
+      return reply.code(204).send(undefined)
+    },
+  })
+
+  app.route({
+    method: 'POST',
+    url: '/api/repos/:name/deploy',
+    schema: {
+      operationId: 'deployRepository',
+      summary: 'Deploy the head of a branch, even if it has failed or was rolled back',
+      tags,
+      params,
+      body: BRANCH_CHOICE.nullish(),
+      response: responses({ 202: REPOSITORY }),
+    },
+    handler: async ({ params: { name }, body }, reply) =>
+      reply.code(202).send(toSnakeCase(await repositories().deploy(name, body?.branch))),
+  })
+
+  app.route({
+    method: 'GET',
+    url: '/api/repos/:name/log',
+    schema: {
+      operationId: 'getPushLog',
+      summary: "Get the log of a branch's latest push",
+      tags,
+      params,
+      querystring: BRANCH_CHOICE,
+      response: responses({ 200: PUSH_LOG }),
+    },
+    handler: async ({ params: { name }, query }) => toSnakeCase(await repositories().log(name, query.branch)),
+  })
+
+  // The signature covers the bytes of the body, so this route reads them itself.
+  void app.register(async (scope: App) => {
+    scope.removeAllContentTypeParsers()
+    scope.addContentTypeParser('*', (_request, _payload, done) => done(null))
+    scope.route({
+      method: 'POST',
+      url: '/api/repos/:name/webhook',
+      schema: {
+        operationId: 'notifyRepository',
+        summary: 'Make the leader check a repository now',
+        description:
+          'Needs `X-Hub-Signature-256`, `X-Gitea-Signature` or `X-Gitlab-Token`. The content of the body is ignored.',
+        tags,
+        params,
+        response: noContent('Accepted'),
+      },
+      handler: async ({ params: { name }, headers, raw }, reply) => {
+        await repositories().notify(name, { headers, body: raw.iterator({ destroyOnReturn: false }) })
+        return reply.code(204).send(undefined)
+      },
+    })
+  })
+}

@@ -1,0 +1,44 @@
+/*
+ * The client of a push's job: an ordinary `p2p deploy` of the checkout, which is the working directory. The token comes on standard input,
+ * because a commit's files can read this process's variables.
+ */
+import { statSync } from 'node:fs'
+import { basename, resolve } from 'node:path'
+import { json } from 'node:stream/consumers'
+import type { PushClientInput } from '../../deploy/contract/repository.ts'
+import { processContext } from '../process-context.ts'
+import { runCli } from '../run-cli.ts'
+import { readProject } from './project/read-project.ts'
+
+const { token, project, path = '.', environment, preview, isFirst } = (await json(process.stdin)) as PushClientInput
+
+async function deploy(): Promise<number> {
+  const found = statSync(path, { throwIfNoEntry: false })
+  if (!found) return refuse(`The commit has no ${path}. Add it, or run p2p repos add with another --path`)
+  const target = found.isDirectory() ? undefined : `./${path}`
+  const cli = { ...processContext(), token, workingDirectory: resolve(target ? '.' : path) }
+  const run = (...flags: string[]): Promise<number> =>
+    runCli({ ...cli, argv: ['deploy', ...(target ? [target] : []), ...flags] })
+  const flags = preview ? ['--preview', preview] : environment ? ['--environment', environment] : []
+  const quiet = { ...cli, stderr: { write: () => true } }
+  const file = await readProject(quiet, target, { job: true, environment }).catch(() => 'invalid' as const)
+  // The deploy reports what is wrong with the file.
+  if (file === 'invalid') return run(...flags)
+  if (!file) return refuse('The commit has no p2p.yaml or Compose file. Add one, or run p2p repos add with --path')
+  // Without a name of its own, a Compose project is named after its folder.
+  const letters = (name: string): string => name.toLowerCase().replace(/[^a-z\d]/g, '')
+  const isUnnamed = !file.isComplete && letters(file.name) === letters(basename(file.folder))
+  if (file.name !== project && !isUnnamed)
+    return refuse(
+      `${basename(file.file)} is for the project ${file.name}, but the repository deploys ${project}. Change "name" in the file, or connect the repository to ${file.name}`,
+    )
+  // A Compose file cannot grant the network. Later deploys keep the grants that the project has.
+  return run(...flags, ...(file.isComplete ? [] : ['--name', project, ...(isFirst ? ['--grant', 'net'] : [])]))
+}
+
+function refuse(message: string): number {
+  process.stderr.write(`error: ${message}\n`)
+  return 1
+}
+
+process.exitCode = await deploy()

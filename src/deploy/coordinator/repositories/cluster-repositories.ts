@@ -1,0 +1,260 @@
+import { toBase64Url } from '../../../base/bytes.ts'
+import type { Component } from '../../../base/component.ts'
+import { jsonValue, parseJsonValue, put } from '../../../base/control-store.ts'
+import { DeployError, RpcError } from '../../../base/errors.ts'
+import type { Random } from '../../../base/random.ts'
+import { requireConfirmed } from '../../../base/recovery.ts'
+import { Semaphore } from '../../../base/semaphore.ts'
+import { SerialQueue } from '../../../base/serial-queue.ts'
+import { isServiceName } from '../../../base/service-name.ts'
+import type {
+  ConnectedRepository,
+  PushLog,
+  PushStatus,
+  Repositories,
+  RepositoryRequest,
+  RepositoryStatus,
+  Webhook,
+} from '../../contract/repository.ts'
+import { fingerprintOf, type Remote, scanHostKeys } from './git-remote.ts'
+import { generateDeployKey, publicKeyLine } from './deploy-key.ts'
+import { type findForge, isAuthentic } from './forge.ts'
+import { branchKey, REPOSITORIES_PREFIX, type RepositoryRecord } from './repository-record.ts'
+import { parseRepositoryUrl } from './repository-url.ts'
+import { POLL_MS, RepositoryWatcher, type Turns, type WatcherNeeds } from './repository-watcher.ts'
+
+const REPOSITORIES_MAX = 200
+/** A new leader spreads its first polls by this much per repository. */
+const SPREAD_MS = 500
+
+export interface RepositoriesNeeds extends WatcherNeeds {
+  random: Random
+  findForge: typeof findForge
+  /** Whether jobs on this node run in a sandbox. */
+  hasSandbox: () => Promise<boolean>
+  /** Deletes the checkouts that a crash has left. */
+  removeCheckouts: () => Promise<void>
+}
+
+/** The connected repositories. See docs/adr/0049-repositories.md. */
+export class ClusterRepositories implements Repositories, Component {
+  readonly name = 'repositories'
+  readonly #needs: RepositoriesNeeds
+  readonly #watchers = new Map<string, RepositoryWatcher>()
+  readonly #turns: Turns = { polls: new Semaphore(8), deploys: new Semaphore(3), previews: new Semaphore(2) }
+  readonly #changes = new SerialQueue()
+  readonly #stopped = new AbortController()
+
+  constructor(needs: RepositoriesNeeds) {
+    this.#needs = needs
+  }
+
+  async start(): Promise<void> {
+    await this.#needs.removeCheckouts()
+    for (const [index, { value }] of (await this.#needs.store.range(REPOSITORIES_PREFIX)).entries())
+      await this.#watch(parseJsonValue(value) as RepositoryRecord, (index * SPREAD_MS) % POLL_MS)
+  }
+
+  async stop(): Promise<void> {
+    this.#stopped.abort(new Error('this node no longer leads'))
+    await this.#changes.settled
+    await Promise.all([...this.#watchers.values()].map((watcher) => watcher.stop()))
+  }
+
+  list(): RepositoryStatus[] {
+    return [...this.#watchers.keys()].sort().map((name) => this.#statusOf(this.#require(name)))
+  }
+
+  /** Returns why each repository cannot be read, and its push if that has failed and no deploy has succeeded since. */
+  failures(): { name: string; failure: RepositoryWatcher['failure']; push: PushStatus | undefined }[] {
+    return [...this.#watchers].map(([name, { record, failure, pushes }]) => {
+      const push = pushes.get(record.branch)
+      const isReplaced = (failedAtMs: number): boolean =>
+        this.#needs.projects.revisions(name).some(({ state, atMs }) => state === 'succeeded' && atMs > failedAtMs)
+      return { name, failure, push: push?.state === 'failed' && !isReplaced(push.atMs) ? push : undefined }
+    })
+  }
+
+  async add(request: RepositoryRequest, by: string): Promise<ConnectedRepository> {
+    const { store, recovery, log, hasSandbox } = this.#needs
+    requireConfirmed(recovery, 'No repository can be connected')
+    const watcher = await this.#changes.run(async () => {
+      const record = await this.#recordOf(request, by)
+      this.#stopped.signal.throwIfAborted()
+      await put(store, REPOSITORIES_PREFIX + record.name, jsonValue(record))
+      log.info('Repository connected', { project: record.name, url: record.url, branch: record.branch, by })
+      const known = this.#watchers.get(record.name)
+      return known ? Object.assign(known, { record, heads: undefined }) : this.#watch(record, POLL_MS)
+    })
+    const { name, project, branch, previews, token, forge, webhookSecret } = watcher.record
+    // The new settings may fix a push that has failed. The status shows a failure to read the branch.
+    await (watcher.pushes.get(branch)?.state === 'failed' ? watcher.redeploy(branch).catch(() => {}) : watcher.poll())
+    const allowsPreviews = this.#needs.previews.settings().some((settings) => settings.project === project)
+    const notes = [
+      `Whoever can push to ${branch} now has the rights of a deploy token for ${name}: to run its services with network access, use the secrets under ${name}/, and claim hosts that no other service has`,
+      'A push cannot grant access to files or power over a node, and never confirms a question about data. For those, deploy once by hand',
+      previews !== undefined &&
+        !allowsPreviews &&
+        `warning: branches get no preview until you run: p2p previews allow ${project} --hosts PATTERN`,
+      token !== undefined &&
+        !forge &&
+        'warning: no commit statuses are sent, because no API of GitHub, GitLab or Gitea accepted the token. If the forge has another address, add --forge-url',
+      !(await hasSandbox()) &&
+        "warning: the leader has no sandbox, so a commit can read that node's files, including the cluster's keys. Run p2p doctor there",
+    ]
+    return { repository: this.#statusOf(watcher), webhookSecret, notes: notes.filter((note) => note !== false) }
+  }
+
+  remove(name: string): Promise<void> {
+    const { store, log } = this.#needs
+    return this.#changes.run(async () => {
+      const watcher = this.#require(name)
+      await store.transact({ operations: [{ type: 'delete', key: REPOSITORIES_PREFIX + name }] })
+      this.#watchers.delete(name)
+      await watcher.stop()
+      await this.#deletePushes(name)
+      log.info('Repository disconnected', { project: name })
+    })
+  }
+
+  async deploy(name: string, branch: string | undefined): Promise<RepositoryStatus> {
+    requireConfirmed(this.#needs.recovery, 'No push can be deployed')
+    const watcher = this.#require(name)
+    await watcher.redeploy(branch ?? watcher.record.branch)
+    return this.#statusOf(watcher)
+  }
+
+  log(name: string, branch: string | undefined): Promise<PushLog> {
+    const watcher = this.#require(name)
+    return watcher.log(branch ?? watcher.record.branch)
+  }
+
+  async notify(name: string, webhook: Webhook): Promise<void> {
+    const watcher = this.#watchers.get(name)
+    if (!(await isAuthentic(webhook, watcher?.record.webhookSecret ?? 'none')) || !watcher) {
+      const message = 'The URL or the secret of the webhook is wrong. Use those that "p2p repos add" prints'
+      throw new RpcError('P2P_AUTH_CREDENTIAL_INVALID', message)
+    }
+    void watcher.poll()
+  }
+
+  async #watch(record: RepositoryRecord, firstPollMs: number): Promise<RepositoryWatcher> {
+    const watcher = new RepositoryWatcher(this.#needs, this.#turns, record)
+    await watcher.start(firstPollMs)
+    this.#watchers.set(record.name, watcher)
+    return watcher
+  }
+
+  /** Checks a request against the repository. The settings that it omits are kept. @throws {DeployError} */
+  async #recordOf(request: RepositoryRequest, by: string): Promise<RepositoryRecord> {
+    const { random, listBranches, findForge } = this.#needs
+    const { signal } = this.#stopped
+    const { token: newToken, forgeUrl, hostKey, name: ownName, ...settings } = request
+    const { project, environment, branch } = settings
+    const name = ownName ?? (environment === undefined ? project : `${project}-${environment}`)
+    const url = parseRepositoryUrl(settings.url)
+    const site = forgeUrl === undefined ? undefined : parseRepositoryUrl(forgeUrl)
+    const known = this.#watchers.get(name)?.record
+    const token = newToken ?? known?.token
+    const previews = settings.previews === null ? undefined : (settings.previews ?? known?.previews)
+    const isSsh = url.protocol === 'ssh:'
+    const rival = [...this.#watchers.values()].find(
+      ({ record }) => record !== known && record.project === project && record.previews !== undefined,
+    )
+    const problem = [
+      !isServiceName(name) && `The name ${name} is longer than 63 characters. Shorten it`,
+      ownName !== undefined && environment === undefined && '--name requires --environment',
+      known &&
+        (known.url !== settings.url || known.branch !== branch || known.project !== project) &&
+        `${name} already follows ${known.branch} of ${known.url}. To change that, first run: p2p repos remove ${name}`,
+      !known && this.#watchers.size >= REPOSITORIES_MAX && `The limit is ${REPOSITORIES_MAX} repositories. Remove one`,
+      previews !== undefined && rival && `${rival.record.name} already has the previews of ${project}. Omit --previews`,
+      hostKey !== undefined && !isSsh && '--host-key requires an SSH URL',
+      site && token === undefined && '--forge-url requires --token',
+      site && !site.protocol.startsWith('http') && '--forge-url must be an HTTPS URL',
+    ].find((text) => typeof text === 'string')
+    if (problem !== undefined) throw new DeployError('P2P_DEPLOY_INVALID', problem)
+
+    const remote: Remote = {
+      url: settings.url,
+      token,
+      deployKey: isSsh ? (known?.deployKey ?? generateDeployKey()) : undefined,
+      hostKeys: isSsh ? await hostKeysFor(url, hostKey, known, signal) : [],
+    }
+    const branches = await listBranches(remote, [branch], signal).catch((error: unknown) => {
+      // Nobody can have added a key that has yet to be shown.
+      if (!isSsh || !(error instanceof DeployError) || error.details['reason'] !== 'access') throw error
+    })
+    if (branches?.has(branch) === false)
+      throw refused(`The repository has no branch ${branch}. Push it, or choose another with --branch`)
+    const isChanged = token !== undefined && (newToken !== undefined || site !== undefined)
+    const forge = isChanged ? await findForge(url, site, token, signal) : known?.forge
+    if (isChanged && !forge && (site || !url.protocol.startsWith('http')))
+      throw refused(
+        "No API of GitHub, GitLab or Gitea accepted the token. Check it, and give the forge's address with --forge-url",
+      )
+    // A removal may have been interrupted.
+    if (!known) await this.#deletePushes(name)
+    const webhookSecret = known?.webhookSecret ?? toBase64Url(random.bytes(32))
+    return { ...known, ...settings, ...remote, name, previews, forge, webhookSecret, by }
+  }
+
+  async #deletePushes(name: string): Promise<void> {
+    const { store } = this.#needs
+    for (const { value } of await store.range(branchKey('push', name))) {
+      const { branch } = parseJsonValue(value) as { branch: string }
+      const keys = [branchKey('push', name, branch), branchKey('push-log', name, branch)]
+      await store.transact({ operations: keys.map((key) => ({ type: 'delete', key })) })
+    }
+  }
+
+  #require(name: string): RepositoryWatcher {
+    const watcher = this.#watchers.get(name)
+    if (watcher) return watcher
+    throw new DeployError('P2P_DEPLOY_UNKNOWN_REPOSITORY', `${name} has no repository. List them with: p2p repos`)
+  }
+
+  #statusOf({ record, heads, failure, pushes, statusError }: RepositoryWatcher): RepositoryStatus {
+    const { name, url, project, branch, environment, path, previews, deployKey, hostKeys, forge, by } = record
+    return {
+      name,
+      url,
+      project,
+      branch,
+      environment,
+      path,
+      previews,
+      by,
+      statusError,
+      state: failure ? 'unreachable' : heads ? 'connected' : 'unknown',
+      error: failure?.message,
+      head: heads?.commits.get(branch),
+      checkedAtMs: heads?.atMs,
+      lastPush: pushes.get(branch),
+      previewPushes: [...pushes.values()].filter((push) => push.branch !== branch),
+      deployKey: deployKey && publicKeyLine(deployKey, `p2p-${name}`),
+      hostKeys: hostKeys.map((key) => `${key.split(' ')[0]} ${fingerprintOf(key)}`),
+      forge: forge?.kind,
+      webhookUrl: `${this.#needs.publicUrl()}/api/repos/${name}/webhook`,
+    }
+  }
+}
+
+/** Keys that are pinned change only if the admin names the new one. */
+async function hostKeysFor(
+  url: URL,
+  expected: string | undefined,
+  known: RepositoryRecord | undefined,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  if (known && expected === undefined) return known.hostKeys
+  const presented = await scanHostKeys(url, signal)
+  const keys = presented.filter((key) => expected === undefined || fingerprintOf(key) === expected)
+  if (keys.length > 0) return keys
+  const found = presented.map(fingerprintOf).join(', ')
+  throw refused(`${url.host} does not have the host key ${expected}, but ${found}. Check the URL and --host-key`)
+}
+
+function refused(message: string): DeployError {
+  return new DeployError('P2P_DEPLOY_REFUSED', message)
+}

@@ -1,0 +1,109 @@
+import { createHmac, hash, timingSafeEqual } from 'node:crypto'
+import { cutText } from '../../../base/cut-text.ts'
+import { RpcError } from '../../../base/errors.ts'
+import type { FORGES, Webhook } from '../../contract/repository.ts'
+
+const TIMEOUT_MS = 10_000
+const WEBHOOK_MEBIBYTES_MAX = 5
+/** GitHub's limit. */
+const DESCRIPTION_CHARACTERS_MAX = 140
+
+export interface Forge {
+  kind: (typeof FORGES)[number]
+  /** The repository's resource in the forge's REST API. */
+  api: string
+}
+
+export interface CommitStatus {
+  commit: string
+  state: 'pending' | 'success' | 'failure'
+  /** A later status with the same name replaces this one. */
+  name: string
+  description: string
+  link: string
+}
+
+/**
+ * Finds the forge by asking each kind of API for the repository.
+ * @param site the forge's web address. Defaults to the repository's server
+ */
+export async function findForge(
+  url: URL,
+  site: URL | undefined,
+  token: string,
+  signal: AbortSignal,
+): Promise<Forge | undefined> {
+  const origin = site?.origin ?? (url.protocol.startsWith('http') ? url.origin : `https://${url.hostname}`)
+  const prefix = site?.pathname.replace(/\/$/, '') ?? ''
+  const full = url.pathname.startsWith(`${prefix}/`) ? url.pathname.slice(prefix.length) : url.pathname
+  const path = full.replace(/^\/+|(\.git)?\/*$/g, '')
+  const candidates: Forge[] =
+    origin === 'https://github.com'
+      ? [{ kind: 'github', api: `https://api.github.com/repos/${path}` }]
+      : [
+          { kind: 'gitea', api: `${origin}${prefix}/api/v1/repos/${path}` },
+          { kind: 'gitlab', api: `${origin}${prefix}/api/v4/projects/${encodeURIComponent(path)}` },
+          { kind: 'github', api: `${origin}${prefix}/api/v3/repos/${path}` },
+        ]
+  const responses = await Promise.all(candidates.map(({ api }) => request(api, token, signal).catch(() => undefined)))
+  return candidates.find((_, index) => {
+    const response = responses[index]
+    return response?.ok && response.headers.get('content-type')?.includes('json')
+  })
+}
+
+/** @returns why the forge refuses the status, if it does @throws if it may accept the status later */
+export async function sendCommitStatus(
+  { kind, api }: Forge,
+  token: string,
+  { commit, state, name, description, link }: CommitStatus,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  const { ok, status } = await request(`${api}/statuses/${commit}`, token, signal, {
+    state: kind === 'gitlab' ? { pending: 'running', success: 'success', failure: 'failed' }[state] : state,
+    context: name,
+    description: cutText(description, DESCRIPTION_CHARACTERS_MAX - 1),
+    target_url: link,
+  })
+  // GitLab refuses to repeat the state that a commit has.
+  if (ok || (kind === 'gitlab' && status === 400 && state === 'pending')) return undefined
+  if (status === 429 || status >= 500) throw new Error(`the forge responded with ${status}`)
+  return `the forge responded with ${status}. Run p2p repos add with --token and a token that may write commit statuses`
+}
+
+/** Follows no redirect, so that the token reaches no other server. */
+async function request(url: string, token: string, signal: AbortSignal, body?: object): Promise<Response> {
+  const response = await fetch(url, {
+    ...(body && { method: 'POST', body: JSON.stringify(body) }),
+    headers: { authorization: `Bearer ${token}`, 'content-type': 'application/json', 'user-agent': 'p2p-core' },
+    redirect: 'manual',
+    signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]),
+  })
+  await response.body?.cancel()
+  return response
+}
+
+/**
+ * Whether a webhook proves the secret. GitHub and Gitea sign the body, and GitLab sends the secret itself. The body is not stored or parsed.
+ * @throws {RpcError} P2P_TRANSPORT_TOO_LARGE
+ */
+export async function isAuthentic({ headers, body }: Webhook, secret: string): Promise<boolean> {
+  const hmac = createHmac('sha256', secret)
+  let bytes = 0
+  for await (const chunk of body) {
+    bytes += chunk.length
+    if (bytes > WEBHOOK_MEBIBYTES_MAX * 2 ** 20) {
+      const message = `The webhook is larger than ${WEBHOOK_MEBIBYTES_MAX} MiB. Send only push events. The next check finds the push anyway`
+      throw new RpcError('P2P_TRANSPORT_TOO_LARGE', message)
+    }
+    hmac.update(chunk)
+  }
+  const signature = hmac.digest('hex')
+  const proofs = {
+    'x-hub-signature-256': `sha256=${signature}`,
+    'x-gitea-signature': signature,
+    'x-gitlab-token': secret,
+  }
+  const digest = (text: unknown): Buffer => hash('sha256', String(text), 'buffer')
+  return Object.entries(proofs).some(([name, proof]) => timingSafeEqual(digest(headers[name]), digest(proof)))
+}

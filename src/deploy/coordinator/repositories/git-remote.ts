@@ -1,0 +1,173 @@
+import { execFile } from 'node:child_process'
+import { hash } from 'node:crypto'
+import { mkdtemp, realpath, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { cutText } from '../../../base/cut-text.ts'
+import { DeployError } from '../../../base/errors.ts'
+import { SecretMask } from '../../../base/secret-mask.ts'
+import { BRANCH_CHARACTERS_MAX } from '../../contract/repository.ts'
+import { serveDeployKey } from './deploy-key.ts'
+import { parseRepositoryUrl } from './repository-url.ts'
+
+const TIMEOUT_MS = 20_000
+const OUTPUT_BYTES_MAX = 512 * 1_024
+
+/** A repository's address and credentials. */
+export interface Remote {
+  url: string
+  token?: string | undefined
+  /** The private key, for SSH. */
+  deployKey?: string | undefined
+  /** The server's pinned keys, each as `TYPE BASE64`. */
+  hostKeys: readonly string[]
+}
+
+/** The causes that git and ssh report only as text, each with its fix. */
+const FAILURES: readonly [pattern: RegExp, reason: string, fix: string][] = [
+  [
+    /Host key verification failed/,
+    'host-key',
+    "The server's host key is not the pinned one. If it was replaced, run p2p repos add again with --host-key FINGERPRINT. A submodule on another server needs an HTTPS URL",
+  ],
+  [/Permission denied \(/, 'access', 'Add the deploy key to the repository. To show it, run: p2p repos'],
+  [
+    /Authentication failed|could not read (Username|Password)|returned error: 40[13]/,
+    'access',
+    'Check the URL, and run p2p repos add with --token and a token that can read the repository. Submodules and LFS files on other servers must be public',
+  ],
+  [
+    /resolve host|connection (refused|reset|closed)|(failed|unable) to connect|unreachable|timed out|timeout|too slow|early EOF|hung up|error: (429|5\d\d)/i,
+    'network',
+    'Check that the coordinators can reach the server',
+  ],
+  [/transport '.*' not allowed/, 'protocol', 'Give the submodule a relative, SSH or HTTPS URL'],
+  [/git-lfs.*not found/, 'lfs', 'Install git-lfs on every coordinator'],
+  [/certificate/i, 'tls', "Add the server's certificate authority to the trust store of every coordinator"],
+  [
+    /not found|not exported|does not appear to be|Cannot find repo/i,
+    'access',
+    'Check the URL, and that the deploy key or token can read the repository',
+  ],
+]
+
+/** Turns the error output of git into an error with the cause and the fix. */
+export function gitError(lines: readonly string[]): DeployError {
+  const relevant = lines.filter((line) => /\w/.test(line))
+  const found = FAILURES.find(([pattern]) => relevant.some((line) => pattern.test(line)))
+  const [pattern = /^(fatal|error|ssh):/, reason, fix = 'Check that git clone works with this URL'] = found ?? []
+  const cause = relevant.find((line) => pattern.test(line)) ?? relevant.at(-1) ?? 'git failed'
+  const text = cutText(cause.replace(/^(fatal|error): |\p{Cc}|[.\s]+$/gu, ''), 300)
+  return new DeployError('P2P_DEPLOY_REFUSED', `${text}. ${fix}`, { reason })
+}
+
+/**
+ * Provides the variables with which git reaches a repository, and the directory that they name. No file there holds a secret. Git offers
+ * the token only to the repository's own origin, and ssh refuses every server without a pinned key before it signs in.
+ */
+export async function withGitAccess<T>(
+  { url: text, token, deployKey, hostKeys }: Remote,
+  use: (env: Record<string, string>, directory: string) => Promise<T>,
+): Promise<T> {
+  const url = parseRepositoryUrl(text)
+  const directory = await realpath(await mkdtemp(join(tmpdir(), 'p2p-git-')))
+  const env: Record<string, string> = {
+    HOME: directory,
+    LC_ALL: 'C',
+    GIT_CEILING_DIRECTORIES: join(directory, '..'),
+    GIT_CONFIG_NOSYSTEM: '1',
+    GIT_TERMINAL_PROMPT: '0',
+    GIT_ALLOW_PROTOCOL: `https:ssh:${url.protocol.slice(0, -1)}`,
+    GIT_HTTP_LOW_SPEED_LIMIT: '1',
+    GIT_HTTP_LOW_SPEED_TIME: '120',
+    GIT_SSH_VARIANT: 'ssh',
+    GIT_SSH_COMMAND: `ssh -F /dev/null ${SSH_OPTIONS.map((option) => `-o ${option}`).join(' ')}`,
+    // Git does not read this variable if it is linked with GnuTLS.
+    ...(process.env['SSL_CERT_FILE'] && { GIT_SSL_CAINFO: process.env['SSL_CERT_FILE'] }),
+  }
+  let stopAgent: (() => void) | undefined
+  try {
+    if (deployKey !== undefined) {
+      const server = url.port === '' || url.port === '22' ? hostOf(url) : `[${hostOf(url)}]:${url.port}`
+      await writeFile(join(directory, 'known_hosts'), hostKeys.map((key) => `${server} ${key}\n`).join(''))
+      env['SSH_AUTH_SOCK'] = join(directory, 'agent')
+      stopAgent = await serveDeployKey(deployKey, env['SSH_AUTH_SOCK'])
+    } else if (token !== undefined) {
+      const helper = '!f() { echo username=x-token-auth; printf password=%s \\"$FORGE_TOKEN\\"; echo; }; f'
+      await writeFile(join(directory, '.gitconfig'), `[credential "${url.origin}"]\nhelper = "${helper}"\n`)
+      env['FORGE_TOKEN'] = token
+    }
+    return await use(env, directory)
+  } finally {
+    stopAgent?.()
+    await rm(directory, { recursive: true, force: true })
+  }
+}
+
+const SSH_OPTIONS = [
+  'BatchMode=yes',
+  'ConnectTimeout=10',
+  'ServerAliveInterval=20',
+  'StrictHostKeyChecking=yes',
+  'UpdateHostKeys=no',
+  'CheckHostIP=no',
+  'GlobalKnownHostsFile=/dev/null',
+  'UserKnownHostsFile="$HOME/known_hosts"',
+  // Otherwise ssh would also try the keys of the node's user.
+  'IdentityFile=/dev/null',
+]
+
+/**
+ * Returns the commit of each branch that may match one of the patterns. Other refs, such as those of pull requests, are never requested.
+ * @throws {DeployError} P2P_DEPLOY_REFUSED
+ */
+export async function listBranches(
+  remote: Remote,
+  patterns: readonly string[],
+  signal: AbortSignal,
+): Promise<Map<string, string>> {
+  const args = ['ls-remote', '--heads', '--', remote.url, ...patterns.map((pattern) => `refs/heads/${pattern}`)]
+  const { isOk, output, errors } = await withGitAccess(remote, (env, cwd) => run('git', args, { env, cwd, signal }))
+  if (!isOk) throw gitError(new SecretMask([remote.token ?? '']).text(errors).split('\n'))
+  const found = output.matchAll(/^([\da-f]{40}|[\da-f]{64})\trefs\/heads\/([^\n]+)/gm)
+  const branches = [...found].map(([, commit = '', branch = '']) => [branch, commit] as const)
+  return new Map(branches.filter(([branch]) => branch.length <= BRANCH_CHARACTERS_MAX))
+}
+
+/** Returns the keys that an SSH server presents. @throws {DeployError} P2P_DEPLOY_REFUSED */
+export async function scanHostKeys(url: URL, signal: AbortSignal): Promise<string[]> {
+  const { output } = await run('ssh-keyscan', ['-T', '10', '-p', url.port || '22', hostOf(url)], { signal })
+  const keys = [...output.matchAll(/^[^#\s]+ ([\w@.-]+ [\w+/=]+)$/gm)].map(([, key = '']) => key)
+  if (keys.length > 0) return keys.sort()
+  const message = `No SSH server responds at ${url.host}. Check the URL, and that the coordinators can reach the server`
+  throw new DeployError('P2P_DEPLOY_REFUSED', message)
+}
+
+/** Returns the fingerprint of a host key, as ssh prints it. */
+export function fingerprintOf(key: string): string {
+  return `SHA256:${hash('sha256', Buffer.from(key.split(' ')[1] ?? '', 'base64'), 'base64').replace(/=+$/, '')}`
+}
+
+function hostOf({ hostname }: URL): string {
+  return hostname.replace(/^\[|\]$/g, '').toLowerCase()
+}
+
+/** @throws {DeployError} P2P_DEPLOY_REFUSED if the program does not run to its end */
+function run(
+  program: string,
+  args: readonly string[],
+  { env, cwd, signal }: { env?: Record<string, string>; cwd?: string; signal: AbortSignal },
+): Promise<{ isOk: boolean; output: string; errors: string }> {
+  const options = { cwd, signal, env: { PATH: process.env['PATH'], ...env }, maxBuffer: OUTPUT_BYTES_MAX }
+  return new Promise((resolve, reject) => {
+    execFile(program, args, { ...options, timeout: TIMEOUT_MS }, (error, output, errors) => {
+      if (!error || typeof error.code === 'number') return resolve({ isOk: !error, output, errors })
+      const causes: Record<string, string> = {
+        ENOENT: `${program} is not installed. Install git and the OpenSSH client on every coordinator`,
+        ERR_CHILD_PROCESS_STDIO_MAXBUFFER: 'Too many branches match. Use a narrower pattern for --previews',
+      }
+      const late = `The server did not respond within ${TIMEOUT_MS / 1_000} s. Check that the coordinators can reach it`
+      reject(new DeployError('P2P_DEPLOY_REFUSED', causes[error.code ?? ''] ?? (error.killed ? late : error.message)))
+    })
+  })
+}

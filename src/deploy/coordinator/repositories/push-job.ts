@@ -1,0 +1,141 @@
+import { mkdir, mkdtemp, realpath, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { cutText } from '../../../base/cut-text.ts'
+import { messageOf } from '../../../base/errors.ts'
+import { SecretMask } from '../../../base/secret-mask.ts'
+import { abortAfter, type Clock, HOUR_MS, MINUTE_MS } from '../../../base/time.ts'
+import type { BuildProcess, ServiceHost } from '../../../service/index.ts'
+import { removeCache } from '../../agent/builds/build-caches.ts'
+import type { OutputTail } from '../../agent/output-tail.ts'
+import type { PushClientInput } from '../../contract/repository.ts'
+import type { AttemptResult } from '../../plan/index.ts'
+import { gitError, type Remote, withGitAccess } from './git-remote.ts'
+
+const CHECKOUT_MINUTES_MAX = 10
+/** The deploy's own steps have limits. This one only ends a client that hangs. */
+const CLIENT_HOURS_MAX = 3
+const MEMORY_MB = 2_048
+const DISK_CHECK_MS = 250
+/** A job is stopped before it takes the last of the disk from the vault: this much, or a tenth of a small disk. */
+const RESERVED_BYTES = 1_024 ** 3
+/** The client's exit code for an error that may pass. */
+const TEMPORARY_FAILURE = 75
+
+/** Takes the URL and the commit. Its last line is the commit's subject. */
+const CHECKOUT = `set -e
+exec 2>&1
+git init --quiet
+git remote add origin "$1"
+git fetch --quiet --depth 1 --no-tags origin "$2"
+git checkout --quiet --detach "$2"
+git submodule --quiet update --init --recursive --depth 1
+git log -1 --format='Checked out %h %s'`
+
+/** `required` makes a checkout fail without git-lfs, instead of deploying pointer files. */
+const LFS_FILTER = '[filter "lfs"]\nprocess = git-lfs filter-process\nrequired = true\n'
+
+export interface PushJobNeeds {
+  clock: Clock
+  host: Pick<ServiceHost, 'runBuildProcess'>
+  /** The command that starts the client, and the files that it needs. */
+  client: { command: readonly string[]; readable: readonly string[] }
+  /** Returns how the client reaches this node: `P2P_URL` and `P2P_FINGERPRINT`. */
+  connection: () => Record<string, string>
+  disk: (path: string) => Promise<{ totalBytes: number; freeBytes: number }>
+  /** Holds the checkouts while their jobs run. */
+  directory: string
+}
+
+export interface PushJob {
+  remote: Remote
+  commit: string
+  input: PushClientInput
+  log: OutputTail
+  signal: AbortSignal
+}
+
+/**
+ * Checks a commit out and deploys it, in two sandboxes: the first has the repository's credential, and the second the cluster's token. The
+ * commit controls the files, so this process never opens one.
+ */
+export async function runPushJob(needs: PushJobNeeds, job: PushJob): Promise<AttemptResult> {
+  await mkdir(needs.directory, { recursive: true, mode: 0o700 })
+  const work = await realpath(await mkdtemp(join(needs.directory, 'job-')))
+  const full = new AbortController()
+  const checkDisk = async (): Promise<void> => {
+    const { totalBytes, freeBytes } = await needs.disk(needs.directory)
+    if (freeBytes < Math.min(RESERVED_BYTES, totalBytes / 10))
+      full.abort(new Error("The leader's disk is almost full. Free up space, or make the repository smaller"))
+  }
+  const watch = needs.clock.every(DISK_CHECK_MS, () => void checkDisk().catch(() => {}))
+  try {
+    return await checkOutAndDeploy(needs, { ...job, signal: AbortSignal.any([job.signal, full.signal]) }, work)
+  } finally {
+    watch.cancel()
+    await removeCache(work)
+  }
+}
+
+async function checkOutAndDeploy(
+  { clock, host, client, connection }: PushJobNeeds,
+  { remote, commit, input, log, signal }: PushJob,
+  work: string,
+): Promise<AttemptResult> {
+  // Compose names a project after its folder.
+  const [checkout, home] = [join(work, 'source', input.project), join(work, 'home')]
+  for (const path of [checkout, home]) await mkdir(path, { recursive: true })
+  const mask = new SecretMask([input.token, remote.token ?? input.token])
+  const run = (what: string, limitMs: number, process: Pick<BuildProcess, 'command' | 'env'> & Partial<BuildProcess>) =>
+    abortAfter(clock, limitMs, { signal, late: () => new Error(what) }, async (signal) => {
+      const { code, ranOutOfMemory } = await host.runBuildProcess({
+        cwd: checkout,
+        path: [],
+        writable: [work],
+        readable: [],
+        memoryMb: MEMORY_MB,
+        isUrgent: true,
+        signal,
+        takeOutput: (...streams) => streams.forEach((stream) => log.follow(stream, mask)),
+        ...process,
+      })
+      if (ranOutOfMemory) throw new Error(`The job needed more than ${MEMORY_MB} MB of memory`)
+      return code
+    })
+  let subject: string | undefined
+  try {
+    const fetched = await withGitAccess(remote, async (access, directory) => {
+      await writeFile(join(directory, '.gitconfig'), LFS_FILTER, { flag: 'a' })
+      return run(`The checkout took more than ${CHECKOUT_MINUTES_MAX} minutes`, CHECKOUT_MINUTES_MAX * MINUTE_MS, {
+        command: ['/bin/sh', '-c', CHECKOUT, 'sh', remote.url, commit],
+        env: { ...access, TMPDIR: home, GIT_DEFAULT_HASH: commit.length === 40 ? 'sha1' : 'sha256' },
+        readable: [directory],
+      })
+    })
+    if (fetched !== 0) {
+      const { message, details } = gitError(log.lines)
+      const state = fetched === null || details['reason'] === 'network' ? 'interrupted' : 'failed'
+      return { state, message: `The checkout failed: ${message}` }
+    }
+    subject = cutText(log.lines.at(-1)?.replace(/^Checked out \w+ ?/, '') ?? '', 100)
+    await writeFile(join(home, '.gitconfig'), LFS_FILTER, { flag: 'wx' })
+    const before = log.total
+    const code = await run(`The deploy took more than ${CLIENT_HOURS_MAX} hours`, CLIENT_HOURS_MAX * HOUR_MS, {
+      command: client.command,
+      env: { ...connection(), HOME: home, TMPDIR: home, NO_COLOR: '1' },
+      readable: client.readable,
+      takeInput: (stdin) => void stdin.on('error', () => {}).end(JSON.stringify(input)),
+    })
+    if (code === 0) return { state: 'succeeded', subject }
+    const state = code === null || code === TEMPORARY_FAILURE ? 'interrupted' : 'failed'
+    return { state, subject, message: failureIn(log.total > before ? log.lines.slice(before - log.total) : []) }
+  } catch (error) {
+    log.add([messageOf(error)])
+    return { state: 'interrupted', subject, message: messageOf(error) }
+  }
+}
+
+/** Picks the line of the client's output that best explains its failure. */
+function failureIn(lines: readonly string[]): string {
+  const label = /^\s*(error|refused): /
+  return (lines.find((line) => label.test(line)) ?? lines.at(-1) ?? 'The deploy was killed').replace(label, '')
+}

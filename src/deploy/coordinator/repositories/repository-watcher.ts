@@ -1,0 +1,371 @@
+import { type ControlStore, getJson, jsonValue, parseJsonValue, type StoreWrite } from '../../../base/control-store.ts'
+import { cutText } from '../../../base/cut-text.ts'
+import { codeOf, DeployError, messageOf } from '../../../base/errors.ts'
+import type { Logger } from '../../../base/log.ts'
+import type { Recovery } from '../../../base/recovery.ts'
+import type { Semaphore } from '../../../base/semaphore.ts'
+import { SerialQueue } from '../../../base/serial-queue.ts'
+import { type Clock, delay, type Timer } from '../../../base/time.ts'
+import { OutputTail } from '../../agent/output-tail.ts'
+import type { Operations } from '../../contract/operation.ts'
+import { previewNameOf, previewProjectOf, type Previews } from '../../contract/previews.ts'
+import type { Projects } from '../../contract/project.ts'
+import type { PushLog, PushStatus } from '../../contract/repository.ts'
+import {
+  afterAttempt,
+  type AttemptResult,
+  type Heads,
+  planPushes,
+  type Push,
+  type PushAction,
+} from '../../plan/index.ts'
+import type { sendCommitStatus } from './forge.ts'
+import type { listBranches } from './git-remote.ts'
+import type { PushJob } from './push-job.ts'
+import { branchKey, type RepositoryRecord } from './repository-record.ts'
+
+export const POLL_MS = 30_000
+/** Interval between checks of an operation for which a push waits. */
+const WAIT_MS = 1_000
+/** At four bytes per character, a log still fits into one value of the store. */
+const LOG_LIMITS = { linesMax: 300, charactersMax: 500 } as const
+
+export interface WatcherNeeds {
+  clock: Clock
+  log: Logger
+  store: ControlStore
+  recovery: Pick<Recovery, 'pendingSinceMs'>
+  projects: Pick<Projects, 'revisions' | 'servicesOf'>
+  operations: Pick<Operations, 'list'>
+  previews: Pick<Previews, 'list' | 'reserve' | 'remove' | 'settings'>
+  listBranches: typeof listBranches
+  sendCommitStatus: typeof sendCommitStatus
+  runJob: (job: PushJob) => Promise<AttemptResult>
+  /** Creates a service account that only this leader knows. */
+  lendToken: (name: string, rights: 'deploy' | 'previews', project: string) => { token: string; revoke: () => void }
+  /** Returns the origin of the dashboard and the API, as others reach them. */
+  publicUrl: () => string
+  /** Returns the URL of a host. */
+  hostUrl: (host: string) => string
+}
+
+/** Limits the work of all repositories. Previews have their own limit, so that they never delay production. */
+export type Turns = Record<'polls' | 'deploys' | 'previews', Semaphore>
+
+/** Polls one repository, and performs the actions of {@link planPushes}. */
+export class RepositoryWatcher {
+  record: RepositoryRecord
+  /** From the last poll, if that succeeded. */
+  heads: Heads | undefined
+  failure: { message: string; sinceMs: number } | undefined
+  statusError: string | undefined
+  readonly #needs: WatcherNeeds
+  readonly #turns: Turns
+  readonly #pushes = new Map<string, Push>()
+  readonly #logs = new Map<string, OutputTail>()
+  readonly #active = new Map<string, Promise<void>>()
+  readonly #polls = new SerialQueue()
+  readonly #writes = new SerialQueue()
+  readonly #reports = new SerialQueue()
+  readonly #stopped = new AbortController()
+  #nextPoll: Promise<void> | undefined
+  #hasNextReport = false
+  #timer: Timer | undefined
+
+  constructor(needs: WatcherNeeds, turns: Turns, record: RepositoryRecord) {
+    this.#needs = needs
+    this.#turns = turns
+    this.record = record
+  }
+
+  get pushes(): ReadonlyMap<string, Push> {
+    return this.#pushes
+  }
+
+  async start(firstPollMs: number): Promise<void> {
+    for (const { value } of await this.#needs.store.range(branchKey('push', this.record.name))) {
+      const push = parseJsonValue(value) as Push
+      this.#pushes.set(push.branch, push)
+    }
+    this.#timer = this.#needs.clock.after(firstPollMs, () => void this.poll())
+  }
+
+  /** Kills the jobs. An operation that one of them has begun continues. */
+  async stop(): Promise<void> {
+    this.#stopped.abort(new Error('the repository is no longer watched'))
+    this.#timer?.cancel()
+    await Promise.all([this.#polls.settled, this.#reports.settled, ...this.#active.values()])
+    await this.#writes.settled
+  }
+
+  /** Resolves after a poll that began after this call. Calls share a poll that has yet to begin. Never rejects. */
+  poll(): Promise<void> {
+    return (this.#nextPoll ??= this.#polls.run(() => {
+      this.#nextPoll = undefined
+      return this.#poll()
+    }))
+  }
+
+  /** Queues the head of a branch, even if it was deployed before. @throws {DeployError} */
+  async redeploy(branch: string): Promise<void> {
+    const earlier = this.#pushes.get(branch)?.commit
+    await this.poll()
+    const commit = this.heads?.commits.get(branch)
+    if (branch !== this.record.branch && !this.#pushes.has(branch) && !this.#active.has(branch))
+      throw this.#unknown(branch)
+    if (commit === undefined) {
+      const message = this.failure?.message ?? `The repository has no branch ${branch}`
+      throw new DeployError('P2P_DEPLOY_REFUSED', message)
+    }
+    // A new commit is deployed anyway, and a running deploy is not repeated.
+    if (commit === earlier && !this.#active.has(branch)) this.#begin({ kind: 'queue', branch, commit })
+    await this.#writes.settled
+  }
+
+  async log(branch: string): Promise<PushLog> {
+    const push = this.#pushes.get(branch)
+    if (!push) throw this.#unknown(branch)
+    const key = branchKey('push-log', this.record.name, branch)
+    const { lines = [], total = 0 } =
+      this.#logs.get(branch) ?? (await getJson<PushLog['log']>(this.#needs.store, key)) ?? {}
+    return { push, log: { lines: [...lines], total } }
+  }
+
+  #unknown(branch: string): DeployError {
+    const fix = this.failure?.message ?? 'Check that the branch exists and matches --branch or --previews'
+    const message = `${this.record.name} has no push to the branch ${branch}. ${fix}`
+    return new DeployError('P2P_DEPLOY_UNKNOWN_REPOSITORY', message)
+  }
+
+  async #poll(): Promise<void> {
+    const { clock, listBranches, recovery } = this.#needs
+    const { signal } = this.#stopped
+    if (signal.aborted) return
+    this.#timer?.cancel()
+    this.#timer = clock.after(POLL_MS, () => void this.poll())
+    // A restored state may name a repository that has since been disconnected.
+    if (recovery.pendingSinceMs !== undefined) return
+    const { record } = this
+    let message: string | undefined
+    try {
+      const patterns = [record.branch, ...(record.previews === undefined ? [] : [record.previews])]
+      const commits = await this.#turns.polls.run(() => listBranches(record, patterns, signal), signal)
+      // The listing may lack branches that the new settings need.
+      if (record !== this.record) return
+      this.heads = { commits, atMs: clock.wallMs() }
+      if (!commits.has(record.branch))
+        message = `The repository has no branch ${record.branch}. Push it, or remove the repository and add it with another --branch`
+    } catch (error) {
+      this.heads = undefined
+      message = messageOf(error)
+    }
+    this.failure = message === undefined ? undefined : { message, sinceMs: this.failure?.sinceMs ?? clock.wallMs() }
+    this.#advance()
+  }
+
+  #advance(): void {
+    if (this.#stopped.signal.aborted) return
+    const active = new Set(this.#active.keys())
+    for (const action of planPushes(this.record, [...this.#pushes.values()], this.heads, active)) this.#begin(action)
+    this.#reportSoon()
+  }
+
+  /** An action that fails is planned again after the next poll. */
+  #begin(action: PushAction): void {
+    const { branch } = action
+    const done = this.#perform(action).then(
+      () => {
+        this.#active.delete(branch)
+        this.#advance()
+      },
+      (error: unknown) => {
+        this.#active.delete(branch)
+        if (this.#stopped.signal.aborted) return
+        const fields = { repository: this.record.name, branch, reason: messageOf(error) }
+        this.#needs.log.warning('Failed to handle a push', fields)
+      },
+    )
+    this.#active.set(branch, done)
+  }
+
+  async #perform(action: PushAction): Promise<void> {
+    const { clock, previews } = this.#needs
+    const { name, project, branch: main } = this.record
+    const { branch } = action
+    if (action.kind === 'queue') {
+      const target = branch === main ? name : previewProjectOf(project, previewNameOf(branch))
+      const queued = { branch, commit: action.commit, project: target, attempts: 0, atMs: clock.wallMs() }
+      return this.#save(branch, { ...queued, state: 'waiting' }, null)
+    }
+    const push = this.#pushes.get(branch) as Push
+    if (action.kind === 'deploy') return this.#deploy(push)
+    if (action.kind === 'resume')
+      return this.#finish(push, { state: 'interrupted', message: 'The leader stopped during the deploy' })
+    const preview = previews.list().find((each) => each.runsAs === push.project && each.branch === branch)
+    if (preview && preview.state !== 'removing') await previews.remove(preview.project, preview.name, actorOf(push))
+    await this.#save(branch, undefined, null)
+  }
+
+  async #deploy(waiting: Push): Promise<void> {
+    const { clock, projects, previews } = this.#needs
+    const { signal } = this.#stopped
+    const { branch, commit, project } = waiting
+    const isPreview = project !== this.record.name
+    const isBusy = (): boolean => this.#operationsOn(project).some(({ state }) => state === 'running')
+    while (isBusy()) await delay(clock, WAIT_MS, signal)
+    await this.#turns[isPreview ? 'previews' : 'deploys'].run(async () => {
+      if (this.heads?.commits.get(branch) !== commit || isBusy()) return
+      try {
+        if (isPreview) await previews.reserve(this.record.project, branch, actorOf(waiting))
+      } catch (error) {
+        if (!(error instanceof DeployError)) throw error
+        return this.#block(waiting, codeOf(error) === 'P2P_DEPLOY_BUSY' ? 'waiting' : 'failed', error.message)
+      }
+      const push: Push = {
+        ...waiting,
+        state: 'running',
+        message: undefined,
+        blockedAtMs: undefined,
+        isReported: false,
+        attempts: waiting.attempts + 1,
+        afterRevision: projects.revisions(project)[0]?.number ?? 0,
+        atMs: clock.wallMs(),
+      }
+      const log = new OutputTail(clock, LOG_LIMITS, () => {})
+      this.#logs.set(branch, log)
+      try {
+        await this.#save(branch, push)
+        this.#reportSoon()
+        await this.#finish(push, await this.#runJob(push, isPreview, log))
+      } finally {
+        log.stop()
+        this.#logs.delete(branch)
+      }
+    }, signal)
+  }
+
+  async #runJob(push: Push, isPreview: boolean, log: OutputTail): Promise<AttemptResult> {
+    const { projects, lendToken, runJob } = this.#needs
+    const { record } = this
+    const { branch, commit, project } = push
+    const { token, revoke } = isPreview
+      ? lendToken(accountOf(push), 'previews', record.project)
+      : lendToken(accountOf(push), 'deploy', project)
+    const choice = isPreview
+      ? { project: record.project, preview: previewNameOf(branch) }
+      : { project, environment: record.environment }
+    const isFirst = projects.servicesOf(project).length === 0
+    const input = { token, path: record.path, isFirst, ...choice }
+    const lastId = this.#operationsOn(project)[0]?.id
+    const result = await runJob({ remote: record, commit, input, log, signal: this.#stopped.signal })
+      .catch((error: unknown): AttemptResult => ({ state: 'interrupted', message: messageOf(error) }))
+      .finally(revoke)
+    // The deploy may have been refused only because someone else was changing the project.
+    const hasRival = this.#operationsOn(project)[0]?.id !== lastId
+    return result.state === 'failed' && hasRival ? { ...result, state: 'interrupted' } : result
+  }
+
+  /** If the attempt created a revision, that decides the result, whatever became of the job. */
+  async #finish(push: Push, ofJob: AttemptResult): Promise<void> {
+    const { clock, projects, previews, log } = this.#needs
+    const { signal } = this.#stopped
+    const { branch, commit, project, afterRevision = 0 } = push
+    const find = () =>
+      projects.revisions(project).find(({ number, by }) => number > afterRevision && by === actorOf(push))
+    while (find()?.state === 'running') await delay(clock, WAIT_MS, signal)
+    signal.throwIfAborted()
+    const revision = find()
+    let result = ofJob
+    if (revision) {
+      // Seeding a preview may fail after its deploy.
+      const preview = previews.list().find(({ runsAs, state }) => runsAs === project && state === 'failed')
+      const state = revision.state === 'succeeded' && !preview ? 'succeeded' : 'failed'
+      const { message = ofJob.message } =
+        this.#operationsOn(project).find((operation) => operation.revision === revision.number) ?? {}
+      const subject = ofJob.subject ?? revision.source?.subject
+      result = {
+        state,
+        subject,
+        revision: revision.number,
+        ...(state === 'failed' && { message: preview?.problem ?? message }),
+      }
+    }
+    const message = result.message && cutText(result.message, 1_000)
+    const next = afterAttempt(push, { ...result, message }, clock.wallMs())
+    const tail = this.#logs.get(branch)
+    await this.#save(branch, next, tail && { lines: tail.lines, total: tail.total })
+    log.info('Push ended', { project, branch, commit, state: next.state, reason: message })
+  }
+
+  /** The check costs no job, so it is repeated after every poll. */
+  async #block(push: Push, state: PushStatus['state'], message: string): Promise<void> {
+    const [blockedAtMs, atMs] = [this.heads?.atMs ?? 0, this.#needs.clock.wallMs()]
+    if (push.message === message) this.#pushes.set(push.branch, { ...push, blockedAtMs })
+    else await this.#save(push.branch, { ...push, state, message, blockedAtMs, atMs, isReported: false })
+  }
+
+  /** Newest first. */
+  #operationsOn(project: string): ReturnType<Operations['list']> {
+    return this.#needs.operations.list().filter(({ scope, subject }) => scope === 'project' && subject === project)
+  }
+
+  /** @param log replaces the stored log. `null` deletes it */
+  #save(branch: string, push: Push | undefined, log?: PushLog['log'] | null): Promise<void> {
+    return this.#writes.run(() => this.#write(branch, push, log))
+  }
+
+  async #write(branch: string, push: Push | undefined, log?: PushLog['log'] | null): Promise<void> {
+    const write = (key: string, value: unknown): StoreWrite =>
+      value ? { type: 'put', key, value: jsonValue(value) } : { type: 'delete', key }
+    const operations = [write(branchKey('push', this.record.name, branch), push)]
+    if (log !== undefined) operations.push(write(branchKey('push-log', this.record.name, branch), log))
+    await this.#needs.store.transact({ operations })
+    if (push) this.#pushes.set(branch, push)
+    else this.#pushes.delete(branch)
+  }
+
+  #reportSoon(): void {
+    if (this.#hasNextReport || !this.record.forge) return
+    this.#hasNextReport = true
+    void this.#reports.run(async () => {
+      this.#hasNextReport = false
+      try {
+        for (const push of this.#pushes.values())
+          if (!push.isReported && push.state !== 'waiting') await this.#report(push)
+      } catch (error) {
+        this.statusError = messageOf(error)
+      }
+    })
+  }
+
+  async #report(push: Push): Promise<void> {
+    const { previews, sendCommitStatus, publicUrl, hostUrl } = this.#needs
+    const { name, forge, token } = this.record
+    const { branch, commit, project, state } = push
+    if (!forge || token === undefined) return
+    const [host] = state === 'succeeded' ? (previews.list().find(({ runsAs }) => runsAs === project)?.hosts ?? []) : []
+    const command = `p2p repos log ${name}${project === name ? '' : ' --branch BRANCH'}`
+    // The cause stays in the cluster, because a repository may be public.
+    const [shown, description] =
+      state === 'running'
+        ? (['pending', `Deploying ${project}`] as const)
+        : state === 'succeeded'
+          ? (['success', `Deployed ${project}`] as const)
+          : (['failure', `The deploy failed. For the cause, run: ${command}`] as const)
+    const link = host === undefined ? `${publicUrl()}/dashboard/projects/${name}` : hostUrl(host)
+    const status = { commit, state: shown, name: `p2p/${project}`, description, link }
+    this.statusError = await sendCommitStatus(forge, token, status, this.#stopped.signal)
+    await this.#writes.run(async () => {
+      if (this.#pushes.get(branch) === push) await this.#write(branch, { ...push, isReported: true })
+    })
+  }
+}
+
+/** No user can have a name with a colon. */
+function accountOf({ project }: Push): string {
+  return `push:${project}`
+}
+
+function actorOf(push: Push): string {
+  return `person:${accountOf(push)}`
+}

@@ -1,0 +1,97 @@
+import type { PushStatus, RepositorySettings } from '../contract/repository.ts'
+
+/** Limit for a commit whose deploy keeps being interrupted, or whose checkout keeps failing. */
+const ATTEMPTS_MAX = 5
+/** The delay before a retry grows by this much with each attempt. */
+const RETRY_MS = 20_000
+const PREVIEW_BRANCHES_MAX = 100
+
+/** The latest commit of a branch that has been seen. It is deployed once, so a rollback or an expiry lasts until the next push. */
+export interface Push extends PushStatus {
+  attempts: number
+  /** The project's latest revision when the current attempt began. */
+  afterRevision?: number
+  /** Set while its preview is refused: the time of the listing after which that was last checked. */
+  blockedAtMs?: number | undefined
+  /** Whether the forge shows its state. */
+  isReported?: boolean
+}
+
+/** The commit of each branch, as the repository listed them at `atMs`. */
+export interface Heads {
+  commits: ReadonlyMap<string, string>
+  atMs: number
+}
+
+export type PushAction =
+  /** Replace the branch's push with a waiting one. */
+  | { kind: 'queue'; branch: string; commit: string }
+  /** `resume` finds out what became of an earlier leader's attempt. `forget` also removes the branch's preview. */
+  | { kind: 'deploy' | 'resume' | 'forget'; branch: string }
+
+/** Whether a branch matches a pattern in which `*` stands for any text. */
+export function matchesBranch(pattern: string, branch: string): boolean {
+  const [first = '', ...rest] = pattern.split('*')
+  const last = rest.pop()
+  if (last === undefined) return branch === first
+  let end = branch.startsWith(first) ? first.length : -1
+  for (const part of rest) {
+    const found = end === -1 ? -1 : branch.indexOf(part, end)
+    end = found === -1 ? -1 : found + part.length
+  }
+  return end !== -1 && branch.length - last.length >= end && branch.endsWith(last)
+}
+
+/**
+ * Decides what to do next for each branch of a repository.
+ * @param heads undefined while the repository is unreachable, which proves nothing about its branches
+ * @param active the branches on which this leader is working
+ */
+export function planPushes(
+  { branch: main, previews }: Pick<RepositorySettings, 'branch' | 'previews'>,
+  pushes: readonly Push[],
+  heads: Heads | undefined,
+  active: ReadonlySet<string>,
+): PushAction[] {
+  const actions: PushAction[] = []
+  const isWanted = (branch: string): boolean =>
+    branch === main || (previews !== undefined && matchesBranch(previews, branch))
+  for (const push of pushes) {
+    const { branch, commit, state } = push
+    if (active.has(branch)) continue
+    const head = isWanted(branch) ? heads?.commits.get(branch) : undefined
+    if (state === 'running') actions.push({ kind: 'resume', branch })
+    else if (!heads) continue
+    // The main branch is remembered, so that restoring it with the same commit does not undo a rollback.
+    else if (head === undefined) actions.push(...(branch === main ? [] : [{ kind: 'forget', branch } as const]))
+    else if (head !== commit) actions.push({ kind: 'queue', branch, commit: head })
+    else if (isDue(push, heads)) actions.push({ kind: 'deploy', branch })
+  }
+  const known = new Set(pushes.map(({ branch }) => branch))
+  let free = PREVIEW_BRANCHES_MAX - pushes.filter(({ branch }) => branch !== main).length
+  for (const [branch, commit] of heads?.commits ?? []) {
+    if (known.has(branch) || active.has(branch) || !isWanted(branch)) continue
+    if (branch === main || free-- > 0) actions.push({ kind: 'queue', branch, commit })
+  }
+  return actions
+}
+
+/** A retry waits for a fresh listing, so an outage of the forge uses up no attempts. */
+function isDue({ state, attempts, atMs, blockedAtMs }: Push, heads: Heads): boolean {
+  if (blockedAtMs !== undefined) return heads.atMs !== blockedAtMs
+  return state === 'waiting' && (attempts === 0 || heads.atMs >= atMs + attempts * RETRY_MS)
+}
+
+/** How an attempt ended. `interrupted` means that the commit is probably not to blame. */
+export interface AttemptResult {
+  state: 'succeeded' | 'failed' | 'interrupted'
+  message?: string | undefined
+  subject?: string | undefined
+  revision?: number | undefined
+}
+
+export function afterAttempt(push: Push, { state, message, subject, revision }: AttemptResult, atMs: number): Push {
+  const retried = push.attempts < ATTEMPTS_MAX ? 'waiting' : 'failed'
+  const next = state === 'interrupted' ? retried : state
+  return { ...push, state: next, message, subject: subject ?? push.subject, revision, atMs, isReported: false }
+}

@@ -1,0 +1,84 @@
+import { rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { MINUTE_MS } from '../../base/time.ts'
+import {
+  ClusterRepositories,
+  findForge,
+  listBranches,
+  runPushJob,
+  sendCommitStatus,
+} from '../../deploy/coordinator/index.ts'
+import { commitText } from '../../deploy/contract/source.ts'
+import type { GatewayAdmin } from '../../gateway/contract/gateway-admin.ts'
+import { dashboardOrigin, httpsPortOf } from '../../gateway/index.ts'
+import { diskFacts, systemClock as clock, systemRandom as random } from '../../platform/index.ts'
+import { systemTools } from '../../service/index.ts'
+import type { Finding } from '../../telemetry/contract/problem.ts'
+import { formatHostPort } from '../../transport/index.ts'
+import type { ControlPlaneNeeds } from '../control/coordinator-parts.ts'
+import type { NodeOptions } from '../options.ts'
+import { pushClient } from '../release-files.ts'
+import type { Orchestration } from './orchestration.ts'
+
+/** A forge that misses a poll or two raises no alert. */
+const OUTAGE_MS = MINUTE_MS
+
+/** Creates the component that deploys pushes, and the detector of its problems. Leader only. */
+export function createRepositories(
+  { node, authority: { ca, recovery, people }, term }: ControlPlaneNeeds,
+  { projects, operations, previews }: Orchestration['admin'],
+  gateways: Pick<GatewayAdmin, 'hosts' | 'gateways'>,
+  { config, log }: NodeOptions,
+): { repositories: ClusterRepositories; findings: () => Finding[] } {
+  const directory = join(config.stateDirectory, 'checkouts')
+  const connection = (): Record<string, string> => {
+    // A node behind NAT may be unable to reach the address that it advertises.
+    const address = { '0.0.0.0': '127.0.0.1', '::': '127.0.0.1' }[config.bindAddress] ?? config.bindAddress
+    const url = `https://${formatHostPort(address, node.transport.address().port)}`
+    return { P2P_URL: url, P2P_FINGERPRINT: ca.trust.ca_fingerprint }
+  }
+  const jobNeeds = { clock, host: node.services.host, connection, disk: diskFacts, directory }
+  const repositories = new ClusterRepositories({
+    clock,
+    random,
+    recovery,
+    projects,
+    operations,
+    previews,
+    listBranches,
+    findForge,
+    sendCommitStatus,
+    log: log.child('Repositories'),
+    store: term.store,
+    runJob: (job) => runPushJob({ ...jobNeeds, client: pushClient() }, job),
+    lendToken: (name, rights, project) => people.admin.addTemporary(name, rights, project),
+    publicUrl: () => dashboardOrigin(gateways) ?? node.url(),
+    hostUrl(host) {
+      const [gateway] = gateways.gateways()
+      return `https://${host.replace(/(?=\/|$)/, gateway ? httpsPortOf(gateway) : '')}`
+    },
+    hasSandbox: async () => (await systemTools()).bwrap !== undefined,
+    removeCheckouts: () => rm(directory, { recursive: true, force: true }).catch(() => {}),
+  })
+  const findings = (): Finding[] =>
+    repositories.failures().flatMap(({ name, failure, push }) => {
+      const found: Finding[] = []
+      const common = { cause: 'repository', severity: 'error' } as const
+      if (failure && clock.wallMs() - failure.sinceMs >= OUTAGE_MS) {
+        const title = `The repository of ${name} is unreachable`
+        found.push({ ...common, id: `repository/${name}`, title, detail: failure.message, sinceMs: failure.sinceMs })
+      }
+      if (push) {
+        found.push({
+          ...common,
+          id: `repository/${name}/push`,
+          title: `The push of ${commitText(push)} to ${name} failed`,
+          detail: push.message ?? '',
+          remedy: `Read the log: p2p repos log ${name}. Push a fix, or try again: p2p repos deploy ${name}`,
+          sinceMs: push.atMs,
+        })
+      }
+      return found
+    })
+  return { repositories, findings }
+}

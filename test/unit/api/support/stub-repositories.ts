@@ -1,0 +1,24 @@
+import type { PushStatus, Repositories, RepositoryStatus } from '../../../../src/deploy/contract/repository.ts'
+
+const push: PushStatus = { branch: 'main', commit: 'a'.repeat(40), project: 'shop', state: 'succeeded', atMs: 0 }
+const repository: RepositoryStatus = {
+  name: 'shop',
+  url: 'https://forge.example/shop.git',
+  project: 'shop',
+  branch: 'main',
+  state: 'connected',
+  lastPush: push,
+  previewPushes: [],
+  hostKeys: [],
+  webhookUrl: 'https://cluster.example/api/repos/shop/webhook',
+  by: 'person:ada',
+}
+
+export const stubRepositories: Repositories = {
+  list: () => [repository],
+  add: async () => ({ repository, webhookSecret: 'secret', notes: [] }),
+  remove: async () => {},
+  deploy: async () => repository,
+  log: async () => ({ push, log: { lines: [], total: 0 } }),
+  notify: async () => {},
+}

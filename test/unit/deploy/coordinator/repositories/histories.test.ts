@@ -1,0 +1,249 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { DeployError } from '../../../../../src/base/errors.ts'
+import { silentLogger } from '../../../../../src/base/log.ts'
+import { delay, MINUTE_MS } from '../../../../../src/base/time.ts'
+import type { OperationStatus } from '../../../../../src/deploy/contract/operation.ts'
+import { previewNameOf, previewProjectOf, type PreviewStatus } from '../../../../../src/deploy/contract/previews.ts'
+import type { RevisionStatus } from '../../../../../src/deploy/contract/project.ts'
+import { ClusterRepositories } from '../../../../../src/deploy/coordinator/index.ts'
+import { SimulatedClock, SimulatedRandom } from '../../../../../src/testing/index.ts'
+import { fc } from '../../../../support/fast-check.ts'
+import { MemoryStore } from '../../../../support/memory-store.ts'
+
+const SETTINGS = { url: 'https://forge.example/shop', project: 'shop', branch: 'main', previews: 'try*' }
+const PREVIEWED = ['try-a', 'try/a', 'try_A', 'try-$(id)', 'try-\u202e<b>']
+const SETTLED_MS = 8 * MINUTE_MS
+
+const projectOf = (branch: string): string => previewProjectOf('shop', previewNameOf(branch))
+
+/** A forge, and a cluster in which a checkout takes 2 s and a rollout 10 s. A commit's name says how it fails. */
+async function simulate(previewsMax = 100) {
+  const [clock, store] = [new SimulatedClock(), new MemoryStore()]
+  const forge = { isUp: true, branches: new Map([['main', 'good-0']]), statuses: new Map<string, string>() }
+  const [live, previews] = [new Map<string, string>(), new Map<string, PreviewStatus>()]
+  const revisions = new Map<string, RevisionStatus[]>()
+  const operations: OperationStatus[] = []
+  const [jobs, tokens] = [[] as string[], new Set<string>()]
+  const isBusy = (project: string) =>
+    operations.some(({ subject, state }) => subject === project && state === 'running')
+  const requireForge = (): void => {
+    if (!forge.isUp) throw new DeployError('P2P_DEPLOY_REFUSED', 'Connection refused')
+  }
+  const deploy = (project: string, commit: string, by: string): void => {
+    const earlier = revisions.get(project) ?? []
+    const revision = { number: earlier.length + 1, by, state: 'running', atMs: clock.wallMs() } as RevisionStatus
+    const facts = { id: operations.length, scope: 'project', subject: project, revision: revision.number }
+    const operation = { ...facts, state: 'running' } as OperationStatus
+    revisions.set(project, [revision, ...earlier])
+    operations.unshift(operation)
+    clock.after(10_000, () => {
+      revision.state = operation.state = commit.startsWith('crashing') ? 'failed' : 'succeeded'
+      if (revision.state === 'succeeded') live.set(project, commit)
+    })
+  }
+  const create = () =>
+    new ClusterRepositories({
+      clock,
+      store,
+      log: silentLogger,
+      random: new SimulatedRandom(1),
+      recovery: { pendingSinceMs: undefined },
+      projects: { revisions: (project) => revisions.get(project) ?? [], servicesOf: () => [] },
+      operations: { list: () => operations },
+      previews: {
+        settings: () => [],
+        list: () => [...previews.values()],
+        async reserve(project, branch) {
+          const runsAs = projectOf(branch)
+          if (!previews.has(runsAs) && previews.size >= previewsMax)
+            throw new DeployError('P2P_DEPLOY_REFUSED', 'Too many')
+          const preview = {
+            project,
+            branch,
+            runsAs,
+            name: previewNameOf(branch),
+            hosts: [],
+          } as unknown as PreviewStatus
+          previews.set(runsAs, preview)
+          return preview
+        },
+        async remove(project, name) {
+          const runsAs = previewProjectOf(project, name)
+          const preview = previews.get(runsAs) as PreviewStatus
+          assert.ok(forge.isUp || !forge.branches.has(preview.branch as string), 'an outage removes nothing')
+          for (const table of [previews, live, revisions]) table.delete(runsAs)
+          return preview
+        },
+      },
+      async listBranches() {
+        requireForge()
+        return new Map(forge.branches)
+      },
+      findForge: async () => ({ kind: 'gitea', api: '' }),
+      async sendCommitStatus(_forge, _token, { commit, name, state }) {
+        requireForge()
+        forge.statuses.set(`${name} ${commit}`, state)
+        return undefined
+      },
+      lendToken(name, rights, project) {
+        assert.deepEqual([rights, project], [name === 'push:shop' ? 'deploy' : 'previews', 'shop'])
+        assert.ok(!tokens.has(name))
+        tokens.add(name)
+        return { token: name, revoke: () => tokens.delete(name) }
+      },
+      async runJob({ commit, input: { preview, token }, signal }) {
+        const project = preview === undefined ? 'shop' : previewProjectOf('shop', preview)
+        jobs.push(commit)
+        await delay(clock, 2_000, signal)
+        if (!forge.isUp || commit.startsWith('unfetchable')) return { state: 'interrupted', message: 'early EOF' }
+        if (commit.startsWith('invalid') || isBusy(project)) return { state: 'failed', message: 'refused' }
+        deploy(project, commit, `person:${token}`)
+        await delay(clock, 10_500, signal)
+        return { state: commit.startsWith('crashing') ? 'failed' : 'succeeded' }
+      },
+      publicUrl: () => 'https://cluster.example',
+      hostUrl: (host) => `https://${host}`,
+      hasSandbox: async () => true,
+      removeCheckouts: async () => {},
+    })
+  let leader = create()
+  await leader.start()
+  const { webhookSecret } = await leader.add({ ...SETTINGS, token: 'the-token' }, 'ada')
+  const body = { async *[Symbol.asyncIterator]() {} }
+  return {
+    clock,
+    store,
+    forge,
+    live,
+    previews,
+    jobs,
+    tokens,
+    isBusy,
+    deploy,
+    leader: () => leader,
+    notify: () => leader.notify('shop', { headers: { 'x-gitlab-token': webhookSecret }, body }),
+    async failOver() {
+      await leader.stop()
+      leader = create()
+      await leader.start()
+    },
+    async push(branch: string, commit: string, forMs = SETTLED_MS) {
+      forge.branches.set(branch, commit)
+      await clock.run(forMs)
+    },
+  }
+}
+
+test('after any history, production and the previews run the heads of their branches', async () => {
+  const step = fc.record({
+    kind: fc.constantFrom('push', 'push', 'push', 'bad', 'revert', 'delete', 'failover', 'outage', 'webhook'),
+    branch: fc.constantFrom('main', 'main', 'other', ...PREVIEWED),
+    pauseMs: fc.constantFrom(0, 1_000, 5_000, 12_200, 31_000),
+  })
+  const property = fc.asyncProperty(fc.array(step, { maxLength: 25, size: 'max' }), async (steps) => {
+    const world = await simulate()
+    const { clock, forge, live, previews } = world
+    let failovers = 0
+    for (const [index, { kind, branch, pauseMs }] of steps.entries()) {
+      if (kind === 'push') forge.branches.set(branch, `good-${index + 1}`)
+      if (kind === 'bad') forge.branches.set(branch, `${index % 2 ? 'invalid' : 'crashing'}-${index}`)
+      if (kind === 'revert') forge.branches.set(branch, 'good-0')
+      if (kind === 'delete' && branch !== 'main') forge.branches.delete(branch)
+      if (kind === 'failover' && failovers++ < 3) await world.failOver()
+      if (kind === 'outage') forge.isUp = !forge.isUp
+      if (kind === 'webhook') await world.notify()
+      await clock.run(pauseMs)
+    }
+    forge.isUp = true
+    await clock.run(SETTLED_MS)
+    const wanted = PREVIEWED.filter((branch) => forge.branches.has(branch))
+    assert.deepEqual([...previews.keys()].sort(), wanted.map(projectOf).sort())
+    for (const branch of ['main', ...wanted]) {
+      const [project, head = ''] = [branch === 'main' ? 'shop' : projectOf(branch), forge.branches.get(branch)]
+      if (head.startsWith('good')) assert.equal(live.get(project), head)
+      assert.equal(forge.statuses.get(`p2p/${project} ${head}`), head.startsWith('good') ? 'success' : 'failure')
+    }
+    const [{ failure, push } = {}] = world.leader().failures()
+    assert.deepEqual([failure, push === undefined], [undefined, forge.branches.get('main')?.startsWith('good')])
+    const count = world.jobs.length
+    await clock.run(2 * MINUTE_MS)
+    assert.deepEqual([world.jobs.length, world.tokens.size], [count, 0])
+    await world.leader().remove('shop')
+    assert.deepEqual(await world.store.range(''), [])
+  })
+  await fc.assert(property, { numRuns: 100 })
+})
+
+test('a webhook starts the job at once, and commits that were overtaken are skipped', async () => {
+  const world = await simulate()
+  await world.clock.run(15_000)
+  for (const commit of ['good-1', 'good-2', 'good-3']) {
+    world.forge.branches.set('main', commit)
+    await world.notify()
+    await world.clock.run(1)
+    assert.deepEqual(world.jobs, ['good-0', 'good-1'])
+  }
+  await world.clock.run(SETTLED_MS)
+  assert.deepEqual(world.jobs, ['good-0', 'good-1', 'good-3'])
+})
+
+test('a rollback stays until the next push, even if the leader was lost during the deploy', async () => {
+  const world = await simulate()
+  await world.clock.run(5_000)
+  await world.leader().stop()
+  await world.clock.run(10_000)
+  world.deploy('shop', 'older', 'person:ada')
+  await world.failOver()
+  await world.clock.run(SETTLED_MS)
+  assert.deepEqual([world.live.get('shop'), world.jobs], ['older', ['good-0']])
+  await world.leader().deploy('shop', undefined)
+  await world.clock.run(SETTLED_MS)
+  assert.equal(world.live.get('shop'), 'good-0')
+})
+
+test('a push waits for an operation of someone else, also one that begins during its checkout', async () => {
+  const world = await simulate()
+  await world.clock.run(1_000)
+  world.deploy('shop', 'manual', 'person:ada')
+  await world.clock.run(SETTLED_MS)
+  assert.deepEqual([world.live.get('shop'), world.jobs.length], ['good-0', 2])
+})
+
+test('a failed commit is tried once, one that cannot be fetched five times, and a later deploy ends the problem', async () => {
+  const world = await simulate()
+  for (const commit of ['invalid', 'crashing', 'unfetchable']) await world.push('main', commit)
+  assert.deepEqual(world.jobs, ['good-0', 'invalid', 'crashing', ...Array(5).fill('unfetchable')])
+  assert.equal(world.leader().failures()[0]?.push?.message, 'early EOF')
+  world.deploy('shop', 'manual', 'person:ada')
+  await world.clock.run(MINUTE_MS)
+  assert.equal(world.leader().failures()[0]?.push, undefined)
+})
+
+test('a removed preview returns only with a push, and one too many waits for a free place', async () => {
+  const world = await simulate(1)
+  await world.push('try-a', 'good-1')
+  await world.push('try-b', 'good-2')
+  assert.equal(world.leader().list()[0]?.previewPushes[1]?.message, 'Too many')
+  assert.equal(world.forge.statuses.get('p2p/shop-preview-try-b good-2'), 'failure')
+  world.previews.clear()
+  await world.clock.run(SETTLED_MS)
+  assert.deepEqual([...world.previews.keys()], ['shop-preview-try-b'])
+  world.forge.branches.delete('try-b')
+  await world.push('try-a', 'good-3')
+  assert.deepEqual([...world.previews.keys()], ['shop-preview-try-a'])
+})
+
+test('adding a repository again keeps what the request omits, and cannot change its branch', async () => {
+  const world = await simulate()
+  const { previews: _previews, ...request } = SETTINGS
+  const { repository } = await world.leader().add(request, 'ada')
+  assert.deepEqual([repository.previews, repository.forge], ['try*', 'gitea'])
+  await assert.rejects(world.leader().add({ ...request, branch: 'other' }, 'ada'), /first run: p2p repos remove shop/)
+  const staging = { ...request, environment: 'staging', previews: '*' }
+  await assert.rejects(world.leader().add(staging, 'ada'), /shop already has the previews/)
+  await world.push('try-a', 'good-1')
+  await world.leader().add({ ...request, previews: null }, 'ada')
+  await world.clock.run(1)
+  assert.equal(world.previews.size, 0)
+})

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
-import { chmodSync, copyFileSync, mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
+import { chmodSync, copyFileSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs'
 import { join, resolve } from 'node:path'
+import { NPM_CONTENTS, NPM_FOLDER, NPM_LINKS } from '../../src/node/upgrade/own-npm.ts'
 import brought from '../brought-node.json' with { type: 'json' }
 import { runTool } from './run-tool.ts'
 
@@ -11,7 +12,7 @@ export const PROCESSORS = ['x64', 'arm64'] as const
 export type Processor = (typeof PROCESSORS)[number]
 
 /**
- * Creates the standalone layout: `bin/p2p`, `lib/node`, `lib/p2p-core/` with its dependencies, and the licences.
+ * Creates the standalone layout: `bin/p2p`, `lib/node`, `lib/npm`, `lib/p2p-core/` with its dependencies, and the licences.
  * @param tarball the output of `npm pack`
  * @param directory an empty directory
  */
@@ -22,6 +23,7 @@ export function layOutProgram(tarball: string, processor: Processor, directory: 
   runTool('tar', ['-xzf', tarball, '--strip-components=1', '-C', program], directory)
   installPackages(program, processor)
   downloadNode(processor, directory)
+  downloadNpm(directory)
   copyFileSync(join(root, 'bin/p2p.sh'), join(directory, 'bin/p2p'))
   chmodSync(join(directory, 'bin/p2p'), 0o755)
   copyFileSync(join(root, 'LICENSE'), join(directory, 'LICENSE'))
@@ -36,6 +38,15 @@ function installPackages(program: string, processor: Processor): void {
   for (const name of ['package-lock.json', 'node_modules/.package-lock.json', 'node_modules/.bin']) {
     rmSync(join(program, name), { recursive: true })
   }
+}
+
+function downloadNpm(directory: string): void {
+  const folder = join(directory, NPM_FOLDER)
+  mkdirSync(folder, { recursive: true })
+  const filename = runTool('npm', ['pack', `npm@${brought.npm}`, '--silent'], folder).trim()
+  runTool('tar', ['-xzf', filename, '--strip-components=1', ...NPM_CONTENTS.map((name) => `package/${name}`)], folder)
+  rmSync(join(folder, filename))
+  for (const [name, target] of Object.entries(NPM_LINKS)) symlinkSync(target, join(directory, name))
 }
 
 function downloadNode(processor: Processor, directory: string): void {

@@ -41,7 +41,14 @@ test('packages contain the runtime files and nothing else', { skip }, async () =
   for (const entry of entries)
     assert.match(entry, /^[-dl]rw[-x]r-[-x]r-[-x] 0\/0 .* 1985-10-26 \d\d:\d\d:00 p2p-core\//)
   const names = entries.map((entry) => entry.split(/ p2p-core\//)[1] as string)
-  for (const name of ['bin/p2p', 'lib/node', 'lib/p2p-core/dist/p2p.js', 'LICENSE.node', 'share/man/man1/p2p.1.gz']) {
+  for (const name of [
+    'bin/p2p',
+    'lib/node',
+    'lib/npm',
+    'lib/p2p-core/dist/p2p.js',
+    'LICENSE.node',
+    'share/man/man1/p2p.1.gz',
+  ]) {
     assert.ok(names.includes(name), name)
   }
   const own = names.filter((name) => !name.includes('/node_modules/'))

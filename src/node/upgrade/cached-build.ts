@@ -6,6 +6,7 @@ import type { Architecture } from '../../base/architecture.ts'
 import { releaseDirectory } from '../release-files.ts'
 import { type Build, buildAt, foreignBuild, providedArchive } from './foreign-build.ts'
 import { nodeLibraries } from './node-libraries.ts'
+import { ownNpm } from './own-npm.ts'
 import { writeReleaseArchive } from './release-archive.ts'
 
 /**
@@ -26,7 +27,7 @@ export async function cachedBuild(architecture: Architecture, directory: string,
   }
   const { signal } = new AbortController()
   const libraries = process.platform === 'linux' && process.arch === architecture ? await nodeLibraries() : undefined
-  if (libraries?.ofSystem.length === 0 && libraries.loader?.includes('ld-linux')) {
+  if (libraries?.ofSystem.length === 0 && libraries.loader?.includes('ld-linux') && ownNpm() !== undefined) {
     const work = await mkdtemp(join(directory, `${architecture}-`))
     await writeReleaseArchive(join(work, name), libraries, signal)
     await rename(join(work, name), file)

@@ -24,6 +24,8 @@ export interface Build {
 /** Contents of scripts/brought-node.json. */
 interface PinnedNode {
   version: string
+  /** The version of npm that goes with it. */
+  npm: string
   packages: Record<string, string>
   sha256: Record<string, string>
 }
@@ -32,7 +34,7 @@ const NPM_TIMEOUT_MS = 10 * 60_000
 
 /**
  * Returns the running release for Linux machines that cannot run this coordinator's own Node.js. Uses the archive of `npm run package` if
- * an operator has put it in `directory`, and otherwise fetches Node.js and the dependencies with npm.
+ * an operator has put it in `directory`, and otherwise fetches Node.js, npm and the dependencies with npm.
  * @param machine what the error message calls this machine
  * @throws {DeployError} P2P_DEPLOY_REFUSED naming the file to provide
  */
@@ -51,8 +53,9 @@ export async function foreignBuild(
     const packages = join(work, 'packages')
     const platform = ['--os=linux', `--cpu=${architecture}`, '--libc=glibc']
     await npmInstall(packages, [...platform, ...(await dependencies())], signal)
+    const npm = join(packages, 'node_modules', 'npm')
     const unfinished = join(work, 'archive')
-    const { sizeBytes, digest } = await writeReleaseArchive(unfinished, { node, packages }, signal)
+    const { sizeBytes, digest } = await writeReleaseArchive(unfinished, { node, packages, npm }, signal)
     const file = join(directory, `fetched-${architecture}.tar.gz`)
     await rename(unfinished, file)
     return { file, sizeBytes, digest }
@@ -89,12 +92,14 @@ async function fetchNode(architecture: Architecture, folder: string, signal: Abo
   throw new Error(`${name}@${version} does not match the checksum of the official Node.js release`)
 }
 
-/** Returns the dependencies at the versions that this coordinator runs. */
+/** Returns npm, and the dependencies at the versions that this coordinator runs. */
 async function dependencies(): Promise<string[]> {
   const packageJson = await readOwnFile<{ dependencies: Record<string, string> }>('package.json')
-  return Object.entries(packageJson.dependencies).map(
+  const { npm } = await readOwnFile<PinnedNode>('scripts/brought-node.json')
+  const own = Object.entries(packageJson.dependencies).map(
     ([name, range]) => `${name}@${installedPackage(name)?.version ?? range}`,
   )
+  return [...own, `npm@${npm}`]
 }
 
 /** npm verifies each package against the registry's checksum. No code from the packages runs on this machine. */

@@ -7,6 +7,7 @@ import { constants, createGzip } from 'node:zlib'
 import { isWithin } from '../../base/is-within.ts'
 import { isExecutableFile } from '../../platform/os/index.ts'
 import type { NodeLibraries } from './node-libraries.ts'
+import { NPM_CONTENTS, NPM_FOLDER, NPM_LINKS, ownNpm } from './own-npm.ts'
 import { installedPackage, releaseDirectory } from '../release-files.ts'
 
 /** An archive of the running release and a Node.js binary. */
@@ -24,6 +25,8 @@ export interface ArchiveRuntime extends Partial<Pick<NodeLibraries, 'beside' | '
   node?: string
   /** Directory whose `node_modules` holds the dependencies. Defaults to the running release. */
   packages?: string
+  /** Directory of npm. Defaults to this machine's, if it has one that can be copied. */
+  npm?: string
 }
 
 interface ArchiveEntry {
@@ -48,8 +51,8 @@ const PIECE_BYTES = 256 * 1_024
 
 /**
  * Writes the archive as a gzipped tar file. The top-level directory, `p2p-core`, contains `bin/p2p`, `lib/node` (plus the libraries that
- * Node.js loads by relative path), `lib/p2p-core` (the package and its dependencies) and `lib/shared` (libraries that a minimal machine may
- * lack).
+ * Node.js loads by relative path), `lib/npm`, `lib/p2p-core` (the package and its dependencies) and `lib/shared` (libraries that a minimal
+ * machine may lack).
  * @param file path of the archive; an existing file is replaced
  */
 export async function writeReleaseArchive(
@@ -58,7 +61,8 @@ export async function writeReleaseArchive(
   signal: AbortSignal,
 ): Promise<ReleaseArchive> {
   const { pack } = await import('tar-stream')
-  const entries = await archiveEntries(runtime)
+  const npm = runtime.npm ?? ownNpm()
+  const entries = await archiveEntries(runtime, npm)
   const archive = pack()
   const hash = createHash('sha256')
   let sizeBytes = 0
@@ -74,6 +78,8 @@ export async function writeReleaseArchive(
       const entry = archive.entry({ name: `p2p-core/${name}`, ...facts })
       await pipeline(createReadStream(source, { highWaterMark: PIECE_BYTES }), entry, { signal })
     }
+    for (const [name, linkname] of npm === undefined ? [] : Object.entries(NPM_LINKS))
+      archive.entry({ name: `p2p-core/${name}`, type: 'symlink', linkname })
     archive.finalize()
   }
   // Maximum compression would take four times as long and save only 10%.
@@ -90,7 +96,7 @@ export async function writeReleaseArchive(
   return { sizeBytes, unpackedBytes, digest: hash.digest('hex') }
 }
 
-async function archiveEntries(parts: ArchiveRuntime): Promise<ArchiveEntry[]> {
+async function archiveEntries(parts: ArchiveRuntime, npm: string | undefined): Promise<ArchiveEntry[]> {
   const { node = process.execPath, packages, beside = [], runtime = [] } = parts
   const program = releaseDirectory()
   const packageJson = await readPackage(program)
@@ -107,6 +113,7 @@ async function archiveEntries(parts: ArchiveRuntime): Promise<ArchiveEntry[]> {
   }
   for (const [at, folder] of await placePackages(program, packages, packages && (await realpath(packages))))
     await addFiles(sources, folder, '', `lib/p2p-core/${at}`)
+  if (npm !== undefined) for (const name of NPM_CONTENTS) await addFiles(sources, npm, name, NPM_FOLDER, true)
   const entries: ArchiveEntry[] = []
   for (const [name, source] of sources) {
     const { mode, size, mtime } = await stat(source)
@@ -116,16 +123,22 @@ async function archiveEntries(parts: ArchiveRuntime): Promise<ArchiveEntry[]> {
   return entries
 }
 
-/** Adds a file, or all files under a directory. `node_modules` is skipped, because packages are added individually. */
-async function addFiles(sources: Map<string, string>, folder: string, path: string, at: string): Promise<void> {
+/** Adds a file, or all files under a directory. By default, `node_modules` is skipped, because packages are added individually. */
+async function addFiles(
+  sources: Map<string, string>,
+  folder: string,
+  path: string,
+  at: string,
+  withPackages = false,
+): Promise<void> {
   const source = join(folder, path)
   if ((await stat(source)).isFile()) {
     sources.set(`${at}/${path}`, source)
     return
   }
   for (const entry of await readdir(source, { withFileTypes: true })) {
-    const isNeeded = entry.isDirectory() ? entry.name !== 'node_modules' : entry.isFile()
-    if (isNeeded) await addFiles(sources, folder, path === '' ? entry.name : `${path}/${entry.name}`, at)
+    const isNeeded = entry.isDirectory() ? withPackages || entry.name !== 'node_modules' : entry.isFile()
+    if (isNeeded) await addFiles(sources, folder, path === '' ? entry.name : `${path}/${entry.name}`, at, withPackages)
   }
 }
 

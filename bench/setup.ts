@@ -17,7 +17,7 @@ const TARGET_S = 90
 await withCleanup(async (cleanup) => {
   const { servers, laptop } = await bootServers(cleanup, ['a', 'b', 'c'], { hasPackages: true })
   const machines = servers.map(({ host }) => `root@${host.address}`)
-  const flags = ['--without', 'docker', '--without', 'git', '--without', 'restic', '--yes']
+  const flags = ['--without', 'docker', '--without', 'git', '--yes']
   const [command = '', ...args] = [...laptop.prefix, process.execPath, P2P, 'setup', ...machines, ...flags]
   const startedMs = performance.now()
   const elapsedS = (): number => (performance.now() - startedMs) / 1_000

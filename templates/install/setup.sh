@@ -19,6 +19,10 @@ file_fact() {
   if [ -f "$2" ]; then fact "$1" "$(cat "$2")"; fi
 }
 
+docker_fact() {
+  if has_docker; then fact docker "$(dockerd --version 2>/dev/null || :)"; fi
+}
+
 say() {
   fact progress "$*"
 }
@@ -72,7 +76,7 @@ inspect() {
   if [ -n "$(ls /var/lib/dpkg/updates 2>/dev/null)" ]; then fact dpkg_interrupted yes; fi
   fact missing "$(missing_packages)"
   if command -v etcd >/dev/null; then fact etcd yes; fi
-  if has_docker; then fact docker yes; fi
+  docker_fact
   if [ -n "$backup_parent" ] && [ -d "$backup_parent" ]; then fact backup_parent yes; fi
   if grep -qs '^AWS_SECRET_ACCESS_KEY=' /etc/p2p/secrets.env; then fact s3_credentials yes; fi
   file_fact config "$config"
@@ -140,7 +144,7 @@ prepare() {
   esac
   if [ "$had_sandbox" != "$(command -v bwrap || :)" ]; then : >"$needs_restart"; fi
   fact missing "$(missing_packages)"
-  if has_docker; then fact docker yes; fi
+  docker_fact
   [ -n "$digest" ] || return 0
   rm -rf "$new"
   mkdir "$new"

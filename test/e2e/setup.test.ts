@@ -1,22 +1,46 @@
 import assert from 'node:assert/strict'
 import { execFile, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { globSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { globSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { VERSION } from '../../src/base/version.ts'
+import { commandLine } from '../../src/cli/system-service/run-tool.ts'
 import { fc } from '../support/fast-check.ts'
+import { writeFolder } from '../unit/bundles/archive/support.ts'
 import { isLeftOut } from './support/left-out.ts'
 import { type Cleanup, eventually, P2P, p2p, p2pRunner } from './support/node-process.ts'
 import { startPebble } from './support/pebble.ts'
-import { bootServers, type Laptop, type Server, writeOn } from './support/ssh-servers.ts'
+import { bootServers, type Laptop, PASSWORD, type Server, writeOn } from './support/ssh-servers.ts'
 
-const skip = ['systemd-nspawn', 'network namespaces', 'sshd, sudo', 'bubblewrap', 'etcd, etcdctl', 'pebble'].some(
-  isLeftOut,
-)
+const skip = [
+  'systemd-nspawn',
+  'network namespaces',
+  'sshd, sudo',
+  'bubblewrap',
+  'etcd, etcdctl',
+  'pebble',
+  'restic 0.14',
+  'nginx, mosquitto, gunicorn, postgres',
+].some(isLeftOut)
+
+/** The servers have no Node.js and no npm but those that setup brings, and no registry. */
+const APP = {
+  'p2p.yaml': `name: shop
+services:
+  web:
+    path: .
+    build: true
+    hosts: [shop.example]
+    healthy-for: 0s
+    env: { npm_config_offline: "true" }
+`,
+  'package.json': '{"scripts":{"build":"mkdir dist && cp server.js dist","start":"node dist/server.js"}}',
+  'server.js': `require('http').createServer((_, response) => response.end('hello')).listen(process.env.PORT)`,
+}
 
 /** Where a run is interrupted: at the nth line of progress that matches. */
 interface Interruption {
@@ -54,6 +78,20 @@ async function interrupt(
   assert.ok(code === 0 || count >= nth, `it failed without an interruption:\n${said}`)
 }
 
+/** Runs `p2p` in a terminal, and types one of the passwords each time it asks for sudo's. @returns what the terminal has shown */
+async function inTerminal({ cwd, prefix, env }: Laptop, args: readonly string[], passwords: string[]): Promise<string> {
+  // No person types before the command has turned the echo off.
+  const line = `stty -echo; ${commandLine([...prefix, process.execPath, P2P, ...args])}`
+  const child = spawn('script', ['-qec', line, '/dev/null'], { cwd, env: { ...process.env, ...env } })
+  let shown = ''
+  child.stdout.on('data', (text) => {
+    shown += text
+    if (/Password for sudo on .*: $/.test(shown)) child.stdin.write(`${passwords.shift() ?? '\u0004'}\n`)
+  })
+  await once(child, 'close')
+  return shown.replaceAll('\r', '')
+}
+
 /** Starts Pebble where the servers can reach it, and makes them trust it. Its challenges go to the first server. */
 async function startAuthority(t: Cleanup, servers: readonly Server[]) {
   const relay = createServer((near) => {
@@ -82,7 +120,7 @@ test('two commands turn empty servers into a site with HTTPS', { skip }, async (
   const [first, second, third] = [`root@${a.host.address}`, `ann@${b.host.address}`, `root@${c.host.address}`]
   // The address must reach the config files as text, through two shells and YAML.
   const email = "o'$PWD&id@shop.example"
-  const flags = ['--without', 'docker', '--without', 'git', '--without', 'restic', '--yes']
+  const flags = ['--without', 'docker', '--without', 'git', '--yes']
   const two = ['setup', first, second, ...flags]
   const three = ['setup', first, second, third, ...flags]
   const run = p2pRunner({ ...laptop, includesStderr: true })
@@ -102,9 +140,14 @@ test('two commands turn empty servers into a site with HTTPS', { skip }, async (
     writeFileSync(laptop.knownHosts, `${keyOf(b)}\n${keyOf(b).replace(b.host.address, c.host.address)}\n`)
     assert.match(
       await refusal(three),
-      /key of root@\S+ is unknown.*\n.*ann@\S+ cannot use sudo.*\n.*key of root@\S+ has changed/,
+      /key of root@\S+ is unknown.*\n.*ann@\S+ cannot use sudo without a password.*\n.*key of root@\S+ has changed/,
     )
     writeFileSync(laptop.knownHosts, known)
+    await a.must(['rm', '/usr/bin/sudo'])
+    assert.match(
+      await inTerminal(laptop, ['setup', `ann@${a.host.address}`, second], [PASSWORD, '', 'wrong']),
+      /Nothing was changed.*\n.*ann@\S+ has no sudo.*\n.*ann@\S+ cannot use sudo \(.*incorrect password.*connect as root/,
+    )
     writeOn(b, 'etc/sudoers.d/ann', 'ann ALL=(ALL) NOPASSWD: ALL\n')
     assert.match(await refusal([...two, `root@${b.host.address}`]), /are the same machine/)
 
@@ -188,14 +231,9 @@ test('two commands turn empty servers into a site with HTTPS', { skip }, async (
     )
   }
 
-  await t.test('serves a site with a trusted certificate, and backs up the coordinator', async () => {
-    mkdirSync(join(laptop.cwd, 'site'))
-    writeFileSync(join(laptop.cwd, 'site/index.html'), 'hello')
-    writeFileSync(
-      join(laptop.cwd, 'site/p2p.yaml'),
-      'name: site\nservices:\n  web: { path: ., hosts: [shop.example] }\n',
-    )
-    await run('deploy', 'site')
+  await t.test('builds an app, serves it with a trusted certificate, and backs up the coordinator', async () => {
+    await writeFolder(join(laptop.cwd, 'shop'), APP)
+    await run('deploy', 'shop')
     for (const server of servers) await serves(server)
     const status = await eventually(
       () => json<{ backup: { places: { last_good?: string }[] }; nodes_without_sandbox?: string[] }>('status'),
@@ -215,20 +253,32 @@ test('two commands turn empty servers into a site with HTTPS', { skip }, async (
     assert.deepEqual(await mainPids(), before)
   })
 
-  await t.test('repairs a stopped node, an outdated unit and an outdated command', async () => {
-    const [untouched] = await mainPids()
-    await b.must(['systemctl', 'disable', '--now', 'p2p'])
-    await c.must(['sed', '-i', '/^OOMScoreAdjust/d', '/etc/systemd/system/p2p.service'])
-    await c.must([
-      'sed',
-      '-i',
-      `s/"version": "${VERSION}"/"version": "3.0.0"/`,
-      '/opt/p2p-core/lib/p2p-core/package.json',
-    ])
-    assert.match(await run(...three), /start the node\n[\s\S]*in place of 3\.0\.0\n {2}update the systemd service/)
-    assert.match(await run(...three), /Nothing to change/)
-    assert.equal((await mainPids())[0], untouched)
-  })
+  await t.test(
+    'repairs a stopped node, an outdated unit and an outdated command, with a password for sudo',
+    async () => {
+      const [untouched] = await mainPids()
+      await b.must(['systemctl', 'disable', '--now', 'p2p'])
+      await c.must(['sed', '-i', '/^OOMScoreAdjust/d', '/etc/systemd/system/p2p.service'])
+      await c.must([
+        'sed',
+        '-i',
+        `s/"version": "${VERSION}"/"version": "3.0.0"/`,
+        '/opt/p2p-core/lib/p2p-core/package.json',
+      ])
+      for (const server of [b, c]) writeOn(server, 'etc/sudoers.d/ann', 'ann ALL=(ALL) ALL\n')
+      const shown = await inTerminal(
+        laptop,
+        ['setup', first, second, `ann@${c.host.address}`, ...flags],
+        ['wrong', PASSWORD],
+      )
+      assert.match(shown, /start the node\n[\s\S]*in place of 3\.0\.0\n {2}update the systemd service[\s\S]*is ready/)
+      assert.equal(shown.match(/Password for sudo on ann@\S+, ann@/g)?.length, 2)
+      for (const text of [shown, await c.must(['journalctl', '--all'])]) assert.ok(!text.includes(PASSWORD.trim()))
+      writeOn(b, 'etc/sudoers.d/ann', 'ann ALL=(ALL) NOPASSWD: ALL\n')
+      assert.match(await run(...three), /Nothing to change/)
+      assert.equal((await mainPids())[0], untouched)
+    },
+  )
 
   await t.test('survives a reboot of each machine', async () => {
     await Promise.all(servers.map((server) => server.reboot()))

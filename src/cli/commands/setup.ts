@@ -47,8 +47,8 @@ const setupCommand = (command: Command) =>
     .addHelpText(
       'after',
       `
-Name each machine as you would for ssh, as root or as a user with passwordless sudo.
-It must run Debian 12, Ubuntu 24.04 or later. Run the command again to resume or
+Name each machine as you would for ssh, as root or as a user with sudo. It must
+run Debian 12, Ubuntu 24.04 or later. Run the command again to resume or
 repair, or with one more machine to add it.
 
 Examples:

@@ -8,7 +8,7 @@ import { type Finding, ok, problem, warning } from './finding.ts'
 
 const CHECK = 'Containers'
 /** The first release of Docker that drops packets from other machines to ports on 127.0.0.1. */
-const DOCKER_PROTECTS_LOOPBACK = 28
+export const DOCKER_PROTECTS_LOOPBACK = 28
 const COMPOSE_MS_MAX = 20_000
 
 /** Checks that the node can use its container engine, and hide the socket from programs. Returns nothing if no engine is configured. */

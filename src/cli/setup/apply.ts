@@ -8,7 +8,7 @@ import { plain } from '../output/style.ts'
 import { ARCHITECTURES } from './checks.ts'
 import { Cluster } from './cluster.ts'
 import type { Credentials } from './credentials.ts'
-import { type Machine, NEW_CLUSTER, operatorOf, wordsOf } from './machine.ts'
+import { dockerOf, type Machine, NEW_CLUSTER, operatorOf, wordsOf } from './machine.ts'
 import { backupDestination, changedConfig, LOCAL_BACKUPS, newConfig } from './node-settings.ts'
 import { coordinatorsToAdd, gatewaysToAdd, type MachinePlan, needsStart, type SetupPlan } from './plan.ts'
 import type { SetupRequest } from './request.ts'
@@ -109,7 +109,7 @@ export class SetupRun {
     }
     const facts = await this.#step(one, 'prepare', { packages: one.packages.join(' '), digest: build?.digest ?? '' })
     one.machine.missingPackages = wordsOf(facts.get('missing') ?? '')
-    one.machine.hasDocker = facts.has('docker')
+    Object.assign(one.machine, dockerOf(facts))
   }
 
   #start(one: MachinePlan, variables: Readonly<Record<string, string>>): Promise<Facts> {

@@ -34,6 +34,8 @@ export interface Machine {
   missingPackages: string[]
   hasEtcd: boolean
   hasDocker: boolean
+  /** The major version. */
+  dockerVersion: number | undefined
   hasBackupParent: boolean
   hasS3Credentials: boolean
   configText: string | undefined
@@ -86,7 +88,7 @@ export function machineOf(
     isDpkgInterrupted: facts.has('dpkg_interrupted'),
     missingPackages: wordsOf(text('missing')),
     hasEtcd: facts.has('etcd'),
-    hasDocker: facts.has('docker'),
+    ...dockerOf(facts),
     hasBackupParent: facts.has('backup_parent'),
     hasS3Credentials: facts.has('s3_credentials'),
     configText,
@@ -106,6 +108,11 @@ export function machineOf(
         }
       : undefined,
   }
+}
+
+export function dockerOf(facts: Facts): Pick<Machine, 'hasDocker' | 'dockerVersion'> {
+  const major = /version (\d+)/.exec(facts.get('docker') ?? '')?.[1]
+  return { hasDocker: facts.has('docker'), dockerVersion: major === undefined ? undefined : Number(major) }
 }
 
 export function operatorOf(facts: Facts): OperatorCredential | undefined {

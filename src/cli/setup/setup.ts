@@ -1,11 +1,12 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { CliError, P2PError } from '../../base/errors.ts'
+import { CliError } from '../../base/errors.ts'
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
 import { readLogin } from '../session/sign-in/login-file.ts'
 import { SetupRun, urlOf } from './apply.ts'
+import { becomeRoot, problemOf } from './become-root.ts'
 import { clusterOf, leadOf, ownershipProblems, systemProblems } from './checks.ts'
 import { Cluster } from './cluster.ts'
 import { Credentials, profileProblem } from './credentials.ts'
@@ -49,28 +50,16 @@ async function inspectAll(
   request: SetupRequest,
 ): Promise<Machine[]> {
   const variables = { without: request.without.join(' '), backup_parent: request.backupTo ?? '' }
-  const inspect = async (connection: SshConnection, opened: Promise<void>): Promise<Machine> => {
-    await opened
+  const inspect = async (connection: SshConnection): Promise<Machine> => {
     const fromMs = cli.wallMs()
     const facts = await connection.step('inspect', variables)
     const asked = { fromMs, toMs: cli.wallMs() }
     return machineOf({ destination: connection.destination, host: await connection.host() }, facts, asked)
   }
-  // In a terminal, `ssh` may ask about a host key or for a password, so it signs in to one machine at a time.
-  let turn: Promise<void> = Promise.resolve()
-  const results = await Promise.allSettled(
-    connections.map((connection) => {
-      const open = (): Promise<void> => connection.open()
-      if (cli.input.isTTY) turn = turn.then(open, open)
-      return inspect(connection, turn)
-    }),
-  )
-  const failures = results.flatMap((result) => {
-    if (result.status === 'fulfilled') return []
-    if (result.reason instanceof P2PError) return result.reason.message
-    throw result.reason
-  })
-  const machines = results.flatMap((result) => (result.status === 'fulfilled' ? result.value : []))
+  const refused = await becomeRoot(cli, connections)
+  const results = await Promise.all(connections.map(async (one) => refused.get(one) ?? inspect(one).catch(problemOf)))
+  const failures = results.filter((result) => typeof result === 'string')
+  const machines = results.filter((result) => typeof result !== 'string')
   refuse([...failures, ...systemProblems(machines)])
   return machines
 }

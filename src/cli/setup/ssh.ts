@@ -3,7 +3,7 @@ import { createReadStream } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { Readable } from 'node:stream'
+import { PassThrough, Readable } from 'node:stream'
 import { promisify } from 'node:util'
 import { CliError } from '../../base/errors.ts'
 import { systemCode } from '../../base/system-errors.ts'
@@ -18,13 +18,25 @@ export type Step = 'inspect' | 'listen' | 'probe' | 'prepare' | 'start' | 'repla
 /** The values that a step has reported, by name. */
 export type Facts = ReadonlyMap<string, string>
 
+interface Exit {
+  code: number | null
+  errors: string
+}
+
 const EXIT_SSH = 255
-const EXIT_NO_SUDO = 77
+const EXIT_NEEDS_PASSWORD = 77
+const EXIT_NO_SUDO = 78
 /** Long enough to install Docker, or to upload the archive, over a slow link. */
 const COMMAND_MS_MAX = 45 * 60_000
+const SUDO_MS_MAX = 60_000
 const FACTS_MAX = 4_096
 const ERROR_CHARACTERS_MAX = 4_000
 const UPLOAD = 'mkdir -p /opt && rm -f /opt/p2p-core.upload && cat >/opt/p2p-core.upload'
+/** Runs `$1` as root. */
+const AS_ROOT = `[ "$(id -u)" = 0 ] && exec sh -c "$1"; command -v sudo >/dev/null || exit ${EXIT_NO_SUDO}; sudo -n sh -c : || exit ${EXIT_NEEDS_PASSWORD}; exec sudo -n sh -c "$1"`
+const IS_ROOT = 'p2p-is-root'
+/** Discards the input up to an empty line. If sudo has not asked for the password after all, it must not reach the command. */
+const SKIP_PASSWORD = 'while IFS= read -r line && [ -n "$line" ]; do :; done'
 
 /** Whether `ssh` would take the text as a destination, and neither it nor a ProxyCommand could take it as anything else. */
 export function isDestination(text: string): boolean {
@@ -48,6 +60,7 @@ export class SshConnection {
   readonly destination: string
   readonly #cli: CliContext
   readonly #options: readonly string[]
+  #sudoPassword: string | undefined
 
   /** @param socket the path of a socket through which all commands share one sign-in */
   constructor(cli: CliContext, destination: string, socket: string) {
@@ -72,9 +85,27 @@ export class SshConnection {
     return /^hostname (.+)$/m.exec(stdout)?.[1] ?? this.destination
   }
 
-  /** Signs in, which may prompt. @throws {CliError} with the cause and the fix */
-  open(): Promise<void> {
-    return this.#run('true', Readable.from([]), () => {})
+  /**
+   * Signs in, which may prompt.
+   * @returns whether sudo needs a password
+   * @throws {CliError} with the cause and the fix
+   */
+  async open(): Promise<boolean> {
+    const { code, errors } = await this.#ssh(withoutPassword('true'), Readable.from([]), () => {})
+    if (code !== 0 && code !== EXIT_NEEDS_PASSWORD) throw sshFailure(this.destination, code, errors)
+    return code === EXIT_NEEDS_PASSWORD
+  }
+
+  /** Tries a password once, and keeps it in memory if sudo accepts it. @throws {CliError} P2P_CLI_NOT_ROOT if sudo refuses */
+  async useSudoPassword(password: string): Promise<void> {
+    const { code, errors } = await this.#ssh(withPassword('true'), Readable.from([`${password}\n`]), () => {})
+    if (code === EXIT_SSH || code === null) throw sshFailure(this.destination, code, errors)
+    if (code !== 0)
+      throw new CliError(
+        'P2P_CLI_NOT_ROOT',
+        `${this.destination} cannot use sudo (${linesOf(errors).at(-1) ?? 'it was refused'}). Check the password and that the user is in the group sudo, or connect as root`,
+      )
+    this.#sudoPassword = password
   }
 
   async close(): Promise<void> {
@@ -112,9 +143,33 @@ export class SshConnection {
     return promisify(execFile)('ssh', args, { env: this.#cli.environment, timeout: 15_000 })
   }
 
-  #run(command: string, input: Readable, onLine: (line: string) => void): Promise<void> {
-    const asRoot = `[ "$(id -u)" = 0 ] && exec sh -c "$1"; sudo -n sh -c : || exit ${EXIT_NO_SUDO}; exec sudo -n sh -c "$1"`
-    const args = [...this.#options, '-T', '--', this.destination, commandLine(['sh', '-c', asRoot, 'sh', command])]
+  async #run(command: string, input: Readable, onLine: (line: string) => void): Promise<void> {
+    const password = this.#sudoPassword
+    const { code, errors } = await (password === undefined
+      ? this.#ssh(withoutPassword(command), input, onLine)
+      : this.#sudo(password, command, input, onLine))
+    if (code !== 0) throw sshFailure(this.destination, code, errors)
+  }
+
+  /** Holds the input back until the command runs, because sudo-rs reads beyond the password. */
+  #sudo(password: string, command: string, input: Readable, onLine: (line: string) => void): Promise<Exit> {
+    const stream = new PassThrough()
+    stream.write(`${password}\n`)
+    // If the password has changed since, sudo waits for another.
+    const limit = AbortSignal.timeout(SUDO_MS_MAX)
+    const giveUp = (): void => void stream.end()
+    limit.addEventListener('abort', giveUp)
+    input.once('error', (error) => stream.destroy(error))
+    return this.#ssh(withPassword(command), stream, (line) => {
+      if (!line.endsWith(IS_ROOT) || limit.aborted) return onLine(line)
+      limit.removeEventListener('abort', giveUp)
+      stream.write('\n')
+      input.pipe(stream)
+    })
+  }
+
+  #ssh(words: readonly string[], input: Readable, onLine: (line: string) => void): Promise<Exit> {
+    const args = [...this.#options, '-T', '--', this.destination, commandLine(words)]
     const child = spawn('ssh', args, { env: this.#cli.environment, timeout: COMMAND_MS_MAX })
     let errors = ''
     child.stderr.setEncoding('utf8').on('data', (text: string) => {
@@ -135,18 +190,29 @@ export class SshConnection {
           isMissing ? new CliError('P2P_CLI_TOOL_FAILED', 'ssh is not installed. Install the OpenSSH client') : error,
         )
       })
-      child.once('close', (code) => (code === 0 ? resolve() : reject(sshFailure(this.destination, code, errors))))
+      child.once('close', (code) => resolve({ code, errors }))
     })
   }
 }
 
+function withoutPassword(command: string): string[] {
+  return ['sh', '-c', AS_ROOT, 'sh', command]
+}
+
+/** sudo reads the password from the first line of the input, and does not remember it. */
+function withPassword(command: string): string[] {
+  return ['sudo', '-k', '-S', '-p', '', 'sh', '-c', `echo ${IS_ROOT}; ${SKIP_PASSWORD}; ${command}`]
+}
+
+function linesOf(errors: string): string[] {
+  return errors.split(/\r?\n/).flatMap((line) => (line.trim() === '' ? [] : plain(line)))
+}
+
 /** Explains an exit code. `ssh` has one code for all its own failures, so its output tells them apart. */
 export function sshFailure(destination: string, code: number | null, errors: string): CliError {
-  const lines = errors.split(/\r?\n/).flatMap((line) => (line.trim() === '' ? [] : plain(line)))
-  if (code === EXIT_NO_SUDO) {
-    const message = `${destination} cannot use sudo without a password. Connect as root, or give this user a NOPASSWD rule in /etc/sudoers.d`
-    return new CliError('P2P_CLI_NOT_ROOT', message)
-  }
+  const lines = linesOf(errors)
+  if (code === EXIT_NO_SUDO)
+    return new CliError('P2P_CLI_NOT_ROOT', `${destination} has no sudo. Connect as root, or install sudo`)
   if (code !== EXIT_SSH && code !== null)
     return new CliError(
       'P2P_CLI_TOOL_FAILED',

@@ -1,5 +1,6 @@
 import { isPrivateAddress } from '../../base/private-address.ts'
 import { VERSION } from '../../base/version.ts'
+import { DOCKER_PROTECTS_LOOPBACK } from '../doctor/engine-check.ts'
 import { plain } from '../output/style.ts'
 import type { ClusterView } from './cluster.ts'
 import { CONFIG_FILE, type Machine } from './machine.ts'
@@ -92,6 +93,12 @@ export function summaryText(
         !machine.missingPackages.includes('docker.io') &&
         (addsDocker || !machine.settings?.['container_engine']),
       (list) => `Start Docker on ${list}, and run setup again.`,
+    ),
+    ...those(
+      ({ machine }) =>
+        !request.without.includes('docker') && (machine.dockerVersion ?? Infinity) < DOCKER_PROTECTS_LOOPBACK,
+      (list) =>
+        `Upgrade Docker on ${list} to ${DOCKER_PROTECTS_LOOPBACK} or later, unless you trust the local network: it can reach the ports of containers.`,
     ),
     ...those(
       ({ machine }) => !machine.isClockSynchronised,

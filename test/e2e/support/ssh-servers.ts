@@ -2,13 +2,13 @@ import { execFileSync } from 'node:child_process'
 import { hash } from 'node:crypto'
 import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
-import { SANDBOX, SSH_SERVER } from '../../../scripts/parts.ts'
+import { RESTIC, SANDBOX, SSH_SERVER } from '../../../scripts/parts.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { bootMachine, type Machine } from './machine.ts'
 import { makeMachines, type TestMachine } from './namespaces.ts'
 import { type Cleanup, eventually } from './node-process.ts'
 
-/** An empty systemd machine with an SSH server. `root` may sign in, and so may `ann`, who has no sudo rule yet. */
+/** An empty systemd machine with an SSH server. `root` may sign in, and so may `ann`, who has {@link PASSWORD} but no sudo rule yet. */
 export interface Server extends Machine {
   name: string
   host: TestMachine
@@ -26,7 +26,10 @@ export interface Laptop {
 const PACKAGES = {
   bubblewrap: [join(SANDBOX, 'bwrap'), '/usr/bin/bwrap'].find(existsSync) as string,
   'etcd-server': '/usr/bin/etcd',
+  restic: join(RESTIC.oldest, 'restic'),
 }
+
+export const PASSWORD = " it's $(exit 3) \\n"
 
 const SSHD_UNIT =
   '[Service]\nExecStart=/usr/sbin/sshd -D\nRuntimeDirectory=sshd\nKillMode=process\n[Install]\nWantedBy=multi-user.target\n'
@@ -36,7 +39,7 @@ export function writeOn({ root }: Machine, path: string, text: string): void {
   writeFileSync(join(root, path), text)
 }
 
-/** @param options.hasPackages whether bubblewrap and etcd are installed already */
+/** @param options.hasPackages whether bubblewrap, etcd and restic are installed already */
 export async function bootServers(
   t: Cleanup,
   names: readonly string[],
@@ -60,7 +63,8 @@ export async function bootServers(
         'etc/ssh/sshd_config': 'AuthorizedKeysFile /etc/ssh/authorized_keys',
         'etc/ssh/authorized_keys': userKey,
         'etc/sudoers': 'root ALL=(ALL) ALL\n@includedir /etc/sudoers.d',
-        'etc/pam.d/sudo': 'auth required pam_deny.so\naccount required pam_permit.so\nsession required pam_permit.so',
+        'etc/pam.d/sudo':
+          'auth required pam_unix.so nodelay\naccount required pam_permit.so\nsession required pam_permit.so',
         'etc/apt/sources.list': 'deb [trusted=yes] file:/srv/repository ./',
         'etc/systemd/system/sshd.service': SSHD_UNIT,
       }
@@ -71,11 +75,11 @@ export async function bootServers(
         cp -a /srv/ssh/usr/. /usr
         mkdir -p /etc/sudoers.d /etc/apt/apt.conf.d /etc/apt/preferences.d /var/lib/apt/lists/partial /var/cache/apt/archives/partial /var/log/apt
         id sshd || useradd --system sshd
-        useradd --create-home --password '*' ann
-        rm -f /usr/bin/bwrap /usr/bin/etcd
+        useradd --create-home --password "$(openssl passwd -6 "$PASSWORD")" ann
+        for name in bwrap etcd restic node npm npx; do rm -f /usr/bin/$name /usr/local/bin/$name; done
         ${hasPackages ? 'dpkg -i /srv/repository/*.deb' : ''}
         systemctl enable --now sshd`
-      await machine.must(['sh', '-ec', script], { PATH: '/usr/sbin:/usr/bin:/sbin:/bin' })
+      await machine.must(['sh', '-ec', script], { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', PASSWORD })
       await eventually(
         () => machine.must(['ss', '-Hltn']),
         (listeners) => listeners.includes(':22 '),

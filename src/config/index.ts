@@ -1,4 +1,5 @@
 export { formatAddress, isHost, normalAddress } from './address.ts'
+export { parseS3Address } from './backup.ts'
 export { DataFile } from './data-file.ts'
 export { parseDuration } from './duration.ts'
 export { type ConfigSources, loadConfig, loadSettings } from './load.ts'

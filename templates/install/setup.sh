@@ -155,6 +155,13 @@ prepare() {
   put_in_place
 }
 
+make_backup_directory() {
+  [ -n "$backup_directory" ] && [ ! -d "$backup_directory" ] || return 0
+  create_user
+  mkdir -p "${backup_directory%/*}"
+  install -d -m 700 -o p2p -g p2p "$backup_directory"
+}
+
 # Writes the config file, and brings the service to the running state.
 start() {
   if [ -n "$cluster" ]; then write_file "$marker" "$cluster"; fi
@@ -164,11 +171,7 @@ start() {
   fi
   if is_wanted docker && has_docker && ! grep -q '^container_engine:' "$config"; then : >"$needs_restart"; fi
   use_docker
-  if [ -n "$backup_directory" ] && [ ! -d "$backup_directory" ]; then
-    create_user
-    mkdir -p "${backup_directory%/*}"
-    install -d -m 700 -o p2p -g p2p "$backup_directory"
-  fi
+  make_backup_directory
   export P2P_JOIN_TOKEN AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY AWS_SESSION_TOKEN
   before=$(systemctl show p2p -P MainPID)
   if [ -n "$installs_unit" ]; then

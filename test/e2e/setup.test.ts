@@ -9,6 +9,7 @@ import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { VERSION } from '../../src/base/version.ts'
 import { commandLine } from '../../src/cli/system-service/run-tool.ts'
+import type { ServiceBackupStatus } from '../../src/data/contract/service-backups.ts'
 import { fc } from '../support/fast-check.ts'
 import { writeFolder } from '../unit/bundles/archive/support.ts'
 import { isLeftOut } from './support/left-out.ts'
@@ -31,15 +32,19 @@ const skip = [
 const APP = {
   'p2p.yaml': `name: shop
 services:
+  db: { database: "postgres:15", healthy-for: 0s }
   web:
     path: .
     build: true
     hosts: [shop.example]
     healthy-for: 0s
-    env: { npm_config_offline: "true" }
+    env: { DATABASE_URL: "{url:db}", npm_config_offline: "true" }
 `,
   'package.json': '{"scripts":{"build":"mkdir dist && cp server.js dist","start":"node dist/server.js"}}',
-  'server.js': `require('http').createServer((_, response) => response.end('hello')).listen(process.env.PORT)`,
+  'server.js': `const query = ['-Atc', 'SELECT text FROM greeting', process.env.DATABASE_URL]
+require('http').createServer((_, response) => {
+  require('child_process').execFile('/usr/lib/postgresql/15/bin/psql', query, (error, text) => response.end(error?.message ?? text.trim()))
+}).listen(process.env.PORT)`,
 }
 
 /** Where a run is interrupted: at the nth line of progress that matches. */
@@ -113,7 +118,7 @@ async function startAuthority(t: Cleanup, servers: readonly Server[]) {
   return pebble
 }
 
-test('two commands turn empty servers into a site with HTTPS', { skip }, async (t) => {
+test('two commands turn empty servers into an app with a database, HTTPS and backups', { skip }, async (t) => {
   const { servers, laptop } = await bootServers(t, ['a', 'b', 'c'], { hasPackages: false })
   const [a, b, c] = servers as [Server, Server, Server]
   const pebble = await startAuthority(t, servers)
@@ -231,20 +236,31 @@ test('two commands turn empty servers into a site with HTTPS', { skip }, async (
     )
   }
 
-  await t.test('builds an app, serves it with a trusted certificate, and backs up the coordinator', async () => {
-    await writeFolder(join(laptop.cwd, 'shop'), APP)
-    await run('deploy', 'shop')
-    for (const server of servers) await serves(server)
-    const status = await eventually(
-      () => json<{ backup: { places: { last_good?: string }[] }; nodes_without_sandbox?: string[] }>('status'),
-      ({ backup }) => backup.places[0]?.last_good !== undefined,
-    )
-    assert.equal(status.nodes_without_sandbox, undefined)
-  })
+  await t.test(
+    'builds an app with a database, serves it with a trusted certificate, and backs up both it and the coordinator',
+    async () => {
+      await writeFolder(join(laptop.cwd, 'shop'), APP)
+      assert.match(await run('deploy', 'shop'), /shop-db will be backed up continuously to node:/)
+      await run('db', 'shell', 'shop-db', '--', '-c', "CREATE TABLE greeting AS SELECT 'hello' AS text")
+      for (const server of servers) await serves(server)
+      const status = await eventually(
+        () => json<{ backup: { places: { last_good?: string }[] }; nodes_without_sandbox?: string[] }>('status'),
+        ({ backup }) => backup.places.filter(({ last_good: good }) => good).length === 3,
+      )
+      assert.equal(status.nodes_without_sandbox, undefined)
+      assert.notDeepEqual(globSync('var/lib/p2p-core/state/coordinator-backups/*', { cwd: c.root }), [])
+      await eventually(
+        () => json<ServiceBackupStatus[]>('backups'),
+        (directories) => directories.some(({ name, last_good: good }) => name === 'shop-db' && good !== undefined),
+      )
+    },
+  )
 
   await t.test('changes nothing that is right, and leaves the machines of a cluster to it', async () => {
     const before = await mainPids()
+    await run('backups', 'default', '--to', 'node:c')
     assert.match(await run(...three), /Nothing to change/)
+    assert.match(await run('backups', 'default'), /node:c/)
     assert.match(await refusal(['setup', first, '--coordinators', '1', ...flags]), /already has 3 coordinators/)
     writeOn(c, 'etc/p2p-core/setup-cluster', 'p2p-00000000\n')
     await c.must(['mv', '/var/lib/p2p-core/state/operator.json', '/srv'])

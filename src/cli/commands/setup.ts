@@ -24,7 +24,7 @@ const setupCommand = (command: Command) =>
     .option('--acme-directory <url>', 'with --email: use this certificate authority instead')
     .option(
       '--backup-to <destination>',
-      "where the coordinator's backups go: a mounted directory or s3://BUCKET/FOLDER",
+      'where backups go: a mounted directory or s3://BUCKET/FOLDER (default: another machine)',
     )
     .addOption(
       new Option(

@@ -1,13 +1,15 @@
 import { join } from 'node:path'
 import type { Architecture } from '../../base/architecture.ts'
-import { CliError } from '../../base/errors.ts'
+import { CliError, codeOf, messageOf } from '../../base/errors.ts'
 import { formatAddress } from '../../config/index.ts'
 import type { Build } from '../../node/index.ts'
 import type { CliContext } from '../context.ts'
 import { plain } from '../output/style.ts'
+import { PREPARATION_MS_MAX } from '../session/deployment-path.ts'
 import { ARCHITECTURES } from './checks.ts'
-import { Cluster } from './cluster.ts'
+import { Cluster, type ClusterView } from './cluster.ts'
 import type { Credentials } from './credentials.ts'
+import { defaultToSet, s3Secret } from './database-backups.ts'
 import { dockerOf, type Machine, NEW_CLUSTER, operatorOf, wordsOf } from './machine.ts'
 import { backupDestination, changedConfig, LOCAL_BACKUPS, newConfig } from './node-settings.ts'
 import { coordinatorsToAdd, gatewaysToAdd, type MachinePlan, needsStart, type SetupPlan } from './plan.ts'
@@ -38,6 +40,8 @@ export function urlOf({ machine, port }: Pick<MachinePlan, 'machine' | 'port'>):
 
 /** Carries out a plan. Every step can be repeated. It notes in each machine which packages are still missing. */
 export class SetupRun {
+  /** Why the backups of databases would fail. */
+  readonly backupWarnings: string[] = []
   readonly #needs: ApplyNeeds
   readonly #options: ApplyOptions
 
@@ -82,6 +86,7 @@ export class SetupRun {
       )
     })
     await this.#addGateways(cluster, view.gateways)
+    await this.#setDefaultBackups(cluster, view)
     await this.#addCoordinators(cluster)
     return cluster
   }
@@ -182,6 +187,31 @@ export class SetupRun {
     if (nodes.length === 0) return
     this.#needs.cli.stderr.write(`Adding the coordinators ${nodes.join(', ')}\n`)
     await cluster.call('POST /api/coordinators/add', { body: { nodes, voters: [] }, timeoutMs: PROMOTION_MS_MAX })
+  }
+
+  /** The cluster is useful without them, so a destination that does not work is left to the user. */
+  async #setDefaultBackups(cluster: Cluster, view: ClusterView): Promise<void> {
+    const { request, plan } = this.#options
+    const settings = defaultToSet(request, plan.backupNode, view)
+    if (!settings) return
+    this.#needs.cli.stderr.write(`Checking ${plain(settings.to)} for the backups of databases\n`)
+    const mounted = plan.machines.filter(({ machine }) => settings.to.startsWith('/') && machine.hasBackupParent)
+    await finishAll(mounted.map((one) => this.#step(one, 'make_backup_directory', { backup_directory: settings.to })))
+    if (settings.credentials !== undefined)
+      await cluster.call('PUT /api/secrets/{name}', {
+        params: { name: settings.credentials },
+        body: { value: s3Secret(request) },
+      })
+    try {
+      const { notes } = await cluster.call('PUT /api/default-backups', {
+        body: { settings },
+        timeoutMs: PREPARATION_MS_MAX,
+      })
+      this.backupWarnings.push(...notes)
+    } catch (error) {
+      if (codeOf(error) !== 'P2P_DEPLOY_REFUSED') throw error
+      this.backupWarnings.push(messageOf(error))
+    }
   }
 
   /** @param obstacle returns what is still wrong, which becomes the error if it lasts */

@@ -1,6 +1,7 @@
 import type { ApiResult, ApiRoute, Coordinators } from '../../api/types.ts'
 import { codeOf, type ErrorCode } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
+import { unlessMissing } from '../older-coordinators/unless-missing.ts'
 import type { RouteArguments } from '../session/api-client.ts'
 import { type Access, LeaderFinder } from '../session/leader-finder.ts'
 import type { OperatorCredential } from '../session/sign-in/credential-file.ts'
@@ -14,6 +15,8 @@ export interface ClusterView {
   coordinators: readonly Pick<Coordinators['coordinators'][number], 'node_id' | 'state'>[]
   gateways: readonly string[]
   users: readonly string[]
+  /** Undefined if the release has no default backups. */
+  defaultBackups: Pick<ApiResult<'GET /api/default-backups'>, 'settings'> | undefined
 }
 
 const TOKEN_TTL_S = 2 * 3_600
@@ -75,6 +78,7 @@ export class Cluster {
       nodes: await this.nodes(),
       coordinators: (await this.call('GET /api/coordinators')).coordinators,
       gateways: (await this.call('GET /api/gateways')).gateways.map(({ node_id: id }) => id),
+      defaultBackups: await this.call('GET /api/default-backups').catch(unlessMissing),
     }
   }
 

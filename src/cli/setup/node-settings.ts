@@ -15,14 +15,24 @@ export interface SharedSettings extends Record<string, unknown> {
   backup: { to: string | string[]; credentials_file?: string; credentials_secret?: string }
 }
 
-/** Applies the request to the settings of the first coordinator. What the request does not mention stays as it is. */
-export function sharedSettings(lead: Machine, { acme, backupTo }: SetupRequest): SharedSettings {
+/**
+ * Applies the request to the settings of the first coordinator. What the request does not mention stays as it is.
+ * @param backupNodes the nodes that get the coordinator's backups, unless these have another destination than the local disk and those nodes
+ */
+export function sharedSettings(
+  lead: Machine,
+  { acme, backupTo }: SetupRequest,
+  backupNodes: readonly string[],
+): SharedSettings {
   const kept = ['acme', 'alerts', 'backup', 'oidc', 'certificate_lifetime'].flatMap((key) => {
     const value = lead.hasVault ? lead.settings?.[key] : undefined
     return value ? [[key, value] as const] : []
   })
   const before = Object.fromEntries(kept) as Partial<SharedSettings>
-  const to = backupTo === undefined ? (before.backup?.to ?? LOCAL_BACKUPS) : backupDestination(backupTo)
+  const current = before.backup?.to ?? LOCAL_BACKUPS
+  const usual = [LOCAL_BACKUPS, ...backupNodes.map((id) => `node:${id}`)]
+  const isUsual = backupNodes.length > 0 && [current].flat().every((place, index) => place === usual[index])
+  const to = backupTo === undefined ? (isUsual ? usual : current) : backupDestination(backupTo)
   const directory = acme?.directory ?? before.acme?.directory ?? LETS_ENCRYPT
   return {
     ...before,

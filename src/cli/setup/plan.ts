@@ -5,7 +5,7 @@ import { outdatedSettings, UNIT_REVISION } from '../system-service/systemd-unit.
 import type { ClusterView } from './cluster.ts'
 import { type Machine, NEW_CLUSTER } from './machine.ts'
 import { differingKeys, portOf, type SharedSettings, sharedSettings } from './node-settings.ts'
-import type { SetupRequest } from './request.ts'
+import { hasS3Credentials, type SetupRequest } from './request.ts'
 
 const GATEWAYS = 3
 /** The archive, its contents and Docker. */
@@ -40,6 +40,8 @@ export interface SetupPlan {
   isNewCluster: boolean
   coordinatorCount: number
   shared: SharedSettings
+  /** The node that stores the backups of databases without `--backup-to`. */
+  backupNode: string | undefined
   problems: string[]
 }
 
@@ -74,7 +76,13 @@ export function planSetup(
     )
   }
   const gateways = gatewaysToAdd(ids, view?.gateways ?? [])
-  const shared = sharedSettings(lead, request)
+  const absent = current
+    .filter(({ node_id: id, state }) => !ids.includes(id) && state !== 'voter')
+    .map(({ node_id: id }) => plain(id))
+  const others = ids.filter((_, index) => machines[index] !== lead)
+  // With several coordinators, one of the two may be the leader. Earlier releases cannot back up to a node.
+  const mayChange = absent.length === 0 && (!lead.hasVault || view?.version === VERSION)
+  const shared = sharedSettings(lead, request, mayChange ? others.slice(0, reached > 1 ? 2 : 1) : [])
   const plans = machines.map((machine, index): MachinePlan => {
     const nodeId = ids[index] as string
     const isCoordinator =
@@ -127,9 +135,6 @@ export function planSetup(
     }
   })
   problems.push(...plans.flatMap((plan) => machineProblems(plan, view, request)))
-  const absent = current
-    .filter(({ node_id: id, state }) => !ids.includes(id) && state !== 'voter')
-    .map(({ node_id: id }) => plain(id))
   const leadPlan = plans[machines.indexOf(lead)] as MachinePlan
   if (absent.length > 0 && leadPlan.changedKeys.length > 0)
     problems.push(
@@ -141,6 +146,7 @@ export function planSetup(
     isNewCluster: !lead.hasVault || lead.marker === NEW_CLUSTER,
     coordinatorCount,
     shared,
+    backupNode: others[0],
     problems,
   }
 }
@@ -204,10 +210,6 @@ function nodeIds(machines: readonly Machine[], view: ClusterView | undefined, pr
 
 function usesEnvironment({ backup }: SharedSettings): boolean {
   return [backup.to].flat().some((to) => to.startsWith('s3:')) && !backup.credentials_file && !backup.credentials_secret
-}
-
-function hasS3Credentials({ s3Credentials }: SetupRequest): boolean {
-  return 'AWS_ACCESS_KEY_ID' in s3Credentials && 'AWS_SECRET_ACCESS_KEY' in s3Credentials
 }
 
 export function etcdPortOf({ machine, port }: MachinePlan): number {

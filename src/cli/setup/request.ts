@@ -14,3 +14,7 @@ export interface SetupRequest {
   admin: string
   profile: string
 }
+
+export function hasS3Credentials({ s3Credentials }: SetupRequest): boolean {
+  return 'AWS_ACCESS_KEY_ID' in s3Credentials && 'AWS_SECRET_ACCESS_KEY' in s3Credentials
+}

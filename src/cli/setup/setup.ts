@@ -10,6 +10,7 @@ import { becomeRoot, problemOf } from './become-root.ts'
 import { clusterOf, leadOf, ownershipProblems, systemProblems } from './checks.ts'
 import { Cluster } from './cluster.ts'
 import { Credentials, profileProblem } from './credentials.ts'
+import { defaultToSet } from './database-backups.ts'
 import { type Machine, machineOf } from './machine.ts'
 import { portOf } from './node-settings.ts'
 import { planSetup } from './plan.ts'
@@ -98,10 +99,16 @@ async function setUpMachines(
 
   const replaced = login && signedIn !== clusterOf(lead) ? `, in place of the login to ${login.url}` : ''
   const signIn = isSignedIn ? undefined : `This computer signs in as ${admin}, with the role admin${replaced}.`
-  if (isSignedIn && !plan.isNewCluster && plan.machines.every((one) => changesOf(one).length === 0)) {
+  const databasesTo = defaultToSet(request, plan.backupNode, view)?.to
+  if (
+    isSignedIn &&
+    !plan.isNewCluster &&
+    databasesTo === undefined &&
+    plan.machines.every((one) => changesOf(one).length === 0)
+  ) {
     cli.stderr.write('Nothing to change\n')
   } else {
-    cli.stderr.write(`\n${planText(plan, request, signIn)}\n`)
+    cli.stderr.write(`\n${planText(plan, request, { signIn, databasesTo })}\n`)
     if (!yes && !dryRun) await confirm(cli, 'Continue?', '--yes')
   }
   if (dryRun) return
@@ -113,7 +120,12 @@ async function setUpMachines(
   })
   cli.stderr.write('\n')
   cli.output.write(
-    summaryText(plan, request, { view: await cluster.view(), url: cluster.url, secretFiles: credentials.files }),
+    summaryText(plan, request, {
+      view: await cluster.view(),
+      url: cluster.url,
+      secretFiles: credentials.files,
+      backupWarnings: run.backupWarnings,
+    }),
   )
 }
 

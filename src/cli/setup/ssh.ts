@@ -13,7 +13,8 @@ import { plain } from '../output/style.ts'
 import { commandLine } from '../system-service/run-tool.ts'
 
 /** A function of templates/install/setup.sh. */
-export type Step = 'inspect' | 'listen' | 'probe' | 'prepare' | 'start' | 'replace_recovery_key' | 'mark'
+export type Step =
+  'inspect' | 'listen' | 'probe' | 'prepare' | 'start' | 'make_backup_directory' | 'replace_recovery_key' | 'mark'
 
 /** The values that a step has reported, by name. */
 export type Facts = ReadonlyMap<string, string>

@@ -3,6 +3,7 @@ import { VERSION } from '../../base/version.ts'
 import { DOCKER_PROTECTS_LOOPBACK } from '../doctor/engine-check.ts'
 import { plain } from '../output/style.ts'
 import type { ClusterView } from './cluster.ts'
+import { settingsAt } from './database-backups.ts'
 import { CONFIG_FILE, type Machine } from './machine.ts'
 import { LETS_ENCRYPT, LOCAL_BACKUPS } from './node-settings.ts'
 import { etcdPortOf, type MachinePlan, type SetupPlan } from './plan.ts'
@@ -35,11 +36,14 @@ export function changesOf(plan: MachinePlan): string[] {
   ].filter((line) => typeof line === 'string')
 }
 
-/** @param signIn describes the sign-in, if one is needed */
+/**
+ * @param signIn describes the sign-in, if one is needed
+ * @param databasesTo the new default for the backups of databases
+ */
 export function planText(
   { machines, shared, isNewCluster }: SetupPlan,
   request: SetupRequest,
-  signIn: string | undefined,
+  { signIn, databasesTo }: { signIn?: string | undefined; databasesTo?: string | undefined },
 ): string {
   const lines = machines.flatMap((plan) => {
     const { destination, system, processor, memoryMb } = plan.machine
@@ -50,6 +54,7 @@ export function planText(
     ]
   })
   lines.push('', `The coordinator's state is backed up to ${[shared.backup.to].flat().join(', ')}.`)
+  if (databasesTo !== undefined) lines.push(`New databases are backed up to ${databasesTo}.`)
   if (request.acme && shared.acme) {
     const { directory } = shared.acme
     const [name, terms] =
@@ -63,11 +68,19 @@ export function planText(
   return textOf(lines)
 }
 
-/** Says what no program can do for the user. @param secretFiles the files to which secrets were written */
+interface Outcome {
+  view: ClusterView
+  url: string
+  /** The files to which secrets were written. */
+  secretFiles: readonly string[]
+  backupWarnings: readonly string[]
+}
+
+/** Says what no program can do for the user. */
 export function summaryText(
   plan: SetupPlan,
   request: SetupRequest,
-  { view, url, secretFiles }: { view: ClusterView; url: string; secretFiles: readonly string[] },
+  { view, url, secretFiles, backupWarnings }: Outcome,
 ): string {
   const { machines, shared } = plan
   const names = (some: readonly MachinePlan[]): string => some.map(({ nodeId }) => nodeId).join(', ')
@@ -79,6 +92,7 @@ export function summaryText(
   const those = (isMeant: (one: MachinePlan) => boolean, text: (list: string) => string): string[] =>
     machines.some(isMeant) ? [text(names(machines.filter(isMeant)))] : []
   const profile = request.profile === 'default' ? '' : ` --profile ${request.profile}`
+  const databasesTo = view.defaultBackups?.settings?.to
   const tasks = [
     ...secretFiles.map((file) => `Move the secret in ${file} to a safe place, and delete the file.`),
     ...machines.flatMap(({ nodeId, machine }) =>
@@ -112,8 +126,15 @@ export function summaryText(
       `The cluster runs ${view.version}, and this p2p is ${VERSION}. Bring both to one release (see p2p upgrade), and run setup again.`,
     !shared.acme && 'For certificates that browsers trust, run setup again with --email ADDRESS.',
     shared.backup.to === LOCAL_BACKUPS &&
-      "The coordinator's backups stay on its own disk. To store them elsewhere, run setup again with --backup-to.",
-    `Back up each database after its first deploy: p2p backups set PROJECT --to ${machines.length > 1 ? `node:${machines.at(-1)?.nodeId}` : 'DESTINATION'}${profile}`,
+      "The coordinator's backups stay on its own disk, and would be lost with it. Run setup again with --backup-to, or with a second machine.",
+    ...backupWarnings,
+    databasesTo === undefined
+      ? `Databases get no backups. Run setup again with --backup-to, or: p2p backups default --to DESTINATION${profile}`
+      : request.backupTo !== undefined &&
+        databasesTo !== settingsAt(request.backupTo).to &&
+        `New databases are still backed up to ${databasesTo}. To change that: p2p backups default --to DESTINATION${profile}`,
+    databasesTo !== undefined &&
+      `After deploying a database, store its backup key outside the cluster: p2p backups key PROJECT${profile}`,
     `Add a second factor (p2p account totp${profile}) and alerts, as the production checklist describes.`,
   ].filter((task) => typeof task === 'string')
   const lines = [

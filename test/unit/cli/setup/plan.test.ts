@@ -5,11 +5,12 @@ import type { Login } from '../../../../src/cli/session/sign-in/login-file.ts'
 import { leadOf, ownershipProblems, systemProblems } from '../../../../src/cli/setup/checks.ts'
 import type { ClusterView } from '../../../../src/cli/setup/cluster.ts'
 import { profileProblem } from '../../../../src/cli/setup/credentials.ts'
+import { defaultToSet, s3Secret } from '../../../../src/cli/setup/database-backups.ts'
 import { CONFIG_FILE, type Machine, machineOf } from '../../../../src/cli/setup/machine.ts'
 import { changedConfig, newConfig } from '../../../../src/cli/setup/node-settings.ts'
 import { planSetup } from '../../../../src/cli/setup/plan.ts'
 import type { SetupRequest } from '../../../../src/cli/setup/request.ts'
-import { changesOf, planText } from '../../../../src/cli/setup/texts.ts'
+import { changesOf, planText, summaryText } from '../../../../src/cli/setup/texts.ts'
 import { systemdUnit, UNIT_REVISION } from '../../../../src/cli/system-service/systemd-unit.ts'
 
 const REQUEST: SetupRequest = {
@@ -27,7 +28,11 @@ const UNIT = systemdUnit({
   user: 'p2p',
   writablePaths: [],
 })
-const BACKUP = { backup: { every: '6h', to: '/var/backups/p2p-core' } }
+const LOCAL = '/var/backups/p2p-core'
+const backupTo = (to: string | string[]): Changes => ({
+  config: newConfig('a', undefined, { backup: { every: '6h', to } }),
+})
+const BACKUP = { backup: { every: '6h', to: '/mnt/own' } }
 const addressOf = (name: string): string => `10.0.0.${name.charCodeAt(0)}`
 
 type Changes = Record<string, string | undefined>
@@ -84,6 +89,7 @@ function viewOf(nodes: string, coordinators = 'a'): ClusterView {
     coordinators: coordinators.split('').map((id) => ({ node_id: id, state: 'standby' })),
     gateways: nodes.split('').slice(0, 3),
     users: ['ada'],
+    defaultBackups: {},
   }
 }
 
@@ -166,8 +172,62 @@ test("adds a setting to every coordinator, keeps the file's comments, and names 
     changedConfig(planned.lead.machine, planned.shared),
     /^# mine\n[\s\S]*letsencrypt[\s\S]*ops@shop\.example/,
   )
-  assert.match(planText(planned, request, undefined), /you accept its Subscriber Agreement/)
+  assert.match(planText(planned, request, {}), /you accept its Subscriber Agreement/)
   assert.match(plan([coordinator('a')], viewOf('abc', 'abc'), request).problems.join(), /Name the machines of b, c too/)
+})
+
+test("sends the coordinator's backups to other machines, unless they have a destination", () => {
+  const to = (...args: Parameters<typeof plan>) => plan(...args).shared.backup.to
+  const [a, b, c] = [empty('a'), empty('b'), empty('c')]
+  assert.equal(to([a]), LOCAL)
+  assert.deepEqual(to([a, b]), [LOCAL, 'node:b'])
+  assert.deepEqual(to([a, b, c]), [LOCAL, 'node:b', 'node:c'])
+  assert.equal(to([a, b], undefined, { backupTo: '/mnt/nas' }), '/mnt/nas/p2p-core')
+  const local = coordinator('a', backupTo(LOCAL))
+  assert.deepEqual(to([local, b], viewOf('a')), [LOCAL, 'node:b'])
+  assert.deepEqual(to([coordinator('a', backupTo([LOCAL, 'node:b'])), worker('b'), c], viewOf('ab')), [
+    LOCAL,
+    'node:b',
+    'node:c',
+  ])
+  for (const own of ['/mnt/own', 'node:office', [LOCAL, 'node:office']])
+    assert.deepEqual(to([coordinator('a', backupTo(own)), b], viewOf('a')), own)
+  assert.equal(to([local, worker('b')], { ...viewOf('ab'), version: '3.6.0' }), LOCAL)
+  assert.deepEqual(plan([local, empty('d')], viewOf('abc', 'abc')).problems, [])
+})
+
+test("sets the default for databases, but leaves an admin's", () => {
+  const toSet = (request: Partial<SetupRequest>, settings?: { to: string; keep?: number }) =>
+    defaultToSet({ ...REQUEST, ...request }, 'b', { ...viewOf('ab'), defaultBackups: { settings } })
+  const nas = { backupTo: '/mnt/nas' }
+  const onNas = { to: '/mnt/nas/p2p-databases' }
+  assert.deepEqual(toSet({}), { to: 'node:b' })
+  for (const own of [undefined, { to: 'node:b' }, { to: '/mnt/old/p2p-databases' }])
+    assert.deepEqual(toSet(nas, own), onNas)
+  for (const kept of [onNas, { to: 'node:office' }, { to: 'node:b', keep: 3 }])
+    assert.deepEqual([toSet({}, kept), toSet(nas, kept)], [undefined, undefined])
+  assert.equal(toSet({ without: ['restic'] }), undefined)
+  assert.equal(defaultToSet(REQUEST, 'b', { ...viewOf('ab'), defaultBackups: undefined }), undefined)
+
+  const s3Credentials = { AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 'key' }
+  const s3 = { backupTo: 's3://bucket/shop?region=eu-west-1', s3Credentials }
+  assert.deepEqual(toSet(s3), {
+    to: 's3:https://s3.eu-west-1.amazonaws.com/bucket/shop/p2p-databases',
+    credentials: 'backups/setup-s3',
+  })
+  assert.equal(
+    s3Secret({ ...REQUEST, ...s3 }),
+    'AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=key\nAWS_DEFAULT_REGION=eu-west-1\n',
+  )
+})
+
+test('says what is left on a single machine', () => {
+  const single = plan([empty('a', { docker: 'Docker version 26.1.5+dfsg1, build 411e817' })])
+  assert.equal(defaultToSet(REQUEST, single.backupNode, undefined), undefined)
+  assert.match(
+    summaryText(single, REQUEST, { view: viewOf('a'), url: '', secretFiles: [], backupWarnings: [] }),
+    /Upgrade Docker on a to 28.*backups stay on its own disk.*Databases get no backups/s,
+  )
 })
 
 test('refuses systems that cannot run a node', () => {

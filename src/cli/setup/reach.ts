@@ -38,7 +38,10 @@ export async function checkReach(plan: SetupPlan, connectionOf: (machine: Machin
         ...(to === lead ? [lead.port] : []),
         ...links.flatMap((link) => (link.to === to ? link.port : [])),
       ]
-      const ports = [...new Set(wanted)].filter((port) => !to.machine.ports.has(port))
+      // A node that has just started may have taken its port since the inspection, or be about to.
+      const isTaken = (port: number): boolean =>
+        to.machine.ports.has(port) || (to.machine.running !== undefined && port === to.port)
+      const ports = [...new Set(wanted)].filter((port) => !isTaken(port))
       if (ports.length === 0) return
       const answer = randomUUID()
       for (const port of ports) answers.set(keyOf(to, port), answer)

@@ -55,7 +55,7 @@ const SLOW_FILES: Record<string, { shard: number; seconds: number }> = {
   'test/e2e/reinstalled-machine.test.ts': { shard: 2, seconds: 80 },
   'test/e2e/repositories.test.ts': { shard: 1, seconds: 120 },
   'test/e2e/service-backups.test.ts': { shard: 2, seconds: 390 },
-  'test/e2e/setup.test.ts': { shard: 2, seconds: 200 },
+  'test/e2e/setup.test.ts': { shard: 2, seconds: 280 },
   'test/e2e/systemd-service.test.ts': { shard: 1, seconds: 100 },
   'test/e2e/undo-migration.test.ts': { shard: 3, seconds: 120 },
   'test/faults/continuous-backups.test.ts': { shard: 3, seconds: 400 },

@@ -151,7 +151,7 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
     },
     {
       name: 'db',
-      usage: '<command>',
+      usage: '',
       summary: "Open a database's client, import a dump, or change its password",
       load: () => import('./commands/db.ts'),
     },

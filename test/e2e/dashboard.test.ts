@@ -9,7 +9,7 @@ import { type Browser, type BrowserContextOptions, chromium, type Page } from 'p
 import { packBundle } from '../../src/bundles/archive/pack-bundle.ts'
 import { readBundleManifest } from '../../src/bundles/archive/read-bundle.ts'
 import { BROWSER_FLAGS, chromiumPath } from './support/browser.ts'
-import { DATABASE_BACKUPS, HOSTILE_BRANCH, PREVIEW } from './support/dashboard-project.ts'
+import { CONNECTED, DATABASE_BACKUPS, HOSTILE_BRANCH, PREVIEW, REPOSITORY } from './support/dashboard-project.ts'
 import {
   ALERTS,
   SILENCES,
@@ -1000,25 +1000,71 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     assert.match(await facts.innerText(), /postgres 17\s+Size\s+unknown\s+Connections\s+unknown/)
   })
 
-  await t.test('lists and removes a preview, and shows its branch as text', async (t) => {
+  await t.test('connects a repository, and shows its error before the project exists', async (t) => {
+    const own = await startDashboardStub(t, { isCalm: true })
+    const { page, complaints } = await enter(t, browser, own, '/projects', { viewport: SCREENS.phone })
+    const dialog = page.getByRole('dialog')
+    await page.getByRole('button', { name: 'Connect a repository…' }).click()
+    await dialog.getByLabel('Repository URL').fill(` ${REPOSITORY.url} `)
+    await dialog.getByLabel('Project', { exact: true }).fill('tickets')
+    await dialog.getByLabel('Branches with previews').fill('*')
+    assert.deepEqual(await violationsOf(page), [])
+    const error = 'The server refused the deploy key'
+    own.respond('/api/repos', { repositories: [{ ...REPOSITORY, state: 'unreachable', error, last_push: undefined }] })
+    await dialog.getByRole('button', { name: 'Connect and deploy' }).click()
+    const { deploy_key: key = '', host_keys: hostKeys, webhook_url: webhook } = REPOSITORY
+    for (const text of [key, ...hostKeys, webhook, CONNECTED.webhook_secret, ...CONNECTED.notes])
+      await dialog.getByText(text).waitFor()
+    await dialog.getByRole('button', { name: 'Done' }).click()
+
+    await heading(page, 'Project tickets repository unreachable').waitFor()
+    await page.getByRole('alert').getByText(error).waitFor()
+    await page.getByText(key).waitFor()
+    assert.ok(await isAsWideAsTheScreen(page))
+    await page.getByRole('button', { name: 'Settings…' }).click()
+    await dialog.getByLabel('Branches with previews').fill('')
+    await dialog.getByRole('button', { name: 'Save' }).click()
+    await dialog.getByText(CONNECTED.webhook_secret).waitFor()
+    const settings = { url: REPOSITORY.url, project: 'tickets', branch: 'main' }
+    assert.deepEqual(
+      own.acts,
+      ['*', null].map((previews) => `POST /api/repos ${JSON.stringify({ ...settings, previews })}`),
+    )
+    assert.deepEqual(complaints, [])
+  })
+
+  await t.test("deploys a repository's head and removes a preview, and shows branches as text", async (t) => {
     const own = await startDashboardStub(t, { isCalm: true, hasProject: true })
     const source = { commit: 'abcdef12', subject: HOSTILE_SERVICE }
     own.respond('/api/previews', { previews: [{ ...PREVIEW, branch: HOSTILE_BRANCH, source }], settings: [] })
+    const refused = { ...REPOSITORY.last_push, ...source, branch: HOSTILE_BRANCH, message: 'One preview too many' }
+    own.respond('/api/repos', { repositories: [{ ...REPOSITORY, preview_pushes: [refused] }] })
     const { page, complaints } = await enter(t, browser, own, '/projects/tickets')
     const dialog = page.getByRole('dialog')
     const row = page.getByRole('row', { name: /^fix\/<img.*\\u202e abcdef1 <img .* ready .* in 6 d/ })
     const site = row.getByRole('link', { name: 'www.harbour.example', exact: true })
     assert.equal(await site.getAttribute('href'), 'https://www.harbour.example')
+    await page.getByText(refused.message).waitFor()
     assert.equal(await page.locator('img').count(), 0)
-    await page.getByRole('button', { name: 'Remove…' }).click()
-    await dialog.getByRole('button', { name: 'Remove' }).click()
-    await dialog.waitFor({ state: 'detached' })
-    assert.deepEqual(own.acts, ['DELETE /api/previews/tickets/gift-cards'])
+    await page.getByRole('button', { name: 'Log…', exact: true }).first().click()
+    await dialog.getByText('Checking out 12c4e7b').waitFor()
+    await page.keyboard.press('Escape')
+    for (const name of ['Deploy now', 'Remove', 'Disconnect']) {
+      await page.getByRole('button', { name: `${name}…` }).click()
+      await dialog.getByRole('button', { name }).click()
+      await dialog.waitFor({ state: 'detached' })
+    }
+    assert.deepEqual(own.acts, [
+      'POST /api/repos/tickets/deploy {}',
+      'DELETE /api/previews/tickets/gift-cards',
+      'DELETE /api/repos/tickets',
+    ])
     assert.deepEqual(complaints, [])
 
     const viewed = await startDashboardStub(t, { isCalm: true, hasProject: true, role: 'viewer' })
     const viewer = await enter(t, browser, viewed, '/projects/tickets')
     await viewer.page.getByText('Sell gift cards').waitFor()
+    assert.equal(await viewer.page.getByRole('region', { name: 'Repository' }).count(), 0)
     assert.deepEqual(await viewer.page.getByRole('button', { name: CHANGES }).allInnerTexts(), [])
   })
 

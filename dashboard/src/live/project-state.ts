@@ -3,6 +3,7 @@ import { formatCount } from '../components/format.ts'
 import type { Tone } from '../components/state.tsx'
 import { isUnhealthy, type ShownService } from './shown-service.ts'
 import type { ShownProject } from './use-projects.ts'
+import { isInProgress } from './use-repositories.ts'
 
 export interface ProjectState {
   tone: Tone
@@ -11,7 +12,8 @@ export interface ProjectState {
 
 /** Sums up a project in a few words. @param all the services of the cluster */
 export function projectState(project: ShownProject, all: readonly ShownService[]): ProjectState {
-  const { services, operation, deploy } = project
+  const { services, operation, deploy, repository } = project
+  const push = repository?.last_push
   const own = all.filter(({ name }) => services.includes(name))
   const unhealthy = own.filter(isUnhealthy)
   const count = formatCount(services.length, 'service')
@@ -20,8 +22,11 @@ export function projectState(project: ShownProject, all: readonly ShownService[]
     const tone = unhealthy.some((service) => service.tone === 'bad') ? 'bad' : 'warn'
     return { tone, word: `${unhealthy.length} of ${count} unhealthy` }
   }
+  if (repository?.state === 'unreachable') return { tone: 'warn', word: 'repository unreachable' }
+  if (isInProgress(push)) return { tone: 'busy', word: 'deploy in progress' }
   if (deploy?.state === 'failed' && deploy.cancelled_by === undefined)
     return { tone: 'warn', word: 'last deploy failed' }
+  if (push?.state === 'failed' && push.at_ms > (deploy?.at_ms ?? 0)) return { tone: 'warn', word: 'last push failed' }
   if (services.length === 0 && !deploy) return { tone: 'off', word: 'not deployed yet' }
   if (own.length > 0 && own.every(({ status }) => status?.deployment.is_stopped))
     return { tone: 'off', word: 'stopped' }

@@ -3,11 +3,13 @@ import type { Preview, Project } from '../../../src/api/types.ts'
 import { call } from '../api/http.ts'
 import { pollEvery } from '../api/polling.ts'
 import type { ListQuery } from '../components/empty.tsx'
+import { type Repository, useRepositories } from './use-repositories.ts'
 
 const EVERY_MS = 5_000
 const PREVIEWS_EVERY_MS = 10_000
 
 export interface ShownProject extends Project {
+  repository: Repository | undefined
   /** Set if this project is a preview of another. */
   preview: Preview | undefined
   previews: Preview[]
@@ -31,16 +33,17 @@ export function usePreviews() {
   })
 }
 
-/** Returns the projects with their previews. A preview may exist before the first deploy. */
+/** Returns the projects with their repositories and previews. Either may exist before the project's first deploy. */
 export function useShownProjects(): ListQuery & { projects: ShownProject[] } {
-  const queries = [useProjects(), usePreviews()] as const
-  const [{ data: deployed }, { data: { previews = [] } = {} }] = queries
+  const queries = [useProjects(), useRepositories(), usePreviews()] as const
+  const [{ data: deployed }, { data: repositories = [] }, { data: { previews = [] } = {} }] = queries
   const names = [
-    ...(deployed ?? []).map(({ name }) => name),
+    ...[...(deployed ?? []), ...repositories].map(({ name }) => name),
     ...previews.flatMap(({ project, runs_as: own }) => [project, own]),
   ]
   const projects = [...new Set(deployed ? names : [])].sort().map((name) => ({
     ...(deployed?.find((each) => each.name === name) ?? { name, services: [], volumes: [], hosts: [] }),
+    repository: repositories.find((each) => each.name === name),
     preview: previews.find(({ runs_as: own }) => own === name),
     previews: previews.filter(({ project }) => project === name),
   }))

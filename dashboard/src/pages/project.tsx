@@ -16,6 +16,7 @@ import { ProjectLink } from '../components/projects/project-link.tsx'
 import { ProjectServices } from '../components/projects/project-services.tsx'
 import { RestorePoints } from '../components/projects/restore-points.tsx'
 import { LatestFailure, Revisions } from '../components/projects/revisions.tsx'
+import { ProjectRepository } from '../components/repositories/project-repository.tsx'
 import { Facts, Section } from '../components/section.tsx'
 import { Ago } from '../components/time.tsx'
 import { DatabaseFacts } from '../components/services/databases.tsx'
@@ -28,7 +29,7 @@ import { useServices } from '../live/use-services.ts'
 const route = getRouteApi('/projects/$project')
 const PROJECTS = { to: '/projects', text: 'Projects' } as const
 
-/** A project's source and hosts, its services, previews, operations, logs, revisions and backups. */
+/** A project's source, hosts and repository, its services, previews, operations, logs, revisions and backups. */
 export function ProjectPage() {
   const { project: name } = route.useParams()
   const { projects, error, isPending } = useShownProjects()
@@ -68,6 +69,7 @@ export function ProjectPage() {
       <div className="page" key={name}>
         <div className="split split-even">
           <Summary project={project} environments={environments} />
+          {!project.preview && <ProjectRepository project={project} environments={environments} />}
         </div>
         <LatestOperation scope="project" subject={name} />
         {isDeployed && <ProjectServices services={services} />}

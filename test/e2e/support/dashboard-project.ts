@@ -153,6 +153,28 @@ const DIRECTORIES: BackupDetails[] = [
 
 export const HOSTILE_BRANCH = 'fix/<img/src=x/onerror=window.wasRun=true>\u202e'
 
+export const REPOSITORY: ApiResult<'GET /api/repos'>['repositories'][number] = {
+  name: 'tickets',
+  project: 'tickets',
+  url: 'git@git.example.org:harbour/tickets.git',
+  branch: 'main',
+  previews: '*',
+  state: 'connected',
+  checked_at_ms: NOW_MS - 12_000,
+  last_push: { ...sourceOf(12), branch: 'main', project: 'tickets', state: 'failed', at_ms: NOW_MS - 7_100_000 },
+  preview_pushes: [],
+  deploy_key: `ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${'Example0'.repeat(5)} p2p-tickets`,
+  host_keys: [`ssh-ed25519 SHA256:${'Example1'.repeat(5)}`],
+  webhook_url: 'https://p2p.harbour.example:8001/api/repos/tickets/webhook',
+  by: 'person:ada',
+}
+
+export const CONNECTED: ApiResult<'POST /api/repos'> = {
+  repository: REPOSITORY,
+  webhook_secret: 'Example2'.repeat(5),
+  notes: ['Whoever can push to main now has the rights of a deploy token for tickets'],
+}
+
 export const PREVIEW: Preview = {
   project: 'tickets',
   name: 'gift-cards',
@@ -167,6 +189,11 @@ export const PREVIEW: Preview = {
 }
 
 export const PROJECT_ROUTES = {
+  '/api/repos': { repositories: [REPOSITORY] },
+  '/api/repos/tickets/log': {
+    push: REPOSITORY.last_push,
+    log: { lines: ['Checking out 12c4e7b', RELEASE_FAILURE], total: 2 },
+  },
   '/api/previews': { previews: [PREVIEW], settings: [{ project: 'tickets', max: 10 }] },
   '/api/projects': { projects: [PROJECT, STAGING] },
   '/api/projects/tickets/revisions': { revisions: [12, 11, 10].map(revision) },

@@ -6,7 +6,7 @@ import { type WebSocket, WebSocketServer } from 'ws'
 import { systemFiles } from '../../../src/platform/index.ts'
 import { readDashboardFile } from '../../../src/api/dashboard/dashboard-files.ts'
 import { DASHBOARD_POLICY } from '../../../src/api/dashboard/dashboard-page-routes.ts'
-import { PROJECT, PROJECT_LINES, PROJECT_ROUTES, restorePlan, STAGING } from './dashboard-project.ts'
+import { CONNECTED, PROJECT, PROJECT_LINES, PROJECT_ROUTES, restorePlan, STAGING } from './dashboard-project.ts'
 import type { Cleanup } from './node-process.ts'
 import type { Gateway, Host, WhyAnswer } from '../../../src/api/types.ts'
 
@@ -851,6 +851,7 @@ function answersOf(options: StubOptions): Record<string, unknown> {
     '/api/deployments': { deployments: [LEDGER_STATUS, PAYMENTS_STATUS, SHOP_STATUS] },
     '/api/artifacts': { artifacts: ARTIFACTS },
     '/api/projects': { projects: [] },
+    '/api/repos': { repositories: [] },
     '/api/previews': { previews: [], settings: [] },
     '/api/operations': { operations: [] },
     '/api/backups': { directories: [] },
@@ -1199,6 +1200,7 @@ export async function startDashboardStub(t: Cleanup, chosen: Partial<StubOptions
         const results = TARGETS.map(({ name, failure }) => ({ target: name, sent: !failure, duration_ms: 84, failure }))
         return json(200, { results })
       }
+      if (pathname === '/api/repos') return json(200, CONNECTED)
       if (pathname === '/api/artifacts') return json(201, { offset: 0 })
       if (pathname === '/api/tokens') return json(201, { token: 'P2PJ1-join-token', facts: {} })
       return json(200, {})

@@ -55,7 +55,8 @@ export function Previews({ project: { name, previews } }: { project: ShownProjec
         columns={COLUMNS}
         empty={
           <Empty title="No previews">
-            Create one with <code>p2p deploy --preview NAME</code>.
+            Create one with <code>p2p deploy --preview NAME</code>, or choose their branches in the repository's
+            settings.
           </Empty>
         }
       />

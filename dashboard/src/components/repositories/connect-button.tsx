@@ -1,0 +1,185 @@
+import { Button, PasswordInput, TextInput } from '@mantine/core'
+import { useMutation, useQueryClient } from '@tanstack/react-query'
+import { type ChangeEvent, type FormEvent, useState } from 'react'
+import type { ApiResult } from '../../../../src/api/types.ts'
+import { call, messageOf } from '../../api/http.ts'
+import { hasRole } from '../../api/session.ts'
+import { useLive } from '../../live/use-live.ts'
+import type { Repository } from '../../live/use-repositories.ts'
+import { type ButtonStyle, StyledButton } from '../confirm-button.tsx'
+import { Dialog } from '../dialog.tsx'
+import { ErrorMessage } from '../empty.tsx'
+import { escapeInvisible } from '../visible-text.ts'
+import { Copyable, SshKeys } from './forge-settings.tsx'
+
+type Connected = ApiResult<'POST /api/repos'>
+type Field =
+  'url' | 'project' | 'environment' | 'branch' | 'path' | 'token' | 'previews' | 'name' | 'forge_url' | 'host_key'
+type Fields = Partial<Record<Field, string | undefined>>
+
+/** These identify a repository, so only a new connection can change them. */
+const FIXED: readonly Field[] = ['url', 'project', 'environment', 'branch', 'name']
+
+/**
+ * Connects a repository or changes its settings, and then shows what to enter on the forge. Renders nothing unless the user is an admin.
+ * @param onDone is called with the project's name when the user has seen the result
+ */
+export function ConnectButton(props: {
+  repository?: Repository | undefined
+  suggested?: Fields
+  appearance: ButtonStyle
+  onDone?: (name: string) => void
+}) {
+  const { repository, suggested, appearance, onDone } = props
+  const queries = useQueryClient()
+  const [isOpen, setOpen] = useState(false)
+  const [connected, setConnected] = useState<Connected>()
+  if (!hasRole(useLive().session.me, 'admin')) return null
+  const close = (): void => {
+    setOpen(false)
+    setConnected(undefined)
+    if (connected) onDone?.(connected.repository.name)
+  }
+  const show = async (result: Connected): Promise<void> => {
+    await queries.invalidateQueries({ queryKey: ['repositories'] })
+    setConnected(result)
+  }
+  const title = connected ? 'Finish on your forge' : repository ? 'Repository settings' : 'Connect a repository'
+  return (
+    <>
+      <StyledButton appearance={appearance} onClick={() => setOpen(true)}>
+        {repository ? 'Settings…' : 'Connect a repository…'}
+      </StyledButton>
+      <Dialog title={title} isWide isOpen={isOpen} onClose={close}>
+        {connected ? (
+          <NextSteps connected={connected} onClose={close} />
+        ) : (
+          <RepositoryForm repository={repository} suggested={suggested} onConnected={show} onClose={close} />
+        )}
+      </Dialog>
+    </>
+  )
+}
+
+function fieldsOf({ url, project, environment, branch, path, previews, name }: Repository): Fields {
+  return { url, project, environment, branch, path, previews, ...(environment !== undefined && { name }) }
+}
+
+function RepositoryForm(props: {
+  repository: Repository | undefined
+  suggested: Fields | undefined
+  onConnected: (result: Connected) => Promise<void>
+  onClose: () => void
+}) {
+  const [known] = useState(props.repository)
+  const [fields, setFields] = useState<Fields>(known ? fieldsOf(known) : { branch: 'main', ...props.suggested })
+  const connecting = useMutation({
+    mutationFn: () => {
+      const given: Fields = Object.fromEntries(
+        Object.entries(fields).flatMap(([name, text]) => (text?.trim() ? [[name, text.trim()]] : [])),
+      )
+      const { url = '', project = '', branch = '' } = given
+      // The coordinator keeps a setting that is omitted, so an emptied one must be reset.
+      const resets = {
+        ...(known?.path !== undefined && { path: '.' }),
+        ...(known?.previews !== undefined && { previews: null }),
+      }
+      return call('POST /api/repos', { body: { url, project, branch, ...resets, ...given } })
+    },
+    onSuccess: props.onConnected,
+    gcTime: 0,
+  })
+  const input = (name: Field) => ({
+    value: fields[name] ?? '',
+    disabled: known !== undefined && FIXED.includes(name),
+    autoComplete: name === 'token' ? 'new-password' : 'off',
+    autoCapitalize: 'none',
+    spellCheck: false,
+    withAsterisk: false,
+    onChange: ({ currentTarget: { value } }: ChangeEvent<HTMLInputElement>) => setFields({ ...fields, [name]: value }),
+  })
+  const submit = (event: FormEvent): void => {
+    event.preventDefault()
+    connecting.mutate()
+  }
+  return (
+    <form className="form" onSubmit={submit}>
+      <TextInput
+        label="Repository URL"
+        placeholder="git@github.com:team/shop.git"
+        required
+        data-autofocus
+        {...input('url')}
+      />
+      <div className="form-row form-row-even">
+        <TextInput label="Project" placeholder="The name in p2p.yaml" required {...input('project')} />
+        <TextInput label="Environment" placeholder="None" {...input('environment')} />
+      </div>
+      <div className="form-row form-row-even">
+        <TextInput label="Branch" required {...input('branch')} />
+        <TextInput label="Folder or file" placeholder="The repository's root" {...input('path')} />
+      </div>
+      <TextInput
+        label="Branches with previews"
+        description={`A pattern such as feature/*.${known?.previews ? ' Previews that no longer match are removed.' : ''}`}
+        placeholder="None"
+        {...input('previews')}
+      />
+      <PasswordInput
+        label="Access token"
+        description="For commit statuses, and for a private repository over HTTPS."
+        placeholder={known ? 'Unchanged' : 'None'}
+        {...input('token')}
+      />
+      <details>
+        <summary>More settings</summary>
+        <TextInput
+          label="The forge's web address"
+          description="If the repository's URL does not show it."
+          {...input('forge_url')}
+        />
+        <TextInput label="Expected host key" placeholder="SHA256:…" {...input('host_key')} />
+        <TextInput
+          label="Name of the environment's project"
+          description="If p2p.yaml gives it a name of its own."
+          {...input('name')}
+        />
+      </details>
+      {connecting.error && <ErrorMessage>{escapeInvisible(messageOf(connecting.error))}</ErrorMessage>}
+      <div className="form-row">
+        <Button type="submit" loading={connecting.isPending}>
+          {known ? 'Save and show the webhook' : 'Connect and deploy'}
+        </Button>
+        <Button variant="default" onClick={props.onClose}>
+          Cancel
+        </Button>
+      </div>
+    </form>
+  )
+}
+
+function NextSteps({ connected, onClose }: { connected: Connected; onClose: () => void }) {
+  const { repository, webhook_secret: secret, notes } = connected
+  return (
+    <div className="form wrap">
+      {repository.error !== undefined && (
+        <p className="note note-warn">The repository cannot be read yet: {escapeInvisible(repository.error)}</p>
+      )}
+      <SshKeys repository={repository} />
+      <Copyable
+        name="Webhook URL"
+        hint="Optional. It starts a deploy up to 30 s sooner."
+        text={repository.webhook_url}
+      />
+      <Copyable name="Webhook secret" text={secret} />
+      {notes.map((note) => (
+        <p key={note} className="note">
+          {escapeInvisible(note)}
+        </p>
+      ))}
+      <div className="form-row">
+        <Button onClick={onClose}>Done</Button>
+      </div>
+    </div>
+  )
+}

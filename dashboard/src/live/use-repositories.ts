@@ -1,0 +1,28 @@
+import { useQuery } from '@tanstack/react-query'
+import type { ApiResult } from '../../../src/api/types.ts'
+import { call } from '../api/http.ts'
+import { pollEvery } from '../api/polling.ts'
+import { hasRole } from '../api/session.ts'
+import { useLive } from './use-live.ts'
+
+export type Repository = ApiResult<'GET /api/repos'>['repositories'][number]
+export type Push = Repository['preview_pushes'][number]
+
+const EVERY_MS = { idle: 10_000, busy: 3_000 }
+
+export function isInProgress(push: Push | undefined): boolean {
+  return push?.state === 'waiting' || push?.state === 'running'
+}
+
+/** Polls the connected repositories, which viewers may not read. */
+export function useRepositories() {
+  return useQuery({
+    queryKey: ['repositories'],
+    queryFn: async ({ signal }) => (await call('GET /api/repos', { signal })).repositories,
+    enabled: hasRole(useLive().session.me, 'operator'),
+    refetchInterval: (query) =>
+      pollEvery(query.state.data?.some(({ last_push: push }) => isInProgress(push)) ? EVERY_MS.busy : EVERY_MS.idle)(
+        query,
+      ),
+  })
+}

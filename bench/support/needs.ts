@@ -28,7 +28,6 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   orchestrators: [...ENGINE, 'docker-registry'],
   page: [NAMESPACES, 'chromium'],
   renewal: [],
-  repositories: ['gitea for repositories', 'openssl'],
   revocation: [],
   'rolling-update': [],
   services: [],

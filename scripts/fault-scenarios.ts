@@ -70,6 +70,13 @@ const WHOLE = {
   valkey: [5, 'round-trip', 45, [...ROUND_TRIP, 'valkey server']],
   sqlite: [1, 'round-trip', 55, WITH_DJANGO],
   'package-managers': [4, 'package-managers', 110, ['go, composer, bundler', 'uv, pip', 'bubblewrap']],
+  'managed-postgres': [
+    2,
+    'managed-databases',
+    150,
+    [...WITH_DJANGO, 'nginx, mosquitto, gunicorn, postgres', 'postgresql 18'],
+  ],
+  'managed-redis': [1, 'managed-databases', 110, [...ROUND_TRIP, 'redis-server', 'python3-redis']],
 } satisfies Record<string, [shard: number, file: string, seconds: number, needs?: string | string[]]>
 
 export type ScenarioName = keyof typeof WHOLE | AppName | `${keyof typeof PART_COUNTS}-${number}`

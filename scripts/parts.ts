@@ -232,11 +232,11 @@ export const PARTS: readonly Part[] = [
     debianPackages: [],
     condaPackage: 'valkey-server',
   },
-  ...['python3-mysqldb', 'python3-gridfs'].map(
+  ...['python3-mysqldb', 'python3-gridfs', 'python3-redis'].map(
     (name): Part => ({
       name,
       tier: 'scenarios',
-      usedBy: `backups of databases that ${name} fills`,
+      usedBy: `round trips of databases that ${name} fills`,
       isThere: () => hasPackages([name]),
       debianPackages: [name],
     }),

@@ -28,24 +28,41 @@ export interface Project {
 /** Writes a project into a directory, and names it after that. */
 export type WriteProject = (directory: string, access: Access) => Promise<Project>
 
-/** Only BusyBox and the server's own programs are in the PATH, as in an image that is based on Alpine. */
-async function loadImage(engine: TestEngine, image: Image, name: string, scripts: Variables): Promise<string> {
+/** The programs of an image that is based on Debian, where they differ most from BusyBox. */
+const DEBIAN_PROGRAMS = Object.entries({ sh: 'dash', awk: 'mawk', sed: 'sed', od: 'od', tr: 'tr', dd: 'dd' }).map(
+  ([name, program]) => ({ name: `debian/${name}`, content: `#!/usr/bin/dash\nexec /usr/bin/${program} "$@"` }),
+)
+
+/** Returns the folders of this machine that a stand-in image must mount. */
+export function foldersOf(image: Image): string[] {
+  return [...SYSTEM_FOLDERS, ...Object.keys(image.folders).map((key) => `${SERVERS}/${key}`)].concat(image.prefix ?? [])
+}
+
+/** By default, only BusyBox and the server's own programs are in the PATH, as in an image that is based on Alpine. */
+export async function loadImage(
+  engine: TestEngine,
+  image: Image,
+  name: string,
+  { scripts = {}, isDebian = false }: { scripts?: Variables; isDebian?: boolean },
+): Promise<string> {
+  const PATH = `${isDebian ? '/debian:' : ''}/bin:${image.env['PATH']}`
   const config = {
-    Env: Object.entries({ ...image.env, PATH: `/bin:${image.env['PATH']}` }).map((entry) => entry.join('=')),
+    Env: Object.entries({ ...image.env, PATH }).map((entry) => entry.join('=')),
     Volumes: Object.fromEntries(image.volumes.map((path) => [path, {}])),
     ExposedPorts: { [`${image.port}/tcp`]: {} },
-    Entrypoint: ['/entrypoint'],
+    Entrypoint: ['docker-entrypoint.sh'],
     Cmd: image.command,
     StopSignal: image.stopSignal,
   }
   const files = [
-    { name: 'entrypoint', content: image.entrypoint },
+    { name: 'bin/docker-entrypoint.sh', content: image.entrypoint },
+    ...DEBIAN_PROGRAMS,
     { name: 'etc/passwd', content: 'root:x:0:0::/:/bin/sh\npostgres:x:999:999::/:/bin/sh\n' },
     { name: `${INIT_SCRIPTS.slice(1)}/` },
     ...Object.entries(scripts).map(([file, content]) => ({ name: `${INIT_SCRIPTS.slice(1)}/${file}`, content })),
   ]
-  await engine.load(await busyboxImage(config, files), `localhost/${name}`)
-  return `localhost/${name}`
+  await engine.load(await busyboxImage(config, files), name)
+  return name
 }
 
 export function container(engine: TestEngine, image: Image, variant: Variant, pick: Pick, form: Form): WriteProject {
@@ -59,9 +76,7 @@ export function container(engine: TestEngine, image: Image, variant: Variant, pi
     const { env, secrets = {}, files = {}, command } = variant.setup(access)
     const outside = `${directory}-exports`
     mkdirSync(outside)
-    const folders = [...SYSTEM_FOLDERS, ...Object.keys(image.folders).map((key) => `${SERVERS}/${key}`)].concat(
-      image.prefix ?? [],
-    )
+    const folders = foldersOf(image)
     const volumes = [
       ...({ named: [`data:${image.dataPath}`], folder: [`./data:${image.dataPath}`], none: [] }[mount] as string[]),
       ...({ none: [], volume: ['exports:/exports'], 'folder of the node': [`${outside}:/exports`] }[
@@ -73,7 +88,9 @@ export function container(engine: TestEngine, image: Image, variant: Variant, pi
     const names = hasSecretFiles ? Object.keys(secrets) : []
     const fromFiles = Object.fromEntries(names.map((name) => [`${name}_FILE`, `/run/secrets/${name}`]))
     const db = {
-      image: await loadImage(engine, image, `${basename(directory)}/${image.name}`, hasScriptsInImage ? files : {}),
+      image: await loadImage(engine, image, `localhost/${basename(directory)}/${image.name}`, {
+        scripts: hasScriptsInImage ? files : {},
+      }),
       command,
       environment: { ...env, ...(hasSecretFiles ? fromFiles : secrets) },
       secrets: names,
@@ -143,7 +160,7 @@ export function program(image: Image, variant: Variant, pick: Pick): WriteProjec
   }
 }
 
-function write(directory: string, files: Variables): void {
+export function write(directory: string, files: Variables): void {
   for (const [path, content] of Object.entries(files)) {
     mkdirSync(dirname(join(directory, path)), { recursive: true })
     writeFileSync(join(directory, path), content)

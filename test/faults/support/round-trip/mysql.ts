@@ -27,8 +27,8 @@ if [ ! -d "$DATADIR/mysql" ]; then
     echo "SET sql_mode = ''; DROP USER IF EXISTS root@'127.0.0.1', root@'::1', root@'$(hostname)';"
     printf '%s\n' "ALTER USER root@localhost IDENTIFIED BY $(text "$own_ROOT_PASSWORD");" \
       "CREATE USER root@'$own_ROOT_HOST' IDENTIFIED BY $(text "$own_ROOT_PASSWORD");" \
-      "GRANT ALL ON *.* TO root@'$own_ROOT_HOST' WITH GRANT OPTION;" "CREATE DATABASE $tick$own_DATABASE$tick;" \
-      "CREATE USER $own_USER IDENTIFIED BY $(text "$own_PASSWORD");" "GRANT ALL ON $tick$own_DATABASE$tick.* TO $own_USER;"
+      "GRANT ALL ON *.* TO root@'$own_ROOT_HOST' WITH GRANT OPTION;" "CREATE DATABASE $tick$own_DATABASE$tick;"
+    [ -z "$own_USER" ] || printf '%s\n' "CREATE USER $own_USER IDENTIFIED BY $(text "$own_PASSWORD");" "GRANT ALL ON $tick$own_DATABASE$tick.* TO $own_USER;"
     if [ "$SERVER" = mariadbd ] && [ -z "$P2P_DATA" ]; then
       check=$(cat /proc/sys/kernel/random/uuid)
       printf '[mariadb-client]\nuser=healthcheck\npassword=%s\n' "$check" >"$DATADIR/.my-healthcheck.cnf"

@@ -4,7 +4,7 @@ import { closedDirectoryAbove } from '../../../../src/service/processes/private-
 import { type Access, client, type Database, ENTRYPOINT, type Image, migrate, statements } from './database.ts'
 
 const START = `${ENTRYPOINT}
-case $1 in -*) set -- postgres "$@";; esac
+case $1 in -*) set -- postgres "$@";; postgres) ;; *) exec "$@";; esac
 if [ "$(id -u)" = 0 ]; then
   own "$PGDATA" /var/run/postgresql $POSTGRES_INITDB_WALDIR; chmod 700 "$PGDATA"
   exec $as_owner "$0" "$@"
@@ -100,9 +100,10 @@ SELECT format($$SELECT concat_ws(' ', 'table', current_database(), %L, count(*),
 SELECT concat_ws(' ', 'sequence', sequencename, last_value IS NULL) FROM pg_sequences;
 SELECT concat_ws(' ', 'object', oid, lo_get(oid)) FROM pg_largeobject_metadata;`
 
-export function postgres(major: 15 | 18): Database {
+/** @param newest the prefix of version 18 */
+export function postgres(major: 15 | 18, newest = POSTGIS): Database {
   // Its programs look for their files where they were installed.
-  const prefix = major === 15 ? '/usr/lib/postgresql/15' : realpathSync(POSTGIS)
+  const prefix = major === 15 ? '/usr/lib/postgresql/15' : realpathSync(newest)
   const bin = `${prefix}/bin`
   const image = postgresImage(major, bin)
   if (major === 18) image.prefix = prefix

@@ -4,9 +4,10 @@ import { type Access, client, type Database, ENTRYPOINT, INIT_SCRIPTS, SERVERS, 
 const START = `${ENTRYPOINT}
 case $1 in -* | *.conf) set -- "$SERVER" "$@";; esac
 if [ "$(id -u)" = 0 ]; then
-  own /data; cd /data
-  [ "$1" != "$SERVER" ] || exec $as_owner "$0" "$@"
+  mkdir -p /data; cd /data
+  [ "$1" != "$SERVER" ] || { own /data; exec $as_owner "$0" "$@"; }
 fi
+umask 077
 exec "$@"`
 
 const FILL = String.raw`set "bytes\x00\xff" "\r\n"

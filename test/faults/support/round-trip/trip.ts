@@ -1,20 +1,14 @@
-import { startEngine, type TestEngine } from '../../../e2e/support/engine.ts'
+import { startEngine } from '../../../e2e/support/engine.ts'
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
-import { hash } from 'node:crypto'
-import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { RESTIC } from '../../../../scripts/parts.ts'
-import { startCluster } from '../../../e2e/support/cluster.ts'
-import { type Cleanup, eventually, freePort, makeHome, p2p, p2pRunner } from '../../../e2e/support/node-process.ts'
+import { type Cleanup, eventually, freePort, p2p, p2pRunner } from '../../../e2e/support/node-process.ts'
 import { SEED } from '../../../support/seed.ts'
-import { type Access, type Database, type Form, type Pick, SERVERS, type Variant } from './database.ts'
+import type { Access, Database, Form, Pick, Variant } from './database.ts'
 import { container, program, type Project } from './deployment.ts'
+import { answer, awkward, inEachForm, NEVER, type Place, startPlace } from './place.ts'
 
-const AWKWARD = ["'", '"', '\\', '$HOME', '`id`', ' ', '#', '%s', 'é', ';', '-', ':@/', '&', '*', '{data}'] as const
 const DIFFERENCES_MAX = 20
-const NEVER = '0 0 29 2 *'
 const WRITE_PAUSE_MS = 250
 
 /** Lines of a description that may differ, and what the commands must have said for that. */
@@ -26,11 +20,6 @@ const EXCUSES: [line: RegExp, said: RegExp][] = [
   [/^account /, /keeps its own users/],
   [/^(?:table|index) shop\.obsolete /, /Collections that the init scripts .* create exist/],
 ]
-
-interface Place {
-  engine: TestEngine
-  cli: { cwd: string; env: Record<string, string> }
-}
 
 interface Status {
   name: string
@@ -44,41 +33,10 @@ interface Deployed extends Access, Project {
 
 /** Takes a database through a backup and two restores in each of its forms, and compares what arrives with the original. */
 export async function roundTrip(cleanup: Cleanup, database: Database): Promise<string> {
-  const engine = await startEngine('docker')
-  for (const [key, folder] of Object.entries(database.image.folders)) {
-    mkdirSync(join(SERVERS, key), { recursive: true })
-    execFileSync('mount', ['--bind', folder, join(SERVERS, key)])
-  }
-  const home = makeHome(cleanup)
-  const host = `unix://${engine.socketPath}`
-  const { operatorFile } = await startCluster(cleanup, home, {
-    coordinatorId: 'c1',
-    workers: { w1: {} },
-    config: { container_engine: host, rate_limit_enabled: false },
-    start: { env: { PATH: `${RESTIC.oldest}:${process.env['PATH']}` } },
-  })
-  const cli = { cwd: home.directory, env: { DOCKER_HOST: host } }
-  await p2pRunner(cli)('login', '--credential-file', operatorFile)
-  const outcomes = await Promise.allSettled(
-    database.forms.map(async (form) => {
-      const choices: unknown[] = []
-      const pick: Pick = (...all) => {
-        const number = hash(
-          'sha256',
-          `${SEED} ${database.image.name} ${form} ${choices.length}`,
-          'buffer',
-        ).readUInt32BE()
-        choices.push(all[number % all.length])
-        return choices.at(-1) as (typeof all)[0]
-      }
-      await travel({ engine, cli }, database, form, pick).catch((error: Error) => {
-        throw new Error(`Seed ${SEED}, ${form} with ${JSON.stringify(choices)}: ${error.stack}`)
-      })
-    }),
-  )
-  const failures = outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? String(outcome.reason) : []))
-  if (failures.length > 0) assert.fail(failures.join('\n\n'))
-  return `seed ${SEED}: ${database.forms.join(', ')}`
+  const { image, forms } = database
+  const place = await startPlace(cleanup, await startEngine('docker'), image, ['w1'])
+  await inEachForm(image.name, forms, (form, pick) => travel(place, database, form, pick))
+  return `seed ${SEED}: ${forms.join(', ')}`
 }
 
 async function travel({ engine, cli }: Place, { image, vary }: Database, form: Form, pick: Pick): Promise<void> {
@@ -86,7 +44,6 @@ async function travel({ engine, cli }: Place, { image, vary }: Database, form: F
   const variant = vary(form, pick)
   const writeProject =
     form === 'program' ? program(image, variant, pick) : container(engine, image, variant, pick, form)
-  const password = (word: string): string => `${pick(...AWKWARD)}${word}${pick(...AWKWARD)}${pick(...AWKWARD)}`
   const inside = (project: Deployed, script: string) =>
     p2pRunner(cli)('exec', `${project.name}-db`, '--', 'sh', '-ec', script)
   const files = async (project: Deployed): Promise<string[]> => {
@@ -94,7 +51,7 @@ async function travel({ engine, cli }: Place, { image, vary }: Database, form: F
     return (await inside(project, script.join('\n'))).trim().split('\n')
   }
   const deploy = async (name: string): Promise<Deployed> => {
-    const passwords = { root: password(`root of ${name}`), app: password(`app of ${name}`) }
+    const passwords = { root: awkward(pick, `root of ${name}`), app: awkward(pick, `app of ${name}`) }
     const access = { passwords, port: await freePort() }
     const project = { name, ...access, ...(await writeProject(join(cli.cwd, name), access)) }
     for (const [secret, input] of Object.entries(project.secrets))
@@ -159,12 +116,6 @@ function isListed(said: string, path: string, isAsItWas: boolean): boolean {
         new RegExp(place).test(line) &&
         (isAsItWas ? /not in the backups|leaves/ : /only in the previous data/).test(line),
     )
-}
-
-/** Waits until the server answers. */
-async function answer<T>(ask: () => Promise<T>): Promise<T> {
-  const attempt = () => ask().then((value) => ({ value }), String)
-  return ((await eventually(attempt, (result) => typeof result !== 'string')) as { value: T }).value
 }
 
 async function numbers(variant: Variant, access: Access): Promise<number[]> {

@@ -41,7 +41,7 @@ const SLOW_FILES: Record<string, { shard: number; seconds: number }> = {
   'test/e2e/bench-tables.test.ts': { shard: 3, seconds: 75 },
   'test/e2e/builds.test.ts': { shard: 3, seconds: 90 },
   'test/e2e/ca-backup.test.ts': { shard: 2, seconds: 85 },
-  'test/e2e/compose-differential.test.ts': { shard: 3, seconds: 85 },
+  'test/e2e/compose-differential.test.ts': { shard: 3, seconds: 125 },
   'test/e2e/coordinators.test.ts': { shard: 2, seconds: 130 },
   'test/e2e/dashboard.test.ts': { shard: 1, seconds: 620 },
   'test/e2e/database-containers.test.ts': { shard: 3, seconds: 95 },

@@ -29,6 +29,9 @@ const { TITLE, TOKEN, PASSWORD } = process.env
 console.log('\\x1b[31mtoken', TOKEN, 'password', PASSWORD, 'priority', require('os').getPriority())
 fs.mkdirSync('dist')
 fs.writeFileSync('dist/server.js', \`require('http').createServer((_, response) => response.end('\${TITLE} \${Math.random()} ' + require('money')(3))).listen(process.env.PORT)\`)`,
+  'stale/package.json': '{"dependencies":{"added":"file:added"}}',
+  'stale/added/package.json': '{"name":"added","version":"1.0.0"}',
+  'stale/package-lock.json': '{"lockfileVersion":3,"packages":{"":{}}}',
   'site/page.html': '<div id="root"></div>',
 }
 
@@ -117,6 +120,10 @@ test('a node builds a project from its source', async (t) => {
       [{ command: 'echo written; ln -s ../../.. out' }, /"out" is a symbolic link that leaves the folder/],
     ]
     const web = { ...WEB, count: 2 }
+    await assert.rejects(
+      deploy({ web, site: { ...SITE, path: 'stale', command: 'true', build: true } }),
+      /"npm ci.*" exited with code 1\. If package-lock\.json is out of date, run "npm install"/,
+    )
     for (const [build, cause] of failures)
       await assert.rejects(deploy({ web, site: { ...SITE, command: 'true', build } }), cause)
     const [{ number }] = await json('history', 'shop', '--by', 'revision')

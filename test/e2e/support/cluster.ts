@@ -39,13 +39,10 @@ export async function startCluster(t: Cleanup, home: Home, options: ClusterOptio
   const coordinator = await add(coordinatorId, { coordinator_mode: true })
   const { url, operatorFile } = await coordinator.ready()
   const port = ports[coordinatorId] as number
-  for (const [nodeId, values] of Object.entries(workers)) {
-    await add(nodeId, {
-      coordinator_addresses: [`${machines?.[coordinatorId]?.address ?? '127.0.0.1'}:${port}`],
-      ...values,
-    })
-  }
+  const addWorker = (nodeId: string, values: Config): Promise<NodeProcess> =>
+    add(nodeId, { coordinator_addresses: [`${machines?.[coordinatorId]?.address ?? '127.0.0.1'}:${port}`], ...values })
+  for (const [nodeId, values] of Object.entries(workers)) await addWorker(nodeId, values)
   await Promise.all(Object.values(nodes).map((node) => node.ready()))
   await Promise.all(Object.keys(workers).map((nodeId) => (nodes[nodeId] as NodeProcess).event('joined')))
-  return { coordinator, port, url, operatorFile: operatorFile as string, files, ports, nodes, launch }
+  return { coordinator, port, url, operatorFile: operatorFile as string, files, ports, nodes, launch, addWorker }
 }

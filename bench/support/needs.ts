@@ -28,6 +28,7 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   orchestrators: [...ENGINE, 'docker-registry'],
   page: [NAMESPACES, 'chromium'],
   renewal: [],
+  repositories: ['gitea for repositories', 'openssl'],
   revocation: [],
   'rolling-update': [],
   services: [],

@@ -8,6 +8,7 @@ import { DeployError } from '../../../base/errors.ts'
 import { SecretMask } from '../../../base/secret-mask.ts'
 import { BRANCH_CHARACTERS_MAX } from '../../contract/repository.ts'
 import { serveDeployKey } from './deploy-key.ts'
+import { listOverHttp } from './list-over-http.ts'
 import { parseRepositoryUrl } from './repository-url.ts'
 
 const TIMEOUT_MS = 20_000
@@ -126,12 +127,18 @@ export async function listBranches(
   patterns: readonly string[],
   signal: AbortSignal,
 ): Promise<Map<string, string>> {
-  const args = ['ls-remote', '--heads', '--', remote.url, ...patterns.map((pattern) => `refs/heads/${pattern}`)]
-  const { isOk, output, errors } = await withGitAccess(remote, (env, cwd) => run('git', args, { env, cwd, signal }))
-  if (!isOk) throw gitError(new SecretMask([remote.token ?? '']).text(errors).split('\n'))
+  const limits = { signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS / 4)]), bytesMax: OUTPUT_BYTES_MAX }
+  const output = (await listOverHttp(remote, patterns, limits)) ?? (await listWithGit(remote, patterns, signal))
   const found = output.matchAll(/^([\da-f]{40}|[\da-f]{64})\trefs\/heads\/([^\n]+)/gm)
   const branches = [...found].map(([, commit = '', branch = '']) => [branch, commit] as const)
   return new Map(branches.filter(([branch]) => branch.length <= BRANCH_CHARACTERS_MAX))
+}
+
+async function listWithGit(remote: Remote, patterns: readonly string[], signal: AbortSignal): Promise<string> {
+  const args = ['ls-remote', '--heads', '--', remote.url, ...patterns.map((pattern) => `refs/heads/${pattern}`)]
+  const { isOk, output, errors } = await withGitAccess(remote, (env, cwd) => run('git', args, { env, cwd, signal }))
+  if (!isOk) throw gitError(new SecretMask([remote.token ?? '']).text(errors).split('\n'))
+  return output
 }
 
 /** Returns the keys that an SSH server presents. @throws {DeployError} P2P_DEPLOY_REFUSED */

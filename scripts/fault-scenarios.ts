@@ -76,7 +76,10 @@ const WHOLE = {
     150,
     [...WITH_DJANGO, 'nginx, mosquitto, gunicorn, postgres', 'postgresql 18'],
   ],
+  'managed-mariadb': [3, 'managed-databases', 150, [...ROUND_TRIP, 'mariadb', 'python3-mysqldb']],
+  'managed-mysql': [7, 'managed-databases', 170, [...ROUND_TRIP, 'mariadb', 'mysql server', 'python3-mysqldb']],
   'managed-redis': [1, 'managed-databases', 110, [...ROUND_TRIP, 'redis-server', 'python3-redis']],
+  'managed-valkey': [5, 'managed-databases', 110, [...ROUND_TRIP, 'valkey server', 'python3-redis']],
 } satisfies Record<string, [shard: number, file: string, seconds: number, needs?: string | string[]]>
 
 export type ScenarioName = keyof typeof WHOLE | AppName | `${keyof typeof PART_COUNTS}-${number}`

@@ -2,6 +2,7 @@
 import type { DatabaseKind } from '../../../../src/base/databases.ts'
 import { NEW_POSTGRES } from '../../../../scripts/parts.ts'
 import type { Image, Variables } from './database.ts'
+import { mysql } from './mysql.ts'
 import { postgres } from './postgres.ts'
 import { redis } from './redis.ts'
 
@@ -45,6 +46,27 @@ export function managedPostgres(): ManagedKind {
       env: { POSTGRES_USER: 'shop', POSTGRES_DB: 'store' },
       secrets: { POSTGRES_PASSWORD: 'password' },
       url: `postgresql://shop:${PLAIN_LOGIN}/store`,
+    },
+  }
+}
+
+export function managedMysql(kind: 'mariadb' | 'mysql'): ManagedKind {
+  const dumper = kind === 'mysql' ? 'mysqldump $connection --set-gtid-purged=OFF' : 'mariadb-dump $connection'
+  const dump = `dump() { ${dumper} --user=root app; }; as_admin dump`
+  return {
+    kind,
+    repository: kind,
+    version: kind === 'mysql' ? '9' : '10.11',
+    image: mysql(kind).image,
+    settings: { max_connections: 77, sql_mode: 'ANSI_QUOTES,NO_BACKSLASH_ESCAPES' },
+    shown: [['-Ne', 'SELECT @@max_connections'], /^77$/m],
+    backups: [[]],
+    dumps: [dump, `${dump} | gzip`],
+    refusal: /Access denied/,
+    plain: {
+      env: { MYSQL_DATABASE: 'store' },
+      secrets: { MYSQL_ROOT_PASSWORD: 'password' },
+      url: `mysql://root:${PLAIN_LOGIN}/store`,
     },
   }
 }

@@ -56,17 +56,30 @@ SELECT concat('is_empty=', if(count(*) = 0, 'true', 'false')) FROM information_s
 END
 }`
 
-/** Removes what ties a dump to its server: the database's name, the definers and the position in the binary log. MariaDB also writes that name before the columns of a view. */
-const REWRITE = String.raw`
+/**
+ * Removes what ties a dump to its server: the database's name, the definers and the position in the binary log. MariaDB also writes that name
+ * before the columns of a view. Strings and the bodies of routines are the user's text: `opener` holds the quote of a string that goes on in the
+ * next line, and `is_continued` is set within a statement. mysqldump never breaks a row into lines, so its rows need no scan.
+ */
+export const MYSQL_REWRITE = String.raw`
+function scan(rest) {
+  rest = opener rest
+  gsub(/\047([^\047\\]|\\.)*\047|"([^"\\]|\\.)*"|\140[^\140]*\140|(--[ \t\r]|--$|#).*|\/\*[^!M]([^*]|\*+[^*\/])*\*+\//, "", rest)
+  opener = match(rest, /[\047"\140]|\/\*([^!M]|$)/) ? (RLENGTH > 1 ? "/* " : substr(rest, RSTART, 1)) : ""
+  sub(/[ \t\r]+$/, "", rest)
+  if (rest != "") is_continued = opener != "" || substr(rest, length(rest) - length(delimiter) + 1) != delimiter
+}
 function refuse(text) { print "ERROR: " text | "cat >&2"; refused = 1; exit 1 }
-NR == 1 { sub(/^\357\273\277/, "") }
-/^INSERT / { print; next }
+NR == 1 { sub(/^\357\273\277/, ""); delimiter = ";" }
+opener != "" { scan($0); print; next }
+is_dump && delimiter == ";" && /^(INSERT |REPLACE |\()/ { is_continued = $0 !~ /;\r?$/; print; next }
+!is_continued && toupper($1) == "DELIMITER" { delimiter = $2; sub(/\r$/, "", delimiter); print; next }
 /^-- PostgreSQL database |^PGDMP/ { refuse("the dump is of PostgreSQL, which this server cannot read") }
 /^-- (MySQL|MariaDB) dump / { is_dump = 1 }
 /^-- Host: .* Database: / { source = $NF; sub(/\r$/, "", source) }
 /^-- Dump completed/ { is_complete = 1 }
-/^USE / { if (used != "" && used != $0) refuse("the dump holds several databases. Dump one, without --all-databases"); used = $0; next }
-/^(CREATE DATABASE|ALTER DATABASE|\/\*!40000 DROP DATABASE|\/\*M?!999999)/ { next }
+!is_continued && /^USE / { if (used != "" && used != $0) refuse("the dump holds several databases. Dump one, without --all-databases"); used = $0; next }
+!is_continued && /^(CREATE DATABASE|ALTER DATABASE|\/\*!40000 DROP DATABASE|\/\*M?!999999)/ { next }
 is_position || /^SET @@GLOBAL.GTID_PURGED/ { is_position = $0 !~ /;\r?$/; next }
 /^\/\*!50001 VIEW / {
   rest = $0; $0 = ""; prefix = "\140" source "\140."
@@ -77,7 +90,8 @@ is_position || /^SET @@GLOBAL.GTID_PURGED/ { is_position = $0 !~ /;\r?$/; next }
   }
   $0 = $0 rest
 }
-{ sub(/DEFINER=\140[^\140]*\140@\140[^\140]*\140/, "DEFINER=\140" login "\140@\140%\140"); print }
+/^[^\047"(]*DEFINER=\140/ { sub(/DEFINER=\140[^\140]*\140@\140[^\140]*\140/, "DEFINER=\140" login "\140@\140%\140") }
+{ scan($0); print }
 END { if (!refused && is_dump && !is_complete) refuse("the dump is incomplete: it lacks the last line that mysqldump writes. Make or download it again") }`
 
 /** A database cannot be renamed. So the dump is loaded into another one first, and only a complete result is copied. */
@@ -89,7 +103,7 @@ discard() { run "DROP DATABASE IF EXISTS $(quoted "$staged")"; }
 load() { run "DROP DATABASE IF EXISTS $(quoted "$1"); CREATE DATABASE IF NOT EXISTS $(quoted "$1")" && as_admin sql --binary-mode --max-allowed-packet=1G --database="$1" >/dev/null; }
 [ $kind = mysql ] && dumper='mysqldump' position=--set-gtid-purged=OFF || dumper=mariadb-dump position=
 dump() { $dumper $connection --user=root $position --single-transaction --routines --events --hex-blob --max-allowed-packet=1G "$1" </dev/null; }
-rewrite() { LC_ALL=C awk -v login="$(cat "$files/user")" '${REWRITE}'; }
+rewrite() { LC_ALL=C awk -v login="$(cat "$files/user")" '${MYSQL_REWRITE}'; }
 copy() { [ -z "$({ stage as_admin dump "$1" | stage rewrite | stage load "$2"; } 3>&1)" ]; }
 before=$(tables "$database") || exit
 [ "$before" = 0 ] || [ "$1" = replace ] || fail "the database $database has tables. To replace them, use --yes"

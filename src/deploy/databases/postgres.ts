@@ -86,12 +86,28 @@ END
 /**
  * Rewrites the output of pg_dump so that everything belongs to one owner. pg_dump heads each object with a comment that names its type.
  * Extensions, and the rows of their tables, need the superuser. Heroku adds a schema and event triggers of its own.
+ * A line that begins inside a string, a function's body or a comment is the user's text: `closer` holds what will end that text.
  */
-const REWRITE = String.raw`
+export const POSTGRES_REWRITE = String.raw`
+function scan(rest,  at) {
+  while (1) {
+    if (closer == "E") { if (!match(rest, /^([^\047\\]|\\.|\047\047)*\047/)) return; rest = substr(rest, RLENGTH + 1) }
+    else if (closer != "") { if (!(at = index(rest, closer))) return; rest = substr(rest, at + length(closer)) }
+    closer = ""
+    if (!match(rest, /[\047"]|--|\/\*|\$([A-Za-z_][A-Za-z0-9_]*)?\$/)) return
+    opener = substr(rest, RSTART, RLENGTH); before = " " substr(rest, 1, RSTART - 1); rest = substr(rest, RSTART + RLENGTH)
+    if (opener == "--") return
+    if (opener == "\047" && before ~ /[^A-Za-z0-9_][Ee]$/) closer = "E"
+    else if (opener !~ /^\$/ || before !~ /[A-Za-z0-9_]$/) closer = opener == "/*" ? "*/" : opener
+  }
+}
 function refuse(text) { print "ERROR: " text | "cat >&2"; refused = 1; exit 1 }
 NR == 1 { sub(/^\357\273\277/, ""); print "SET ROLE :\"owner\";" }
 { line = $0; sub(/\r$/, "", line) }
 is_copying { print; is_copying = line != "\\."; next }
+closer != "" { scan(line); if (!is_skipped) print; next }
+line !~ /^\\/ { scan(line) }
+closer != "" { if (!is_skipped) print; next }
 line == "-- PostgreSQL database cluster dump" { refuse("the dump holds a whole server. Dump one database, with pg_dump") }
 line ~ /^-- (MySQL|MariaDB) dump / { refuse("the dump is of MySQL or MariaDB, which PostgreSQL cannot read") }
 line == "-- PostgreSQL database dump" { is_dump = 1; is_preamble = 1 }
@@ -120,7 +136,7 @@ before=$(tables "$database") || exit
 owner=$(echo "SELECT pg_get_userbyid(datdba) FROM pg_database WHERE datname = :'database'" | run -d template1) || exit
 discard || fail 'another import is running. Wait for it to finish'
 printf '%s\n' 'CREATE DATABASE :"staged" OWNER :"owner" TEMPLATE template0;' '\connect :staged' 'ALTER SCHEMA public OWNER TO :"owner";' | run -d template1 || exit
-failed=$({ stage unpack | stage env LC_ALL=C awk '${REWRITE}' | stage run -d "$staged" >/dev/null; } 3>&1)
+failed=$({ stage unpack | stage env LC_ALL=C awk '${POSTGRES_REWRITE}' | stage run -d "$staged" >/dev/null; } 3>&1)
 [ -z "$failed" ] || { discard; fail "the dump was not imported, and $database is unchanged"; }
 [ "$(tables "$staged")" != 0 ] || { discard; fail "the dump has no tables, and $database is unchanged"; }
 run -d "$staged" >/dev/null <<'END' || exit

@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
+import { DATABASE_SECRETS } from '../../base/databases.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
 
 /** Whether two specs are equal, ignoring the number of instances and the generation. */
@@ -10,6 +11,9 @@ export function hasSameContent(a: ServiceSpec, b: ServiceSpec): boolean {
 export function takesSettings(next: ServiceSpec, now: ServiceSpec): boolean {
   const codeOf = (spec: ServiceSpec): object => ({ ...contentOf(spec), config: {}, secrets: {} })
   const isOtherwiseSame = next.manifest.reload === 'signal' && isDeepStrictEqual(codeOf(next), codeOf(now))
+  // Once its files are rewritten, a database's tools can no longer sign in to change the admin's password. Its start sets that password.
+  const { admin } = DATABASE_SECRETS
+  if (next.manifest.managedDatabase && next.secrets[admin] !== now.secrets[admin]) return false
   // A new generation with unchanged settings means that a restart was requested.
   return isOtherwiseSame && !hasSameContent(next, now)
 }

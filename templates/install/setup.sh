@@ -162,6 +162,11 @@ make_backup_directory() {
   install -d -m 700 -o p2p -g p2p "$backup_directory"
 }
 
+# If the parent is missing, the disk is not mounted, and a new directory would hide that.
+make_mounted_directory() {
+  if [ -d "${backup_directory%/*}" ]; then make_backup_directory; fi
+}
+
 # Writes the config file, and brings the service to the running state.
 start() {
   if [ -n "$cluster" ]; then write_file "$marker" "$cluster"; fi

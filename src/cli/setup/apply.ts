@@ -9,7 +9,7 @@ import { PREPARATION_MS_MAX } from '../session/deployment-path.ts'
 import { ARCHITECTURES } from './checks.ts'
 import { Cluster, type ClusterView } from './cluster.ts'
 import type { Credentials } from './credentials.ts'
-import { defaultToSet, s3Secret } from './database-backups.ts'
+import { defaultDirectory, defaultToSet, s3Secret } from './database-backups.ts'
 import { dockerOf, type Machine, NEW_CLUSTER, operatorOf, wordsOf } from './machine.ts'
 import { backupDestination, changedConfig, LOCAL_BACKUPS, newConfig } from './node-settings.ts'
 import { coordinatorsToAdd, gatewaysToAdd, type MachinePlan, needsStart, type SetupPlan } from './plan.ts'
@@ -192,11 +192,14 @@ export class SetupRun {
   /** The cluster is useful without them, so a destination that does not work is left to the user. */
   async #setDefaultBackups(cluster: Cluster, view: ClusterView): Promise<void> {
     const { request, plan } = this.#options
-    const settings = defaultToSet(request, plan.backupNode, view)
+    const mayLackDirectory = request.backupTo !== undefined || plan.machines.some(({ joins }) => joins)
+    const settings =
+      defaultToSet(request, plan.backupNode, view) ?? (mayLackDirectory ? defaultDirectory(view) : undefined)
     if (!settings) return
     this.#needs.cli.stderr.write(`Checking ${plain(settings.to)} for the backups of databases\n`)
-    const mounted = plan.machines.filter(({ machine }) => settings.to.startsWith('/') && machine.hasBackupParent)
-    await finishAll(mounted.map((one) => this.#step(one, 'make_backup_directory', { backup_directory: settings.to })))
+    const variables = { backup_directory: settings.to }
+    if (settings.to.startsWith('/'))
+      await finishAll(plan.machines.map((one) => this.#step(one, 'make_mounted_directory', variables)))
     if (settings.credentials !== undefined)
       await cluster.call('PUT /api/secrets/{name}', {
         params: { name: settings.credentials },

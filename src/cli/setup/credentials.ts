@@ -14,8 +14,6 @@ import type { SetupRequest } from './request.ts'
 
 /** Hands the cluster's first secrets to the user, and signs this computer in. */
 export class Credentials {
-  /** The files to which secrets were written, for want of a terminal. */
-  readonly files: string[] = []
   readonly #cli: CliContext
   readonly #request: SetupRequest
 
@@ -45,8 +43,13 @@ export class Credentials {
     return `The user ${admin} exists, and setup cannot ask for its password without a terminal. Set P2P_USER_PASSWORD, or name a new user with --admin`
   }
 
+  /** Returns the files to which this run or an earlier one has written secrets, for want of a terminal. */
+  files(cluster: Cluster): string[] {
+    return [this.#keyFile(cluster), this.#passwordFile(cluster)].filter((file) => existsSync(file))
+  }
+
   deliverRecoveryKey(cluster: Cluster, key: string): void {
-    this.#deliver('Recovery key', key, this.#file(`recovery-key-${cluster.id}`))
+    this.#deliver('Recovery key', key, this.#keyFile(cluster))
   }
 
   /** Creates the admin if necessary. The user gets the password first, so an interruption cannot leave an account that nobody can use. */
@@ -68,6 +71,10 @@ export class Credentials {
     return this.#cli.environment.P2P_USER_PASSWORD ?? (existsSync(file) ? readFileSync(file, 'utf8').trim() : undefined)
   }
 
+  #keyFile(cluster: Cluster): string {
+    return this.#file(`recovery-key-${cluster.id}`)
+  }
+
   #passwordFile(cluster: Cluster): string {
     return this.#file(`password-${cluster.id}-${this.#request.admin}`)
   }
@@ -87,7 +94,6 @@ export class Credentials {
     }
     mkdirSync(dirname(file), { recursive: true, mode: 0o700 })
     writePrivate(file, `${secret}\n`)
-    this.files.push(file)
     stderr.write(`${title}: written to ${file}\n`)
   }
 }

@@ -32,6 +32,12 @@ export function defaultToSet(
   return isOwn && to !== wanted.to ? wanted : undefined
 }
 
+/** Returns the present default if it is a directory that setup has chosen. A machine that is added needs that directory too. */
+export function defaultDirectory({ defaultBackups }: ClusterView): DefaultSettings | undefined {
+  const settings = defaultBackups?.settings
+  return settings?.to.startsWith('/') && settings.to.endsWith(`/${FOLDER}`) ? settings : undefined
+}
+
 /** restic writes an S3 address differently from the coordinator. */
 export function settingsAt(backupTo: string): DefaultSettings {
   const address = parseS3Address(backupTo)

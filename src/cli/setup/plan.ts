@@ -243,9 +243,10 @@ function machineProblems(plan: MachinePlan, view: ClusterView | undefined, reque
     problems.push(
       `${destination} would get P2P Core ${VERSION}, but the cluster runs ${plain(view.version)}. Run "p2p upgrade" first, or use the p2p of the cluster's release`,
     )
-  if (plan.isCoordinator && request.backupTo?.startsWith('/') && !machine.hasBackupParent)
+  const storesBackups = plan.isCoordinator || !request.without.includes('restic')
+  if (storesBackups && request.backupTo?.startsWith('/') && !machine.hasBackupParent)
     problems.push(
-      `${destination} has no directory ${plain(request.backupTo)}. Mount it on every coordinator, or change --backup-to`,
+      `${destination} has no directory ${plain(request.backupTo)}. Mount it on every machine, or change --backup-to`,
     )
   if (plan.addsS3Credentials && !hasS3Credentials(request))
     problems.push(

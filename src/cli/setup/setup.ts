@@ -123,7 +123,7 @@ async function setUpMachines(
     summaryText(plan, request, {
       view: await cluster.view(),
       url: cluster.url,
-      secretFiles: credentials.files,
+      secretFiles: credentials.files(cluster),
       backupWarnings: run.backupWarnings,
     }),
   )

@@ -14,7 +14,7 @@ import { commandLine } from '../system-service/run-tool.ts'
 
 /** A function of templates/install/setup.sh. */
 export type Step =
-  'inspect' | 'listen' | 'probe' | 'prepare' | 'start' | 'make_backup_directory' | 'replace_recovery_key' | 'mark'
+  'inspect' | 'listen' | 'probe' | 'prepare' | 'start' | 'make_mounted_directory' | 'replace_recovery_key' | 'mark'
 
 /** The values that a step has reported, by name. */
 export type Facts = ReadonlyMap<string, string>

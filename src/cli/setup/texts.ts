@@ -5,7 +5,7 @@ import { plain } from '../output/style.ts'
 import type { ClusterView } from './cluster.ts'
 import { settingsAt } from './database-backups.ts'
 import { CONFIG_FILE, type Machine } from './machine.ts'
-import { LETS_ENCRYPT, LOCAL_BACKUPS } from './node-settings.ts'
+import { LETS_ENCRYPT, LOCAL_BACKUPS, type SharedSettings } from './node-settings.ts'
 import { etcdPortOf, type MachinePlan, type SetupPlan } from './plan.ts'
 import type { SetupRequest } from './request.ts'
 
@@ -41,7 +41,7 @@ export function changesOf(plan: MachinePlan): string[] {
  * @param databasesTo the new default for the backups of databases
  */
 export function planText(
-  { machines, shared, isNewCluster }: SetupPlan,
+  { machines, lead, shared, isNewCluster }: SetupPlan,
   request: SetupRequest,
   { signIn, databasesTo }: { signIn?: string | undefined; databasesTo?: string | undefined },
 ): string {
@@ -54,6 +54,11 @@ export function planText(
     ]
   })
   lines.push('', `The coordinator's state is backed up to ${[shared.backup.to].flat().join(', ')}.`)
+  const before = lead.machine.hasVault
+    ? (lead.machine.settings?.['backup'] as Partial<SharedSettings['backup']>)
+    : undefined
+  const dropped = [before?.to ?? []].flat().filter((place) => ![shared.backup.to].flat().includes(place))
+  if (dropped.length > 0) lines.push(`It is no longer backed up to ${dropped.join(', ')}.`)
   if (databasesTo !== undefined) lines.push(`New databases are backed up to ${databasesTo}.`)
   if (request.acme && shared.acme) {
     const { directory } = shared.acme

@@ -262,6 +262,8 @@ test('refuses what would fail halfway', () => {
   assert.match(problem({ free_kb: '102400' }), /100 MB free/)
   assert.match(problem({ dpkg_interrupted: 'yes', missing: 'git' }), /dpkg --configure -a/)
   assert.match(problem({}, { backupTo: '/mnt/nas' }), /has no directory \/mnt\/nas/)
+  const unmounted = plan([empty('a', { backup_parent: 'yes' }), empty('b')], undefined, { backupTo: '/mnt/nas' })
+  assert.match(unmounted.problems.join(), /^root@b has no directory/)
   assert.match(problem({}, { backupTo: 's3://bucket/p2p' }), /Set AWS_ACCESS_KEY_ID/)
   const lost = { ...viewOf('a'), nodes: [{ id: 'b', address: addressOf('b'), isAlive: false }] }
   assert.match(plan([coordinator('a'), empty('b')], lost).problems.join(), /p2p nodes remove b/)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
-import { createServer } from 'node:http'
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
@@ -18,7 +18,7 @@ test('lists the branches that git lists, and leaves every incomplete response to
   for (const ref of ['heads/live', 'heads/try-Ünï/$(id)', 'heads/try-😀', 'heads/other', 'pull/1/head'])
     runGit(folder, 'update-ref', `refs/${ref}`, 'HEAD')
   let length: number | undefined
-  const server = createServer(async (request, response) => {
+  const answer = async (request: IncomingMessage, response: ServerResponse) => {
     const env = { ...process.env, GIT_PROTOCOL: String(request.headers['git-protocol']) }
     const output = execFileSync('git', ['upload-pack', '--stateless-rpc', folder], {
       env,
@@ -26,7 +26,8 @@ test('lists the branches that git lists, and leaves every incomplete response to
     })
     response.statusCode = request.headers.authorization === `Basic ${btoa('x-token-auth:right')}` ? 200 : 401
     response.end(output.subarray(0, length))
-  }).listen(0, '127.0.0.1')
+  }
+  const server = createServer((request, response) => void answer(request, response)).listen(0, '127.0.0.1')
   t.after(() => server.close().closeAllConnections())
   await once(server, 'listening')
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/shop.git`

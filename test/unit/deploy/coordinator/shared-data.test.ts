@@ -20,7 +20,7 @@ async function start(
   const request = (fields: object = {}, service = 'db'): DeployRequest => {
     const manifest = parseManifest({ ...program, permissions: PERMISSIONS, ...fields })
     const artifact = cluster.upload(service, `1.0.${patch++}`, { manifest })
-    return { service, artifact, granted: PERMISSIONS, placement: { labels: { node: 'w1' } } }
+    return { service, artifact, granted: PERMISSIONS, placement: { labels: { node: 'w1' } }, skipsDefaultBackups: true }
   }
   const remarks = async (wanted: DeployRequest): Promise<string> => {
     const { notes = [], warnings, refusals } = await cluster.orchestrator.plan(wanted)

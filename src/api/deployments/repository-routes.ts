@@ -7,6 +7,7 @@ import {
   BRANCH_CHOICE,
   CONNECTED_REPOSITORY,
   PUSH_LOG,
+  PUSH_LOG_QUERY,
   REPOSITORIES,
   REPOSITORY,
   REPOSITORY_REQUEST,
@@ -94,10 +95,10 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
       summary: "Get the log of a branch's latest push",
       tags,
       params,
-      querystring: BRANCH_CHOICE,
+      querystring: PUSH_LOG_QUERY,
       response: responses({ 200: PUSH_LOG }),
     },
-    handler: async ({ params: { name }, query }) => toSnakeCase(await repositories().log(name, query.branch)),
+    handler: async ({ params: { name }, query }) => toSnakeCase(await repositories().log(name, query.branch, query.poll === 'true')),
   })
 
   // The signature covers the bytes of the body, so this route reads them itself.

@@ -191,7 +191,8 @@ async function printLog(
     for (;;) {
       const { push, log } = await session.call('GET /api/repos/{name}/log', {
         params: { name },
-        query: { branch },
+        query: { branch, poll: follow && shown === '' ? 'true' : undefined },
+        timeoutMs: FORGE_MS_MAX,
         signal,
       })
       cli.output.write(buildLogText(log, log.total < printed ? 0 : printed))

@@ -89,6 +89,10 @@ export const BRANCH_CHOICE = z.strictObject({
   branch: describe(BRANCH.optional(), "A branch that has a preview. Defaults to the repository's `branch`"),
 })
 
+export const PUSH_LOG_QUERY = BRANCH_CHOICE.extend({
+  poll: describe(z.enum(['true', 'false']).optional(), 'Check the repository for a new commit first'),
+})
+
 export const PUSH_LOG = z.object({
   push: PUSH,
   log: z.object({ lines: z.array(z.string()), total: describe(z.int(), 'Includes the lines that were dropped') }),
@@ -125,7 +129,8 @@ export interface Repositories {
   remove(name: string): Promise<void>
   /** Deploys the head of a branch, even if it was deployed before. @throws {DeployError} P2P_DEPLOY_REFUSED */
   deploy(name: string, branch: string | undefined): Promise<RepositoryStatus>
-  log(name: string, branch: string | undefined): Promise<PushLog>
+  /** @param pollsFirst checks the repository for a new commit first */
+  log(name: string, branch: string | undefined, pollsFirst: boolean): Promise<PushLog>
   /** Checks the repository now. @throws {RpcError} P2P_AUTH_CREDENTIAL_INVALID, also for an unknown name; P2P_TRANSPORT_TOO_LARGE */
   notify(name: string, webhook: Webhook): Promise<void>
 }

@@ -45,7 +45,7 @@ export function busyError(operation: StoredOperation): DeployError {
   return new DeployError('P2P_DEPLOY_BUSY', busyText(operation), { operation: operation.id })
 }
 
-export function firstFailure(steps: readonly Step[]): string | undefined {
+export function firstFailure(steps: readonly Pick<Step, 'state' | 'title' | 'message'>[]): string | undefined {
   const failed = steps.find(({ state }) => state === 'failed')
   return failed && `The step "${failed.title}" failed: ${failed.message}`
 }

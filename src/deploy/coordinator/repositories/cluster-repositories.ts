@@ -124,9 +124,9 @@ export class ClusterRepositories implements Repositories, Component {
     return this.#statusOf(watcher)
   }
 
-  log(name: string, branch: string | undefined): Promise<PushLog> {
+  log(name: string, branch: string | undefined, pollsFirst: boolean): Promise<PushLog> {
     const watcher = this.#require(name)
-    return watcher.log(branch ?? watcher.record.branch)
+    return watcher.log(branch ?? watcher.record.branch, pollsFirst)
   }
 
   async notify(name: string, webhook: Webhook): Promise<void> {

@@ -19,6 +19,7 @@ import {
   type Push,
   type PushAction,
 } from '../../plan/index.ts'
+import { firstFailure } from '../operations/operation-text.ts'
 import type { sendCommitStatus } from './forge.ts'
 import type { listBranches } from './git-remote.ts'
 import type { PushJob } from './push-job.ts'
@@ -122,7 +123,12 @@ export class RepositoryWatcher {
     await this.#writes.settled
   }
 
-  async log(branch: string): Promise<PushLog> {
+  /** @param pollsFirst makes sure that a commit that was just pushed is known */
+  async log(branch: string, pollsFirst: boolean): Promise<PushLog> {
+    if (pollsFirst) {
+      await this.poll()
+      await this.#writes.settled
+    }
     const push = this.#pushes.get(branch)
     if (!push) throw this.#unknown(branch)
     const key = branchKey('push-log', this.record.name, branch)
@@ -161,6 +167,21 @@ export class RepositoryWatcher {
     }
     this.failure = message === undefined ? undefined : { message, sinceMs: this.failure?.sinceMs ?? clock.wallMs() }
     this.#advance()
+    await this.#removeOrphans()
+  }
+
+  /** A branch that was deleted while the repository was disconnected has a preview, but no push. */
+  async #removeOrphans(): Promise<void> {
+    const { previews, log } = this.#needs
+    const { record, heads } = this
+    if (!heads || record.previews === undefined) return
+    for (const { project, name, branch, state, runsAs } of previews.list()) {
+      if (project !== record.project || branch === undefined || state === 'removing') continue
+      if (heads.commits.has(branch) || this.#pushes.has(branch)) continue
+      await previews.remove(project, name, actorOf({ project: runsAs })).catch((error: unknown) => {
+        log.warning('Failed to remove a preview', { repository: record.name, branch, reason: messageOf(error) })
+      })
+    }
   }
 
   #advance(): void {
@@ -280,8 +301,10 @@ export class RepositoryWatcher {
       // Seeding a preview may fail after its deploy.
       const preview = previews.list().find(({ runsAs, state }) => runsAs === project && state === 'failed')
       const state = revision.state === 'succeeded' && !preview ? 'succeeded' : 'failed'
-      const { message = ofJob.message } =
+      const { steps = [], message: summary = ofJob.message } =
         this.#operationsOn(project).find((operation) => operation.revision === revision.number) ?? {}
+      // The operation's message says what runs now, which a later rollback would make untrue.
+      const message = firstFailure(steps) ?? summary
       const subject = ofJob.subject ?? revision.source?.subject
       result = {
         state,
@@ -362,10 +385,10 @@ export class RepositoryWatcher {
 }
 
 /** No user can have a name with a colon. */
-function accountOf({ project }: Push): string {
+function accountOf({ project }: Pick<Push, 'project'>): string {
   return `push:${project}`
 }
 
-function actorOf(push: Push): string {
+function actorOf(push: Pick<Push, 'project'>): string {
   return `person:${accountOf(push)}`
 }

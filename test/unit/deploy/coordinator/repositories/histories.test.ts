@@ -234,6 +234,24 @@ test('a removed preview returns only with a push, and one too many waits for a f
   assert.deepEqual([...world.previews.keys()], ['shop-preview-try-a'])
 })
 
+test('connecting a repository again removes the previews of branches that were deleted meanwhile', async () => {
+  const world = await simulate()
+  await world.push('try-a', 'good-1')
+  await world.push('try-b', 'good-2')
+  await world.leader().remove('shop')
+  world.forge.branches.delete('try-a')
+  await world.leader().add(SETTINGS, 'ada')
+  assert.deepEqual([...world.previews.keys()], ['shop-preview-try-b'])
+})
+
+test('the log can wait for a commit that no webhook has announced', async () => {
+  const world = await simulate()
+  await world.clock.run(20_000)
+  world.forge.branches.set('main', 'good-1')
+  const commitOf = async (pollsFirst: boolean) => (await world.leader().log('shop', undefined, pollsFirst)).push.commit
+  assert.deepEqual([await commitOf(false), await commitOf(true)], ['good-0', 'good-1'])
+})
+
 test('adding a repository again keeps what the request omits, and cannot change its branch', async () => {
   const world = await simulate()
   const { previews: _previews, ...request } = SETTINGS

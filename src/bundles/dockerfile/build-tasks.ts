@@ -79,8 +79,10 @@ export async function prepareContext(
 export async function packBuiltImage(work: string, saved: Readable, directory: string): Promise<void> {
   const source = JSON.parse(readFileSync(join(work, MANIFEST_FILE), 'utf8')) as BundleManifest
   const { service, version, kind, manifest, image: planned, bases = [] } = source
-  mkdirSync(join(work, 'saved'))
-  const archive = new SavedArchive(join(work, 'saved'))
+  // In a sandbox, `work` is another mount, so a layer could not be renamed from there.
+  const spooled = join(directory, 'saved')
+  mkdirSync(spooled)
+  const archive = new SavedArchive(spooled)
   await archive.spool(saved)
   const [built] = await archive.images()
   if (!built || !planned) throw new Error("The container engine exported no image. Check the engine's log")
@@ -98,6 +100,7 @@ export async function packBuiltImage(work: string, saved: Readable, directory: s
     known.set(diffId, { diffId, digest, sizeBytes })
     added.push({ diffId, digest, sizeBytes })
   }
+  rmSync(spooled, { recursive: true })
   const image = { ...planned, config: built.config, layers: built.facts.diffIds.flatMap((id) => known.get(id) ?? []) }
   const mounted = source.files.map(({ path }) => {
     const absolute = join(work, MOUNTS_FOLDER, path)

@@ -53,7 +53,7 @@ const SLOW_FILES: Record<string, { shard: number; seconds: number }> = {
   'test/e2e/packages.test.ts': { shard: 3, seconds: 230 },
   'test/e2e/preview-walk.test.ts': { shard: 1, seconds: 100 },
   'test/e2e/reinstalled-machine.test.ts': { shard: 3, seconds: 80 },
-  'test/e2e/repositories.test.ts': { shard: 1, seconds: 120 },
+  'test/e2e/repositories.test.ts': { shard: 1, seconds: 180 },
   'test/e2e/service-backups.test.ts': { shard: 2, seconds: 390 },
   'test/e2e/setup.test.ts': { shard: 2, seconds: 280 },
   'test/e2e/systemd-service.test.ts': { shard: 1, seconds: 100 },

@@ -1,3 +1,4 @@
+import { busyboxImage, NO_ENGINE, startEngine } from './support/engine.ts'
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
@@ -19,28 +20,42 @@ import { startCluster } from './support/cluster.ts'
 import { startGitea } from './support/gitea.ts'
 import { ask, getJson, signIn } from './support/node-api.ts'
 import { eventually, freePort, makeHome, p2p, p2pRunner } from './support/node-process.ts'
+import { pushImage, startRegistry } from './support/registry.ts'
 
 type Connected = ApiResult<'POST /api/repos'>
 
-const skip = ![join(GITEA, 'gitea'), join(GIT_LFS, 'git-lfs')].every(existsSync) && 'needs gitea and git-lfs'
+const skip =
+  NO_ENGINE || (![join(GITEA, 'gitea'), join(GIT_LFS, 'git-lfs')].every(existsSync) && 'needs gitea and git-lfs')
 const BRANCHES = ['try-a', 'try-$(id)/"Ünï";<b>', 'try---upload-pack=x']
+const WORKER = {
+  path: '.',
+  command: 'sleep 3600',
+  volumes: ['files'],
+  secrets: { KEY: { generate: true } },
+  'healthy-for': '0s',
+}
 
 function projectFile(name: string, web: object = {}): string {
   return stringify({
     name,
     services: { web: { path: 'site', hosts: [`${name}.example`], 'healthy-for': '0s', ...web } },
-    environments: { preview: { services: { web: { hosts: ['{preview}.shop.example'] } } } },
+    environments: {
+      preview: { services: { web: { hosts: ['{preview}.shop.example'] }, worker: WORKER } },
+      staging: { services: { web: { hosts: ['staging.example'] }, worker: { ...WORKER, release: 'sh site/release' } } },
+    },
   })
 }
 
 test('pushes to a real Gitea are deployed', { skip }, async (t) => {
+  const engine = await startEngine('docker')
   const forge = await startGitea(t)
   const home = makeHome(t)
   const cwd = home.directory
   const trust = { SSL_CERT_FILE: forge.certificateFile, NODE_EXTRA_CA_CERTS: forge.certificateFile }
   const PATH = [process.env['PATH'], GIT_LFS, SANDBOX].join(delimiter)
   const start = { cwd, env: { ...trust, PATH } }
-  const cluster = await startCluster(t, home, { workers: {}, config: { rate_limit_enabled: false }, start })
+  const settings = { rate_limit_enabled: false, container_engine: `unix://${engine.socketPath}` }
+  const cluster = await startCluster(t, home, { workers: {}, config: settings, start })
   const run = p2pRunner({ cwd, includesStderr: true })
   const port = await freePort()
   await run('login', '--credential-file', cluster.operatorFile, cluster.url)
@@ -186,6 +201,45 @@ test('pushes to a real Gitea are deployed', { skip }, async (t) => {
     )
   })
 
+  await t.test('a branch deploys an environment, and a failed release names its cause', async () => {
+    const good = await push('shop', 'staging', { 'site/index.html': 'staged', 'site/release': '' }, 'next')
+    await connect(shopUrl, 'shop', ['--token', '--branch', 'next', '--environment', 'staging'], forge.token)
+    assert.equal((await ended(good)).message, undefined)
+    await shows('staging.example', 'staged')
+    const bad = await push('shop', 'bad release', { 'site/release': 'exit 3' }, 'next')
+    assert.equal((await p2p(['repos', 'log', 'shop-staging', '--follow'], { cwd })).code, 1)
+    assert.match((await ended(bad)).message ?? '', /release.* 3/)
+    assert.equal(await page('shop.example'), 'two')
+    await git('shop', 'reset', '--hard', 'HEAD~2')
+    await run('repos', 'remove', 'shop-staging')
+  })
+
+  await t.test('a Compose project is built and deployed', async () => {
+    mkdirSync(join(cwd, 'registry'))
+    const base = `${await startRegistry(t, join(cwd, 'registry'))}/base`
+    const { config, layers } = await busyboxImage()
+    await pushImage(base, '1', { config: JSON.parse(config), layers })
+    await create('store')
+    const id = await push('store', 'first', {
+      'compose.yaml': stringify({ services: { web: { build: '.', expose: [8000], init: true } } }),
+      Dockerfile: `FROM ${base}:1\nCOPY index.html /www/\nEXPOSE 8000\nCMD ["httpd", "-f", "-p", "8000", "-h", "/www"]\n`,
+      'index.html': 'open',
+    })
+    await connect(`${forge.url}/team/store.git`, 'store', ['--token'], forge.token)
+    assert.equal((await ended(id)).message, undefined)
+    await run('hosts', 'set', 'store.example', '--service', 'store-web')
+    await shows('store.example', 'open')
+    const invalid = stringify({ services: { web: { build: '.', stop_signal: 'SIGKILL' } } })
+    const bad = await push('store', 'bad', { 'compose.yaml': invalid })
+    assert.match((await p2p(['repos', 'log', 'store', '--follow'], { cwd })).stderr, /failed: .*web\.stop_signal/)
+    await statuses('store', bad, 'failure')
+    await git('store', 'reset', '--hard', 'HEAD~')
+    await push('store', 'second', { 'index.html': 'sale' })
+    await run('repos', 'log', 'store', '--follow')
+    await shows('store.example', 'sale')
+    await run('repos', 'remove', 'store')
+  })
+
   await t.test('a forged or oversized webhook is refused', async () => {
     assert.equal(await notify({ 'x-gitea-signature': '0'.repeat(64) }), 401)
     assert.equal(await notify({ 'x-gitlab-token': secret }, ' '.repeat(5 * 2 ** 20 + 1)), 413)
@@ -292,13 +346,21 @@ test('pushes to a real Gitea are deployed', { skip }, async (t) => {
       assert.match(link ?? '', new RegExp(branch === 'main' ? '/dashboard/projects/shop$' : `^https://${host}`))
     }
     const previews = [...heads.keys()].filter((branch) => branch !== 'main').map(previewNameOf)
-    const projects = ['blog', 'shop', ...previews.map((name) => `shop-preview-${name}`)].sort()
+    const projects = ['blog', 'shop', 'shop-staging', 'store', ...previews.map((name) => `shop-preview-${name}`)].sort()
     await eventually(
       () => getJson<ApiResult<'GET /api/projects'>>(api, '/api/projects'),
       (found) => String(found.projects.map(({ name }) => name).sort()) === String(projects),
     )
     const { hosts } = await getJson<ApiResult<'GET /api/hosts'>>(api, '/api/hosts')
     assert.equal(hosts.length, projects.length)
+    const withData = projects.filter((name) => name.startsWith('shop-'))
+    for (const path of ['/api/secrets', '/api/volumes']) {
+      const owners = (found: unknown) => new Set(JSON.stringify(found).match(/(?<=")shop-[a-z\d-]+(?=\/|_volumes)/g))
+      await eventually(
+        async () => [...owners(await getJson(api, path))].sort(),
+        (found) => String(found) === String(withData),
+      )
+    }
     const checkouts = join(cluster.operatorFile, '../checkouts')
     await eventually(
       async () => (existsSync(checkouts) ? readdirSync(checkouts) : []),
@@ -307,4 +369,7 @@ test('pushes to a real Gitea are deployed', { skip }, async (t) => {
     await eventually(alerts, (found) => !found.includes('"repository/shop'))
     assert.doesNotMatch(await run('logs', '--node', 'coordinator-1'), new RegExp(`${forge.token}|${secret}`))
   })
+
+  await cluster.nodes['coordinator-1']?.stop()
+  await engine.stop()
 })

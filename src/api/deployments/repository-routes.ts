@@ -98,7 +98,8 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
       querystring: PUSH_LOG_QUERY,
       response: responses({ 200: PUSH_LOG }),
     },
-    handler: async ({ params: { name }, query }) => toSnakeCase(await repositories().log(name, query.branch, query.poll === 'true')),
+    handler: async ({ params: { name }, query }) =>
+      toSnakeCase(await repositories().log(name, query.branch, query.poll === 'true')),
   })
 
   // The signature covers the bytes of the body, so this route reads them itself.

@@ -21,7 +21,9 @@ async function deploy(): Promise<number> {
     runCli({ ...cli, argv: ['deploy', ...(target ? [target] : []), ...flags] })
   const flags = preview ? ['--preview', preview] : environment ? ['--environment', environment] : []
   const quiet = { ...cli, stderr: { write: () => true } }
-  const file = await readProject(quiet, target, { job: true, environment }).catch(() => 'invalid' as const)
+  const file = await readProject(quiet, target, { job: true, ...(environment && { environment }) }).catch(
+    () => 'invalid' as const,
+  )
   // The deploy reports what is wrong with the file.
   if (file === 'invalid') return run(...flags)
   if (!file) return refuse('The commit has no p2p.yaml or Compose file. Add one, or run p2p repos add with --path')

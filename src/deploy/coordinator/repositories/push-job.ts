@@ -137,5 +137,8 @@ async function checkOutAndDeploy(
 /** Picks the line of the client's output that best explains its failure. */
 function failureIn(lines: readonly string[]): string {
   const label = /^\s*(error|refused): /
-  return (lines.find((line) => label.test(line)) ?? lines.at(-1) ?? 'The deploy was killed').replace(label, '')
+  const index = lines.findIndex((line) => label.test(line))
+  const line = (lines.at(index) ?? 'The deploy was killed').replace(label, '')
+  // A colon introduces a list of problems.
+  return index >= 0 && line.endsWith(':') ? `${line} ${lines[index + 1]?.trim() ?? ''}` : line
 }

@@ -40,7 +40,7 @@ test('packages contain the runtime files and nothing else', { skip }, async () =
   const entries = stdout.trim().split('\n')
   for (const entry of entries)
     assert.match(entry, /^[-dl]rw[-x]r-[-x]r-[-x] 0\/0 .* 1985-10-26 \d\d:\d\d:00 p2p-core\//)
-  const names = entries.map((entry) => entry.split(/ p2p-core\//)[1] as string)
+  const names = entries.map((entry) => entry.split(/ p2p-core\/| -> /)[1] as string)
   for (const name of [
     'bin/p2p',
     'lib/node',

@@ -107,7 +107,10 @@ FROM ${registry}/unused
 
   await t.test('a step is a container with limits and its own network, and a cancel removes it', async () => {
     writeFileSync(join(folder, 'Dockerfile'), `FROM ${base}\nVOLUME /data\nEXPOSE 8000\nRUN sleep 600`)
-    assert.match(await deploy({}, { container: undefined }, '--detach'), /Port http is 8000 in the container/)
+    assert.match(
+      await deploy({}, { container: undefined, grant: ['net'] }, '--detach'),
+      /Port http is 8000 in the container/,
+    )
     const containers = async (): Promise<string> => builder.docker('ps', '--quiet')
     const [{ HostConfig, Mounts }] = JSON.parse(builder.docker('inspect', await eventually(containers, Boolean)))
     assert.partialDeepStrictEqual(HostConfig, { Memory: 2 ** 27, MemorySwap: 2 ** 27, CpuShares: 2, Privileged: false })

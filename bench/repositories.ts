@@ -22,7 +22,7 @@ import { writeFolder } from '../test/unit/bundles/archive/support.ts'
 const WINDOW_MS = 60_000
 const TICK_MS = 10
 const FILE =
-  'name: shop\nservices:\n  web: { path: ., build: "mkdir dist && cp page dist/index.html", healthy-for: 0s }\n'
+  'name: shop\nservices:\n  web: { path: ., build: "mkdir dist && cp page dist/index.html", grant: [net], healthy-for: 0s }\n'
 
 async function main(t: Cleanup, rounds: number, count: number): Promise<void> {
   const forge = await startGitea(t)
@@ -58,7 +58,8 @@ async function main(t: Cleanup, rounds: number, count: number): Promise<void> {
   const measurePushes = async (title: string): Promise<void> => {
     const seconds: string[] = []
     for (let round = 0; round < rounds; round++) {
-      await idle()
+      const failure = (await idle()).repositories[0]?.last_push?.message
+      if (failure !== undefined) throw new Error(`The push failed: ${failure}`)
       const before = builds()
       writeFileSync(join(folder, 'page'), `${title} ${round}`)
       runGit(folder, 'commit', '--all', '--message', title)

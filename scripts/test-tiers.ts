@@ -37,8 +37,6 @@ const SLOW_FILES: Record<string, { shard: number; seconds: number }> = {
   'test/e2e/access-walk.test.ts': { shard: 3, seconds: 170 },
   'test/e2e/acme.test.ts': { shard: 2, seconds: 85 },
   'test/e2e/api-pages.test.ts': { shard: 1, seconds: 80 },
-  'test/e2e/bench-membership.test.ts': { shard: 1, seconds: 60 },
-  'test/e2e/bench-tables.test.ts': { shard: 3, seconds: 75 },
   'test/e2e/builds.test.ts': { shard: 3, seconds: 90 },
   'test/e2e/ca-backup.test.ts': { shard: 2, seconds: 85 },
   'test/e2e/compose-differential.test.ts': { shard: 3, seconds: 125 },

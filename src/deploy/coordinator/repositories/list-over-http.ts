@@ -1,5 +1,3 @@
-import type { Remote } from './git-remote.ts'
-
 /*
  * Asks a server for its branches with one request of git's protocol version 2 (gitprotocol-v2, command `ls-refs`). Starting git and a TLS
  * connection for every poll would cost the leader many times as much. Anything unusual is left to git, which also explains the failures.
@@ -10,7 +8,7 @@ const LENGTH_DIGITS = 4
 
 /** @returns the lines that `git ls-remote` would print, possibly with more branches; undefined unless the response is complete and has one */
 export async function listOverHttp(
-  { url, token }: Remote,
+  { url, token }: { url: string; token?: string | undefined },
   patterns: readonly string[],
   { signal, bytesMax }: { signal: AbortSignal; bytesMax: number },
 ): Promise<string | undefined> {

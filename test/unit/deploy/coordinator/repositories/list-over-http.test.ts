@@ -32,7 +32,7 @@ test('lists the branches that git lists, and leaves every incomplete response to
   await once(server, 'listening')
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/shop.git`
   const list = (token = 'right', bytesMax = 1_000) =>
-    listOverHttp({ url, token, hostKeys: [] }, ['live', 'try-*'], { signal: t.signal, bytesMax })
+    listOverHttp({ url, token }, ['live', 'try-*'], { signal: t.signal, bytesMax })
 
   const expected = runGit(folder, 'ls-remote', '--heads', '.', 'refs/heads/live', 'refs/heads/try-*')
   assert.equal(expected.trim().split('\n').length, 3)

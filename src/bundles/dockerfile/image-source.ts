@@ -26,7 +26,7 @@ export interface ContextSettings {
 
 /** What a node needs in order to build an image. */
 export interface ImageSource {
-  /** Stands in for the image's configuration. It has the platform, ports, volumes and health check that the image will have. */
+  /** A placeholder for the image's configuration. It has the platform, ports, volumes and health check that the image will have. */
   config: string
   files: PackedFile[]
   bases: BaseImage[]

@@ -157,8 +157,13 @@ export class PublicCertificates {
 
   /** Deletes the certificate of a name that no longer needs one. */
   async delete(name: string): Promise<void> {
-    await this.#needs.store.transact({ operations: [{ type: 'delete', key: PREFIX + name }] })
-    this.#stored.delete(name)
+    const remove = async (): Promise<void> => {
+      await this.#needs.store.transact({ operations: [{ type: 'delete', key: PREFIX + name }] })
+      this.#stored.delete(name)
+    }
+    await remove()
+    // An order that is under way would store a new one.
+    this.#orders.run(async () => this.#stored.has(name) && !this.#managed.has(name) && remove()).catch(() => {})
   }
 
   /** Orders a new certificate immediately. @returns false if the name is not managed here */

@@ -108,6 +108,18 @@ test('a certificate from the previous directory is served until its replacement 
   )
 })
 
+test('a certificate that arrives after its deletion is deleted too', async (t) => {
+  const order = Promise.withResolvers<{ chainPem: string; keyPem: string }>()
+  const scene = await start(t, undefined, { order: () => order.promise })
+  await scene.clock.run(1_000)
+  scene.certificates().setNames([])
+  await scene.certificates().delete(NAME)
+  order.resolve({ chainPem: LATER, keyPem: '' })
+  await scene.clock.run(1_000)
+  await scene.restart()
+  assert.equal(scene.served(), undefined)
+})
+
 test('a trusted certificate is replaced by a staging one only on request', async (t) => {
   const scene = await start(t, { chainPem: TRUSTED, directory: PRODUCTION }, { directory: STAGING })
   await scene.clock.run(DAY_MS)

@@ -180,10 +180,16 @@ class ClusterAlerts implements AlertsApi, Component {
   #evaluate(): void {
     const nowMs = this.#needs.clock.wallMs()
     const hasNewAbsences = this.#problems.trackAbsences()
-    const conditions = this.#problems.list().all.filter(raisesAlert).map(conditionOf)
+    // Unfinished work on a branch wakes nobody.
+    const problems = this.#problems.list().all.filter((each) => raisesAlert(each) && !this.#problems.isOfPreview(each))
     const alive = this.#needs.membership.members().filter(({ status }) => status === 'alive')
     const disproved = new Set(alive.map(({ record }) => `node/${record.nodeId}`))
-    const { isChanged, notices } = this.#machine.step(nowMs, conditions, this.#silences.active(nowMs), disproved)
+    const { isChanged, notices } = this.#machine.step(
+      nowMs,
+      problems.map(conditionOf),
+      this.#silences.active(nowMs),
+      disproved,
+    )
     if (!isChanged && !hasNewAbsences) return
     this.#notifyListeners()
     for (const notice of notices) this.#record(notice)

@@ -4,7 +4,7 @@ import type { Member, Membership } from '../../base/member.ts'
 import type { Clock } from '../../base/time.ts'
 import type { ServiceBackups } from '../../data/contract/service-backups.ts'
 import type { LogLine } from '../contract/log-line.ts'
-import type { Finding, ProblemList, ProblemSource } from '../contract/problem.ts'
+import type { Finding, Problem, ProblemList, ProblemSource } from '../contract/problem.ts'
 import type { DeployedService } from '../timeline/deployment-events.ts'
 import { serviceExitOf } from '../timeline/log-events.ts'
 import { AbsentNodes } from './absent-nodes.ts'
@@ -20,7 +20,7 @@ export interface ClusterProblemsNeeds {
   store: ControlStore
   membership: Pick<Membership, 'members'>
   deployments: {
-    list(): readonly DeployedService[]
+    list(services?: readonly string[]): readonly DeployedService[]
     /** Returns the drained nodes, on which no services may be placed. */
     drains(): ReadonlyMap<NodeId, unknown>
   }
@@ -79,6 +79,11 @@ export class ClusterProblems implements ProblemSource {
     if (exit?.hasEnded) this.#crashLoops.add(exit.service, timeMs, exit)
     else if (exit?.isMemoryShortage) this.#shortages.add(nodeId, exit.service, timeMs)
     else if (level === 'ERROR' || level === 'CRITICAL') this.#errors.add(nodeId, timeMs)
+  }
+
+  /** Whether the problem concerns a service of a preview. Only those have `callsOnly`. */
+  isOfPreview({ service }: Problem): boolean {
+    return service !== undefined && this.#needs.deployments.list([service])[0]?.deployment.callsOnly !== undefined
   }
 
   list(): ProblemList {

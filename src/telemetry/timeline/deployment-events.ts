@@ -35,6 +35,7 @@ export interface DeployedService
     reason: string
     isStopped: boolean
     requires?: readonly string[]
+    callsOnly?: readonly string[] | undefined
   }
   rollout?: Omit<NonNullable<DeploymentStatus['rollout']>, 'service' | 'nodes' | 'startedAtMs'>
   /** Desired number of instances. */

@@ -436,6 +436,20 @@ test('alerts on a service whose first version failed until a user intervenes', a
   assert.deepEqual(target.take(), ['RESOLVED: Service ledger has not started'])
 })
 
+test('raises no alert for the service of a preview', async (t) => {
+  const target = new Target()
+  const w = await world(t, target)
+  const service = 'shop-preview-a-web'
+  const deployment = { service, version: '1.0.0', by: 'person:ada', reason: '', isStopped: false, callsOnly: [service] }
+  w.deployed = [{ deployment }]
+  w.present = [{ ...DEAD, id: `service/${service}`, cause: 'no-instance', service }]
+  await w.clock.run(10 * MINUTE)
+  assert.deepEqual(target.take(), [])
+  w.deployed = [{ deployment: { ...deployment, callsOnly: undefined } }]
+  await w.clock.run(10 * MINUTE)
+  assert.equal(target.take().length, 1)
+})
+
 test('alerts on a stuck job with the number of skipped runs until it finishes', async (t) => {
   const target = new Target()
   const w = await world(t, target)

@@ -176,6 +176,11 @@ test('a branch gets a preview that reaches nothing of production, and leaves not
     await denied(ofBranches, 'deploy', 'shop')
     await denied(ofBranches, 'deploy', 'shop', '--name', 'blog', '--preview', 'other')
     await denied(ofBranches, 'logs', 'shop-web')
+    writeFileSync(
+      join(cwd, 'shop/p2p.db.yaml'),
+      'name: shop\nservices: { db: { database: "postgres:17", name: blog-db } }',
+    )
+    await denied(ofMain, 'plan', 'shop/p2p.db.yaml')
     assert.doesNotMatch(await asBranch('operations', '-o', 'json'), /"shop"/)
     assert.doesNotMatch(await asBranch('hosts', '-o', 'json'), /shop-web/)
   })

@@ -29,12 +29,24 @@ is_wanted() {
 
 # Prints the Debian packages of the programs that this machine lacks. A program counts as present however it was installed.
 missing_packages() {
-  for entry in docker:dockerd:docker.io restic:restic:restic bubblewrap:bwrap:bubblewrap git:git:git; do
+  for entry in docker:dockerd:docker.io restic:restic:restic bubblewrap:bwrap:bubblewrap git:git:git git:git-lfs:git-lfs; do
     executable=${entry#*:}
     if is_wanted "${entry%%:*}" && ! PATH=$PATH:/usr/sbin:/snap/bin command -v "${executable%:*}" >/dev/null; then echo "${entry##*:}"; fi
   done
+  if is_wanted docker && is_wanted git; then missing_compose; fi
   # Node.js needs this library.
   ls /usr/lib/*/libatomic.so.1 >/dev/null 2>&1 || echo libatomic1
+}
+
+# A pushed Compose file needs Compose 2, which Debian 12 lacks. The distribution's package may conflict with a Docker from elsewhere.
+missing_compose() {
+  ! docker compose version >/dev/null 2>&1 || return 0
+  ! PATH=$PATH:/usr/sbin:/snap/bin command -v dockerd >/dev/null || dpkg -s docker.io >/dev/null 2>&1 || return 0
+  case $(. /etc/os-release && echo "$ID ${VERSION_ID:-}") in
+    'debian 12') ;;
+    debian*) echo docker-cli && echo docker-compose ;;
+    ubuntu*) echo docker-compose-v2 ;;
+  esac
 }
 
 # The output goes to a file, so that a lost connection cannot interrupt dpkg. NEEDRESTART_SUSPEND keeps other services running.

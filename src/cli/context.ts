@@ -1,3 +1,4 @@
+import type { PushVariables } from '../deploy/contract/repository.ts'
 import type { NodeRunner } from './node-runner.ts'
 
 /** An output stream: a terminal or a pipe. */
@@ -29,6 +30,8 @@ export interface CliContext {
   readonly environment: Readonly<Record<string, string | undefined>>
   /** Replaces `P2P_TOKEN` for a caller that must keep its token out of the environment. */
   readonly token?: string
+  /** Set for the deploy of a push. */
+  readonly pushVariables?: PushVariables
   readonly workingDirectory: string
   /** The user's home directory. */
   readonly homeDirectory: string

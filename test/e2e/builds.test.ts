@@ -150,6 +150,23 @@ test('a node builds a project from its source', async (t) => {
     await closed
   })
 
+  await t.test("a preview's build gives way to another build, and then starts again", async () => {
+    const request = once(gate, 'request')
+    const build = { command: `${wait} && mkdir dist && cp page.html dist/index.html`, label: { node: 'builder' } }
+    const services = { site: { path: 'site', build, 'healthy-for': '0s' } }
+    writeFileSync(join(folder, 'p2p.branch.yaml'), stringify({ name: 'shop', services }))
+    await run('previews', 'allow', 'shop')
+    const deployed = run('deploy', 'shop/p2p.branch.yaml', '--preview', 'slow')
+    const interrupted = once((await request)[1] as ServerResponse, 'close')
+    const ofProduction = await begin()
+    await interrupted
+    const repeated = once(gate, 'request')
+    await run('operations', 'cancel', String((await json('operations'))[0].id))
+    ofProduction.end()
+    ;((await repeated)[1] as ServerResponse).end()
+    await deployed
+  })
+
   await t.test('a build outlives its leader', async () => {
     const response = await begin()
     await cluster.coordinator.stop()

@@ -1,22 +1,18 @@
 import { busyboxImage, NO_ENGINE, startEngine } from './support/engine.ts'
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
+import { mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { get, type IncomingMessage } from 'node:http'
 import { createServer, request } from 'node:https'
 import type { AddressInfo } from 'node:net'
-import { delimiter, join } from 'node:path'
+import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
-import { promisify } from 'node:util'
 import { stringify } from 'yaml'
-import { GIT_LFS, GITEA, SANDBOX } from '../../scripts/parts.ts'
 import type { ApiResult } from '../../src/api/types.ts'
-import { previewNameOf } from '../../src/deploy/contract/previews.ts'
-import { fc } from '../support/fast-check.ts'
 import { writeFolder } from '../unit/bundles/archive/support.ts'
 import { startCluster } from './support/cluster.ts'
+import { gitClient, NO_FORGE, variablesFor } from './support/git-client.ts'
 import { startGitea } from './support/gitea.ts'
 import { ask, getJson, signIn } from './support/node-api.ts'
 import { eventually, freePort, makeHome, p2p, p2pRunner } from './support/node-process.ts'
@@ -24,9 +20,8 @@ import { pushImage, startRegistry } from './support/registry.ts'
 
 type Connected = ApiResult<'POST /api/repos'>
 
-const skip =
-  NO_ENGINE || (![join(GITEA, 'gitea'), join(GIT_LFS, 'git-lfs')].every(existsSync) && 'needs gitea and git-lfs')
-const BRANCHES = ['try-a', 'try-$(id)/"Ünï";<b>', 'try---upload-pack=x']
+const skip = NO_ENGINE || NO_FORGE
+const PASSWORD = 'value-of-the-password'
 const WORKER = {
   path: '.',
   command: 'sleep 3600',
@@ -40,7 +35,6 @@ function projectFile(name: string, web: object = {}): string {
     name,
     services: { web: { path: 'site', hosts: [`${name}.example`], 'healthy-for': '0s', ...web } },
     environments: {
-      preview: { services: { web: { hosts: ['{preview}.shop.example'] }, worker: WORKER } },
       staging: { services: { web: { hosts: ['staging.example'] }, worker: { ...WORKER, release: 'sh site/release' } } },
     },
   })
@@ -51,9 +45,7 @@ test('pushes to a real Gitea are deployed', { skip }, async (t) => {
   const forge = await startGitea(t)
   const home = makeHome(t)
   const cwd = home.directory
-  const trust = { SSL_CERT_FILE: forge.certificateFile, NODE_EXTRA_CA_CERTS: forge.certificateFile }
-  const PATH = [process.env['PATH'], GIT_LFS, SANDBOX].join(delimiter)
-  const start = { cwd, env: { ...trust, PATH } }
+  const start = { cwd, env: variablesFor(forge) }
   const settings = { rate_limit_enabled: false, container_engine: `unix://${engine.socketPath}` }
   const cluster = await startCluster(t, home, { workers: {}, config: settings, start })
   const run = p2pRunner({ cwd, includesStderr: true })
@@ -62,30 +54,7 @@ test('pushes to a real Gitea are deployed', { skip }, async (t) => {
   await run('gateways', 'add', 'coordinator-1', '--http-port', String(port), '--https-port', String(await freePort()))
   const api = { url: cluster.url, ...(await signIn(cluster.url, cluster.operatorFile)) }
 
-  const gitEnvironment = { PATH, HOME: cwd, GIT_SSL_CAINFO: forge.certificateFile, GIT_CONFIG_NOSYSTEM: '1' }
-  const git = async (repository: string, ...args: string[]): Promise<string> =>
-    (await promisify(execFile)('git', args, { cwd: join(cwd, repository), env: gitEnvironment })).stdout.trim()
-  await writeFolder(cwd, {
-    '.gitconfig': '[user]\nname = Ada\nemail = ada@example.com\n[credential]\nhelper = store\n',
-    '.git-credentials': forge.url.replace('//', `//team:${forge.token}@`),
-  })
-  const create = async (name: string, isPrivate = true): Promise<void> => {
-    await forge.api('user/repos', { name, private: isPrivate })
-    mkdirSync(join(cwd, name))
-    await git(name, 'init', '--initial-branch', 'main')
-    await git(name, 'remote', 'add', 'origin', `${forge.url}/team/${name}.git`)
-  }
-  const commit = async (name: string, subject: string, files: Record<string, string>): Promise<string> => {
-    await writeFolder(join(cwd, name), files)
-    await git(name, 'add', '--all')
-    await git(name, 'commit', '--allow-empty', '--message', subject)
-    return git(name, 'rev-parse', 'HEAD')
-  }
-  const push = async (name: string, subject: string, files: Record<string, string>, branch = 'main') => {
-    const id = await commit(name, subject, files)
-    await git(name, 'push', '--force', 'origin', `HEAD:refs/heads/${branch}`)
-    return id
-  }
+  const { git, create, push } = await gitClient(forge, cwd)
   const page = async (host: string, path = '/'): Promise<string> => {
     const [response] = await once(get({ port, path, agent: false, headers: { host } }), 'response')
     return text(response as IncomingMessage)
@@ -214,31 +183,58 @@ test('pushes to a real Gitea are deployed', { skip }, async (t) => {
     await run('repos', 'remove', 'shop-staging')
   })
 
-  await t.test('a Compose project is built and deployed', async () => {
-    mkdirSync(join(cwd, 'registry'))
-    const base = `${await startRegistry(t, join(cwd, 'registry'))}/base`
-    const { config, layers } = await busyboxImage()
-    await pushImage(base, '1', { config: JSON.parse(config), layers })
-    await create('store')
-    const id = await push('store', 'first', {
-      'compose.yaml': stringify({ services: { web: { build: '.', expose: [8000], init: true } } }),
-      Dockerfile: `FROM ${base}:1\nCOPY index.html /www/\nEXPOSE 8000\nCMD ["httpd", "-f", "-p", "8000", "-h", "/www"]\n`,
-      'index.html': 'open',
-    })
-    await connect(`${forge.url}/team/store.git`, 'store', ['--token'], forge.token)
-    assert.equal((await ended(id)).message, undefined)
-    await run('hosts', 'set', 'store.example', '--service', 'store-web')
-    await shows('store.example', 'open')
-    const invalid = stringify({ services: { web: { build: '.', stop_signal: 'SIGKILL' } } })
-    const bad = await push('store', 'bad', { 'compose.yaml': invalid })
-    assert.match((await p2p(['repos', 'log', 'store', '--follow'], { cwd })).stderr, /failed: .*web\.stop_signal/)
-    await statuses('store', bad, 'failure')
-    await git('store', 'reset', '--hard', 'HEAD~')
-    await push('store', 'second', { 'index.html': 'sale' })
-    await run('repos', 'log', 'store', '--follow')
-    await shows('store.example', 'sale')
-    await run('repos', 'remove', 'store')
-  })
+  await t.test(
+    'a Compose project is built, and gets its hosts from the file and its variables from secrets',
+    async () => {
+      mkdirSync(join(cwd, 'registry'))
+      const base = `${await startRegistry(t, join(cwd, 'registry'))}/base`
+      const { config, layers } = await busyboxImage()
+      await pushImage(base, '1', { config: JSON.parse(config), layers })
+      await create('store')
+      const web = {
+        build: '.',
+        expose: [8000],
+        init: true,
+        environment: { KEY: '${PASSWORD}' },
+        env_file: '.env',
+        command: ['sh', '-c', 'printf %s "$$KEY $$MOTTO $$COLOUR" >/www/env && exec httpd -f -p 8000 -h /www'],
+        'x-p2p-hosts': ['store.example'],
+        'x-p2p-preview-hosts': '{preview}.store.example',
+      }
+      const id = await push('store', 'first', {
+        'compose.yaml': stringify({ services: { web } }),
+        Dockerfile: `FROM ${base}:1\nCOPY index.html /www/\n`,
+        '.env': 'COLOUR=green\nMOTTO=default',
+        'index.html': 'open',
+      })
+      await run('previews', 'allow', 'store', '--hosts', '*.store.example', '--public')
+      await connect(`${forge.url}/team/store.git`, 'store', ['--token', '--previews', 'try-*'], forge.token)
+      assert.match((await ended(id)).message ?? '', /not set: PASSWORD\. .*"p2p secrets import store \.env"/)
+      const motto = `it's "$HOME" # \\\n\${X}`
+      const secrets = { 'store/PASSWORD': PASSWORD, 'store/MOTTO': motto, 'store-preview/PASSWORD': 'for-previews' }
+      for (const [name, input] of Object.entries(secrets)) await p2p(['secrets', 'set', name], { cwd, input })
+      assert.doesNotMatch(await run('repos', 'deploy', 'store'), new RegExp(PASSWORD))
+      await shows('store.example', `${PASSWORD} ${motto} green`, '/env')
+      assert.doesNotMatch(await run('history', 'store'), /modified/)
+
+      const invalid = stringify({ services: { web: { build: '.', stop_signal: 'SIGKILL' } } })
+      const bad = await push('store', 'bad', { 'compose.yaml': invalid })
+      assert.match((await p2p(['repos', 'log', 'store', '--follow'], { cwd })).stderr, /failed: .*web\.stop_signal/)
+      await statuses('store', bad, 'failure')
+      await git('store', 'reset', '--hard', 'HEAD~')
+      await git('store', 'rm', '.env')
+      await push('store', 'second', { 'index.html': 'sale' }, 'try-sale')
+      await run('repos', 'log', 'store', '--branch', 'try-sale', '--follow')
+      await shows('try-sale.store.example', 'sale')
+      assert.deepEqual(
+        [await page('try-sale.store.example', '/env'), await page('store.example')],
+        ['for-previews  ', 'open'],
+      )
+      await run('repos', 'remove', 'store')
+      for (const result of [/Removed/, /has no preview/])
+        assert.match(await run('previews', 'remove', 'store', 'try-sale', '--if-exists'), result)
+    },
+  )
 
   await t.test('a forged or oversized webhook is refused', async () => {
     assert.equal(await notify({ 'x-gitea-signature': '0'.repeat(64) }), 401)
@@ -291,83 +287,30 @@ test('pushes to a real Gitea are deployed', { skip }, async (t) => {
       await git('shop', 'update-index', '--add', '--cacheinfo', `160000,${first},module`)
       await fails(pattern, { '.gitmodules': `[submodule "module"]\npath = module\nurl = ${url}\n` })
     }
+    mkdirSync(join(cwd, 'shop/module'), { recursive: true })
+    await git('shop', 'update-index', '--add', '--cacheinfo', `160000,${first},module`)
+    await fails(/No url found .* List it in \.gitmodules/, {})
     rmSync(join(cwd, 'shop/module'), { recursive: true, force: true })
     assert.ok(ofLfs > 0 && credentials.length > ofLfs)
     assert.deepEqual(credentials.filter(Boolean), [])
     assert.equal(await page('shop.example'), 'two')
   })
 
-  await t.test('after any history, production and the previews run the heads of their branches', async () => {
-    await run('previews', 'allow', 'shop', '--hosts', '*.shop.example', '--public')
-    await connect(shopUrl, 'shop', ['--previews', 'try-*'])
-    const heads = new Map<string, { id: string; body: string }>()
-    let count = 0
-    const pushTo = async (branch: string): Promise<void> => {
-      const body = `page ${++count}`
-      heads.set(branch, { body, id: await push('shop', `<b>$(id)</b> ${body}`, { 'site/index.html': body }, branch) })
-    }
-    const steps: Record<string, (branch: string) => Promise<unknown>> = {
-      push: () => pushTo('main'),
-      branch: pushTo,
-      force: () => git('shop', 'reset', '--hard', first).then(() => pushTo('main')),
-      delete: async (branch) => heads.delete(branch) && git('shop', 'push', 'origin', `:refs/heads/${branch}`),
-      async crash() {
-        await pushTo('main')
-        await eventually(
-          repositories,
-          ([shop]) => shop?.last_push?.commit === heads.get('main')?.id && shop?.last_push?.state !== 'waiting',
-        )
-        cluster.nodes['coordinator-1']?.kill('SIGKILL')
-        await cluster.nodes['coordinator-1']?.exited
-        await cluster.launch('coordinator-1').ready()
-      },
-      async outage() {
-        await forge.stop()
-        await notify({ 'x-gitlab-token': secret })
-        await eventually(repositories, ([shop]) => shop?.state === 'unreachable')
-        await forge.start()
-      },
-    }
-    const names = Object.keys(steps)
-    const order = fc.shuffledSubarray(names, { minLength: names.length })
-    const branches = fc.array(fc.constantFrom(...BRANCHES), { minLength: names.length })
-    const [[chosen, targets]] = fc.sample(fc.tuple(order, branches), 1) as [[string[], string[]]]
-    for (const branch of BRANCHES) await pushTo(branch)
-    await push('shop', 'no preview', {}, 'other')
-    for (const { id } of heads.values()) assert.equal((await ended(id)).message, undefined)
-    for (const [index, name] of chosen.entries()) await steps[name]?.(targets[index] as string)
-    // The forge may have lost a webhook.
-    await notify({ 'x-gitlab-token': secret })
-
-    for (const [branch, { id, body }] of heads) {
-      const host = branch === 'main' ? 'shop.example' : `${previewNameOf(branch)}.shop.example`
-      await shows(host, body)
-      const link = (await statuses('shop', id, 'success')).find(({ status }) => status === 'success')?.target_url
-      assert.match(link ?? '', new RegExp(branch === 'main' ? '/dashboard/projects/shop$' : `^https://${host}`))
-    }
-    const previews = [...heads.keys()].filter((branch) => branch !== 'main').map(previewNameOf)
-    const projects = ['blog', 'shop', 'shop-staging', 'store', ...previews.map((name) => `shop-preview-${name}`)].sort()
-    await eventually(
-      () => getJson<ApiResult<'GET /api/projects'>>(api, '/api/projects'),
-      (found) => String(found.projects.map(({ name }) => name).sort()) === String(projects),
-    )
-    const { hosts } = await getJson<ApiResult<'GET /api/hosts'>>(api, '/api/hosts')
-    assert.equal(hosts.length, projects.length)
-    const withData = projects.filter((name) => name.startsWith('shop-'))
-    for (const path of ['/api/secrets', '/api/volumes']) {
-      const owners = (found: unknown) => new Set(JSON.stringify(found).match(/(?<=")shop-[a-z\d-]+(?=\/|_volumes)/g))
-      await eventually(
-        async () => [...owners(await getJson(api, path))].sort(),
-        (found) => String(found) === String(withData),
-      )
-    }
-    const checkouts = join(cluster.operatorFile, '../checkouts')
-    await eventually(
-      async () => (existsSync(checkouts) ? readdirSync(checkouts) : []),
-      (left) => left.length === 0,
-    )
+  await t.test('a rollback stays, and both it and a removal say what the next push does', async () => {
+    await push('shop', 'third', { 'site/index.html': 'three' })
+    await run('repos', 'log', 'shop', '--follow')
     await eventually(alerts, (found) => !found.includes('"repository/shop'))
-    assert.doesNotMatch(await run('logs', '--node', 'coordinator-1'), new RegExp(`${forge.token}|${secret}`))
+    await run('rollback', 'shop', '--yes')
+    await shows('shop.example', 'two')
+    assert.match(await run('repos'), /shop: Revision \d+, a rollback to revision \d+, has replaced the last push/)
+    assert.match(await run('remove', 'shop', '--yes'), /next push deploys it again.*p2p repos remove shop/)
+    assert.match(await run('repos'), /shop: The project stays removed until the next push/)
+    await push('shop', 'renamed', { 'site/index.html': 'trunk' }, 'trunk')
+    await refuses(/follows the branch main.* --switch-branch/, shopUrl, 'shop', ['--branch', 'trunk'])
+    assert.equal((await connect(shopUrl, 'shop', ['--branch', 'trunk', '--switch-branch'])).webhook_secret, secret)
+    await shows('shop.example', 'trunk')
+    const tokens = `${forge.token}|${secret}|${PASSWORD}`
+    assert.doesNotMatch(await run('logs', '--node', 'coordinator-1'), new RegExp(tokens))
   })
 
   await cluster.nodes['coordinator-1']?.stop()

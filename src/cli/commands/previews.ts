@@ -121,7 +121,9 @@ async function disallow(cli: CliContext, project: string, flags: FlagsOf<typeof 
 const removeCommand = (command: Command) =>
   withConnection(
     command.command('remove <project> <name>').description('Delete a preview with its data, secrets and hosts'),
-  ).option('-y, --yes', 'skip the confirmation prompt of a terminal')
+  )
+    .option('-y, --yes', 'skip the confirmation prompt of a terminal')
+    .option('--if-exists', 'succeed if there is no such preview')
 
 /** `p2p previews remove PROJECT NAME` */
 async function remove(
@@ -132,7 +134,11 @@ async function remove(
 ): Promise<number> {
   const name = previewNameFrom(cli, text)
   const session = await connect(cli, flags)
-  await requirePreviews(session)
+  const { previews } = await requirePreviews(session)
+  if (flags.ifExists && !previews.some((each) => each.project === project && each.name === name)) {
+    cli.stderr.write(`${plain(project)} has no preview ${name}\n`)
+    return 0
+  }
   if (cli.input.isTTY && !flags.yes)
     await confirm(cli, `This deletes the data of the preview ${name}. Continue?`, '--yes')
   const removed = await session.call('DELETE /api/previews/{project}/{name}', { params: { project, name } })

@@ -76,6 +76,7 @@ function problemLines(repository: Repository): string[] {
   return [
     error,
     error && key && `its deploy key is ${key}`,
+    repository.replaced_by,
     statusError && `cannot set a commit status: ${statusError}`,
     ...pushes.map((push) => push.message && `${push.branch} at ${commitText(push)} (${push.state}): ${push.message}`),
   ].flatMap((line) => (line ? `${name}: ${line}` : []))
@@ -87,6 +88,7 @@ const addCommand = (command: Command) =>
       .optionsGroup('Options:')
       .requiredOption('--project <name>', 'the "name" in p2p.yaml')
       .requiredOption('--branch <name>', 'the branch to deploy')
+      .option('--switch-branch', 'follow --branch instead of the branch that the project follows now')
       .option('--environment <name>', 'deploy this environment of p2p.yaml')
       .option('--name <name>', "the environment's project, if p2p.yaml gives it a name of its own")
       .option('--path <path>', 'the folder or file of the project, if it is not at the root')
@@ -112,6 +114,7 @@ async function add(cli: CliContext, url: string, flags: FlagsOf<typeof addComman
     path,
     previews,
     token,
+    switch_branch: flags.switchBranch,
     forge_url: forgeUrl,
     host_key: hostKey,
   }

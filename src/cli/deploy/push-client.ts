@@ -1,6 +1,6 @@
 /*
- * The client of a push's job: an ordinary `p2p deploy` of the checkout, which is the working directory. The token comes on standard input,
- * because a commit's files can read this process's variables.
+ * The client of a push's job: an ordinary `p2p deploy` of the checkout, which is the working directory. The token and the secrets come on standard
+ * input, because a commit's files can read this process's variables.
  */
 import { statSync } from 'node:fs'
 import { basename, resolve } from 'node:path'
@@ -10,13 +10,14 @@ import { processContext } from '../process-context.ts'
 import { runCli } from '../run-cli.ts'
 import { readProject } from './project/read-project.ts'
 
-const { token, project, path = '.', environment, preview, isFirst } = (await json(process.stdin)) as PushClientInput
+const input = (await json(process.stdin)) as PushClientInput
+const { token, variables, project, path = '.', environment, preview, isFirst } = input
 
 async function deploy(): Promise<number> {
   const found = statSync(path, { throwIfNoEntry: false })
   if (!found) return refuse(`The commit has no ${path}. Add it, or run p2p repos add with another --path`)
   const target = found.isDirectory() ? undefined : `./${path}`
-  const cli = { ...processContext(), token, workingDirectory: resolve(target ? '.' : path) }
+  const cli = { ...processContext(), token, pushVariables: variables, workingDirectory: resolve(target ? '.' : path) }
   const run = (...flags: string[]): Promise<number> =>
     runCli({ ...cli, argv: ['deploy', ...(target ? [target] : []), ...flags] })
   const flags = preview ? ['--preview', preview] : environment ? ['--environment', environment] : []

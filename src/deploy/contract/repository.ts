@@ -38,6 +38,7 @@ export const REPOSITORY_REQUEST = SETTINGS.extend({
       .optional(),
     'An access token of the forge, for HTTPS and commit statuses',
   ),
+  switch_branch: describe(z.boolean().optional(), 'Confirms that a connected repository follows another branch now'),
   forge_url: describe(z.string().max(500).optional(), "The forge's web address, if `url` does not show it"),
   host_key: describe(z.string().max(100).optional(), "The expected fingerprint of the SSH server's key"),
 })
@@ -67,6 +68,7 @@ export const REPOSITORY = z
     head: describe(z.string().optional(), 'The commit of `branch` at the last check'),
     checked_at_ms: z.number().optional(),
     last_push: describe(PUSH.optional(), 'Of `branch`'),
+    replaced_by: describe(z.string().optional(), 'Says what has replaced the last push, such as a rollback'),
     preview_pushes: z.array(PUSH),
     deploy_key: describe(z.string().optional(), 'For SSH: the public key to add to the repository'),
     host_keys: describe(z.array(z.string()), 'For SSH: the type and fingerprint of each pinned key of the server'),
@@ -105,9 +107,17 @@ export type ConnectedRepository = Internal<typeof CONNECTED_REPOSITORY>
 export type PushStatus = Internal<typeof PUSH>
 export type PushLog = Internal<typeof PUSH_LOG>
 
+/** The secrets that stand for the `.env` of a pushed Compose file. */
+export interface PushVariables {
+  /** What their names have before the slash. */
+  prefix: string
+  values: Readonly<Record<string, string>>
+}
+
 /** What a job tells the client that deploys its checkout. */
 export interface PushClientInput extends Pick<RepositorySettings, 'path' | 'environment'> {
   token: string
+  variables: PushVariables
   /** The project that the file must describe. For a preview, that is the original. */
   project: string
   preview?: string

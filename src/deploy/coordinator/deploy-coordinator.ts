@@ -20,6 +20,7 @@ import type { Restores } from '../contract/restores.ts'
 import type { HostRouter } from '../contract/host-steps.ts'
 import type { Previews } from '../contract/previews.ts'
 import type { Projects } from '../contract/project.ts'
+import type { PushVariables } from '../contract/repository.ts'
 import type { ServiceBackups } from '../../data/contract/service-backups.ts'
 import { SecretStore } from '../secrets/secret-store.ts'
 import type { Secrets } from '../contract/secrets.ts'
@@ -50,6 +51,7 @@ import { StoredOrchestrator } from './stored-orchestrator.ts'
 import { createUpdateManagerService } from './update-manager-service.ts'
 import { withNetwork } from './volume-checks.ts'
 import { buildStep } from './builds/build-step.ts'
+import { pushVariables } from './repositories/push-variables.ts'
 
 export interface DeployCoordinatorNeeds {
   clock: Clock
@@ -89,6 +91,8 @@ export interface DeployCoordinator extends Component {
   readonly recovery: ClusterRecovery
   /** Returns a secret's current value for the coordinator's own use, or undefined if it does not exist. */
   secretValue(name: string): string | undefined
+  /** @param project for a preview, the original */
+  pushVariables(project: string, isPreview: boolean): PushVariables
   /**
    * The built-in services `orchestrator` and `update_manager`. Register them before the node starts its services, because the stored state is
    * loaded when these two services start.
@@ -194,16 +198,18 @@ export function createDeployCoordinator(
     return hosts
   }
   const shared = { clock, log, state, reconciler, recovery, orchestrator, records, router }
+  const isPreview = (project: string): boolean => previewStore.previews.get(project) !== undefined
   const databaseNeeds = { ...moverNeeds, identity, artifacts, orchestrator, secrets: secretStore }
   const { runner, replacements, changes, operations } = createOperations({
     ...shared,
     mover,
     copies,
     artifacts,
+    isPreview,
     store: operationStore,
     backups: serviceBackups,
     accounts: accountsStep(databaseNeeds),
-    build: buildStep({ ...moverNeeds, identity, artifacts, secrets: secretStore }),
+    build: buildStep({ ...moverNeeds, identity, artifacts, isPreview, secrets: secretStore }),
   })
   const projects = new StoredProjects({
     ...shared,
@@ -256,6 +262,7 @@ export function createDeployCoordinator(
     }),
     databases: new ClusterDatabases({ ...databaseNeeds, operations: runner }),
     secretValue,
+    pushVariables: (...target) => pushVariables({ secrets: secretStore, backups: serviceBackups, previews }, ...target),
     serviceBackups,
     services: [
       createOrchestratorService(

@@ -59,7 +59,7 @@ export async function buildControlPlane(
   const deployments = createOrchestration(needs, options)
   const gateways = await createGatewayControl(needs, deployments.admin.deployments, options)
   const backups = await createBackups(needs, options, deployments.secretValue)
-  const pushes = createRepositories(needs, deployments.admin, gateways.admin, options)
+  const pushes = createRepositories(needs, deployments, gateways.admin, options)
   const oidc = config.oidc && (await createOidcLogin(config.oidc, log, deployments.secretValue))
   const timeline = createTimeline(
     {

@@ -27,6 +27,7 @@ export interface Orchestration {
   /** Start these after services and gossip. */
   components: Component[]
   secretValue: (name: string) => string | undefined
+  pushVariables: DeployCoordinator['pushVariables']
   /** Returns the services whose bundle exists only on this coordinator. */
   servicesOnlyHere: () => string[]
   /** Returns the bundles that the cluster's state names. */
@@ -97,6 +98,7 @@ export function createOrchestration(
     definitions: [upgrades.service, ...coordinator.services],
     components: [coordinator, upgrades],
     secretValue: (name) => coordinator.secretValue(name),
+    pushVariables: (...target) => coordinator.pushVariables(...target),
     servicesOnlyHere: () => coordinator.servicesOnlyHere(),
     bundles: async () => [...withRelease(await coordinator.retainedBundles())],
     holdersOf: (digest) => coordinator.holdersOf(digest),

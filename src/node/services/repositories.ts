@@ -26,7 +26,7 @@ const OUTAGE_MS = MINUTE_MS
 /** Creates the component that deploys pushes, and the detector of its problems. Leader only. */
 export function createRepositories(
   { node, authority: { ca, recovery, people }, term }: ControlPlaneNeeds,
-  { projects, operations, previews }: Orchestration['admin'],
+  { admin: { projects, operations, previews }, pushVariables }: Orchestration,
   gateways: Pick<GatewayAdmin, 'hosts' | 'gateways'>,
   { config, log }: NodeOptions,
 ): { repositories: ClusterRepositories; findings: () => Finding[] } {
@@ -37,7 +37,7 @@ export function createRepositories(
     const url = `https://${formatHostPort(address, node.transport.address().port)}`
     return { P2P_URL: url, P2P_FINGERPRINT: ca.trust.ca_fingerprint }
   }
-  const jobNeeds = { clock, host: node.services.host, connection, disk: diskFacts, directory }
+  const jobNeeds = { clock, nodeId: config.nodeId, host: node.services.host, connection, disk: diskFacts, directory }
   const repositories = new ClusterRepositories({
     clock,
     random,
@@ -45,6 +45,7 @@ export function createRepositories(
     projects,
     operations,
     previews,
+    pushVariables,
     listBranches,
     findForge,
     sendCommitStatus,

@@ -9,9 +9,10 @@ import { DataFile } from '../../../config/index.ts'
 import type { CliContext } from '../../context.ts'
 import { plain } from '../../output/style.ts'
 import { EngineCommand, toolFailed } from '../image/engine-command.ts'
-import { MAY_HAVE_BACKUPS } from './compose-backups.ts'
+import { MAY_HAVE_EXTENSIONS } from './compose-extensions.ts'
 import { unusedKey } from './compose-keys.ts'
 import { PROJECT } from './compose-schema.ts'
+import { requireVariables, withDotEnv } from './pushed-variables.ts'
 
 export type { ComposeService } from './compose-schema.ts'
 
@@ -20,7 +21,7 @@ export type ComposeProject = z.infer<typeof PROJECT> & {
   problems: string[]
   /** The places of keys that have no effect, by the advice about them. */
   ignored: Map<string, string[]>
-  /** The same project as YAML, if it may have backup settings. */
+  /** The same project as YAML, if it may have keys that start with `x-p2p-`. */
   yaml?: string
 }
 
@@ -38,8 +39,11 @@ export async function readComposeFile(cli: CliContext, file: string, ...others: 
   const missing = [file, ...others].find((each) => !existsSync(resolve(cli.workingDirectory, each)))
   if (missing !== undefined) throw new CliError('P2P_CLI_USAGE', `Compose file "${missing}" not found. Check the path`)
   const engine = await EngineCommand.find(cli, new AbortController().signal)
+  const { pushVariables: pushed } = cli
+  const env = { ...pushed?.values, ...cli.environment }
   const config = async (options: readonly string[], format = 'json'): Promise<string> => {
-    const { isOk, output, reason, errors } = await engine.run(['compose', ...options, 'config', '--format', format])
+    const args = ['compose', ...options, 'config', '--format', format]
+    const { isOk, output, reason, errors } = await engine.run(args, { env })
     // Compose cannot print the path of a `build.ssh` key as JSON.
     const needsYaml = !isOk && format === 'json' && reason.includes('SSHKey')
     if (!isOk && !needsYaml) {
@@ -48,15 +52,20 @@ export async function readComposeFile(cli: CliContext, file: string, ...others: 
       throw toolFailed(`Compose cannot read ${file}: ${reason}. Nothing was changed`)
     }
     // Compose warns here about variables that are not set.
+    if (pushed) requireVariables(file, pushed, errors)
     if (format === 'json') cli.stderr.write(errors.replace(/^.*SSHKey.*\n?/m, ''))
     return needsYaml ? JSON.stringify(parse(await config(options, 'yaml'))) : output
   }
   const files = paths.flatMap((path) => ['--file', path])
-  const project = parseComposeProject(await config(files), file)
-  const texts = await Promise.all(paths.map((path) => readFile(path, 'utf8')))
-  if (texts.some((text) => MAY_HAVE_BACKUPS.test(text))) project.yaml = await config(files, 'yaml')
-  await resolveVariables(project, (path) => config(['--project-directory', dirname(paths[0] ?? ''), '--file', path]))
-  return project
+  const folder = dirname(paths[0] ?? '')
+  const read = async (): Promise<ComposeProject> => {
+    const project = parseComposeProject(await config(files), file)
+    const texts = await Promise.all(paths.map((path) => readFile(path, 'utf8')))
+    if (texts.some((text) => MAY_HAVE_EXTENSIONS.test(text))) project.yaml = await config(files, 'yaml')
+    await resolveVariables(project, (path) => config(['--project-directory', folder, '--file', path]))
+    return project
+  }
+  return pushed ? withDotEnv(folder, pushed, read) : read()
 }
 
 /** Returns the file and line of a key, or only its path if it comes from `include` or `extends`. Later files override earlier ones. */

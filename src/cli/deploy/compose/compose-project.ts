@@ -13,7 +13,7 @@ import { loginBody } from '../host-login.ts'
 import { previewNameFrom, withPreviewName } from '../project/preview.ts'
 import { type ProjectFlags, refuseServiceFlags } from '../project/project-flags.ts'
 import type { Member, Project } from '../project/project.ts'
-import { composeBackups } from './compose-backups.ts'
+import { composeExtensions } from './compose-extensions.ts'
 import { placeInFiles, readComposeFile, refusal } from './compose-file.ts'
 import { type ProjectService, projectServices } from './compose-services.ts'
 import { deployedServices } from './deployed-services.ts'
@@ -37,7 +37,7 @@ export async function readComposeProject(
     flags.preview === undefined ? undefined : { project: original, name: previewNameFrom(cli, flags.preview) }
   const project = { ...found, name: preview ? previewProjectOf(original, preview.name) : original }
   const folder = dirname(resolve(cli.workingDirectory, file))
-  const { backups, problems } = composeBackups(project.name, project.yaml)
+  const { backups, hosts: written, problems } = composeExtensions(project.name, project.yaml, preview !== undefined)
   project.problems.push(...problems)
   const { services, notes } = projectServices(file, { project, folder, environment: cli.environment })
   for (const note of notes) cli.stderr.write(`${plain(note)}\n`)
@@ -45,7 +45,10 @@ export async function readComposeProject(
     ({ platform = flags.platform }) => flags.platform !== undefined && platform !== flags.platform,
   )
   if (other) throw refusal(file, [`services.${other.key}.platform: it contradicts --platform; remove one of them`])
-  const hosts = hostsOf(services, preview ? withPreviewName(flags.host ?? [], preview.name) : (flags.host ?? []))
+  const listed = [...hostsOf(file, services, written, flags.host ?? [])]
+  const hosts = new Map(preview ? withPreviewName(listed, preview.name) : listed)
+  if (preview && hosts.size === 0)
+    cli.stderr.write('warning: The file gives the preview no host. Add "x-p2p-preview-hosts" to a service\n')
   const placeOf = (path: readonly string[]): string => placeInFiles(cli, [file, ...others], path)
   return {
     name: project.name,
@@ -143,10 +146,19 @@ function labelsOf(requested: DeployRequest, current: Deployment | undefined): Re
   return requested.placement?.labels ?? existing
 }
 
-/** Parses `--host SERVICE=NAME`. @returns the hosts by Compose service */
-function hostsOf(services: readonly ProjectService[], provided: readonly string[]): Map<string, string[]> {
+/** Adds each `--host SERVICE=NAME` to the hosts that are written in the file. @returns the hosts by Compose service */
+function hostsOf(
+  file: string,
+  services: readonly ProjectService[],
+  written: ReadonlyMap<string, string[]>,
+  provided: readonly string[],
+): Map<string, string[]> {
   const routable = services.filter(({ manifest, request }) => manifest.web && !request.job).map(({ key }) => key)
-  const hosts = new Map<string, string[]>()
+  const problems = [...written]
+    .filter(([key, hosts]) => hosts.length > 0 && !routable.includes(key))
+    .map(([key]) => `services.${key}: a service with hosts needs a TCP port; add "expose" or "ports"`)
+  if (problems.length > 0) throw refusal(file, problems)
+  const hosts = new Map(written)
   for (const text of provided) {
     const [, key = routable.length === 1 ? routable[0] : undefined, host = ''] =
       /^(?:([\w.-]+)=)?(.*)$/s.exec(text) ?? []
@@ -154,7 +166,7 @@ function hostsOf(services: readonly ProjectService[], provided: readonly string[
       const message = `Invalid --host "${text}": expected SERVICE=NAME for a service with "ports" or "expose" (${routable.join(', ') || 'the file has none'})`
       throw new CliError('P2P_CLI_USAGE', message)
     }
-    hosts.set(key, [...(hosts.get(key) ?? []), host])
+    hosts.set(key, [...new Set([...(hosts.get(key) ?? []), host])])
   }
   return hosts
 }

@@ -57,7 +57,8 @@ function composeFilesIn(cli: CliContext, folder: string): string[] {
   // A Python virtual environment may be called `.env`.
   const path = dotEnv && resolve(cli.workingDirectory, dotEnv)
   const isFile = path !== undefined && statSync(path).isFile()
-  const variables = { ...(isFile && parseEnv(readFileSync(path, 'utf8'))), ...cli.environment }
+  const written = isFile && parseEnv(readFileSync(path, 'utf8'))
+  const variables = { ...written, ...cli.pushVariables?.values, ...cli.environment }
   const { COMPOSE_FILE: listed, COMPOSE_PATH_SEPARATOR: separator } = variables
   if (listed) return listed.split(separator || delimiter).map((file) => (isAbsolute(file) ? file : join(folder, file)))
   const file = firstIn(cli, folder, NAMES)

@@ -13,7 +13,7 @@ const ERROR_CHARACTERS_MAX = 2_000
 export interface RunOptions {
   /** Whether the user sees the command's output as it runs. */
   isShown?: boolean
-  env?: Readonly<Record<string, string>>
+  env?: CliContext['environment']
   onSpawn?: () => void
   /** Consumes the standard output. */
   read?: (output: Readable) => Promise<void>

@@ -14,7 +14,7 @@ export interface Project {
   file: string
   /** Absolute path of the file's directory. */
   folder: string
-  /** Whether the file says everything. A Compose file does not: its hosts, grants and labels come from flags, and are kept. */
+  /** Whether the file says everything. A Compose file does not: the project keeps the hosts, grants and labels that it has. */
   isComplete: boolean
   /** @param hasOldCoordinator whether the coordinator predates projects, which only a Compose file can cope with */
   members(session: Session, hasOldCoordinator?: boolean): Promise<Member[]>

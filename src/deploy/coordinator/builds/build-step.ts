@@ -24,6 +24,7 @@ export interface BuildStepNeeds {
   reconciler: Pick<Reconciler, 'planNodes'>
   secrets: Pick<SecretStore, 'value'>
   artifacts: Pick<OrchestratorArtifacts, 'uploads' | 'replicate'>
+  isPreview: (project: string) => boolean
 }
 
 const CALL_TIMEOUT_MS = 30_000
@@ -37,11 +38,14 @@ const LOG_CHARACTERS_MAX = 96 * 1_024
 
 /** The step that has a node build a service, and stores the result like an upload. See docs/adr/0045-builds.md. */
 export function buildStep(needs: BuildStepNeeds): StepRunner<'build'> {
-  return { run: async (step, context) => new BuildFollower(needs, step, context).run() }
+  const preferred = new Set<BuildFollower>()
+  return { run: async (step, context) => new BuildFollower(needs, preferred, step, context).run() }
 }
 
 class BuildFollower {
   readonly #needs: BuildStepNeeds
+  /** The current builds of all projects but previews. */
+  readonly #preferred: Set<BuildFollower>
   readonly #step: Step<'build'>
   readonly #context: StepContext<'build'>
   readonly #job: BuildJob
@@ -50,8 +54,14 @@ class BuildFollower {
   /** The number of lines that have arrived from the current attempt. */
   #known = 0
 
-  constructor(needs: BuildStepNeeds, step: Step<'build'>, context: StepContext<'build'>) {
+  constructor(
+    needs: BuildStepNeeds,
+    preferred: Set<BuildFollower>,
+    step: Step<'build'>,
+    context: StepContext<'build'>,
+  ) {
     this.#needs = needs
+    this.#preferred = preferred
     this.#step = step
     this.#context = context
     this.#nodeId = step.nodeId
@@ -79,6 +89,7 @@ class BuildFollower {
     const context = this.#context
     const startedAtMs = this.#step.startedAtMs ?? clock.wallMs()
     await context.save({ startedAtMs })
+    if (!this.#needs.isPreview(this.#job.project)) this.#preferred.add(this)
     try {
       const result = await this.#follow(startedAtMs)
       this.#release()
@@ -87,6 +98,8 @@ class BuildFollower {
       // The next leader continues with the same build.
       if (!context.signal.aborted || context.operation().cancellation) this.#release()
       throw error
+    } finally {
+      this.#preferred.delete(this)
     }
   }
 
@@ -96,6 +109,11 @@ class BuildFollower {
     const { service, timeoutMs } = this.#job
     for (let respondedAtMs = clock.nowMs(); clock.wallMs() - startedAtMs < timeoutMs + WAITING_MS_MAX; ) {
       const nodeId = await this.#builder()
+      if (this.#mustGiveWay()) {
+        await this.#giveWay()
+        respondedAtMs = clock.nowMs()
+        continue
+      }
       try {
         const params = { job: this.#job, known_lines: this.#known }
         const { state, log, reason, files } = BUILD_PROGRESS.parse(
@@ -121,6 +139,22 @@ class BuildFollower {
     }
     const waited = spanText(timeoutMs + WAITING_MS_MAX)
     return { state: 'failed', message: `it had not ended after ${waited}. Add nodes that may build, or deploy later` }
+  }
+
+  /** A node runs one build at a time, and no branch may delay production. */
+  #mustGiveWay(): boolean {
+    return !this.#preferred.has(this) && this.#preferred.values().some((other) => other.#nodeId === this.#nodeId)
+  }
+
+  /** Ends the attempt and waits a moment. The next attempt starts from the beginning, with the caches. */
+  async #giveWay(): Promise<void> {
+    const context = this.#context
+    this.#release()
+    if (this.#known > 0)
+      this.#addLines({ lines: ['Interrupted for the build of another project'], total: this.#known + 1 })
+    this.#known = 0
+    context.report(`Waiting for another build on ${this.#nodeId}`, this.#log)
+    await context.waitFor(delay(this.#needs.clock, RETRY_MS, context.signal))
   }
 
   /** Keeps the node until it counts as lost, and then starts again on another. */

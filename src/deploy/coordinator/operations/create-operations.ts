@@ -32,6 +32,7 @@ export interface OperationsNeeds
   records: ProjectStore
   backups: ClusterBackups
   router: () => HostRouter
+  isPreview: (project: string) => boolean
   build: StepRunner<'build'>
   accounts: StepRunner<'accounts'>
 }

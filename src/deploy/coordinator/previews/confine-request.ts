@@ -8,7 +8,6 @@ export interface ConfinementFacts {
   /** The preview's current services. */
   services: readonly string[]
   hasSecret(name: string): boolean
-  /** Whether a service that is not a preview's uses the secret, or a deploy of another project has stored it. */
   isForeignSecret(name: string): boolean
 }
 

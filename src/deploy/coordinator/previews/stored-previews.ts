@@ -121,7 +121,7 @@ export class StoredPreviews implements Previews {
   }
 
   confine(request: ProjectRequest): ProjectRequest {
-    const { projects, secrets, records, state } = this.#needs
+    const { projects, secrets } = this.#needs
     const preview = request.preview ?? (request.rollback && this.#store.previews.get(request.project))
     if (!preview) {
       this.#requireOrdinary(request.project)
@@ -130,18 +130,25 @@ export class StoredPreviews implements Previews {
     const runsAs = previewProjectOf(preview.project, preview.name)
     if (runsAs !== request.project)
       throw new DeployError('P2P_DEPLOY_INVALID', `This preview must be deployed as the project ${runsAs}`)
-    const isForeign = (project = ''): boolean => this.#store.previews.get(project)?.project !== preview.project
     return confineRequest(request, preview.name, {
       settings: this.#check(preview.project, preview.name),
       services: projects.servicesOf(runsAs),
       hasSecret: (name) => secrets.version(name) !== undefined,
-      isForeignSecret: (name) =>
-        records.all().some((record) => record.secrets.includes(name) && isForeign(record.name)) ||
-        state
-          .plans()
-          .map((plan) => deploymentOf(plan))
-          .some((each) => Object.values(each.secrets).includes(name) && isForeign(each.project)),
+      isForeignSecret: (name) => this.isForeignSecret(preview.project, name),
     })
+  }
+
+  /** Whether anything but a preview of the project uses the secret, or has stored it. */
+  isForeignSecret(project: string, name: string): boolean {
+    const { records, state } = this.#needs
+    const isForeign = (other = ''): boolean => this.#store.previews.get(other)?.project !== project
+    return (
+      records.all().some((record) => record.secrets.includes(name) && isForeign(record.name)) ||
+      state
+        .plans()
+        .map((plan) => deploymentOf(plan))
+        .some((each) => Object.values(each.secrets).includes(name) && isForeign(each.project))
+    )
   }
 
   #previewsOf(project: string): PreviewRecord[] {

@@ -33,7 +33,7 @@ export function missingSecrets({ secrets }: GenerationNeeds, services: readonly 
 /** Data may be locked or encrypted with a secret, so a new value never takes the place of one that is gone. */
 export function generationRefusals(
   needs: GenerationNeeds,
-  project: string,
+  { project, preview }: ProjectRequest,
   wanted: WantedService,
 ): DeployPlan['refusals'] {
   const { state, secrets } = needs
@@ -47,7 +47,8 @@ export function generationRefusals(
   const problemOf = ({ name }: GeneratedSecret): string | undefined => {
     if (!name.startsWith(`${project}/`)) return `the name of the generated secret ${name} must start with ${project}/`
     if (!mayNeedIt) return secretProblem(name, '')
-    if (secrets.nextVersion(name) > 1)
+    // An earlier preview of the same name may have had it.
+    if (secrets.nextVersion(name) > 1 && !preview)
       return `the secret ${name} was deleted, and the existing data may depend on it. Set it again with p2p secrets set ${name}, or delete the data with p2p data`
     // Redis keeps no accounts with its data, and has no secret for its user.
     const hasAccounts = request.secrets?.[DATABASE_SECRETS.user] !== undefined

@@ -108,7 +108,7 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
     const refusals = [
       ...preview.refusals,
       ...ownRefusals(needs, request, each, replaces),
-      ...generationRefusals(needs, project, each),
+      ...generationRefusals(needs, request, each),
     ]
     for (const refusal of build?.refusals ?? [])
       if (!refusals.some(({ message }) => message === refusal.message)) refusals.push(refusal)

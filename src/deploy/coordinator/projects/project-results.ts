@@ -20,7 +20,10 @@ import { runningRevision } from './revisions.ts'
 import { builtDefinitions, withBuilds } from '../builds/build-results.ts'
 
 type ResultNeeds = Pick<ProjectNeeds, 'state' | 'records' | 'orchestrator'>
-type RuleNeeds = ResultNeeds & { backups: Pick<ClusterBackups, 'restoreCommands'> }
+type RuleNeeds = ResultNeeds & {
+  backups: Pick<ClusterBackups, 'restoreCommands'>
+  isPreview: (project: string) => boolean
+}
 export type ProjectKind = 'deploy' | 'rollback' | 'stop' | 'start' | 'restart' | 'move' | 'remove'
 
 const FAILURES = { countMax: 8, charactersMax: 2_000 }
@@ -70,7 +73,9 @@ export function projectRules(needs: RuleNeeds): Record<ProjectKind, OperationRul
         if (state !== 'succeeded') return `Not removed: ${servicesLeft(steps)}. ${firstFailure(steps)}`
         await records.update(subject, () => ({ deploy: undefined, removedHosts: [] }))
         await records.forgetRevisions(subject)
-        return `${subject} is removed. Its volumes and secrets are kept for the next deploy`
+        return needs.isPreview(subject)
+          ? `${subject} is removed. Its volumes and secrets are deleted with the preview`
+          : `${subject} is removed. Its volumes and secrets are kept for the next deploy`
       },
     },
   }

@@ -1,12 +1,13 @@
 import { toBase64Url } from '../../../base/bytes.ts'
 import type { Component } from '../../../base/component.ts'
-import { jsonValue, parseJsonValue, put } from '../../../base/control-store.ts'
+import { jsonValue, parseJsonValue, put, type StoreWrite } from '../../../base/control-store.ts'
 import { DeployError, RpcError } from '../../../base/errors.ts'
 import type { Random } from '../../../base/random.ts'
 import { requireConfirmed } from '../../../base/recovery.ts'
 import { Semaphore } from '../../../base/semaphore.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { isServiceName } from '../../../base/service-name.ts'
+import type { RevisionStatus } from '../../contract/project.ts'
 import type {
   ConnectedRepository,
   PushLog,
@@ -69,22 +70,19 @@ export class ClusterRepositories implements Repositories, Component {
   failures(): { name: string; failure: RepositoryWatcher['failure']; push: PushStatus | undefined }[] {
     return [...this.#watchers].map(([name, { record, failure, pushes }]) => {
       const push = pushes.get(record.branch)
-      const isReplaced = (failedAtMs: number): boolean =>
-        this.#needs.projects.revisions(name).some(({ state, atMs }) => state === 'succeeded' && atMs > failedAtMs)
-      return { name, failure, push: push?.state === 'failed' && !isReplaced(push.atMs) ? push : undefined }
+      return { name, failure, push: push?.state === 'failed' && !this.#revisionAfter(push) ? push : undefined }
     })
   }
 
   async add(request: RepositoryRequest, by: string): Promise<ConnectedRepository> {
-    const { store, recovery, log, hasSandbox } = this.#needs
+    const { recovery, log, hasSandbox } = this.#needs
     requireConfirmed(recovery, 'No repository can be connected')
     const watcher = await this.#changes.run(async () => {
       const record = await this.#recordOf(request, by)
       this.#stopped.signal.throwIfAborted()
-      await put(store, REPOSITORIES_PREFIX + record.name, jsonValue(record))
+      const saved = await this.#save(record)
       log.info('Repository connected', { project: record.name, url: record.url, branch: record.branch, by })
-      const known = this.#watchers.get(record.name)
-      return known ? Object.assign(known, { record, heads: undefined }) : this.#watch(record, POLL_MS)
+      return saved
     })
     const { name, project, branch, previews, token, forge, webhookSecret } = watcher.record
     // The new settings may fix a push that has failed. The status shows a failure to read the branch.
@@ -138,6 +136,26 @@ export class ClusterRepositories implements Repositories, Component {
     void watcher.poll()
   }
 
+  async #save(record: RepositoryRecord): Promise<RepositoryWatcher> {
+    const { store } = this.#needs
+    const { name } = record
+    const [key, value] = [REPOSITORIES_PREFIX + name, jsonValue(record)]
+    const known = this.#watchers.get(name)
+    if (!known || known.record.branch === record.branch) {
+      await put(store, key, value)
+      known?.update(record)
+      return known ?? this.#watch(record, POLL_MS)
+    }
+    // Both branches now deploy another project, so their jobs must end, and their pushes no longer count.
+    await known.stop()
+    const forgotten = [known.record.branch, record.branch].flatMap((branch) => pushDeletions(name, branch))
+    await store.transact({ operations: [{ type: 'put', key, value }, ...forgotten] }).catch(async (error: unknown) => {
+      await this.#watch(known.record, POLL_MS)
+      throw error
+    })
+    return this.#watch(record, POLL_MS)
+  }
+
   async #watch(record: RepositoryRecord, firstPollMs: number): Promise<RepositoryWatcher> {
     const watcher = new RepositoryWatcher(this.#needs, this.#turns, record)
     await watcher.start(firstPollMs)
@@ -149,7 +167,7 @@ export class ClusterRepositories implements Repositories, Component {
   async #recordOf(request: RepositoryRequest, by: string): Promise<RepositoryRecord> {
     const { random, listBranches, findForge } = this.#needs
     const { signal } = this.#stopped
-    const { token: newToken, forgeUrl, hostKey, name: ownName, ...settings } = request
+    const { token: newToken, forgeUrl, hostKey, switchBranch, name: ownName, ...settings } = request
     const { project, environment, branch } = settings
     const name = ownName ?? (environment === undefined ? project : `${project}-${environment}`)
     const url = parseRepositoryUrl(settings.url)
@@ -165,8 +183,12 @@ export class ClusterRepositories implements Repositories, Component {
       !isServiceName(name) && `The name ${name} is longer than 63 characters. Shorten it`,
       ownName !== undefined && environment === undefined && '--name requires --environment',
       known &&
-        (known.url !== settings.url || known.branch !== branch || known.project !== project) &&
-        `${name} already follows ${known.branch} of ${known.url}. To change that, first run: p2p repos remove ${name}`,
+        (known.url !== settings.url || known.project !== project) &&
+        `${name} already follows ${known.url}. To change that, first run: p2p repos remove ${name}`,
+      known &&
+        known.branch !== branch &&
+        !switchBranch &&
+        `${name} follows the branch ${known.branch}. To deploy ${branch} in its place, add --switch-branch. To deploy it as a copy, add --environment NAME`,
       !known && this.#watchers.size >= REPOSITORIES_MAX && `The limit is ${REPOSITORIES_MAX} repositories. Remove one`,
       previews !== undefined && rival && `${rival.record.name} already has the previews of ${project}. Omit --previews`,
       hostKey !== undefined && !isSsh && '--host-key requires an SSH URL',
@@ -203,9 +225,25 @@ export class ClusterRepositories implements Repositories, Component {
     const { store } = this.#needs
     for (const { value } of await store.range(branchKey('push', name))) {
       const { branch } = parseJsonValue(value) as { branch: string }
-      const keys = [branchKey('push', name, branch), branchKey('push-log', name, branch)]
-      await store.transact({ operations: keys.map((key) => ({ type: 'delete', key })) })
+      await store.transact({ operations: pushDeletions(name, branch) })
     }
+  }
+
+  /** Returns the latest revision that has succeeded since a push ended. */
+  #revisionAfter({ project, atMs: endedAtMs }: PushStatus): RevisionStatus | undefined {
+    return this.#needs.projects.revisions(project).find(({ state, atMs }) => state === 'succeeded' && atMs > endedAtMs)
+  }
+
+  #replacementOf(push: PushStatus | undefined): string | undefined {
+    if (push?.state !== 'succeeded') return undefined
+    const { project } = push
+    const fix = `until the next push, or until you run: p2p repos deploy ${project}`
+    if (this.#needs.projects.servicesOf(project).length === 0) return `The project stays removed ${fix}`
+    const revision = this.#revisionAfter(push)
+    if (!revision) return undefined
+    const { number, rollbackTo } = revision
+    const kind = rollbackTo === undefined ? 'a deploy by hand' : `a rollback to revision ${rollbackTo}`
+    return `Revision ${number}, ${kind}, has replaced the last push. It stays ${fix}`
   }
 
   #require(name: string): RepositoryWatcher {
@@ -231,6 +269,7 @@ export class ClusterRepositories implements Repositories, Component {
       head: heads?.commits.get(branch),
       checkedAtMs: heads?.atMs,
       lastPush: pushes.get(branch),
+      replacedBy: this.#replacementOf(pushes.get(branch)),
       previewPushes: [...pushes.values()].filter((push) => push.branch !== branch),
       deployKey: deployKey && publicKeyLine(deployKey, `p2p-${name}`),
       hostKeys: hostKeys.map((key) => `${key.split(' ')[0]} ${fingerprintOf(key)}`),
@@ -238,6 +277,10 @@ export class ClusterRepositories implements Repositories, Component {
       webhookUrl: `${this.#needs.publicUrl()}/api/repos/${name}/webhook`,
     }
   }
+}
+
+function pushDeletions(name: string, branch: string): StoreWrite[] {
+  return (['push', 'push-log'] as const).map((kind) => ({ type: 'delete', key: branchKey(kind, name, branch) }))
 }
 
 /** Keys that are pinned change only if the admin names the new one. */

@@ -43,6 +43,12 @@ const FAILURES: readonly [pattern: RegExp, reason: string, fix: string][] = [
     'Check that the coordinators can reach the server',
   ],
   [/transport '.*' not allowed/, 'protocol', 'Give the submodule a relative, SSH or HTTPS URL'],
+  [
+    /No url found for submodule/i,
+    'submodule',
+    'List it in .gitmodules, or remove it from the commit: git rm --cached PATH',
+  ],
+  [/Fetched in submodule path .* did not contain/, 'submodule', "Push the submodule's commit"],
   [/git-lfs.*not found/, 'lfs', 'Install git-lfs on every coordinator'],
   [/certificate/i, 'tls', "Add the server's certificate authority to the trust store of every coordinator"],
   [

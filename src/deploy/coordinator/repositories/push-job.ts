@@ -36,6 +36,7 @@ const LFS_FILTER = '[filter "lfs"]\nprocess = git-lfs filter-process\nrequired =
 
 export interface PushJobNeeds {
   clock: Clock
+  nodeId: string
   host: Pick<ServiceHost, 'runBuildProcess'>
   /** The command that starts the client, and the files that it needs. */
   client: { command: readonly string[]; readable: readonly string[] }
@@ -77,14 +78,14 @@ export async function runPushJob(needs: PushJobNeeds, job: PushJob): Promise<Att
 }
 
 async function checkOutAndDeploy(
-  { clock, host, client, connection }: PushJobNeeds,
+  { clock, nodeId, host, client, connection }: PushJobNeeds,
   { remote, commit, input, log, signal }: PushJob,
   work: string,
 ): Promise<AttemptResult> {
   // Compose names a project after its folder.
   const [checkout, home] = [join(work, 'source', input.project), join(work, 'home')]
   for (const path of [checkout, home]) await mkdir(path, { recursive: true })
-  const mask = new SecretMask([input.token, remote.token ?? input.token])
+  const mask = new SecretMask([input.token, remote.token ?? input.token, ...Object.values(input.variables.values)])
   const run = (what: string, limitMs: number, process: Pick<BuildProcess, 'command' | 'env'> & Partial<BuildProcess>) =>
     abortAfter(clock, limitMs, { signal, late: () => new Error(what) }, async (signal) => {
       const { code, ranOutOfMemory } = await host.runBuildProcess({
@@ -102,6 +103,7 @@ async function checkOutAndDeploy(
       return code
     })
   let subject: string | undefined
+  log.add([`Running on ${nodeId}`])
   try {
     const fetched = await withGitAccess(remote, async (access, directory) => {
       await writeFile(join(directory, '.gitconfig'), LFS_FILTER, { flag: 'a' })
@@ -112,7 +114,7 @@ async function checkOutAndDeploy(
       })
     })
     if (fetched !== 0) {
-      const { message, details } = gitError(log.lines)
+      const { message, details } = gitError(log.lines.slice(1))
       const state = fetched === null || details['reason'] === 'network' ? 'interrupted' : 'failed'
       return { state, message: `The checkout failed: ${message}` }
     }

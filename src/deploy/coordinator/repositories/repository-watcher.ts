@@ -10,7 +10,7 @@ import { OutputTail } from '../../agent/output-tail.ts'
 import type { Operations } from '../../contract/operation.ts'
 import { previewNameOf, previewProjectOf, type Previews } from '../../contract/previews.ts'
 import type { Projects } from '../../contract/project.ts'
-import type { PushLog, PushStatus } from '../../contract/repository.ts'
+import type { PushLog, PushStatus, PushVariables } from '../../contract/repository.ts'
 import {
   afterAttempt,
   type AttemptResult,
@@ -44,6 +44,7 @@ export interface WatcherNeeds {
   runJob: (job: PushJob) => Promise<AttemptResult>
   /** Creates a service account that only this leader knows. */
   lendToken: (name: string, rights: 'deploy' | 'previews', project: string) => { token: string; revoke: () => void }
+  pushVariables: (project: string, isPreview: boolean) => PushVariables
   /** Returns the origin of the dashboard and the API, as others reach them. */
   publicUrl: () => string
   /** Returns the URL of a host. */
@@ -89,6 +90,15 @@ export class RepositoryWatcher {
       this.#pushes.set(push.branch, push)
     }
     this.#timer = this.#needs.clock.after(firstPollMs, () => void this.poll())
+  }
+
+  /** Applies new settings for the same branch. */
+  update(record: RepositoryRecord): void {
+    // A new token may be allowed to send the statuses that the forge has refused.
+    if (this.statusError !== undefined)
+      for (const [branch, push] of this.#pushes) this.#pushes.set(branch, { ...push, isReported: false })
+    this.record = record
+    this.heads = undefined
   }
 
   /** Kills the jobs. An operation that one of them has begun continues. */
@@ -160,7 +170,7 @@ export class RepositoryWatcher {
       if (record !== this.record) return
       this.heads = { commits, atMs: clock.wallMs() }
       if (!commits.has(record.branch))
-        message = `The repository has no branch ${record.branch}. Push it, or remove the repository and add it with another --branch`
+        message = `The repository has no branch ${record.branch}. Push it, or run p2p repos add with another --branch and --switch-branch`
     } catch (error) {
       this.heads = undefined
       message = messageOf(error)
@@ -170,14 +180,14 @@ export class RepositoryWatcher {
     await this.#removeOrphans()
   }
 
-  /** A branch that was deleted while the repository was disconnected has a preview, but no push. */
+  /** These previews have no push: their branch was deleted while the repository was disconnected, or has become the main one. */
   async #removeOrphans(): Promise<void> {
     const { previews, log } = this.#needs
     const { record, heads } = this
     if (!heads || record.previews === undefined) return
     for (const { project, name, branch, state, runsAs } of previews.list()) {
       if (project !== record.project || branch === undefined || state === 'removing') continue
-      if (heads.commits.has(branch) || this.#pushes.has(branch)) continue
+      if (branch !== record.branch && (heads.commits.has(branch) || this.#pushes.has(branch))) continue
       await previews.remove(project, name, actorOf({ project: runsAs })).catch((error: unknown) => {
         log.warning('Failed to remove a preview', { repository: record.name, branch, reason: messageOf(error) })
       })
@@ -266,7 +276,7 @@ export class RepositoryWatcher {
   }
 
   async #runJob(push: Push, isPreview: boolean, log: OutputTail): Promise<AttemptResult> {
-    const { projects, lendToken, runJob } = this.#needs
+    const { projects, lendToken, pushVariables, runJob } = this.#needs
     const { record } = this
     const { branch, commit, project } = push
     const { token, revoke } = isPreview
@@ -276,7 +286,7 @@ export class RepositoryWatcher {
       ? { project: record.project, preview: previewNameOf(branch) }
       : { project, environment: record.environment }
     const isFirst = projects.servicesOf(project).length === 0
-    const input = { token, path: record.path, isFirst, ...choice }
+    const input = { token, variables: pushVariables(choice.project, isPreview), path: record.path, isFirst, ...choice }
     const lastId = this.#operationsOn(project)[0]?.id
     const result = await runJob({ remote: record, commit, input, log, signal: this.#stopped.signal })
       .catch((error: unknown): AttemptResult => ({ state: 'interrupted', message: messageOf(error) }))
@@ -367,14 +377,16 @@ export class RepositoryWatcher {
     const { branch, commit, project, state } = push
     if (!forge || token === undefined) return
     const [host] = state === 'succeeded' ? (previews.list().find(({ runsAs }) => runsAs === project)?.hosts ?? []) : []
-    const command = `p2p repos log ${name}${project === name ? '' : ' --branch BRANCH'}`
+    // Readers paste the command into a shell.
+    const word = /^\w[\w./-]{0,50}$/.test(branch) ? branch : 'BRANCH'
+    const command = `p2p repos log ${name}${project === name ? '' : ` --branch ${word}`}`
     // The cause stays in the cluster, because a repository may be public.
     const [shown, description] =
       state === 'running'
         ? (['pending', `Deploying ${project}`] as const)
         : state === 'succeeded'
           ? (['success', `Deployed ${project}`] as const)
-          : (['failure', `The deploy failed. For the cause, run: ${command}`] as const)
+          : (['failure', `Failed. For the cause, run: ${command}`] as const)
     const link = host === undefined ? `${publicUrl()}/dashboard/projects/${name}` : hostUrl(host)
     const status = { commit, state: shown, name: `p2p/${project}`, description, link }
     this.statusError = await sendCommitStatus(forge, token, status, this.#stopped.signal)

@@ -167,6 +167,21 @@ test('a preview gets the shared secrets, but never one of production, even if an
   assert.deepEqual(shop.cluster.host('w1').specs.get(service)?.callsOnly, [service])
   for (const key of ['shop/mail', 'shop-preview/used', 'shop-web/key', 'shop-preview-b/key'])
     assert.match((await shop.plan({ request: { secrets: { key } } })).denials.join(), /cannot use the secret/, key)
+  assert.deepEqual(shop.leader().pushVariables('shop', true), { prefix: 'shop-preview', values: { mail: 'x' } })
+  assert.deepEqual(shop.leader().pushVariables('shop', false), { prefix: 'shop', values: { mail: 'x' } })
+})
+
+test('a preview can generate a secret that an earlier preview of its name had', async (t) => {
+  const shop = await start(t)
+  const name = 'shop-preview-a/key'
+  const withSecret = { request: { secrets: { key: name } }, generatedSecrets: [{ name, length: 32 }] }
+  await shop.preview('a', withSecret)
+  await shop.cluster.awaited(shop.leader().previews.remove('shop', 'a', 'ada'))
+  await shop.pass(20)
+  await shop.preview('a')
+  assert.equal(shop.leader().secretValue(name), undefined)
+  await shop.preview('a', withSecret)
+  assert.equal(shop.leader().secretValue(name)?.length, 32)
 })
 
 test('only its record makes a project a preview', async (t) => {

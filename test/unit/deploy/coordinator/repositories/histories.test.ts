@@ -20,7 +20,12 @@ const projectOf = (branch: string): string => previewProjectOf('shop', previewNa
 /** A forge, and a cluster in which a checkout takes 2 s and a rollout 10 s. A commit's name says how it fails. */
 async function simulate(previewsMax = 100) {
   const [clock, store] = [new SimulatedClock(), new MemoryStore()]
-  const forge = { isUp: true, branches: new Map([['main', 'good-0']]), statuses: new Map<string, string>() }
+  const forge = {
+    isUp: true,
+    mayReport: true,
+    branches: new Map([['main', 'good-0']]),
+    statuses: new Map<string, string>(),
+  }
   const [live, previews] = [new Map<string, string>(), new Map<string, PreviewStatus>()]
   const revisions = new Map<string, RevisionStatus[]>()
   const operations: OperationStatus[] = []
@@ -49,7 +54,10 @@ async function simulate(previewsMax = 100) {
       log: silentLogger,
       random: new SimulatedRandom(1),
       recovery: { pendingSinceMs: undefined },
-      projects: { revisions: (project) => revisions.get(project) ?? [], servicesOf: () => [] },
+      projects: {
+        revisions: (project) => revisions.get(project) ?? [],
+        servicesOf: (project) => (live.has(project) ? ['web'] : []),
+      },
       operations: { list: () => operations },
       previews: {
         settings: () => [],
@@ -83,6 +91,7 @@ async function simulate(previewsMax = 100) {
       findForge: async () => ({ kind: 'gitea', api: '' }),
       async sendCommitStatus(_forge, _token, { commit, name, state }) {
         requireForge()
+        if (!forge.mayReport) return 'the forge responded with 403'
         forge.statuses.set(`${name} ${commit}`, state)
         return undefined
       },
@@ -102,6 +111,7 @@ async function simulate(previewsMax = 100) {
         await delay(clock, 10_500, signal)
         return { state: commit.startsWith('crashing') ? 'failed' : 'succeeded' }
       },
+      pushVariables: (prefix) => ({ prefix, values: {} }),
       publicUrl: () => 'https://cluster.example',
       hostUrl: (host) => `https://${host}`,
       hasSandbox: async () => true,
@@ -137,35 +147,39 @@ async function simulate(previewsMax = 100) {
 
 test('after any history, production and the previews run the heads of their branches', async () => {
   const step = fc.record({
-    kind: fc.constantFrom('push', 'push', 'push', 'bad', 'revert', 'delete', 'failover', 'outage', 'webhook'),
+    kind: fc.constantFrom('push', 'push', 'push', 'bad', 'revert', 'delete', 'failover', 'outage', 'webhook', 'switch'),
     branch: fc.constantFrom('main', 'main', 'other', ...PREVIEWED),
     pauseMs: fc.constantFrom(0, 1_000, 5_000, 12_200, 31_000),
   })
   const property = fc.asyncProperty(fc.array(step, { maxLength: 25, size: 'max' }), async (steps) => {
     const world = await simulate()
     const { clock, forge, live, previews } = world
-    let failovers = 0
+    let [failovers, main] = [0, 'main']
     for (const [index, { kind, branch, pauseMs }] of steps.entries()) {
       if (kind === 'push') forge.branches.set(branch, `good-${index + 1}`)
       if (kind === 'bad') forge.branches.set(branch, `${index % 2 ? 'invalid' : 'crashing'}-${index}`)
       if (kind === 'revert') forge.branches.set(branch, 'good-0')
-      if (kind === 'delete' && branch !== 'main') forge.branches.delete(branch)
+      if (kind === 'delete' && branch !== main) forge.branches.delete(branch)
       if (kind === 'failover' && failovers++ < 3) await world.failOver()
       if (kind === 'outage') forge.isUp = !forge.isUp
       if (kind === 'webhook') await world.notify()
+      if (kind === 'switch' && forge.isUp && forge.branches.has(branch)) {
+        await world.leader().add({ ...SETTINGS, branch, switchBranch: true }, 'ada')
+        main = branch
+      }
       await clock.run(pauseMs)
     }
     forge.isUp = true
     await clock.run(SETTLED_MS)
-    const wanted = PREVIEWED.filter((branch) => forge.branches.has(branch))
+    const wanted = PREVIEWED.filter((branch) => forge.branches.has(branch) && branch !== main)
     assert.deepEqual([...previews.keys()].sort(), wanted.map(projectOf).sort())
-    for (const branch of ['main', ...wanted]) {
-      const [project, head = ''] = [branch === 'main' ? 'shop' : projectOf(branch), forge.branches.get(branch)]
+    for (const branch of [main, ...wanted]) {
+      const [project, head = ''] = [branch === main ? 'shop' : projectOf(branch), forge.branches.get(branch)]
       if (head.startsWith('good')) assert.equal(live.get(project), head)
       assert.equal(forge.statuses.get(`p2p/${project} ${head}`), head.startsWith('good') ? 'success' : 'failure')
     }
     const [{ failure, push } = {}] = world.leader().failures()
-    assert.deepEqual([failure, push === undefined], [undefined, forge.branches.get('main')?.startsWith('good')])
+    assert.deepEqual([failure, push === undefined], [undefined, forge.branches.get(main)?.startsWith('good')])
     const count = world.jobs.length
     await clock.run(2 * MINUTE_MS)
     assert.deepEqual([world.jobs.length, world.tokens.size], [count, 0])
@@ -244,6 +258,18 @@ test('connecting a repository again removes the previews of branches that were d
   assert.deepEqual([...world.previews.keys()], ['shop-preview-try-b'])
 })
 
+test('a new token sends the statuses that the forge has refused', async () => {
+  const world = await simulate()
+  world.forge.mayReport = false
+  await world.push('main', 'good-1')
+  assert.match(world.leader().list()[0]?.statusError ?? '', /403/)
+  world.forge.mayReport = true
+  await world.leader().add({ ...SETTINGS, token: 'another-token' }, 'ada')
+  await world.clock.run(1)
+  assert.equal(world.leader().list()[0]?.statusError, undefined)
+  assert.equal(world.forge.statuses.get('p2p/shop good-1'), 'success')
+})
+
 test('the log can wait for a commit that no webhook has announced', async () => {
   const world = await simulate()
   await world.clock.run(20_000)
@@ -252,12 +278,13 @@ test('the log can wait for a commit that no webhook has announced', async () => 
   assert.deepEqual([await commitOf(false), await commitOf(true)], ['good-0', 'good-1'])
 })
 
-test('adding a repository again keeps what the request omits, and cannot change its branch', async () => {
+test('adding a repository again keeps what the request omits, and changes its branch only if asked to', async () => {
   const world = await simulate()
   const { previews: _previews, ...request } = SETTINGS
   const { repository } = await world.leader().add(request, 'ada')
   assert.deepEqual([repository.previews, repository.forge], ['try*', 'gitea'])
-  await assert.rejects(world.leader().add({ ...request, branch: 'other' }, 'ada'), /first run: p2p repos remove shop/)
+  await assert.rejects(world.leader().add({ ...request, branch: 'other' }, 'ada'), /add --switch-branch/)
+  await assert.rejects(world.leader().add({ ...request, url: `${request.url}2` }, 'ada'), /first run: p2p repos remove/)
   const staging = { ...request, environment: 'staging', previews: '*' }
   await assert.rejects(world.leader().add(staging, 'ada'), /shop already has the previews/)
   await world.push('try-a', 'good-1')

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { composeBackups } from '../../../src/cli/deploy/compose/compose-backups.ts'
+import { composeExtensions } from '../../../src/cli/deploy/compose/compose-extensions.ts'
 
 test("a service's backup settings override its project's, and name the project's secrets", () => {
-  const { backups, problems } = composeBackups(
+  const { backups, problems } = composeExtensions(
     'shop',
     `x-p2p-backup: { to: "s3:https://s3.example/b", credentials: s3, keep: 5, live: true }
 services:
@@ -21,7 +21,7 @@ services:
 
 test('names the place of invalid backup settings', () => {
   const problemOf = (settings: string) =>
-    composeBackups('shop', `services: { db: { x-p2p-backup: ${settings} } }`).problems.join()
+    composeExtensions('shop', `services: { db: { x-p2p-backup: ${settings} } }`).problems.join()
   assert.match(problemOf('{ keep: 3 }'), /^services\.db\.x-p2p-backup: it needs "to"/)
   assert.match(problemOf('{ to: /nas, dump: cat }'), /dump needs load/)
   assert.match(problemOf('{ to: /nas, kep: 3 }'), /^services\.db\.x-p2p-backup: .*kep/)
@@ -29,4 +29,16 @@ test('names the place of invalid backup settings', () => {
     problemOf('{ to: "rest:https://me:secret@nas.example/" }'),
     /^services\.db\.x-p2p-backup\.to: must not contain a password/,
   )
+})
+
+test('a preview gets only its own hosts, and an unknown key of ours is refused', () => {
+  const yaml = `services:
+  web: { x-p2p-hosts: [shop.example, www.shop.example], x-p2p-preview-hosts: "{preview}.shop.example" }
+  admin: { x-p2p-hosts: admin.example, x-other: 1 }`
+  const hostsOf = (isPreview: boolean) => Object.fromEntries(composeExtensions('shop', yaml, isPreview).hosts)
+  assert.deepEqual(hostsOf(false), { web: ['shop.example', 'www.shop.example'], admin: ['admin.example'] })
+  assert.deepEqual(hostsOf(true), { web: ['{preview}.shop.example'] })
+  const problemOf = (keys: string) => composeExtensions('shop', `services: { web: { ${keys} } }`).problems.join()
+  assert.match(problemOf('x-p2p-host: shop.example'), /^services\.web\.x-p2p-host: unknown key; use .*x-p2p-hosts/)
+  assert.match(problemOf('x-p2p-hosts: [1]'), /^services\.web\.x-p2p-hosts\.0: /)
 })

@@ -154,7 +154,7 @@ test('a node builds a project from its source', async (t) => {
     const request = once(gate, 'request')
     const build = { command: `${wait} && mkdir dist && cp page.html dist/index.html`, label: { node: 'builder' } }
     const services = { site: { path: 'site', build, 'healthy-for': '0s' } }
-    writeFileSync(join(folder, 'p2p.branch.yaml'), stringify({ name: 'shop', services }))
+    writeFileSync(join(folder, 'p2p.branch.yaml'), stringify({ name: 'shop', services, environments: { preview: {} } }))
     await run('previews', 'allow', 'shop')
     const deployed = run('deploy', 'shop/p2p.branch.yaml', '--preview', 'slow')
     const interrupted = once((await request)[1] as ServerResponse, 'close')

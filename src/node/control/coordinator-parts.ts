@@ -1,3 +1,4 @@
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { VERSION } from '../../base/version.ts'
 import { ArtifactRepository } from '../../bundles/index.ts'
@@ -34,6 +35,8 @@ export interface CoordinatorParts {
   timeline: ReturnType<typeof createEventStore>
   metrics: ClusterMetrics
   artifacts: ArtifactRepository
+  /** The directory for the checkouts of pushes. */
+  checkouts: string
 }
 
 /** Opens the log, event and metric databases, which share a thread. */
@@ -75,7 +78,10 @@ export async function startCoordinatorParts(
   const artifacts = await stack.start(
     new ArtifactRepository({ store: node.deployments.store, signer: node.signer, clock, log }, identity),
   )
-  return { logs, timeline, metrics, artifacts }
+  const checkouts = directory('checkouts')
+  // A crash leaves them behind, and this node may never lead again.
+  await rm(checkouts, { recursive: true, force: true }).catch(() => {})
+  return { logs, timeline, metrics, artifacts, checkouts }
 }
 
 /** A standby has no desired state to compare the metrics with. */

@@ -1,5 +1,3 @@
-import { rm } from 'node:fs/promises'
-import { join } from 'node:path'
 import { MINUTE_MS } from '../../base/time.ts'
 import {
   ClusterRepositories,
@@ -25,12 +23,11 @@ const OUTAGE_MS = MINUTE_MS
 
 /** Creates the component that deploys pushes, and the detector of its problems. Leader only. */
 export function createRepositories(
-  { node, authority: { ca, recovery, people }, term }: ControlPlaneNeeds,
+  { node, coordinator: { checkouts: directory }, authority: { ca, recovery, people }, term }: ControlPlaneNeeds,
   { admin: { projects, operations, previews }, pushVariables }: Orchestration,
   gateways: Pick<GatewayAdmin, 'hosts' | 'gateways'>,
   { config, log }: NodeOptions,
 ): { repositories: ClusterRepositories; findings: () => Finding[] } {
-  const directory = join(config.stateDirectory, 'checkouts')
   const connection = (): Record<string, string> => {
     // A node behind NAT may be unable to reach the address that it advertises.
     const address = { '0.0.0.0': '127.0.0.1', '::': '127.0.0.1' }[config.bindAddress] ?? config.bindAddress
@@ -59,7 +56,6 @@ export function createRepositories(
       return `https://${host.replace(/(?=\/|$)/, gateway ? httpsPortOf(gateway) : '')}`
     },
     hasSandbox: async () => (await systemTools()).bwrap !== undefined,
-    removeCheckouts: () => rm(directory, { recursive: true, force: true }).catch(() => {}),
   })
   const findings = (): Finding[] =>
     repositories.failures().flatMap(({ name, failure, push }) => {

@@ -33,8 +33,6 @@ export interface RepositoriesNeeds extends WatcherNeeds {
   findForge: typeof findForge
   /** Whether jobs on this node run in a sandbox. */
   hasSandbox: () => Promise<boolean>
-  /** Deletes the checkouts that a crash has left. */
-  removeCheckouts: () => Promise<void>
 }
 
 /** The connected repositories. See docs/adr/0049-repositories.md. */
@@ -51,7 +49,6 @@ export class ClusterRepositories implements Repositories, Component {
   }
 
   async start(): Promise<void> {
-    await this.#needs.removeCheckouts()
     for (const [index, { value }] of (await this.#needs.store.range(REPOSITORIES_PREFIX)).entries())
       await this.#watch(parseJsonValue(value) as RepositoryRecord, (index * SPREAD_MS) % POLL_MS)
   }

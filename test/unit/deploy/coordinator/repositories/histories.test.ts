@@ -115,7 +115,6 @@ async function simulate(previewsMax = 100) {
       publicUrl: () => 'https://cluster.example',
       hostUrl: (host) => `https://${host}`,
       hasSandbox: async () => true,
-      removeCheckouts: async () => {},
     })
   let leader = create()
   await leader.start()

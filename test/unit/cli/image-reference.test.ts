@@ -37,3 +37,16 @@ test('finds the login for Docker Hub under its old URL in DOCKER_CONFIG, and giv
   assert.deepEqual(await registryLogin(cli, 'docker.io', t.signal), { basic })
   assert.equal(await registryLogin(cli, 'docker.io.example', t.signal), undefined)
 })
+
+test("a push takes its login from the project's secret, never from a file", async (t) => {
+  const workingDirectory = temporaryDirectory(t)
+  const configOf = (auth: string): string => JSON.stringify({ auths: { 'registry.example': { auth } } })
+  writeFileSync(join(workingDirectory, 'config.json'), configOf(btoa('node:secret')))
+  const loginWith = (values: object) => {
+    const cli = { environment: { DOCKER_CONFIG: '.' }, workingDirectory, pushVariables: { prefix: 'shop', values } }
+    return registryLogin(cli as unknown as CliContext, 'registry.example', t.signal)
+  }
+  const basic = btoa('ada:secret')
+  assert.deepEqual(await loginWith({ DOCKER_AUTH_CONFIG: configOf(basic) }), { basic })
+  assert.equal(await loginWith({}), undefined)
+})

@@ -12,7 +12,7 @@ import { VERSION } from '../../../base/version.ts'
 import type { CliContext } from '../../context.ts'
 import { plain } from '../../output/style.ts'
 import { DIGEST, DOCKER_HUB, type ImageReference, pullFailed } from './image-reference.ts'
-import { dockerConfigFile, type RegistryLogin, registryLogin } from './registry-login.ts'
+import { loginCommand, loginSource, type RegistryLogin, registryLogin } from './registry-login.ts'
 
 const DOCKER_HUB_API = 'registry-1.docker.io'
 const MANIFEST_TYPES = [
@@ -270,7 +270,7 @@ export class RegistryClient {
     const { name, host, repository, version } = this.#reference
     const body = await this.#document(response).catch(() => '')
     const [error] = ERRORS.safeParse(tryParseJson(String(body))).data?.errors ?? []
-    const signIn = `"docker login${host === DOCKER_HUB ? '' : ` ${host}`}"`
+    const signIn = `"${loginCommand(this.#cli, host)}"`
     if (status === 429 || status === 408 || status >= 500) {
       const delayMs = retryAfterMsOf(headers, this.#cli.wallMs())
       if (status !== 429) return new TransientError(`${url.host} has failed (${status})`, 'Try again later', delayMs)
@@ -286,7 +286,7 @@ export class RegistryClient {
     if (isRegistry && (status === 401 || status === 403 || (status === 400 && path === 'token'))) {
       // Most registries do not reveal whether a repository exists.
       const problem = !(await this.#login)
-        ? `it does not exist, or needs a login. Check the name. If the image is private, run ${signIn}, or add the login to ${dockerConfigFile(this.#cli)}`
+        ? `it does not exist, or needs a login. Check the name. If the image is private, run ${signIn}, or add the login to ${loginSource(this.#cli)}`
         : path === 'token' && status !== 403
           ? `${host} has rejected your login. Run ${signIn} again`
           : `it does not exist, or your login may not read it. Check the name, or run ${signIn} again`

@@ -24,7 +24,18 @@ const HELPER_OUTPUT = z.object({ Username: z.string(), Secret: z.string() })
 /** `basic` is `user:password` in Base64. An identity token is an OAuth 2 refresh token. */
 export type RegistryLogin = { basic: string } | { identityToken: string }
 
-export function dockerConfigFile({ environment, homeDirectory, workingDirectory }: CliContext): string {
+/** A push reads Docker's configuration from this secret of its project. GitLab and Docker have a variable of that name. */
+const PUSH_SECRET = 'DOCKER_AUTH_CONFIG'
+
+/** Returns the command that stores a login. */
+export function loginCommand(cli: CliContext, host: string): string {
+  if (cli.pushVariables) return `p2p secrets set ${loginSource(cli)} < config.json`
+  return `docker login${host === DOCKER_HUB ? '' : ` ${host}`}`
+}
+
+/** Returns the file or the secret that has the logins. */
+export function loginSource({ pushVariables, environment, homeDirectory, workingDirectory }: CliContext): string {
+  if (pushVariables) return `${pushVariables.prefix}/${PUSH_SECRET}`
   return resolve(workingDirectory, environment['DOCKER_CONFIG'] || join(homeDirectory, '.docker'), 'config.json')
 }
 
@@ -37,12 +48,14 @@ export async function registryLogin(
   host: string,
   signal: AbortSignal,
 ): Promise<RegistryLogin | undefined> {
-  const file = dockerConfigFile(cli)
+  const file = loginSource(cli)
   const warn = (problem: string): undefined =>
     void cli.stderr.write(`Warning: cannot look up your login for ${host}: ${plain(problem)}\n`)
-  const text = await readFile(file, 'utf8').catch((error: unknown) =>
-    systemCode(error) === 'ENOENT' ? undefined : warn(`${file} cannot be read (${systemCode(error)})`),
-  )
+  const text = cli.pushVariables
+    ? cli.pushVariables.values[PUSH_SECRET]
+    : await readFile(file, 'utf8').catch((error: unknown) =>
+        systemCode(error) === 'ENOENT' ? undefined : warn(`${file} cannot be read (${systemCode(error)})`),
+      )
   if (!text?.trim()) return undefined
   // A parser's message could quote a password.
   const { data: config } = DOCKER_CONFIG.safeParse(tryParseJson(text))

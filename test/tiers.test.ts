@@ -59,14 +59,14 @@ test('consecutive samples take every slow file and fault scenario in turn, and a
   for (const first of [1, 12]) {
     const samples = Array.from({ length: 7 }, (_, index) => first + index)
     assert.deepEqual(new Set(samples.flatMap(chooseScenarios)), new Set(SCENARIOS))
-    assert.deepEqual(new Set(samples.slice(0, 3).flatMap((each) => fullFiles(each))), new Set(filesOf(fullFiles())))
+    assert.deepEqual(new Set(samples.slice(0, 4).flatMap((each) => fullFiles(each))), new Set(filesOf(fullFiles())))
   }
   const minutes = (jobs: Job[]): number => jobs.reduce((sum, job) => sum + (job.estimatedSeconds ?? 0), 0) / 60
   for (let sample = 1; sample <= 28; sample++) {
     const chosen = chooseScenarios(sample)
     assert.equal(chosen.filter(({ file }) => file.includes('gallery')).length, 2)
     assert.ok(minutes(scenarioJobs(chosen, {})) <= 24, `the scenarios of sample ${sample} take too long`)
-    if (sample <= 3)
+    if (sample <= 4)
       assert.ok(minutes(fileJobs(fullFiles(sample), {})) <= 24, `shard ${sample} of the slow files is too long`)
   }
 })

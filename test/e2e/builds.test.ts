@@ -153,7 +153,7 @@ test('a node builds a project from its source', async (t) => {
   await t.test("a preview's build gives way to another build, and then starts again", async () => {
     const request = once(gate, 'request')
     const build = { command: `${wait} && mkdir dist && cp page.html dist/index.html`, label: { node: 'builder' } }
-    const services = { site: { path: 'site', build, 'healthy-for': '0s' } }
+    const services = { site: { path: 'site', build, grant: ['net'], 'healthy-for': '0s' } }
     writeFileSync(join(folder, 'p2p.branch.yaml'), stringify({ name: 'shop', services, environments: { preview: {} } }))
     await run('previews', 'allow', 'shop')
     const deployed = run('deploy', 'shop/p2p.branch.yaml', '--preview', 'slow')

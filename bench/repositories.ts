@@ -2,7 +2,7 @@
  * Measures the time from a push to a real Gitea until its build starts, with and without a webhook, and the CPU time that idle repositories
  * cost the leader and the git processes that it starts. Linux only.
  *
- *   node --conditions=source bench/repositories.ts [--rounds 3] [--repositories 50]
+ *   node --conditions=source bench/repositories.ts [--rounds 3] [--repositories 50] [--ssh]
  */
 import './support/prepare.ts'
 import { execFileSync } from 'node:child_process'
@@ -24,7 +24,7 @@ const TICK_MS = 10
 const FILE =
   'name: shop\nservices:\n  web: { path: ., build: "mkdir dist && cp page dist/index.html", grant: [net], healthy-for: 0s }\n'
 
-async function main(t: Cleanup, rounds: number, count: number): Promise<void> {
+async function main(t: Cleanup, rounds: number, count: number, isSsh: boolean): Promise<void> {
   const forge = await startGitea(t)
   const home = makeHome(t)
   const env = { SSL_CERT_FILE: forge.certificateFile, NODE_EXTRA_CA_CERTS: forge.certificateFile }
@@ -45,9 +45,16 @@ async function main(t: Cleanup, rounds: number, count: number): Promise<void> {
   ]
   const push = (): unknown => execFileSync('git', words, { cwd: folder, env: gitEnvironment })
   const connect = async (project: string): Promise<ApiResult<'POST /api/repos'>> => {
-    const body = { url, project, branch: 'main', token: forge.token }
-    const response = await ask(api, { method: 'POST', path: '/api/repos', body })
-    return JSON.parse((await response.toArray()).join(''))
+    const access = isSsh ? { url: `${forge.sshUrl}/team/shop.git` } : { url, token: forge.token }
+    const response = await ask(api, {
+      method: 'POST',
+      path: '/api/repos',
+      body: { ...access, project, branch: 'main' },
+    })
+    const connected = JSON.parse((await response.toArray()).join('')) as ApiResult<'POST /api/repos'>
+    const key = connected.repository.deploy_key
+    if (key) await forge.api('repos/team/shop/keys', { title: project, key, read_only: true })
+    return connected
   }
   const idle = () =>
     eventually(
@@ -95,6 +102,10 @@ async function main(t: Cleanup, rounds: number, count: number): Promise<void> {
   await measureCpu(`${count} repositories`)
 }
 
-const options = { rounds: { type: 'string', default: '3' }, repositories: { type: 'string', default: '50' } } as const
+const options = {
+  rounds: { type: 'string', default: '3' },
+  repositories: { type: 'string', default: '50' },
+  ssh: { type: 'boolean', default: false },
+} as const
 const { values } = parseArgs({ options })
-await withCleanup((t) => main(t, Number(values.rounds), Number(values.repositories)))
+await withCleanup((t) => main(t, Number(values.rounds), Number(values.repositories), values.ssh))

@@ -725,7 +725,11 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     for (const [path, title] of pages) {
       await page.goto(`${viewed.url}/dashboard${path}`)
       await heading(page, title).waitFor()
-      assert.deepEqual(await page.getByRole('button', { name: CHANGES }).allInnerTexts(), [], path)
+      // Every user may remove their own passkey.
+      const own = path === '/settings' ? ['Remove…'] : []
+      for (const name of own)
+        await page.getByRole('region', { name: 'Passkeys' }).getByRole('button', { name }).waitFor()
+      assert.deepEqual(await page.getByRole('button', { name: CHANGES }).allInnerTexts(), own, path)
     }
   })
 

@@ -1059,7 +1059,7 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
       await dialog.waitFor({ state: 'detached' })
     }
     assert.deepEqual(own.acts, [
-      'POST /api/repos/tickets/deploy {}',
+      'POST /api/repos/tickets/deploy {"branch":"main"}',
       'DELETE /api/previews/tickets/gift-cards',
       'DELETE /api/repos/tickets',
     ])

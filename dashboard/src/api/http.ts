@@ -6,12 +6,15 @@ export class ApiError extends Error {
   readonly status: number
   /** Stable, machine-readable code: `P2P_…`. */
   readonly code: string
+  /** The invalid fields of the request. */
+  readonly issues: readonly { field: string; message: string }[]
 
-  constructor(status: number, code: string, detail: string) {
+  constructor(status: number, code: string, detail: string, issues: ApiError['issues'] = []) {
     super(detail)
     this.name = 'ApiError'
     this.status = status
     this.code = code
+    this.issues = issues
   }
 }
 
@@ -82,11 +85,12 @@ export async function call<Route extends ApiRoute>(
   const body = response.status === 204 ? undefined : await response.json().catch(() => undefined)
   if (response.ok) return body as ApiResult<Route>
   if (response.status === 401 && !init.isLogin) onUnauthorized()
-  const problem = body as { code?: string; detail?: string } | undefined
+  const problem = body as { code?: string; detail?: string; issues?: { path: string; message: string }[] } | undefined
   throw new ApiError(
     response.status,
     problem?.code ?? 'UNKNOWN',
     problem?.detail ?? `Request failed with HTTP ${response.status}`,
+    problem?.issues?.map(({ path, message }) => ({ field: path.replace(/^body\/|\/\d+$/g, ''), message })),
   )
 }
 
@@ -118,7 +122,9 @@ export async function callMethod<Result>(
   return (await call('POST /rpc', { query: { node }, body })) as RpcResponse<Result>
 }
 
-/** Message to show for a thrown value. */
-export function messageOf(error: unknown): string {
+/** Message to show for a thrown value. @param labels what a form calls the request's fields */
+export function messageOf(error: unknown, labels: Partial<Record<string, string>> = {}): string {
+  if (error instanceof ApiError && error.issues.length > 0)
+    return error.issues.map(({ field, message }) => `${labels[field] ?? field}: ${message}`).join('; ')
   return error instanceof Error ? error.message : String(error)
 }

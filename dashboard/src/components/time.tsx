@@ -26,7 +26,8 @@ export function Ago({ at }: { at: string | number }) {
   const passed = useNow() - ms
   // For records that never expire, the expiry time is a value beyond the range of a Date.
   if (Number.isNaN(new Date(ms).getTime())) return '–'
-  const text = Math.abs(passed) < EVERY_MS ? 'now' : passed > 0 ? `${duration(passed)} ago` : `in ${duration(-passed)}`
+  const text =
+    Math.abs(passed) < EVERY_MS ? 'just now' : passed > 0 ? `${duration(passed)} ago` : `in ${duration(-passed)}`
   return (
     <time dateTime={new Date(ms).toISOString()} title={dateTime(ms)}>
       {text}

@@ -9,19 +9,22 @@ export interface Problem extends ProblemGroup {
   name: string
   /** Set if the subject is a node. */
   node: string | undefined
+  /** Set if the problem is with this project's repository or its last push. */
+  project: string | undefined
   /** The alert to acknowledge or silence. Absent until the problem has lasted long enough for an alert to fire. */
   alert: Alert | undefined
 }
 
 export function withAlerts(groups: readonly ProblemGroup[], alerts: Alerts | undefined): Problem[] {
   return groups.map((group) => {
-    const { id, ids, subject, severity, title } = group
+    const { id, ids, cause, subject, severity, title } = group
     const firing = alerts?.alerts.filter((alert) => alert.state === 'firing' && ids.includes(alert.id)) ?? []
     return {
       ...group,
       tone: severity === 'error' ? 'bad' : 'warn',
       name: subject.kind === 'cluster' ? title : subject.name,
       node: subject.kind === 'node' ? subject.name : undefined,
+      project: cause === 'repository' ? id.split('/')[1] : undefined,
       // Acknowledging or silencing any one alert covers the whole problem.
       alert: firing.find(isHandled) ?? firing.find((alert) => alert.id === id) ?? firing[0],
     }

@@ -13,7 +13,7 @@ export interface ProjectState {
 /** Sums up a project in a few words. @param all the services of the cluster */
 export function projectState(project: ShownProject, all: readonly ShownService[]): ProjectState {
   const { services, operation, deploy, repository } = project
-  const push = repository?.last_push
+  const push = project.pushed?.push
   const own = all.filter(({ name }) => services.includes(name))
   const unhealthy = own.filter(isUnhealthy)
   const count = formatCount(services.length, 'service')
@@ -27,6 +27,7 @@ export function projectState(project: ShownProject, all: readonly ShownService[]
   if (deploy?.state === 'failed' && deploy.cancelled_by === undefined)
     return { tone: 'warn', word: 'last deploy failed' }
   if (push?.state === 'failed' && push.at_ms > (deploy?.at_ms ?? 0)) return { tone: 'warn', word: 'last push failed' }
+  if (!repository && project.repositoryProblem) return { tone: 'warn', word: 'repository problem' }
   if (services.length === 0 && !deploy) return { tone: 'off', word: 'not deployed yet' }
   if (own.length > 0 && own.every(({ status }) => status?.deployment.is_stopped))
     return { tone: 'off', word: 'stopped' }

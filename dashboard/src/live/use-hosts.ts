@@ -1,5 +1,5 @@
 import { useQuery } from '@tanstack/react-query'
-import type { Host } from '../../../src/api/types.ts'
+import type { Gateway, Host } from '../../../src/api/types.ts'
 import { HOST_PROBLEMS } from '../../../src/base/host-problems.ts'
 import { pollEvery } from '../api/polling.ts'
 import { call } from '../api/http.ts'
@@ -17,11 +17,11 @@ export function useHosts(everyMs = EVERY_MS) {
 }
 
 /** Polls the gateways. */
-export function useGateways() {
+export function useGateways(everyMs = EVERY_MS) {
   return useQuery({
     queryKey: ['gateways'],
     queryFn: async ({ signal }) => (await call('GET /api/gateways', { signal })).gateways,
-    refetchInterval: pollEvery(EVERY_MS),
+    refetchInterval: pollEvery(everyMs),
   })
 }
 
@@ -33,8 +33,13 @@ export function hostState({ state = 'well', trouble }: Host): { tone: Tone; word
 }
 
 /** Returns the URL to open in a browser, or undefined for a wildcard host. */
-export function addressOf({ host, certificate }: Host): string | undefined {
+export function addressOf({ host, certificate }: Host, gateway?: Gateway): string | undefined {
   if (host.startsWith('*')) return undefined
   // Without a publicly trusted certificate, HTTPS would show a browser warning.
-  return `${certificate?.is_public ? 'https' : 'http'}://${host}`
+  const [scheme, port, usual] = certificate?.is_public
+    ? ['https', gateway?.https_port, 443]
+    : ['http', gateway?.http_port, 80]
+  // A proxy in front of the gateway is assumed to use the usual ports.
+  const isDirect = gateway?.trusted_proxies.length === 0 && gateway.proxy_protocol === undefined
+  return `${scheme}://${isDirect && port !== usual ? host.replace(/(?=\/|$)/, `:${port}`) : host}`
 }

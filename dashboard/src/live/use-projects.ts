@@ -3,13 +3,19 @@ import type { Preview, Project } from '../../../src/api/types.ts'
 import { call } from '../api/http.ts'
 import { pollEvery } from '../api/polling.ts'
 import type { ListQuery } from '../components/empty.tsx'
-import { type Repository, useRepositories } from './use-repositories.ts'
+import type { Problem } from './problems.ts'
+import { useProblems } from './use-problems.ts'
+import { pushesOf, type Repository, type RepositoryPush, useRepositories } from './use-repositories.ts'
 
 const EVERY_MS = 5_000
 const PREVIEWS_EVERY_MS = 10_000
 
 export interface ShownProject extends Project {
   repository: Repository | undefined
+  /** Unlike the repository, viewers may read this. */
+  repositoryProblem: Problem | undefined
+  /** The last push to its branch, also for a preview. */
+  pushed: RepositoryPush | undefined
   /** Set if this project is a preview of another. */
   preview: Preview | undefined
   previews: Preview[]
@@ -37,13 +43,18 @@ export function usePreviews() {
 export function useShownProjects(): ListQuery & { projects: ShownProject[] } {
   const queries = [useProjects(), useRepositories(), usePreviews()] as const
   const [{ data: deployed }, { data: repositories = [] }, { data: { previews = [] } = {} }] = queries
+  const problems = useProblems()
+  const pushes = repositories.flatMap(pushesOf)
   const names = [
     ...[...(deployed ?? []), ...repositories].map(({ name }) => name),
+    ...problems.flatMap(({ project }) => project ?? []),
     ...previews.flatMap(({ project, runs_as: own }) => [project, own]),
   ]
   const projects = [...new Set(deployed ? names : [])].sort().map((name) => ({
     ...(deployed?.find((each) => each.name === name) ?? { name, services: [], volumes: [], hosts: [] }),
     repository: repositories.find((each) => each.name === name),
+    repositoryProblem: problems.find(({ project }) => project === name),
+    pushed: pushes.find(({ push }) => push.project === name),
     preview: previews.find(({ runs_as: own }) => own === name),
     previews: previews.filter(({ project }) => project === name),
   }))

@@ -8,10 +8,21 @@ import { useLive } from './use-live.ts'
 export type Repository = ApiResult<'GET /api/repos'>['repositories'][number]
 export type Push = Repository['preview_pushes'][number]
 
+/** A push with the name of its repository. */
+export interface RepositoryPush {
+  name: string
+  push: Push
+}
+
 const EVERY_MS = { idle: 10_000, busy: 3_000 }
 
 export function isInProgress(push: Push | undefined): boolean {
   return push?.state === 'waiting' || push?.state === 'running'
+}
+
+/** Returns the last push to each branch of a repository. */
+export function pushesOf({ name, last_push: last, preview_pushes: others }: Repository): RepositoryPush[] {
+  return (last ? [last, ...others] : others).map((push) => ({ name, push }))
 }
 
 /** Polls the connected repositories, which viewers may not read. */
@@ -20,9 +31,9 @@ export function useRepositories() {
     queryKey: ['repositories'],
     queryFn: async ({ signal }) => (await call('GET /api/repos', { signal })).repositories,
     enabled: hasRole(useLive().session.me, 'operator'),
-    refetchInterval: (query) =>
-      pollEvery(query.state.data?.some(({ last_push: push }) => isInProgress(push)) ? EVERY_MS.busy : EVERY_MS.idle)(
-        query,
-      ),
+    refetchInterval(query) {
+      const isBusy = query.state.data?.flatMap(pushesOf).some(({ push }) => isInProgress(push))
+      return pollEvery(isBusy ? EVERY_MS.busy : EVERY_MS.idle)(query)
+    },
   })
 }

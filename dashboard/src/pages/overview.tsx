@@ -69,7 +69,7 @@ export function OverviewPage() {
       )}
       <div className="page">
         {urgent.length > 0 && timeline}
-        <Projects />
+        <Projects isClusterEmpty={userServices.length === 0} />
         {urgent.length === 0 && timeline}
         <div className="split">
           <Section
@@ -120,10 +120,11 @@ export function OverviewPage() {
   )
 }
 
-/** Renders nothing in a cluster without projects. */
-function Projects() {
-  const projects = useShownProjects().projects.filter(({ preview }) => !preview)
-  if (projects.length === 0) return null
+/** Renders nothing in a cluster that has services but no projects. */
+function Projects({ isClusterEmpty }: { isClusterEmpty: boolean }) {
+  const { projects: all, ...query } = useShownProjects()
+  const projects = all.filter(({ preview }) => !preview)
+  if (projects.length === 0 && !isClusterEmpty) return null
   return (
     <Section
       title="Projects"
@@ -133,7 +134,18 @@ function Projects() {
         </Link>
       }
     >
-      <ProjectTable projects={projects} rowsMax={ROWS_MAX} />
+      <ProjectTable
+        projects={projects}
+        rowsMax={ROWS_MAX}
+        empty={
+          <Empty title="No projects yet" query={query}>
+            <Link className="link underlined" to="/projects">
+              Connect a repository
+            </Link>
+            , or run <code>p2p deploy</code> in your application's folder.
+          </Empty>
+        }
+      />
     </Section>
   )
 }

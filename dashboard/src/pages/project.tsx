@@ -1,6 +1,6 @@
 import { NativeSelect } from '@mantine/core'
 import { getRouteApi } from '@tanstack/react-router'
-import { type ReactNode, useState } from 'react'
+import { Fragment, type ReactNode, useState } from 'react'
 import { messageOf } from '../api/http.ts'
 import { hasRole } from '../api/session.ts'
 import { BackupSummary } from '../components/backups/backup-summary.tsx'
@@ -11,12 +11,13 @@ import { LatestOperation } from '../components/operation-progress.tsx'
 import { PageHeader } from '../components/page-header.tsx'
 import { Commit } from '../components/projects/commit.tsx'
 import { Previews } from '../components/projects/previews.tsx'
-import { ProjectActions } from '../components/projects/project-actions.tsx'
+import { ProjectActions, RemoveProjectButton } from '../components/projects/project-actions.tsx'
 import { ProjectLink } from '../components/projects/project-link.tsx'
 import { ProjectServices } from '../components/projects/project-services.tsx'
 import { RestorePoints } from '../components/projects/restore-points.tsx'
 import { LatestFailure, Revisions } from '../components/projects/revisions.tsx'
 import { ProjectRepository } from '../components/repositories/project-repository.tsx'
+import { PushLogButton, PushState } from '../components/repositories/push.tsx'
 import { Facts, Section } from '../components/section.tsx'
 import { Ago } from '../components/time.tsx'
 import { DatabaseFacts } from '../components/services/databases.tsx'
@@ -43,7 +44,7 @@ export function ProjectPage() {
       <PageHeader
         title={`Project ${escapeInvisible(name)} ${error ? 'is unavailable' : 'not found'}`}
         crumb={PROJECTS}
-        lead={error ? messageOf(error) : 'It may have been removed or renamed.'}
+        lead={error ? messageOf(error) : 'It may have been removed, or not deployed yet.'}
       />
     )
   }
@@ -51,30 +52,31 @@ export function ProjectPage() {
   const environments = environmentsOf(name, projects)
   const isDeployed = project.services.length > 0 || project.deploy !== undefined
   const { tone, word } = projectState(project, all)
+  const { preview } = project
+  const hasActions = hasRole(session.me, 'operator') && project.services.length > 0
   return (
-    <>
+    <Fragment key={name}>
       <PageHeader
-        title={`Project ${escapeInvisible(name)}`}
+        title={escapeInvisible(preview ? `Preview ${preview.branch ?? preview.name}` : `Project ${name}`)}
         crumb={PROJECTS}
         tone={tone}
         since={word}
-        actions={
-          hasRole(session.me, 'operator') && project.services.length > 0 ? (
-            <ProjectActions key={name} project={project} services={services} />
-          ) : undefined
-        }
+        {...(hasActions && {
+          actions: <ProjectActions project={project} services={services} />,
+          apart: <RemoveProjectButton project={project} />,
+        })}
       >
         {isDeployed && <LatestFailure project={project} />}
       </PageHeader>
-      <div className="page" key={name}>
+      <div className="page">
         <div className="split split-even">
           <Summary project={project} environments={environments} />
-          {!project.preview && <ProjectRepository project={project} environments={environments} />}
+          {!preview && <ProjectRepository project={project} environments={environments} />}
         </div>
         <LatestOperation scope="project" subject={name} />
         {isDeployed && <ProjectServices services={services} />}
-        {services.map(({ name: service, status }) => status && <DatabaseFacts key={service} status={status} />)}
         <Previews project={project} />
+        {services.map(({ name: service, status }) => status && <DatabaseFacts key={service} status={status} />)}
         {isDeployed && (
           <>
             <ProjectLog services={project.services} />
@@ -84,7 +86,7 @@ export function ProjectPage() {
           </>
         )}
       </div>
-    </>
+    </Fragment>
   )
 }
 
@@ -94,18 +96,20 @@ function ProjectLog({ services }: { services: string[] }) {
   if (services.length === 0) return null
   return (
     <ShortLog of={{ service: service || services.join(',') }}>
-      <NativeSelect
-        aria-label="Service whose logs are shown"
-        value={service}
-        data={[{ value: '', label: 'All services' }, ...services]}
-        onChange={(event) => setChosen(event.currentTarget.value)}
-      />
+      {services.length > 1 && (
+        <NativeSelect
+          aria-label="Service whose logs are shown"
+          value={service}
+          data={[{ value: '', label: 'All services' }, ...services]}
+          onChange={(event) => setChosen(event.currentTarget.value)}
+        />
+      )}
     </ShortLog>
   )
 }
 
 function Summary({ project, environments }: { project: ShownProject; environments: string[] }) {
-  const { file, source, hosts, volumes, preview } = project
+  const { file, source, hosts, volumes, preview, pushed } = project
   const place = [source?.remote, source?.path, file].filter((part) => part !== undefined).join('/')
   const list = (items: ReactNode) => <span className="addresses">{items}</span>
   const facts: [string, ReactNode][] = [
@@ -113,6 +117,14 @@ function Summary({ project, environments }: { project: ShownProject; environment
     ['Expires', preview && <Ago at={preview.expires_at_ms} />],
     ['Hosts', hosts.length > 0 && list(<HostLinks names={hosts} />)],
     ['Commit', source?.commit && <Commit source={source} />],
+    [
+      'Last push',
+      preview && pushed && (
+        <PushState push={pushed.push}>
+          <PushLogButton {...pushed} />
+        </PushState>
+      ),
+    ],
     ['File', escapeInvisible(place)],
     ['Volumes', escapeInvisible(volumes.join(', '))],
     [

@@ -194,7 +194,12 @@ export const PROJECT_ROUTES = {
     push: REPOSITORY.last_push,
     log: { lines: ['Checking out 12c4e7b', RELEASE_FAILURE], total: 2 },
   },
-  '/api/previews': { previews: [PREVIEW], settings: [{ project: 'tickets', max: 10 }] },
+  '/api/previews': {
+    previews: [PREVIEW],
+    settings: [
+      { project: 'tickets', hosts: ['*.harbour.example'], is_public: false, max: 10, expire_ms: 7 * 86_400_000 },
+    ],
+  },
   '/api/projects': { projects: [PROJECT, STAGING] },
   '/api/projects/tickets/revisions': { revisions: [12, 11, 10].map(revision) },
   '/api/projects/tickets/rollback': ROLLBACK,

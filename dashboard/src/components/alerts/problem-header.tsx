@@ -39,7 +39,7 @@ export function ProblemHeader(props: {
   hasWords?: boolean
 }) {
   const { trouble, others = [], status, crumb, actions, dangerousActions, more, hasWords = false } = props
-  const { name, headline, service, node, since, tone, alert, subject, remedy } = trouble
+  const { name, headline, service, node, project, since, tone, alert, subject, remedy } = trouble
   const { session } = useLive()
   const now = useNow()
   const why = useWhy({ service, node, host: subject.kind === 'host' ? subject.name : undefined })
@@ -55,6 +55,7 @@ export function ProblemHeader(props: {
   const title = down > 0 ? `${name} and ${down} more are down` : escapeInvisible(headline)
   const alertButtons = alert && <AlertButtons alert={alert} />
   const isOperator = hasRole(session.me, 'operator')
+  const hasMainButton = project !== undefined || ((isOperator || isBackup) && service !== undefined)
   // Skip the log lines in which the node reports the service's exit, because the header already shows that.
   const words = why?.logs.filter(({ logger_name: logger }) => logger !== SUPERVISION).slice(-RECENT_LINES) ?? []
   return (
@@ -83,6 +84,11 @@ export function ProblemHeader(props: {
       }
       actions={
         <>
+          {project !== undefined && (
+            <Link className="button button-main" to="/projects/$project" params={{ project }}>
+              View project
+            </Link>
+          )}
           {service !== undefined && isBackup && (
             <Link
               className="button button-main"
@@ -101,7 +107,7 @@ export function ProblemHeader(props: {
           )}
           {service !== undefined && actions}
           <Link
-            className={(isOperator || isBackup) && service !== undefined ? 'button' : 'button button-main'}
+            className={hasMainButton ? 'button' : 'button button-main'}
             to="/logs"
             search={{
               ...(service === undefined ? { node } : { service }),

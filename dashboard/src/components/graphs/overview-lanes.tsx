@@ -92,7 +92,7 @@ function ProblemLane({ trouble, services }: { trouble: Problem; services: readon
           <p className="muted small">
             {escapeInvisible(
               [
-                ...(restarts > 0 && trouble.is_restarting ? [] : [note.replace(/^is /, '')]),
+                ...(note === name || (restarts > 0 && trouble.is_restarting) ? [] : [note.replace(/^is /, '')]),
                 ...(restarts > 0 ? [`restarted ${formatCount(restarts, 'time')}`] : []),
                 ...notes,
               ].join(', '),

@@ -1,12 +1,15 @@
 import { Link } from '@tanstack/react-router'
 import type { Host } from '../../../../src/api/types.ts'
-import { addressOf, hostState, useHosts } from '../../live/use-hosts.ts'
+import { addressOf, hostState, useGateways, useHosts } from '../../live/use-hosts.ts'
 import { Mark } from '../state.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 
+/** A link needs only the gateways' ports, which rarely change. */
+const PORTS_EVERY_MS = 60_000
+
 /** Opens a host's site in a new tab. */
 export function SiteLink({ host, className, children }: { host: Host; className?: string; children?: string }) {
-  const address = addressOf(host)
+  const address = addressOf(host, useGateways(PORTS_EVERY_MS).data?.[0])
   if (address === undefined) return null
   return (
     <a className={className ?? 'link'} href={address} target="_blank" rel="noreferrer">

@@ -14,7 +14,11 @@ const EVERY_MS = 2_000
 export function BuildLines({ log, linesMax = Infinity }: { log: BuildLog; linesMax?: number }) {
   const lines = log.lines.slice(-linesMax).map((line) => escapeInvisible(line.replaceAll('\t', '  ')))
   const omitted = log.total > lines.length ? [`(${log.total - lines.length} earlier lines)`] : []
-  return <pre className="build-log">{[...omitted, ...lines].join('\n')}</pre>
+  return (
+    <pre className="build-log" tabIndex={0}>
+      {[...omitted, ...lines].join('\n')}
+    </pre>
+  )
 }
 
 export function BuildLogButton({ project, revision }: { project: string; revision: number }) {
@@ -24,7 +28,7 @@ export function BuildLogButton({ project, revision }: { project: string; revisio
       <StyledButton appearance="link" onClick={() => setOpen(true)}>
         Build log…
       </StyledButton>
-      <Dialog title={`Builds of revision ${revision}`} isOpen={isOpen} onClose={() => setOpen(false)}>
+      <Dialog title={`Builds of revision ${revision}`} isWide isOpen={isOpen} onClose={() => setOpen(false)}>
         <Builds project={project} revision={String(revision)} />
       </Dialog>
     </>

@@ -3,8 +3,10 @@ import { useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import type { Project } from '../../../../src/api/types.ts'
 import { call } from '../../api/http.ts'
+import { hasRole } from '../../api/session.ts'
 import { nodesOf, type ShownService } from '../../live/shown-service.ts'
-import { useCluster } from '../../live/use-live.ts'
+import { useCluster, useLive } from '../../live/use-live.ts'
+import type { ShownProject } from '../../live/use-projects.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 import { RollBackProjectButton } from './roll-back-project.tsx'
@@ -49,6 +51,39 @@ export function ProjectActions({ project, services }: { project: Project; servic
       ))}
       <MoveProjectButton project={project.name} services={services} onDone={refresh} />
     </>
+  )
+}
+
+/** Renders nothing unless the user is an admin. A preview is removed from the list on its project's page. */
+export function RemoveProjectButton({
+  project: { name, services, hosts, repository, preview },
+}: {
+  project: ShownProject
+}) {
+  const queries = useQueryClient()
+  if (!hasRole(useLive().session.me, 'admin') || preview) return null
+  return (
+    <ConfirmButton
+      text="Remove project…"
+      title={`Remove ${escapeInvisible(name)}`}
+      appearance="harm"
+      isDangerous
+      perform={() => call('DELETE /api/projects/{project}', { params: { project: name } })}
+      onDone={() => void queries.invalidateQueries()}
+    >
+      <div className="form wrap">
+        <p>
+          This removes {escapeInvisible([...services, ...hosts].join(', '))} and the revisions. The project's volumes
+          and secrets are kept for the next deploy.
+        </p>
+        {repository && (
+          <p className="note note-warn">
+            The next push to {escapeInvisible(repository.branch)} brings the project back, unless you also disconnect
+            its repository.
+          </p>
+        )}
+      </div>
+    </ConfirmButton>
   )
 }
 

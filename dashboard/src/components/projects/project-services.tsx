@@ -49,7 +49,7 @@ export function ProjectServices({ services }: { services: readonly ShownService[
         rows={services}
         keyOf={({ name }) => name}
         columns={COLUMNS}
-        empty={<Empty title="No services">Its volumes and secrets are kept for the next deploy.</Empty>}
+        empty={<Empty title="No services">Any volumes and secrets are kept for the next deploy.</Empty>}
       />
     </Section>
   )

@@ -3,6 +3,7 @@ import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import type { ApiResult, Project } from '../../../../src/api/types.ts'
 import { call, messageOf } from '../../api/http.ts'
+import { useRepositories } from '../../live/use-repositories.ts'
 import { StyledButton } from '../confirm-button.tsx'
 import { type ChangeRow, changeRows, ChangeTable, commitRows } from '../deploy/change-table.tsx'
 import { Dialog } from '../dialog.tsx'
@@ -56,10 +57,14 @@ function RollBackForm(props: { project: Project; revision: number | undefined; o
     onSuccess: onClose,
     onSettled: () => void queries.invalidateQueries(),
   })
+  const repository = useRepositories().data?.find(({ name }) => name === project)
   const failure = rolling.error ?? error
   return (
     <div className="form">
       {preview ? <Plan preview={preview} running={running} /> : !error && <p className="muted">Computing changes…</p>}
+      {preview && repository && (
+        <p className="wrap">The rollback lasts until the next push to {escapeInvisible(repository.branch)}.</p>
+      )}
       {failure && <ErrorMessage>{messageOf(failure)}</ErrorMessage>}
       <div className="form-row">
         <Button

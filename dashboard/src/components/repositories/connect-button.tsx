@@ -2,7 +2,7 @@ import { Button, PasswordInput, TextInput } from '@mantine/core'
 import { useMutation, useQueryClient } from '@tanstack/react-query'
 import { type ChangeEvent, type FormEvent, useState } from 'react'
 import type { ApiResult } from '../../../../src/api/types.ts'
-import { call, messageOf } from '../../api/http.ts'
+import { ApiError, call, messageOf } from '../../api/http.ts'
 import { hasRole } from '../../api/session.ts'
 import { useLive } from '../../live/use-live.ts'
 import type { Repository } from '../../live/use-repositories.ts'
@@ -13,12 +13,24 @@ import { escapeInvisible } from '../visible-text.ts'
 import { Copyable, SshKeys } from './forge-settings.tsx'
 
 type Connected = ApiResult<'POST /api/repos'>
-type Field =
-  'url' | 'project' | 'environment' | 'branch' | 'path' | 'token' | 'previews' | 'name' | 'forge_url' | 'host_key'
+type Field = keyof typeof LABELS
 type Fields = Partial<Record<Field, string | undefined>>
 
+const LABELS = {
+  url: 'Repository URL',
+  project: 'Project',
+  environment: 'Environment',
+  branch: 'Branch',
+  path: 'Folder or file',
+  previews: 'Branches with previews',
+  token: 'Access token',
+  forge_url: "The forge's web address",
+  host_key: 'Expected host key',
+  name: "Name of the environment's project",
+}
+
 /** These identify a repository, so only a new connection can change them. */
-const FIXED: readonly Field[] = ['url', 'project', 'environment', 'branch', 'name']
+const FIXED: readonly Field[] = ['url', 'project', 'environment', 'name']
 
 /**
  * Connects a repository or changes its settings, and then shows what to enter on the forge. Renders nothing unless the user is an admin.
@@ -73,6 +85,7 @@ function RepositoryForm(props: {
 }) {
   const [known] = useState(props.repository)
   const [fields, setFields] = useState<Fields>(known ? fieldsOf(known) : { branch: 'main', ...props.suggested })
+  const isSwitching = known !== undefined && fields.branch?.trim() !== known.branch
   const connecting = useMutation({
     mutationFn: () => {
       const given: Fields = Object.fromEntries(
@@ -84,12 +97,17 @@ function RepositoryForm(props: {
         ...(known?.path !== undefined && { path: '.' }),
         ...(known?.previews !== undefined && { previews: null }),
       }
-      return call('POST /api/repos', { body: { url, project, branch, ...resets, ...given } })
+      return call('POST /api/repos', {
+        body: { url, project, branch, ...resets, ...given, ...(isSwitching && { switch_branch: true }) },
+      })
     },
     onSuccess: props.onConnected,
     gcTime: 0,
   })
+  const { error } = connecting
   const input = (name: Field) => ({
+    label: LABELS[name],
+    error: error instanceof ApiError && error.issues.some(({ field }) => field === name),
     value: fields[name] ?? '',
     disabled: known !== undefined && FIXED.includes(name),
     autoComplete: name === 'token' ? 'new-password' : 'off',
@@ -104,48 +122,37 @@ function RepositoryForm(props: {
   }
   return (
     <form className="form" onSubmit={submit}>
-      <TextInput
-        label="Repository URL"
-        placeholder="git@github.com:team/shop.git"
-        required
-        data-autofocus
-        {...input('url')}
-      />
+      <TextInput placeholder="git@github.com:team/shop.git" required data-autofocus {...input('url')} />
       <div className="form-row form-row-even">
-        <TextInput label="Project" placeholder="The name in p2p.yaml" required {...input('project')} />
-        <TextInput label="Environment" placeholder="None" {...input('environment')} />
+        <TextInput placeholder="The name in p2p.yaml" required {...input('project')} />
+        <TextInput placeholder="None" {...input('environment')} />
       </div>
       <div className="form-row form-row-even">
-        <TextInput label="Branch" required {...input('branch')} />
-        <TextInput label="Folder or file" placeholder="The repository's root" {...input('path')} />
+        <TextInput required {...input('branch')} />
+        <TextInput placeholder="The repository's root" {...input('path')} />
       </div>
       <TextInput
-        label="Branches with previews"
         description={`A pattern such as feature/*.${known?.previews ? ' Previews that no longer match are removed.' : ''}`}
         placeholder="None"
         {...input('previews')}
       />
       <PasswordInput
-        label="Access token"
         description="For commit statuses, and for a private repository over HTTPS."
         placeholder={known ? 'Unchanged' : 'None'}
         {...input('token')}
       />
       <details>
         <summary>More settings</summary>
-        <TextInput
-          label="The forge's web address"
-          description="If the repository's URL does not show it."
-          {...input('forge_url')}
-        />
-        <TextInput label="Expected host key" placeholder="SHA256:…" {...input('host_key')} />
-        <TextInput
-          label="Name of the environment's project"
-          description="If p2p.yaml gives it a name of its own."
-          {...input('name')}
-        />
+        <TextInput description="If the repository's URL does not show it." {...input('forge_url')} />
+        <TextInput placeholder="SHA256:…" {...input('host_key')} />
+        <TextInput description="If p2p.yaml gives it a name of its own." {...input('name')} />
       </details>
-      {connecting.error && <ErrorMessage>{escapeInvisible(messageOf(connecting.error))}</ErrorMessage>}
+      {isSwitching && (
+        <p className="note note-warn">
+          The new branch is deployed to {known.name} immediately, in place of {escapeInvisible(known.branch)}.
+        </p>
+      )}
+      {error && <ErrorMessage>{escapeInvisible(messageOf(error, LABELS))}</ErrorMessage>}
       <div className="form-row">
         <Button type="submit" loading={connecting.isPending}>
           {known ? 'Save and show the webhook' : 'Connect and deploy'}
@@ -173,7 +180,7 @@ function NextSteps({ connected, onClose }: { connected: Connected; onClose: () =
       />
       <Copyable name="Webhook secret" text={secret} />
       {notes.map((note) => (
-        <p key={note} className="note">
+        <p key={note} className={note.startsWith('warning: ') ? 'note note-warn' : 'note'}>
           {escapeInvisible(note)}
         </p>
       ))}

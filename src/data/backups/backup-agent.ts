@@ -29,7 +29,7 @@ export interface BackupAgentNeeds extends Omit<NodeBackupsNeeds, 'destinations'>
 }
 
 /** This node's part in the backups of service data, and in those of the coordinator. */
-export interface BackupAgent extends Pick<NodeBackups, 'load' | 'stop'> {
+export interface BackupAgent extends Pick<NodeBackups, 'load' | 'stop' | 'bundlesInUse'> {
   /** Methods of the built-in service `deploy_agent`. */
   methods: NonNullable<ServiceDefinition['methods']>
 }
@@ -53,6 +53,7 @@ export function createBackupAgent(needs: BackupAgentNeeds): BackupAgent {
   return {
     load: () => backups.load(),
     stop: () => backups.stop(),
+    bundlesInUse: () => backups.bundlesInUse(),
     methods: {
       run_backup_task: method({
         ...internal,

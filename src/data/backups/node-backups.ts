@@ -94,6 +94,11 @@ export class NodeBackups {
     })
   }
 
+  /** Returns the bundles that are needed although no plan names them. */
+  bundlesInUse(): string[] {
+    return this.#upgrades.oldBundles()
+  }
+
   async stop(): Promise<void> {
     this.#stopping.abort(new Error('The node is stopping'))
     await Promise.all(this.#running.values().map(({ outcome }) => outcome))

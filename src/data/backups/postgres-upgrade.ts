@@ -57,6 +57,11 @@ export class PostgresUpgrades {
     this.#oldVersions.set(spec.name, spec)
   }
 
+  /** Returns the bundles with the images that have yet to dump their data. */
+  oldBundles(): string[] {
+    return [...this.#oldVersions.values()].flatMap(({ image }) => image?.bundle ?? [])
+  }
+
   /** Dumps the data to a file, loads that into the new version, and compares the tables. @returns the key of the copy with the new data */
   async convert(run: UpgradeRun): Promise<TaskResult> {
     const { spec, progress, signal } = run

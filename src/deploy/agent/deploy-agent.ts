@@ -432,7 +432,8 @@ class VaultDeployAgent implements DeployAgent {
 
   #requiredArtifacts(): Set<ArtifactDigest> {
     const { upcoming = [] } = this.#plan.value ?? {}
-    return new Set([...this.#assignedArtifacts(), ...upcoming, ...[...this.#state.artifacts().values()].flat()])
+    const recent = [...this.#state.artifacts().values()].flat()
+    return new Set([...this.#assignedArtifacts(), ...upcoming, ...recent, ...(this.#backups?.bundlesInUse() ?? [])])
   }
 
   #assignedArtifacts(): ArtifactDigest[] {

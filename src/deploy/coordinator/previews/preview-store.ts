@@ -9,7 +9,7 @@ export interface PreviewRecord
   extends Pick<PreviewStatus, 'project' | 'name' | 'runsAs' | 'branch' | 'by' | 'deployedAtMs' | 'expiresAtMs'> {
   /** Set until it has been seeded. `operation` is the restore. */
   seed?: { from: string; operation?: number } | undefined
-  /** Why it could not be seeded. */
+  /** Why it could not be seeded. Its next deploy tries again. */
   problem?: string | undefined
   /** `hosts` are those that it has had, whose certificates are deleted too. */
   removal?: { by: string; hosts: readonly string[] } | undefined

@@ -201,7 +201,7 @@ export class StoredPreviews implements Previews {
       )
     if (settings.seed !== undefined && !this.#hasBackup(settings.seed))
       throw refusal(
-        `Previews of ${project} are seeded from ${settings.seed}, which has no backup. Create one with: p2p backups set ${settings.seed} --to DESTINATION`,
+        `Previews of ${project} are seeded from ${settings.seed}, which has no backup. Create one with: p2p backups run ${settings.seed}`,
       )
     return settings
   }
@@ -211,7 +211,7 @@ export class StoredPreviews implements Previews {
     return projects.servicesOf(project).length > 0 && restores.restorePoints(project).length > 0
   }
 
-  /** Creates a preview's record, or postpones its expiry. */
+  /** Creates a preview's record, or postpones its expiry. @param branch is given if no deploy begins yet */
   #renew(project: string, name: string, by: string, branch?: string): Promise<PreviewRecord> {
     const runsAs = previewProjectOf(project, name)
     return this.#changes.run(async () => {
@@ -219,6 +219,8 @@ export class StoredPreviews implements Previews {
       const current = this.#previewsOf(project).find((record) => record.name === name)
       if (branch !== undefined && (current?.branch ?? branch) !== branch)
         throw refusal(`The preview ${name} belongs to the branch ${current?.branch}. Rename the branch ${branch}`)
+      // A failed seeding is repeated after the next deploy, which may fix it.
+      const keepsData = current !== undefined && (current.problem === undefined || branch !== undefined)
       const deployedAtMs = this.#needs.clock.wallMs()
       const record: PreviewRecord = {
         project,
@@ -228,7 +230,7 @@ export class StoredPreviews implements Previews {
         deployedAtMs,
         expiresAtMs: deployedAtMs + expireMs,
         branch: branch ?? current?.branch,
-        seed: current ? current.seed : from === undefined ? from : { from },
+        ...(keepsData ? { seed: current.seed, problem: current.problem } : from !== undefined && { seed: { from } }),
       }
       await this.#store.previews.set(runsAs, record)
       this.#removals.delete(runsAs)
@@ -312,7 +314,7 @@ export class StoredPreviews implements Previews {
       }
     } catch (error) {
       if (!(error instanceof DeployError) || error.code === 'P2P_DEPLOY_BUSY') throw error
-      failure = `Seeding from ${from} failed: ${error.message}. To try again, remove the preview and deploy it`
+      failure = `Seeding from ${from} failed: ${error.message}. The preview's next deploy tries again`
     }
     await save({ seed: undefined, problem: failure })
   }

@@ -134,6 +134,10 @@ test('pushes to a real Gitea are deployed', { skip }, async (t) => {
     assert.equal(await page('blog.example'), 'blog')
   })
 
+  // The laptop knows the repository by another name than the cluster does.
+  await git('shop', 'remote', 'set-url', 'origin', 'git@alias.example:team/shop.git')
+  await run('deploy', 'shop')
+  await git('shop', 'remote', 'set-url', 'origin', shopUrl)
   const { repository, webhook_secret: secret, notes } = await connect(shopUrl, 'shop', ['--token'], forge.token)
   const config = { url: repository.webhook_url, content_type: 'json', secret }
   await forge.api('repos/team/shop/hooks', { type: 'gitea', active: true, events: ['push', 'delete'], config })
@@ -183,58 +187,75 @@ test('pushes to a real Gitea are deployed', { skip }, async (t) => {
     await run('repos', 'remove', 'shop-staging')
   })
 
-  await t.test(
-    'a Compose project is built, and gets its hosts from the file and its variables from secrets',
-    async () => {
-      mkdirSync(join(cwd, 'registry'))
-      const base = `${await startRegistry(t, join(cwd, 'registry'))}/base`
-      const { config, layers } = await busyboxImage()
-      await pushImage(base, '1', { config: JSON.parse(config), layers })
-      await create('store')
-      const web = {
-        build: '.',
-        expose: [8000],
-        init: true,
-        environment: { KEY: '${PASSWORD}' },
-        env_file: '.env',
-        command: ['sh', '-c', 'printf %s "$$KEY $$MOTTO $$COLOUR" >/www/env && exec httpd -f -p 8000 -h /www'],
-        'x-p2p-hosts': ['store.example'],
-        'x-p2p-preview-hosts': '{preview}.store.example',
-      }
-      const id = await push('store', 'first', {
-        'compose.yaml': stringify({ services: { web } }),
-        Dockerfile: `FROM ${base}:1\nCOPY index.html /www/\n`,
-        '.env': 'COLOUR=green\nMOTTO=default',
-        'index.html': 'open',
-      })
-      await run('previews', 'allow', 'store', '--hosts', '*.store.example', '--public')
-      await connect(`${forge.url}/team/store.git`, 'store', ['--token', '--previews', 'try-*'], forge.token)
-      assert.match((await ended(id)).message ?? '', /not set: PASSWORD\. .*"p2p secrets import store \.env"/)
-      const motto = `it's "$HOME" # \\\n\${X}`
-      const secrets = { 'store/PASSWORD': PASSWORD, 'store/MOTTO': motto, 'store-preview/PASSWORD': 'for-previews' }
-      for (const [name, input] of Object.entries(secrets)) await p2p(['secrets', 'set', name], { cwd, input })
-      assert.doesNotMatch(await run('repos', 'deploy', 'store'), new RegExp(PASSWORD))
-      await shows('store.example', `${PASSWORD} ${motto} green`, '/env')
-      assert.doesNotMatch(await run('history', 'store'), /modified/)
+  await t.test('a Compose project gets a build, hosts, variables, a preview and a copy', async () => {
+    mkdirSync(join(cwd, 'registry'))
+    const base = `${await startRegistry(t, join(cwd, 'registry'))}/base`
+    const { config, layers } = await busyboxImage()
+    await pushImage(base, '1', { config: JSON.parse(config), layers })
+    await create('store')
+    const web = {
+      build: '.',
+      ports: [`${await freePort()}:8000`],
+      init: true,
+      environment: { KEY: '${PASSWORD}' },
+      env_file: '.env',
+      command: ['sh', '-c', 'printf %s "$$KEY $$MOTTO $$COLOUR" >/www/env && exec httpd -f -p 8000 -h /www'],
+      'x-p2p-hosts': ['${SITE:-store.example}'],
+      'x-p2p-preview-hosts': '{preview}.store.example',
+    }
+    const id = await push('store', 'first', {
+      'compose.yaml': stringify({ name: 'store', services: { web } }),
+      Dockerfile: `FROM ${base}:1\nCOPY index.html /www/\n`,
+      '.env': 'COLOUR=green\nMOTTO=default',
+      'index.html': 'open',
+    })
+    await run('previews', 'allow', 'store', '--hosts', '*.store.example', '--public')
+    await connect(`${forge.url}/team/store.git`, 'store', ['--token', '--previews', 'try-*'], forge.token)
+    assert.match((await ended(id)).message ?? '', /not set: PASSWORD\. .*"p2p secrets import store \.env --compose"/)
+    const motto = `it's "$HOME" # \\\n\${X}`
+    await p2p(['secrets', 'set', 'store/MOTTO'], { cwd, input: motto })
+    const files = {
+      store: 'START=value-of\nPASSWORD=${START}-the-password',
+      'store-preview': 'PASSWORD=for$$previews',
+      'store-copy': 'PASSWORD=for-the-copy\nSITE=copy.example',
+    }
+    await writeFolder(join(cwd, 'variables'), files)
+    for (const name of Object.keys(files)) await run('secrets', 'import', name, `variables/${name}`, '--compose')
+    assert.doesNotMatch(await run('repos', 'deploy', 'store'), new RegExp(PASSWORD))
+    await shows('store.example', `${PASSWORD} ${motto} green`, '/env')
+    assert.doesNotMatch(await run('history', 'store'), /modified/)
 
-      const invalid = stringify({ services: { web: { build: '.', stop_signal: 'SIGKILL' } } })
-      const bad = await push('store', 'bad', { 'compose.yaml': invalid })
-      assert.match((await p2p(['repos', 'log', 'store', '--follow'], { cwd })).stderr, /failed: .*web\.stop_signal/)
-      await statuses('store', bad, 'failure')
-      await git('store', 'reset', '--hard', 'HEAD~')
-      await git('store', 'rm', '.env')
-      await push('store', 'second', { 'index.html': 'sale' }, 'try-sale')
-      await run('repos', 'log', 'store', '--branch', 'try-sale', '--follow')
-      await shows('try-sale.store.example', 'sale')
-      assert.deepEqual(
-        [await page('try-sale.store.example', '/env'), await page('store.example')],
-        ['for-previews  ', 'open'],
-      )
-      await run('repos', 'remove', 'store')
-      for (const result of [/Removed/, /has no preview/])
-        assert.match(await run('previews', 'remove', 'store', 'try-sale', '--if-exists'), result)
-    },
-  )
+    const invalid = stringify({ services: { web: { build: '.', stop_signal: 'SIGKILL' } } })
+    const bad = await push('store', 'bad', { 'compose.yaml': invalid })
+    assert.match((await p2p(['repos', 'log', 'store', '--follow'], { cwd })).stderr, /failed: .*web\.stop_signal/)
+    await statuses('store', bad, 'failure')
+    await git('store', 'reset', '--hard', 'HEAD~')
+    await git('store', 'rm', '.env')
+    await push('store', 'second', { 'index.html': 'sale' }, 'try-sale')
+    await run('repos', 'log', 'store', '--branch', 'try-sale', '--follow')
+    await shows('try-sale.store.example', 'sale')
+    assert.deepEqual(
+      [await page('try-sale.store.example', '/env'), await page('store.example')],
+      ['for$previews  ', 'open'],
+    )
+    await push(
+      'store',
+      'copy',
+      { 'compose.yaml': stringify({ name: 'store', services: { web: { ...web, ports: ['8000'] } } }) },
+      'copy',
+    )
+    await connect(
+      `${forge.url}/team/store.git`,
+      'store',
+      ['--token', '--branch', 'copy', '--environment', 'copy'],
+      forge.token,
+    )
+    await run('repos', 'log', 'store-copy', '--follow')
+    await shows('copy.example', 'for-the-copy  ', '/env')
+    for (const name of ['store', 'store-copy']) await run('repos', 'remove', name)
+    for (const result of [/Removed/, /has no preview/])
+      assert.match(await run('previews', 'remove', 'store', 'try-sale', '--if-exists'), result)
+  })
 
   await t.test('a forged or oversized webhook is refused', async () => {
     assert.equal(await notify({ 'x-gitea-signature': '0'.repeat(64) }), 401)
@@ -280,7 +301,7 @@ test('pushes to a real Gitea are deployed', { skip }, async (t) => {
     })
     const ofLfs = credentials.length
     for (const [url, pattern] of [
-      [otherUrl, /could not read Username/],
+      [otherUrl, /the submodule \S+ cannot be read: .*could not read Username.* a public HTTPS URL/],
       [`file://${cwd}/theme`, /transport 'file' not allowed/],
     ] as const) {
       mkdirSync(join(cwd, 'shop/module'), { recursive: true })

@@ -96,12 +96,15 @@ const allowCommand = (command: Command) =>
 /** `p2p previews allow PROJECT` */
 async function allow(cli: CliContext, project: string, flags: FlagsOf<typeof allowCommand>): Promise<void> {
   const session = await connect(cli, flags)
-  await requirePreviews(session)
+  const before = await requirePreviews(session)
   const { hosts = [], max, expire, seed } = flags
   const body = { hosts, is_public: flags.public, max, expire_ms: expire, seed }
   const settings = await session.call('PUT /api/previews/{project}', { params: { project }, body })
   const exposed = [`the secrets under ${previewPrefixOf(project)}/`, ...(seed ? [`the data of ${seed}`] : [])]
   cli.stderr.write(`${plain(settingsText(settings))}\n`)
+  const wasPublic = before.settings.find((each) => each.project === project)?.is_public
+  if (flags.public && !wasPublic && before.previews.some((each) => each.project === project))
+    cli.stderr.write('Existing previews keep their login. To open one, run: p2p hosts set HOST --login none\n')
   cli.stderr.write(`Whoever can deploy a preview can read ${plain(exposed.join(' and '))}\n`)
 }
 

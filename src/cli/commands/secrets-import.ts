@@ -22,7 +22,7 @@ const importCommand = (command: Command) =>
       command
         .command('import <project> <file>')
         .description('Store each variable of an env file as the secret PROJECT/NAME ("-" reads stdin)'),
-    ),
+    ).option('--compose', 'expand $NAME and $$ with Docker Compose, for a Compose file that is deployed on push'),
   )
 
 /** `p2p secrets import PROJECT FILE` */
@@ -34,7 +34,7 @@ async function importSecrets(
 ): Promise<void> {
   const say = (line: string): void => void cli.stderr.write(`${plain(line)}\n`)
   const prefix = `${project.replace(/\/$/, '')}/`
-  const values = await valuesOf(cli, file, say)
+  const values = await valuesOf(cli, file, flags.compose === true, say)
   const session = await connect(cli, flags)
   const body = { secrets: [...values].map(([name, value]) => ({ name: prefix + name, value })) }
   const stored = await session.call('PUT /api/secrets', { body }).catch(unlessMissing)
@@ -67,6 +67,7 @@ async function importSecrets(
     )
   const users = new Set(secrets.flatMap((secret) => (secret.is_unchanged ? [] : secret.used_by)))
   if (users.size > 0) say(`Rolling out to ${[...users].join(', ')}`)
+  if (flags.compose) return say('The next push applies them. To deploy now, run: p2p repos deploy PROJECT')
   const unused = secrets
     .flatMap((secret) => (secret.used_by.length > 0 ? [] : secret.name.slice(prefix.length)))
     .filter((name) => !RESERVED.test(name))
@@ -78,16 +79,28 @@ async function importSecrets(
 }
 
 /** Reads the variables that have a value, and reports each line that does not count as it is written. */
-async function valuesOf(cli: CliContext, file: string, say: (line: string) => void): Promise<Map<string, string>> {
+async function valuesOf(
+  cli: CliContext,
+  file: string,
+  isForCompose: boolean,
+  say: (line: string) => void,
+): Promise<Map<string, string>> {
+  if (isForCompose && file === '-')
+    throw new CliError('P2P_CLI_USAGE', '--compose needs a file. Name one, such as .env')
   const place = file === '-' ? 'stdin' : file
   const variables = parseEnvFile(await readEnvFile(cli, file === '-' ? undefined : file, place), place)
+  const byName = Map.groupBy(variables, (variable) => variable.name)
+  const expanded = isForCompose
+    ? await (await import('../deploy/compose/compose-file.ts')).readDotEnv(cli, file, [...byName.keys()])
+    : {}
   const values = new Map<string, string>()
-  for (const [name, all] of Map.groupBy(variables, (variable) => variable.name)) {
-    const { value, line } = all.at(-1) as (typeof all)[number]
-    const overridden = all.find((each) => each.value !== value)
+  for (const [name, all] of byName) {
+    const { value: written, line } = all.at(-1) as (typeof all)[number]
+    const value = expanded[name] ?? written
+    const overridden = all.find((each) => each.value !== written)
     if (overridden) say(`${name}: ${place}:${line} overrides ${place}:${overridden.line}`)
-    if (/\$\{\w/.test(value))
-      say(`Warning: ${place}:${line}: ${name} is stored as written, because \${…} is not expanded`)
+    if (!isForCompose && /\$(\{\w|[A-Za-z_$])/.test(value))
+      say(`Warning: ${place}:${line}: ${name} is stored as written, because $ is not expanded without --compose`)
     if (value === '') say(`${place}:${line}: skipped ${name}, because a secret cannot be empty`)
     else values.set(name, value)
   }

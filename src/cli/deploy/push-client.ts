@@ -8,10 +8,10 @@ import { json } from 'node:stream/consumers'
 import type { PushClientInput } from '../../deploy/contract/repository.ts'
 import { processContext } from '../process-context.ts'
 import { runCli } from '../run-cli.ts'
-import { readProject } from './project/read-project.ts'
+import { projectFileOf, readProject } from './project/read-project.ts'
 
 const input = (await json(process.stdin)) as PushClientInput
-const { token, variables, project, path = '.', environment, preview, isFirst } = input
+const { token, variables, project, path = '.', preview, isFirst } = input
 
 async function deploy(): Promise<number> {
   const found = statSync(path, { throwIfNoEntry: false })
@@ -20,6 +20,8 @@ async function deploy(): Promise<number> {
   const cli = { ...processContext(), token, pushVariables: variables, workingDirectory: resolve(target ? '.' : path) }
   const run = (...flags: string[]): Promise<number> =>
     runCli({ ...cli, argv: ['deploy', ...(target ? [target] : []), ...flags] })
+  // An environment of a Compose file is a copy under another name, with its own variables.
+  const environment = projectFileOf(cli, target) === undefined ? undefined : input.environment
   const flags = preview ? ['--preview', preview] : environment ? ['--environment', environment] : []
   const quiet = { ...cli, stderr: { write: () => true } }
   const file = await readProject(quiet, target, { job: true, ...(environment && { environment }) }).catch(
@@ -31,7 +33,8 @@ async function deploy(): Promise<number> {
   // Without a name of its own, a Compose project is named after its folder.
   const letters = (name: string): string => name.toLowerCase().replace(/[^a-z\d]/g, '')
   const isUnnamed = !file.isComplete && letters(file.name) === letters(basename(file.folder))
-  if (file.name !== project && !isUnnamed)
+  const isCopy = !file.isComplete && input.environment !== undefined && `${file.name}-${input.environment}` === project
+  if (file.name !== project && !isUnnamed && !isCopy)
     return refuse(
       `${basename(file.file)} is for the project ${file.name}, but the repository deploys ${project}. Change "name" in the file, or connect the repository to ${file.name}`,
     )

@@ -133,7 +133,11 @@ export class ClusterProblems implements ProblemSource {
         const { wanted = 0, healthy = 0 } = deployed.get(loop.service ?? '') ?? {}
         return wanted > 1 && healthy > 0 ? { ...loop, severity: 'warning' } : loop
       })
-    const ofBackups = backups.flatMap((status) => backupProblems(status, nowMs))
+    const ofBackups = backups
+      .flatMap((status) => backupProblems(status, nowMs))
+      .filter(
+        ({ cause, service = '' }) => cause !== 'no-service-backup' || !deployed.get(service)?.deployment.callsOnly,
+      )
     const ofNodes = [...this.#absent.findings(nowMs), ...this.#shortages.findings(nowMs)]
     return this.#tracker.update(
       [...reported, ...ofDeployments, ...ofBackups, ...crashLoops, ...ofNodes, ...spikes],

@@ -12,7 +12,7 @@ import { EngineCommand, toolFailed } from '../image/engine-command.ts'
 import { MAY_HAVE_EXTENSIONS } from './compose-extensions.ts'
 import { unusedKey } from './compose-keys.ts'
 import { PROJECT } from './compose-schema.ts'
-import { requireVariables, withDotEnv } from './pushed-variables.ts'
+import { missingFileAdvice, requireVariables, withDotEnv } from './pushed-variables.ts'
 
 export type { ComposeService } from './compose-schema.ts'
 
@@ -26,6 +26,7 @@ export type ComposeProject = z.infer<typeof PROJECT> & {
 }
 
 type Path = readonly PropertyKey[]
+type Variables = Readonly<Record<string, string | null>>
 
 /** What Compose prints even if the file does not say it. */
 const IMPLIED = /^(ports\.mode="ingress"|\/networks\.ipam\.driver="default"|.*=(false|null|\{\}|\[\]))$/
@@ -38,6 +39,33 @@ export async function readComposeFile(cli: CliContext, file: string, ...others: 
   const paths = [file, ...others].map((each) => resolve(cli.workingDirectory, each))
   const missing = [file, ...others].find((each) => !existsSync(resolve(cli.workingDirectory, each)))
   if (missing !== undefined) throw new CliError('P2P_CLI_USAGE', `Compose file "${missing}" not found. Check the path`)
+  const config = await composeConfig(cli, file)
+  const files = paths.flatMap((path) => ['--file', path])
+  const folder = dirname(paths[0] ?? '')
+  const read = async (): Promise<ComposeProject> => {
+    const project = parseComposeProject(await config(files), file)
+    const texts = await Promise.all(paths.map((path) => readFile(path, 'utf8')))
+    if (texts.some((text) => MAY_HAVE_EXTENSIONS.test(text))) project.yaml = await config(files, 'yaml')
+    const sources = [project.secrets, project.configs].flatMap((section) => Object.values(section))
+    const names = [...new Set(sources.flatMap((source) => source.environment ?? []))]
+    const values = await resolveVariables(names, (path) => config(['--project-directory', folder, '--file', path]))
+    for (const source of sources) source.content ??= values[source.environment ?? ''] ?? undefined
+    return project
+  }
+  return cli.pushVariables ? withDotEnv(folder, cli.pushVariables, read) : read()
+}
+
+/** Returns the values that Compose gives to the variables of an env file, in which it expands `$NAME` and `$$`. @throws {CliError} */
+export async function readDotEnv(cli: CliContext, file: string, names: readonly string[]): Promise<Variables> {
+  const config = await composeConfig(cli, file)
+  return resolveVariables(names, (path) => config(['--env-file', resolve(cli.workingDirectory, file), '--file', path]))
+}
+
+/** Returns a function that runs `compose config`. @param file names the input in errors */
+async function composeConfig(
+  cli: CliContext,
+  file: string,
+): Promise<(options: readonly string[], format?: string) => Promise<string>> {
   const engine = await EngineCommand.find(cli, new AbortController().signal)
   const { pushVariables: pushed } = cli
   const env = { ...pushed?.values, ...cli.environment }
@@ -49,23 +77,15 @@ export async function readComposeFile(cli: CliContext, file: string, ...others: 
     if (!isOk && !needsYaml) {
       const found = await engine.composeProblem()
       if (found) throw toolFailed(`${found.cause}. ${found.fix}`)
-      throw toolFailed(`Compose cannot read ${file}: ${reason}. Nothing was changed`)
+      const advice = pushed && /env file .* not found/.test(reason) ? `. ${missingFileAdvice(pushed)}` : ''
+      throw toolFailed(`Compose cannot read ${file}: ${reason}${advice}. Nothing was changed`)
     }
     // Compose warns here about variables that are not set.
     if (pushed) requireVariables(file, pushed, errors)
     if (format === 'json') cli.stderr.write(errors.replace(/^.*SSHKey.*\n?/m, ''))
     return needsYaml ? JSON.stringify(parse(await config(options, 'yaml'))) : output
   }
-  const files = paths.flatMap((path) => ['--file', path])
-  const folder = dirname(paths[0] ?? '')
-  const read = async (): Promise<ComposeProject> => {
-    const project = parseComposeProject(await config(files), file)
-    const texts = await Promise.all(paths.map((path) => readFile(path, 'utf8')))
-    if (texts.some((text) => MAY_HAVE_EXTENSIONS.test(text))) project.yaml = await config(files, 'yaml')
-    await resolveVariables(project, (path) => config(['--project-directory', folder, '--file', path]))
-    return project
-  }
-  return pushed ? withDotEnv(folder, pushed, read) : read()
+  return config
 }
 
 /** Returns the file and line of a key, or only its path if it comes from `include` or `extends`. Later files override earlier ones. */
@@ -82,16 +102,16 @@ export function placeInFiles(cli: CliContext, files: readonly string[], path: re
 }
 
 /** Compose prints only the name of a secret's variable. A service that inherits the variable makes it print the value, also from `.env`. */
-async function resolveVariables(project: ComposeProject, config: (path: string) => Promise<string>): Promise<void> {
-  const sources = [project.secrets, project.configs].flatMap((section) => Object.values(section))
-  const environment = [...new Set(sources.flatMap((source) => source.environment ?? []))]
-  if (environment.length === 0) return
+async function resolveVariables(
+  environment: readonly string[],
+  config: (path: string) => Promise<string>,
+): Promise<Variables> {
+  if (environment.length === 0) return {}
   const directory = await mkdtemp(join(tmpdir(), 'p2p-compose-'))
   try {
     const path = join(directory, 'variables.json')
     await writeFile(path, JSON.stringify({ name: 'variables', services: { all: { image: 'none', environment } } }))
-    const values = parseComposeProject(await config(path), path).services['all']?.environment ?? {}
-    for (const source of sources) source.content ??= values[source.environment ?? ''] ?? undefined
+    return parseComposeProject(await config(path), path).services['all']?.environment ?? {}
   } finally {
     await rm(directory, { recursive: true, force: true })
   }

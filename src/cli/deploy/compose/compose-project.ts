@@ -14,7 +14,7 @@ import { previewNameFrom, withPreviewName } from '../project/preview.ts'
 import { type ProjectFlags, refuseServiceFlags } from '../project/project-flags.ts'
 import type { Member, Project } from '../project/project.ts'
 import { composeExtensions } from './compose-extensions.ts'
-import { placeInFiles, readComposeFile, refusal } from './compose-file.ts'
+import { type ComposeProject, placeInFiles, readComposeFile, refusal } from './compose-file.ts'
 import { type ProjectService, projectServices } from './compose-services.ts'
 import { deployedServices } from './deployed-services.ts'
 import { forOutdatedNodes, keysOfLaterReleases } from './outdated-nodes.ts'
@@ -39,6 +39,7 @@ export async function readComposeProject(
   const folder = dirname(resolve(cli.workingDirectory, file))
   const { backups, hosts: written, problems } = composeExtensions(project.name, project.yaml, preview !== undefined)
   project.problems.push(...problems)
+  if (preview) unpublishPorts(cli, project)
   const { services, notes } = projectServices(file, { project, folder, environment: cli.environment })
   for (const note of notes) cli.stderr.write(`${plain(note)}\n`)
   const other = services.find(
@@ -84,6 +85,15 @@ export async function readComposeProject(
         backup: backups.get(service.key),
       }))
     },
+  }
+}
+
+/** Production and other previews would want the same ports of the node, so a preview gets free ones on loopback. */
+function unpublishPorts(cli: CliContext, { services }: ComposeProject): void {
+  for (const [key, service] of Object.entries(services)) {
+    if (!service.ports.some(({ published, host_ip: address }) => published ?? address)) continue
+    cli.stderr.write(`warning: Left out of the preview: the node's ports and addresses in ${plain(key)}.ports\n`)
+    service.ports = service.ports.map(({ target, protocol }) => ({ target, protocol }))
   }
 }
 

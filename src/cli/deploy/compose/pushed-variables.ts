@@ -28,12 +28,20 @@ export async function withDotEnv<T>(folder: string, { values }: PushVariables, r
  * @param warnings Compose's error output
  * @throws {CliError} P2P_CLI_USAGE if the file uses a variable that has no value and no default
  */
-export function requireVariables(file: string, { prefix }: PushVariables, warnings: string): void {
+export function requireVariables(file: string, variables: PushVariables, warnings: string): void {
   const names = new Set([...warnings.matchAll(/The \\?"(\w+)\\?" variable is not set/g)].map(([, name]) => name))
   if (names.size === 0) return
-  const fix = `Store the values with "p2p secrets import ${prefix} .env", or give each a default, as in \${NAME:-}`
+  const fix = `Store the values with ${importCommand(variables)}. For one that may be empty, write \${NAME:-}`
   throw new CliError(
     'P2P_CLI_USAGE',
     `${plain(file)} uses variables that are not set: ${[...names].join(', ')}. ${fix}`,
   )
+}
+
+export function missingFileAdvice(variables: PushVariables): string {
+  return `A push has only committed files, and a .env with the variables from ${importCommand(variables)}`
+}
+
+function importCommand({ prefix }: PushVariables): string {
+  return `"p2p secrets import ${prefix} .env --compose"`
 }

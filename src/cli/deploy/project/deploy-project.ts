@@ -159,7 +159,8 @@ async function prepare(
     cli,
     known?.projects ?? [],
     { name: project.name, file, folder: project.folder, source },
-    { ...flags, force: flags.force === true || !mayPrompt },
+    // The admin who connected a repository has already chosen it as the project's source.
+    { ...flags, force: flags.force === true || !mayPrompt || cli.pushVariables !== undefined },
   )
   const members = await project.members(shared, hasOldCoordinator)
   const problems: { member: Member; error: P2PError }[] = []

@@ -22,10 +22,8 @@ export async function readProject(
 ): Promise<Project | undefined> {
   if (flags.preview !== undefined && flags.environment !== undefined)
     throw new CliError('P2P_CLI_USAGE', '--preview always applies the environment "preview". Remove --environment')
-  const file = flags.image === undefined ? fileOf(cli, target ?? '.') : undefined
-  if (file !== undefined && PROJECT_FILE.test(basename(file))) {
-    return (await import('./file-project.ts')).readFileProject(cli, file, flags)
-  }
+  const file = flags.image === undefined ? projectFileOf(cli, target) : undefined
+  if (file !== undefined) return (await import('./file-project.ts')).readFileProject(cli, file, flags)
   if (flags.environment !== undefined) throw new CliError('P2P_CLI_USAGE', '--environment requires a p2p.yaml')
   const [first, ...others] = flags.image === undefined ? await findComposeFiles(cli, target, flags.merge) : []
   if (first !== undefined)
@@ -37,8 +35,9 @@ export async function readProject(
   return undefined
 }
 
-function fileOf(cli: CliContext, target: string): string | undefined {
-  if (isComposeFile(cli, target)) return target
+/** Returns the p2p.yaml that the argument refers to, if any. */
+export function projectFileOf(cli: CliContext, target = '.'): string | undefined {
+  if (isComposeFile(cli, target)) return PROJECT_FILE.test(basename(target)) ? target : undefined
   return ['p2p.yaml', 'p2p.yml']
     .map((name) => join(target, name))
     .find((path) => existsSync(resolve(cli.workingDirectory, path)))

@@ -89,8 +89,9 @@ export class ClusterRepositories implements Repositories, Component {
       `Whoever can push to ${branch} now has the rights of a deploy token for ${name}: to run its services with network access, use the secrets under ${name}/, and claim hosts that no other service has`,
       'A push cannot grant access to files or power over a node, and never confirms a question about data. For those, deploy once by hand',
       previews !== undefined &&
-        !allowsPreviews &&
-        `warning: branches get no preview until you run: p2p previews allow ${project} --hosts PATTERN`,
+        (allowsPreviews
+          ? `Each branch that matches ${previews} gets a preview`
+          : `warning: branches get no preview until you run: p2p previews allow ${project} --hosts PATTERN`),
       token !== undefined &&
         !forge &&
         'warning: no commit statuses are sent, because no API of GitHub, GitLab or Gitea accepted the token. If the forge has another address, add --forge-url',
@@ -154,7 +155,9 @@ export class ClusterRepositories implements Repositories, Component {
   }
 
   async #watch(record: RepositoryRecord, firstPollMs: number): Promise<RepositoryWatcher> {
-    const watcher = new RepositoryWatcher(this.#needs, this.#turns, record)
+    const watcher = new RepositoryWatcher(this.#needs, this.#turns, record, ({ project }) =>
+      [...this.#watchers.values()].flatMap((other) => (other.record.project === project ? other.record.branch : [])),
+    )
     await watcher.start(firstPollMs)
     this.#watchers.set(record.name, watcher)
     return watcher

@@ -29,7 +29,7 @@ const FAILURES: readonly [pattern: RegExp, reason: string, fix: string][] = [
   [
     /Host key verification failed/,
     'host-key',
-    "The server's host key is not the pinned one. If it was replaced, run p2p repos add again with --host-key FINGERPRINT. A submodule on another server needs an HTTPS URL",
+    "The server's host key is not the pinned one. If it was replaced, run p2p repos add again with --host-key FINGERPRINT",
   ],
   [/Permission denied \(/, 'access', 'Add the deploy key to the repository. To show it, run: p2p repos'],
   [
@@ -58,14 +58,22 @@ const FAILURES: readonly [pattern: RegExp, reason: string, fix: string][] = [
   ],
 ]
 
+const SUBMODULE_FIX =
+  "Give it a relative URL and access for the repository's deploy key or token, or a public HTTPS URL"
+
 /** Turns the error output of git into an error with the cause and the fix. */
 export function gitError(lines: readonly string[]): DeployError {
-  const relevant = lines.filter((line) => /\w/.test(line))
+  const relevant = lines.filter((line) => /\w/.test(line.replace(/^(remote|error):/, '')))
   const found = FAILURES.find(([pattern]) => relevant.some((line) => pattern.test(line)))
   const [pattern = /^(fatal|error|ssh):/, reason, fix = 'Check that git clone works with this URL'] = found ?? []
   const cause = relevant.find((line) => pattern.test(line)) ?? relevant.at(-1) ?? 'git failed'
   const text = cutText(cause.replace(/^(fatal|error): |\p{Cc}|[.\s]+$/gu, ''), 300)
-  return new DeployError('P2P_DEPLOY_REFUSED', `${text}. ${fix}`, { reason })
+  const [, submodule] = /clone of '(.*?)' into submodule path/.exec(relevant.join('\n')) ?? []
+  const message =
+    submodule === undefined || reason === 'network' || reason === 'protocol'
+      ? `${text}. ${fix}`
+      : `the submodule ${cutText(submodule, 200)} cannot be read: ${text}. ${SUBMODULE_FIX}`
+  return new DeployError('P2P_DEPLOY_REFUSED', message, { reason })
 }
 
 /**

@@ -63,6 +63,7 @@ export class RepositoryWatcher {
   statusError: string | undefined
   readonly #needs: WatcherNeeds
   readonly #turns: Turns
+  readonly #otherBranches: (record: RepositoryRecord) => string[]
   readonly #pushes = new Map<string, Push>()
   readonly #logs = new Map<string, OutputTail>()
   readonly #active = new Map<string, Promise<void>>()
@@ -74,7 +75,14 @@ export class RepositoryWatcher {
   #hasNextReport = false
   #timer: Timer | undefined
 
-  constructor(needs: WatcherNeeds, turns: Turns, record: RepositoryRecord) {
+  /** @param otherBranches returns the branches that deploy the project's environments, and therefore get no preview */
+  constructor(
+    needs: WatcherNeeds,
+    turns: Turns,
+    record: RepositoryRecord,
+    otherBranches: (record: RepositoryRecord) => string[],
+  ) {
+    this.#otherBranches = otherBranches
     this.#needs = needs
     this.#turns = turns
     this.record = record
@@ -168,6 +176,7 @@ export class RepositoryWatcher {
       const commits = await this.#turns.polls.run(() => listBranches(record, patterns, signal), signal)
       // The listing may lack branches that the new settings need.
       if (record !== this.record) return
+      for (const branch of this.#otherBranches(record)) if (branch !== record.branch) commits.delete(branch)
       this.heads = { commits, atMs: clock.wallMs() }
       if (!commits.has(record.branch))
         message = `The repository has no branch ${record.branch}. Push it, or run p2p repos add with another --branch and --switch-branch`
@@ -323,6 +332,9 @@ export class RepositoryWatcher {
         ...(state === 'failed' && { message: preview?.problem ?? message }),
       }
     }
+    // A deploy that was refused must not keep another branch from its preview.
+    const empty = previews.list().find(({ runsAs, state }) => runsAs === project && state === 'waiting')
+    if (empty && result.state === 'failed') await previews.remove(empty.project, empty.name, actorOf(push))
     const message = result.message && cutText(result.message, 1_000)
     const next = afterAttempt(push, { ...result, message }, clock.wallMs())
     const tail = this.#logs.get(branch)
@@ -376,7 +388,8 @@ export class RepositoryWatcher {
     const { name, forge, token } = this.record
     const { branch, commit, project, state } = push
     if (!forge || token === undefined) return
-    const [host] = state === 'succeeded' ? (previews.list().find(({ runsAs }) => runsAs === project)?.hosts ?? []) : []
+    const preview = previews.list().find(({ runsAs, state: now }) => runsAs === project && now !== 'removing')
+    const [host] = state === 'succeeded' ? (preview?.hosts ?? []) : []
     // Readers paste the command into a shell.
     const word = /^\w[\w./-]{0,50}$/.test(branch) ? branch : 'BRANCH'
     const command = `p2p repos log ${name}${project === name ? '' : ` --branch ${word}`}`
@@ -387,7 +400,7 @@ export class RepositoryWatcher {
         : state === 'succeeded'
           ? (['success', `Deployed ${project}`] as const)
           : (['failure', `Failed. For the cause, run: ${command}`] as const)
-    const link = host === undefined ? `${publicUrl()}/dashboard/projects/${name}` : hostUrl(host)
+    const link = host === undefined ? `${publicUrl()}/dashboard/projects/${preview ? project : name}` : hostUrl(host)
     const status = { commit, state: shown, name: `p2p/${project}`, description, link }
     this.statusError = await sendCommitStatus(forge, token, status, this.#stopped.signal)
     await this.#writes.run(async () => {

@@ -61,7 +61,8 @@ async function simulate(previewsMax = 100) {
       operations: { list: () => operations },
       previews: {
         settings: () => [],
-        list: () => [...previews.values()],
+        list: () =>
+          [...previews.values()].map((each) => ({ ...each, state: revisions.has(each.runsAs) ? 'ready' : 'waiting' })),
         async reserve(project, branch) {
           const runsAs = projectOf(branch)
           if (!previews.has(runsAs) && previews.size >= previewsMax)
@@ -96,7 +97,10 @@ async function simulate(previewsMax = 100) {
         return undefined
       },
       lendToken(name, rights, project) {
-        assert.deepEqual([rights, project], [name === 'push:shop' ? 'deploy' : 'previews', 'shop'])
+        assert.deepEqual(
+          [rights, project],
+          name.includes('preview') ? ['previews', 'shop'] : ['deploy', name.slice('push:'.length)],
+        )
         assert.ok(!tokens.has(name))
         tokens.add(name)
         return { token: name, revoke: () => tokens.delete(name) }
@@ -129,6 +133,7 @@ async function simulate(previewsMax = 100) {
     jobs,
     tokens,
     isBusy,
+    hasRevision: (project: string) => revisions.has(project),
     deploy,
     leader: () => leader,
     notify: () => leader.notify('shop', { headers: { 'x-gitlab-token': webhookSecret }, body }),
@@ -171,7 +176,11 @@ test('after any history, production and the previews run the heads of their bran
     forge.isUp = true
     await clock.run(SETTLED_MS)
     const wanted = PREVIEWED.filter((branch) => forge.branches.has(branch) && branch !== main)
-    assert.deepEqual([...previews.keys()].sort(), wanted.map(projectOf).sort())
+    // A branch whose every push was refused has no preview.
+    const deployed = wanted.filter(
+      (branch) => !forge.branches.get(branch)?.startsWith('invalid') || world.hasRevision(projectOf(branch)),
+    )
+    assert.deepEqual([...previews.keys()].sort(), deployed.map(projectOf).sort())
     for (const branch of [main, ...wanted]) {
       const [project, head = ''] = [branch === main ? 'shop' : projectOf(branch), forge.branches.get(branch)]
       if (head.startsWith('good')) assert.equal(live.get(project), head)
@@ -245,6 +254,17 @@ test('a removed preview returns only with a push, and one too many waits for a f
   world.forge.branches.delete('try-b')
   await world.push('try-a', 'good-3')
   assert.deepEqual([...world.previews.keys()], ['shop-preview-try-a'])
+})
+
+test('a refused preview takes no place, and the branch of an environment gets no preview', async () => {
+  const world = await simulate(1)
+  await world.push('try-a', 'invalid-1')
+  await world.push('try-b', 'good-2')
+  assert.deepEqual([...world.previews.keys()], ['shop-preview-try-b'])
+  const { previews: _previews, ...request } = SETTINGS
+  await world.leader().add({ ...request, branch: 'try-b', environment: 'staging' }, 'ada')
+  await world.clock.run(MINUTE_MS)
+  assert.equal(world.previews.size, 0)
 })
 
 test('connecting a repository again removes the previews of branches that were deleted meanwhile', async () => {

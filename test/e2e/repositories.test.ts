@@ -199,7 +199,7 @@ test('pushes to a real Gitea are deployed', { skip }, async (t) => {
       init: true,
       environment: { KEY: '${PASSWORD}' },
       env_file: '.env',
-      command: ['sh', '-c', 'printf %s "$$KEY $$MOTTO $$COLOUR" >/www/env && exec httpd -f -p 8000 -h /www'],
+      command: ['sh', '-c', 'printf %s "$$KEY $$MOTTO $$COLOUR$$DOCKER_AUTH_CONFIG" >/www/env && exec httpd -f -p 8000 -h /www'],
       'x-p2p-hosts': ['${SITE:-store.example}'],
       'x-p2p-preview-hosts': '{preview}.store.example',
     }
@@ -216,7 +216,7 @@ test('pushes to a real Gitea are deployed', { skip }, async (t) => {
     await p2p(['secrets', 'set', 'store/MOTTO'], { cwd, input: motto })
     const files = {
       store: 'START=value-of\nPASSWORD=${START}-the-password',
-      'store-preview': 'PASSWORD=for$$previews',
+      'store-preview': `PASSWORD=for$$previews\nDOCKER_AUTH_CONFIG='{"auths":{}}'`,
       'store-copy': 'PASSWORD=for-the-copy\nSITE=copy.example',
     }
     await writeFolder(join(cwd, 'variables'), files)

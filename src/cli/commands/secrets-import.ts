@@ -90,8 +90,9 @@ async function valuesOf(
   const place = file === '-' ? 'stdin' : file
   const variables = parseEnvFile(await readEnvFile(cli, file === '-' ? undefined : file, place), place)
   const byName = Map.groupBy(variables, (variable) => variable.name)
-  const expanded = isForCompose
-    ? await (await import('../deploy/compose/compose-file.ts')).readDotEnv(cli, file, [...byName.keys()])
+  const withDollar = [...byName].flatMap(([name, all]) => (all.at(-1)?.value.includes('$') ? name : []))
+  const expanded = isForCompose && withDollar.length > 0
+    ? await (await import('../deploy/compose/compose-file.ts')).readDotEnv(cli, file, withDollar)
     : {}
   const values = new Map<string, string>()
   for (const [name, all] of byName) {

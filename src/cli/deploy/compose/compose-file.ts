@@ -57,7 +57,9 @@ export async function readComposeFile(cli: CliContext, file: string, ...others: 
 
 /** Returns the values that Compose gives to the variables of an env file, in which it expands `$NAME` and `$$`. @throws {CliError} */
 export async function readDotEnv(cli: CliContext, file: string, names: readonly string[]): Promise<Variables> {
-  const config = await composeConfig(cli, file)
+  // Compose would prefer a variable of the shell.
+  const environment = Object.fromEntries(Object.entries(cli.environment).filter(([name]) => !names.includes(name)))
+  const config = await composeConfig({ ...cli, environment }, file)
   return resolveVariables(names, (path) => config(['--env-file', resolve(cli.workingDirectory, file), '--file', path]))
 }
 

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { CliError } from '../../../base/errors.ts'
 import type { PushVariables } from '../../../deploy/contract/repository.ts'
 import { plain } from '../../output/style.ts'
+import { LOGIN_SECRET } from '../image/registry-login.ts'
 
 /**
  * Adds the variables' names to the folder's `.env` while Compose reads it, for services with `env_file: .env`. For a name without a value,
@@ -12,7 +13,7 @@ import { plain } from '../../output/style.ts'
 export async function withDotEnv<T>(folder: string, { values }: PushVariables, read: () => Promise<T>): Promise<T> {
   const path = join(folder, '.env')
   const found = await lstat(path).catch(() => undefined)
-  const names = Object.keys(values)
+  const names = Object.keys(values).filter((name) => name !== LOGIN_SECRET)
   if (names.length === 0 || found?.isFile() === false) return read()
   const committed = found && (await readFile(path))
   await writeFile(path, `\n${names.join('\n')}\n`, { flag: 'a' })

@@ -25,7 +25,7 @@ const HELPER_OUTPUT = z.object({ Username: z.string(), Secret: z.string() })
 export type RegistryLogin = { basic: string } | { identityToken: string }
 
 /** A push reads Docker's configuration from this secret of its project. GitLab and Docker have a variable of that name. */
-const PUSH_SECRET = 'DOCKER_AUTH_CONFIG'
+export const LOGIN_SECRET = 'DOCKER_AUTH_CONFIG'
 
 /** Returns the command that stores a login. */
 export function loginCommand(cli: CliContext, host: string): string {
@@ -35,7 +35,7 @@ export function loginCommand(cli: CliContext, host: string): string {
 
 /** Returns the file or the secret that has the logins. */
 export function loginSource({ pushVariables, environment, homeDirectory, workingDirectory }: CliContext): string {
-  if (pushVariables) return `${pushVariables.prefix}/${PUSH_SECRET}`
+  if (pushVariables) return `${pushVariables.prefix}/${LOGIN_SECRET}`
   return resolve(workingDirectory, environment['DOCKER_CONFIG'] || join(homeDirectory, '.docker'), 'config.json')
 }
 
@@ -52,7 +52,7 @@ export async function registryLogin(
   const warn = (problem: string): undefined =>
     void cli.stderr.write(`Warning: cannot look up your login for ${host}: ${plain(problem)}\n`)
   const text = cli.pushVariables
-    ? cli.pushVariables.values[PUSH_SECRET]
+    ? cli.pushVariables.values[LOGIN_SECRET]
     : await readFile(file, 'utf8').catch((error: unknown) =>
         systemCode(error) === 'ENOENT' ? undefined : warn(`${file} cannot be read (${systemCode(error)})`),
       )

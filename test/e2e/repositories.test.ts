@@ -199,7 +199,11 @@ test('pushes to a real Gitea are deployed', { skip }, async (t) => {
       init: true,
       environment: { KEY: '${PASSWORD}' },
       env_file: '.env',
-      command: ['sh', '-c', 'printf %s "$$KEY $$MOTTO $$COLOUR$$DOCKER_AUTH_CONFIG" >/www/env && exec httpd -f -p 8000 -h /www'],
+      command: [
+        'sh',
+        '-c',
+        'printf %s "$$KEY $$MOTTO $$COLOUR$$DOCKER_AUTH_CONFIG" >/www/env && exec httpd -f -p 8000 -h /www',
+      ],
       'x-p2p-hosts': ['${SITE:-store.example}'],
       'x-p2p-preview-hosts': '{preview}.store.example',
     }

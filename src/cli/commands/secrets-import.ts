@@ -91,9 +91,10 @@ async function valuesOf(
   const variables = parseEnvFile(await readEnvFile(cli, file === '-' ? undefined : file, place), place)
   const byName = Map.groupBy(variables, (variable) => variable.name)
   const withDollar = [...byName].flatMap(([name, all]) => (all.at(-1)?.value.includes('$') ? name : []))
-  const expanded = isForCompose && withDollar.length > 0
-    ? await (await import('../deploy/compose/compose-file.ts')).readDotEnv(cli, file, withDollar)
-    : {}
+  const expanded =
+    isForCompose && withDollar.length > 0
+      ? await (await import('../deploy/compose/compose-file.ts')).readDotEnv(cli, file, withDollar)
+      : {}
   const values = new Map<string, string>()
   for (const [name, all] of byName) {
     const { value: written, line } = all.at(-1) as (typeof all)[number]

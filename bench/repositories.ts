@@ -95,11 +95,11 @@ async function main(t: Cleanup, rounds: number, count: number, isSsh: boolean): 
   await forge.api('repos/team/shop/hooks', { type: 'gitea', active: true, events: ['push'], config })
   await measurePushes('With a webhook')
   await idle()
-  await measureCpu('1 repository')
+  for (let round = 0; round < rounds; round++) await measureCpu('1 repository')
   // Their first jobs fail, because the file names another project. They are polled all the same.
   for (let index = 1; index < count; index++) await connect(`other-${index}`)
   await idle()
-  await measureCpu(`${count} repositories`)
+  for (let round = 0; round < rounds; round++) await measureCpu(`${count} repositories`)
 }
 
 const options = {

@@ -162,7 +162,7 @@ export class PublicCertificates {
       this.#stored.delete(name)
     }
     await remove()
-    // An order that is under way would store a new one.
+    // An order in progress would store the certificate again.
     this.#orders.run(async () => this.#stored.has(name) && !this.#managed.has(name) && remove()).catch(() => {})
   }
 

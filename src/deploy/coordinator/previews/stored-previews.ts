@@ -211,7 +211,7 @@ export class StoredPreviews implements Previews {
     return projects.servicesOf(project).length > 0 && restores.restorePoints(project).length > 0
   }
 
-  /** Creates a preview's record, or postpones its expiry. @param branch is given if no deploy begins yet */
+  /** Creates a preview's record, or postpones its expiry. @param branch is set by `reserve`, before the deploy begins */
   #renew(project: string, name: string, by: string, branch?: string): Promise<PreviewRecord> {
     const runsAs = previewProjectOf(project, name)
     return this.#changes.run(async () => {

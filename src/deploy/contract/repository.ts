@@ -107,7 +107,7 @@ export type ConnectedRepository = Internal<typeof CONNECTED_REPOSITORY>
 export type PushStatus = Internal<typeof PUSH>
 export type PushLog = Internal<typeof PUSH_LOG>
 
-/** The secrets that stand for the `.env` of a pushed Compose file. */
+/** The secrets that replace the `.env` of a pushed Compose file. */
 export interface PushVariables {
   /** What their names have before the slash. */
   prefix: string

@@ -180,7 +180,7 @@ class ClusterAlerts implements AlertsApi, Component {
   #evaluate(): void {
     const nowMs = this.#needs.clock.wallMs()
     const hasNewAbsences = this.#problems.trackAbsences()
-    // Unfinished work on a branch wakes nobody.
+    // Previews run unfinished code, so their failures raise no alerts.
     const problems = this.#problems.list().all.filter((each) => raisesAlert(each) && !this.#problems.isOfPreview(each))
     const alive = this.#needs.membership.members().filter(({ status }) => status === 'alive')
     const disproved = new Set(alive.map(({ record }) => `node/${record.nodeId}`))

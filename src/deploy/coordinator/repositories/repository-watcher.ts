@@ -332,7 +332,7 @@ export class RepositoryWatcher {
         ...(state === 'failed' && { message: preview?.problem ?? message }),
       }
     }
-    // A deploy that was refused must not keep another branch from its preview.
+    // A preview whose first deploy was refused must not count towards the limit.
     const empty = previews.list().find(({ runsAs, state }) => runsAs === project && state === 'waiting')
     if (empty && result.state === 'failed') await previews.remove(empty.project, empty.name, actorOf(push))
     const message = result.message && cutText(result.message, 1_000)

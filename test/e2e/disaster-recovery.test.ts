@@ -10,6 +10,7 @@ import { RESTIC } from '../../scripts/parts.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { isLeftOut } from './support/left-out.ts'
 import { eventually, freePort, makeHome, P2P, p2pRunner, startNode } from './support/node-process.ts'
+import { POSTGRES_PROGRAM } from './support/server-programs.ts'
 
 const guide = (name: string): string =>
   fs.readFileSync(join(import.meta.dirname, `../../docs/guides/${name}.md`), 'utf8')
@@ -28,7 +29,7 @@ function blocksOf(page: string, heading: string): string[] {
 }
 
 function writeShop(folder: string, to: string): void {
-  const [manifest = '', start = ''] = blocksOf(guide('programs'), 'PostgreSQL')
+  const { 'manifest.json': manifest, 'start.sh': start } = POSTGRES_PROGRAM
   const files = {
     'db/manifest.json': manifest.replace('5432', '0'),
     'db/start.sh': start.replace('initdb', 'initdb --no-sync'),

@@ -1,16 +1,25 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { chmodSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { chmodSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { test } from 'node:test'
+import { after, test } from 'node:test'
 import { confinedCommand } from '../../../../src/service/processes/confinement.ts'
 import { closedDirectoryAbove } from '../../../../src/service/processes/private-mounts.ts'
 import { chownTree, makeWorldReadable, programUser } from '../../../../src/service/processes/program-user.ts'
-import { systemTools } from '../../../../src/service/processes/system-tools.ts'
+import { findCommand, systemTools } from '../../../../src/service/processes/system-tools.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 
+// These mounts are for machines without bubblewrap, so the search for tools must not find it.
+const PATH = process.env['PATH']
+const programs = temporaryDirectory({ after })
+for (const name of ['setpriv', 'unshare', 'mount', 'true']) {
+  const path = findCommand(name, '/')
+  if (path !== undefined) symlinkSync(path, join(programs, name))
+}
+process.env['PATH'] = programs
 const tools = await systemTools()
-const skip = tools.unshareMounts === undefined && 'this machine allows no mounts of one’s own, or has bubblewrap'
+process.env['PATH'] = PATH
+const skip = tools.unshareMounts === undefined && 'this machine allows no mount namespaces'
 
 /** Creates a service's folder and data inside a directory that only its owner can enter. */
 function state(t: { after(fn: () => void): void }) {

@@ -1,21 +1,35 @@
-/* npm run check: checks types, lint and formatting. Runs every check even if one fails. */
+/* npm run check: checks types, lint, formatting and shell scripts. Runs every check even if one fails. */
 import { spawnSync } from 'node:child_process'
+import { globSync } from 'node:fs'
 import { join, resolve } from 'node:path'
+import { hasCommand } from './parts.ts'
 
 const root = resolve(import.meta.dirname, '..')
 /** Returns a tool's Node.js script. Its link in .bin would need a shell on Windows, which splits paths at spaces. */
 const bin = (name: string, from = name): string => join(root, 'node_modules', from, 'bin', name)
 
-const CHECKS: [label: string, command: string, args: string[]][] = [
-  ['types', bin('tsc', 'typescript'), ['-p', root]],
-  ['dashboard types', bin('tsc', 'typescript'), ['-p', join(root, 'dashboard')]],
-  ['lint', bin('oxlint'), ['--type-aware', '--quiet']],
-  ['format', bin('biome', '@biomejs/biome'), ['format', '--colors=off', '.']],
+/** The files in templates/install are left out, because they are fragments that use each other's variables. */
+const SHELL_SCRIPTS = [
+  '{bin,src,templates/databases}/**/*.sh',
+  'examples/gallery/*/{fetch,db/start}.sh',
+  'scripts/package/debian/{pre,post}{inst,rm}',
+  '.ci/run',
 ]
+
+const CHECKS: [label: string, command: string, args: string[]][] = [
+  ['types', process.execPath, [bin('tsc', 'typescript'), '-p', root]],
+  ['dashboard types', process.execPath, [bin('tsc', 'typescript'), '-p', join(root, 'dashboard')]],
+  ['lint', process.execPath, [bin('oxlint'), '--type-aware', '--quiet']],
+  ['format', process.execPath, [bin('biome', '@biomejs/biome'), 'format', '--colors=off', '.']],
+]
+// In CI, `npm test` fails before it gets here if it cannot install shellcheck.
+if (hasCommand('shellcheck'))
+  CHECKS.push(['shell scripts', 'shellcheck', ['--source-path=SCRIPTDIR', ...globSync(SHELL_SCRIPTS, { cwd: root })]])
+else console.error('SKIPPED: shell scripts (shellcheck is not installed)')
 
 let failed = 0
 for (const [label, command, args] of CHECKS) {
-  const result = spawnSync(process.execPath, [command, ...args], { cwd: root, stdio: 'inherit' })
+  const result = spawnSync(command, args, { cwd: root, stdio: 'inherit' })
   console.error(`${result.status === 0 ? 'ok  ' : 'FAIL'} ${label}`)
   if (result.status !== 0) failed++
 }

@@ -23,6 +23,8 @@ export interface Part {
    * is available. They are optional, so CI may skip them.
    */
   condaPackage?: string | undefined
+  /** Where the tests mount the directory of `condaPackage`. Its programs look for their files there. */
+  mountedAt?: string
   /** An application of the gallery, whose own fetch.sh runs in a copy of its folder. */
   app?: AppName | undefined
 }
@@ -44,8 +46,9 @@ export const NEW_POSTGRES = condaFolder('postgresql')
 /** Prefix of the oldest PostgreSQL that can be backed up continuously. A folder is named after its first package. */
 export const OLD_POSTGRES = condaFolder('libpq')
 
-/** Prefix of the newest PostgreSQL with PostGIS and pgvector. */
-export const POSTGIS = condaFolder('postgis')
+/** Prefix of the newest PostgreSQL with PostGIS and pgvector. It works only when it is mounted at {@link POSTGIS_MOUNT}. */
+export const POSTGIS = condaFolder('pgvector')
+export const POSTGIS_MOUNT = '/usr/lib/postgresql/18'
 
 /** Prefix of MySQL's server and clients. */
 export const MYSQL = condaFolder('mysql-server')
@@ -120,7 +123,7 @@ function condaFolder(name: string): string {
   return join(PARTS_DIRECTORY, 'conda', name.replace(/[= ].*/, ''))
 }
 
-function hasCommand(command: string): boolean {
+export function hasCommand(command: string): boolean {
   const finder = process.platform === 'win32' ? 'where' : 'which'
   return spawnSync(finder, [command], { stdio: 'ignore' }).status === 0
 }
@@ -211,10 +214,11 @@ export const PARTS: readonly Part[] = [
   {
     name: 'postgis, pgvector',
     tier: 'scenarios',
-    usedBy: 'backups of PostgreSQL with extensions',
+    usedBy: 'upgrades of an installed PostgreSQL, and backups with extensions',
     isThere: () => existsSync(join(POSTGIS, 'bin/postgres')),
     debianPackages: [],
-    condaPackage: 'postgis pgvector postgresql=18',
+    condaPackage: 'pgvector postgis postgresql=18',
+    mountedAt: POSTGIS_MOUNT,
   },
   {
     name: 'mysql server',
@@ -324,6 +328,13 @@ export const PARTS: readonly Part[] = [
     usedBy: 'certificate checks by an independent implementation',
     isThere: () => hasCommand('openssl'),
     debianPackages: ['openssl'],
+  },
+  {
+    name: 'shellcheck',
+    tier: 'quick',
+    usedBy: 'the check of shell scripts',
+    isThere: () => hasCommand('shellcheck'),
+    debianPackages: ['shellcheck'],
   },
   {
     name: 'curl',
@@ -563,10 +574,11 @@ function installPackages(parts: readonly Part[]): void {
     ]
     spawnSync('npm', [...args, ...fromNpm], { stdio: ['ignore', 'ignore', 'inherit'] })
   }
-  const fromConda = parts.flatMap(({ condaPackage }) => condaPackage ?? [])
-  if (fromConda.length > 0 && process.platform === 'linux' && hasCommand('micromamba')) {
-    for (const name of fromConda) {
+  if (process.platform === 'linux' && hasCommand('micromamba')) {
+    for (const { condaPackage: name, mountedAt } of parts) {
+      if (name === undefined) continue
       const args = ['create', '--yes', '--quiet', '--prefix', condaFolder(name), '--channel', 'conda-forge']
+      if (mountedAt !== undefined) args.push('--relocate-prefix', mountedAt)
       spawnSync('micromamba', [...args, ...name.split(' ')], { stdio: ['ignore', 'ignore', 'inherit'] })
     }
   }

@@ -131,7 +131,7 @@ async function newMachines(t: TestContext, safe: string, to = join(safe, 'nas'),
 
 const missing = ['restic 0.14', 'nginx, mosquitto, gunicorn, postgres'].find(isLeftOut)
 
-test('the guide to losing every machine', { timeout: 900_000, skip: missing && `needs ${missing}` }, async (t) => {
+test('the guide to losing every machine', { skip: missing && `needs ${missing}` }, async (t) => {
   const page = guide('disaster-recovery')
   const safe = temporaryDirectory(t)
   const lost = await newMachines(t, safe, 'node:coordinator')
@@ -216,7 +216,7 @@ test('the guide to losing every machine', { timeout: 900_000, skip: missing && `
   })
 })
 
-test('the guide to a backup on a node', { timeout: 300_000 }, async (t) => {
+test('the guide to a backup on a node', async (t) => {
   const safe = temporaryDirectory(t)
   const machines = await newMachines(t, safe, undefined, { backup: { every: '6h', to: 'node:worker-1' } })
   const coordinator = await machines.startCoordinator()

@@ -15,7 +15,6 @@ const LEDGER = `
 `
 
 test('a service with data waits on a reinstalled machine until the data is restored or abandoned', {
-  timeout: 300_000,
 }, async (t) => {
   const home = makeHome(t)
   const cwd = home.directory

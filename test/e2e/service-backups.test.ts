@@ -16,6 +16,12 @@ const program = (name: string, exec: object, more: object = {}): string =>
   JSON.stringify({ name, version: '1.0.0', exec, ...more })
 const NEVER = '0 0 29 2 *'
 const SERVER = { ports: { main: 0 }, permissions: { net: true } }
+/** The sandbox hides these servers without a grant, because they are not installed in a system directory. */
+const INSTALLATIONS: Record<string, string[]> = {
+  mariadb: [MARIADB],
+  mongodb: [dirname(MONGODB), dirname(MONGO_TOOLS)],
+}
+const unpackedServer = (name: string) => ({ ...SERVER, permissions: { net: true, read: INSTALLATIONS[name] } })
 
 const FILES = {
   'notes/manifest.json': program(
@@ -52,7 +58,7 @@ createServer((_, response) => response.end()).listen(Number(process.argv[2]), '1
   'mongodb/manifest.json': program(
     'mongodb',
     { command: 'mongod', args: ['--port', '{port}', '--dbpath', '{data}', '--nounixsocket'], env: { PORT: '{port}' } },
-    SERVER,
+    unpackedServer('mongodb'),
   ),
   'mariadb/manifest.json': program(
     'mariadb',
@@ -61,7 +67,7 @@ createServer((_, response) => response.end()).listen(Number(process.argv[2]), '1
       args: ['{data}/main', '{port}'],
       env: { MYSQL_UNIX_PORT: '{data}/mysql.sock', LD_LIBRARY_PATH: join(MARIADB, 'usr/lib/x86_64-linux-gnu') },
     },
-    SERVER,
+    unpackedServer('mariadb'),
   ),
   'mariadb/start.sh': `#!/bin/sh
 set -- --no-defaults --basedir=${MARIADB}/usr --datadir="$1" --port="$2" --user="$(id -un)" --innodb-log-file-size=4M
@@ -84,7 +90,7 @@ backup: { to: "node:coordinator-1", keep: 3, cron: "${NEVER}" }
   'shop/app/package.json': '{"name":"shop","version":"1.0.0"}',
 }
 
-test('service backups', { timeout: 900_000, ...lacks('restic 0.14') }, async (t) => {
+test('service backups', lacks('restic 0.14'), async (t) => {
   const home = makeHome(t)
   const cwd = home.directory
   for (const [path, content] of Object.entries(FILES)) {
@@ -120,7 +126,7 @@ test('service backups', { timeout: 900_000, ...lacks('restic 0.14') }, async (t)
       '--label',
       `node=${node}`,
       '--grant',
-      'net',
+      ['net', ...(INSTALLATIONS[folder] ?? []).map((path) => `read=${path}`)].join(),
       '--healthy-for',
       '0s',
       ...more,

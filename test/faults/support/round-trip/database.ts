@@ -19,10 +19,8 @@ export interface Access {
 /** A stand-in for an official image, whose programs are in this machine's folders. Its entrypoint also starts the server as a program. */
 export interface Image {
   name: string
-  /** Folders that appear as /run/servers/KEY, where every user can read them. */
+  /** Folders that appear under their key in {@link SERVERS}. */
   folders: Variables
-  /** A folder that must keep its path. */
-  prefix?: string
   env: Variables
   /** A directory with the clients of another database, which a program also has in its PATH. */
   rivals?: string
@@ -66,7 +64,8 @@ export interface Database {
   forms: Form[]
 }
 
-export const SERVERS = '/run/servers'
+/** Every user and every sandbox can read this directory, wherever the checkout is. It is replaced within the engine's mount namespace. */
+export const SERVERS = '/usr/src'
 export const INIT_SCRIPTS = '/docker-entrypoint-initdb.d'
 export const PYTHON = '/usr/bin/python3'
 

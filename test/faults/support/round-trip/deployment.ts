@@ -35,7 +35,7 @@ const DEBIAN_PROGRAMS = Object.entries({ sh: 'dash', awk: 'mawk', sed: 'sed', od
 
 /** Returns the folders of this machine that a stand-in image must mount. */
 export function foldersOf(image: Image): string[] {
-  return [...SYSTEM_FOLDERS, ...Object.keys(image.folders).map((key) => `${SERVERS}/${key}`)].concat(image.prefix ?? [])
+  return [...SYSTEM_FOLDERS, ...Object.keys(image.folders).map((key) => `${SERVERS}/${key}`)]
 }
 
 /** By default, only BusyBox and the server's own programs are in the PATH, as in an image that is based on Alpine. */

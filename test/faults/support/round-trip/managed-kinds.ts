@@ -1,6 +1,5 @@
 /* What the round trip of a service with the key `database` needs to know about each kind. */
 import type { DatabaseKind } from '../../../../src/base/databases.ts'
-import { NEW_POSTGRES } from '../../../../scripts/parts.ts'
 import type { Image, Variables } from './database.ts'
 import { mysql } from './mysql.ts'
 import { postgres } from './postgres.ts'
@@ -13,7 +12,7 @@ export interface ManagedKind {
   version: string
   image: Image
   /** The version that it is upgraded to. */
-  next?: { version: string; image: Image & { prefix: string } }
+  next?: { version: string; image: Image }
   settings: Record<string, string | number | boolean>
   /** The arguments with which its client shows one of those settings, and what it then prints. */
   shown: [args: string[], output: RegExp]
@@ -30,13 +29,12 @@ export interface ManagedKind {
 const PLAIN_LOGIN = '{secret:password|url}@{uses:db}'
 
 export function managedPostgres(): ManagedKind {
-  const image = postgres(18, NEW_POSTGRES).image as Image & { prefix: string }
   return {
     kind: 'postgres',
     repository: 'postgres',
     version: '15',
     image: postgres(15).image,
-    next: { version: '18', image },
+    next: { version: '18', image: postgres(18).image },
     settings: { max_connections: 77, log_line_prefix: "%m {it's} " },
     shown: [['-Atc', 'SHOW max_connections'], /^77$/m],
     backups: [[], ['--logical'], ['--continuous']],

@@ -1,18 +1,16 @@
 import { startEngine } from '../../../e2e/support/engine.ts'
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { isRedis } from '../../../../src/base/databases.ts'
-import { closedDirectoryAbove } from '../../../../src/service/processes/private-mounts.ts'
 import { type Cleanup, eventually, freePort, p2p, p2pRunner } from '../../../e2e/support/node-process.ts'
 import { SEED } from '../../../support/seed.ts'
 import type { Form, Image, Pick } from './database.ts'
 import { foldersOf, loadImage } from './deployment.ts'
 import type { ManagedKind } from './managed-kinds.ts'
 import { ManagedProject, type Site } from './managed-project.ts'
-import { awkward, inEachForm, NEVER, startPlace } from './place.ts'
+import { awkward, inEachForm, installServer, NEVER, startPlace } from './place.ts'
 
 const REQUEST_PAUSE_MS = 100
 const LOG_CHARACTERS = 4_000
@@ -20,7 +18,7 @@ const LOG_CHARACTERS = 4_000
 /** Takes a service with the key `database` through its life in both forms. After each step, its app must read and write. */
 export async function managedTrip(cleanup: Cleanup, kind: ManagedKind): Promise<string> {
   const engine = await startEngine('docker')
-  if (kind.next) installPostgres(kind.next.version, kind.next.image.prefix)
+  if (kind.next) installServer(kind.next.image)
   const { PATH = '', LD_LIBRARY_PATH } = kind.image.env
   const env = { PATH, ...(LD_LIBRARY_PATH && { LD_LIBRARY_PATH }) }
   const site = { ...(await startPlace(cleanup, engine, kind.image, ['w1', 'w2'], env)), gatewayPort: await freePort() }
@@ -28,14 +26,6 @@ export async function managedTrip(cleanup: Cleanup, kind: ManagedKind): Promise<
   await p2pRunner(site.cli)('gateways', 'add', 'c1', ...ports)
   const trips = await inEachForm(kind.kind, ['container', 'program'], (form, pick) => travel(site, kind, form, pick))
   return `seed ${SEED}: ${trips.join('; ')}`
-}
-
-/** Adds a version beside those that Debian has installed, within the engine's mount namespace. */
-function installPostgres(version: string, prefix: string): void {
-  const [layer, folder] = ['/run/postgresql-versions', '/usr/lib/postgresql']
-  mkdirSync(layer)
-  symlinkSync(prefix, join(layer, version))
-  execFileSync('mount', ['-t', 'overlay', '-o', `lowerdir=${layer}:${folder}`, 'overlay', folder])
 }
 
 /** @returns the steps that it has taken */
@@ -51,8 +41,7 @@ async function travel(site: Site, kind: ManagedKind, form: Form, pick: Pick): Pr
   const containerOf = async (version: string, image: Image) => ({
     image: await loadImage(site.engine, image, `${repository}:${version}`, { isDebian }),
     container: { mounts: Object.fromEntries(foldersOf(image).map((path) => [path, path])) },
-    // An upgrade keeps the service's grants.
-    grant: ['net', ...foldersOf(kind.next?.image ?? image).map((path) => `read=${path}`)].join(),
+    grant: ['net', ...foldersOf(image).map((path) => `read=${path}`)].join(),
   })
   const keysOf = async ({ version, image }: { version: string; image: Image }): Promise<object> => {
     const keys = { database: `${kind.kind}:${version}`, label: { role: 'worker' }, ...memory }
@@ -82,6 +71,8 @@ async function travel(site: Site, kind: ManagedKind, form: Form, pick: Pick): Pr
     await run('backups', 'run', shop.database)
     if (!backupFlags.includes('--continuous')) return { numbers: shop.numbers, flags: ['--yes'] }
     await shop.write()
+    // The time is rounded down to a millisecond, and must still be after the commit.
+    await shop.call('read')
     return { numbers: shop.numbers, flags: ['--yes', '--at', new Date().toISOString()] }
   }
   const rotate = async (project: ManagedProject): Promise<string> => {
@@ -128,8 +119,7 @@ async function travel(site: Site, kind: ManagedKind, form: Form, pick: Pick): Pr
   }
 
   const { next, dumps, plain } = kind
-  // An installed server runs as nobody, who cannot read a checkout in root's home.
-  if (next && (form === 'container' || closedDirectoryAbove(`${next.image.prefix}/bin`) === undefined))
+  if (next)
     steps['upgrade'] = async () => {
       keys = await keysOf(next)
       const refusal = await deploy().catch(String)

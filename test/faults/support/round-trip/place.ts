@@ -3,9 +3,9 @@ import type { TestEngine } from '../../../e2e/support/engine.ts'
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { hash } from 'node:crypto'
-import { mkdirSync } from 'node:fs'
-import { join } from 'node:path'
-import { RESTIC } from '../../../../scripts/parts.ts'
+import { chmodSync, mkdirSync, mkdtempSync, readdirSync, statSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
+import { POSTGIS, POSTGIS_MOUNT, RESTIC } from '../../../../scripts/parts.ts'
 import { startCluster } from '../../../e2e/support/cluster.ts'
 import { type Cleanup, eventually, makeHome, p2pRunner } from '../../../e2e/support/node-process.ts'
 import { SEED } from '../../../support/seed.ts'
@@ -19,18 +19,35 @@ export interface Place {
   cli: { cwd: string; env: Variables }
 }
 
+/** Makes the programs of an image look installed, within the engine's mount namespace. */
+export function installServer({ folders, env }: Image): void {
+  for (const [key, folder] of Object.entries(folders)) addFolder(folder, join(SERVERS, key))
+  if (env['PATH'] === `${POSTGIS_MOUNT}/bin`) addFolder(POSTGIS, POSTGIS_MOUNT)
+}
+
+/** Mounts a folder at a new path in the read-only /usr. A symbolic link would lead out of the sandbox. */
+function addFolder(source: string, target: string): void {
+  const parent = dirname(target)
+  const entries = new Map(readdirSync(parent).map((name) => [name, join(parent, name)])).set(basename(target), source)
+  const copy = mkdtempSync('/run/folders-')
+  chmodSync(copy, 0o755)
+  for (const [name, path] of entries) {
+    if (!statSync(path, { throwIfNoEntry: false })?.isDirectory()) continue
+    mkdirSync(join(copy, name))
+    execFileSync('mount', ['--bind', path, join(copy, name)])
+  }
+  execFileSync('mount', ['--rbind', copy, parent])
+}
+
 /** Starts the coordinator `c1` and its workers, and signs in. @param env of the nodes. Its PATH comes before the usual one */
 export async function startPlace(
   cleanup: Cleanup,
   engine: TestEngine,
-  { folders }: Image,
+  image: Image,
   workers: string[],
   env: Variables = {},
 ): Promise<Place> {
-  for (const [key, folder] of Object.entries(folders)) {
-    mkdirSync(join(SERVERS, key), { recursive: true })
-    execFileSync('mount', ['--bind', folder, join(SERVERS, key)])
-  }
+  installServer(image)
   const home = makeHome(cleanup)
   const host = `unix://${engine.socketPath}`
   const PATH = [RESTIC.oldest, env['PATH'] ?? [], process.env['PATH']].flat().join(':')

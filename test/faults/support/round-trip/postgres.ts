@@ -1,6 +1,3 @@
-import { realpathSync } from 'node:fs'
-import { POSTGIS } from '../../../../scripts/parts.ts'
-import { closedDirectoryAbove } from '../../../../src/service/processes/private-mounts.ts'
 import { type Access, client, type Database, ENTRYPOINT, type Image, migrate, statements } from './database.ts'
 
 const START = `${ENTRYPOINT}
@@ -100,17 +97,12 @@ SELECT format($$SELECT concat_ws(' ', 'table', current_database(), %L, count(*),
 SELECT concat_ws(' ', 'sequence', sequencename, last_value IS NULL) FROM pg_sequences;
 SELECT concat_ws(' ', 'object', oid, lo_get(oid)) FROM pg_largeobject_metadata;`
 
-/** @param newest the prefix of version 18 */
-export function postgres(major: 15 | 18, newest = POSTGIS): Database {
-  // Its programs look for their files where they were installed.
-  const prefix = major === 15 ? '/usr/lib/postgresql/15' : realpathSync(newest)
-  const bin = `${prefix}/bin`
+export function postgres(major: 15 | 18): Database {
+  const bin = `/usr/lib/postgresql/${major}/bin`
   const image = postgresImage(major, bin)
-  if (major === 18) image.prefix = prefix
   return {
     image,
-    // A program runs as nobody, who cannot read a checkout in root's home.
-    forms: closedDirectoryAbove(bin) === undefined ? ['program', 'container'] : ['container'],
+    forms: ['program', 'container'],
     vary(form, pick) {
       const isLogical = pick(false, true)
       const user = pick('postgres', 'shop', 'Shop.Admin')

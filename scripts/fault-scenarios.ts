@@ -3,7 +3,7 @@
  * each run takes a sample, which includes three or four applications of the gallery.
  */
 import { APPS, type AppName } from './gallery.ts'
-import { inSample } from './sample.ts'
+import { inSample, type Shard } from './sample.ts'
 
 const SHARDS = 7
 
@@ -38,10 +38,10 @@ const WHOLE = {
   'stalled-disk': [5, 'machine', 55, 'loop devices'],
   'expired-certificates': [2, 'machine', 60, 'libfaketime'],
   'wrong-clock': [1, 'machine', 60, 'libfaketime'],
-  restore: [4, 'recovery', 70],
-  'restore-elsewhere': [2, 'recovery', 70],
-  recover: [7, 'recovery', 55],
-  'recover-all-moved': [2, 'recovery', 55],
+  restore: ['data', 'recovery', 70],
+  'restore-elsewhere': ['data', 'recovery', 70],
+  recover: ['data', 'recovery', 55],
+  'recover-all-moved': ['data', 'recovery', 55],
   'emptied-etcd': [3, 'software', 55],
   'etcd-snapshot': [7, 'software', 190],
   'frozen-etcd': [5, 'software', 290],
@@ -60,33 +60,33 @@ const WHOLE = {
   'routine-kills': [1, 'routine-operations', 90, SHOP],
   'routine-compose': [1, 'routine-compose', 180, COMPOSE_SHOP],
   'routine-compose-kills': [7, 'routine-compose', 130, COMPOSE_SHOP],
-  'service-backups': [6, 'service-backups', 280, ['restic 0.14', 'nginx, mosquitto, gunicorn, postgres']],
-  postgres15: [6, 'round-trip', 85, [...WITH_DJANGO, 'nginx, mosquitto, gunicorn, postgres']],
-  postgres18: [5, 'round-trip', 85, [...WITH_DJANGO, 'postgis, pgvector']],
-  mariadb: [3, 'round-trip', 140, [...WITH_DJANGO, 'mariadb', 'python3-mysqldb']],
-  mysql: [6, 'round-trip', 125, [...WITH_DJANGO, 'mariadb', 'mysql server', 'python3-mysqldb']],
-  mongodb: [2, 'round-trip', 110, [...ROUND_TRIP, 'mongod', 'mongodump', 'python3-gridfs']],
-  redis: [7, 'round-trip', 65, [...ROUND_TRIP, 'redis-server']],
-  valkey: [5, 'round-trip', 45, [...ROUND_TRIP, 'valkey server']],
-  sqlite: [1, 'round-trip', 55, WITH_DJANGO],
+  'service-backups': ['data', 'service-backups', 280, ['restic 0.14', 'nginx, mosquitto, gunicorn, postgres']],
+  postgres15: ['data', 'round-trip', 85, [...WITH_DJANGO, 'nginx, mosquitto, gunicorn, postgres']],
+  postgres18: ['data', 'round-trip', 85, [...WITH_DJANGO, 'postgis, pgvector']],
+  mariadb: ['data', 'round-trip', 140, [...WITH_DJANGO, 'mariadb', 'python3-mysqldb']],
+  mysql: ['data', 'round-trip', 125, [...WITH_DJANGO, 'mariadb', 'mysql server', 'python3-mysqldb']],
+  mongodb: ['data', 'round-trip', 110, [...ROUND_TRIP, 'mongod', 'mongodump', 'python3-gridfs']],
+  redis: ['data', 'round-trip', 65, [...ROUND_TRIP, 'redis-server']],
+  valkey: ['data', 'round-trip', 45, [...ROUND_TRIP, 'valkey server']],
+  sqlite: ['data', 'round-trip', 55, WITH_DJANGO],
   'package-managers': [4, 'package-managers', 110, ['go, composer, bundler', 'uv, pip', 'bubblewrap']],
   'managed-postgres': [
-    2,
+    'data',
     'managed-databases',
     150,
-    [...WITH_DJANGO, 'nginx, mosquitto, gunicorn, postgres', 'postgresql 18'],
+    [...WITH_DJANGO, 'nginx, mosquitto, gunicorn, postgres', 'postgis, pgvector'],
   ],
-  'managed-mariadb': [3, 'managed-databases', 150, [...ROUND_TRIP, 'mariadb', 'python3-mysqldb']],
-  'managed-mysql': [7, 'managed-databases', 170, [...ROUND_TRIP, 'mariadb', 'mysql server', 'python3-mysqldb']],
-  'managed-redis': [1, 'managed-databases', 110, [...ROUND_TRIP, 'redis-server', 'python3-redis']],
-  'managed-valkey': [5, 'managed-databases', 110, [...ROUND_TRIP, 'valkey server', 'python3-redis']],
-} satisfies Record<string, [shard: number, file: string, seconds: number, needs?: string | string[]]>
+  'managed-mariadb': ['data', 'managed-databases', 150, [...ROUND_TRIP, 'mariadb', 'python3-mysqldb']],
+  'managed-mysql': ['data', 'managed-databases', 170, [...ROUND_TRIP, 'mariadb', 'mysql server', 'python3-mysqldb']],
+  'managed-redis': ['data', 'managed-databases', 110, [...ROUND_TRIP, 'redis-server', 'python3-redis']],
+  'managed-valkey': ['data', 'managed-databases', 110, [...ROUND_TRIP, 'valkey server', 'python3-redis']],
+} satisfies Record<string, [shard: Shard, file: string, seconds: number, needs?: string | string[]]>
 
 export type ScenarioName = keyof typeof WHOLE | AppName | `${keyof typeof PART_COUNTS}-${number}`
 
 export interface Scenario {
   name: string
-  shard: number
+  shard: Shard
   file: string
   seconds: number
   needs?: string | string[] | undefined

@@ -2,15 +2,19 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { cpus, tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 
 const root = resolve(import.meta.dirname, '..')
 
 /** Many tests wait, for example for failure detection or gateway shutdown. With two at once, two cores are idle 40 % of the time. */
 export const CONCURRENCY = 3
+/** More processes start, up to this limit, while those that run leave the CPU idle. A higher limit would starve them once they all get busy. */
+export const CONCURRENCY_MAX = 4
+const IDLE_CORES_MIN = 0.5
+const IDLE_INTERVAL_MS = 2_000
 /** Identifies a hanging test while leaving enough time on a busy machine. */
-export const TEST_TIMEOUT_MS = 20 * 60_000
+export const TEST_TIMEOUT_MS = 30 * 60_000
 /** More failed processes than this are no coincidence, so none is retried. */
 export const RETRIES_MAX = 5
 /** No further retry starts once the retries have taken this long. */
@@ -23,7 +27,9 @@ export interface Job {
   env?: NodeJS.ProcessEnv
   node?: string
   estimatedSeconds?: number | undefined
-  /** A second attempt would end the same way, so there is none. */
+  /** Jobs with the same key do not overlap. A file that is repeated on another platform may use the same ports and paths. */
+  exclusiveKey?: string | undefined
+  /** It must give the same result every time, so a failure is never retried. */
   isDeterministic?: boolean
 }
 
@@ -36,20 +42,43 @@ export interface JobResult {
   output: string
 }
 
+/** Calls `onIdle` after each interval in which the CPU had time to spare. @returns a function that stops watching */
+function watchIdleCpu(onIdle: () => void): () => void {
+  const idleMs = (): number => cpus().reduce((sum, { times }) => sum + times.idle, 0)
+  let lastMs = idleMs()
+  const timer = setInterval(() => {
+    const beforeMs = lastMs
+    lastMs = idleMs()
+    if (lastMs - beforeMs >= IDLE_CORES_MIN * IDLE_INTERVAL_MS) onIdle()
+  }, IDLE_INTERVAL_MS)
+  return () => clearInterval(timer)
+}
+
 /** Starts the jobs in the given order. Prints a line for each, and the output of those that fail. */
-export async function runJobs(jobs: readonly Job[]): Promise<JobResult[]> {
-  const waiting = [...jobs]
+export async function runJobs(jobs: readonly Job[], needs = { runJob, watchIdleCpu }): Promise<JobResult[]> {
+  const waiting = new Set(jobs)
+  const running = new Set<Job>()
   const results: JobResult[] = []
-  const work = async (): Promise<void> => {
-    for (let job = waiting.shift(); job; job = waiting.shift()) {
-      const result = await runJob(job)
-      results.push(result)
-      if (!result.hasPassed) console.log(result.output)
-      printResult(result)
-    }
+  const finished = Promise.withResolvers<JobResult[]>()
+  const isBlocked = ({ exclusiveKey: key }: Job): boolean =>
+    key !== undefined && [...running].some(({ exclusiveKey }) => exclusiveKey === key)
+  const run = async (job: Job): Promise<void> => {
+    waiting.delete(job)
+    running.add(job)
+    const result = await needs.runJob(job)
+    running.delete(job)
+    results.push(result)
+    if (!result.hasPassed) console.log(result.output)
+    printResult(result)
+    fill(CONCURRENCY)
   }
-  await Promise.all(Array.from({ length: CONCURRENCY }, work))
-  return results
+  const fill = (limit: number): void => {
+    for (const job of waiting) if (running.size < limit && !isBlocked(job)) run(job).catch(finished.reject)
+    if (running.size === 0) finished.resolve(results)
+  }
+  const stopWatching = needs.watchIdleCpu(() => fill(Math.min(running.size + 1, CONCURRENCY_MAX)))
+  fill(CONCURRENCY)
+  return finished.promise.finally(stopWatching)
 }
 
 /**
@@ -129,7 +158,7 @@ export function printEstimates(jobs: readonly Pick<Job, 'label' | 'estimatedSeco
   const estimates = jobs.flatMap(({ estimatedSeconds }) => estimatedSeconds ?? [])
   const seconds = estimates.reduce((sum, each) => sum + each, 0)
   console.log(
-    `\n${estimates.length} of ${jobs.length} have an estimate, ${seconds} s in total. Up to ${CONCURRENCY} processes run at once.`,
+    `\n${estimates.length} of ${jobs.length} have an estimate, ${seconds} s in total. ${CONCURRENCY} to ${CONCURRENCY_MAX} processes run at once.`,
   )
 }
 

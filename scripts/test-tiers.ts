@@ -1,7 +1,8 @@
 /* Decides which test files each tier runs, in which processes and in which order. */
 import { globSync, readFileSync, statSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { delimiter, join, resolve } from 'node:path'
 import { SCENARIOS, type Scenario } from './fault-scenarios.ts'
+import { SANDBOX } from './parts.ts'
 import { inSample } from './sample.ts'
 import { type Job, TEST_TIMEOUT_MS } from './test-jobs.ts'
 
@@ -32,18 +33,37 @@ const FEW_SEEDS: Record<string, number> = {
   'test/unit/deploy/plan/simulation.test.ts': 100,
 }
 
+/** Files that guard against losing data, with their approximate durations in seconds. They run in every sample, in a sandbox, and without a retry. */
+const DATA_FILES: Record<string, number> = {
+  'test/e2e/ca-backup.test.ts': 85,
+  'test/e2e/coordinators.test.ts': 130,
+  'test/e2e/data-transfers.test.ts': 40,
+  'test/e2e/database-containers.test.ts': 95,
+  'test/e2e/database-scripts.test.ts': 40,
+  'test/e2e/disaster-recovery.test.ts': 225,
+  'test/e2e/postgres-log.test.ts': 40,
+  'test/e2e/reinstalled-machine.test.ts': 80,
+  'test/e2e/restic-streams.test.ts': 40,
+  'test/e2e/restore-guide.test.ts': 40,
+  'test/e2e/service-backups.test.ts': 390,
+  'test/e2e/undo-migration.test.ts': 120,
+  'test/e2e/vault-crash.test.ts': 40,
+  'test/etcd/restore.test.ts': 40,
+  'test/faults/continuous-backups.test.ts': 400,
+  'test/faults/linearizability.test.ts': 40,
+}
+
+/** The same holds for these unit tests and simulations, but they start no services and need no sandbox. */
+const DATA_UNITS = /^test\/unit\/(data|deploy|storage)\//
+
 /** Files of the full tier that are sampled, with their approximate durations. */
 const SLOW_FILES: Record<string, { shard: number; seconds: number }> = {
   'test/e2e/access-walk.test.ts': { shard: 3, seconds: 170 },
   'test/e2e/acme.test.ts': { shard: 2, seconds: 85 },
   'test/e2e/api-pages.test.ts': { shard: 1, seconds: 80 },
   'test/e2e/builds.test.ts': { shard: 3, seconds: 90 },
-  'test/e2e/ca-backup.test.ts': { shard: 2, seconds: 85 },
   'test/e2e/compose-differential.test.ts': { shard: 3, seconds: 125 },
-  'test/e2e/coordinators.test.ts': { shard: 2, seconds: 130 },
   'test/e2e/dashboard.test.ts': { shard: 1, seconds: 620 },
-  'test/e2e/database-containers.test.ts': { shard: 4, seconds: 95 },
-  'test/e2e/disaster-recovery.test.ts': { shard: 2, seconds: 225 },
   'test/e2e/gateway-restart.test.ts': { shard: 1, seconds: 80 },
   'test/e2e/link-differential.test.ts': { shard: 1, seconds: 110 },
   'test/e2e/membership-networks.test.ts': { shard: 4, seconds: 75 },
@@ -51,13 +71,9 @@ const SLOW_FILES: Record<string, { shard: number; seconds: number }> = {
   'test/e2e/packages.test.ts': { shard: 4, seconds: 230 },
   'test/e2e/preview-walk.test.ts': { shard: 3, seconds: 100 },
   'test/e2e/push-histories.test.ts': { shard: 3, seconds: 220 },
-  'test/e2e/reinstalled-machine.test.ts': { shard: 4, seconds: 80 },
   'test/e2e/repositories.test.ts': { shard: 3, seconds: 180 },
-  'test/e2e/service-backups.test.ts': { shard: 2, seconds: 390 },
   'test/e2e/setup.test.ts': { shard: 3, seconds: 280 },
   'test/e2e/systemd-service.test.ts': { shard: 1, seconds: 100 },
-  'test/e2e/undo-migration.test.ts': { shard: 4, seconds: 120 },
-  'test/faults/continuous-backups.test.ts': { shard: 4, seconds: 400 },
   'test/faults/problems.test.ts': { shard: 2, seconds: 230 },
 }
 
@@ -81,9 +97,14 @@ export function quickFiles(): string[] {
 
 /** Returns every file that `npm test` does not run in full, except for the fault scenarios. @param sample keeps only its shard of the slow files */
 export function fullFiles(sample?: number): string[] {
-  const covered = new Set([...quickFiles(), ...SCENARIOS.map(({ file }) => file), ...Object.keys(SLOW_FILES)])
+  const covered = new Set([
+    ...quickFiles(),
+    ...SCENARIOS.map(({ file }) => file),
+    ...Object.keys({ ...DATA_FILES, ...SLOW_FILES }),
+  ])
   const slow = Object.entries(SLOW_FILES).map(([file, { shard }]) => ({ file, shard }))
   return [
+    ...Object.keys(DATA_FILES),
     ...(sample === undefined ? slow : inSample(slow, sample)).map(({ file }) => file),
     ...filesOf(['test/**/*.test.ts']).filter((file) => !covered.has(file) || file in FEW_SEEDS),
   ]
@@ -104,12 +125,13 @@ export function quickJobs(env: NodeJS.ProcessEnv): Job[] {
     return Array.from({ length: count }, (_, index): Job => {
       const group = members.filter((_, position) => position % count === index)
       const label = `test/unit/${layer}${count > 1 ? ` (${index + 1} of ${count})` : ''}`
-      return { label, args: [...TEST_FLAGS, '--test-reporter=spec', 'scripts/test-group.ts', ...group], env }
+      const args = [...TEST_FLAGS, '--test-reporter=spec', 'scripts/test-group.ts', ...group]
+      return { label, args, env, isDeterministic: group.some((file) => DATA_UNITS.test(file)) }
     })
   })
   // The longest jobs start first, so that no core is idle at the end.
   const isShort = ({ label }: Job): boolean => label.startsWith('test/unit/')
-  const checks = { label: 'types, lint and formatting', args: ['scripts/check.ts'], isDeterministic: true }
+  const checks = { label: 'static checks', args: ['scripts/check.ts'], isDeterministic: true }
   return [checks, ...alone.filter((job) => !isShort(job)), ...groups, ...alone.filter(isShort)]
 }
 
@@ -124,6 +146,7 @@ export function scenarioJobs(scenarios: readonly Scenario[], env: NodeJS.Process
     ...fileJob(file, env, `--test-name-pattern=^${name}:`),
     label: `${file}: ${name}`,
     estimatedSeconds: seconds,
+    exclusiveKey: undefined,
   }))
 }
 
@@ -134,5 +157,21 @@ export function longestFirst(jobs: readonly Job[]): Job[] {
 
 export function fileJob(file: string, env: NodeJS.ProcessEnv, ...flags: string[]): Job {
   const args = [...TEST_FLAGS, '--test-reporter=spec', ...flags, file]
-  return { label: file, args, env, estimatedSeconds: SLOW_FILES[file]?.seconds }
+  return {
+    label: file,
+    args,
+    env: guardsData(file) ? withSandbox(env) : env,
+    estimatedSeconds: DATA_FILES[file] ?? SLOW_FILES[file]?.seconds,
+    exclusiveKey: file,
+    isDeterministic: guardsData(file) || DATA_UNITS.test(file),
+  }
+}
+
+/** Whether the file has data tests that start real processes. */
+export function guardsData(file: string): boolean {
+  return file in DATA_FILES || SCENARIOS.some((each) => each.file === file && each.shard === 'data')
+}
+
+export function withSandbox(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  return { ...env, PATH: [env['PATH'], SANDBOX].join(delimiter) }
 }

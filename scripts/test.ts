@@ -2,7 +2,7 @@
  * Installs the external programs that a tier of tests needs, and runs it. With CI=true, skipping a test is an error.
  *   npm test                  static checks, unit and simulation tests, and one end-to-end test
  *   npm test -- FILE…         those files, from any tier
- *   npm run test:full [-- all | --sample N]    everything else; by default, only the current sample of the slow files, platforms and fault scenarios
+ *   npm run test:full [-- all | --sample N]    everything else; by default, the data tests and the current sample of the slow files, platforms and fault scenarios
  *   npm run test:platforms    repeats some tests in a sandbox, on other container engines and on other Node.js versions, and runs workers under Wine and QEMU
  *   npm run test:faults [-- all | NAME… | --sample N]    only fault scenarios; by default, the current sample
  *   npm run test:explore [-- --minutes N] [PATH…]           the generated tests with fresh seeds; by default, all of them for 10 minutes
@@ -10,33 +10,26 @@
  */
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { delimiter, resolve, sep } from 'node:path'
+import { delimiter, relative, resolve, sep } from 'node:path'
 import { parseArgs } from 'node:util'
 import { chooseScenarios, needsOf, type Scenario, SCENARIOS } from './fault-scenarios.ts'
 import { installedProgram, PROGRAM_VARIABLE } from './install-program.ts'
 import { installNewestNodes } from './newest-nodes.ts'
-import { ENGINES, installMissing, LINKED_NODE, MONGODB, OLDEST_NODE, PARTS, SANDBOX } from './parts.ts'
-import { inSample, sampleNumber } from './sample.ts'
+import { ENGINES, installMissing, LINKED_NODE, MONGODB, OLDEST_NODE, PARTS } from './parts.ts'
+import { inSample, sampleNumber, skippedSample } from './sample.ts'
 import { explore, generatedFiles } from './test-explore.ts'
-import {
-  CONCURRENCY,
-  type Job,
-  type JobResult,
-  neverRun,
-  printEstimates,
-  printSummary,
-  retryFailed,
-  runJobs,
-} from './test-jobs.ts'
+import { CONCURRENCY, type Job, neverRun, printEstimates, printSummary, retryFailed, runJobs } from './test-jobs.ts'
 import {
   fileJobs,
   filesOf,
   fullFiles,
+  guardsData,
   longestFirst,
   quickFiles,
   quickJobs,
   scenarioJobs,
   TEST_FLAGS,
+  withSandbox,
 } from './test-tiers.ts'
 
 const root = resolve(import.meta.dirname, '..')
@@ -107,62 +100,57 @@ function repeat(where: string, patterns: readonly string[], env: NodeJS.ProcessE
   return fileJobs(filesOf(patterns), env).map((job) => ({ ...job, label: `${job.label} ${where}`, node }))
 }
 
-function onNewestNodes(env: NodeJS.ProcessEnv): Job[][] {
+function onNewestNodes(env: NodeJS.ProcessEnv): Job[] {
   const nodes = installNewestNodes()
   if (nodes.length === 0) {
     console.error('SKIPPED: tests on the newest Node.js releases (download failed)')
     if (isCi) process.exit(1)
   }
-  return nodes.map(({ version, path }) => repeat(`on Node.js ${version}`, ON_NEWEST_NODES, env, path))
+  return nodes.flatMap(({ version, path }) => repeat(`on Node.js ${version}`, ON_NEWEST_NODES, env, path))
 }
 
-function underEmulation(env: NodeJS.ProcessEnv): Job[][] {
+function underEmulation(env: NodeJS.ProcessEnv): Job[] {
   if (process.platform === 'linux' && process.arch === 'x64' && process.getuid?.() === 0)
-    return [fileJobs(UNDER_EMULATION, env)]
+    return fileJobs(UNDER_EMULATION, env)
   console.error('SKIPPED: Windows and arm64 workers (emulating them needs root on Debian for x64)')
   return []
-}
-
-function withSandbox(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
-  return { ...env, PATH: [env['PATH'], SANDBOX].join(delimiter) }
 }
 
 interface Platform {
   label: string
   estimatedSeconds?: number
-  /** Returns one list of jobs for each environment. The lists run in turn, because they repeat the same files. */
-  stages(env: NodeJS.ProcessEnv): Job[][]
+  jobs(env: NodeJS.ProcessEnv): Job[]
 }
 
 function onEngine(label: string, engine: string): Platform {
   return {
     label,
-    stages: (env) =>
-      existsSync(ENGINES) ? [repeat(label, ON_OTHER_ENGINES, { ...env, P2P_TEST_ENGINE: engine })] : [],
+    jobs: (env) => (existsSync(ENGINES) ? repeat(label, ON_OTHER_ENGINES, { ...env, P2P_TEST_ENGINE: engine }) : []),
   }
 }
 
 function onNode(label: string, node: string, patterns: string[], adapt = (env: NodeJS.ProcessEnv) => env): Platform {
-  return { label, stages: (env) => (existsSync(node) ? [repeat(label, patterns, adapt(env), node)] : []) }
+  return { label, jobs: (env) => (existsSync(node) ? repeat(label, patterns, adapt(env), node) : []) }
 }
 
 /** @param sample keeps only its shard. The sandbox is always included, because some tests run nowhere else. */
 function selectPlatforms(sample: number | undefined): Platform[] {
   const sandbox: Platform = {
     label: 'in a sandbox',
-    stages: (env) => (existsSync(SANDBOX) ? [repeat(sandbox.label, IN_SANDBOX, withSandbox(env))] : []),
+    jobs: (env) =>
+      leftOut.some(({ name }) => name === 'bubblewrap') ? [] : repeat(sandbox.label, IN_SANDBOX, withSandbox(env)),
   }
   const sampled = [
     { shard: 1, estimatedSeconds: 100, ...onEngine('on Podman', 'podman') },
     { shard: 1, estimatedSeconds: 135, ...onEngine('on Docker 20.10', 'docker-20') },
     { shard: 2, estimatedSeconds: 300, ...onNode('on the oldest supported Node.js', OLDEST_NODE, ON_OLDEST_NODE) },
-    { shard: 3, estimatedSeconds: 190, label: 'on the newest Node.js releases', stages: onNewestNodes },
+    { shard: 3, estimatedSeconds: 190, label: 'on the newest Node.js releases', jobs: onNewestNodes },
     {
       shard: 3,
       estimatedSeconds: 90,
       ...onNode('on a Node.js that needs shared libraries', LINKED_NODE, ON_LINKED_NODE, withSandbox),
     },
-    { shard: 4, estimatedSeconds: 250, label: 'with Windows and arm64 workers', stages: underEmulation },
+    { shard: 4, estimatedSeconds: 250, label: 'with Windows and arm64 workers', jobs: underEmulation },
   ]
   return [sandbox, ...(sample === undefined ? sampled : inSample(sampled, sample))]
 }
@@ -200,6 +188,9 @@ if (isSampled && sample === undefined)
     `Invalid ${values.sample === undefined ? 'number in .ci/sample' : `--sample "${values.sample}"`}: expected a positive integer.`,
     2,
   )
+const skippedNumber = sample !== undefined && values.sample === undefined ? skippedSample(sample) : undefined
+if (skippedNumber !== undefined)
+  fail(`.ci/sample is ${sample}, which skips the tests of sample ${skippedNumber}. Set it to ${skippedNumber}.`, 2)
 const scenarios = hasScenarios ? selectScenarios(positionals, sample) : []
 const hasPlatforms = tier === 'full' || tier === 'platforms'
 const platforms = hasPlatforms ? selectPlatforms(sample) : []
@@ -245,19 +236,21 @@ if (tier === 'explore') {
 }
 
 if (tier === 'quick' && positionals.length > 0) {
-  const args = [...TEST_FLAGS, '--test', `--test-concurrency=${CONCURRENCY}`, ...positionals]
-  const { status } = spawnSync(process.execPath, args, { cwd: root, stdio: 'inherit', env })
+  const groups = Map.groupBy(positionals, (file) => guardsData(relative(root, resolve(root, file))))
+  const statuses = [...groups].map(([isData, group]) => {
+    const args = [...TEST_FLAGS, '--test', `--test-concurrency=${CONCURRENCY}`, ...group]
+    return spawnSync(process.execPath, args, { cwd: root, stdio: 'inherit', env: isData ? withSandbox(env) : env })
+      .status
+  })
   reportLeftOut()
-  process.exit(status ?? 1)
+  process.exit(statuses.every((status) => status === 0) ? 0 : 1)
 }
 
-const stages = [
-  tier === 'quick' ? quickJobs(env) : slowJobs(env),
-  ...platforms.flatMap((platform) => platform.stages(env)),
-]
-const attempts: JobResult[] = []
-for (const jobs of stages) attempts.push(...(await runJobs(jobs)))
-const results = await retryFailed(attempts)
+const jobs =
+  tier === 'quick'
+    ? quickJobs(env)
+    : longestFirst([...platforms.flatMap((platform) => platform.jobs(env)), ...slowJobs(env)])
+const results = await retryFailed(await runJobs(jobs))
 printSummary(results)
 reportLeftOut()
 // The platform tests alone leave out what runs only without a sandbox.

@@ -67,13 +67,9 @@ test('no retry starts after the time limit', async (t) => {
   assert.deepEqual((await run(t, { a: 1, b: 1 }, {}, 0)).failed, ['b'])
 })
 
-test('only the static checks are never retried', async (t) => {
+test('the static checks and the unit tests of stored data are never retried', async (t) => {
   const { failed, retryEvents } = await run(t, { a: 1 }, { isDeterministic: true })
   assert.deepEqual([failed, retryEvents], [['a'], []])
-  assert.deepEqual(
-    quickJobs({})
-      .filter((job) => job.isDeterministic)
-      .map(({ args }) => args),
-    [['scripts/check.ts']],
-  )
+  for (const { label, args, isDeterministic } of quickJobs({}))
+    assert.equal(isDeterministic, /scripts\/check|test\/unit\/(data|deploy|storage)\//.test(args.join()), label)
 })

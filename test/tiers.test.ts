@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { execFile, execFileSync } from 'node:child_process'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { NEEDS } from '../bench/support/needs.ts'
 import { chooseScenarios, needsOf, SCENARIOS } from '../scripts/fault-scenarios.ts'
-import { PARTS } from '../scripts/parts.ts'
+import { PARTS, SANDBOX } from '../scripts/parts.ts'
+import { skippedSample } from '../scripts/sample.ts'
 import { type Job, neverRun } from '../scripts/test-jobs.ts'
 import { fileJobs, filesOf, fullFiles, quickJobs, scenarioJobs } from '../scripts/test-tiers.ts'
 import { temporaryDirectory } from './support/temporary-directory.ts'
@@ -61,7 +62,8 @@ test('consecutive samples take every slow file and fault scenario in turn, and a
     assert.deepEqual(new Set(samples.flatMap(chooseScenarios)), new Set(SCENARIOS))
     assert.deepEqual(new Set(samples.slice(0, 4).flatMap((each) => fullFiles(each))), new Set(filesOf(fullFiles())))
   }
-  const minutes = (jobs: Job[]): number => jobs.reduce((sum, job) => sum + (job.estimatedSeconds ?? 0), 0) / 60
+  const minutes = (jobs: Job[]): number =>
+    jobs.filter((job) => !job.isDeterministic).reduce((sum, job) => sum + (job.estimatedSeconds ?? 0), 0) / 60
   for (let sample = 1; sample <= 28; sample++) {
     const chosen = chooseScenarios(sample)
     assert.equal(chosen.filter(({ file }) => file.includes('gallery')).length, 2)
@@ -69,6 +71,51 @@ test('consecutive samples take every slow file and fault scenario in turn, and a
     if (sample <= 4)
       assert.ok(minutes(fileJobs(fullFiles(sample), {})) <= 24, `shard ${sample} of the slow files is too long`)
   }
+})
+
+test('every sample runs the data tests, in a sandbox and without a retry', () => {
+  const dataJobs = (scenarios: typeof SCENARIOS, files: string[]): Job[] =>
+    [...scenarioJobs(scenarios, {}), ...fileJobs(files, {})].filter(
+      ({ isDeterministic, env }) => isDeterministic && env?.['PATH']?.endsWith(SANDBOX),
+    )
+  const all = dataJobs(SCENARIOS, fullFiles())
+  for (const name of ['disaster-recovery', 'service-backups', 'coordinators', 'continuous-backups', 'managed-postgres'])
+    assert.ok(
+      all.some(({ label }) => label.includes(name)),
+      name,
+    )
+  for (let sample = 1; sample <= 7; sample++)
+    assert.deepEqual(dataJobs(chooseScenarios(sample), fullFiles(sample)), all)
+})
+
+test('a sample may not skip a number, whether or not it is committed', (t) => {
+  const cwd = temporaryDirectory(t)
+  const identity = ['-c', 'user.name=Test', '-c', 'user.email=test@example.com']
+  const git = (...args: string[]) =>
+    execFileSync('git', [...identity, ...args], { cwd, env: { PATH: process.env['PATH'] }, stdio: 'pipe' })
+  const commit = (sample: number): void => {
+    writeFileSync(join(cwd, '.ci/sample'), `${sample}\n`)
+    git('add', '.ci')
+    git('commit', '--message', 'advance')
+  }
+  assert.equal(skippedSample(12, cwd), undefined, 'a source archive has no history')
+  git('init')
+  mkdirSync(join(cwd, '.ci'))
+  for (const sample of [1, 3, 6, 7]) commit(sample)
+  assert.deepEqual(
+    [7, 8, 9].map((sample) => skippedSample(sample, cwd)),
+    [undefined, undefined, 8],
+  )
+  for (const sample of [9, 10]) commit(sample)
+  assert.deepEqual(
+    [10, 8].map((sample) => skippedSample(sample, cwd)),
+    [8, undefined],
+  )
+  git('clone', '--no-local', '--depth=1', '.', 'shallow')
+  assert.deepEqual(
+    [10, 12].map((sample) => skippedSample(sample, join(cwd, 'shallow'))),
+    [undefined, 11],
+  )
 })
 
 test('--list prints the sample in the repository or the given one, and invalid options are refused', async () => {

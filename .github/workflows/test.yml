@@ -16,7 +16,7 @@ jobs:
       matrix:
         os: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 60
+    timeout-minutes: 90
     # The tests install Debian 12 packages, and create namespaces and cgroups as root.
     container:
       image: node:26-bookworm

@@ -258,8 +258,7 @@ echo "${ROWS}" | runuser -u postgres -- postgres --single ${APP.database}`
   })
 
   await t.test('refuses a damaged piece, leaves the data alone, and ends the period before it', async () => {
-    // An upload in progress has a temporary name, which may be gone before it is read.
-    const packs = () => globSync(join(cluster.repository('db_wal'), 'data/*', '[0-9a-f]'.repeat(64)))
+    const packs = () => globSync(join(cluster.repository('db_wal'), 'data/*/*'))
     await untilCovered()
     const before = packs()
     await sql(segments(4))

@@ -12,7 +12,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { parseArgs, promisify } from 'node:util'
 import { RESTIC } from '../scripts/parts.ts'
 import { isoTime } from '../src/base/time.ts'
-import { scanLog } from '../src/data/backups/postgres-log.ts'
+import { POSTGRES_LOG } from '../src/data/databases/postgres/log.ts'
 import { Repository } from '../src/data/backups/repository.ts'
 import type { ServiceBackupStatus } from '../src/data/contract/service-backups.ts'
 import { systemClock } from '../src/platform/index.ts'
@@ -150,7 +150,7 @@ async function withLongLog(cleanup: Cleanup): Promise<void> {
     )
   const timed = async (keep?: Record<string, number>): Promise<number> => {
     const startMs = performance.now()
-    await scanLog(repository, keep)
+    await POSTGRES_LOG.scan(repository, keep)
     return (performance.now() - startMs) / 1_000
   }
   await repository.list('create')

@@ -7,6 +7,7 @@ import { spawnSync } from 'node:child_process'
 import {
   copyFileSync,
   existsSync,
+  globSync,
   mkdirSync,
   readdirSync,
   readFileSync,
@@ -34,6 +35,8 @@ const UNUSED = [
   '@fastify/ajv-compiler',
   '@fastify/fast-json-stringify-compiler',
   'light-my-request',
+  // pg: the binding to libpq.
+  'pg-native',
   // redis: value digests.
   '@node-rs/xxhash',
   // systeminformation: temperature sensors on macOS.
@@ -136,6 +139,22 @@ const namesOfPackages: Plugin = {
   },
 }
 
+/** Puts the databases' `.sh` and `.sql` files into the bundle. */
+const databaseScripts: Plugin = {
+  name: 'database-scripts',
+  setup(pluginBuild) {
+    pluginBuild.onLoad({ filter: /databases[\\/]script-file\.ts$/ }, ({ path }) => {
+      const cwd = dirname(path)
+      const files = globSync('**/*.{sh,sql}', { cwd })
+        .sort()
+        .map((name) => [name.replaceAll('\\', '/'), readFileSync(join(cwd, name), 'utf8')])
+      return {
+        contents: `const FILES = ${JSON.stringify(Object.fromEntries(files))}; export const scriptFile = (path) => FILES[path]`,
+      }
+    })
+  },
+}
+
 const PROGRAM = {
   outdir: dist,
   bundle: true,
@@ -144,7 +163,15 @@ const PROGRAM = {
   target: 'node24',
   conditions: ['source'],
   external: EXTERNAL,
-  plugins: [usedOfBuiltins, versionOutside, withoutUnused, englishLocaleOnly, namesOfPackages, zod3Names],
+  plugins: [
+    usedOfBuiltins,
+    versionOutside,
+    withoutUnused,
+    englishLocaleOnly,
+    namesOfPackages,
+    zod3Names,
+    databaseScripts,
+  ],
   banner: { js: REQUIRE_BANNER },
   legalComments: 'none',
   minifySyntax: true,
@@ -191,7 +218,7 @@ function onlyCommand({ name, usage, summary }: CommandEntry): Plugin {
         contents: `import { register } from './commands/${name}.ts'
           export const COMMANDS = { Commands: [{ ...${JSON.stringify({ name, usage, summary })}, load: async () => ({ register }) }] }`,
       }))
-      pluginBuild.onResolve({ filter: /\/run-node\.ts$|\/node\/index\.ts$|^@bomb\.sh\// }, ({ path }) => ({
+      pluginBuild.onResolve({ filter: /\/run-node\.ts$|\/node\/index\.ts$|^@bomb\.sh\/|^pg$/ }, ({ path }) => ({
         path,
         namespace: 'unused',
       }))

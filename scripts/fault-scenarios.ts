@@ -78,6 +78,10 @@ const WHOLE = {
   ],
   'managed-mariadb': ['data', 'managed-databases', 150, [...ROUND_TRIP, 'mariadb', 'python3-mysqldb']],
   'managed-mysql': ['data', 'managed-databases', 170, [...ROUND_TRIP, 'mariadb', 'mysql server', 'python3-mysqldb']],
+  'imports-postgres': ['data', 'database-imports', 70, [...ROUND_TRIP, 'postgis, pgvector']],
+  'imports-mariadb': ['data', 'database-imports', 50, [...ROUND_TRIP, 'mariadb']],
+  'imports-mysql': ['data', 'database-imports', 80, [...ROUND_TRIP, 'mariadb', 'mysql server']],
+  'imports-redis': ['data', 'database-imports', 40, [...ROUND_TRIP, 'redis-server']],
   'managed-redis': ['data', 'managed-databases', 110, [...ROUND_TRIP, 'redis-server', 'python3-redis']],
   'managed-valkey': ['data', 'managed-databases', 110, [...ROUND_TRIP, 'valkey server', 'python3-redis']],
 } satisfies Record<string, [shard: Shard, file: string, seconds: number, needs?: string | string[]]>

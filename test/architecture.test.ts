@@ -45,7 +45,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
     'telemetry',
     'api',
   ],
-  cli: ['base', 'config', 'service', 'bundles', 'deploy', 'api', 'node'],
+  cli: ['base', 'config', 'service', 'bundles', 'data', 'deploy', 'api', 'node'],
   testing: [
     'base',
     'platform',
@@ -300,4 +300,13 @@ test('SQL uses no numbered parameters, which Node.js before 24.5 skips when bind
   for (const file of sources('src').filter((name) => name.includes('/thread/'))) {
     assert.doesNotMatch(readFileSync(join(root, file), 'utf8'), /[=<(] ?\?\d/, file)
   }
+})
+
+test('only src/data/databases/ compares with the name of a database', () => {
+  const comparison = /(?:[!=]==|case) '(?:postgres(?:-copy)?|mysql|mariadb|mongodb|valkey)'/
+  const others = sources('src').filter((file) => !file.startsWith('src/data/databases/'))
+  assert.deepEqual(
+    others.filter((file) => comparison.test(readFileSync(join(root, file), 'utf8'))),
+    [],
+  )
 })

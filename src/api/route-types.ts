@@ -232,6 +232,7 @@ export interface RouteSchemas {
   }
   'POST /api/databases/{service}/rotate': { response: typeof OPERATION }
   'POST /api/databases/{service}/shell': { body: typeof deployIn.DATABASE_SHELL_BODY }
+  'POST /api/databases/{service}/export': { body: typeof deployIn.DATABASE_EXPORT_BODY }
   'POST /api/databases/{service}/import': { body: typeof deployIn.DATABASE_IMPORT_BODY }
   'POST /api/projects/{project}/stop': { response: typeof OPERATION }
   'POST /api/projects/{project}/start': { response: typeof OPERATION }

@@ -1,4 +1,4 @@
-/* What every layer knows about the databases that the key `database` of p2p.yaml describes. See ADR 48. */
+/* What every layer knows about the databases that the key `database` of p2p.yaml describes. How each works is in data/databases/. */
 
 export const DATABASE_KINDS = ['postgres', 'mysql', 'mariadb', 'redis', 'valkey'] as const
 export type DatabaseKind = (typeof DATABASE_KINDS)[number]
@@ -18,38 +18,23 @@ export const DATABASE_VERSION = /^[1-9]\d?(\.\d{1,3}){0,2}$/
 /** The name of a database within its server. It needs no escaping in SQL, a shell or a URL. */
 export const DATABASE_NAME = /^\w[\w-]{0,39}$/
 
-export const DATABASES: Readonly<Record<DatabaseKind, { title: string; scheme: string; port: number }>> = {
-  postgres: { title: 'PostgreSQL', scheme: 'postgresql', port: 5432 },
-  mysql: { title: 'MySQL', scheme: 'mysql', port: 3306 },
-  mariadb: { title: 'MariaDB', scheme: 'mysql', port: 3306 },
-  redis: { title: 'Redis', scheme: 'redis', port: 6379 },
-  valkey: { title: 'Valkey', scheme: 'redis', port: 6379 },
+export const DATABASE_TITLES: Readonly<Record<DatabaseKind, string>> = {
+  postgres: 'PostgreSQL',
+  mysql: 'MySQL',
+  mariadb: 'MariaDB',
+  redis: 'Redis',
+  valkey: 'Valkey',
 }
 
 /** The names under which a database's service receives its secrets. */
 export const DATABASE_SECRETS = { admin: 'admin.password', user: 'app.user', password: 'app.password' } as const
 
-/** Apps sign in as one of these. A rotation changes to the other, so that both passwords work until every app has restarted. */
+/** Apps sign in as one of these. Where a login can have only one password, a rotation changes to the other. */
 export const DATABASE_LOGINS = ['app_1', 'app_2'] as const
-
-/** The only user of Redis and Valkey that apps need. It can have two passwords at once. */
-export const REDIS_USER = 'default'
-
-export function isRedis(kind: DatabaseKind): boolean {
-  return kind === 'redis' || kind === 'valkey'
-}
 
 /** Formats a kind and version: `PostgreSQL 17`. */
 export function databaseTitle({ kind, version }: DatabaseVersion): string {
-  return `${DATABASES[kind].title} ${version}`
-}
-
-/** @param parts each is inserted as it is */
-export function databaseUrl(
-  kind: DatabaseKind,
-  { user, password, address, name }: { user: string; password: string; address: string; name: string },
-): string {
-  return `${DATABASES[kind].scheme}://${user}:${password}@${address}/${name}`
+  return `${DATABASE_TITLES[kind]} ${version}`
 }
 
 /** Begins the labels that the planner gives to a node for its installed servers. */

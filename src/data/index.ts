@@ -16,17 +16,21 @@ export {
   type TaskResult,
   isConnectionFailure,
 } from './backups/backup-task.ts'
+export { UnknownOutcome } from './databases/dump-file.ts'
+export type { DatabaseEngine, PackedService } from './databases/engine.ts'
+export { databaseUrl, engineOfFormat, engineOfKind, physicalCopiesOf, serverOf } from './databases/engines.ts'
+export { installedServers } from './databases/installed-servers.ts'
+export { seriesOf, withCurrentLibrary, withLibrary } from './databases/library.ts'
+export { DATABASE_START_MS, databaseManifest } from './databases/manifest.ts'
+export type { NodeDatabases } from './databases/node-databases.ts'
 export {
-  databaseOf,
+  engineOf,
   holdsDatabase,
   isDatabasePath,
-  type PackedService,
-  postgresMajorOf,
-  toolsOf,
+  majorVersionOf,
   unmountedDataPath,
   volumesBesideDatabase,
-} from './backups/databases.ts'
-export { outputOf, runScript } from './backups/service-script.ts'
+} from './databases/recognition.ts'
 export type { MoveItem } from './directories/copy-ahead.ts'
 export type { DataPosition } from './directories/data-stream.ts'
 export { installationId } from './directories/installation.ts'

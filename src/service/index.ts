@@ -73,7 +73,7 @@ export {
   restrictsUserNamespaces,
   type SandboxFailure,
 } from './processes/sandbox-failure.ts'
-export { installedServers } from './processes/installed-servers.ts'
+export { servicePath } from './processes/service-path.ts'
 export { installedRuntimes } from './processes/installed-runtimes.ts'
 export { systemTools, type SystemTools, trySandbox, findCommand } from './processes/system-tools.ts'
 export { defineService, type ServiceDefinition } from './sdk/define-service.ts'

@@ -44,6 +44,8 @@ async function world(t: TestContext) {
   const clock = new ManualClock()
   const data = createServiceData({ files: systemFiles }, { directoryOf: () => directory })
   const transfers = new DataTransfers({
+    databases: undefined,
+    requireSettled: () => {},
     clock,
     log: silentLogger,
     data,

@@ -4,13 +4,15 @@ import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { chmodSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { Readable } from 'node:stream'
+import { text as textOf } from 'node:stream/consumers'
 import { test, type TestContext } from 'node:test'
 import { promisify } from 'node:util'
 import { MARIADB } from '../../scripts/parts.ts'
-import { toolsOf } from '../../src/data/backups/databases.ts'
 import { checkRestore, checkTestRestore } from '../../src/data/backups/restore-check.ts'
 import type { ScriptRunner } from '../../src/data/backups/service-script.ts'
 import type { BackupFormat } from '../../src/data/contract/service-backups.ts'
+import { engineOfFormat } from '../../src/data/index.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { isLeftOut } from './support/left-out.ts'
 import { eventually } from './support/node-process.ts'
@@ -51,12 +53,29 @@ async function server(t: TestContext, variables: Variables, scripts: { start: st
   return run
 }
 
-/** Checks a server as a restore does, or as a test restore does. */
-function checks(run: Awaited<ReturnType<typeof server>>, format: BackupFormat, variables: Variables = {}) {
-  const runner: ScriptRunner = async ({ line, env, output }) => {
-    const printed = await run(line, '', { ...env, ...variables })
+type Server = Awaited<ReturnType<typeof server>>
+
+function runnerOf(run: Server, variables: Variables): ScriptRunner {
+  return async ({ line, env, input = [], output }) => {
+    const printed = await run(line, await textOf(Readable.from(input)), { ...env, ...variables })
     await output?.(Buffer.from(printed))
   }
+}
+
+function toolsOf(format: BackupFormat) {
+  const { dumps } = engineOfFormat(format) ?? assert.fail()
+  const load = (run: Server, dumped: string, variables: Variables) =>
+    dumps.load(runnerOf(run, variables), {
+      read: () => Readable.from([Buffer.from(dumped)]),
+      isOtherService: 'P2P_IS_OTHER_SERVICE' in variables,
+      signal: new AbortController().signal,
+    })
+  return { dump: dumps.dump, load }
+}
+
+/** Checks a server as a restore does, or as a test restore does. */
+function checks(run: Server, format: BackupFormat, variables: Variables = {}) {
+  const runner = runnerOf(run, variables)
   const source = (tables: number) => ({
     task: { directory: 'db', id: '', format, tables },
     signal: new AbortController().signal,
@@ -90,9 +109,9 @@ exec ${asOwner} $bin/postgres -D main -h '' -k "$D" -F`
   const staging = await postgres('shop', 'second')
   const password = () => staging(psql, "select rolpassword from pg_authid where rolname = 'app'")
   const before = await password()
-  await staging(load, dumped, OTHER)
+  await load(staging, dumped, OTHER)
   assert.deepEqual([await staging(`${psql} -d shop`, 'table notes'), await password()], [`${row}\n`, before])
-  await assert.rejects(staging(load, dumped, { ...OTHER, POSTGRES_DB: 'staging' }), /no database staging.*shop/)
+  await assert.rejects(load(staging, dumped, { ...OTHER, POSTGRES_DB: 'staging' }), /no database staging.*shop/)
 
   await t.test('what is missing, empty or closed is reported', async () => {
     const { restore, test: testRestore } = checks(production, 'postgres-copy')
@@ -142,7 +161,7 @@ exec mariadbd "$@" --log-bin=changes --server-id=1 --skip-networking --socket="$
   const dumped = await production(dump)
   // Without OTHER, staging stands for the same service after a change of its passwords.
   for (const variables of [{}, OTHER]) {
-    await staging(load, dumped, variables)
+    await load(staging, dumped, variables)
     for (const user of ['app', 'root']) assert.equal(await staging(as(user), 'select total()'), '42\n')
   }
   assert.equal(await checks(staging, 'mysql').restore(1), '')
@@ -151,5 +170,5 @@ exec mariadbd "$@" --log-bin=changes --server-id=1 --skip-networking --socket="$
     /Warning: .*Access denied for user 'newer'/,
   )
   await assert.rejects(checks(staging, 'mysql', { MARIADB_ROOT_PASSWORD: 'first' }).restore(1), /Access denied/)
-  await assert.rejects(staging(load, dumped, { ...OTHER, MYSQL_DATABASE: 'staging' }), /no database staging/)
+  await assert.rejects(load(staging, dumped, { ...OTHER, MYSQL_DATABASE: 'staging' }), /no database staging/)
 })

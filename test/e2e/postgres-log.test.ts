@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { NEW_POSTGRES, OLD_POSTGRES, RESTIC } from '../../scripts/parts.ts'
 import type { LogCursor } from '../../src/data/backups/backup-task.ts'
-import { beginLog, scanLog, storeLog } from '../../src/data/backups/postgres-log.ts'
+import { POSTGRES_LOG } from '../../src/data/databases/postgres/log.ts'
 import { Repository } from '../../src/data/backups/repository.ts'
 import { runScript, type ScriptRunner } from '../../src/data/backups/service-script.ts'
 import { systemClock } from '../../src/platform/index.ts'
@@ -66,12 +66,12 @@ for (const [major, prefix] of Object.entries({ 13: OLD_POSTGRES, 18: NEW_POSTGRE
         )
         const access = { name: 'db_wal', to: cwd, password: key.password, credentials: {} }
         const store = ({ token, stored }: LogCursor = {}) =>
-          storeLog(
+          POSTGRES_LOG.store(
             { run, repository, signal, onProgress() {} },
             { action: 'store_log', repository: access, service: 'db', chain: CHAIN, token, stored },
           )
         await repository.list('create')
-        await beginLog(run, { next: CHAIN }, signal)
+        await POSTGRES_LOG.begin(run, { next: CHAIN }, signal)
 
         const first = await store()
         assert.equal(first.log?.is_changed, true)
@@ -96,7 +96,7 @@ for (const [major, prefix] of Object.entries({ 13: OLD_POSTGRES, 18: NEW_POSTGRE
           assert.match((await store(cursor)).log_gap ?? '', /went back to an earlier state/)
 
         rmSync(key.repository, { recursive: true })
-        for (const result of [await store(), await scanLog(repository, undefined)])
+        for (const result of [await store(), await POSTGRES_LOG.scan(repository, undefined)])
           assert.deepEqual(result, { log_spans: [], log_ends: {}, is_log_missing: true })
       }),
   )

@@ -9,6 +9,7 @@ import about from '../../package.json' with { type: 'json' }
 import { startCluster } from './support/cluster.ts'
 import { seenAlive, send } from './support/deployments.ts'
 import { databaseDeploy, guestbookDeploy, visit } from './support/guestbook.ts'
+import { isLeftOut } from './support/left-out.ts'
 import { callMethod, signIn } from './support/node-api.ts'
 import { eventually, freePort, makeHome, p2p, p2pRunner, startNode } from './support/node-process.ts'
 
@@ -165,3 +166,40 @@ for (const { release, outcome, restart } of [
     assert.equal(await node.stop(), 0)
   })
 }
+
+test(`the databases of release ${PREVIOUS_RELEASE.version} keep running through an upgrade and the next deploy`, {
+  skip: ['redis-server', 'nginx, mosquitto, gunicorn, postgres'].some(isLeftOut) && 'needs Redis and PostgreSQL',
+}, async (t) => {
+  const command = previousRelease()
+  const home = makeHome(t)
+  const cwd = home.directory
+  const config = home.config('c1', { port: await freePort(), bind_address: '127.0.0.1', coordinator_mode: true })
+  const node = startNode(t, config, { cwd, command, isAlone: true })
+  const cli = p2pRunner({ cwd, includesStderr: true })
+  await new Promise<void>((resolve) => node.whenWritten(/Ready: /, resolve))
+  await cli('login', '--credential-file', join(cwd, 'data/c1/operator.json'))
+  const services = {
+    db: { database: 'postgres:15', container: false, memory: 128, settings: { max_connections: 50 } },
+    cache: { database: 'redis:7', container: false },
+  }
+  writeFileSync(join(cwd, 'p2p.yaml'), JSON.stringify({ name: 'shop', services }))
+  const deploy = ['deploy', '--healthy-for', '1s']
+  await p2pRunner({ cwd, command })(...deploy)
+  const starts = async () => [
+    await cli('db', 'shell', 'shop-db', '--', '-Atc', 'SELECT pg_postmaster_start_time()'),
+    /run_id:\w+/.exec(await cli('db', 'shell', 'shop-cache', '--', 'info', 'server'))?.[0] ?? assert.fail(),
+  ]
+  const before = await starts()
+  assert.match((await p2p(['plan'], { cwd })).stderr, /the coordinator runs an earlier release/)
+  await cli('upgrade', packProgram(installedProgram(), cwd))
+  await eventually(
+    () => p2p(['status'], { cwd }),
+    ({ code }) => code === 0,
+  )
+  await cli(...deploy)
+  await cli('db', 'rotate', 'shop-cache')
+  await p2pRunner({ cwd, command, input: 'CREATE TABLE orders ();' })('db', 'import', 'shop-db')
+  assert.deepEqual(await starts(), before)
+  await cli('restart', 'shop')
+  assert.match(await cli('db', 'export', 'shop-db'), /CREATE TABLE public\.orders/)
+})

@@ -201,6 +201,7 @@ export const ACCESS = {
   'POST /api/databases/{service}/url': OPERATORS, // shows the password, as a command could
   'POST /api/databases/{service}/shell': OPERATORS,
   'POST /api/databases/{service}/rotate': OPERATORS,
+  'POST /api/databases/{service}/export': ADMINS,
   'POST /api/databases/{service}/import': ADMINS,
   'GET /api/previews': VIEWERS,
   'PUT /api/previews/{project}': ADMINS, // may hand out another project's data

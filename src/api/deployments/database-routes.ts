@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { toSnakeCase } from '../../base/field-names.ts'
+import { toCamelCase, toSnakeCase } from '../../base/field-names.ts'
 import { principalLabel } from '../../base/identity.ts'
 import {
   DATABASE_FACTS,
@@ -14,9 +14,10 @@ import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
+import { streamTransfer } from '../services/data-routes.ts'
 import { recordedCommand, streamCommand } from '../services/exec-route.ts'
 import { limitsOf, requireOwnBundle } from '../users/service-limits.ts'
-import { DATABASE_IMPORT_BODY, DATABASE_SHELL_BODY, DATABASE_URL_BODY } from './requests.ts'
+import { DATABASE_EXPORT_BODY, DATABASE_IMPORT_BODY, DATABASE_SHELL_BODY, DATABASE_URL_BODY } from './requests.ts'
 
 const AS_EXEC = 'The response has the format of `POST /services/{name}/exec`'
 
@@ -31,14 +32,14 @@ export function registerDatabaseRoutes(app: App, needs: RouteNeeds): void {
     schema: {
       ...shared,
       operationId: 'getDatabaseForm',
-      summary: 'Ask whether a database runs as a container or as the installed server',
+      summary: 'Ask how a database runs: as a container or as the installed server, and with which manifest',
       params: z.object({ project: PROJECT_NAME }),
       body: DATABASE_FORM_REQUEST,
       response: responses({ 200: DATABASE_FORM }),
     },
     handler: async ({ body, caller }) => {
       requireOwnBundle(limitsOf(caller, needs), body.service, (needs.deployments?.list([body.service]).length ?? 0) > 0)
-      return databases().formOf(body)
+      return databases().formOf(toCamelCase(body))
     },
   })
 
@@ -117,9 +118,26 @@ export function registerDatabaseRoutes(app: App, needs: RouteNeeds): void {
     },
     handler: async (request, reply) => {
       const { service } = request.params
-      const words = databases().importCommand(service, request.body.replace)
-      const command = { command: words, attach: { input: true }, timeout_seconds: COMMAND_SECONDS_MAX }
-      return streamCommand(needs, { service, command, note: 'a dump' }, request, reply)
+      const transfer = { service, direction: 'import', dump: request.body } as const
+      return streamTransfer(needs, { ...transfer, ...databases().transferPlace(service) }, request, reply)
+    },
+  })
+
+  app.route({
+    method: 'POST',
+    url: '/api/databases/:service/export',
+    schema: {
+      ...shared,
+      operationId: 'exportDatabase',
+      summary: 'Dump a database while it runs',
+      description: `${AS_EXEC}. \`stdout\` carries the dump, which is complete only if \`exit_code\` is 0.`,
+      body: DATABASE_EXPORT_BODY,
+      response: responses({ 200: COMMAND_EVENT }),
+    },
+    handler: async (request, reply) => {
+      const { service } = request.params
+      const transfer = { service, direction: 'export', dump: request.body } as const
+      return streamTransfer(needs, { ...transfer, ...databases().transferPlace(service) }, request, reply)
     },
   })
 }

@@ -7,6 +7,7 @@ import { SERVICE_COMMAND } from '../../deploy/contract/service-command.ts'
 import { WATCH_QUERY } from '../server/watch-query.ts'
 import { SECRET_MODES } from '../../deploy/contract/secrets.ts'
 import { RECOVERY_CHOICES } from '../../deploy/contract/recovery-choice.ts'
+import { DUMP_OPTIONS } from '../../deploy/contract/database-schemas.ts'
 
 export const BEGIN_UPLOAD_BODY = z.strictObject({
   digest: DIGEST,
@@ -126,6 +127,5 @@ export const DATABASE_SHELL_BODY = z.strictObject({
   attach: SERVICE_COMMAND.shape.attach,
 })
 
-export const DATABASE_IMPORT_BODY = z.strictObject({
-  replace: describe(z.boolean().default(false), 'Without it, the import fails if the database has tables'),
-})
+export const DATABASE_IMPORT_BODY = DUMP_OPTIONS.pick({ replace: true })
+export const DATABASE_EXPORT_BODY = DUMP_OPTIONS.pick({ database: true })

@@ -1,5 +1,6 @@
 import { once } from 'node:events'
 import { finished, Readable } from 'node:stream'
+import type { FastifyReply, FastifyRequest } from 'fastify'
 import { z } from 'zod'
 import { codeOf, DeployError, messageOf, RpcError } from '../../base/errors.ts'
 import { type NodeId, principalLabel } from '../../base/identity.ts'
@@ -10,6 +11,7 @@ import {
   COMMAND_EVENT,
   type CommandEvent,
   DATA_DIRECTIONS,
+  type DataDirection,
   TRANSFER_EXIT,
 } from '../../deploy/contract/service-command.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
@@ -20,6 +22,7 @@ import { responses } from '../server/response-schemas.ts'
 import { limitsOf } from '../users/service-limits.ts'
 import { linesOf } from './exec-route.ts'
 import { DATA_COPIES_QUERY, RESTORE_COPY_BODY, TRANSFER_DATA_BODY } from './requests.ts'
+import type { DumpOptions } from '../../deploy/contract/database-schemas.ts'
 
 /** Idle timeout. The node sends a heartbeat every few seconds, and a transfer has no overall time limit. */
 const IDLE_MS_MAX = 60_000
@@ -37,7 +40,6 @@ const DOCS = {
 
 /** Routes for exporting and importing a service's data, and for its unused copies. */
 export function registerDataRoutes(app: App, needs: RouteNeeds): void {
-  const { clock, services } = needs
   registerCopyRoutes(app, needs)
   for (const direction of DATA_DIRECTIONS) {
     app.route({
@@ -57,42 +59,59 @@ export function registerDataRoutes(app: App, needs: RouteNeeds): void {
         const { volume } = request.body
         const deployments = coordinatorPart(needs.deployments, needs.membership, 'manage deployments')()
         const node = nodeWithData(deployments, service, request.body.node)
-        const place =
-          direction === 'import'
-            ? await deployments.prepareImport(service, { node, volume }, principalLabel(request.caller))
-            : { ...(await deployments.prepareCommand(service, node)), signal: new AbortController().signal }
-        const { nodeId, signal } = place
-        finished(reply.raw, () => void place.release(undefined))
-        request.actNote = `on ${nodeId}`
-        const context = { caller: request.caller, traceId: request.id, deadlineMs: clock.nowMs() + IDLE_MS_MAX }
-        const events = await services
-          .call(
-            `deploy_agent/${direction}_data`,
-            { service_name: service, ...(volume !== undefined && { volume }) },
-            context,
-            nodeId,
-          )
-          .catch((error: unknown) => {
-            if (codeOf(error) !== 'P2P_RPC_METHOD_NOT_FOUND') throw error
-            const message = `Node ${nodeId} runs an earlier release, which cannot ${direction} data. Run p2p upgrade first`
-            throw new RpcError('P2P_RPC_METHOD_NOT_FOUND', message, { node: nodeId })
-          })
-        const interrupt = (run: string): Promise<unknown> =>
-          services.call(
-            'deploy_agent/give_command_input',
-            { run, offset: 0, signal: 'SIGINT' },
-            { ...context, deadlineMs: clock.nowMs() + IDLE_MS_MAX },
-            nodeId,
-          )
-        const lines = linesOf(
-          withFailure(cancellable(events as AsyncIterable<CommandEvent>, signal, interrupt)),
-          nodeId,
-          place.release,
-        )
-        return reply.header('content-type', 'application/x-ndjson').send(Readable.from(lines) as never)
+        return streamTransfer(needs, { service, direction, node, volume }, request, reply)
       },
     })
   }
+}
+
+/** Starts an export or an import on a node, and sends its events as the response. */
+export async function streamTransfer(
+  needs: RouteNeeds,
+  transfer: Parameters<Orchestrator['prepareImport']>[1] & {
+    service: string
+    direction: DataDirection
+    dump?: DumpOptions
+  },
+  request: Pick<FastifyRequest, 'actNote' | 'caller' | 'id'>,
+  reply: FastifyReply,
+): Promise<never> {
+  const { clock, services } = needs
+  const { service, direction, node, volume, dump } = transfer
+  const deployments = coordinatorPart(needs.deployments, needs.membership, 'manage deployments')()
+  const place =
+    direction === 'import'
+      ? await deployments.prepareImport(service, transfer, principalLabel(request.caller))
+      : { ...(await deployments.prepareCommand(service, node)), signal: new AbortController().signal }
+  const { nodeId, signal } = place
+  finished(reply.raw, () => void place.release(undefined))
+  request.actNote = `on ${nodeId}`
+  const context = { caller: request.caller, traceId: request.id, deadlineMs: clock.nowMs() + IDLE_MS_MAX }
+  const events = await services
+    .call(
+      `deploy_agent/${direction}_data`,
+      { service_name: service, ...(volume !== undefined && { volume }), ...(dump && { dump }) },
+      context,
+      nodeId,
+    )
+    .catch((error: unknown) => {
+      if (codeOf(error) !== (dump ? 'P2P_RPC_INVALID_PARAMS' : 'P2P_RPC_METHOD_NOT_FOUND')) throw error
+      const message = `Node ${nodeId} runs an earlier release, which cannot ${direction} ${dump ? 'a dump safely' : 'data'}. Run p2p upgrade first`
+      throw new RpcError('P2P_RPC_METHOD_NOT_FOUND', message, { node: nodeId })
+    })
+  const interrupt = (run: string): Promise<unknown> =>
+    services.call(
+      'deploy_agent/give_command_input',
+      { run, offset: 0, signal: 'SIGINT' },
+      { ...context, deadlineMs: clock.nowMs() + IDLE_MS_MAX },
+      nodeId,
+    )
+  const lines = linesOf(
+    withFailure(cancellable(events as AsyncIterable<CommandEvent>, signal, interrupt)),
+    nodeId,
+    place.release,
+  )
+  return reply.header('content-type', 'application/x-ndjson').send(Readable.from(lines) as never) as never
 }
 
 function registerCopyRoutes(app: App, needs: RouteNeeds): void {

@@ -78,8 +78,8 @@ async function run(cli: CliContext, flags: DefaultFlags): Promise<void> {
     ...notes,
     ...(unscheduled.length > 0 ? ['These databases already exist, and have no backups. To set them up:'] : []),
     ...unscheduled.map(
-      ({ name, database }) =>
-        `p2p backups set ${name} ${options.join(' ')}${database === 'postgres' ? ' --continuous' : ''}`,
+      ({ name, can_be_continuous: canBeContinuous }) =>
+        `p2p backups set ${name} ${options.join(' ')}${canBeContinuous ? ' --continuous' : ''}`,
     ),
   ]
   for (const line of lines) cli.stderr.write(`${plain(line)}\n`)

@@ -3,10 +3,13 @@ import { open } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
 import type { Deployment } from '../../api/types.ts'
-import { DATABASES } from '../../base/databases.ts'
+import { formatBytes } from '../../base/bytes.ts'
 import { CliError, messageOf } from '../../base/errors.ts'
+import { serverOf } from '../../data/index.ts'
+import { INPUT_PART_BYTES_MAX } from '../../deploy/contract/service-command.ts'
 import { confirm } from '../confirm.ts'
 import type { CliContext, Input } from '../context.ts'
+import { createArchiveFile } from '../deploy/archive-file.ts'
 import { type ActionWrapper, countOption, type FlagsOf, withConnection } from '../options.ts'
 import { plain } from '../output/style.ts'
 import { allDeployments } from '../session/all-services.ts'
@@ -28,12 +31,14 @@ Examples:
   p2p db shell shop-db
   p2p db shell shop-db -- -c 'SELECT count(*) FROM orders'
   p2p db import shop-db latest.dump
+  p2p db export shop-db shop.sql.gz
   p2p db rotate shop-db
   p2p db url shop-db
 `,
   )
   shellCommand(command).action(wrap(shell))
   importCommand(command).action(wrap(importDump))
+  exportCommand(command).action(wrap(exportDump))
   rotateCommand(command).action(wrap(rotate))
   urlCommand(command).action(wrap(url))
 }
@@ -54,7 +59,16 @@ const importCommand = (command: Command) =>
       .argument(...NAME)
       .argument('[file]', 'a dump, which may be gzipped, or - for standard input', '-')
       .description('Replace the contents of the database with a dump, and keep the previous ones'),
-  ).option('-y, --yes', 'replace existing tables without asking')
+  ).option('-y, --yes', 'replace existing data without asking')
+
+const exportCommand = (command: Command) =>
+  withConnection(
+    command
+      .command('export')
+      .argument(...NAME)
+      .argument('[file]', 'gzipped if it ends in .gz, or - for standard output', '-')
+      .description('Save the database as plain SQL or as an RDB file, while it runs'),
+  ).option('--database <name>', 'another database of the same server, such as one that an import has kept')
 
 const rotateCommand = (command: Command) =>
   withConnection(
@@ -114,10 +128,41 @@ async function importDump(
   return exitCode === 0 || exitCode === 130 ? exitCode : 1
 }
 
+/** `p2p db export NAME FILE` */
+async function exportDump(
+  cli: CliContext,
+  name: string,
+  path: string,
+  flags: FlagsOf<typeof exportCommand>,
+): Promise<number> {
+  const session = await connect(cli, flags)
+  const { service } = await findDatabase(session, name)
+  const request = { params: { service }, body: { database: flags.database } }
+  const file = await createArchiveFile(cli, path)
+  try {
+    const exitCode = await followCommand(
+      cli,
+      session,
+      service,
+      undefined,
+      (options) => session.call('POST /api/databases/{service}/export', { ...options, ...request }),
+      file.write,
+    )
+    if (exitCode === 0)
+      cli.stderr.write(
+        `Exported ${formatBytes(await file.finish())} from ${plain(service)}${path === '-' ? '' : ` to ${plain(path)}`}\n`,
+      )
+    return exitCode
+  } finally {
+    await file.discard()
+  }
+}
+
 async function openDump(cli: CliContext, file: string): Promise<Input> {
   try {
     const handle = await open(resolve(cli.workingDirectory, file))
-    if (!(await handle.stat()).isDirectory()) return createReadStream('', { fd: handle })
+    if (!(await handle.stat()).isDirectory())
+      return createReadStream('', { fd: handle, highWaterMark: INPUT_PART_BYTES_MAX })
     await handle.close()
     throw new Error('it is a directory. Make a dump that is one file')
   } catch (error) {
@@ -143,7 +188,7 @@ async function rotate(cli: CliContext, name: string, flags: FlagsOf<typeof rotat
 async function url(cli: CliContext, name: string, flags: FlagsOf<typeof urlCommand>): Promise<void> {
   const session = await connect(cli, flags)
   const { service, database } = await findDatabase(session, name)
-  const port = flags.port ?? DATABASES[database.kind].port + LOCAL_PORT_OFFSET
+  const port = flags.port ?? serverOf(database.kind).url.port + LOCAL_PORT_OFFSET
   const found = await session.call('POST /api/databases/{service}/url', { params: { service }, body: { port } })
   cli.output.write(`${plain(found.url)}\n`)
   cli.stderr.write(`It works while this runs: p2p forward ${plain(found.target)} --port ${port}\n`)

@@ -37,6 +37,7 @@ export async function followCommand(
   service: string,
   attach: ServiceCommand['attach'],
   send: (options: StreamOptions) => Promise<unknown>,
+  onOutput = (bytes: Uint8Array): Promise<void> => writeOutput(cli.output, bytes),
 ): Promise<number> {
   const interruption = cli.interruption()
   const leaving = new AbortController()
@@ -63,8 +64,8 @@ export async function followCommand(
       if (attach?.terminal) cli.input.setRawMode?.(true)
       if (attach?.input) sendInput(cli, session, remote, sending.signal).catch(fail)
     }
-    if (update.stdout !== undefined) await writeOutput(cli.output, update.stdout)
-    if (update.stderr !== undefined) await writeOutput(cli.stderr, update.stderr)
+    if (update.stdout !== undefined) await onOutput(Buffer.from(update.stdout, 'base64'))
+    if (update.stderr !== undefined) await writeOutput(cli.stderr, Buffer.from(update.stderr, 'base64'))
     exitCode = update.exit_code ?? exitCode
   }
   try {
@@ -91,8 +92,8 @@ export async function followCommand(
   )
 }
 
-/** Writes decoded output, and waits for the stream to drain if the reader is slow. */
-async function writeOutput(output: Output, base64: string): Promise<void> {
-  const hasRoom = output.write(Buffer.from(base64, 'base64'))
+/** Writes output, and waits for the stream to drain if the reader is slow. */
+async function writeOutput(output: Output, bytes: Uint8Array): Promise<void> {
+  const hasRoom = output.write(bytes)
   if (hasRoom === false && output.once) await new Promise<void>((resolve) => output.once?.('drain', resolve))
 }

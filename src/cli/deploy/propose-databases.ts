@@ -1,5 +1,6 @@
-import { type DatabaseKind, DATABASES, isRedis } from '../../base/databases.ts'
+import { DATABASE_TITLES, type DatabaseKind } from '../../base/databases.ts'
 import { databaseDrivers } from '../../bundles/index.ts'
+import { serverOf } from '../../data/index.ts'
 import { usualDatabaseKey } from './project/database-keys.ts'
 
 /** What a first `p2p.yaml` says about databases. The lines are indented for the file. */
@@ -14,16 +15,18 @@ export interface ProposedDatabases {
 export function proposeDatabases(folders: readonly string[], takenKeys: readonly string[]): ProposedDatabases {
   const drivers = new Map(folders.map((folder) => [folder, databaseDrivers(folder)]))
   const all = new Map([...drivers.values()].flatMap((found) => [...found]))
+  const speaksSql = (store: DatabaseKind | 'sqlite'): boolean =>
+    store === 'sqlite' || serverOf(store).url.portName === 'sql'
   const proposals = [
     {
       key: 'db',
       variable: 'DATABASE_URL',
-      stores: [...all.keys()].filter((store) => store === 'sqlite' || !isRedis(store)),
+      stores: [...all.keys()].filter(speaksSql),
     },
     {
       key: 'redis',
       variable: 'REDIS_URL',
-      stores: [...all.keys()].filter((store) => store !== 'sqlite' && isRedis(store)).slice(0, 1),
+      stores: [...all.keys()].filter((store) => !speaksSql(store)).slice(0, 1),
     },
   ].flatMap(({ key, variable, stores }) => {
     const kind = stores.find((store): store is DatabaseKind => store !== 'sqlite')
@@ -37,7 +40,7 @@ export function proposeDatabases(folders: readonly string[], takenKeys: readonly
     ),
     guesses: proposals.map(({ key, variable, kind, names, isSure }) =>
       isSure
-        ? `${key} is a new ${DATABASES[kind].title} database, because the app depends on ${names}. The app gets its address as ${variable}`
+        ? `${key} is a new ${DATABASE_TITLES[kind]} database, because the app depends on ${names}. The app gets its address as ${variable}`
         : `The app depends on ${names}. To give it a database, uncomment ${key}, and add ${variable}: "{url:${key}}" to its "env"`,
     ),
     envOf(folder) {

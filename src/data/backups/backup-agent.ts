@@ -17,6 +17,7 @@ import { Destinations } from './destinations.ts'
 import { HostedRepositories } from './hosted-repositories.ts'
 import { serveVaults } from './hosted-vaults.ts'
 import { NodeBackups, type NodeBackupsNeeds } from './node-backups.ts'
+import { NodeDatabases } from '../databases/node-databases.ts'
 
 const AGENT = 'deploy_agent'
 const TASK_ID = z.string().max(64)
@@ -30,6 +31,7 @@ export interface BackupAgentNeeds extends Omit<NodeBackupsNeeds, 'destinations'>
 
 /** This node's part in the backups of service data, and in those of the coordinator. */
 export interface BackupAgent extends Pick<NodeBackups, 'load' | 'stop' | 'bundlesInUse'> {
+  databases: NodeDatabases
   /** Methods of the built-in service `deploy_agent`. */
   methods: NonNullable<ServiceDefinition['methods']>
 }
@@ -54,6 +56,7 @@ export function createBackupAgent(needs: BackupAgentNeeds): BackupAgent {
     load: () => backups.load(),
     stop: () => backups.stop(),
     bundlesInUse: () => backups.bundlesInUse(),
+    databases: new NodeDatabases(needs),
     methods: {
       run_backup_task: method({
         ...internal,

@@ -4,12 +4,15 @@ import { dirname } from 'node:path'
 import { messageOf } from '../../base/errors.ts'
 import { runsProgram } from '../../base/service-name.ts'
 import { dataDirectoryOf, type ServiceSpec, systemTools, volumesFileOf } from '../../service/index.ts'
-import { databaseFor, type RestoreEffect } from '../contract/service-backups.ts'
+import type { BackupFormat, RestoreEffect } from '../contract/service-backups.ts'
 import { isOfDisk } from '../directories/data-names.ts'
 import type { DataImport, ServiceData } from '../directories/service-data.ts'
-import { databaseOf, holdsDatabase, toolsOf, volumesBesideDatabase } from './databases.ts'
+import type { CopySource } from '../databases/engine.ts'
+import { engineOfFormat, physicalCopiesOf } from '../databases/engines.ts'
+import { withLibrary } from '../databases/library.ts'
+import { engineOf, holdsDatabase, volumesBesideDatabase } from '../databases/recognition.ts'
+import { loadWith } from '../databases/script.ts'
 import { isolated, isolationGap, NO_PRIVATE_NETWORK } from './isolation.ts'
-import { type CopySource, recoverCopy } from './postgres-copy.ts'
 import { openPrivateNetwork } from './private-network.ts'
 import { checkTestRestore } from './restore-check.ts'
 import { TemporaryCopy, type TemporaryCopyNeeds } from './temporary-copy.ts'
@@ -80,7 +83,7 @@ export class BackupRestorer {
   }
 
   /**
-   * Also replaces the data, for leaders before 3.5.
+   * Also replaces the data, for an import and for leaders before 3.5.
    * @param onEffect reports whether the live data has been replaced, for the message of a later failure
    * @returns notes for the user
    */
@@ -175,30 +178,26 @@ export class BackupRestorer {
         return `Read ${untested}${workspace.gap === undefined ? '' : `. On this node, you can only ${WITHOUT_ISOLATION}`}`
       }
       await workspace.copy.stop()
-      await workspace.copy.start(databaseOf(spec) !== undefined, signal)
-      const contents = await checkTestRestore((script) => workspace.copy.run(script), restore)
+      await workspace.copy.start(engineOf(spec) !== undefined, signal)
+      const contents = await checkTestRestore(workspace.copy.run, restore)
       return `Restored into a temporary copy, which became healthy${contents}`
     })
   }
 
   async #load(restore: Restore, { copy, directory, hasOwnNetwork }: Workspace): Promise<void> {
     const { task, spec, signal, isSelfContained } = restore
-    const database = databaseFor(task.format)
-    const tools = database && toolsOf(database)
-    const isDatabase = databaseOf(spec) !== undefined
+    const [dumps, physical] = [engineOfFormat(task.format)?.dumps, physicalCopiesOf(task.format)]
+    const isDatabase = engineOf(spec) !== undefined
     const hasPorts = Object.keys(spec.manifest.ports ?? {}).length > 0
     // The user's command may talk to the service's own server.
-    const needsServer = tools !== undefined || isDatabase || (hasPorts && hasOwnNetwork && isSelfContained)
+    const needsServer = dumps !== undefined || isDatabase || (hasPorts && hasOwnNetwork && isSelfContained)
     try {
-      if (task.format === 'postgres-copy') {
-        await recoverCopy(copy, restore, hasOwnNetwork)
-        return await restore.check?.(copy)
-      }
-      if (needsServer && runsProgram(spec.kind)) await copy.start(isDatabase, signal)
-      if (tools?.loadsOffline) await copy.stop()
-      const line = tools?.load ?? task.load ?? ''
-      const env = { P2P_IS_OTHER_SERVICE: restore.isOtherService ? '1' : '' }
-      await copy.run({ title: 'The load command', line, env, input: restore.read(), signal })
+      if (physical) await physical.recover(copy, restore, hasOwnNetwork)
+      else if (needsServer && runsProgram(spec.kind)) await copy.start(isDatabase, signal)
+      if (spec.manifest.managedDatabase && dumps)
+        await copy.run({ title: 'The check of the server', line: withLibrary(spec.manifest, 'verify_soon'), signal })
+      if (dumps?.loadsOffline) await copy.stop()
+      if (!physical) await (dumps?.load ?? loadWith(task.load ?? ''))(copy.run, restore)
       await restore.check?.(copy)
     } catch (error) {
       const { write, privileges = [] } = spec.permissions
@@ -272,6 +271,20 @@ export class BackupRestorer {
   }
 }
 
+/** Describes a dump that comes from a file instead of a repository, for the service that it is of. */
+export function restoreOfFile(
+  spec: ServiceSpec,
+  format: BackupFormat,
+  read: Restore['read'],
+  signal: AbortSignal,
+): Restore {
+  const directories = [spec.name, ...Object.values(spec.volumes ?? {}).map(({ directory }) => directory)]
+  const task = { directory: directories.find((each) => holdsDatabase(each, spec, spec)) ?? spec.name, id: '', format }
+  const nothing = async (): Promise<undefined> => undefined
+  const fixed = { isOtherService: false, isIsolated: true, isSelfContained: true }
+  return { ...fixed, task, spec, read, signal, requireBackup: nothing, openLog: nothing }
+}
+
 /** Names the temporary copy for a data directory. A node deletes whatever begins like this when it starts. */
 export function copyNameOf(directory: string): string {
   return COPY_PREFIX + hash('sha256', directory).slice(0, 12)
@@ -294,10 +307,10 @@ export async function entriesBeside(directory: string, path = ''): Promise<strin
   return names.filter((name) => name !== path.split('/', 1)[0] && !isOfDisk(name))
 }
 
-/** MongoDB's tools cannot drop what init scripts create, so those are hidden. Another service needs them for its own users. */
+/** Init scripts are hidden if a load cannot drop what they create. Another service needs them for its own users. */
 function manifestFor({ task, spec: { manifest }, isOtherService }: Restore): ServiceSpec['manifest'] {
   const { container } = manifest
-  if (task.format !== 'mongodb' || isOtherService || !container) return manifest
+  if (!engineOfFormat(task.format)?.dumps.keepsSeeds || isOtherService || !container) return manifest
   const others = <T>(byPath: Readonly<Record<string, T>> = {}): Record<string, T> =>
     Object.fromEntries(Object.entries(byPath).filter(([path]) => !path.startsWith(INIT_SCRIPTS)))
   const { mounts, fileMounts, volumes, tmpfs } = container

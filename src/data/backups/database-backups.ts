@@ -2,12 +2,12 @@ import { cutReason } from '../../base/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
 import { type Clock, delay, HOUR_MS, idleTimer } from '../../base/time.ts'
 import { dataDirectoryOf, type HostCommand, type ServiceHost, type ServiceSpec } from '../../service/index.ts'
-import { databaseFor, type ServiceBackup, unloggedNotes } from '../contract/service-backups.ts'
+import { type ServiceBackup, unloggedNotes } from '../contract/service-backups.ts'
 import { entriesBeside } from './backup-restorer.ts'
 import type { TaskOf, TaskResult } from './backup-task.ts'
-import { databaseOf, toolsOf, toolVariables } from './databases.ts'
-import { beginLog, withQueryDeadline } from './postgres-log.ts'
-import { describeServer, POSTGRES_COPY, unloggedIn } from './postgres-copy.ts'
+import { engineOfFormat, physicalCopiesOf } from '../databases/engines.ts'
+import { engineOf, toolVariables } from '../databases/recognition.ts'
+import { withQueryDeadline } from './log-deadlines.ts'
 import type { WriteChunk } from './repository.ts'
 import { factsOf, runScript, type ScriptRunner } from './service-script.ts'
 import { listens } from './temporary-copy.ts'
@@ -67,7 +67,7 @@ export class DatabaseBackups {
         if (manifest.container && (pid === undefined || !(await listens(pid, manifest))))
           throw new Error('It does not listen on any port')
         const facts = await this.#facts(signal)
-        return { no_copy: facts['no_copy'], ...unloggedIn(facts) }
+        return { no_copy: facts['no_copy'], unlogged: facts['unlogged'] }
       } catch (error) {
         signal.throwIfAborted()
         const reason = cutReason(messageOf(error))
@@ -79,40 +79,37 @@ export class DatabaseBackups {
 
   async prepare(task: TaskOf<'backup'>, signal: AbortSignal): Promise<PreparedDump> {
     const { format, dump = '', directory } = task
-    const database = databaseFor(format)
+    const [engine, physical] = [engineOfFormat(format), physicalCopiesOf(format)]
     const reading = (line: string) => (output: WriteChunk, gone: AbortSignal) => this.#dump(line, format, output, gone)
-    if (database === undefined) return { format, notes: [], produce: reading(dump) }
+    if (!engine) return { format, notes: [], produce: reading(dump) }
     // The dump has the better message if the server is down, and needs fewer tools.
     const facts = await this.#facts(signal).catch((error: unknown): Partial<Record<string, string>> => {
       signal.throwIfAborted()
       return { no_copy: messageOf(error) }
     })
     const tables = facts['tables'] === undefined ? undefined : Number(facts['tables'])
-    const logical = { format: database, tables, produce: reading(toolsOf(database).dump) }
-    if (format !== 'postgres-copy') return { ...logical, notes: [] }
+    const logical = { format: engine.name, tables, produce: reading(engine.dumps.dump) }
+    if (!physical) return { ...logical, notes: [] }
     if (facts['no_copy'] !== undefined)
       return {
         ...logical,
         notes: [cutReason(`Warning: this is a dump instead of a physical copy, because ${facts['no_copy']}`)],
       }
-    const { chain, hasSetLimit = false } = task.log
-      ? await beginLog(withQueryDeadline(this.#needs.clock, this.run), task.log, signal)
-      : {}
-    const server = { ...(await describeServer(this.run, facts, signal)), chain }
+    const { chain, hasSetLimit = false } =
+      task.log && engine.log
+        ? await engine.log.begin(withQueryDeadline(this.#needs.clock, this.run), task.log, signal)
+        : {}
+    const server = { ...(await physical.describe(this.run, facts, signal)), chain }
     const beside = await entriesBeside(dataDirectoryOf(this.#needs.stateDirectory, directory), server.path)
     const leftOut = `Warning: only PGDATA is backed up, and a restore leaves the rest as it is: ${beside.join(', ')}`
     const notes = unloggedNotes(directory, server).map((text) => `Warning: ${text}`)
     if (beside.length > 0) notes.push(cutReason(leftOut))
-    return { format, server, tables, hasSetLimit, notes, produce: reading(POSTGRES_COPY) }
+    return { format, server, tables, hasSetLimit, notes, produce: reading(physical.copy) }
   }
 
   #facts(signal: AbortSignal): ReturnType<typeof factsOf> {
-    const database = databaseOf(this.#spec)
-    return factsOf(this.run, {
-      title: 'The test of the connection',
-      line: database ? toolsOf(database).facts : '',
-      signal,
-    })
+    const line = engineOf(this.#spec)?.dumps.facts ?? ''
+    return factsOf(this.run, { title: 'The test of the connection', line, signal })
   }
 
   async #dump(line: string, format: ServiceBackup['format'], output: WriteChunk, signal: AbortSignal): Promise<void> {
@@ -138,7 +135,7 @@ export class DatabaseBackups {
       .catch((error: unknown) => {
         silent.signal.throwIfAborted()
         if (format === 'dump' || signal.aborted) throw error
-        const other = format === 'postgres-copy' ? '--logical, with ' : ''
+        const other = physicalCopiesOf(format) ? '--logical, with ' : ''
         const fix = wasRunning
           ? `To use other commands, run p2p backups set with ${other}--dump and --load, or with --files`
           : `The service is not running: p2p why ${this.#spec.name}`

@@ -35,11 +35,12 @@ import { BackupRestorer, type BackupRestorerNeeds } from './backup-restorer.ts'
 import { copyFiles, type CopyFilesNeeds } from './copy-files.ts'
 import type { Destinations, OpenRepository } from './destinations.ts'
 import { failureKindOf, type WriteChunk } from './repository.ts'
-import { PostgresUpgrades } from './postgres-upgrade.ts'
+import { MajorUpgrades } from './major-upgrades.ts'
 import { startRestic } from './restic-process.ts'
 import { checkRestore } from './restore-check.ts'
 import { RunningTask } from './running-task.ts'
-import { endLog, openLog, scanLog, storeLog, withLogDeadline, withQueryDeadline } from './postgres-log.ts'
+import { withLogDeadline, withQueryDeadline } from './log-deadlines.ts'
+import { WRITE_AHEAD_LOG } from '../databases/engines.ts'
 import type { TemporaryCopy } from './temporary-copy.ts'
 
 const OPENING: TaskProgress = { phase: 'opening', bytes: 0 }
@@ -74,7 +75,7 @@ interface Run {
 export class NodeBackups {
   readonly #needs: NodeBackupsNeeds
   readonly #restorer: BackupRestorer
-  readonly #upgrades: PostgresUpgrades
+  readonly #upgrades: MajorUpgrades
   readonly #stopping = new AbortController()
   /** The last task of each directory. A new leader's task waits until the previous leader's has been undone. */
   readonly #running = new Map<string | symbol, RunningTask>()
@@ -85,7 +86,7 @@ export class NodeBackups {
   constructor(needs: NodeBackupsNeeds) {
     this.#needs = needs
     this.#restorer = new BackupRestorer(needs)
-    this.#upgrades = new PostgresUpgrades(needs, this.#restorer)
+    this.#upgrades = new MajorUpgrades(needs, this.#restorer)
   }
 
   async load(): Promise<void> {
@@ -165,8 +166,7 @@ export class NodeBackups {
       const { service } = task
       const { spec } = await this.#needs.planned(service, run.signal)
       return this.#needs.exclusively({ service, directory: service }, async () => {
-        if (task.action === 'load_new')
-          return this.#upgrades.convert({ spec, progress: enter(run, 'restoring'), signal: run.signal })
+        if (task.action === 'load_new') return this.#upgrades.convert(spec, enter(run, 'restoring'), run.signal)
         this.#upgrades.begin(spec)
         return {}
       })
@@ -204,11 +204,13 @@ export class NodeBackups {
     const { clock, destinations } = this.#needs
     return withLogDeadline(clock, task, run.signal, async (signal, onProgress) => {
       if (task.action === 'scan_log')
-        return destinations.use(task.repository, signal, ({ repository }) => scanLog(repository, task.keep))
+        return destinations.use(task.repository, signal, ({ repository }) =>
+          WRITE_AHEAD_LOG.scan(repository, task.keep),
+        )
       const script = withQueryDeadline(clock, (await this.#database(task.service, signal)).run)
-      if (task.action === 'end_log') return endLog(script, task.resets_limit, signal).then(() => ({}))
+      if (task.action === 'end_log') return WRITE_AHEAD_LOG.end(script, task.resets_limit, signal).then(() => ({}))
       return destinations.use(task.repository, signal, ({ repository }) =>
-        storeLog({ run: script, repository, signal, onProgress }, task),
+        WRITE_AHEAD_LOG.store({ run: script, repository, signal, onProgress }, task),
       )
     })
   }
@@ -356,7 +358,8 @@ export class NodeBackups {
       }
       enter(run, 'starting')
     }
-    const openOwnLog = async () => log && openLog(log.repository, task, (damage) => (run.logDamage = damage))
+    const openOwnLog = async () =>
+      log && WRITE_AHEAD_LOG.open(log.repository, task, (damage) => (run.logDamage = damage))
     const isOtherService = task.repository.name !== task.directory
     const isIsolated = task.action === 'verify' || !task.without_isolation
     const restore = {
@@ -374,7 +377,7 @@ export class NodeBackups {
       if (task.action === 'verify') return { notes: [await this.#restorer.verify(restore, task.may_start)] }
       const notes: string[] = []
       const check = async (copy: TemporaryCopy): Promise<void> =>
-        void notes.push(...(await checkRestore((script) => copy.run(script), restore)))
+        void notes.push(...(await checkRestore(copy.run, restore)))
       return await this.#needs.exclusively(task, async () =>
         task.action === 'stage'
           ? { copy: await this.#restorer.stage({ ...restore, check }, task.is_held), notes }

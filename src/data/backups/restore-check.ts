@@ -1,9 +1,10 @@
 import { cutReason, cutText } from '../../base/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
-import { databaseFor, unloggedNotes } from '../contract/service-backups.ts'
-import { toolsOf } from './databases.ts'
-import { type CopySource, unloggedIn } from './postgres-copy.ts'
-import { COMMON, factsOf, type ScriptRunner } from './service-script.ts'
+import { unloggedNotes } from '../contract/service-backups.ts'
+import type { CopySource, DatabaseEngine } from '../databases/engine.ts'
+import { engineOfFormat, physicalCopiesOf } from '../databases/engines.ts'
+import { script } from '../databases/script.ts'
+import { factsOf, type ScriptRunner } from './service-script.ts'
 
 /*
  * A database that is empty or locks everybody out passes a health check too. So the temporary copy's databases are opened with the credentials
@@ -20,22 +21,21 @@ type Source = Pick<CopySource, 'task' | 'signal'>
  * @returns warnings
  */
 export async function checkRestore(run: ScriptRunner, source: Source): Promise<string[]> {
-  const database = databaseFor(source.task.format)
+  const { dumps } = engineOfFormat(source.task.format) ?? {}
   // Such a server has no accounts in its data, and reads the data when the service starts.
-  if (database === undefined || toolsOf(database).loadsOffline) return []
-  const { shortfall, warnings } = await inspect(run, source, toolsOf(database))
+  if (!dumps || dumps.loadsOffline) return []
+  const { shortfall, warnings } = await inspect(run, source, dumps)
   return [...(shortfall === undefined ? [] : [shortfall]), ...warnings].map((text) => cutReason(`Warning: ${text}`))
 }
 
 /** Checks a test restore, whose server may still be starting. @returns the end of the sentence that describes it */
 export async function checkTestRestore(run: ScriptRunner, source: Source): Promise<string> {
   const { task, signal } = source
-  const database = databaseFor(task.format)
-  if (database === undefined) return ''
-  const tools = toolsOf(database)
-  const line = `${COMMON}await sh -c "$P2P_BACKUP_FACTS"`
-  await run({ title: OPENING, line, env: { P2P_BACKUP_FACTS: tools.facts }, signal })
-  const { tables, shortfall, warnings } = await inspect(run, source, tools)
+  const { dumps } = engineOfFormat(task.format) ?? {}
+  if (!dumps) return ''
+  const line = `${script('scripts/common.sh')}await sh -c "$P2P_BACKUP_FACTS"`
+  await run({ title: OPENING, line, env: { P2P_BACKUP_FACTS: dumps.facts }, signal })
+  const { tables, shortfall, warnings } = await inspect(run, source, dumps)
   if (shortfall !== undefined) throw new Error(shortfall)
   const when = task.replay ? ` as of ${task.replay.until}` : ''
   const contents = tables === undefined ? '' : `, and has ${tables} ${tables === 1 ? 'table' : 'tables'}${when}`
@@ -46,7 +46,7 @@ export async function checkTestRestore(run: ScriptRunner, source: Source): Promi
 async function inspect(
   run: ScriptRunner,
   { task, signal }: Source,
-  { facts: line, login }: ReturnType<typeof toolsOf>,
+  { facts: line, login }: DatabaseEngine['dumps'],
 ): Promise<{ tables: number | undefined; shortfall: string | undefined; warnings: string[] }> {
   const facts = await factsOf(run, { title: OPENING, line, signal })
   const tables = facts['tables'] === undefined ? undefined : Number(facts['tables'])
@@ -60,9 +60,9 @@ async function inspect(
   const loss = dropped ?? shortfall
   if (tables === 0 && task.tables && loss) throw new Error(loss)
   const warnings = dropped ? [dropped] : []
-  const found = unloggedIn(facts)
+  const found = { unlogged: facts['unlogged'] }
   // The user has been told about the tables that the copy recorded.
-  if (task.format === 'postgres-copy' && found.unlogged !== task.server?.unlogged)
+  if (physicalCopiesOf(task.format) && found.unlogged !== task.server?.unlogged)
     warnings.push(...unloggedNotes(task.directory, found))
   if (login !== undefined)
     await run({ title: "Signing in with the service's variables", line: login, signal }).catch((error: unknown) => {

@@ -5,24 +5,21 @@ import { SecretMask } from '../../base/secret-mask.ts'
 import { shellCommand } from '../../platform/os/index.ts'
 import { CHILDREN_FIRST, type HostCommand, type ServiceHost, type ServiceSpec } from '../../service/index.ts'
 import type { WriteChunk } from './repository.ts'
+import { UNLOGGED_CHARACTERS_MAX } from '../contract/service-backups.ts'
 
 const ERROR_CHARACTERS_MAX = 64 * 1_024
 const SHOWN = { linesMax: 3, charactersMax: 1_000 }
 
-const FACTS_BYTES_MAX = 4 * 1_024 * 1_024
+const OUTPUT_BYTES_MAX = 16 * 1_024 * 1_024
 
-/** Begins every script for a database. */
-export const COMMON = String.raw`set -e
-secret() { for file; do if [ -f "$file" ]; then cat "$file"; return; fi; done; }
-await() { tries=0; until "$@" >/dev/null 2>&1 </dev/null; do tries=$((tries + 1)); if [ $tries -ge 120 ]; then "$@" </dev/null >/dev/null; return; fi; sleep 1; done; }
-`
+export type Facts = Partial<Record<string, string>>
 
 export interface ServiceScript {
   /** Begins the error message, as in `The dump command`. */
   title: string
   line: string
   env: Readonly<Record<string, string>>
-  input?: AsyncIterable<Uint8Array>
+  input?: AsyncIterable<Uint8Array> | Iterable<Uint8Array>
   output?: WriteChunk
   signal: AbortSignal
 }
@@ -31,25 +28,33 @@ export interface ServiceScript {
 export type ScriptRunner = (script: Omit<ServiceScript, 'env'> & Partial<Pick<ServiceScript, 'env'>>) => Promise<void>
 
 /** Returns what a script prints. */
-export async function outputOf(run: ScriptRunner, script: Parameters<ScriptRunner>[0]): Promise<string> {
+export async function outputOf(
+  run: ScriptRunner,
+  script: Parameters<ScriptRunner>[0],
+  encoding?: 'latin1',
+): Promise<string> {
   const chunks: Uint8Array[] = []
   let bytes = 0
   const output: WriteChunk = async (chunk) => {
     bytes += chunk.length
-    if (bytes > FACTS_BYTES_MAX) throw new Error(`${script.title} printed too much`)
+    if (bytes > OUTPUT_BYTES_MAX) throw new Error(`${script.title} printed too much`)
     chunks.push(chunk)
   }
   await run({ ...script, output })
-  return Buffer.concat(chunks).toString()
+  return Buffer.concat(chunks).toString(encoding)
 }
 
-/** Returns the NAME=VALUE lines that a script prints. The first line with a name counts. */
-export async function factsOf(
-  run: ScriptRunner,
-  script: Parameters<ScriptRunner>[0],
-): Promise<Partial<Record<string, string>>> {
-  const lines = (await outputOf(run, script)).matchAll(/^(\w+)=(.*)$/gm)
-  return Object.fromEntries([...lines].map(([, name = '', value]) => [name, value] as const).toReversed())
+/** Returns the NAME=VALUE lines that a script prints. The first line with a name counts, except that `tables` and `unlogged` add up. */
+export async function factsOf(run: ScriptRunner, script: Parameters<ScriptRunner>[0]): Promise<Facts> {
+  const facts: Facts = {}
+  for (const [, name = '', value = ''] of (await outputOf(run, script)).matchAll(/^(\w+)=(.*)$/gm)) {
+    const earlier = facts[name]
+    if (name === 'tables') facts[name] = String(Number(earlier ?? 0) + Number(value))
+    else if (name === 'unlogged')
+      facts[name] = cutText(earlier ? `${earlier}, ${value}` : value, UNLOGGED_CHARACTERS_MAX)
+    else facts[name] ??= value
+  }
+  return facts
 }
 
 /** Runs a dump or load command. Resolves only if the command succeeded, and all of its input and output was passed on. */

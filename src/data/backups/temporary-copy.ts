@@ -9,7 +9,7 @@ import {
   type ServiceHost,
   type ServiceSpec,
 } from '../../service/index.ts'
-import { toolVariables } from './databases.ts'
+import { toolVariables } from '../databases/recognition.ts'
 import type { PrivateNetwork } from './private-network.ts'
 import { runScript, type ScriptRunner } from './service-script.ts'
 
@@ -94,7 +94,7 @@ export class TemporaryCopy {
     })
   }
 
-  run(script: Parameters<ScriptRunner>[0]): Promise<void> {
+  readonly run: ScriptRunner = (script) => {
     const { host } = this.#needs
     const spec = this.#spec
     const idle = host.states().some(({ name }) => name === spec.name) ? undefined : spec

@@ -108,12 +108,6 @@ export type Database = (typeof DATABASES)[number]
 export const BACKUP_FORMAT = z.enum(['files', 'dump', ...DATABASES, 'postgres-copy'])
 export type BackupFormat = z.infer<typeof BACKUP_FORMAT>
 
-/** Returns the kind of server whose own tools make and restore a format. */
-export function databaseFor(format: BackupFormat): Database | undefined {
-  if (format === 'files' || format === 'dump') return undefined
-  return format === 'postgres-copy' ? 'postgres' : format
-}
-
 /** Names one unbroken history of a server's write-ahead log. A restore or a gap begins a new one. */
 export const LOG_CHAIN = z.string().regex(/^[\da-f]{8}$/)
 
@@ -252,7 +246,7 @@ export const SET_DEFAULT_BACKUPS = z.strictObject({ settings: DEFAULT_SETTINGS }
 export const DEFAULT_BACKUPS = z.object({
   settings: describe(DEFAULT_SETTINGS.optional(), 'Absent if new databases get no backups'),
   unscheduled: describe(
-    z.array(z.object({ name: z.string(), database: z.enum(DATABASES) })),
+    z.array(z.object({ name: z.string(), database: z.enum(DATABASES), can_be_continuous: z.literal(true).optional() })),
     'The data directories of existing databases without backups, which the default does not change',
   ),
   notes: describe(z.array(z.string()), 'Warnings from the check of a new destination'),

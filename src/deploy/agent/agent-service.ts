@@ -31,6 +31,8 @@ import { CONTROL_TIMEOUT_MS } from '../node-control.ts'
 import type { DataRequest } from './data-moves.ts'
 import type { RejectedPlans } from './current-plan.ts'
 import type { NodeCopies } from './node-copies.ts'
+import { DUMP_OPTIONS } from '../contract/database-schemas.ts'
+import type { TransferOptions } from './data-transfers.ts'
 
 /** Maximum number of concurrent user commands per node. */
 const COMMANDS_MAX = 8
@@ -59,7 +61,12 @@ export interface AgentServiceNeeds {
   sendAhead(request: Pick<DataRequest, 'directory' | 'to'>): AsyncIterable<MoveItem>
   run(service: string, command: ServiceCommand, signal: AbortSignal): AsyncIterable<CommandEvent>
   /** Exports or imports a service's data, as a command whose output or input is the archive. */
-  transfer(service: string, direction: DataDirection, signal: AbortSignal, volume?: string): AsyncIterable<CommandEvent>
+  transfer(
+    service: string,
+    direction: DataDirection,
+    signal: AbortSignal,
+    options: TransferOptions,
+  ): AsyncIterable<CommandEvent>
   /** Sends input or a signal to a running command. */
   giveInput(input: CommandInput): Promise<CommandInputAck>
   /** @returns whether this node renews the lease as one of its witnesses */
@@ -96,18 +103,18 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
     })
   const transferMethod = (direction: DataDirection) =>
     method({
-      description: `Stops a service, ${direction}s its data as a tar archive and starts it again`,
+      description: `Stops a service, ${direction}s its data as a tar archive and starts it again, or ${direction}s a database's dump`,
       public: true,
       requiredRole: 'admin',
       stream: true,
       timeoutMs: COMMAND_IDLE_MS_MAX,
       concurrency: COMMANDS_MAX,
       queue: 0,
-      params: NAMED.extend({ volume: z.string().max(255).optional() }),
+      params: NAMED.extend({ volume: z.string().max(255).optional(), dump: DUMP_OPTIONS.optional() }),
       item: COMMAND_EVENT,
-      handler({ service_name: service, volume }, call) {
+      handler({ service_name: service, ...options }, call) {
         requireUser(call, `deploy_agent/${direction}_data`, (nodeId) => needs.isCoordinator(nodeId))
-        return needs.transfer(service, direction, call.signal, volume)
+        return needs.transfer(service, direction, call.signal, options)
       },
     })
   // Users go through the coordinator, which knows where a stopped service has its data.

@@ -7,12 +7,15 @@ import type { Logger } from '../../base/log.ts'
 import type { Clock } from '../../base/time.ts'
 import type { HostCommand, ServiceHost } from '../../service/index.ts'
 import { type DataDirection, type ServiceCommand, TRANSFER_EXIT } from '../contract/service-command.ts'
-import type { ServiceData } from '../../data/index.ts'
+import { type NodeDatabases, type ServiceData, UnknownOutcome } from '../../data/index.ts'
 import { joinChunks } from '../../bundles/index.ts'
 import type { DataUsers } from './data-users.ts'
+import type { DumpOptions } from '../contract/database-schemas.ts'
 
 /** A transfer is cancelled if the client neither sends nor reads anything for this long. */
 const SILENCE_MS_MAX = 60_000
+/** A dump stops no service, and the program at the other end of the client's pipe may be building an index. */
+const DUMP_SILENCE_MS_MAX = 3_600_000
 /** Maximum number of skipped files that an export lists by name. */
 const NOTES_MAX = 20
 const OUTPUT_BYTES = 256 * 1024
@@ -36,6 +39,15 @@ export interface DataTransfersNeeds {
   users: Pick<DataUsers, 'directoryFor' | 'volumesOutside' | 'whileStopped'>
   /** @throws {DeployError} if something other than the service's instances is using the data directory */
   requireIdle(service: string, directory: string): void
+  /** @throws {DeployError} if the service is being moved */
+  requireSettled(service: string): void
+  /** A simulated node has none. */
+  databases: NodeDatabases | undefined
+}
+
+export interface TransferOptions {
+  volume?: string | undefined
+  dump?: DumpOptions | undefined
 }
 
 interface Transfer {
@@ -62,16 +74,17 @@ export class DataTransfers {
     service: string,
     direction: DataDirection,
     command: HostCommand,
-    volume?: string,
+    { volume, dump }: TransferOptions = {},
   ): ReturnType<ServiceHost['runCommand']> {
     const cancel = new AbortController()
     command.takeSignals?.(() => cancel.abort(new Error(`The ${direction} was cancelled`)))
-    const directory = await this.#needs.users.directoryFor(service, volume)
+    const directory = dump ? service : await this.#needs.users.directoryFor(service, volume)
     if (this.#active.has(service)) {
       const message = `The data of ${service} is already being exported or imported. Try again when that has finished`
       throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
     }
-    this.#needs.requireIdle(service, directory)
+    if (dump) this.#needs.requireSettled(service)
+    else this.#needs.requireIdle(service, directory)
     const [stdin, stdout, stderr] = [
       new PassThrough(),
       new PassThrough({ highWaterMark: OUTPUT_BYTES }),
@@ -81,17 +94,23 @@ export class DataTransfers {
     command.takeInput?.(stdin)
     const signal = AbortSignal.any([command.signal, cancel.signal])
     const transfer = { service, directory, signal, say: (line: string) => void stderr.write(`${line}\n`) }
-    const outside = volume === undefined ? this.#needs.users.volumesOutside(service, directory) : []
+    const outside = volume === undefined && !dump ? this.#needs.users.volumesOutside(service, directory) : []
     for (const name of outside)
       transfer.say(`The volume ${name} is not included. To ${direction} it, add --volume ${name}`)
-    const done = (direction === 'export' ? this.#export(transfer, stdout) : this.#import(transfer, stdin)).catch(
-      (error: unknown) => {
-        const reason = messageOf(signal.aborted ? signal.reason : error)
-        this.#needs.log.warning(`Data ${direction} failed`, { service, reason })
-        transfer.say(reason)
-        return TRANSFER_EXIT.failed
-      },
-    )
+    const work = dump
+      ? this.#transferDump(transfer, direction, dump, direction === 'export' ? stdout : stdin)
+      : direction === 'export'
+        ? this.#export(transfer, stdout)
+        : this.#import(transfer, stdin)
+    const done = work.catch((error: unknown) => {
+      const reason = messageOf(signal.aborted && !dump ? signal.reason : error)
+      // A server's error may quote rows.
+      this.#needs.log.warning(`Data ${direction} failed`, { service, ...(!dump && { reason }) })
+      transfer.say(reason)
+      if (!(error instanceof UnknownOutcome)) return TRANSFER_EXIT.failed
+      transfer.say(`Once ${service} is healthy, it has either all of its previous data or all of the dump. Check which`)
+      return TRANSFER_EXIT.unknown
+    })
     this.#active.set(service, { cancel, done })
     const code = await done
     this.#active.delete(service)
@@ -106,6 +125,36 @@ export class DataTransfers {
     await Promise.all([...this.#active.values()].map(({ done }) => done))
   }
 
+  async #transferDump(
+    { service, signal, say }: Transfer,
+    direction: DataDirection,
+    dump: DumpOptions,
+    stream: PassThrough,
+  ): Promise<number> {
+    const { databases } = this.#needs
+    if (!databases) throw new Error('This node runs no databases')
+    if (direction === 'export')
+      await databases.export(service, dump.database, (chunk) => this.#send(stream, chunk, signal), signal)
+    else
+      await databases.import(service, {
+        input: this.#chunks(stream, signal, DUMP_SILENCE_MS_MAX),
+        replaces: dump.replace === true,
+        say,
+        signal,
+      })
+    return TRANSFER_EXIT.done
+  }
+
+  async #send(
+    output: PassThrough,
+    chunk: Uint8Array,
+    signal: AbortSignal,
+    limitMs = DUMP_SILENCE_MS_MAX,
+  ): Promise<void> {
+    signal.throwIfAborted()
+    if (!output.write(chunk)) await this.#fromClient(once(output, 'drain'), signal, limitMs)
+  }
+
   async #export({ service, directory, signal, say }: Transfer, output: PassThrough): Promise<number> {
     const { data, users, log } = this.#needs
     if (!(await data.has(directory))) throw new Error(`${service} has no data to export: its data directory is empty`)
@@ -117,10 +166,8 @@ export class DataTransfers {
     const failure = await users.whileStopped(directory, async () => {
       log.info('Exporting data', { service })
       // Each chunk is sent as one message, and even a small file produces three.
-      for await (const chunk of joinChunks(data.archive(directory, onNote), OUTPUT_BYTES / 4)) {
-        signal.throwIfAborted()
-        if (!output.write(chunk)) await this.#fromClient(once(output, 'drain'), signal)
-      }
+      for await (const chunk of joinChunks(data.archive(directory, onNote), OUTPUT_BYTES / 4))
+        await this.#send(output, chunk, signal, SILENCE_MS_MAX)
     })
     if (notes > NOTES_MAX) say(`Not copied: ${notes - NOTES_MAX} more entries`)
     if (failure === undefined) return TRANSFER_EXIT.done
@@ -153,22 +200,22 @@ export class DataTransfers {
     }
   }
 
-  async *#chunks(input: PassThrough, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+  async *#chunks(input: PassThrough, signal: AbortSignal, limitMs?: number): AsyncGenerator<Uint8Array> {
     const chunks = input[Symbol.asyncIterator]()
     for (;;) {
-      const next = await this.#fromClient(chunks.next(), signal)
+      const next = await this.#fromClient(chunks.next(), signal, limitMs)
       if (next.done) return
       yield next.value as Uint8Array
     }
   }
 
   /** Waits for the client, unless it has disconnected or stays silent. */
-  async #fromClient<T>(step: Promise<T>, signal: AbortSignal): Promise<T> {
+  async #fromClient<T>(step: Promise<T>, signal: AbortSignal, limitMs = SILENCE_MS_MAX): Promise<T> {
     const { promise, resolve, reject } = Promise.withResolvers<T>()
     step.then(resolve, reject)
     const onAbort = (): void => reject(signal.reason)
-    const timer = this.#needs.clock.after(SILENCE_MS_MAX, () =>
-      reject(new Error(`The client transferred no data for ${SILENCE_MS_MAX / 1_000} s`)),
+    const timer = this.#needs.clock.after(limitMs, () =>
+      reject(new Error(`The client transferred no data for ${limitMs / 1_000} s`)),
     )
     signal.addEventListener('abort', onAbort)
     if (signal.aborted) onAbort()

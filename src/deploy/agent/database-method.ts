@@ -1,16 +1,15 @@
 import { z } from 'zod'
 import { DeployError, messageOf } from '../../base/errors.ts'
 import type { Membership } from '../../base/member.ts'
-import { outputOf, runScript } from '../../data/index.ts'
-import { method, requireLeader, type ServiceDefinition, type ServiceHost } from '../../service/index.ts'
+import type { NodeDatabases } from '../../data/index.ts'
+import { method, requireLeader, type ServiceDefinition } from '../../service/index.ts'
 import { DATABASE_CALL_MS_MAX, DATABASE_CALLS } from '../contract/database-schemas.ts'
-import { TOOLS_VARIABLE } from '../databases/recipe.ts'
 
-/** Returns the method with which the leader calls the tools of a database. Such a call is short, so nothing waits for it. */
-export function databaseMethods(needs: {
-  membership: Membership
-  host: Pick<ServiceHost, 'runCommand'>
-}): ServiceDefinition['methods'] {
+/** Returns the method with which the leader calls the library of a database. Such a call is short, so nothing waits for it. */
+export function databaseMethods(
+  membership: Membership,
+  databases: Pick<NodeDatabases, 'call'>,
+): ServiceDefinition['methods'] {
   return {
     call_database: method({
       description: "Describes a database on this node, or changes its apps' accounts; called by the leader",
@@ -24,18 +23,9 @@ export function databaseMethods(needs: {
         password: z.string().default(''),
       }),
       result: z.object({ output: z.string() }),
-      async handler({ service_name: service, call, user, password }, { caller, signal }) {
-        requireLeader(caller, 'deploy_agent/call_database', 'orchestrator', needs.membership)
-        const env = { P2P_NEW_USER: user, P2P_NEW_PASSWORD: password }
-        const output = await outputOf(
-          (script) =>
-            runScript(
-              (command) => needs.host.runCommand(service, command),
-              { secrets: { password } },
-              { ...script, env },
-            ),
-          { title: `The client of ${service}`, line: `. "$${TOOLS_VARIABLE}"; ${call}`, signal },
-        ).catch((error: unknown) => {
+      async handler({ service_name: service, call, ...login }, { caller, signal }) {
+        requireLeader(caller, 'deploy_agent/call_database', 'orchestrator', membership)
+        const output = await databases.call(service, call, login, signal).catch((error: unknown) => {
           throw new DeployError('P2P_DEPLOY_REFUSED', messageOf(error), { service }, { cause: error })
         })
         return { output }

@@ -152,8 +152,12 @@ class VaultDeployAgent implements DeployAgent {
       reconcilers: this.#reconcilers,
       onChange: () => this.#reports.request(),
     })
+    this.#backups = this.#createBackups(users)
+    const databases = this.#backups?.databases
     this.#transfers = new DataTransfers({
       ...shared,
+      databases,
+      requireSettled: (service) => this.#commands.requireSettled(service),
       users,
       requireIdle: (...names) => this.#commands.requireIdle(...names),
     })
@@ -174,7 +178,6 @@ class VaultDeployAgent implements DeployAgent {
         if (this.#plan.value?.leases) this.#reports.request()
       },
     })
-    this.#backups = this.#createBackups(users)
     const running = new RunningCommands(needs.clock)
     const host = { runCommand: (service: string, command: HostCommand) => this.#commands.run(service, command) }
     this.service = createAgentService(
@@ -183,7 +186,7 @@ class VaultDeployAgent implements DeployAgent {
         load: () => this.#load(),
         backupMethods: this.#backups?.methods,
         buildMethods: needs.buildMethods,
-        databaseMethods: databaseMethods(needs),
+        databaseMethods: databases && databaseMethods(needs.membership, databases),
         removeBuildCaches: needs.removeBuildCaches,
         take: (signed) => this.#planQueue.run(() => this.#plan.accept(signed)),
         signedPlan: () => this.#plan.signed,
@@ -194,9 +197,9 @@ class VaultDeployAgent implements DeployAgent {
         send: (request, signal) => this.#moves.send(users.of(request.directory)[0], request, signal),
         sendAhead: (request) => this.#moves.sendAhead(users.of(request.directory)[0], request),
         run: (service, command, signal) => commandOutput({ ...needs, host, running }, service, command, signal),
-        transfer: (service, direction, signal, volume) => {
+        transfer: (service, direction, signal, options) => {
           const runCommand = (_service: string, command: HostCommand) =>
-            this.#commands.transfer(service, () => this.#transfers.run(service, direction, command, volume))
+            this.#commands.transfer(service, () => this.#transfers.run(service, direction, command, options))
           return commandOutput({ ...needs, host: { runCommand }, running }, service, transferCommand(direction), signal)
         },
         giveInput: (input) => running.give(input),

@@ -7,6 +7,7 @@ import type { Deployment } from '../contract/deployment.ts'
 import { effectivePermissions } from '../../bundles/index.ts'
 import type { AgentClient } from './agent-client.ts'
 import type { AgentState, SecretVersion } from './agent-state.ts'
+import { withCurrentLibrary } from '../../data/index.ts'
 
 /** Maximum number of secrets per request. It keeps the response within the message size limit even if every secret has the maximum size. */
 const SECRETS_PER_REQUEST = 8
@@ -70,7 +71,7 @@ export async function specOf(
     kind,
     ...(image && { image }),
     instances,
-    manifest,
+    manifest: withCurrentLibrary(manifest),
     permissions: effectivePermissions(requestedPermissions(manifest, folder), granted),
     granted,
     config: { ...manifest.config, ...deployment.config },

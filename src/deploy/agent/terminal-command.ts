@@ -1,6 +1,7 @@
 import { DeployError } from '../../base/errors.ts'
 import { terminalCommand } from '../../platform/os/index.ts'
 import type { ServiceCommand } from '../contract/service-command.ts'
+import { quoteForShell } from '../../base/shell-words.ts'
 
 type Terminal = NonNullable<NonNullable<ServiceCommand['attach']>['terminal']>
 
@@ -14,7 +15,7 @@ export function inTerminal(
   { columns, rows, type }: Terminal,
 ): { words: string[]; env: Record<string, string> } {
   // Because its input is not a terminal, `script` creates the new terminal with no size and no echo.
-  const line = `stty sane cols ${columns} rows ${rows}; exec ${command.map(quote).join(' ')}`
+  const line = `stty sane cols ${columns} rows ${rows}; exec ${command.map(quoteForShell).join(' ')}`
   const words = terminalCommand(line)
   if (!words)
     throw new DeployError(
@@ -22,9 +23,4 @@ export function inTerminal(
       'A node on Windows cannot provide a terminal. Run the command without -t',
     )
   return { words, env: { TERM: type, SHELL: '/bin/sh' } }
-}
-
-/** Quotes any string as a single POSIX shell word. */
-function quote(word: string): string {
-  return `'${word.replaceAll("'", `'\\''`)}'`
 }

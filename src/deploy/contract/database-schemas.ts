@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { DATABASE_FORMS, DATABASE_KINDS, DATABASE_VERSION } from '../../base/databases.ts'
+import { DATABASE_FORMS, DATABASE_KINDS, DATABASE_NAME, DATABASE_VERSION } from '../../base/databases.ts'
 import type { Internal } from '../../base/field-names.ts'
 import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
 
@@ -21,15 +21,31 @@ export const DATABASE_FACTS = z
   })
   .register(SCHEMA_DOCS, { id: 'DatabaseFacts' })
 
+export const DATABASE_SETTING = z.strictObject({
+  name: z.string().regex(/^[A-Za-z][\w.-]{0,99}$/, "must be the name of one of the server's settings"),
+  value: z.union([z.string().regex(/^\P{Cc}{0,4096}$/u, 'must be one line'), z.number(), z.boolean()]),
+})
+
+const DATABASE_OPTIONS = z.strictObject({
+  name: describe(z.string().regex(DATABASE_NAME), 'The database within the server'),
+  port_name: z.string().max(64),
+  is_adopted: describe(z.boolean(), "Set if the file names the admin's password, as it does for existing data"),
+  has_own_image: z.boolean(),
+  memory_mb: describe(z.number().min(0), '0 if the service reserves none'),
+  settings: z.array(DATABASE_SETTING).max(256),
+})
+
 export const DATABASE_FORM_REQUEST = z.strictObject({
   ...KIND_AND_VERSION,
   service: z.string().max(63),
   form: describe(DATABASE.shape.form.optional(), 'Set if the file leaves no choice'),
   labels: describe(z.record(z.string().max(63), z.string().max(255)), 'The labels that the service requires'),
+  options: describe(DATABASE_OPTIONS.optional(), 'Asks for the `manifest` too'),
 })
 
 export const DATABASE_FORM = DATABASE.pick({ form: true }).extend({
   reason: describe(z.string().optional(), 'Set if the form is chosen now, and not the one that the service has'),
+  manifest: describe(z.record(z.string(), z.unknown()).optional(), 'The keys of manifest.json that run the database'),
 })
 
 export const DATABASE_URL = z.object({
@@ -37,7 +53,20 @@ export const DATABASE_URL = z.object({
   target: describe(z.string(), 'The port to forward, as `SERVICE:PORT`'),
 })
 
-/** The functions of a database's tools that the leader calls. */
+/** Makes a transfer one of a dump, instead of the data directory. */
+export const DUMP_OPTIONS = z.strictObject({
+  replace: describe(z.boolean().default(false), 'Without it, the import fails if the database has data'),
+  database: describe(
+    z
+      .string()
+      .regex(/^\w[\w-]{0,62}$/)
+      .optional(),
+    "Another database of the server than the apps' own",
+  ),
+})
+export type DumpOptions = z.input<typeof DUMP_OPTIONS>
+
+/** The functions of a database's library that the leader calls. */
 export const DATABASE_CALLS = ['facts', 'add', 'apply'] as const
 export const DATABASE_CALL_MS_MAX = 60_000
 export type DatabaseCall = (typeof DATABASE_CALLS)[number]

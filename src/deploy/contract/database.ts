@@ -1,10 +1,11 @@
 import type { Internal } from '../../base/field-names.ts'
 import type { DATABASE_FORM, DATABASE_URL, DatabaseFacts, DatabaseFormRequest } from './database-schemas.ts'
 import type { OperationStatus } from './operation.ts'
+import type { NodeId } from '../../base/identity.ts'
 
 /** The services with the key `database`; coordinators only. A method that takes a service throws P2P_DEPLOY_INVALID for any other. */
 export interface Databases {
-  /** Decides whether a database runs as a container. @throws {DeployError} P2P_DEPLOY_REFUSED if no node can run it */
+  /** Decides how a database runs. @throws {DeployError} P2P_DEPLOY_REFUSED if no node can run it */
   formOf(request: DatabaseFormRequest): Internal<typeof DATABASE_FORM>
   /** Asks the server. @throws {DeployError} P2P_DEPLOY_REFUSED if it does not answer */
   facts(service: string): Promise<DatabaseFacts>
@@ -12,8 +13,8 @@ export interface Databases {
   url(service: string, port: number): Internal<typeof DATABASE_URL>
   /** Returns the command that opens the database's client. */
   shellCommand(service: string, args: readonly string[], isAdmin: boolean): string[]
-  /** Returns the command that loads a dump from its input. @throws {DeployError} P2P_DEPLOY_REFUSED for Redis and Valkey */
-  importCommand(service: string, replaces: boolean): string[]
+  /** Says where a dump is made or loaded, and whether an import leaves the data directory in place. @throws {DeployError} P2P_DEPLOY_REFUSED */
+  transferPlace(service: string): { node: NodeId; isWithinServer: boolean }
   /** Starts the operation that changes the password of the apps. @throws {DeployError} P2P_DEPLOY_BUSY, P2P_DEPLOY_REFUSED */
   rotate(service: string, by: string): Promise<OperationStatus>
 }

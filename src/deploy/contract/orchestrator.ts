@@ -73,7 +73,7 @@ export interface Orchestrator {
    */
   prepareImport(
     service: string,
-    place: { node: NodeId | undefined; volume: string | undefined },
+    place: { node: NodeId | undefined; volume?: string | undefined; isWithinServer?: boolean },
     by: string,
   ): Promise<{ nodeId: NodeId; signal: AbortSignal; release: (exitCode: number | undefined) => Promise<void> }>
   /** Moves all deployed services off the node and places no new instances there until `undrain` is called. */

@@ -89,5 +89,5 @@ export type CommandInputAck = z.infer<typeof COMMAND_INPUT_ACK>
 export const DATA_DIRECTIONS = ['export', 'import'] as const
 export type DataDirection = (typeof DATA_DIRECTIONS)[number]
 
-/** Exit codes of a data export or import. After `failed` nothing has changed; after `notRunning` the data was transferred. */
-export const TRANSFER_EXIT = { done: 0, failed: 1, notRunning: 2 } as const
+/** Exit codes of a data export or import. After `failed` nothing has changed; after `notRunning` the data was transferred. `unknown` is either. */
+export const TRANSFER_EXIT = { done: 0, failed: 1, notRunning: 2, unknown: 3 } as const

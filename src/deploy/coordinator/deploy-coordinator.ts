@@ -199,7 +199,7 @@ export function createDeployCoordinator(
   }
   const shared = { clock, log, state, reconciler, recovery, orchestrator, records, router }
   const isPreview = (project: string): boolean => previewStore.previews.get(project) !== undefined
-  const databaseNeeds = { ...moverNeeds, identity, artifacts, orchestrator, secrets: secretStore }
+  const databaseNeeds = { ...moverNeeds, membership, identity, artifacts, orchestrator, secrets: secretStore }
   const { runner, replacements, changes, operations } = createOperations({
     ...shared,
     mover,

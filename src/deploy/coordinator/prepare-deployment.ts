@@ -11,7 +11,7 @@ import {
 } from '../../bundles/index.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
 import { isFromFile } from '../contract/setting-text.ts'
-import { databaseIn, databaseRefusals, dataProblem, missingServer } from './databases/database-checks.ts'
+import { databaseOfManifest, databaseRefusals, dataProblem, missingServer } from './databases/database-checks.ts'
 import type { ContractOfBundle } from './known-contracts.ts'
 import { deploymentOf, planDeployment, type PlanNode, type ServicePlan } from '../plan/index.ts'
 import {
@@ -151,7 +151,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
       ...useRefusals(deployment, input),
       ...engineRefusals(request.placement, input.artifact),
       ...databaseRefusals(deployment, input.artifact),
-      ...missingServer(deployment, plan, nodes),
+      ...missingServer(deployment, plan, nodes, !refusesData),
     ].map((message) => ({
       code: 'P2P_DEPLOY_INVALID',
       message,
@@ -250,7 +250,7 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
   })
   const placement = withEngineLabel(changed.placement, input.artifactBefore, artifact)
   const unnamed = base?.hasUnnamedVolumes && !request.volumes && { hasUnnamedVolumes: true as const }
-  const database = databaseIn(requested)
+  const database = databaseOfManifest(requested)
   const next = withNetwork(
     { ...changed, placement, ...unnamed, ...(database && { database }), ...releaseSettings(request, kept, requested) },
     requested,

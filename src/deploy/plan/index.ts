@@ -35,3 +35,4 @@ export { planDeployment, type PlanDeploymentInput, type RefusalCode } from './pl
 export { versionGoesBackwards } from './version.ts'
 export { healthyCount } from './instance-health.ts'
 export { afterAttempt, type AttemptResult, type Heads, planPushes, type Push, type PushAction } from './pushes.ts'
+export { placesOf, writerOf } from './writer.ts'

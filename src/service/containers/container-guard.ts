@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import type { Socket } from 'node:net'
 import type { RunLease } from '../definition/service-spec.ts'
+import { quoteForShell } from '../../base/shell-words.ts'
 
 /** Label with the seconds that a container gets to stop if its node has died. */
 export const STOP_LABEL = 'p2p.stop-seconds'
@@ -81,5 +82,5 @@ export function guardContainers(
 /** Returns a shell script that stops the containers immediately. */
 export function stopScript({ socketPath, prefix, label }: GuardedContainer): string {
   const words = [process.execPath, '-e', SCRIPT, socketPath, prefix, label, '0']
-  return `exec ${words.map((word) => `'${word.replaceAll("'", `'\\''`)}'`).join(' ')}\n`
+  return `exec ${words.map(quoteForShell).join(' ')}\n`
 }

@@ -353,7 +353,11 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     OPERATORS,
     ['url', 'shell', 'rotate'].map((verb) => `POST /api/databases/{service}/${verb}`),
   ],
-  ['replace the contents of a database', ADMINS, ['POST /api/databases/{service}/import']],
+  [
+    'export or replace the contents of a database',
+    ADMINS,
+    ['export', 'import'].map((verb) => `POST /api/databases/{service}/${verb}`),
+  ],
   ['list unused data', OPERATORS, ['GET /api/data']],
   [
     'restore or delete unused data',

@@ -4,11 +4,13 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { stringify } from 'yaml'
 import type { CliContext } from '../../../src/cli/context.ts'
-import { expandedKeys } from '../../../src/cli/deploy/project/database-service.ts'
+import { expandedKeys, manifestOf } from '../../../src/cli/deploy/project/database-service.ts'
 import { readFileProject } from '../../../src/cli/deploy/project/file-project.ts'
 import { parseProjectFile } from '../../../src/cli/deploy/project/project-file.ts'
 import { resolveServices } from '../../../src/cli/deploy/project/resolve-keys.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { toCamelCase } from '../../../src/base/field-names.ts'
+import { databaseManifest } from '../../../src/data/index.ts'
 
 const DB = { database: 'postgres:17' }
 
@@ -16,9 +18,14 @@ function resolved(services: object, more: object = {}) {
   return resolveServices(parseProjectFile(stringify({ name: 'shop', services, ...more }), 'p2p.yaml').services)
 }
 
-function expanded(db: object, form: 'container' | 'program' = 'container') {
-  const { keys, database } = resolved({ db }).get('db') ?? assert.fail()
-  return expandedKeys(keys, database ?? assert.fail(), form)
+async function expanded(db: object) {
+  const { keys, database = assert.fail() } = resolved({ db }).get('db') ?? assert.fail()
+  const call = async (_route: string, { body }: { body: { options: object } }) => ({
+    form: 'container',
+    manifest: databaseManifest({ ...body, ...toCamelCase(body.options), form: 'container' } as never),
+  })
+  const service = { project: 'shop', service: 'shop-db', labels: {} }
+  return expandedKeys(keys, database, await manifestOf({ call } as never, service, { keys, database }, assert.fail))
 }
 
 function read(t: TestContext, services: object) {
@@ -40,7 +47,7 @@ test('a URL becomes secrets and a use, and a part brings only what it needs', ()
     String(web?.env?.['URL']),
     /^postgresql:\/\/\{secret:db\.user\}:\{secret:db\.password\S*\}@\{uses:db\}\/app\?sslmode=disable$/,
   )
-  assert.match(String(web?.env?.['CACHE']), /^redis:\/\/default:\{secret:db2nd\.password\S*\}@\{uses:db2nd\}\/0$/)
+  assert.match(String(web?.env?.['CACHE']), /^redis:\/\/default:\{secret:db2nd\.password\S*\}@\{uses:db2nd\}$/)
   assert.deepEqual(web?.uses, { db: 'db:sql', db2nd: '2nd:redis' })
   assert.deepEqual(Object.values(web?.secrets ?? {}), ['db.user', 'db.password', '2nd.password'])
   assert.deepEqual([report?.env, report?.secrets], [{ AT: '{uses:url-db.host}/app' }, undefined])
@@ -54,19 +61,22 @@ test('a database does not get the variables of the project, and a file without o
   assert.deepEqual([keys.env, problems], [{ FORMAT: '{url:path}' }, []])
 })
 
-test('memory sets the defaults, which the settings override', () => {
-  const args = (db: object) => (expanded(db).container as { args: string[] }).args.join(' ')
-  assert.match(args({ ...DB, memory: 2_048 }), /^postgres -c shared_buffers=512MB -c effective_cache_size=1536MB/)
+test('memory sets the defaults, which the settings override', async () => {
+  const args = async (db: object) => ((await expanded(db)).container as { args: string[] }).args.join(' ')
+  assert.match(await args({ ...DB, memory: 2_048 }), /^postgres -c shared_buffers=512MB -c effective_cache_size=1536MB/)
   assert.match(
-    args({ ...DB, memory: 2_048, settings: { shared_buffers: '1GB' } }),
+    await args({ ...DB, memory: 2_048, settings: { shared_buffers: '1GB' } }),
     /^postgres -c shared_buffers=1GB -c effective/,
   )
-  assert.match(args({ database: 'mariadb:11.4', memory: 1_000 }), /^mariadbd .*--innodb_buffer_pool_size=500M$/)
-  assert.match(args({ database: 'redis:8', settings: { appendonly: false, save: '' } }), / appendonly no save ""$/)
+  assert.match(await args({ database: 'mariadb:11.4', memory: 1_000 }), /^mariadbd .*--innodb_buffer_pool_size=500M$/)
+  assert.match(
+    await args({ database: 'redis:8', settings: { appendonly: false, save: '' } }),
+    / appendonly no save ""$/,
+  )
 })
 
-test("the official image's variables adopt existing data, whose password is not generated", () => {
-  const { secrets, generated, managedDatabase } = expanded({
+test("the official image's variables adopt existing data, whose password is not generated", async () => {
+  const { secrets, generated, managedDatabase } = await expanded({
     ...DB,
     secrets: { POSTGRES_PASSWORD: 'password' },
     env: { POSTGRES_USER: 'shop' },

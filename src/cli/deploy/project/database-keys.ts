@@ -1,24 +1,15 @@
 import { z } from 'zod'
 import { didYouMean } from '../../../base/did-you-mean.ts'
 import { DATABASE_KINDS, DATABASE_VERSION, type DatabaseKind, type DatabaseVersion } from '../../../base/databases.ts'
-
-const EXAMPLES: Readonly<Record<DatabaseKind, string>> = {
-  postgres: '17',
-  mysql: '8.4',
-  mariadb: '11.4',
-  redis: '8',
-  valkey: '8',
-}
+import { serverOf } from '../../../data/index.ts'
+import { DATABASE_SETTING } from '../../../deploy/contract/database-schemas.ts'
 
 export const DATABASE_KEY = z.string().superRefine((text, context) => {
   const message = databaseKeyProblem(text)
   if (message !== undefined) context.addIssue({ code: 'custom', message })
 })
 
-export const SETTINGS_KEY = z.record(
-  z.string().regex(/^[A-Za-z][\w.-]{0,99}$/, "must be the name of one of the server's settings"),
-  z.union([z.string().regex(/^\P{Cc}{0,4096}$/u, 'must be one line'), z.number(), z.boolean()]),
-)
+export const SETTINGS_KEY = z.record(DATABASE_SETTING.shape.name, DATABASE_SETTING.shape.value)
 
 /** @param text a valid value of the key `database` */
 export function parseDatabaseKey(text: string): DatabaseVersion {
@@ -28,7 +19,7 @@ export function parseDatabaseKey(text: string): DatabaseVersion {
 
 /** Returns the value of the key `database` that a new project would use. */
 export function usualDatabaseKey(kind: DatabaseKind): string {
-  return `${kind}:${EXAMPLES[kind]}`
+  return `${kind}:${serverOf(kind).image.usualVersion}`
 }
 
 function databaseKeyProblem(text: string): string | undefined {

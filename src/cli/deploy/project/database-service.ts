@@ -2,13 +2,13 @@ import {
   DATABASE_LOGINS,
   DATABASE_NAME,
   DATABASE_SECRETS,
-  type DatabaseForm,
   type DatabaseVersion,
   databaseTitle,
-  isRedis,
 } from '../../../base/databases.ts'
 import { CliError, codeOf, messageOf } from '../../../base/errors.ts'
-import { DATABASE_START_MS, databaseManifest, RECIPES } from '../../../deploy/index.ts'
+import { toSnakeCase } from '../../../base/field-names.ts'
+import { databaseManifest, serverOf } from '../../../data/index.ts'
+import type { Manifest } from '../../../service/index.ts'
 import type { Session } from '../../session/connect.ts'
 import { SpecError } from '../spec-keys.ts'
 import { parseDatabaseKey } from './database-keys.ts'
@@ -34,28 +34,29 @@ export interface FileDatabase extends DatabaseVersion {
   adoptedWith: string | undefined
 }
 
-export function databaseIn(key: string, keys: ResolvedKeys & { database: string }): FileDatabase {
+export function fileDatabase(key: string, keys: ResolvedKeys & { database: string }): FileDatabase {
   const { kind, version } = parseDatabaseKey(keys.database)
-  const { passwordVariables, nameVariables, portName } = RECIPES[kind]
+  const { passwordVariables, database, url, fixedUser } = serverOf(kind)
   const adoptedWith = passwordVariables.find((variable) => keys.secrets?.[variable] !== undefined)
   const given = adoptedWith === undefined ? undefined : keys.secrets?.[adoptedWith]
-  const [named] = nameVariables.flatMap((variable) => keys.env?.[variable] ?? [])
-  const usual = isRedis(kind) ? '0' : kind === 'postgres' && given !== undefined ? 'postgres' : 'app'
+  const [named] = database.variables.flatMap((variable) => keys.env?.[variable] ?? [])
+  const usual = (given && database.adopted) ?? database.usual
   const [admin, user, password] = [`${key}.admin-password`, `${key}.user`, `${key}.password`]
   return {
     kind,
     version,
     adoptedWith,
     name: String(named ?? usual),
-    portName: Object.keys(keys.ports ?? {})[0] ?? portName,
-    secrets: isRedis(kind) ? { admin, password: given ?? password } : { admin: given ?? admin, user, password },
+    portName: Object.keys(keys.ports ?? {})[0] ?? url.portName,
+    secrets: fixedUser ? { admin, password: given ?? password } : { admin: given ?? admin, user, password },
   }
 }
 
 /** Returns the keys that a database cannot have, each with the fix. */
 export function databaseProblems(keys: ResolvedKeys, database: FileDatabase): [key: string, text: string][] {
   const { kind, name, adoptedWith } = database
-  const { reserved, passwordVariables, nameVariables } = RECIPES[kind]
+  const { reserved, passwordVariables } = serverOf(kind)
+  const { variables: nameVariables, adopted } = serverOf(kind).database
   const refused = REFUSED_KEYS.filter((key) => keys[key] !== undefined)
   const setting = Object.keys(keys.settings ?? {}).find((each) => reserved.test(each.toLowerCase()))
   const plain = passwordVariables.find((variable) => keys.env?.[variable] !== undefined)
@@ -71,7 +72,7 @@ export function databaseProblems(keys: ResolvedKeys, database: FileDatabase): [k
     [plain, 'env', `${plain} must be a secret; store it with p2p secrets set, and list it under "secrets"`],
     [!DATABASE_NAME.test(name), 'env', `the database name "${name}" must be 1 to 40 letters, digits, "_" or "-"`],
     [
-      adoptedWith && nameVariables.length > 0 && kind !== 'postgres' && !isNamed,
+      adoptedWith && adopted === undefined && !isNamed,
       'secrets',
       `with ${adoptedWith}, name the existing database too: "env: { ${nameVariables.at(-1)}: NAME }"`,
     ],
@@ -89,22 +90,42 @@ export function databaseProblems(keys: ResolvedKeys, database: FileDatabase): [k
   ]
 }
 
-/** Asks the coordinator, unless the keys leave no choice. @throws {CliError} */
-export async function formOf(
-  session: Session,
-  request: { project: string; service: string; labels: Record<string, string> },
-  { image, container }: ResolvedKeys,
-  { kind, version }: DatabaseVersion,
-): Promise<{ form: DatabaseForm; reason?: string | undefined }> {
-  const { project, ...rest } = request
+/** Asks the coordinator how a database runs. @param note receives what was chosen. @throws {CliError} */
+export async function manifestOf(
+  session: Pick<Session, 'call'>,
+  { project, ...service }: { project: string; service: string; labels: Record<string, string> },
+  { keys, database }: { keys: ResolvedKeys; database: FileDatabase },
+  note: (text: string) => void,
+): Promise<Manifest> {
+  const { image, container } = keys
+  const { kind, version, name, portName } = database
   const form = container === false ? 'program' : (image ?? container) ? 'container' : undefined
-  const body = { ...rest, kind, version, form } as const
-  return session
-    .call('POST /api/projects/{project}/database-form', { params: { project }, body })
+  const options = {
+    name,
+    portName,
+    isAdopted: database.adoptedWith !== undefined,
+    hasOwnImage: image !== undefined,
+    memoryMb: keys.memory || (keys.limits?.memoryMb ?? 0),
+    settings: Object.entries(keys.settings ?? {}).map(([setting, value]) => ({ name: setting, value })),
+  }
+  const ask = (more: object) =>
+    session.call('POST /api/projects/{project}/database-form', {
+      params: { project },
+      body: { ...service, kind, version, form, ...more },
+    })
+  const chosen = await ask(toSnakeCase({ options }))
+    // Before 3.9, a coordinator refuses `options`, and chooses only the form.
+    .catch((error: unknown) =>
+      messageOf(error).includes('Unrecognized key: "options"') ? ask({}) : Promise.reject(error),
+    )
     .catch((error: unknown) => {
       if (codeOf(error) === 'P2P_DEPLOY_REFUSED') throw new SpecError('database', messageOf(error), { cause: error })
       throw codeOf(error) === 'P2P_HTTP_NOT_FOUND' ? outdatedCoordinator('"database"') : error
     })
+  if (chosen.reason !== undefined) note(chosen.reason)
+  if (!chosen.manifest)
+    note('the coordinator runs an earlier release, so the database gets the scripts of this one, and may restart once')
+  return chosen.manifest ?? databaseManifest({ ...options, kind, version, form: chosen.form })
 }
 
 export function outdatedCoordinator(feature: string): CliError {
@@ -112,20 +133,17 @@ export function outdatedCoordinator(feature: string): CliError {
   return new CliError('P2P_DEPLOY_REFUSED', message)
 }
 
-/** Returns the keys that run a database in a form. The user's own keys win, and `container` is merged. */
-export function expandedKeys(keys: ResolvedKeys, database: FileDatabase, form: DatabaseForm): ResolvedKeys {
-  const { kind, version, secrets, adoptedWith } = database
-  const { database: _database, settings = {}, container: written, ports, ...own } = keys
-  const { container, ...manifest } = databaseManifest({
-    ...database,
-    form,
-    settings,
-    isAdopted: adoptedWith !== undefined,
-    hasOwnImage: keys.image !== undefined,
-    memoryMb: keys.memory || (keys.limits?.memoryMb ?? 0),
-  })
+/** Returns the keys that run a database with its manifest. The user's own keys win, and `container` is merged. */
+export function expandedKeys(
+  keys: ResolvedKeys,
+  database: FileDatabase,
+  { container, ...manifest }: Manifest,
+): ResolvedKeys {
+  const { secrets, adoptedWith } = database
+  const { database: _database, settings: _settings, container: written, ports, ...own } = keys
+  const { image, volumes, ...program } = container ?? {}
   const extra = (written || {}) as NonNullable<typeof container>
-  const isMounted = [keys.volumes ?? []].flat().some((volume) => volume.split(':')[1] === '/data')
+  const isMounted = [keys.volumes ?? []].flat().some((volume) => volumes?.[volume.split(':')[1] ?? ''])
   const others = Object.entries(keys.secrets ?? {}).filter(([variable]) => variable !== adoptedWith)
   const roles = Object.entries(secrets) as [keyof typeof DATABASE_SECRETS, string][]
   const generated = roles
@@ -137,15 +155,14 @@ export function expandedKeys(keys: ResolvedKeys, database: FileDatabase, form: D
   const isFixed = container === undefined || extra.publishOn !== undefined || extra.ports !== undefined
   return {
     ...(manifest as ServiceKeys),
-    deadline: `${DATABASE_START_MS / 1_000}s`,
+    ...(manifest.startTimeoutMs && { deadline: `${manifest.startTimeoutMs / 1_000}s` }),
     ...own,
     ...(isFixed && ports && { ports }),
     ...(container && {
-      image: keys.image ?? `${kind === 'valkey' ? 'valkey/valkey' : kind}:${version}`,
+      image: keys.image ?? image,
       container: {
-        // The current images of Redis declare no volume. This is the name that the volume of an earlier one has.
-        ...(isRedis(kind) && !isMounted && { volumes: { '/data': 'data' } }),
-        ...container,
+        ...(volumes && !isMounted && { volumes }),
+        ...program,
         ...extra,
         env: { ...container.env, ...extra.env },
         files: { ...extra.files, ...container.files },

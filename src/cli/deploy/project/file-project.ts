@@ -2,7 +2,6 @@ import { createReadStream } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import type { DeployRequest } from '../../../api/types.ts'
-import type { DatabaseForm } from '../../../base/databases.ts'
 import { CliError, DeployError, messageOf } from '../../../base/errors.ts'
 import { isServiceName } from '../../../base/service-name.ts'
 import { decodeText } from '../../../base/text-encoding.ts'
@@ -16,7 +15,7 @@ import {
   type ReservedFile,
 } from '../../../bundles/index.ts'
 import { startOrder } from '../../../deploy/index.ts'
-import { escapePlaceholders } from '../../../service/index.ts'
+import { escapePlaceholders, type Manifest } from '../../../service/index.ts'
 import type { CliContext } from '../../context.ts'
 import { plain } from '../../output/style.ts'
 import { checkLocalBuild } from '../check-local-build.ts'
@@ -29,7 +28,7 @@ import { asFileKey } from '../../../deploy/contract/setting-text.ts'
 import { PREVIEW_ENVIRONMENT } from '../../../deploy/contract/previews.ts'
 import { SpecError } from '../spec-keys.ts'
 import { withoutListenAddress } from '../variable-flags.ts'
-import { databaseProblems, expandedKeys, type FileDatabase, formOf } from './database-service.ts'
+import { databaseProblems, expandedKeys, type FileDatabase, manifestOf } from './database-service.ts'
 import { hintWording } from './hint-wording.ts'
 import { previewFile, previewNameFrom } from './preview.ts'
 import { resolveBackup } from './project-backups.ts'
@@ -296,15 +295,16 @@ function withKey(error: unknown): never {
     : error
 }
 
-/** How a database is packed depends on its form, which the coordinator decides. @throws {SpecError} */
+/** The coordinator decides how a database runs. Until then, only the user's own keys are checked. @throws {SpecError} */
 async function databaseMember(
   context: FileContext,
   key: string,
   keys: ResolvedKeys,
   database: FileDatabase,
 ): Promise<Member> {
-  const memberAs = (form: DatabaseForm): Promise<Member> => memberOf(context, key, expandedKeys(keys, database, form))
-  const member = await memberAs('container')
+  const memberAs = (manifest: Manifest): Promise<Member> =>
+    memberOf(context, key, expandedKeys(keys, database, manifest))
+  const member = await memberAs({ container: {} })
   const request = {
     project: context.file.name,
     service: member.name,
@@ -313,9 +313,8 @@ async function databaseMember(
   return {
     ...member,
     async prepare(uploads) {
-      const { form, reason } = await formOf(uploads.session, request, keys, database)
-      if (reason !== undefined) uploads.note(`${member.name}: ${reason}`)
-      return (form === 'container' ? member : await memberAs(form)).prepare(uploads)
+      const note = (text: string): void => uploads.note(`${member.name}: ${text}`)
+      return (await memberAs(await manifestOf(uploads.session, request, { keys, database }, note))).prepare(uploads)
     },
   }
 }

@@ -1,7 +1,7 @@
-import { databaseUrl, REDIS_USER } from '../../../base/databases.ts'
 import { didYouMean } from '../../../base/did-you-mean.ts'
 import { USE_NAME } from '../../../base/uses.ts'
-import { databaseIn, type FileDatabase } from './database-service.ts'
+import { databaseUrl, serverOf } from '../../../data/index.ts'
+import { fileDatabase, type FileDatabase } from './database-service.ts'
 import type { ProjectFile, ResolvedKeys, ServiceKeys } from './service-keys.ts'
 
 /* Rewrites `{ generate: true }` and `{url:…}` as the secrets, uses and placeholders that they stand for. */
@@ -20,7 +20,7 @@ export function resolveServices(services: ProjectFile['services']): Map<string, 
   const all = Object.entries(services).map(([key, written]) => {
     const keys = withGeneratedSecrets(written)
     const { database } = keys
-    return { key, keys, database: database === undefined ? undefined : databaseIn(key, { ...keys, database }) }
+    return { key, keys, database: database === undefined ? undefined : fileDatabase(key, { ...keys, database }) }
   })
   const databases = new Map(all.map(({ key, database }) => [key, database]))
   return new Map(all.map(({ key, keys, database }) => [key, { database, ...withUrls(keys, databases) }]))
@@ -65,7 +65,7 @@ function withUrls(
       secrets[`${local}.${role}`] = name
       return `{secret:${local}.${role}${filter}}`
     }
-    const user = (): string => (database.secrets.user ? secret('user', database.secrets.user, '') : REDIS_USER)
+    const user = (): string => serverOf(database.kind).fixedUser ?? secret('user', database.secrets.user ?? '', '')
     const password = (filter = ''): string => secret('password', database.secrets.password, filter)
     const { kind, name } = database
     const url = (): string => databaseUrl(kind, { user: user(), password: password('|url'), address: use(''), name })

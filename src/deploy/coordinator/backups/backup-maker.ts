@@ -8,7 +8,6 @@ import {
   BACKUP_DEFAULTS,
   type BackupFormat,
   type BackupSettings,
-  databaseFor,
   destinationOf,
   repositoryAt,
   type ServiceBackup,
@@ -18,18 +17,19 @@ import {
 import type { OrchestratorArtifacts } from '../orchestrator-artifacts.ts'
 import {
   BACKUPS_MAX,
-  databaseOf,
+  engineOf,
+  engineOfFormat,
   MISSING_REMEDY,
   PRUNED_MAX,
   type RepositoryAccess,
   type TaskOf,
   type TaskResult,
-  toolsOf,
+  physicalCopiesOf,
 } from '../../../data/index.ts'
 import type { BackupWork } from './backup-operations.ts'
 import { type BackupRecord, type BackupRecords, withFailedAttempt } from './backup-records.ts'
 import type { BackupTasks } from './backup-tasks.ts'
-import { type DataDirectory, databaseIn, formatOf } from './data-directories.ts'
+import { type DataDirectory, engineIn, formatOf } from './data-directories.ts'
 import { hasChains, isContinuous, logRepository } from './log-periods.ts'
 import { databaseFolderOf, databaseFolderText, fallbackText, leftOutOf, omissionsOf } from './left-out.ts'
 
@@ -98,12 +98,7 @@ export class BackupMaker {
     const mustExist = (isKnown || keySecret !== undefined) && !mayStartAgain
     const ifMissing = mustExist ? 'fail' : isDryRun ? 'ignore' : 'create'
     const method = await this.#chooseMethod(directory, settings, operation)
-    if (
-      settings.continuous &&
-      method.reason !== undefined &&
-      !isDefault &&
-      databaseIn(directory, artifacts) === 'postgres'
-    )
+    if (settings.continuous && method.reason !== undefined && !isDefault && engineIn(directory, artifacts)?.log)
       throw new Error(`${name} cannot be backed up continuously: ${method.reason}. Fix that, or omit --continuous`)
     const opened = isDeferred ? undefined : await this.#open(nodeId, access, ifMissing, before, operation)
     if (isDryRun) return `${name} can be backed up to ${settings.to}`
@@ -150,9 +145,9 @@ export class BackupMaker {
     notes.push(...leftOutOf(directory, packed, format, settings).map((text) => `Warning: ${text}`))
     notes.push(...omissionsOf(name, packed, format))
     if (method.reason !== undefined) notes.push(`Warning: ${fallbackText(name, method)}`)
-    if (settings.continuous && hasData && databaseIn(directory, artifacts) !== 'postgres')
+    if (settings.continuous && hasData && !engineIn(directory, artifacts)?.log)
       notes.push(`${name} is not PostgreSQL, so it is backed up on the schedule only, not continuously`)
-    if (settings.live && databaseIn(directory, artifacts))
+    if (settings.live && engineIn(directory, artifacts))
       notes.push('Warning: a live copy of the files of a database may not be usable. Omit --live')
     if (opened && !old && keySecret === undefined && !isDefault)
       notes.push(`Without its key, no backup can be restored. Save it outside the cluster: p2p backups key ${name}`)
@@ -171,7 +166,7 @@ export class BackupMaker {
     const wanted = { kind: settings.logical ? 'logical' : 'physical' } as const
     const format = formatOf(directory, { settings, method: wanted }, artifacts)
     const nodeId = this.#needs.reachableNode(directory)
-    if (databaseFor(format) === undefined || !nodes.includes(nodeId)) return wanted
+    if (engineOfFormat(format) === undefined || !nodes.includes(nodeId)) return wanted
     const { trial = {} } = this.#canCopy(nodeId, directory)
       ? await this.#needs.withService(nodeId, deployment.service, operation.signal, () =>
           tasks.run(nodeId, { action: 'try', service: deployment.service }, operation),
@@ -182,8 +177,8 @@ export class BackupMaker {
       operation.status.notes.push(`Warning: ${name} did not respond, so its backups may fail. ${noDump}`)
       return wanted
     }
-    const reason = noDump ?? (format === 'postgres-copy' ? noCopy : undefined)
-    if (reason === undefined && format === 'postgres-copy')
+    const reason = noDump ?? (physicalCopiesOf(format) ? noCopy : undefined)
+    if (reason === undefined && physicalCopiesOf(format))
       operation.status.notes.push(...unloggedNotes(name, trial).map((text) => `Warning: ${text}`))
     if (reason === undefined) return wanted
     return { kind: noDump === undefined ? 'logical' : 'files', reason }
@@ -193,7 +188,7 @@ export class BackupMaker {
   #canCopy(nodeId: NodeId, { deployment }: DataDirectory): boolean {
     const { tasks, artifacts } = this.#needs
     const { manifest = {} } = artifacts.get(deployment.artifact) ?? {}
-    return tasks.supports(nodeId, databaseOf({ manifest }) ? 'physicalBackups' : 'imageVariables')
+    return tasks.supports(nodeId, engineOf({ manifest }) ? 'physicalBackups' : 'imageVariables')
   }
 
   /** Reads the list of backups from the repository. */
@@ -231,11 +226,10 @@ export class BackupMaker {
 
   async #backUp(directory: DataDirectory, point: string | undefined, operation: BackupWork): Promise<string> {
     const { clock, records, tasks, artifacts } = this.#needs
-    const { name, nodes, deployment } = directory
+    const { name, writer: nodeId, deployment } = directory
     const { status, signal } = operation
     const current = (): ConfiguredRecord => records.all.get(name) as ConfiguredRecord
     const { settings, password } = current()
-    const [nodeId, other] = nodes
     const skip = async (): Promise<string> => {
       if (current().backups.length > 0)
         throw new Error(`The data directory is empty. To bring the data back, run: p2p backups restore ${name}`)
@@ -243,11 +237,11 @@ export class BackupMaker {
       operation.isSkipped = true
       return `${name} has no data to back up`
     }
-    if (nodeId === undefined || (other !== undefined && !directory.plan.data)) return skip()
-    if (other !== undefined) throw new Error(separateDataText(directory))
+    if (nodeId === undefined && !directory.plan.data?.length) return skip()
+    if (nodeId === undefined) throw new Error(separateDataText(directory))
     const repository = tasks.access(name, settings, password)
     const wanted = formatOf(directory, current(), artifacts)
-    const format = wanted === 'postgres-copy' && !this.#canCopy(nodeId, directory) ? 'postgres' : wanted
+    const format = this.#canCopy(nodeId, directory) ? wanted : (engineOfFormat(wanted)?.name ?? wanted)
     const folder = format === 'dump' ? undefined : databaseFolderOf(artifacts.get(deployment.artifact))
     if (folder !== undefined) throw new Error(databaseFolderText(name, folder))
     if (!current().location) {
@@ -265,7 +259,7 @@ export class BackupMaker {
     await records.update(name, { unfinished: unfinished + 1, begunMs: clock.wallMs() })
     status.total_bytes = known[0]?.size_bytes
     const { service } = deployment
-    const hasLog = format === 'postgres-copy' && isContinuous(current())
+    const hasLog = physicalCopiesOf(format) && isContinuous(current())
     if (hasLog) await this.#needs.prepareLog(name, nodeId, operation)
     const what = {
       directory: name,
@@ -436,10 +430,11 @@ function withSizes(found: readonly ServiceBackup[], known: readonly ServiceBacku
 }
 
 function methodText(format: BackupFormat, { live, continuous }: BackupSettings): string {
-  if (format === 'postgres-copy')
-    return `as a physical copy of PostgreSQL (pg_basebackup)${continuous ? ' and its write-ahead log' : ''}, without downtime`
+  const physical = physicalCopiesOf(format)
+  if (physical)
+    return `as a physical copy of ${physical.title}${continuous ? ' and its write-ahead log' : ''}, without downtime`
   if (format === 'dump') return 'with your dump command'
-  if (format !== 'files') return `as a dump of ${toolsOf(format).title}, without downtime`
+  if (format !== 'files') return `as a dump of ${engineOfFormat(format)?.dumps.title}, without downtime`
   return live
     ? 'as files, while it runs'
     : 'as files. It is stopped while they are read; to avoid that, use --live or --dump'

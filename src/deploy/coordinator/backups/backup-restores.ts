@@ -3,10 +3,9 @@ import { messageOf } from '../../../base/errors.ts'
 import { isoTime } from '../../../base/time.ts'
 import type { BackupMakerNeeds, ConfiguredRecord } from './backup-maker.ts'
 import type { BackupWork } from './backup-operations.ts'
-import type { TaskOf } from '../../../data/index.ts'
-import { databaseFor } from '../../../data/contract/service-backups.ts'
+import { engineOfFormat, physicalCopiesOf, type TaskOf } from '../../../data/index.ts'
 import { completedAt, logRepository } from './log-periods.ts'
-import { databaseOfSoleUser, refusal } from './data-directories.ts'
+import { engineOfSoleUser, refusal } from './data-directories.ts'
 import type { RestorePart } from './plan-restore.ts'
 
 /** A backup with the record of its repository. */
@@ -63,16 +62,16 @@ export class BackupRestores {
   source({ name, record, backup, target, nodeId, replay }: BackupToRead) {
     const { artifacts, tasks } = this.#needs
     const { id, format, server, tables } = backup
-    const database = databaseFor(format)
+    const database = engineOfFormat(format)
     if (format === 'dump' && record.load === undefined)
       throw refusal(
         name,
         `Backup ${id} is the output of a dump command. Run p2p backups set with --dump and --load first`,
       )
-    if (database && databaseOfSoleUser(target, artifacts) !== database)
-      throw refusal(name, `Backup ${id} is of ${database}, but ${target.name} is not recognised as that database`)
+    if (database && engineOfSoleUser(target, artifacts) !== database)
+      throw refusal(name, `Backup ${id} is of ${database.name}, but ${target.name} is not recognised as that database`)
     const isCurrent = tasks.supports(nodeId, 'physicalBackups')
-    if (format === 'postgres-copy' && !isCurrent)
+    if (physicalCopiesOf(format) && !isCurrent)
       throw refusal(name, `Node ${nodeId} runs an earlier release, which cannot read backup ${id}. Run p2p upgrade`)
     const repository = tasks.access(name, record.settings, record.password)
     return {

@@ -27,7 +27,7 @@ import type { Reconciler } from '../reconciler.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import { beginGroupMove, groupPlans } from '../../plan/move-group.ts'
 import { BackupMaker, type BackupMakerNeeds, type ConfiguredRecord, separateDataText } from './backup-maker.ts'
-import { postgresMajorOf, type TaskResult } from '../../../data/index.ts'
+import { majorVersionOf, type TaskResult } from '../../../data/index.ts'
 import { type PlannedUpgrade, planUpgrade } from './major-upgrade.ts'
 import { BackupOperations, type BackupWork } from './backup-operations.ts'
 import {
@@ -45,7 +45,7 @@ import { BackupTasks, type BackupTasksNeeds } from './backup-tasks.ts'
 import { homeWarnings } from '../home-warnings.ts'
 import {
   type DataDirectory,
-  databaseIn,
+  engineIn,
   dataDirectories,
   differingAccounts,
   formatOf,
@@ -229,8 +229,10 @@ export class ClusterBackups implements ServiceBackups {
 
   getDefault(): ReturnType<ServiceBackups['getDefault']> {
     const unscheduled = [...this.#directories().values()].flatMap((directory) => {
-      const database = databaseIn(directory, this.#needs.artifacts)
-      return database && !this.record(directory.name)?.isScheduled ? { name: directory.name, database } : []
+      const database = engineIn(directory, this.#needs.artifacts)
+      return database && !this.record(directory.name)?.isScheduled
+        ? { name: directory.name, database: database.name, ...(database.log && { can_be_continuous: true as const }) }
+        : []
     })
     return { settings: this.defaults.settings, unscheduled, notes: [] }
   }
@@ -535,7 +537,7 @@ export class ClusterBackups implements ServiceBackups {
       if (!directory || this.#isRestoring(name)) continue
       const { project = directory.deployment.service } = directory.deployment
       const point = isRetry ? all.get(name)?.attemptedPoint : scheduledPointId(project, backupMs)
-      const mayVerify = verifyMs <= nowMs && directory.nodes.length === 1 && !this.#isUnavailable(directory)
+      const mayVerify = verifyMs <= nowMs && directory.writer !== undefined && !this.#isUnavailable(directory)
       if (mayVerify && this.#recoverable(name, directory).latest) this.verify(name, SCHEDULE)
       if (backupMs <= nowMs) this.run(name, SCHEDULE, point)
     }
@@ -636,22 +638,22 @@ export class ClusterBackups implements ServiceBackups {
     const { artifacts } = this.#needs
     const { artifact } = directory.deployment
     const [{ server } = {}, packed] = [this.record(directory.name), artifacts.get(artifact)]
-    if (!packed || databaseIn(directory, artifacts) !== 'postgres') return undefined
-    return server?.artifact === artifact ? server.majorVersion : postgresMajorOf(packed)
+    if (!packed || !engineIn(directory, artifacts)?.upgrade) return undefined
+    return server?.artifact === artifact ? server.majorVersion : majorVersionOf(packed)
   }
 
   #serverNode(directory: DataDirectory): NodeId | undefined {
     const { recovery, artifacts } = this.#needs
-    const { plan, deployment, nodes } = directory
+    const { plan, deployment, writer } = directory
     const isDown = deployment.isStopped || deployment.count === 0 || plan.hold || plan.move?.state === 'copying'
     if (isDown || recovery.pendingSinceMs !== undefined || this.#isUnavailable(directory)) return undefined
-    return nodes.length === 1 && databaseIn(directory, artifacts) === 'postgres' ? nodes[0] : undefined
+    return engineIn(directory, artifacts)?.log && writer
   }
 
   /** @throws {DeployError} if the settings are continuous, but none of the directories can have a log */
   #requireLog({ continuous }: BackupSettings, directories: readonly DataDirectory[]): void {
     const fits = (directory: DataDirectory): boolean =>
-      databaseIn(directory, this.#needs.artifacts) === 'postgres' && isServiceName(directory.name + LOG_SUFFIX)
+      engineIn(directory, this.#needs.artifacts)?.log !== undefined && isServiceName(directory.name + LOG_SUFFIX)
     if (!continuous || directories.some(fits)) return
     const { name } = directories[0] as DataDirectory
     throw refusal(
@@ -692,10 +694,7 @@ export class ClusterBackups implements ServiceBackups {
   }
 
   #onlineNode(directory: DataDirectory): NodeId {
-    const {
-      name,
-      nodes: [nodeId],
-    } = directory
+    const { name, nodes, writer: nodeId = nodes[0] } = directory
     if (nodeId !== undefined && this.#isOnline(nodeId)) return nodeId
     const problem =
       nodeId === undefined ? `${name} is on no node` : `${nodeId}, which has the data of ${name}, is offline`

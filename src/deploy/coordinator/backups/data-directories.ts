@@ -3,14 +3,12 @@ import { DeployError } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import { tryParseJson } from '../../../base/parse-json.ts'
 import type { Deployment } from '../../contract/deployment.ts'
-import type { BackupFormat, Database } from '../../../data/contract/service-backups.ts'
+import type { BackupFormat } from '../../../data/contract/service-backups.ts'
 import { directoriesOf } from '../../contract/volumes.ts'
 import type { OrchestratorArtifacts } from '../orchestrator-artifacts.ts'
-import { deploymentOf, type ServicePlan } from '../../plan/index.ts'
+import { deploymentOf, placesOf, type ServicePlan, writerOf } from '../../plan/index.ts'
 import type { BackupRecord } from './backup-records.ts'
-import { databaseOf, holdsDatabase } from '../../../data/index.ts'
-
-const ACCOUNT = /^(?:POSTGRES|MYSQL|MARIADB|MONGO_INITDB)_(?:ROOT_)?(?:PASSWORD|USER|USERNAME|DB|DATABASE)$/
+import { type DatabaseEngine, engineOf, holdsDatabase } from '../../../data/index.ts'
 
 interface AccountNeeds {
   artifacts: Pick<OrchestratorArtifacts, 'get'>
@@ -26,6 +24,7 @@ export interface DataDirectory {
   deployment: Deployment
   /** The nodes that have the data, or else those that run the services. */
   nodes: NodeId[]
+  writer: NodeId | undefined
   hasData: boolean
   /** Set if its node was reinstalled. */
   isLost: boolean
@@ -39,7 +38,6 @@ export function dataDirectories(plans: readonly ServicePlan[]): Map<string, Data
       users.find(({ service }) => service === name) ?? users.find(({ job }) => !job) ?? (users[0] as ServicePlan)
     const deployment = deploymentOf(plan)
     const data = users.flatMap((user) => user.data ?? [])
-    const places = data.length > 0 ? data : users.flatMap((user) => user.nodes)
     const volumes = Object.values(deployment.volumes ?? {})
     // A service is pinned by its volumes, so that says nothing about its own directory, which is then usually empty.
     const isBesideVolumes = volumes.length > 0 && volumes.every(({ directory }) => directory !== name)
@@ -48,7 +46,8 @@ export function dataDirectories(plans: readonly ServicePlan[]): Map<string, Data
       services: users.map(({ service }) => service),
       plan,
       deployment,
-      nodes: [...new Set(places.map(({ nodeId }) => nodeId))],
+      nodes: placesOf(users),
+      writer: writerOf(users),
       hasData: data.some(({ hasOwnData }) => hasOwnData ?? !isBesideVolumes),
       isLost: data.some(({ isLost }) => isLost),
     }
@@ -57,23 +56,23 @@ export function dataDirectories(plans: readonly ServicePlan[]): Map<string, Data
 }
 
 /** Returns the database whose files are in the directory. A database's other directories have ordinary files. */
-export function databaseIn(
+export function engineIn(
   directory: Pick<DataDirectory, 'name' | 'services' | 'deployment'>,
   artifacts: Pick<OrchestratorArtifacts, 'get'>,
-): Database | undefined {
+): DatabaseEngine | undefined {
   const { name, deployment } = directory
   const service = artifacts.get(deployment.artifact)
   const isHere = service && holdsDatabase(name, service, { ...deployment, name: deployment.service })
-  return isHere ? databaseOfSoleUser(directory, artifacts) : undefined
+  return isHere ? engineOfSoleUser(directory, artifacts) : undefined
 }
 
 /** Returns the database that the directory's only user runs. A dump would leave out what other services keep in a shared directory. */
-export function databaseOfSoleUser(
+export function engineOfSoleUser(
   directory: Pick<DataDirectory, 'services' | 'deployment'>,
   artifacts: Pick<OrchestratorArtifacts, 'get'>,
-): Database | undefined {
+): DatabaseEngine | undefined {
   const service = artifacts.get(directory.deployment.artifact)
-  return service && directory.services.length === 1 && !directory.deployment.job ? databaseOf(service) : undefined
+  return service && directory.services.length === 1 && !directory.deployment.job ? engineOf(service) : undefined
 }
 
 /** A stopped database cannot be dumped, but its files are consistent. */
@@ -85,21 +84,21 @@ export function formatOf(
   if (settings?.dump !== undefined) return 'dump'
   if (!directory || settings?.files || settings?.live || method?.kind === 'files') return 'files'
   const { isStopped, count } = directory.deployment
-  const database = isStopped || count === 0 ? undefined : databaseIn(directory, artifacts)
-  return database === 'postgres' && (method?.kind === 'physical' || !settings) ? 'postgres-copy' : (database ?? 'files')
+  const database = isStopped || count === 0 ? undefined : engineIn(directory, artifacts)
+  return database?.physical && (method?.kind === 'physical' || !settings)
+    ? database.physical.format
+    : (database?.name ?? 'files')
 }
 
 /** Lists the variables with a database's accounts whose values differ between two services. */
 export function differingAccounts(source: DataDirectory, target: DataDirectory, needs: AccountNeeds): string[] {
-  const database = databaseIn(target, needs.artifacts)
-  // Redis has its password in its configuration only.
-  if (database === undefined || database === 'redis') return []
-  const [own, other] = [accountsOf(source, needs), accountsOf(target, needs)]
-  return Object.keys({ ...own, ...other }).filter((name) => own[name] !== other[name])
+  const { variables } = engineIn(target, needs.artifacts)?.dumps.accounts ?? {}
+  const [own, other] = [variablesOf(source, needs), variablesOf(target, needs)]
+  return Object.keys({ ...own, ...other }).filter((name) => variables?.test(name) && own[name] !== other[name])
 }
 
 /** A variable that ends in _FILE stands for the one without, and has its file's content if the manifest defines that. */
-function accountsOf({ deployment }: DataDirectory, needs: AccountNeeds): Record<string, string> {
+function variablesOf({ deployment }: DataDirectory, needs: AccountNeeds): Record<string, string> {
   const { env, exec, container } = needs.artifacts.get(deployment.artifact)?.manifest ?? {}
   const { files = {}, env: ofProgram } = container ?? exec ?? {}
   const secret = (name: string): string => needs.secretValue(deployment.secrets[name] ?? name) ?? ''
@@ -117,7 +116,7 @@ function accountsOf({ deployment }: DataDirectory, needs: AccountNeeds): Record<
   const resolved = Object.entries(variables).map(([name, value]) =>
     name.endsWith('_FILE') ? ([name.replace(/_FILE$/, ''), contentOf(value)] as const) : ([name, value] as const),
   )
-  return Object.fromEntries(resolved.filter(([name]) => ACCOUNT.test(name)))
+  return Object.fromEntries(resolved)
 }
 
 /** The service reports a secret that is not valid when it starts. */

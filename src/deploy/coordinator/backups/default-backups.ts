@@ -13,7 +13,7 @@ import type { OrchestratorArtifacts } from '../orchestrator-artifacts.ts'
 import { newBackupWork, type BackupWork } from './backup-operations.ts'
 import type { BackupRecord, BackupRecords } from './backup-records.ts'
 import type { BackupTasks } from './backup-tasks.ts'
-import { type DataDirectory, databaseIn, refusal } from './data-directories.ts'
+import { type DataDirectory, engineIn, refusal } from './data-directories.ts'
 import { databaseFolderOf } from './left-out.ts'
 import { LOG_SUFFIX } from './log-periods.ts'
 
@@ -166,13 +166,13 @@ export class DefaultBackups {
     if (databaseFolderOf(packed) === undefined && container && Object.keys(container.volumes ?? {}).length === 0)
       return []
     return directoriesOf(deployment).flatMap((name): Decision | [] => {
-      const database = databaseIn({ name, services: [service], deployment }, artifacts)
+      const database = engineIn({ name, services: [service], deployment }, artifacts)
       if (database === undefined) return []
       const users = state
         .plans()
         .flatMap((plan) => (directoriesOf(deploymentOf(plan)).includes(name) ? deploymentOf(plan) : []))
       const isNew = users.every(
-        (user) => user.service === service && !databaseIn({ name, services: [service], deployment: user }, artifacts),
+        (user) => user.service === service && !engineIn({ name, services: [service], deployment: user }, artifacts),
       )
       const record = records.all.get(name)
       const isPaused = project !== undefined && record?.pausedFor === project
@@ -184,7 +184,7 @@ export class DefaultBackups {
       if (!isNew || (record?.settings && !record.isDefault))
         return none(`To set them up: p2p backups set ${name} --to ${this.#settings?.to ?? 'DESTINATION'}`)
       if (!this.#settings) return none('To back up every new database: p2p backups default --to DESTINATION')
-      const continuous = database === 'postgres' && isServiceName(name + LOG_SUFFIX)
+      const continuous = database.log !== undefined && isServiceName(name + LOG_SUFFIX)
       // A database that was removed continues its repository.
       const settings = (record?.location && record.settings) ?? { ...this.#settings, ...(continuous && { continuous }) }
       const to = record?.location ? settings.to : this.#destinationFor(settings.to, nodes)

@@ -1,15 +1,12 @@
+import type { BackupFormat, BackupSettings } from '../../../data/contract/service-backups.ts'
 import {
-  type BackupFormat,
-  type BackupSettings,
-  type Database,
-  databaseFor,
-} from '../../../data/contract/service-backups.ts'
-import {
-  databaseOf,
+  type DatabaseEngine,
+  engineOf,
+  engineOfFormat,
   holdsDatabase,
   isDatabasePath,
   type PackedService,
-  toolsOf,
+  physicalCopiesOf,
   unmountedDataPath,
   volumesBesideDatabase,
 } from '../../../data/index.ts'
@@ -45,7 +42,7 @@ export function adviceFor(
   { method, isFromFile }: BackupRecord,
 ): string | undefined {
   if (method?.reason !== undefined) return fallbackText(name, method)
-  if (method || format !== 'postgres') return undefined
+  if (method || physicalCopiesOf(format) || !engineOfFormat(format)?.physical) return undefined
   const how = isFromFile ? 'add "logical: false" to its backup keys' : 'run p2p backups set again'
   return `${name} is backed up as a dump. A physical copy restores faster and more reliably: ${how}`
 }
@@ -63,7 +60,7 @@ export function leftOutOf(
   format: BackupFormat,
   { dump = '' }: BackupSettings,
 ): string[] {
-  const isDatabaseDump = format !== 'files' && format !== 'dump' && service && databaseOf(service)
+  const isDatabaseDump = format !== 'files' && format !== 'dump' && service && engineOf(service)
   const volumes = Object.entries(isDatabaseDump ? volumesBesideDatabase(service) : {}).flatMap(([path, volume]) =>
     (deployment.volumes?.[volume]?.directory ?? deployment.service) === name ? path : [],
   )
@@ -83,12 +80,12 @@ export function leftOutOf(
 
 /** Says what a database's own tools never read, and a restore therefore takes away. A program's files beside PGDATA outlast a physical copy. */
 export function omissionsOf(name: string, service: PackedService | undefined, format: BackupFormat): string[] {
-  const database = databaseFor(format)
-  const isCopy = format === 'postgres-copy'
+  const database = engineOfFormat(format)
+  const isCopy = physicalCopiesOf(format) !== undefined
   if (database === undefined || !service || (isCopy && !service.manifest.container)) return []
   const paths = Object.keys(service.manifest.container?.volumes ?? {}).filter((path) => isDatabasePath(service, path))
   const place = paths.join(' and ') || 'its data directory'
-  const { omits } = toolsOf(database)
+  const { omits } = database.dumps
   const lacking = isCopy ? `files in ${place} outside PGDATA` : `${omits ? `${omits} and ` : ''}other files in ${place}`
   return [`A backup leaves out ${lacking}. After a restore of ${name}, those are only in the previous data`]
 }
@@ -100,12 +97,12 @@ export function differencesOf(
   format: BackupFormat,
   isOtherService: boolean,
 ): string[] {
-  const database = databaseFor(format)
-  const keeps = database && isOtherService ? toolsOf(database).keeps : undefined
-  const hasSeeds = database === 'mongodb' && (isOtherService || !service?.manifest.container)
+  const database = engineOfFormat(format)
+  const keeps = isOtherService ? database?.dumps.accounts?.keptByOthers : undefined
+  const hasSeeds = database?.dumps.keepsSeeds && (isOtherService || !service?.manifest.container)
   const isOwn = !isOtherService && service && holdsDatabase(name, service, { ...deployment, name: deployment.service })
   return [
-    ...(isOwn && !deployment.database ? passwordNotes(name, databaseOf(service), format) : []),
+    ...(isOwn && !deployment.database ? passwordNotes(name, engineOf(service), format) : []),
     ...(keeps === undefined ? [] : [`${name} keeps ${keeps}`]),
     ...(hasSeeds ? [`Collections that the init scripts of ${name} create exist even if the backup lacks them`] : []),
     ...omissionsOf(name, service, format),
@@ -113,8 +110,8 @@ export function differencesOf(
 }
 
 /** A database keeps its accounts with its data, so a password that has been changed since the backup would lock its user out. */
-function passwordNotes(name: string, database: Database | undefined, format: BackupFormat): string[] {
-  const current = database && toolsOf(database).current
+function passwordNotes(name: string, database: DatabaseEngine | undefined, format: BackupFormat): string[] {
+  const current = database?.dumps.accounts?.current
   if (current === undefined || format === 'dump') return []
   const except = format === 'files' ? '' : `, except for ${current}`
   return [

@@ -1,5 +1,5 @@
 import type { NodeId } from '../../../base/identity.ts'
-import { databaseOf, type PackedService, postgresMajorOf } from '../../../data/index.ts'
+import { engineOf, majorVersionOf, type PackedService } from '../../../data/index.ts'
 import type { Manifest } from '../../../service/index.ts'
 import type { Deployment, DeployRequest } from '../../contract/deployment.ts'
 import type { ServicePlan } from '../../plan/index.ts'
@@ -11,16 +11,16 @@ export interface PlannedUpgrade {
   upgrade: { next: DeployRequest; back: DeployRequest }
 }
 
-/** Says why a new version of PostgreSQL cannot read the service's data, if it cannot. */
+/** Says why another major version cannot read the service's data, if it cannot. */
 export function majorVersionProblem(
   plan: ServicePlan | undefined,
   { service, artifact }: Deployment,
   before: PackedService | undefined,
   next: PackedService | undefined,
 ): string | undefined {
-  const [from, to] = [before && postgresMajorOf(before), next && postgresMajorOf(next)]
+  const [from, to] = [before, next].map(majorVersionOf)
   if (!plan?.data?.length || from === undefined || to === undefined || from === to) return undefined
-  return `its data is of PostgreSQL ${from}, which version ${to} cannot read. To convert it and keep the old data, run: p2p data upgrade ${service} ${artifact}`
+  return `its data is of ${before && engineOf(before)?.upgrade?.title} ${from}, which version ${to} cannot read. To convert it and keep the old data, run: p2p data upgrade ${service} ${artifact}`
 }
 
 /** @throws {DeployError} P2P_DEPLOY_REFUSED */
@@ -38,7 +38,7 @@ export function planUpgrade(
     )
   if (
     ![before, next].every(
-      (each) => each && (each.manifest.container ?? each.manifest.managedDatabase) && databaseOf(each) === 'postgres',
+      (each) => each && (each.manifest.container ?? each.manifest.managedDatabase) && engineOf(each)?.upgrade,
     )
   )
     throw refusal(

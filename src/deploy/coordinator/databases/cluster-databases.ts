@@ -1,12 +1,4 @@
-import {
-  DATABASE_SECRETS,
-  DATABASES,
-  databaseTitle,
-  databaseUrl,
-  REDIS_USER,
-  SERVER_LABEL_PREFIX,
-  serverLabel,
-} from '../../../base/databases.ts'
+import { DATABASE_SECRETS, databaseTitle, SERVER_LABEL_PREFIX, serverLabel } from '../../../base/databases.ts'
 import { DeployError } from '../../../base/errors.ts'
 import { toCamelCase } from '../../../base/field-names.ts'
 import { ENGINE_LABEL } from '../../../base/member.ts'
@@ -16,14 +8,13 @@ import { DATABASE_FACTS, type DatabaseFacts, type DatabaseFormRequest } from '..
 import type { Databases } from '../../contract/database.ts'
 import type { Deployment } from '../../contract/deployment.ts'
 import { type OperationStatus, targetOf } from '../../contract/operation.ts'
-import { RECIPES } from '../../databases/database-manifest.ts'
-import { withTools } from '../../databases/recipe.ts'
+import { databaseManifest, databaseUrl, serverOf, withLibrary } from '../../../data/index.ts'
 import { deploymentOf, isEligible } from '../../plan/index.ts'
 import type { DesiredState } from '../desired-state.ts'
 import type { OperationRunner } from '../operations/operation-runner.ts'
 import type { Reconciler } from '../reconciler.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
-import { callDatabase } from './database-calls.ts'
+import { callDatabase, runningWriter } from './database-calls.ts'
 import { databaseOfData, hasData } from './database-checks.ts'
 import { type RotationNeeds, rotationSteps } from './rotation.ts'
 
@@ -45,6 +36,17 @@ export class ClusterDatabases implements Databases {
   }
 
   formOf(request: DatabaseFormRequest): ReturnType<Databases['formOf']> {
+    const { state, artifacts } = this.#needs
+    const chosen = this.#chooseForm(request)
+    const plan = state.plan(request.service)
+    const deployed = plan && artifacts.get(deploymentOf(plan).artifact)?.manifest
+    return {
+      ...chosen,
+      ...(request.options && { manifest: databaseManifest({ ...request, ...request.options, ...chosen }, deployed) }),
+    }
+  }
+
+  #chooseForm(request: DatabaseFormRequest): ReturnType<Databases['formOf']> {
     const { state, reconciler, artifacts } = this.#needs
     const { service, kind, labels, form } = request
     const history = { plan: state.plan(service), directories: state.directories() }
@@ -102,7 +104,10 @@ export class ClusterDatabases implements Databases {
       const value = this.#needs.secrets.value(secret, deployment.secretVersions?.[secret] ?? 0)
       return value && encodeURIComponent(value)
     }
-    const [user = REDIS_USER, password = ''] = [valueOf(DATABASE_SECRETS.user), valueOf(DATABASE_SECRETS.password)]
+    const [user = serverOf(kind).fixedUser ?? '', password = ''] = [
+      valueOf(DATABASE_SECRETS.user),
+      valueOf(DATABASE_SECRETS.password),
+    ]
     return {
       url: databaseUrl(kind, { user, password, address: `127.0.0.1:${port}`, name }),
       target: `${service}:${portName}`,
@@ -110,16 +115,13 @@ export class ClusterDatabases implements Databases {
   }
 
   shellCommand(service: string, args: readonly string[], isAdmin: boolean): string[] {
-    const { shell } = RECIPES[this.#known(service).kind]
-    return withTools(`open() { ${shell}; }; ${isAdmin ? 'as_admin' : 'as_app'} open "$@"`, args)
+    const line = `${isAdmin ? 'as_admin' : 'as_app'} shell "$@"`
+    return ['sh', '-c', withLibrary(this.#known(service).manifest, line), 'sh', ...args]
   }
 
-  importCommand(service: string, replaces: boolean): string[] {
-    const { kind } = this.#known(service)
-    const script = RECIPES[kind].import
-    if (script !== undefined) return withTools(script, replaces ? ['replace'] : [])
-    const message = `${DATABASES[kind].title} reads a dump only when it starts. Pack the file as dump.rdb, in the folder where p2p data export shows it, and run: p2p data import ${service} FILE.tar`
-    throw new DeployError('P2P_DEPLOY_REFUSED', message, { service })
+  transferPlace(service: string): ReturnType<Databases['transferPlace']> {
+    const isWithinServer = serverOf(this.#known(service).kind).staging !== undefined
+    return { node: runningWriter(this.#needs, service), isWithinServer }
   }
 
   async rotate(service: string, by: string): Promise<OperationStatus> {
@@ -135,12 +137,12 @@ export class ClusterDatabases implements Databases {
     })
   }
 
-  #known(service: string): NonNullable<Manifest['managedDatabase']> & { deployment: Deployment } {
+  #known(service: string): NonNullable<Manifest['managedDatabase']> & { deployment: Deployment; manifest: Manifest } {
     const { state, artifacts } = this.#needs
     const plan = state.plan(service)
     const deployment = plan && deploymentOf(plan)
-    const database = deployment && artifacts.get(deployment.artifact)?.manifest.managedDatabase
-    if (database) return { ...database, deployment }
+    const manifest = deployment && artifacts.get(deployment.artifact)?.manifest
+    if (deployment && manifest?.managedDatabase) return { ...manifest.managedDatabase, deployment, manifest }
     const names = state.plans().flatMap((each) => (deploymentOf(each).database ? each.service : []))
     const message = `${service} is not a service with the key "database". Databases: ${names.join(', ') || 'none'}`
     throw new DeployError(plan ? 'P2P_DEPLOY_INVALID' : 'P2P_DEPLOY_UNKNOWN_SERVICE', message, { service })

@@ -1,15 +1,22 @@
 import { isDeepStrictEqual } from 'node:util'
-import { coerce, compare, type SemVer } from 'semver'
-import { DATABASES, databaseTitle, isRedis, serverLabel } from '../../../base/databases.ts'
+import { DATABASE_TITLES, databaseTitle, serverLabel } from '../../../base/databases.ts'
 import { isOnline } from '../../../base/member.ts'
-import { databaseOf, type PackedService, postgresMajorOf, unmountedDataPath } from '../../../data/index.ts'
+import {
+  engineOf,
+  engineOfKind,
+  majorVersionOf,
+  type PackedService,
+  seriesOf,
+  serverOf,
+  unmountedDataPath,
+} from '../../../data/index.ts'
 import type { Manifest } from '../../../service/index.ts'
 import type { ServiceDatabase } from '../../contract/database-schemas.ts'
 import type { Deployment } from '../../contract/deployment.ts'
 import { deploymentOf, type PlanNode, type ServicePlan } from '../../plan/index.ts'
 import type { DirectoryRecord } from '../../plan/volume-directories.ts'
 
-export function databaseIn(manifest: Manifest | undefined): ServiceDatabase | undefined {
+export function databaseOfManifest(manifest: Manifest | undefined): ServiceDatabase | undefined {
   if (!manifest?.managedDatabase) return undefined
   const { kind, version } = manifest.managedDatabase
   return { kind, version, form: manifest.container ? 'container' : 'program' }
@@ -36,12 +43,14 @@ export function databaseOfData(service: string, history: ServiceHistory): Servic
 /** Returns what is wrong with a database's bundle, whatever its data. */
 export function databaseRefusals({ database, env }: Deployment, service: PackedService | undefined): string[] {
   if (!database || !service) return []
-  const major = postgresMajorOf(service)
+  const stated = service.image?.program?.env[serverOf(database.kind).image.versionVariable ?? ''] ?? ''
+  const version = majorVersionOf(service)?.toString() ?? /\d+\.\d+/.exec(stated)?.[0] ?? database.version
+  const inImage = { ...database, version }
   const path = unmountedDataPath(service, env)
   return [
-    ...(major === undefined || major === Number.parseInt(database.version, 10)
+    ...(compareVersions(inImage, database) === 0
       ? []
-      : [`its image has PostgreSQL ${major}, but "database" says ${database.version}: make them agree`]),
+      : [`its image has ${databaseTitle(inImage)}, but "database" says ${database.version}: make them agree`]),
     ...(path === undefined
       ? []
       : [`its image keeps the data in ${path}, which is on no volume: add "volumes: [data:${path}]"`]),
@@ -53,8 +62,12 @@ export function missingServer(
   { database }: Deployment,
   plan: ServicePlan | undefined,
   nodes: readonly PlanNode[],
+  isForced: boolean,
 ): string[] {
   if (database?.form !== 'program' || !plan || isDeepStrictEqual(database, deploymentOf(plan).database)) return []
+  const before = deploymentOf(plan).database
+  // Installing an older version would not help.
+  if (before?.kind === database.kind && compareVersions(database, before) < 0 && !isForced) return []
   return nodes
     .filter(
       (node) =>
@@ -79,29 +92,32 @@ export function dataProblem(
 ): string | undefined {
   if (!next || !hasData(service, history)) return undefined
   const known = databaseOfData(service, history)
-  const form = known?.form ?? (before && databaseOf(before) && (before.manifest.container ? 'container' : 'program'))
+  const form = known?.form ?? (before && engineOf(before) && (before.manifest.container ? 'container' : 'program'))
   const move = 'To change that, add a database with another name, and copy the data with p2p db import'
   const written = known && `${known.kind}:${known.version}`
-  if (known && known.kind !== next.kind && !(isRedis(known.kind) && isRedis(next.kind)))
-    return `its data is of ${databaseTitle(known)}, and not of ${DATABASES[next.kind].title}. Keep "${written}". ${move}`
+  const { sharedWith, isConvertedInPlace } = serverOf(next.kind).format
+  if (known && known.kind !== next.kind && known.kind !== sharedWith)
+    return `its data is of ${databaseTitle(known)}, and not of ${DATABASE_TITLES[next.kind]}. Keep "${written}". ${move}`
   if (form && form !== next.form)
     return `its data belongs to ${form === 'container' ? 'a container' : 'the installed server'}, so it would start empty. ${move}`
   if (known?.kind !== next.kind) return undefined
   const order = compareVersions(next, known)
   if (order < 0)
     return `its data is of ${databaseTitle(known)}, which version ${next.version} cannot read. Keep "${written}"`
-  if (order === 0 || isRedis(next.kind)) return undefined
-  if (next.kind !== 'postgres')
+  if (order === 0) return undefined
+  if (isConvertedInPlace)
     return `${databaseTitle(next)} converts the data of version ${known.version} in place, and cannot go back. Run p2p backups run ${service} first, and then deploy with --force`
-  return history.plan
+  return history.plan || !engineOfKind(next.kind).upgrade
     ? undefined
     : `its data is of ${databaseTitle(known)}. Deploy "${written}" first, and then change the version`
 }
 
 /** Compares the numbers that decide the format of the data, as far as both versions have them. */
 function compareVersions(a: ServiceDatabase, b: ServiceDatabase): number {
-  const lengths = [a, b].map(({ version }) => version.split('.').length)
-  const length = Math.min(a.kind === 'postgres' ? 1 : 2, ...lengths)
-  const [first, second] = [a, b].map(({ version }) => coerce(version.split('.').slice(0, length).join('.')))
-  return compare(first as SemVer, second as SemVer)
+  const other = seriesOf(b)
+  return (
+    seriesOf(a)
+      .map((number, index) => Number(number) - Number(other[index] ?? number))
+      .find(Boolean) ?? 0
+  )
 }

@@ -1,4 +1,4 @@
-import { DATABASE_LOGINS, DATABASE_SECRETS, REDIS_USER } from '../../../base/databases.ts'
+import { DATABASE_LOGINS, DATABASE_SECRETS } from '../../../base/databases.ts'
 import type { Deployment } from '../../contract/deployment.ts'
 import type { SecretStore } from '../../secrets/secret-store.ts'
 import { firstFailure } from '../operations/operation-text.ts'
@@ -6,7 +6,9 @@ import { allOf, type OperationRules, type PlannedStep, type StepRunner } from '.
 import { randomSecret } from '../projects/generated-secrets.ts'
 import { revertSteps } from '../projects/project-steps.ts'
 import type { Reconciler } from '../reconciler.ts'
-import { callDatabase, type DatabaseCallNeeds } from './database-calls.ts'
+import { callDatabase, type DatabaseCallNeeds, runningWriter } from './database-calls.ts'
+import type { Membership } from '../../../base/member.ts'
+import { serverOf } from '../../../data/index.ts'
 
 /*
  * Changes the password of a database's apps. The database accepts the new one, the apps restart with it, and only then does the database get the
@@ -18,6 +20,7 @@ const PASSWORD_CHARACTERS = 40
 export interface RotationNeeds extends DatabaseCallNeeds {
   secrets: SecretStore
   reconciler: Pick<Reconciler, 'inTurn'>
+  membership: Pick<Membership, 'get'>
 }
 
 /** @param usersOf returns the services that receive a secret */
@@ -59,21 +62,28 @@ export function accountsStep(needs: RotationNeeds): StepRunner<'accounts'> {
 
 /** The user comes first, so that no deploy can combine the new password with the login that the running apps use. */
 async function storeNewLogin(
-  { secrets: store, random }: RotationNeeds,
-  { secrets, secretVersions = {} }: Pick<Deployment, 'secrets' | 'secretVersions'>,
+  needs: RotationNeeds,
+  { service, database, secrets, secretVersions = {} }: Deployment,
   by: string,
 ): Promise<{ user: string; password: string }> {
+  const { secrets: store, random, membership } = needs
+  // A login that stays can still alter the views and routines that it has defined.
+  const keepsLogin =
+    database &&
+    serverOf(database.kind).hasTwoPasswords(database.version) &&
+    membership.get(runningWriter(needs, service))?.record.features?.includes('twoPasswords')
   const next = async (name: string, change: (current: string | undefined) => string): Promise<string> => {
     const version = store.version(name) ?? 0
     const latest = store.value(name, version)
     if (latest !== undefined && version !== secretVersions[name]) return latest
     const value = change(latest)
-    await store.set(name, value, by)
+    if (value !== latest) await store.set(name, value, by)
     return value
   }
   const [first, second] = DATABASE_LOGINS
   const userSecret = secrets[DATABASE_SECRETS.user]
-  const user = userSecret ? await next(userSecret, (current) => (current === first ? second : first)) : REDIS_USER
+  const nextLogin = (current: string = first): string => (keepsLogin ? current : current === first ? second : first)
+  const user = userSecret ? await next(userSecret, nextLogin) : ''
   const password = await next(secrets[DATABASE_SECRETS.password] ?? '', () => randomSecret(random, PASSWORD_CHARACTERS))
   return { user, password }
 }

@@ -33,9 +33,13 @@ export class Imports {
       for (const directory of directories) await this.#backups.replaced(directory, undefined)
     this.#open.delete(service)
     if (exitCode === TRANSFER_EXIT.done) return { state: 'succeeded' }
+    const kept =
+      directories.length > 0
+        ? `p2p data ${service} lists the previous data as a copy`
+        : 'the server has the previous data as another database'
     const message =
-      exitCode === undefined
-        ? `it was interrupted. If the node had already replaced the data, p2p data ${service} lists the previous data as a copy`
+      exitCode === undefined || exitCode === TRANSFER_EXIT.unknown
+        ? `it was interrupted. If the node had already replaced the data, ${kept}`
         : exitCode === TRANSFER_EXIT.notRunning
           ? 'the data was imported, but the service has not started'
           : 'nothing was imported'

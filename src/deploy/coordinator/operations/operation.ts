@@ -72,7 +72,7 @@ export type Action =
   | { action: 'accounts'; database: string; call: 'add' | 'apply' }
   /** Cancels the rollout of the generation `undone`. If that has already succeeded, returns to the generation `to`. */
   | { action: 'revert'; service: string; undone: number; to?: number | undefined }
-  /** Lasts while a client sends an archive, which replaces one of the directories. */
+  /** Lasts while a client sends an archive, which replaces one of the directories. A dump that the running server loads has none. */
   | { action: 'import'; service: string; directories: readonly string[] }
   | { action: 'undrain'; nodeId: NodeId }
   | { action: 'remove'; service: string; isPruned: boolean }

@@ -147,14 +147,14 @@ export class ServiceChanges {
   }
 
   async prepareImport(
-    ...[service, { node, volume }, by]: Parameters<Orchestrator['prepareImport']>
+    ...[service, { node, volume, isWithinServer }, by]: Parameters<Orchestrator['prepareImport']>
   ): ReturnType<Orchestrator['prepareImport']> {
     const { orchestrator, runner, imports } = this.#needs
     const target = this.#targetOf({ service })
     return runner.enter(target, async () => {
       const { deployment } = orchestrator.get(service)
       const chosen = Object.values(deployment.volumes ?? {}).find(({ name }) => name === volume)
-      const directories = chosen ? [chosen.directory] : directoriesOf(deployment)
+      const directories = isWithinServer ? [] : chosen ? [chosen.directory] : directoriesOf(deployment)
       const steps = [{ action: 'import', title: `Import the data of ${service}`, service, directories }] as const
       const { nodeId, release } = await orchestrator.prepareCommand(service, node)
       const { signal, end } = imports.open(service)
@@ -176,7 +176,8 @@ export class ServiceChanges {
   requireStableData(service: string): void {
     const { runner } = this.#needs
     const running = runner.workingOn(this.#targetOf({ service }))
-    if (running && stepsOf(running, 'hold', 'import').some((step) => step.service === service)) throw busyError(running)
+    const steps = running ? stepsOf(running, 'hold', 'import').filter((step) => step.service === service) : []
+    if (running && steps.some((step) => step.action === 'hold' || step.directories.length > 0)) throw busyError(running)
   }
 
   prepareCommand(service: string, node?: NodeId): ReturnType<Orchestrator['prepareCommand']> {

@@ -18,8 +18,6 @@ export interface ManagedKind {
   shown: [args: string[], output: RegExp]
   /** Flags of `p2p backups set`, of which the seed chooses one. */
   backups: [string[], ...string[][]]
-  /** Commands that print a dump, of which the seed chooses one. They run with the service's tools. */
-  dumps?: [string, ...string[]]
   /** The error of a wrong password. */
   refusal: RegExp
   /** A service with the plain image, and how an app reaches it. Its secret is `password`. */
@@ -38,7 +36,6 @@ export function managedPostgres(): ManagedKind {
     settings: { max_connections: 77, log_line_prefix: "%m {it's} " },
     shown: [['-Atc', 'SHOW max_connections'], /^77$/m],
     backups: [[], ['--logical'], ['--continuous']],
-    dumps: ['as_admin pg_dump', 'as_admin pg_dump --format=custom', 'as_admin pg_dump --clean | gzip'],
     refusal: /password authentication failed/,
     plain: {
       env: { POSTGRES_USER: 'shop', POSTGRES_DB: 'store' },
@@ -49,8 +46,6 @@ export function managedPostgres(): ManagedKind {
 }
 
 export function managedMysql(kind: 'mariadb' | 'mysql'): ManagedKind {
-  const dumper = kind === 'mysql' ? 'mysqldump $connection --set-gtid-purged=OFF' : 'mariadb-dump $connection'
-  const dump = `dump() { ${dumper} --user=root app; }; as_admin dump`
   return {
     kind,
     repository: kind,
@@ -59,7 +54,6 @@ export function managedMysql(kind: 'mariadb' | 'mysql'): ManagedKind {
     settings: { max_connections: 77, sql_mode: 'ANSI_QUOTES,NO_BACKSLASH_ESCAPES' },
     shown: [['-Ne', 'SELECT @@max_connections'], /^77$/m],
     backups: [[]],
-    dumps: [dump, `${dump} | gzip`],
     refusal: /Access denied/,
     plain: {
       env: { MYSQL_DATABASE: 'store' },

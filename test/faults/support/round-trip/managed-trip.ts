@@ -1,9 +1,8 @@
 import { startEngine } from '../../../e2e/support/engine.ts'
 import assert from 'node:assert/strict'
-import { writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { isRedis } from '../../../../src/base/databases.ts'
 import { type Cleanup, eventually, freePort, p2p, p2pRunner } from '../../../e2e/support/node-process.ts'
 import { SEED } from '../../../support/seed.ts'
 import type { Form, Image, Pick } from './database.ts'
@@ -32,6 +31,7 @@ export async function managedTrip(cleanup: Cleanup, kind: ManagedKind): Promise<
 async function travel(site: Site, kind: ManagedKind, form: Form, pick: Pick): Promise<string> {
   const run = p2pRunner({ ...site.cli, includesStderr: true })
   const output = p2pRunner(site.cli)
+  const isRedis = ['redis', 'valkey'].includes(kind.kind)
   const isDebian = pick(false, true)
   const repository = pick(kind.repository, 'localhost/store')
   let hasSettings = pick(false, true)
@@ -61,7 +61,7 @@ async function travel(site: Site, kind: ManagedKind, form: Form, pick: Pick): Pr
   }
   const check = async (project = shop): Promise<void> => {
     await project.check()
-    if (!isRedis(kind.kind)) assert.equal(await project.call('is_admin'), false)
+    if (!isRedis) assert.equal(await project.call('is_admin'), false)
   }
   const assertRefused = (project: ManagedProject, login: string) =>
     assert.rejects(project.call('sign_in', login), kind.refusal)
@@ -118,7 +118,7 @@ async function travel(site: Site, kind: ManagedKind, form: Form, pick: Pick): Pr
     },
   }
 
-  const { next, dumps, plain } = kind
+  const { next, plain } = kind
   if (next)
     steps['upgrade'] = async () => {
       keys = await keysOf(next)
@@ -131,7 +131,7 @@ async function travel(site: Site, kind: ManagedKind, form: Form, pick: Pick): Pr
       assert.equal(String(Number.parseInt(version, 10)), next.version)
     }
   // Those of Redis turn its append-only file off, which must not come back with older data.
-  if (isRedis(kind.kind))
+  if (isRedis)
     steps['change the settings'] = async () => {
       for (const value of hasSettings ? [false, true, false] : [true, false]) {
         hasSettings = value
@@ -140,21 +140,21 @@ async function travel(site: Site, kind: ManagedKind, form: Form, pick: Pick): Pr
         await check()
       }
     }
-  if (dumps)
-    steps['import'] = async () => {
-      const script = `. "$P2P_DATABASE_TOOLS"; { ${pick(...dumps)}; } | base64`
-      const dump = Buffer.from(await output('exec', shop.database, '--', 'sh', '-c', script), 'base64')
-      const { numbers } = shop
-      const load = (bytes: Buffer) => {
-        writeFileSync(join(site.cli.cwd, `${form}.dump`), bytes)
-        return run('db', 'import', shop.database, `${form}.dump`, '--yes')
-      }
-      await shop.write()
-      await assert.rejects(load(dump.subarray(0, dump.length / 2)), /the dump was not imported, and app is unchanged/)
-      await check()
-      assert.match(await load(dump), /Imported 2 tables/)
-      shop.numbers = numbers
+  steps['import'] = async () => {
+    const file = `${form}.${pick('export', 'gz')}`
+    await run('db', 'export', shop.database, file)
+    const dump = readFileSync(join(site.cli.cwd, file))
+    const { numbers } = shop
+    const load = (bytes: Buffer) => {
+      writeFileSync(join(site.cli.cwd, `${form}.dump`), bytes)
+      return run('db', 'import', shop.database, `${form}.dump`, '--yes')
     }
+    await shop.write()
+    await assert.rejects(load(dump.subarray(0, dump.length / 2)), /the dump was not imported, and \S+ is unchanged/)
+    await check()
+    assert.match(await load(dump), isRedis ? /Imported the dump/ : /Imported 2 tables/)
+    shop.numbers = numbers
+  }
   if (form === 'container')
     steps['convert'] = async () => {
       const legacy = new ManagedProject(site, 'legacy')

@@ -62,6 +62,15 @@ export async function startPlace(
   return { engine, cli }
 }
 
+/** @param choices receives what has been picked */
+export function picker(name: string, choices: unknown[] = []): Pick {
+  return (...all) => {
+    const number = hash('sha256', `${SEED} ${name} ${choices.length}`, 'buffer').readUInt32BE()
+    choices.push(all[number % all.length])
+    return choices.at(-1) as (typeof all)[0]
+  }
+}
+
 /** Runs the trips of all forms at the same time. A failure names the choices that led to it. */
 export async function inEachForm<T>(
   name: string,
@@ -71,11 +80,7 @@ export async function inEachForm<T>(
   const outcomes = await Promise.allSettled(
     forms.map((form) => {
       const choices: unknown[] = []
-      const pick: Pick = (...all) => {
-        const number = hash('sha256', `${SEED} ${name} ${form} ${choices.length}`, 'buffer').readUInt32BE()
-        choices.push(all[number % all.length])
-        return choices.at(-1) as (typeof all)[0]
-      }
+      const pick = picker(`${name} ${form}`, choices)
       return travel(form, pick).catch((error: Error) => {
         throw new Error(`Seed ${SEED}, ${form} with ${JSON.stringify(choices)}: ${error.stack}`)
       })

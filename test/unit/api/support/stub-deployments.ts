@@ -388,7 +388,7 @@ export const stubDatabases: Databases = {
   facts: async () => ({ version: '17.2', sizeBytes: 0, connections: 0, isEmpty: true }),
   url: () => ({ url: 'redis://127.0.0.1', target: 'db:redis' }),
   shellCommand: () => ['psql'],
-  importCommand: () => ['psql'],
+  transferPlace: () => ({ node: 'worker-1', isWithinServer: true }),
   rotate: async () => OPERATION,
 }
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type DatabaseKind, serverLabels } from '../../../../src/base/databases.ts'
 import type { ProjectRequest } from '../../../../src/deploy/contract/project.ts'
-import { databaseManifest } from '../../../../src/deploy/index.ts'
+import { databaseManifest } from '../../../../src/data/index.ts'
 import { parseManifest } from '../../../../src/service/index.ts'
 import { Cluster } from './cluster.ts'
 
@@ -20,7 +20,7 @@ async function started(t: TestContext) {
   const coordinator = () => cluster.coordinator ?? assert.fail()
   const requestOf = (database = 'postgres:15', more: Partial<ProjectRequest> = {}): ProjectRequest => {
     const [kind, version] = database.split(':') as [DatabaseKind, string]
-    const options = { name: 'app', portName: 'sql', isAdopted: false, hasOwnImage: false, memoryMb: 0, settings: {} }
+    const options = { name: 'app', portName: 'sql', isAdopted: false, hasOwnImage: false, memoryMb: 0, settings: [] }
     const manifest = parseManifest({
       ...databaseManifest({ ...options, kind, version, form: 'program' }),
       permissions: NET,

@@ -1,0 +1,54 @@
+. ../../scripts/library.sh
+admin=${POSTGRES_USER:-postgres} installed=/usr/lib/postgresql/$major
+export PATH="$installed/bin:$PATH" PGHOST=127.0.0.1 PGPORT="$port" PGCONNECT_TIMEOUT=10
+sql() { psql -XqAtw -v ON_ERROR_STOP=1 -v database="$database" -v extensions="${extensions:?}" "$@"; }
+as_user() ( export PGUSER="$1" PGPASSWORD="$2" PGDATABASE="$database"; shift 2; "$@" )
+as_admin() { as_user "$admin" "$(cat "$files/admin")" "$@"; }
+as_app() { as_user "$(cat "$files/user")" "$(cat "$files/password")" "$@"; }
+shell() { psql "$@"; }
+dump() { PGDATABASE=$1 pg_dump --no-password --no-owner --no-acl; }
+facts() { as_admin sql "$@" <./facts.sql; }
+verify() { found=$(as_admin sql -d postgres -c 'SHOW server_version') && require_server postgres "${found%% *}"; }
+
+start() {
+  set -e
+  [ ! -L "$installed" ] || [ -x "$installed/bin/postgres" ] ||
+    hidden="$installed is a link to $(readlink "$installed"), which the service cannot read. Install that version below /usr"
+  require_server postgres "$(postgres --version 2>/dev/null | cut -d ' ' -f 3)" "$hidden"
+  statements='' sum=$(cksum <"$files/admin")
+  if [ ! -s "$PGDATA/PG_VERSION" ]; then
+    require_new "$PGDATA" 'Set PGDATA to the folder of the existing one'
+    initdb --username="$admin" --pwfile="$files/admin" --auth=scram-sha-256 --encoding=UTF8 --locale=C.UTF-8 >/dev/null
+    [ "$database" = postgres ] || statements="CREATE DATABASE \"$database\""
+  fi
+  # A physical copy must recover before anything else opens it. The checksum saves later starts the work.
+  recovery=$(find "$PGDATA/" -maxdepth 1 -name backup_label -o -name '*.signal')
+  if [ "$sum" != "$(cat "$PGDATA/p2p-password" 2>/dev/null)" ] && [ -z "$recovery" ]; then
+    printf "%s\nALTER ROLE \"%s\" PASSWORD '%s'\n" "$statements" "$admin" "$(sed "s/'/''/g" "$files/admin")" |
+      postgres --single "$@" -c exit_on_error=on -c log_statement=none -c log_min_duration_statement=-1 -c log_min_error_statement=panic postgres >/dev/null
+    echo "$sum" >"$PGDATA/p2p-password"
+  fi
+  exec postgres -h 127.0.0.1 -p "$port" -k '' "$@"
+}
+
+# The images trust connections from their own loopback address, so signing in proves nothing there. A login's comment records its secrets.
+mark() { cat "$files/admin" "$files/user" "$files/password" | sha256sum | cut -c 1-8; }
+change() { as_admin sql -d postgres -v user="$P2P_NEW_USER" -v mark="$(mark)" -v is_adopted="${is_adopted:-0}" -v is_only="$1" >/dev/null <./accounts.sql; }
+add() { change off; }
+apply() (
+  P2P_NEW_USER=$(cat "$files/user") P2P_NEW_PASSWORD=$(cat "$files/password")
+  export P2P_NEW_PASSWORD
+  change on
+)
+sign_in() { as_app sql -F ' ' -c "SELECT shobj_description(oid, 'pg_authid'), current_setting('server_version') FROM pg_roles WHERE rolname = session_user"; }
+check() {
+  pg_isready -q -U "$admin" -d postgres || not_ready 'The server does not accept connections'
+  said=$(sign_in 2>&1)
+  case $said in
+    "$(mark) "*) require_server postgres "${said#* }" ;;
+    *'too many clients'* | *'slots are reserved'*) return 0 ;;
+    *) { verify && apply && sign_in >/dev/null; } || not_ready "Apps cannot sign in to the database $database" ;;
+  esac
+  # The server logs a failure, which is no reason to take the database away from its apps.
+  [ "$extensions" = '{}' ] || as_admin sql <./extensions.sql || true
+}

@@ -1,0 +1,6 @@
+. ./connection.sh
+sql >/dev/null
+in_databases true >/dev/null <<'END'
+SELECT format('SELECT %s.timescaledb_post_restore()', extnamespace::regnamespace) FROM pg_extension
+  WHERE extname = 'timescaledb' AND current_setting('timescaledb.restoring', true) = 'on' \gexec
+END

@@ -288,9 +288,9 @@ export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData
       const manifestOf = ({ artifact }: Deployment) => this.#needs.artifacts.get(artifact)?.manifest
       const earlier = earlierRecord(this.#known(service), { directories: state.directories(), manifestOf })
       if (earlier) await state.setDirectory(earlier)
-      const { database } = deploymentOf(this.#known(service))
+      const { database, secrets } = deploymentOf(this.#known(service))
       const own = state.directories().find(({ directory }) => directory === service)
-      if (own && (database ?? own.database)) await state.setDirectory({ ...own, database })
+      if (own && (database ?? own.database)) await state.setDirectory({ ...own, database, secrets })
       await this.#needs.releaseBackups(service, isPruned)
       await state.removePlan(service)
       await callers.forget(service)

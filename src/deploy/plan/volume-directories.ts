@@ -17,6 +17,8 @@ export interface DirectoryRecord {
   unnamed?: readonly string[]
   /** Set once the database that has written it is removed. */
   database?: Deployment['database']
+  /** The names of that database's secrets. */
+  secrets?: Deployment['secrets']
   /** Absent until a service that uses the directory has been placed. */
   place?: Pick<DataPlace, 'nodeId' | 'installation'>
 }

@@ -7,6 +7,7 @@ import { deploymentOf } from '../../plan/index.ts'
 import { type SecretStore, secretProblem } from '../../secrets/secret-store.ts'
 import { databaseOfData, hasData } from '../databases/database-checks.ts'
 import type { DesiredState } from '../desired-state.ts'
+import type { ProjectStore } from './project-store.ts'
 
 type WantedService = ProjectRequest['services'][number]
 export type GeneratedSecret = NonNullable<WantedService['generatedSecrets']>[number]
@@ -28,6 +29,46 @@ export function missingSecrets({ secrets }: GenerationNeeds, services: readonly 
     ({ name }, index) =>
       secrets.version(name) === undefined && wanted.findIndex((other) => other.name === name) === index,
   )
+}
+
+/**
+ * A file names a database's generated secrets after its key, but they belong to its data. Returns the request with the names that each database
+ * already has, and with names of its own for a new database that has taken another's key.
+ */
+export function withDatabaseSecrets(
+  { state, records }: GenerationNeeds & { records: ProjectStore },
+  request: ProjectRequest,
+): ProjectRequest {
+  const { project, services } = request
+  const databases = [
+    ...state.plans().map((plan) => deploymentOf(plan)),
+    ...state.directories().map((record) => ({ ...record, service: record.directory })),
+    ...records.revisions(project).flatMap(({ deployments }) => deployments),
+  ].filter((each) => each.project === project && each.database && each.secrets)
+  const names = new Map<string, string>()
+  for (const { service, request: own, generatedSecrets = [] } of services)
+    for (const role of Object.values(DATABASE_SECRETS)) {
+      const name = own.secrets?.[role]
+      if (!name || !generatedSecrets.some((each) => each.name === name)) continue
+      const suffix = name.slice(name.lastIndexOf('.'))
+      const held = databases.find((each) => each.service === service)?.secrets?.[role]
+      if (held?.startsWith(`${project}/`) && held.endsWith(suffix)) names.set(name, held)
+      else if (databases.some((each) => each.service !== service && each.secrets?.[role] === name))
+        names.set(name, `${project}/${service}${suffix}`)
+    }
+  const renamed = <Holder extends { secrets?: Readonly<Record<string, string | null>> }>(holder: Holder): Holder => {
+    const entries = Object.entries(holder.secrets ?? {}).map(([local, name]) => [local, names.get(name ?? '') ?? name])
+    return holder.secrets ? { ...holder, secrets: Object.fromEntries(entries) } : holder
+  }
+  return {
+    ...request,
+    services: services.map((each) => ({
+      ...each,
+      request: renamed(each.request),
+      build: each.build && renamed(each.build),
+      generatedSecrets: each.generatedSecrets?.map((one) => ({ ...one, name: names.get(one.name) ?? one.name })),
+    })),
+  }
 }
 
 /** Data may be locked or encrypted with a secret, so a new value never takes the place of one that is gone. */

@@ -24,7 +24,7 @@ import { type PlannedStep, REPLACEABLE, type StoredOperation } from '../operatio
 import type { Reconciler } from '../reconciler.ts'
 import { rolloutStatus } from '../service-status.ts'
 import { convertEarlierDeploy } from './earlier-deploys.ts'
-import { missingSecrets, randomSecret } from './generated-secrets.ts'
+import { missingSecrets, randomSecret, withDatabaseSecrets } from './generated-secrets.ts'
 import { ownedServices, planProject, plansOf, type ProjectNeeds, servicesOf, stillNeeded } from './plan-project.ts'
 import { failuresOf, revisionOf, storedDeployOf } from './project-results.ts'
 import { afterBuilds, controlSteps, deploySteps, moveStepsFor, removalSteps } from './project-steps.ts'
@@ -145,14 +145,14 @@ export class StoredProjects implements Projects {
   }
 
   async plan(request: ProjectRequest): Promise<ProjectPlan> {
-    return (await planProject(this.#needs, request)).plan
+    return (await planProject(this.#needs, withDatabaseSecrets(this.#needs, request))).plan
   }
 
   deploy(request: ProjectRequest, hosts: HostSteps, by: string): Promise<ProjectStatus> {
     const { operations } = this.#needs
     return operations.enter(
       targetOf(request.project),
-      () => this.#deploys.run(() => this.#deploy(request, hosts, by)),
+      () => this.#deploys.run(() => this.#deploy(withDatabaseSecrets(this.#needs, request), hosts, by)),
       // The plan words the refusal, together with any others.
       (running) => !isWaitedFor(running) || (request.force === true && REPLACEABLE.includes(running.kind)),
     )
@@ -165,7 +165,7 @@ export class StoredProjects implements Projects {
     await this.#convert(project)
     const replaced = operations.workingOn(target)
     if (replaced) {
-      requireAccepted(await this.plan(request))
+      requireAccepted((await planProject(this.#needs, request)).plan)
       await this.#needs.admit(request, by)
       await operations.abandon(replaced.id, `Superseded: ${actorOf(by)} has changed ${project} in the meantime`)
     }

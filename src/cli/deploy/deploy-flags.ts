@@ -27,10 +27,7 @@ export const withDeployment = optionSet((command) =>
       '--force',
       'deploy despite breaking changes, a downgrade, no eligible node or a rollout in progress; implies --empty-volumes',
     )
-    .option(
-      '--empty-volumes',
-      'start with empty volumes if a removed project left their data on a node that is offline',
-    )
+    .option('--empty-volumes', 'start with empty data although earlier data or backups exist, which are kept')
     .option('--reason <text>', 'reason to record in the history')
     .optionsGroup('Placement:')
     .addOption(new Option('--count <number>', 'total number of instances, or "every"').argParser(instanceCount))

@@ -180,7 +180,7 @@ export const DEPLOY_REQUEST = z.strictObject({
   force: describe(z.boolean().optional(), 'Deploy even if the version is older or the change would break a caller'),
   empty_volumes: describe(
     z.boolean().optional(),
-    'Start with empty volumes if a removed service left their data on a node that is offline. `force` implies it',
+    'Start with empty data although earlier data or backups exist, which are kept. `force` implies it',
   ),
   reason: REASON.optional(),
   source: describe(SOURCE.optional(), 'Where the bundle came from, for the history'),

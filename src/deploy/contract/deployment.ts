@@ -70,6 +70,8 @@ export interface DeployRequest extends Internal<typeof schemas.DEPLOY_REQUEST> {
   repeatsRelease?: boolean
   /** Whether omitted fields get their defaults instead of keeping their values. */
   isComplete?: boolean
+  /** Set if the deploy of a project has checked which volumes take the place of others. */
+  isProjectStep?: boolean
   /** Whether the caller may grant privileges. */
   isAdmin?: boolean
   /** Set if the project's file decides the service's backups. */

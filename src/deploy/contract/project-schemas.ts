@@ -55,6 +55,10 @@ const WANTED_SERVICE = z.strictObject({
     z.string().max(65_536).optional(),
     'How the bundle was made. It is only recorded, for `p2p export`',
   ),
+  start_empty: describe(
+    z.array(z.string().max(255)).max(64).optional(),
+    'Like `empty_volumes`, but only for the data with these names, which a refusal gives',
+  ),
   adopts: describe(z.boolean().optional(), 'Take over a service of this name that belongs to no project'),
 })
 

@@ -178,6 +178,7 @@ export function createDeployCoordinator(
     isReserved,
     isBackupSecret: (name): boolean => serviceBackups.usesSecret(name),
     restoreAdvice: (service): string[] => serviceBackups.restoreAdvice(service),
+    lastBackupOf,
     defaultBackups: (): DefaultBackups => serviceBackups.defaults,
     releaseBackups: (service, isPruned): Promise<void> => serviceBackups.release(service, isPruned),
     versionsKept,
@@ -211,6 +212,7 @@ export function createDeployCoordinator(
     accounts: accountsStep(databaseNeeds),
     build: buildStep({ ...moverNeeds, identity, artifacts, isPreview, secrets: secretStore }),
   })
+  const databases = new ClusterDatabases({ ...databaseNeeds, operations: runner })
   const projects = new StoredProjects({
     ...shared,
     random,
@@ -219,6 +221,7 @@ export function createDeployCoordinator(
     operations: runner,
     admit: (request, by): Promise<void> => previews.admit(request, by),
     backupRecord: (directory) => serviceBackups.record(directory),
+    isEmptyDatabase: async (service) => (await databases.facts(service).catch(() => undefined))?.isEmpty ?? true,
     restoreCommands: (project, atMs) => serviceBackups.restoreCommands(project, atMs),
   })
   const previews = new StoredPreviews({
@@ -260,7 +263,7 @@ export function createDeployCoordinator(
       artifacts,
       renew: (names, by) => changes.renewSecrets(names, by),
     }),
-    databases: new ClusterDatabases({ ...databaseNeeds, operations: runner }),
+    databases,
     secretValue,
     pushVariables: (...target) => pushVariables({ secrets: secretStore, backups: serviceBackups, previews }, ...target),
     serviceBackups,

@@ -1,11 +1,11 @@
 import { codeOf, messageOf } from '../../base/errors.ts'
-import type { NodeId } from '../../base/identity.ts'
 import type { Membership } from '../../base/member.ts'
 import { ownValue } from '../../base/own-value.ts'
 import type { Clock } from '../../base/time.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
-import { asFileKey, asFlag, type SettingText } from '../contract/setting-text.ts'
+import { settingTextOf } from '../contract/setting-text.ts'
+import { directoriesOf } from '../contract/volumes.ts'
 import { changeTo, deploymentOf, type PlanNode, type ServicePlan } from '../plan/index.ts'
 import { usesDataOn } from '../plan/move.ts'
 import type { SecretStore } from '../secrets/secret-store.ts'
@@ -20,6 +20,7 @@ import { lostPrivateCalls } from './private-calls.ts'
 import type { Reconciler } from './reconciler.ts'
 import { brokenUrlWarnings } from './url-secrets.ts'
 import { homeWarnings } from './home-warnings.ts'
+import { type EmptyStart, onceOnly, withEmptyStart } from './volume-checks.ts'
 
 export interface DeploymentPreviewNeeds {
   clock: Clock
@@ -34,6 +35,7 @@ export interface DeploymentPreviewNeeds {
   isBackupSecret: (name: string) => boolean
   /** Says how to restore the backups of a service whose data is unavailable. */
   restoreAdvice: (service: string) => string[]
+  lastBackupOf: (directory: string) => string | undefined
   defaultBackups: () => Pick<DefaultBackups, 'notes' | 'schedule'>
 }
 
@@ -98,11 +100,11 @@ export class DeploymentPreview {
       by,
       atMs: clock.wallMs(),
     })
-    const preview = this.#withSizeCheck(prepared)
+    const checked = this.#withSizeCheck(prepared)
+    const start = checked.refusals.length === 0 && !request.preview && this.#emptyReturn(prepared)
+    const preview = start ? withEmptyStart(checked, start, request) : checked
     const lost = lostPrivateCalls(preview, callers.calls(), this.#needs.membership.members())
-    const data = plan
-      ? this.#dataAdvice(plan)
-      : leftBehind(preview, state.dataLeftOn(request.service), request.isComplete ? asFileKey : asFlag)
+    const data = plan ? this.#dataAdvice(plan) : []
     // A refused request may name secrets that are not the caller's.
     const urls = preview.refusals.length > 0 ? [] : this.#brokenUrls(prepared.deployment)
     const backups = preview.refusals.length > 0 ? [] : this.#needs.defaultBackups().notes({ ...prepared, request })
@@ -110,6 +112,39 @@ export class DeploymentPreview {
     return {
       ...prepared,
       preview: { ...preview, ...notes, warnings: [...preview.warnings, ...lost, ...data, ...urls] },
+    }
+  }
+
+  /** Finds out whether a service would return without the data that it left: on other nodes, or when only its backups remain. */
+  #emptyReturn({ deployment, preview }: PreparedDeployment): EmptyStart | undefined {
+    const { state, artifacts, lastBackupOf } = this.#needs
+    const { service, job, volumes } = deployment
+    const manifest = artifacts.get(deployment.artifact)?.manifest
+    if (!volumes && (job || manifest?.data === 'ephemeral')) return undefined
+    const start = { service, consent: onceOnly(deployment) }
+    // A service of a project may have been on a node only for its volumes.
+    const leftOn = (name: string): readonly string[] => {
+      const { place } = state.directories().find(({ directory }) => directory === name) ?? {}
+      const lone = state.formerProjectOf(name) === undefined ? state.dataLeftOn(name) : []
+      return lone.length > 0 || !place ? lone : [place.nodeId]
+    }
+    const unused = directoriesOf(deployment).filter(
+      (name) => !state.plans().some((plan) => directoriesOf(deploymentOf(plan)).includes(name)),
+    )
+    const left = unused.includes(service) ? leftOn(service) : []
+    const [home] = left
+    if (home !== undefined && preview.nodes.length > 0 && !preview.nodes.some(({ nodeId }) => left.includes(nodeId)))
+      return {
+        ...start,
+        cause: `${service} would start without the data it left on ${left.join(', ')} when the service was removed`,
+        remedy: `To reuse that data, deploy with ${settingTextOf({ deployment, manifest })('label', ['node', home])}`,
+      }
+    const saved = unused.find((name) => lastBackupOf(name) && leftOn(name).length === 0)
+    if (saved === undefined) return undefined
+    return {
+      ...start,
+      cause: `${saved} would start empty, because only its backups remain`,
+      remedy: `To get the data back, start empty and run p2p backups restore ${saved}`,
     }
   }
 
@@ -154,13 +189,4 @@ export class DeploymentPreview {
       return { ...preview, refusals: [...preview.refusals, { code: 'P2P_DEPLOY_REFUSED', message: messageOf(error) }] }
     }
   }
-}
-
-/** Warns if a service was removed and is now being deployed again, but to nodes that do not hold its old data. */
-function leftBehind({ service, nodes }: DeployPlan, dataOn: readonly NodeId[], setting: SettingText): string[] {
-  const [home] = dataOn
-  if (home === undefined || nodes.some(({ nodeId }) => dataOn.includes(nodeId))) return []
-  return [
-    `${service} will start without the data it left on ${dataOn.join(', ')} when the service was removed. To reuse that data, deploy with ${setting('label', ['node', home])}`,
-  ]
 }

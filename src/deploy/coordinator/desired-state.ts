@@ -191,11 +191,13 @@ export class DesiredState {
     return [...this.#formerProjects].flatMap(([service, former]) => (former === project ? service : []))
   }
 
-  /** Records that a removed service's data has been deleted. */
-  async forgetDataLeft(service: string): Promise<void> {
+  /** Records that a removed service's data has been deleted, on one node or on all. */
+  async forgetDataLeft(service: string, nodeId?: NodeId): Promise<void> {
     if (!this.#left.has(service)) return
-    await this.#commit([{ type: 'delete', key: LEFT + service }])
-    this.#left.delete(service)
+    const [key, rest] = [LEFT + service, this.dataLeftOn(service).filter((each) => each !== (nodeId ?? each))]
+    await this.#commit([rest.length > 0 ? { type: 'put', key, value: jsonValue(rest) } : { type: 'delete', key }])
+    if (rest.length > 0) this.#left.set(service, rest)
+    else this.#left.delete(service)
   }
 
   /** Reads the history of a service, newest first. */

@@ -117,7 +117,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
     callersOf: (method) => runningCallers(input, method),
     force,
   })
-  const unused = (input.artifact ? abandonedVolumes(before, next, plans) : []).map(
+  const unused = (input.artifact ? abandonedVolumes(before, next, plans, request.isProjectStep) : []).map(
     (volume) =>
       `the new version would not use the data of ${volume}: mount a volume of that name ("container.volumes" in manifest.json, or "volumes" in p2p.yaml or a Compose file)`,
   )

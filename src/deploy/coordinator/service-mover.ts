@@ -160,11 +160,17 @@ export class ServiceMover {
   /** Forgets the volumes of a data directory that no service uses, once it has been deleted. The next deploy may then choose any node. */
   async forgetDeleted(directory: string, nodeId: NodeId): Promise<void> {
     const { state, reconciler } = this.#needs
+    const isRecorded = (): boolean =>
+      state.directories().some((record) => record.directory === directory && record.place?.nodeId === nodeId)
     const isUnused = (): boolean =>
-      state.directories().some((record) => record.directory === directory && record.place?.nodeId === nodeId) &&
+      (isRecorded() || state.dataLeftOn(directory).includes(nodeId)) &&
       !state.plans().some((plan) => directoriesIn(plan).includes(directory))
     if (!isUnused() || (await this.#measure(directory, nodeId)).hasData) return
-    await reconciler.inTurn(async () => (isUnused() ? state.forgetDirectory(directory) : undefined))
+    await reconciler.inTurn(async () => {
+      if (!isUnused()) return
+      if (isRecorded()) await state.forgetDirectory(directory)
+      await state.forgetDataLeft(directory, nodeId)
+    })
   }
 
   /** Clears the record that a stray copy left data on a node. From then on, only the node's own reports count. */

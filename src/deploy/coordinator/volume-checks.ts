@@ -134,11 +134,15 @@ function holdsVolumes({ directory, project }: DirectoryRecord): string {
   return `the data directory ${directory} holds volumes of the project ${project}: give the service another name`
 }
 
-/** Describes each volume of the running container whose data neither the next version nor another service would see. */
+/**
+ * Describes each volume of the running container whose data neither the next version nor another service would see.
+ * @param skipsReplaced leaves out those at whose path a volume of the project would be mounted
+ */
 export function abandonedVolumes(
   before: DescribedDeployment | undefined,
   next: DescribedDeployment,
   plans: readonly ServicePlan[],
+  skipsReplaced = false,
 ): string[] {
   if (!before || before.manifest.data === 'ephemeral') return []
   const placeOf = ({ service, volumes = {} }: Deployment, name: string): string => {
@@ -154,6 +158,10 @@ export function abandonedVolumes(
   ])
   return Object.entries(before.manifest.container?.volumes ?? {})
     .filter(([, name]) => !used.has(placeOf(before.deployment, name)))
+    .filter(
+      ([path]) =>
+        !skipsReplaced || !ownValue(next.deployment.volumes ?? {}, next.manifest.container?.volumes?.[path] ?? ''),
+    )
     .map(
       ([path, name]) =>
         `volume ${ownValue(before.deployment.volumes ?? {}, name)?.name ?? name}, which is now mounted at ${path}`,
@@ -178,6 +186,42 @@ export function droppedVolumeWarnings(
     )
 }
 
+/** A service that would run on empty data, although it has earlier data or backups. */
+export interface EmptyStart {
+  service: string
+  /** The value of the key `start-empty` that permits it. */
+  consent: string
+  cause: string
+  /** How to keep the earlier data. */
+  remedy: string
+}
+
+type Consent = Pick<DeployRequest, 'force' | 'emptyVolumes' | 'project' | 'isComplete'>
+
+/** The consent for data that keeps its name. It holds for one generation, so that it can do no harm if it stays in the file. */
+export function onceOnly({ service, generation }: Pick<Deployment, 'service' | 'generation'>): string {
+  return `${service}@${generation}`
+}
+
+function keyAdvice(consent: string, { project, isComplete }: Consent): string {
+  return project === undefined ? '' : ` or give the service "${isComplete ? '' : 'x-p2p-'}start-empty: ${consent}"`
+}
+
+/** Adds a refusal to the plan, or a warning if the user has asked for empty data. */
+export function withEmptyStart(plan: DeployPlan, { consent, cause, remedy }: EmptyStart, request: Consent): DeployPlan {
+  if (request.emptyVolumes || request.force)
+    return { ...plan, warnings: [...plan.warnings, `${cause}. Nothing is deleted: see p2p volumes`] }
+  const message = `${cause}. ${remedy}. To start empty, which deletes nothing, use --empty-volumes${keyAdvice(consent, request)}`
+  return {
+    ...plan,
+    refusals: [...plan.refusals, { code: 'EMPTY_DATA', message }],
+    confirmations: [
+      ...(plan.confirmations ?? []),
+      { code: 'EMPTY_VOLUMES', message: `${plan.service}: ${cause}. ${remedy}` },
+    ],
+  }
+}
+
 /** Where a deployment has to run because of its group's data, and why it cannot. */
 export interface GroupCheck {
   place: DataPlace | undefined
@@ -190,7 +234,7 @@ export interface GroupCheck {
 export function checkGroup(
   next: Deployment,
   { plans, nodes, directories: records }: Omit<VolumeContext, 'manifestOf'>,
-  consent: Pick<DeployRequest, 'force' | 'emptyVolumes'> = {},
+  consent: Consent = {},
 ): GroupCheck {
   const { members, directories, place } = groupDataOf(next, plans, records)
   const refuse = (code: string, message: string): GroupCheck => ({ place, refusals: [{ code, message }], warnings: [] })
@@ -225,7 +269,7 @@ export function checkGroup(
   return {
     ...refuse(
       'NO_PLACE',
-      `${text}: start that node, or use --empty-volumes. --force would also start with empty volumes`,
+      `${text}: start that node, or use --empty-volumes${keyAdvice(onceOnly(next), consent)}. --force would also start with empty volumes`,
     ),
     confirmations: [
       { code: 'EMPTY_VOLUMES', message: `The data of ${next.service} is on ${place.nodeId}, which is offline` },

@@ -8,11 +8,13 @@ const BACKUP = 'x-p2p-backup'
 /** A file that matches may have our keys, or name another file that has them. */
 export const MAY_HAVE_EXTENSIONS = /x-p2p-|\b(?:include|extends)["']?\s*:/
 
-const HOSTS = z.preprocess((value) => [value].flat(), z.array(z.string().min(1)).max(64)).optional()
+const LIST = z.preprocess((value) => [value].flat(), z.array(z.string().min(1)).max(64)).optional()
 const SERVICE_KEYS = {
   [BACKUP]: SERVICE_BACKUP_KEYS.optional(),
-  'x-p2p-hosts': HOSTS,
-  'x-p2p-preview-hosts': HOSTS,
+  'x-p2p-hosts': LIST,
+  'x-p2p-preview-hosts': LIST,
+  'x-p2p-name': z.string().optional(),
+  'x-p2p-start-empty': LIST,
 }
 const KEYS = z.object({
   [BACKUP]: PROJECT_BACKUP.optional(),
@@ -20,9 +22,11 @@ const KEYS = z.object({
 })
 
 export interface ComposeExtensions {
-  /** These two are keyed by Compose service. */
+  /** The maps are keyed by Compose service. */
   backups: Map<string, BackupSettings | false>
   hosts: Map<string, string[]>
+  names: Map<string, string>
+  startEmpty: Map<string, string[]>
   problems: string[]
 }
 
@@ -38,13 +42,21 @@ export function composeExtensions(project: string, yaml = '{}', isPreview = fals
     const inner = issue.code === 'invalid_union' ? issue.errors.at(-1)?.[0] : undefined
     return `${[...issue.path, ...(inner?.path ?? [])].join('.')}: ${(inner ?? issue).message}`
   })
-  const found: ComposeExtensions = { backups: new Map(), hosts: new Map(), problems }
+  const found: ComposeExtensions = {
+    backups: new Map(),
+    hosts: new Map(),
+    names: new Map(),
+    startEmpty: new Map(),
+    problems,
+  }
   for (const [key, service] of Object.entries(data?.services ?? {})) {
     const settings = resolveBackup(project, data?.[BACKUP], service[BACKUP])
     if (typeof settings === 'string') problems.push(`services.${key}.${BACKUP}: ${settings}`)
     else if (settings !== undefined) found.backups.set(key, settings)
     const hosts = service[isPreview ? 'x-p2p-preview-hosts' : 'x-p2p-hosts']
     if (hosts) found.hosts.set(key, hosts)
+    if (service['x-p2p-name'] && !isPreview) found.names.set(key, service['x-p2p-name'])
+    if (service['x-p2p-start-empty']) found.startEmpty.set(key, service['x-p2p-start-empty'])
     for (const name of Object.keys(service).filter((each) => each.startsWith(PREFIX) && !(each in SERVICE_KEYS)))
       problems.push(`services.${key}.${name}: unknown key; use ${Object.keys(SERVICE_KEYS).join(', ')}`)
   }

@@ -37,10 +37,16 @@ export async function readComposeProject(
     flags.preview === undefined ? undefined : { project: original, name: previewNameFrom(cli, flags.preview) }
   const project = { ...found, name: preview ? previewProjectOf(original, preview.name) : original }
   const folder = dirname(resolve(cli.workingDirectory, file))
-  const { backups, hosts: written, problems } = composeExtensions(project.name, project.yaml, preview !== undefined)
+  const {
+    backups,
+    hosts: written,
+    names,
+    startEmpty,
+    problems,
+  } = composeExtensions(project.name, project.yaml, preview !== undefined)
   project.problems.push(...problems)
   if (preview) unpublishPorts(cli, project)
-  const { services, notes } = projectServices(file, { project, folder, environment: cli.environment })
+  const { services, notes } = projectServices(file, { project, names, folder, environment: cli.environment })
   for (const note of notes) cli.stderr.write(`${plain(note)}\n`)
   const other = services.find(
     ({ platform = flags.platform }) => flags.platform !== undefined && platform !== flags.platform,
@@ -81,7 +87,15 @@ export async function readComposeProject(
       }
       if (adapted) cli.stderr.write(`${plain(adapted.note)}\n`)
       return (adapted?.services ?? services).map((service) => ({
-        ...memberOf(service, { placeOf, folder, flags, requested, deployed, hosts: hosts.get(service.key) ?? [] }),
+        ...memberOf(service, {
+          placeOf,
+          folder,
+          flags,
+          requested,
+          deployed,
+          startEmpty,
+          hosts: hosts.get(service.key) ?? [],
+        }),
         backup: backups.get(service.key),
       }))
     },
@@ -106,11 +120,12 @@ interface MemberContext {
   /** The project's current services. */
   deployed: readonly Deployment[]
   hosts: readonly string[]
+  startEmpty: ReadonlyMap<string, string[]>
 }
 
 function memberOf(
   service: ProjectService,
-  { placeOf, folder, flags, requested, deployed, hosts }: MemberContext,
+  { placeOf, folder, flags, requested, deployed, hosts, startEmpty }: MemberContext,
 ): Member {
   const { name, manifest, texts, platform = flags.platform } = service
   const current = deployed.find((deployment) => deployment.service === name)
@@ -144,6 +159,7 @@ function memberOf(
         service: name,
         request,
         ...(bundle.build && { build: bundle.build }),
+        start_empty: startEmpty.get(service.key),
         secret_values: Object.entries(service.secrets).map(([own, value]) => ({ name: `${name}/${own}`, value })),
         hosts: hosts.map((host) => ({ host, ...loginBody(flags.login) })),
       }

@@ -198,7 +198,7 @@ function placeholdersOf({ command, env, exec, container }: ResolvedKeys, kind: '
 /** Returns the keys that contradict each other or the disk, each with the fix. */
 function keyProblems({ cli, file, flags }: FileContext, keys: ResolvedKeys): [key: string, text: string][] {
   const { path, image, command, exec, login, hosts, after, dependsOn } = keys
-  const volumes = listOf(keys.volumes).map((text) => text.replace(/:.*/s, ''))
+  const volumes = listOf(keys.volumes).map((text) => text.replace(/[:=].*/s, ''))
   const unknown = placeholdersOf(keys, 'volume').find((name) => !volumes.includes(name))
   // Otherwise the name would refer to a service of the cluster.
   const removed = neededKeys(keys).find((key) => file.removed.includes(key))
@@ -339,7 +339,11 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
   if (expanded.length > 0) manifest['env'] = Object.fromEntries(expanded)
   const listens = (spec.hosts ?? keys.port ?? keys.ports ?? keys.web) !== undefined
   const { child_process: childProcess, ...granted } = grantedOf(listOf(keys.grant))
-  const volumes = listOf(keys.volumes).map((text) => text.split(':') as [name: string, path?: string, mode?: string])
+  const volumes = listOf(keys.volumes).map((text) => {
+    const [written = '', path, mode] = text.split(':')
+    const [local = '', inProject = local] = written.split('=')
+    return { local, inProject, path, mode }
+  })
   const settings: ProjectSettings = {
     manifest,
     command: keys.command,
@@ -350,7 +354,7 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
       childProcess,
       net: granted.net || spec.uses !== undefined || Object.keys(keys.ports ?? {}).length > 0,
     },
-    volumes: volumes.map(([volume, path, mode]) => ({ name: volume, path, isReadOnly: mode === 'ro' })),
+    volumes: volumes.map(({ local, path, mode }) => ({ name: local, path, isReadOnly: mode === 'ro' })),
   }
   const folder = keys.path === undefined ? undefined : resolve(cli.workingDirectory, keys.path)
   const { image, port, pull, platform } = keys
@@ -433,7 +437,7 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
         // What the folder's manifest needs comes from the project too, so that staging never receives what belongs to production.
         secrets: { ...Object.fromEntries(ownSecrets), ...body.secrets },
         uses: { ...Object.fromEntries(ownUses), ...body.uses },
-        volumes: Object.fromEntries(volumes.map(([volume]) => [volume, volume])),
+        volumes: Object.fromEntries(volumes.map(({ local, inProject }) => [local, inProject])),
       }
       return {
         service: name,
@@ -451,6 +455,7 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
           host,
           ...loginBody(keys.login ?? web?.login),
         })),
+        ...(keys['start-empty'] && { start_empty: listOf(keys['start-empty']) }),
         // An environment must not take over a service that the file names for production.
         adopts: keys.name !== undefined && !file.inherits(['services', key, 'name']),
         definition: JSON.stringify(definitionOf(keys.written)),

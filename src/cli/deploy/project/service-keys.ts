@@ -84,12 +84,13 @@ const OWN_KEYS = {
     z
       .string()
       .regex(
-        /^[A-Za-z_][\w.-]{0,62}(:[^:]+(:r[ow])?)?$/,
+        /^[A-Za-z_][\w.-]{0,62}(=[^:=]+)?(:[^:]+(:r[ow])?)?$/,
         'must be NAME, NAME:subfolder or NAME:~ for a program, or NAME:/path[:ro] for a container',
       ),
   ).describe(
-    "Volumes of the project: NAME for {volume:NAME}, NAME:subfolder in a program's folder, NAME:~ for its home, or NAME:/path[:ro] in a container",
+    "Volumes of the project: NAME for {volume:NAME}, NAME:subfolder in a program's folder, NAME:~ for its home, or NAME:/path[:ro] in a container. NAME=OLD keeps the files of a renamed volume",
   ),
+  'start-empty': listOf(TEXT).describe('New data that may take the place of earlier data, as the refusal names it'),
 }
 
 const {

@@ -28,6 +28,8 @@ import { indexesOf } from './project-steps.ts'
 import type { ProjectStore } from './project-store.ts'
 import { type PlannedBuild, planBuild } from '../builds/plan-build.ts'
 import type { Reconciler } from '../reconciler.ts'
+import { onceOnly, withEmptyStart } from '../volume-checks.ts'
+import { findEmptyStarts } from './replaced-data.ts'
 
 export interface ProjectNeeds extends Pick<DeploymentPreviewNeeds, 'clock' | 'state' | 'secrets' | 'artifacts'> {
   orchestrator: StoredOrchestrator
@@ -35,6 +37,8 @@ export interface ProjectNeeds extends Pick<DeploymentPreviewNeeds, 'clock' | 'st
   reconciler: Pick<Reconciler, 'planNodes'>
   operations: OperationRunner
   backupRecord: (directory: string) => BackupRecord | undefined
+  /** Also true if the database does not respond. */
+  isEmptyDatabase: (service: string) => Promise<boolean>
 }
 
 export interface PlannedProject {
@@ -45,6 +49,7 @@ export interface PlannedProject {
   schedules: ScheduleChange[]
   /** What the project's services would be afterwards, including the unlisted ones. */
   deployments: Deployment[]
+  replacedData: string[]
 }
 
 type WantedService = ProjectRequest['services'][number]
@@ -69,6 +74,8 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
   const rollouts: PlannedStep[] = []
   const builds: PlannedBuild[] = []
   const restored: string[] = []
+  const consents = wanted.flatMap(({ startEmpty = [] }) => startEmpty)
+  const listed: Deployment[] = []
   let plans = state.plans()
   const projects = [
     ...records.all().map(({ name }) => name),
@@ -88,6 +95,7 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
       continue
     }
     let own = requestOf(request, each)
+    if (consents.includes(onceOnly({ service, generation: state.lastGeneration(service) + 1 }))) own.emptyVolumes = true
     const current = state.plan(service)
     const replaces = current && !isKeptStopped(current.rollout) ? [] : predecessors(needs, each, unlisted)
     if (request.prune) plans = plans.filter((plan) => !replaces.includes(plan.service))
@@ -104,6 +112,7 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
     if (build) builds.push(build)
     if (build?.record.artifact !== undefined) own = { ...own, artifact: build.record.artifact }
     const prepared = await orchestrator.prepare(own, assumed)
+    listed.push(prepared.deployment)
     const preview = withoutIdleRuns(prepared.preview, current)
     const refusals = [
       ...preview.refusals,
@@ -154,6 +163,14 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
       request: own,
     })
   }
+  const isDenied = previews.some(({ refusals }) => refusals.some(({ code }) => code === 'P2P_RPC_ACCESS_DENIED'))
+  const { starts = [], replacedData = [] } =
+    request.preview || isDenied ? {} : await findEmptyStarts(needs, request, listed)
+  for (const start of starts) {
+    const index = previews.findIndex(({ service }) => service === start.service)
+    const emptyVolumes = request.emptyVolumes || consents.includes(start.consent)
+    previews[index] = withEmptyStart(previews[index] as DeployPlan, start, { ...request, emptyVolumes })
+  }
   const { confinement } = request
   const refusals = [
     ...(confinement?.refusals ?? []),
@@ -174,6 +191,7 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
     rollouts,
     builds,
     schedules,
+    replacedData,
     deployments: result.map((plan) => deploymentOf(plan)),
   }
 }
@@ -204,6 +222,7 @@ function requestOf(request: ProjectRequest, wanted: WantedService): DeployReques
     ...wanted.request,
     service: wanted.service,
     project,
+    isProjectStep: true,
     ...(isComplete && { isComplete }),
     ...(isAdmin && { isAdmin }),
     // Nobody else's settings are applied, and the default is better than no backups.

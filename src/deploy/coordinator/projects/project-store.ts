@@ -53,6 +53,8 @@ export interface Revision extends Omit<RevisionStatus, 'services' | 'isRunning' 
   isProvisional?: boolean
   /** Services that the file no longer listed, and that stayed or were about to be pruned. */
   unlisted: readonly string[]
+  /** See `findEmptyStarts`. */
+  replacedData?: readonly string[]
   hosts: readonly HostRoute[]
   /** The secrets whose values the request contained, each with its new version if that value was new. */
   secrets: Readonly<Record<string, number | null>>

@@ -169,7 +169,7 @@ export class StoredProjects implements Projects {
       await this.#needs.admit(request, by)
       await operations.abandon(replaced.id, `Superseded: ${actorOf(by)} has changed ${project} in the meantime`)
     }
-    const { plan, rollouts, builds, schedules, deployments } = await planProject(this.#needs, request)
+    const { plan, rollouts, builds, schedules, deployments, replacedData } = await planProject(this.#needs, request)
     requireAccepted(plan)
     await this.#needs.admit(request, by)
     const names = [...services.map(({ service }) => service), ...ownedServices(this.#needs, project)]
@@ -195,6 +195,7 @@ export class StoredProjects implements Projects {
       ...(builds.length > 0 && { builds: builds.map(({ record }) => record) }),
       hosts: hosts.owned,
       unlisted: plan.unlisted,
+      replacedData,
       number: (latest?.number ?? 0) + 1,
       state: 'running',
       atMs: clock.wallMs(),

@@ -569,7 +569,7 @@ describe('nodes', () => {
     assert.equal(cluster.orchestrator.get('web').stays, undefined)
   })
 
-  test("retain a removed service's data, and deploying it elsewhere gives a warning", async () => {
+  test("retain a removed service's data, and deploying it elsewhere is refused", async () => {
     await deployed('web', '1.0.0', { count: 1 })
     const [home] = Object.keys(cluster.running('web')) as [string]
     cluster.host(home).data.add('web')

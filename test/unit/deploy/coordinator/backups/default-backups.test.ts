@@ -166,3 +166,13 @@ test('a coordinator that has no record of a repository opens it, and adds no bac
     [['00000000'], undefined],
   )
 })
+
+test('a service of which only backups remain returns only when asked to start empty', async (t) => {
+  const { cluster, setDefault, deploy } = await start(t)
+  await setDefault('/nas')
+  await deploy('cache')
+  await cluster.awaited(cluster.orchestrator.remove('cache', 'ada'))
+  await assert.rejects(deploy('cache'), /only its backups remain.*p2p backups restore cache.*--empty-volumes/)
+  const plan = await cluster.orchestrator.plan({ service: 'cache', artifact: 'cache-1.0.0', emptyVolumes: true })
+  assert.deepEqual(plan.refusals, [])
+})

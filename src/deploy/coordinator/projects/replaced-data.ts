@@ -1,0 +1,179 @@
+import { DATABASES, isRedis } from '../../../base/databases.ts'
+import { ownValue } from '../../../base/own-value.ts'
+import { parseUse } from '../../../base/uses.ts'
+import type { Manifest } from '../../../service/index.ts'
+import type { Deployment } from '../../contract/deployment.ts'
+import type { ProjectRequest } from '../../contract/project.ts'
+import { deploymentOf } from '../../plan/index.ts'
+import { dataDirectories } from '../backups/data-directories.ts'
+import { type EmptyStart, onceOnly } from '../volume-checks.ts'
+import type { ProjectNeeds } from './plan-project.ts'
+
+/* Finds the new, empty data that a deploy would put in the place of a project's earlier data, as after a rename. */
+
+/** A volume, or what a service keeps in its own data directory. */
+interface Data {
+  /** `the volume NAME` or `the data of SERVICE` */
+  title: string
+  name: string
+  directory: string
+  /** Only for a volume. */
+  folder?: string
+  /** `undeclared` is the directory of a program whose manifest does not show whether it uses one. */
+  kind: 'files' | 'undeclared' | 'tables' | 'keys'
+}
+
+/** A service's access to data: its own, a volume's or a database's. */
+interface Access extends Data {
+  user: string
+  /** The variables and mount paths through which the service finds it. */
+  slots: string[]
+}
+
+/**
+ * @param listed the services of the request, as they would be after the deploy
+ * @returns also the titles of the unused data that has a successor once the deploy succeeds. It holds up no later deploy
+ */
+export async function findEmptyStarts(
+  needs: ProjectNeeds,
+  { project, rollback }: ProjectRequest,
+  listed: readonly Deployment[],
+): Promise<{ starts: EmptyStart[]; replacedData: string[] }> {
+  const { state, records, artifacts } = needs
+  const manifestOf = ({ artifact }: Deployment): Manifest => artifacts.get(artifact)?.manifest ?? {}
+  const isListed = (name: string): boolean => listed.some(({ service }) => service === name)
+  const all = state.plans().map((plan) => deploymentOf(plan))
+  const running = all.filter((each) => each.project === project || isListed(each.service))
+  const revisions = records.revisions(project)
+  const [next = [], now = [], ...past] = [listed, running, ...revisions.map((each) => each.deployments)].map((group) =>
+    group.flatMap((each) => accessesOf(each, manifestOf(each), [...group, ...all])),
+  )
+  const history = [...now, ...past.flat()]
+  const directories = state.directories().filter((record) => record.project === project)
+  const inUse = dataDirectories(state.plans())
+  const exists = ({ name, directory, folder }: Data): boolean => {
+    const record = directories.find((each) => each.directory === directory)
+    if (!record && needs.backupRecord(directory)?.backups.length && !inUse.has(directory)) return true
+    if (folder === undefined)
+      return (
+        inUse.get(name)?.hasData ?? Boolean(state.formerProjectOf(name) ? record?.place : state.dataLeftOn(name)[0])
+      )
+    // A container's private volume keeps its folder when it becomes a volume of the project.
+    const owner = all.find(({ service }) => service === directory)
+    const mounted = Object.values((owner && manifestOf(owner).container?.volumes) ?? {})
+    return [...Object.values(record?.volumes ?? {}), ...(record?.unnamed ?? []), ...mounted].includes(folder)
+  }
+  // The records also know what is older than the revisions.
+  const recorded = directories.flatMap(({ directory, volumes, database }) =>
+    Object.keys(volumes).length === 0 || database
+      ? ownData({ service: directory, database })
+      : Object.entries(volumes).map(([name, folder]) => volumeData({ name, directory, folder })),
+  )
+  const known = [...Map.groupBy([...history, ...recorded], ({ title }) => title).values()].flatMap(([one]) => one ?? [])
+  const earlier = known.filter(exists)
+  const settled = revisions.find((each) => each.state === 'succeeded')?.replacedData ?? []
+  const replaced = new Set(settled)
+  const starts = listed.flatMap((each) => {
+    const before = [running, ...revisions.filter((one) => one.state === 'succeeded').map((one) => one.deployments)]
+    const manifests = before.flat().flatMap((old) => (old.service === each.service ? [manifestOf(old)] : []))
+    return exists(ownData(each)) ? changedDatabase(each, manifestOf(each), manifests) : []
+  })
+  for (const access of next) {
+    const { user, title, kind } = access
+    const own = (accesses: Access[], data: Data): Access | undefined =>
+      accesses.find((each) => each.user === user && each.title === data.title)
+    const isRepointed = (old: Data): boolean => access.slots.some((slot) => own(now, old)?.slots.includes(slot))
+    const isUnused = (old: Data): boolean => !next.some((each) => each.title === old.title)
+    const isPredecessor = (old: Data): boolean => {
+      if (own(next, old)?.slots.some((slot) => access.slots.includes(slot))) return false
+      if (isRepointed(old)) return true
+      const isAlike = old.kind === kind || (old.kind === 'undeclared' && kind === 'files')
+      if (own(now, access) ?? own(next, old)) return false
+      if (own(now, old)) return isAlike
+      if (!isUnused(old) || settled.includes(old.title)) return false
+      const users = history.flatMap((each) => (each.title === old.title ? each.user : []))
+      if (users.includes(user) || users.length === 0) return isAlike
+      // A database may also take the place of a container that ran without the key `database`.
+      const mayBeAlike =
+        old.kind === 'files' &&
+        kind !== 'undeclared' &&
+        running.some((each) => users.includes(each.service) && manifestOf(each).container)
+      return !state.plan(user) && !users.every(isListed) && (isAlike || mayBeAlike)
+    }
+    const found = earlier.filter((old) => old.title !== title && isPredecessor(old))
+    const old = found.find(isRepointed) ?? found[0]
+    if (!old) continue
+    const isReturn = rollback !== undefined || settled.includes(title)
+    // One deploy may add the successor, and the next switch to it. Only a database can say whether it was filled in between.
+    const isUnfilled = async (): Promise<boolean> =>
+      kind === 'tables' || kind === 'keys'
+        ? state.plan(access.name) !== undefined && (await needs.isEmptyDatabase(access.name))
+        : own(now, access) !== undefined && isUnused(old)
+    const isEmpty = !exists(access) || (!isReturn && (await isUnfilled()))
+    for (const each of found) if (isEmpty || isReturn || own(now, each)) replaced.add(each.title)
+    if (!isEmpty || starts.some(({ consent }) => consent === access.name)) continue
+    const isCompose = listed.some((each) => manifestOf(each).container?.compose)
+    starts.push({
+      service: user,
+      consent: access.name,
+      cause: `${title} ${exists(access) ? 'may still be' : 'is new and'} empty, and would take the place of ${old.title}`,
+      remedy: `To keep that data, ${carryOver(access, old, isCompose, isListed(old.name))}`,
+    })
+  }
+  const unused = earlier.flatMap(({ title }) => (next.some((each) => each.title === title) ? [] : title))
+  return { starts, replacedData: unused.filter((title) => replaced.has(title)) }
+}
+
+function carryOver(next: Data, old: Data, isCompose: boolean, isListed: boolean): string {
+  if (next.folder !== undefined && old.folder !== undefined)
+    return isCompose ? `give the volume "name: ${old.name}"` : `write the volume as "${next.name}=${old.name}"`
+  if ((next.folder ?? old.folder) !== undefined || isListed)
+    return `go on using it until you have copied it with p2p ${next.kind === 'files' ? 'data' : 'db'} import`
+  return `give ${next.name} the key "${isCompose ? 'x-p2p-' : ''}name: ${old.name}"`
+}
+
+/** A database also starts empty within its directory if its kind, form or name changes. @param before newest first */
+function changedDatabase(next: Deployment, manifest: Manifest, before: readonly Manifest[]): EmptyStart[] {
+  const textOf = ({ managedDatabase: database, container }: Manifest): string | undefined =>
+    database &&
+    `the ${DATABASES[database.kind].scheme} database ${database.name} of ${container ? 'a container' : 'the installed server'}`
+  const [wanted, ...known] = [manifest, ...before].map(textOf)
+  if (!wanted || !known[0] || known.includes(wanted)) return []
+  const cause = `${wanted} is new and empty, and would take the place of ${known[0]}`
+  return [{ service: next.service, consent: onceOnly(next), cause, remedy: 'To keep that data, undo the change' }]
+}
+
+function ownData({ service, database }: Pick<Deployment, 'service' | 'database'>, isDeclared = true): Data {
+  const kind = database ? (isRedis(database.kind) ? 'keys' : 'tables') : isDeclared ? 'files' : 'undeclared'
+  return { title: `the data of ${service}`, name: service, directory: service, kind }
+}
+
+function volumeData(volume: Required<Pick<Data, 'name' | 'directory' | 'folder'>>): Data {
+  return { ...volume, title: `the volume ${volume.name}`, kind: 'files' }
+}
+
+function accessesOf(deployment: Deployment, manifest: Manifest, others: readonly Deployment[]): Access[] {
+  const { service: user, volumes = {}, uses = {}, job } = deployment
+  const { exec, container } = manifest
+  const variables = Object.entries({ ...(container ?? exec)?.env, ...manifest.env, ...deployment.env })
+  const mounts = Object.entries((container ?? exec)?.volumes ?? {})
+  const naming = (...placeholders: string[]): string[] =>
+    variables.flatMap(([variable, text]) => (placeholders.some((each) => text.includes(each)) ? variable : []))
+  const accesses = Object.entries(volumes).map(([local, volume]): Access => {
+    const paths = mounts.flatMap(([path, name]) => (name === local ? path : []))
+    return { ...volumeData(volume), user, slots: [...naming(`{volume:${local}}`), ...paths] }
+  })
+  const privatePaths = mounts.flatMap(([path, name]) => (ownValue(volumes, name) ? [] : path))
+  if (manifest.data !== 'ephemeral' && !job && (!container || privatePaths.length > 0)) {
+    const isDeclared = container !== undefined || JSON.stringify([exec, variables]).includes('{data}')
+    accesses.push({ ...ownData(deployment, isDeclared), user, slots: [...naming('{data}'), ...privatePaths] })
+  }
+  for (const [local, target] of Object.entries(uses)) {
+    const used = others.find(({ service }) => service === parseUse(target).service)
+    if (!used?.database) continue
+    const [volume] = used.database.form === 'container' ? Object.values(used.volumes ?? {}) : []
+    const slots = naming(`{uses:${local}}`, `{uses:${local}.`)
+    accesses.push({ ...(volume ? volumeData(volume) : ownData(used)), user, slots })
+  }
+  return accesses
+}

@@ -2,7 +2,7 @@ import { DATABASE_LOGINS, DATABASE_SECRETS, REDIS_USER } from '../../../base/dat
 import type { Deployment } from '../../contract/deployment.ts'
 import type { SecretStore } from '../../secrets/secret-store.ts'
 import { firstFailure } from '../operations/operation-text.ts'
-import { allOf, type OperationRules, type PlannedStep, type StepRunner } from '../operations/operation.ts'
+import { allOf, type OperationRules, type PlannedStep, type StepRunner, stepsOf } from '../operations/operation.ts'
 import { randomSecret } from '../projects/generated-secrets.ts'
 import { revertSteps } from '../projects/project-steps.ts'
 import type { Reconciler } from '../reconciler.ts'
@@ -79,7 +79,9 @@ async function storeNewLogin(
 }
 
 export const rotationRules: OperationRules = {
-  cancel: (operation) => revertSteps(operation, false),
+  // The database gets the new password last. If it went back, it would revoke the one that every app has by then.
+  cancel: (operation) =>
+    stepsOf(operation, 'renew').at(-1)?.generation === undefined ? revertSteps(operation, false) : [],
   finish({ state, steps, cancellation }) {
     const [database] = steps.flatMap((step) => (step.action === 'accounts' ? step.database : []))
     if (state === 'succeeded') return `${database} has a new password, and refuses the old one`

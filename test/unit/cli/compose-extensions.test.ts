@@ -42,3 +42,9 @@ test('a preview gets only its own hosts, and an unknown key of ours is refused',
   assert.match(problemOf('x-p2p-host: shop.example'), /^services\.web\.x-p2p-host: unknown key; use .*x-p2p-hosts/)
   assert.match(problemOf('x-p2p-hosts: [1]'), /^services\.web\.x-p2p-hosts\.0: /)
 })
+
+test('reads the keys for renames', () => {
+  const yaml = 'services: { main: { x-p2p-old-key: db, x-p2p-start-empty: media } }'
+  const { oldKeys, startEmpty } = composeExtensions('shop', yaml)
+  assert.deepEqual([oldKeys.get('main'), startEmpty.get('main')], ['db', ['media']])
+})

@@ -13,7 +13,7 @@ const SERVICE_KEYS = {
   [BACKUP]: SERVICE_BACKUP_KEYS.optional(),
   'x-p2p-hosts': LIST,
   'x-p2p-preview-hosts': LIST,
-  'x-p2p-name': z.string().optional(),
+  'x-p2p-old-key': z.string().optional(),
   'x-p2p-start-empty': LIST,
 }
 const KEYS = z.object({
@@ -25,7 +25,7 @@ export interface ComposeExtensions {
   /** The maps are keyed by Compose service. */
   backups: Map<string, BackupSettings | false>
   hosts: Map<string, string[]>
-  names: Map<string, string>
+  oldKeys: Map<string, string>
   startEmpty: Map<string, string[]>
   problems: string[]
 }
@@ -45,7 +45,7 @@ export function composeExtensions(project: string, yaml = '{}', isPreview = fals
   const found: ComposeExtensions = {
     backups: new Map(),
     hosts: new Map(),
-    names: new Map(),
+    oldKeys: new Map(),
     startEmpty: new Map(),
     problems,
   }
@@ -55,7 +55,7 @@ export function composeExtensions(project: string, yaml = '{}', isPreview = fals
     else if (settings !== undefined) found.backups.set(key, settings)
     const hosts = service[isPreview ? 'x-p2p-preview-hosts' : 'x-p2p-hosts']
     if (hosts) found.hosts.set(key, hosts)
-    if (service['x-p2p-name'] && !isPreview) found.names.set(key, service['x-p2p-name'])
+    if (service['x-p2p-old-key']) found.oldKeys.set(key, service['x-p2p-old-key'])
     if (service['x-p2p-start-empty']) found.startEmpty.set(key, service['x-p2p-start-empty'])
     for (const name of Object.keys(service).filter((each) => each.startsWith(PREFIX) && !(each in SERVICE_KEYS)))
       problems.push(`services.${key}.${name}: unknown key; use ${Object.keys(SERVICE_KEYS).join(', ')}`)

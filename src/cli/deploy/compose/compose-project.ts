@@ -40,13 +40,13 @@ export async function readComposeProject(
   const {
     backups,
     hosts: written,
-    names,
+    oldKeys,
     startEmpty,
     problems,
   } = composeExtensions(project.name, project.yaml, preview !== undefined)
   project.problems.push(...problems)
   if (preview) unpublishPorts(cli, project)
-  const { services, notes } = projectServices(file, { project, names, folder, environment: cli.environment })
+  const { services, notes } = projectServices(file, { project, oldKeys, folder, environment: cli.environment })
   for (const note of notes) cli.stderr.write(`${plain(note)}\n`)
   const other = services.find(
     ({ platform = flags.platform }) => flags.platform !== undefined && platform !== flags.platform,

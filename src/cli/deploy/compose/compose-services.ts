@@ -40,7 +40,7 @@ export interface ProjectService {
  */
 export function projectServices(
   file: string,
-  source: Pick<ProjectContext, 'project' | 'folder' | 'environment' | 'names'>,
+  source: Pick<ProjectContext, 'project' | 'folder' | 'environment' | 'oldKeys'>,
 ): { services: ProjectService[]; notes: string[] } {
   const problems = [...source.project.problems]
   const refuse: ProjectContext['refuse'] = (place, problem) => void problems.push(`${place}: ${problem}`)
@@ -79,7 +79,7 @@ function inOrder({ services }: ComposeProject): [string, ComposeService][] {
 
 function translate(context: ProjectContext, key: string, service: ComposeService): ProjectService {
   const { project, refuse } = context
-  const nameOf = (other: string): string => context.names?.get(other) ?? serviceNameOf(project.name, other)
+  const nameOf = (other: string): string => serviceNameOf(project.name, context.oldKeys?.get(other) ?? other)
   const name = nameOf(key)
   const others = Object.values(project.services)
   const isJob = others.some(({ depends_on }) => depends_on[key]?.condition === 'service_completed_successfully')

@@ -25,8 +25,8 @@ type VolumeOptions = NonNullable<ContainerProgram['volumeOptions']>
 
 export interface ProjectContext {
   project: ComposeProject
-  /** The names in the cluster that the file gives to services, by their keys. */
-  names?: ReadonlyMap<string, string>
+  /** The keys that renamed services had, which still decide their names in the cluster. */
+  oldKeys?: ReadonlyMap<string, string>
   /** The directory of the Compose file. */
   folder: string
   environment: Readonly<Record<string, string | undefined>>

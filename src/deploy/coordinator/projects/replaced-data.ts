@@ -117,19 +117,24 @@ export async function findEmptyStarts(
       service: user,
       consent: access.name,
       cause: `${title} ${exists(access) ? 'may still be' : 'is new and'} empty, and would take the place of ${old.title}`,
-      remedy: `To keep that data, ${carryOver(access, old, isCompose, isListed(old.name))}`,
+      remedy: `To keep that data, ${carryOver(access, old, { project, isCompose, isListed: isListed(old.name) })}`,
     })
   }
   const unused = earlier.flatMap(({ title }) => (next.some((each) => each.title === title) ? [] : title))
   return { starts, replacedData: unused.filter((title) => replaced.has(title)) }
 }
 
-function carryOver(next: Data, old: Data, isCompose: boolean, isListed: boolean): string {
+function carryOver(
+  next: Data,
+  old: Data,
+  { project, isCompose, isListed }: { project: string; isCompose: boolean; isListed: boolean },
+): string {
   if (next.folder !== undefined && old.folder !== undefined)
     return isCompose ? `give the volume "name: ${old.name}"` : `write the volume as "${next.name}=${old.name}"`
-  if ((next.folder ?? old.folder) !== undefined || isListed)
+  if ((next.folder ?? old.folder) !== undefined || isListed || (old.kind !== next.kind && old.kind !== 'undeclared'))
     return `go on using it until you have copied it with p2p ${next.kind === 'files' ? 'data' : 'db'} import`
-  return `give ${next.name} the key "${isCompose ? 'x-p2p-' : ''}name: ${old.name}"`
+  const key = isCompose ? `x-p2p-old-key: ${old.name.slice(project.length + 1)}` : `name: ${old.name}`
+  return `give ${next.name} the key "${key}"`
 }
 
 /** A database also starts empty within its directory if its kind, form or name changes. @param before newest first */

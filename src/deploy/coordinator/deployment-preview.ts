@@ -17,10 +17,11 @@ import type { OrchestratorArtifacts } from './orchestrator-artifacts.ts'
 import type { PlanSizeLimit } from './plan-size-limit.ts'
 import { type PreparationInput, type PreparedDeployment, prepareDeployment } from './prepare-deployment.ts'
 import { lostPrivateCalls } from './private-calls.ts'
+import { loginVersion } from './projects/generated-secrets.ts'
 import type { Reconciler } from './reconciler.ts'
 import { brokenUrlWarnings } from './url-secrets.ts'
 import { homeWarnings } from './home-warnings.ts'
-import { type EmptyStart, onceOnly, withEmptyStart } from './volume-checks.ts'
+import { type EmptyStart, onceOnly, withEmptyStart, withOnlyBackups } from './volume-checks.ts'
 
 export interface DeploymentPreviewNeeds {
   clock: Clock
@@ -91,9 +92,11 @@ export class DeploymentPreview {
         after: contracts.get(requested ?? ''),
       },
       callersOf: (method) => callers.callersOf(request.service, method).map((caller) => this.#namedByKind(caller)),
-      secretVersion:
-        assumed?.secretVersion ??
-        ((name) => secrets.version(name, ownValue(request.rollback?.secretVersions ?? {}, name))),
+      secretVersion: (name) => {
+        const login = loginVersion(state, request.service, name)
+        if (assumed && login === undefined) return assumed.secretVersion(name)
+        return secrets.version(name, login ?? ownValue(request.rollback?.secretVersions ?? {}, name))
+      },
       isReserved,
       isBackupSecret: this.#needs.isBackupSecret,
       homeWarnings: homeWarnings(reconciler.reports(), [request.service]),
@@ -121,7 +124,6 @@ export class DeploymentPreview {
     const { service, job, volumes } = deployment
     const manifest = artifacts.get(deployment.artifact)?.manifest
     if (!volumes && (job || manifest?.data === 'ephemeral')) return undefined
-    const start = { service, consent: onceOnly(deployment) }
     // A service of a project may have been on a node only for its volumes.
     const leftOn = (name: string): readonly string[] => {
       const { place } = state.directories().find(({ directory }) => directory === name) ?? {}
@@ -135,17 +137,13 @@ export class DeploymentPreview {
     const [home] = left
     if (home !== undefined && preview.nodes.length > 0 && !preview.nodes.some(({ nodeId }) => left.includes(nodeId)))
       return {
-        ...start,
+        service,
+        consent: onceOnly(deployment),
         cause: `${service} would start without the data it left on ${left.join(', ')} when the service was removed`,
         remedy: `To reuse that data, deploy with ${settingTextOf({ deployment, manifest })('label', ['node', home])}`,
       }
     const saved = unused.find((name) => lastBackupOf(name) && leftOn(name).length === 0)
-    if (saved === undefined) return undefined
-    return {
-      ...start,
-      cause: `${saved} would start empty, because only its backups remain`,
-      remedy: `To get the data back, start empty and run p2p backups restore ${saved}`,
-    }
+    return saved === undefined ? undefined : withOnlyBackups(deployment, saved)
   }
 
   #brokenUrls(deployment: Deployment): string[] {

@@ -12,6 +12,7 @@ import { withEngineLabel } from './container-checks.ts'
 import type { DeploymentPreviewNeeds } from './deployment-preview.ts'
 import { limitRefusals } from './limited-deploy.ts'
 import { isSameApartFromSecretValues, withProcessGeneration } from './next-deployment.ts'
+import { loginVersion } from './projects/generated-secrets.ts'
 import { lastOtherVersion } from './retained-versions.ts'
 import { brokenUses, useRefusals } from './use-checks.ts'
 import { abandonedVolumes } from './volume-checks.ts'
@@ -71,7 +72,9 @@ export function prepareRollback(
   const [running, restored] = [artifacts.get(current.artifact), artifacts.get(target.artifact)]
   const next = state.lastGeneration(service) + 1
   const deployment = withProcessGeneration(current, {
-    ...rolledBackTo(target, current, secrets),
+    ...rolledBackTo(target, current, {
+      version: (name, wanted) => secrets.version(name, loginVersion(state, service, name) ?? wanted),
+    }),
     ...(restored && { placement: withEngineLabel(current.placement, running, restored) }),
     ...(request.isExact && { count: target.count, placement: target.placement, isStopped: target.isStopped }),
     ports: fixedPorts(restored),
@@ -246,7 +249,9 @@ function versionIn({ secretVersions = {} }: Deployment, secret: string): number 
 function withCurrentLogins({ state, secrets }: RollbackNeeds, earlier: Deployment): Deployment {
   const logins = state.plans().flatMap((plan) => (deploymentOf(plan).database ? secretsOf(deploymentOf(plan)) : []))
   const current = secretsOf(earlier).flatMap((name) =>
-    logins.includes(name) ? [[name, secrets.version(name) ?? 0] as const] : [],
+    logins.includes(name)
+      ? [[name, secrets.version(name, loginVersion(state, earlier.service, name)) ?? 0] as const]
+      : [],
   )
   return current.length === 0
     ? earlier

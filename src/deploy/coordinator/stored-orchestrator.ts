@@ -41,7 +41,7 @@ import { type PreparedRollback, prepareRollback, secretVersionsOf } from './roll
 import type { ServiceMover } from './service-mover.ts'
 import { rolloutStatus, serviceStatus, stillWanted } from './service-status.ts'
 import { singletonRefusal } from './singleton-refusal.ts'
-import { checkGroup, earlierRecord } from './volume-checks.ts'
+import { checkGroup, earlierRecord, withEmptyStart, withOnlyBackups } from './volume-checks.ts'
 
 export interface StoredOrchestratorNeeds extends DeploymentPreviewNeeds {
   log: Logger
@@ -129,6 +129,12 @@ export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData
     assumed?: AssumedState,
   ): Promise<PreparedDeployment> {
     const prepared = await this.#serialise(async () => this.#preview.prepare(request, 'a plan', contracts, assumed))
+    if (prepared.preview.refusals.length === 0 && (await this.#hasLostLeftData(request.service)))
+      prepared.preview = withEmptyStart(
+        prepared.preview,
+        withOnlyBackups(prepared.deployment, request.service),
+        request,
+      )
     const { preview, deployment } = prepared
     if (preview.refusals.some(({ code }) => code === 'P2P_RPC_ACCESS_DENIED')) {
       await this.#serialise(() => this.#discardUpload(request))
@@ -141,6 +147,16 @@ export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData
     if (request.force) return { deployment, preview: { ...preview, warnings: [...preview.warnings, ...problems] } }
     const refusals = problems.map((message) => ({ code: 'P2P_DEPLOY_REFUSED', message }))
     return { deployment, preview: { ...preview, refusals: [...preview.refusals, ...refusals] } }
+  }
+
+  /** Whether a removed service has backups, but its nodes no longer have its data. In a project, the directory's record detects a reinstalled node. */
+  async #hasLostLeftData(service: string): Promise<boolean> {
+    const { state, lastBackupOf } = this.#needs
+    const left = state.dataLeftOn(service)
+    if (state.plan(service) || state.formerProjectOf(service) || left.length === 0 || !lastBackupOf(service))
+      return false
+    const { copies, silent_nodes: silent } = await this.copies.list(service)
+    return ![...copies, ...silent].some(({ node_id: nodeId }) => left.includes(nodeId))
   }
 
   /** Removes the bundle of a request that the caller was not allowed to make, unless a retained version uses it. */

@@ -203,6 +203,15 @@ export function onceOnly({ service, generation }: Pick<Deployment, 'service' | '
   return `${service}@${generation}`
 }
 
+export function withOnlyBackups(deployment: Deployment, directory: string): EmptyStart {
+  return {
+    service: deployment.service,
+    consent: onceOnly(deployment),
+    cause: `${directory} would start empty, because only its backups remain`,
+    remedy: `To get the data back, start empty and run p2p backups restore ${directory}`,
+  }
+}
+
 function keyAdvice(consent: string, { project, isComplete }: Consent): string {
   return project === undefined ? '' : ` or give the service "${isComplete ? '' : 'x-p2p-'}start-empty: ${consent}"`
 }

@@ -578,16 +578,16 @@ describe('nodes', () => {
     await Promise.all([cluster.orchestrator.remove('web', ADA), cluster.pass(1_000)])
     await cluster.killCoordinator()
     await cluster.startCoordinator()
-    const warningsOn = async (node: string): Promise<string> => {
+    const refusalsOn = async (node: string): Promise<string> => {
       const placement = { labels: { node } }
       const request = { service: 'web', artifact: cluster.upload('web', '1.0.0'), count: 1, placement }
-      return (await cluster.orchestrator.plan(request)).warnings.join()
+      return (await cluster.orchestrator.plan(request)).refusals.map(({ message }) => message).join()
     }
     assert.match(
-      await warningsOn(home === 'w1' ? 'w2' : 'w1'),
+      await refusalsOn(home === 'w1' ? 'w2' : 'w1'),
       new RegExp(`the data it left on ${home} .*node=${home}`),
     )
-    assert.doesNotMatch(await warningsOn(home), /the data it left/)
+    assert.doesNotMatch(await refusalsOn(home), /the data it left/)
   })
 
   test('do not start a service after a reinstall lost its data, until a user intervenes', async () => {

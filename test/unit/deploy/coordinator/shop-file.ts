@@ -62,7 +62,7 @@ export class Shop {
 
   #simulate(host: StubHost): void {
     const deploy = host.deploy.bind(host)
-    const apply = ({ name, secrets = {} }: ServiceSpec): void => {
+    const apply = ({ name, secrets }: ServiceSpec): void => {
       this.#applied.set(name, JSON.stringify(secrets))
       this.logins.set(name, new Map([[secrets['app.user'] ?? '', secrets['app.password'] ?? '']]))
     }

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import type { BackupTask, TaskEvent } from '../../../../../src/data/backups/backup-task.ts'
 import type { BackupSettings, ServiceBackup } from '../../../../../src/data/contract/service-backups.ts'
@@ -8,6 +10,12 @@ import { Cluster } from '../cluster.ts'
 const program = (command: string) => ({ kind: 'exec', exec: { command } }) as Manifest
 const SERVER = { major_version: 17, platform: '', system_id: '1', superuser: '', path: '', lsn: 0 }
 const HOSTS = { first: [], last: [], removed: [], owned: [] }
+
+function storeFile(cluster: Cluster, service: string): void {
+  cluster.host('w1').data.add(service)
+  mkdirSync(cluster.dataOf('w1', service), { recursive: true })
+  writeFileSync(join(cluster.dataOf('w1', service), 'rows'), 'one')
+}
 
 /** A cluster with the workers w1 and w2. Only restic is simulated. */
 async function start(t: TestContext) {
@@ -32,6 +40,7 @@ async function start(t: TestContext) {
   cluster.backupTask = async function* (nodeId, task) {
     yield perform(nodeId, task as BackupTask)
   }
+  cluster.scansDisks = true
   await cluster.startCoordinator()
   for (const nodeId of ['w1', 'w2']) await cluster.startWorker(nodeId)
   const leader = () => cluster.coordinator as NonNullable<typeof cluster.coordinator>
@@ -113,7 +122,10 @@ test("a file's own settings and false win, unless only an admin could apply them
 test('a schedule resumes after a removal, but not after it was unset', async (t) => {
   const { cluster, backups, deploy, setDefault } = await start(t)
   await setDefault('/nas')
-  for (const name of ['kept', 'unset']) await deploy(name)
+  for (const name of ['kept', 'unset']) {
+    storeFile(cluster, name)
+    await deploy(name)
+  }
   await backups().unset('unset', 'ada')
   await setDefault('/other')
   for (const name of ['kept', 'unset']) {
@@ -175,4 +187,9 @@ test('a service of which only backups remain returns only when asked to start em
   await assert.rejects(deploy('cache'), /only its backups remain.*p2p backups restore cache.*--empty-volumes/)
   const plan = await cluster.orchestrator.plan({ service: 'cache', artifact: 'cache-1.0.0', emptyVolumes: true })
   assert.deepEqual(plan.refusals, [])
+  storeFile(cluster, 'queue')
+  await deploy('queue')
+  await cluster.awaited(cluster.orchestrator.remove('queue', 'ada'))
+  await cluster.reinstall('w1')
+  await assert.rejects(deploy('queue'), /only its backups remain/)
 })

@@ -7,10 +7,12 @@ import { globSync, mkdirSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { test } from 'node:test'
 import { codeOf, messageOf } from '../../../../src/base/errors.ts'
+import { parseUse } from '../../../../src/base/uses.ts'
 import type { OperationStatus } from '../../../../src/deploy/contract/operation.ts'
 import type { ProjectRequest } from '../../../../src/deploy/contract/project.ts'
 import { fc } from '../../../support/fast-check.ts'
 import { Cluster } from './cluster.ts'
+import { Shop, type ShopFile } from './shop-file.ts'
 
 const WORKERS = ['w1', 'w2', 'w3'] as const
 const MEMBERS = ['shop-db', 'shop-web', 'shop-worker'] as const
@@ -456,4 +458,179 @@ test('operations report what runs, are refused only for a reason, lose no file, 
     [],
   )
   assert.ok(coverage.size >= 20, [...coverage].join())
+})
+
+const PARTS = ['database', 'volume', 'service'] as const
+type Part = (typeof PARTS)[number]
+const WAYS = ['no key', 'carry over', 'start empty'] as const
+const INTERRUPTIONS = [
+  'none',
+  'cancel',
+  'force cancel',
+  'lose leader',
+  'shop-web',
+  'shop-jobs',
+  'add',
+  'apply',
+] as const
+
+const EDIT = fc.record({
+  command: fc.constantFrom(
+    'rename',
+    'rename',
+    'rename',
+    'rename',
+    'rotate',
+    'rotate',
+    'rotate',
+    'drop',
+    'revert',
+    'remove',
+  ),
+  part: fc.constantFrom(...PARTS),
+  way: fc.constantFrom(...WAYS),
+  prune: fc.boolean(),
+  /** A service or a call of the database stands for its failure. */
+  interruption: fc.constantFrom(...INTERRUPTIONS),
+  gapMs: fc.constantFrom(0, 500, 1_500, 2_500),
+})
+type Edit = typeof EDIT extends fc.Arbitrary<infer Value> ? Value : never
+
+/** What a file calls each part, and the name of the data that this stands for. */
+type Naming = Record<Part, { key: string; data: string; isDropped?: boolean }>
+
+/** Edits a project's file and rotates its password, and checks what the workers run at every start. */
+class EditedShop {
+  readonly shop = new Shop()
+  readonly violations: string[] = []
+  readonly #coverage: Set<string>
+  readonly #commits: Naming[] = [
+    {
+      database: { key: 'db', data: 'shop-db' },
+      volume: { key: 'uploads', data: 'uploads' },
+      service: { key: 'wiki', data: 'shop-wiki' },
+    },
+  ]
+  /** The first data, and all that was asked to start empty. These keys stay in the file. */
+  readonly #asked = ['shop-db', 'uploads', 'shop-wiki']
+  #names = 0
+
+  constructor(coverage: Set<string>) {
+    this.#coverage = coverage
+    this.shop.onChange = () => this.#check()
+  }
+
+  get #naming(): Naming {
+    return this.#commits.at(-1) ?? assert.fail()
+  }
+
+  #check(): void {
+    for (const { name, secrets = {}, volumes = {}, uses = {} } of this.shop.specs()) {
+      const data = ['shop-web', 'shop-jobs'].includes(name)
+        ? Object.values(volumes).map((volume) => volume.name)
+        : [name]
+      if (data.some((each) => !this.#asked.includes(each))) this.violations.push(`${name} runs on empty data`)
+      for (const target of Object.values(uses)) {
+        this.#coverage.add(`signed in as ${secrets['user']}`)
+        if (this.shop.logins.get(parseUse(target).service)?.get(secrets['user'] ?? '') !== secrets['password'])
+          this.violations.push(`${target} refuses ${name} as ${secrets['user']}`)
+      }
+    }
+  }
+
+  #fileOf({ database, volume, service }: Naming): ShopFile {
+    const url = database.isDropped ? undefined : database.key
+    return {
+      ...(url && { [url]: { database: 'postgres', name: database.data } }),
+      ...(!service.isDropped && { [service.key]: { hasData: true, name: service.data } }),
+      web: { url, volumes: volume.isDropped ? [] : [`${volume.key}=${volume.data}`], startEmpty: this.#asked },
+      jobs: { url },
+    }
+  }
+
+  async commit(naming: Naming = this.#naming, edit?: Edit): Promise<void> {
+    const file = this.#fileOf(naming)
+    if (edit) await this.#interrupt(edit, () => this.shop.send(this.shop.request(file, { prune: edit.prune })))
+    await this.shop.deploy(file, { prune: edit?.prune })
+    this.shop.filled.add(naming.database.data)
+    this.#commits.push(naming)
+  }
+
+  async #interrupt({ command, interruption, gapMs }: Edit, begin: () => Promise<number | undefined>): Promise<void> {
+    const { shop } = this
+    const id = await begin().finally(() => (shop.fails = (what) => what === interruption))
+    await shop.cluster.pass(gapMs)
+    if (id !== undefined && shop.leader.operations.get(id)?.state === 'running') {
+      if (interruption === 'lose leader') await shop.cluster.loseCoordinatorsPower()
+      const cancel = (isForced: boolean): Promise<unknown> =>
+        shop.leader.operations.cancel(id, { by: 'eve', mayRestorePrivileges: true, isForced })
+      if (interruption.endsWith('cancel')) await cancel(false)
+      if (interruption === 'force cancel') await shop.cluster.settled().then(() => cancel(true))
+      this.#coverage.add(`${command}: ${interruption}`)
+    }
+    const state = await shop.ended(id)
+    if (!interruption.endsWith('cancel')) this.#coverage.add(`${command} ${state}`)
+    shop.fails = () => false
+  }
+
+  async apply(edit: Edit): Promise<void> {
+    const { command, part, way, prune } = edit
+    const { shop } = this
+    const naming = this.#naming
+    switch (command) {
+      case 'rotate':
+        if (naming.database.isDropped) return undefined
+        return this.#interrupt(edit, async () => (await shop.leader.databases.rotate(naming.database.data, 'ada')).id)
+      case 'drop':
+        return this.commit({ ...naming, [part]: { ...naming[part], isDropped: true } }, edit)
+      case 'revert':
+        return this.commit(this.#commits.at(-2), edit)
+      case 'remove':
+        await shop.ended((await shop.leader.projects.remove('shop', 'ada')).id)
+        await this.apply({ ...edit, command: 'rename' })
+        return this.commit()
+      case 'rename': {
+        const key = `${part}${++this.#names}`
+        const data = way === 'carry over' ? naming[part].data : part === 'volume' ? key : `shop-${key}`
+        const renamed = { ...naming, [part]: { key, data } }
+        this.#coverage.add(`${part}: ${way}`).add(naming[part].isDropped ? 'in two commits' : 'in one commit')
+        if (way === 'start empty') this.#asked.push(data)
+        if (way !== 'no key') return this.commit(renamed, edit)
+        return shop
+          .deploy(this.#fileOf(renamed), { prune })
+          .catch((error: unknown) => assert.match(messageOf(error), new RegExp(`"start-empty: ${data}"`)))
+      }
+    }
+  }
+}
+
+test('through renames and interrupted rotations, no service runs on empty data unasked, or with a refused password', async () => {
+  const coverage = new Set<string>()
+  const property = fc.asyncProperty(fc.array(EDIT, { minLength: 6, maxLength: 10 }), async (edits) => {
+    const world = new EditedShop(coverage)
+    try {
+      await world.shop.start()
+      await world.commit()
+      for (const [index, edit] of edits.entries()) {
+        await world.apply(edit)
+        assert.deepEqual(world.violations, [], `Edit ${index}: ${world.violations[0]}`)
+      }
+    } finally {
+      await world.shop.cluster.stop()
+    }
+  })
+  await fc.assert(property, { numRuns: Number(process.env['P2P_TEST_RUNS'] ?? 40), endOnFailure: true, unbiased: true })
+  const expected = [
+    ...PARTS.flatMap((part) => WAYS.map((way) => `${part}: ${way}`)),
+    'rotate: cancel',
+    'rotate: lose leader',
+    'rotate failed',
+    'rotate succeeded',
+    'signed in as app_2',
+    'in two commits',
+  ]
+  assert.deepEqual(
+    expected.filter((each) => !coverage.has(each)),
+    [],
+  )
 })

@@ -2,6 +2,7 @@ import type { Command } from '@commander-js/extra-typings'
 import { stringify } from 'yaml'
 import type { Deployment } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
+import { parseUse } from '../../base/uses.ts'
 import type { CliContext } from '../context.ts'
 import { exportedKeys } from '../deploy/project/exported-keys.ts'
 import { type ActionWrapper, type FlagsOf, withConnection } from '../options.ts'
@@ -52,6 +53,14 @@ async function exportFile(cli: CliContext, names: string[], flags: FlagsOf<typeo
     service.startsWith(`${project}-`) ? service.slice(project.length + 1) : service
   const all = deployments.map(({ service }) => service)
   const keys = new Map(all.map((service) => [service, all.includes(shortened(service)) ? service : shortened(service)]))
+  // A database with `name` has the key by which its apps refer to it.
+  for (const { service, uses = {} } of deployments) {
+    const { definition = '' } = definitions.find((each) => each.service === service) ?? {}
+    for (const [, key = ''] of definition.matchAll(/\{url:([\w-]+)/g)) {
+      const { service: database } = parseUse(uses[`url-${key}`] ?? uses[key] ?? '')
+      if (keys.has(database)) keys.set(database, key)
+    }
+  }
   const services: Record<string, unknown> = {}
   for (const deployment of deployments) {
     const { service, artifact: digest } = deployment

@@ -17,7 +17,6 @@ import type { DeploymentPreviewNeeds } from '../deployment-preview.ts'
 import { busyText } from '../operations/operation-text.ts'
 import type { PreparedDeployment } from '../prepare-deployment.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
-import type { BackupRecord } from '../backups/backup-records.ts'
 import { isWaitedFor, type OperationRunner } from '../operations/operation-runner.ts'
 import { type PlannedStep, REPLACEABLE, stepsOf } from '../operations/operation.ts'
 import { restoredAccess } from '../rollback.ts'
@@ -25,20 +24,15 @@ import { generationRefusals, missingSecrets } from './generated-secrets.ts'
 import { planSchedules, type ScheduleChange } from './plan-schedules.ts'
 import { limitsFor, pruneDenials, serviceDenials } from './project-rights.ts'
 import { indexesOf } from './project-steps.ts'
-import type { ProjectStore } from './project-store.ts'
 import { type PlannedBuild, planBuild } from '../builds/plan-build.ts'
 import type { Reconciler } from '../reconciler.ts'
 import { onceOnly, withEmptyStart } from '../volume-checks.ts'
-import { findEmptyStarts } from './replaced-data.ts'
+import { type DataNeeds, findEmptyStarts } from './replaced-data.ts'
 
-export interface ProjectNeeds extends Pick<DeploymentPreviewNeeds, 'clock' | 'state' | 'secrets' | 'artifacts'> {
+export interface ProjectNeeds extends DataNeeds, Pick<DeploymentPreviewNeeds, 'clock' | 'secrets'> {
   orchestrator: StoredOrchestrator
-  records: ProjectStore
   reconciler: Pick<Reconciler, 'planNodes'>
   operations: OperationRunner
-  backupRecord: (directory: string) => BackupRecord | undefined
-  /** Also true if the database does not respond. */
-  isEmptyDatabase: (service: string) => Promise<boolean>
 }
 
 export interface PlannedProject {

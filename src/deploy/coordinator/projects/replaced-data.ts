@@ -7,9 +7,18 @@ import type { ProjectRequest } from '../../contract/project.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import { dataDirectories } from '../backups/data-directories.ts'
 import { type EmptyStart, onceOnly } from '../volume-checks.ts'
-import type { ProjectNeeds } from './plan-project.ts'
+import type { BackupRecord } from '../backups/backup-records.ts'
+import type { DeploymentPreviewNeeds } from '../deployment-preview.ts'
+import type { ProjectStore } from './project-store.ts'
 
 /* Finds the new, empty data that a deploy would put in the place of a project's earlier data, as after a rename. */
+
+export interface DataNeeds extends Pick<DeploymentPreviewNeeds, 'state' | 'artifacts'> {
+  records: ProjectStore
+  backupRecord: (directory: string) => BackupRecord | undefined
+  /** Also true if the database does not respond. */
+  isEmptyDatabase: (service: string) => Promise<boolean>
+}
 
 /** A volume, or what a service keeps in its own data directory. */
 interface Data {
@@ -35,7 +44,7 @@ interface Access extends Data {
  * @returns also the titles of the unused data that has a successor once the deploy succeeds. It holds up no later deploy
  */
 export async function findEmptyStarts(
-  needs: ProjectNeeds,
+  needs: DataNeeds,
   { project, rollback }: ProjectRequest,
   listed: readonly Deployment[],
 ): Promise<{ starts: EmptyStart[]; replacedData: string[] }> {

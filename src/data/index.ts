@@ -22,7 +22,7 @@ export { databaseUrl, engineOfFormat, engineOfKind, physicalCopiesOf, serverOf }
 export { installedServers } from './databases/installed-servers.ts'
 export { seriesOf, withCurrentLibrary, withLibrary } from './databases/library.ts'
 export { DATABASE_START_MS, databaseManifest } from './databases/manifest.ts'
-export type { NodeDatabases } from './databases/node-databases.ts'
+export { NodeDatabases } from './databases/node-databases.ts'
 export {
   engineOf,
   holdsDatabase,

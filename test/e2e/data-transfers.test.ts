@@ -44,7 +44,7 @@ async function world(t: TestContext) {
   const clock = new ManualClock()
   const data = createServiceData({ files: systemFiles }, { directoryOf: () => directory })
   const transfers = new DataTransfers({
-    databases: undefined,
+    databases: { import: () => assert.fail(), export: () => assert.fail() },
     requireSettled: () => {},
     clock,
     log: silentLogger,

@@ -16,7 +16,7 @@ export function proposeDatabases(folders: readonly string[], takenKeys: readonly
   const drivers = new Map(folders.map((folder) => [folder, databaseDrivers(folder)]))
   const all = new Map([...drivers.values()].flatMap((found) => [...found]))
   const speaksSql = (store: DatabaseKind | 'sqlite'): boolean =>
-    store === 'sqlite' || serverOf(store).url.portName === 'sql'
+    store === 'sqlite' || serverOf(store).holds === 'tables'
   const proposals = [
     {
       key: 'db',

@@ -74,7 +74,7 @@ interface Run {
 /** Performs the leader's backup tasks on this node. It stores nothing, and a task ends when the leader stops listening. */
 export class NodeBackups {
   readonly #needs: NodeBackupsNeeds
-  readonly #restorer: BackupRestorer
+  readonly restorer: BackupRestorer
   readonly #upgrades: MajorUpgrades
   readonly #stopping = new AbortController()
   /** The last task of each directory. A new leader's task waits until the previous leader's has been undone. */
@@ -85,12 +85,12 @@ export class NodeBackups {
 
   constructor(needs: NodeBackupsNeeds) {
     this.#needs = needs
-    this.#restorer = new BackupRestorer(needs)
-    this.#upgrades = new MajorUpgrades(needs, this.#restorer)
+    this.restorer = new BackupRestorer(needs)
+    this.#upgrades = new MajorUpgrades(needs, this.restorer)
   }
 
   async load(): Promise<void> {
-    await this.#restorer.discardLeftovers().catch((error: unknown) => {
+    await this.restorer.discardLeftovers().catch((error: unknown) => {
       this.#needs.log.warning('Failed to delete the data of an interrupted restore', { reason: messageOf(error) })
     })
   }
@@ -374,14 +374,14 @@ export class NodeBackups {
       signal,
     }
     try {
-      if (task.action === 'verify') return { notes: [await this.#restorer.verify(restore, task.may_start)] }
+      if (task.action === 'verify') return { notes: [await this.restorer.verify(restore, task.may_start)] }
       const notes: string[] = []
       const check = async (copy: TemporaryCopy): Promise<void> =>
         void notes.push(...(await checkRestore(copy.run, restore)))
       return await this.#needs.exclusively(task, async () =>
         task.action === 'stage'
-          ? { copy: await this.#restorer.stage({ ...restore, check }, task.is_held), notes }
-          : { notes: (await this.#restorer.restore({ ...restore, check }, (data) => (run.data = data))).concat(notes) },
+          ? { copy: await this.restorer.stage({ ...restore, check }, task.is_held), notes }
+          : { notes: (await this.restorer.restore({ ...restore, check }, (data) => (run.data = data))).concat(notes) },
       )
     } catch (error) {
       // Whatever reads the backup reports only that it ended early.

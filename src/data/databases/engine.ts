@@ -136,6 +136,7 @@ export type SettingValue = string | number | boolean
 /** How a service with the key `database` runs. */
 export interface ManagedServer {
   kind: DatabaseKind
+  holds: 'tables' | 'keys'
   /** The official image, the version that a new project gets, and the variable in which an image states its version. */
   image: { name: string; usualVersion: string; versionVariable?: string }
   /** The server's program, and where the version is in the output of `--version`. `versions` holds a VERSION/bin for each one outside PATH. */

@@ -1,17 +1,20 @@
+import { assert } from '../../base/assert.ts'
 import { messageOf } from '../../base/errors.ts'
 import { abortAfter, HOUR_MS, isoTime } from '../../base/time.ts'
 import { type ServiceSpec, systemTools } from '../../service/index.ts'
-import { BackupRestorer, type BackupRestorerNeeds, restoreOfFile } from '../backups/backup-restorer.ts'
+import { type BackupRestorer, restoreOfFile } from '../backups/backup-restorer.ts'
 import type { WriteChunk } from '../backups/repository.ts'
 import { runScript, type ScriptRunner } from '../backups/service-script.ts'
-import type { TemporaryCopy } from '../backups/temporary-copy.ts'
+import type { TemporaryCopy, TemporaryCopyNeeds } from '../backups/temporary-copy.ts'
 import { type DumpFile, openDump, UnknownOutcome } from './dump-file.ts'
 import type { ManagedServer, Staging } from './engine.ts'
 import { engineOfKind, serverOf } from './engines.ts'
 import { withLibrary } from './library.ts'
 import { DatabaseSession } from './session.ts'
 
-interface NodeDatabasesNeeds extends BackupRestorerNeeds {
+interface NodeDatabasesNeeds extends TemporaryCopyNeeds {
+  /** A simulated node has none. */
+  restorer: BackupRestorer | undefined
   /** Returns a service as this node's plan has it. */
   planned(service: string, signal: AbortSignal): Promise<{ spec: ServiceSpec }>
 }
@@ -109,7 +112,9 @@ export class NodeDatabases {
   /** A temporary copy of the server must have read the whole file before the real one stops. */
   async #restore({ spec, server, session }: OpenDatabase, dump: DumpFile, request: DumpImport): Promise<void> {
     const { say, signal } = request
-    // Otherwise the real server stops first.
+    const { restorer } = this.#needs
+    assert(restorer, 'a node that runs a server can restore it')
+    // Without a network of its own, the copy starts only after the real server has stopped.
     const isIsolated = spec.kind === 'container' || (await systemTools()).unshareNet !== undefined
     const check = async (copy: TemporaryCopy): Promise<void> => {
       await copy.start(true, signal)
@@ -124,7 +129,7 @@ export class NodeDatabases {
       check,
     }
     let mayHaveChanged = false
-    const notes = await new BackupRestorer(this.#needs)
+    const notes = await restorer
       .restore(restore, (effect) => (mayHaveChanged = effect !== undefined))
       .catch((error: unknown) => {
         throw mayHaveChanged ? new UnknownOutcome(messageOf(error), { cause: error }) : error
@@ -153,7 +158,8 @@ export class NodeDatabases {
 
   #portOf({ name, manifest }: ServiceSpec): number | undefined {
     const { instances = [] } = this.#needs.host.states().find((state) => state.name === name) ?? {}
-    return instances.find(({ state }) => state === 'running')?.ports?.[manifest.managedDatabase?.port ?? '']
+    const running = instances.find(({ state }) => state === 'running')
+    return running && (running.ports?.[manifest.managedDatabase?.port ?? ''] ?? 0)
   }
 }
 

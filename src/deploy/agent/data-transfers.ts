@@ -41,8 +41,7 @@ export interface DataTransfersNeeds {
   requireIdle(service: string, directory: string): void
   /** @throws {DeployError} if the service is being moved */
   requireSettled(service: string): void
-  /** A simulated node has none. */
-  databases: NodeDatabases | undefined
+  databases: Pick<NodeDatabases, 'import' | 'export'>
 }
 
 export interface TransferOptions {
@@ -132,7 +131,6 @@ export class DataTransfers {
     stream: PassThrough,
   ): Promise<number> {
     const { databases } = this.#needs
-    if (!databases) throw new Error('This node runs no databases')
     if (direction === 'export')
       await databases.export(service, dump.database, (chunk) => this.#send(stream, chunk, signal), signal)
     else

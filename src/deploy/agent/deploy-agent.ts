@@ -6,8 +6,8 @@ import type { NodeId, NodeIdentity } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { Timer } from '../../base/time.ts'
-import type { HostCommand, ServiceDefinition, ServiceHost } from '../../service/index.ts'
-import { type BackupAgent, createBackupAgent, type ServiceData } from '../../data/index.ts'
+import type { HostCommand, ServiceDefinition, ServiceHost, ServiceSpec } from '../../service/index.ts'
+import { type BackupAgent, createBackupAgent, NodeDatabases, type ServiceData } from '../../data/index.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import { type Assignment, deploymentsIn, type NodePlan, type PlanReport } from '../model.ts'
 import { lostData } from '../plan/data-problem.ts'
@@ -153,7 +153,7 @@ class VaultDeployAgent implements DeployAgent {
       onChange: () => this.#reports.request(),
     })
     this.#backups = this.#createBackups(users)
-    const databases = this.#backups?.databases
+    const databases = new NodeDatabases({ ...needs, planned: this.#planned, restorer: this.#backups?.restorer })
     this.#transfers = new DataTransfers({
       ...shared,
       databases,
@@ -186,7 +186,7 @@ class VaultDeployAgent implements DeployAgent {
         load: () => this.#load(),
         backupMethods: this.#backups?.methods,
         buildMethods: needs.buildMethods,
-        databaseMethods: databases && databaseMethods(needs.membership, databases),
+        databaseMethods: databaseMethods(needs.membership, databases),
         removeBuildCaches: needs.removeBuildCaches,
         take: (signed) => this.#planQueue.run(() => this.#plan.accept(signed)),
         signedPlan: () => this.#plan.signed,
@@ -266,6 +266,17 @@ class VaultDeployAgent implements DeployAgent {
     return { ...this.#plan.rejected }
   }
 
+  readonly #planned = async (
+    service: string,
+    signal: AbortSignal,
+  ): Promise<{ isSelfContained: boolean; spec: ServiceSpec }> => {
+    const assignment = this.#plan.assignment(service)
+    if (!assignment) throw new DeployError('P2P_DEPLOY_BUSY', `${service} is no longer deployed on this node`)
+    const { job, uses, dependsOn } = assignment.deployment
+    const isSelfContained = !job && !uses && dependsOn.length === 0
+    return { isSelfContained, spec: await specOf(this.#specNeeds, assignment, signal) }
+  }
+
   #createBackups(users: DataUsers): BackupAgent | undefined {
     const { stateDirectory } = this.#needs
     if (stateDirectory === undefined) return undefined
@@ -274,13 +285,7 @@ class VaultDeployAgent implements DeployAgent {
       log: this.#log,
       identity: this.#identity,
       stateDirectory,
-      planned: async (service, signal) => {
-        const assignment = this.#plan.assignment(service)
-        if (!assignment) throw new DeployError('P2P_DEPLOY_BUSY', `${service} is no longer deployed on this node`)
-        const { job, uses, dependsOn } = assignment.deployment
-        const isSelfContained = !job && !uses && dependsOn.length === 0
-        return { isSelfContained, spec: await specOf(this.#specNeeds, assignment, signal) }
-      },
+      planned: this.#planned,
       runCommand: (service, command) => this.#commands.run(service, command),
       whileStopped: (...request) => users.whileStopped(...request),
       usersOf: (directory) => users.of(directory).map(({ service }) => service),

@@ -7,6 +7,7 @@ const CONNECTION = script('mysql/scripts/connection.sh')
 
 const SERVER: Omit<ManagedServer, 'kind' | 'image' | 'program'> = {
   format: { numbers: 2, isConvertedInPlace: true },
+  holds: 'tables',
   url: { scheme: 'mysql', port: 3306, portName: 'sql' },
   database: { usual: 'app', variables: ['MARIADB_DATABASE', 'MYSQL_DATABASE'] },
   passwordVariables: ['MARIADB_ROOT_PASSWORD', 'MYSQL_ROOT_PASSWORD'],

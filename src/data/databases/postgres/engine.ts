@@ -14,6 +14,7 @@ const SERVER: ManagedServer = {
   image: { name: 'postgres', usualVersion: '17' },
   program: { command: 'postgres', version: /\(PostgreSQL\) (\d+(?:\.\d+)?)/, versions: '/usr/lib/postgresql' },
   format: { numbers: 1 },
+  holds: 'tables',
   url: { scheme: 'postgresql', port: 5432, portName: 'sql' },
   database: { usual: 'app', adopted: 'postgres', variables: ['POSTGRES_DB', 'POSTGRES_USER'] },
   passwordVariables: ['POSTGRES_PASSWORD'],

@@ -4,6 +4,7 @@ import { loadWith, script } from '../script.ts'
 const CONNECTION = script('redis/scripts/connection.sh')
 
 const SERVER: Omit<ManagedServer, 'kind' | 'image' | 'program' | 'format'> = {
+  holds: 'keys',
   url: { scheme: 'redis', port: 6379, portName: 'redis' },
   // A number in the URL would override the one that an app has chosen for each of its connections.
   database: { usual: '0', adopted: '0', variables: [] },

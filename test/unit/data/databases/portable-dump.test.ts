@@ -52,13 +52,12 @@ function chunked(input: string | Buffer, size: number): Readable {
   )
 }
 
+const all = (pieces: AsyncIterable<unknown>) => Readable.from(pieces).toArray()
 const joined = (pieces: { text: string }[]) => Buffer.from(pieces.map(({ text }) => text).join(''), 'latin1').toString()
 
 async function postgres(input: string | Buffer, size = 100, notes: string[] = []): Promise<string> {
   return joined(
-    await Array.fromAsync(
-      postgresDump(await openDump(chunked(input, size), 'postgres', true, (line) => notes.push(line))),
-    ),
+    await all(postgresDump(await openDump(chunked(input, size), 'postgres', true, (line) => notes.push(line)))),
   )
 }
 
@@ -73,7 +72,7 @@ test('the pieces of any text add up to it, however it arrives', () =>
   fc.assert(
     fc.asyncProperty(fc.array(TEXT), CHUNK_BYTES, async (parts, size) => {
       for (const pieces of [postgresPieces, mysqlPieces])
-        assert.equal(joined(await Array.fromAsync(pieces(chunked(parts.join('\n\\.\n'), size)))), parts.join('\n\\.\n'))
+        assert.equal(joined(await all(pieces(chunked(parts.join('\n\\.\n'), size)))), parts.join('\n\\.\n'))
     }),
   ))
 

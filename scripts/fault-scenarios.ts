@@ -1,11 +1,11 @@
 /*
  * The fault scenarios in test/faults/, which put three coordinators and a worker through one fault each. Together they take over an hour, so
- * each run takes a sample, which includes three or four applications of the gallery.
+ * each run takes a sample, which includes the data tests and two or three applications of the gallery.
  */
 import { APPS, type AppName } from './gallery.ts'
 import { inSample, type Shard } from './sample.ts'
 
-const SHARDS = 7
+const SHARDS = 12
 
 /** Scenarios that are split into NAME-1, NAME-2 and so on. */
 export const PART_COUNTS = {
@@ -17,10 +17,10 @@ export const PART_COUNTS = {
 const PART_SECONDS = 180
 /** The shard of each first part. The other parts take the following shards. */
 const FIRST_SHARDS: typeof PART_COUNTS = {
-  'interrupted-changes': 1,
-  'interrupted-voter': 2,
-  'interrupted-external': 5,
-  'interrupted-replacement': 2,
+  'interrupted-changes': 4,
+  'interrupted-voter': 12,
+  'interrupted-external': 2,
+  'interrupted-replacement': 6,
 }
 
 const ROUND_TRIP = ['container engines', 'current Docker', 'restic 0.14']
@@ -31,45 +31,45 @@ const COMPOSE_SHOP = [...SHOP, 'container engines', 'current Docker', 'nginx, mo
 
 /** The shard of each other scenario, its file, its approximate duration in seconds, and any parts that only it needs (scripts/parts.ts). */
 const WHOLE = {
-  'frozen-leader': [5, 'absent-leader', 110],
-  'cut-off-leader': [4, 'absent-leader', 110],
+  'frozen-leader': [11, 'absent-leader', 110],
+  'cut-off-leader': [2, 'absent-leader', 110],
   'back-to-one': [6, 'changes', 45],
-  'full-disk': [3, 'machine', 70],
-  'stalled-disk': [5, 'machine', 55, 'loop devices'],
-  'expired-certificates': [2, 'machine', 60, 'libfaketime'],
-  'wrong-clock': [1, 'machine', 60, 'libfaketime'],
+  'full-disk': [11, 'machine', 70],
+  'stalled-disk': [11, 'machine', 55, 'loop devices'],
+  'expired-certificates': [1, 'machine', 60, 'libfaketime'],
+  'wrong-clock': [2, 'machine', 60, 'libfaketime'],
   restore: ['data', 'recovery', 70],
-  'restore-elsewhere': ['data', 'recovery', 70],
-  recover: ['data', 'recovery', 55],
-  'recover-all-moved': ['data', 'recovery', 55],
-  'emptied-etcd': [3, 'software', 55],
-  'etcd-snapshot': [7, 'software', 190],
-  'frozen-etcd': [5, 'software', 290],
-  'old-etcd': [1, 'software', 70, 'old etcd'],
-  'earlier-release': [7, 'software', 80],
-  'earlier-release-elsewhere': [7, 'software', 90],
-  'repeated-kills': [6, 'work-in-progress', 70],
-  'acme-order': [6, 'work-in-progress', 60, 'pebble'],
-  'log-flood': [5, 'work-in-progress', 70],
-  singleton: [4, 'work-in-progress', 55],
-  rollout: [3, 'work-in-progress', 70],
-  'ca-rotation': [4, 'work-in-progress', 70],
-  upgrade: [3, 'work-in-progress', 100],
-  'routine-operations': [4, 'routine-operations', 130, SHOP],
-  'routine-remote-database': [2, 'routine-operations', 140, SHOP],
-  'routine-kills': [1, 'routine-operations', 90, SHOP],
-  'routine-compose': [1, 'routine-compose', 180, COMPOSE_SHOP],
-  'routine-compose-kills': [7, 'routine-compose', 130, COMPOSE_SHOP],
+  'restore-elsewhere': [12, 'recovery', 70],
+  recover: [12, 'recovery', 55],
+  'recover-all-moved': [9, 'recovery', 55],
+  'emptied-etcd': [10, 'software', 55],
+  'etcd-snapshot': [3, 'software', 190],
+  'frozen-etcd': [1, 'software', 290],
+  'old-etcd': [9, 'software', 70, 'old etcd'],
+  'earlier-release': [3, 'software', 80],
+  'earlier-release-elsewhere': [6, 'software', 90],
+  'repeated-kills': [10, 'work-in-progress', 70],
+  'acme-order': [4, 'work-in-progress', 60, 'pebble'],
+  'log-flood': [3, 'work-in-progress', 70],
+  singleton: [3, 'work-in-progress', 55],
+  rollout: [6, 'work-in-progress', 70],
+  'ca-rotation': [7, 'work-in-progress', 70],
+  upgrade: [5, 'work-in-progress', 100],
+  'routine-operations': [12, 'routine-operations', 130, SHOP],
+  'routine-remote-database': [10, 'routine-operations', 140, SHOP],
+  'routine-kills': [7, 'routine-operations', 90, SHOP],
+  'routine-compose': [9, 'routine-compose', 180, COMPOSE_SHOP],
+  'routine-compose-kills': [12, 'routine-compose', 130, COMPOSE_SHOP],
   'service-backups': ['data', 'service-backups', 280, ['restic 0.14', 'nginx, mosquitto, gunicorn, postgres']],
-  postgres15: ['data', 'round-trip', 85, [...WITH_DJANGO, 'nginx, mosquitto, gunicorn, postgres']],
-  postgres18: ['data', 'round-trip', 85, [...WITH_DJANGO, 'postgis, pgvector']],
-  mariadb: ['data', 'round-trip', 140, [...WITH_DJANGO, 'mariadb', 'python3-mysqldb']],
-  mysql: ['data', 'round-trip', 125, [...WITH_DJANGO, 'mariadb', 'mysql server', 'python3-mysqldb']],
-  mongodb: ['data', 'round-trip', 110, [...ROUND_TRIP, 'mongod', 'mongodump', 'python3-gridfs']],
-  redis: ['data', 'round-trip', 65, [...ROUND_TRIP, 'redis-server']],
-  valkey: ['data', 'round-trip', 45, [...ROUND_TRIP, 'valkey server']],
+  postgres15: [8, 'round-trip', 85, [...WITH_DJANGO, 'nginx, mosquitto, gunicorn, postgres']],
+  postgres18: [9, 'round-trip', 85, [...WITH_DJANGO, 'postgis, pgvector']],
+  mariadb: [11, 'round-trip', 140, [...WITH_DJANGO, 'mariadb', 'python3-mysqldb']],
+  mysql: [10, 'round-trip', 125, [...WITH_DJANGO, 'mariadb', 'mysql server', 'python3-mysqldb']],
+  mongodb: [4, 'round-trip', 110, [...ROUND_TRIP, 'mongod', 'mongodump', 'python3-gridfs']],
+  redis: [5, 'round-trip', 65, [...ROUND_TRIP, 'redis-server']],
+  valkey: [7, 'round-trip', 45, [...ROUND_TRIP, 'valkey server']],
   sqlite: ['data', 'round-trip', 55, WITH_DJANGO],
-  'package-managers': [4, 'package-managers', 110, ['go, composer, bundler', 'uv, pip', 'bubblewrap']],
+  'package-managers': [8, 'package-managers', 110, ['go, composer, bundler', 'uv, pip', 'bubblewrap']],
   'managed-postgres': [
     'data',
     'managed-databases',

@@ -15,26 +15,26 @@ const RAILS = ['ruby-rails', 'ruby-bundler', 'ruby-sqlite3', 'puma']
 
 const GALLERY = {
   'node-red': { shard: 1, seconds: 150 },
-  verdaccio: { shard: 2, seconds: 130 },
-  tiddlywiki: { shard: 3, seconds: 80 },
-  gitea: { shard: 2, seconds: 70, condaPackage: 'gitea=1.25' },
+  verdaccio: { shard: 3, seconds: 130 },
+  tiddlywiki: { shard: 6, seconds: 80 },
+  gitea: { shard: 4, seconds: 70, condaPackage: 'gitea=1.25' },
   wordpress: {
-    shard: 3,
+    shard: 4,
     seconds: 110,
     debianPackages: ['php-cli', 'php-mysql', 'mariadb-server-core', 'mariadb-client'],
   },
-  dokuwiki: { shard: 4, seconds: 100, debianPackages: ['php-cli', 'php-xml', 'php-phpseclib'] },
-  rails: { shard: 4, seconds: 90, debianPackages: RAILS },
-  radicale: { shard: 1, seconds: 30, debianPackages: ['python3-radicale'] },
-  'new-nextjs': { shard: 1, seconds: 120 },
-  'new-pnpm-workspace': { shard: 2, seconds: 100 },
-  'new-vite': { shard: 3, seconds: 50 },
+  dokuwiki: { shard: 2, seconds: 100, debianPackages: ['php-cli', 'php-xml', 'php-phpseclib'] },
+  rails: { shard: 2, seconds: 90, debianPackages: RAILS },
+  radicale: { shard: 5, seconds: 30, debianPackages: ['python3-radicale'] },
+  'new-nextjs': { shard: 5, seconds: 120 },
+  'new-pnpm-workspace': { shard: 6, seconds: 100 },
+  'new-vite': { shard: 1, seconds: 50 },
   'new-django': {
     shard: 3,
     seconds: 50,
     debianPackages: ['python3-django', 'python3-whitenoise', 'python3-gunicorn', 'python3-pip'],
   },
-  'new-rails': { shard: 4, seconds: 60, debianPackages: RAILS },
+  'new-rails': { shard: 2, seconds: 60, debianPackages: RAILS },
 } satisfies Record<string, GalleryApp>
 
 export type AppName = keyof typeof GALLERY

@@ -142,15 +142,15 @@ function selectPlatforms(sample: number | undefined): Platform[] {
   }
   const sampled = [
     { shard: 1, estimatedSeconds: 100, ...onEngine('on Podman', 'podman') },
-    { shard: 1, estimatedSeconds: 135, ...onEngine('on Docker 20.10', 'docker-20') },
-    { shard: 2, estimatedSeconds: 300, ...onNode('on the oldest supported Node.js', OLDEST_NODE, ON_OLDEST_NODE) },
+    { shard: 4, estimatedSeconds: 135, ...onEngine('on Docker 20.10', 'docker-20') },
+    { shard: 6, estimatedSeconds: 300, ...onNode('on the oldest supported Node.js', OLDEST_NODE, ON_OLDEST_NODE) },
     { shard: 3, estimatedSeconds: 190, label: 'on the newest Node.js releases', jobs: onNewestNodes },
     {
-      shard: 3,
+      shard: 5,
       estimatedSeconds: 90,
       ...onNode('on a Node.js that needs shared libraries', LINKED_NODE, ON_LINKED_NODE, withSandbox),
     },
-    { shard: 4, estimatedSeconds: 250, label: 'with Windows and arm64 workers', jobs: underEmulation },
+    { shard: 2, estimatedSeconds: 250, label: 'with Windows and arm64 workers', jobs: underEmulation },
   ]
   return [sandbox, ...(sample === undefined ? sampled : inSample(sampled, sample))]
 }

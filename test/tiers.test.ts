@@ -9,7 +9,7 @@ import { chooseScenarios, needsOf, SCENARIOS } from '../scripts/fault-scenarios.
 import { PARTS, SANDBOX } from '../scripts/parts.ts'
 import { skippedSample } from '../scripts/sample.ts'
 import { type Job, neverRun } from '../scripts/test-jobs.ts'
-import { fileJobs, filesOf, fullFiles, quickJobs, scenarioJobs } from '../scripts/test-tiers.ts'
+import { fileJobs, filesOf, fullFiles, guardsData, quickJobs, scenarioJobs } from '../scripts/test-tiers.ts'
 import { temporaryDirectory } from './support/temporary-directory.ts'
 
 const root = resolve(import.meta.dirname, '..')
@@ -58,33 +58,37 @@ test('a benchmark that needs a build or other programs prepares them before it i
 
 test('consecutive samples take every slow file and fault scenario in turn, and are about equally long', () => {
   for (const first of [1, 12]) {
-    const samples = Array.from({ length: 7 }, (_, index) => first + index)
+    const samples = Array.from({ length: 12 }, (_, index) => first + index)
     assert.deepEqual(new Set(samples.flatMap(chooseScenarios)), new Set(SCENARIOS))
-    assert.deepEqual(new Set(samples.slice(0, 4).flatMap((each) => fullFiles(each))), new Set(filesOf(fullFiles())))
+    assert.deepEqual(new Set(samples.slice(0, 6).flatMap((each) => fullFiles(each))), new Set(filesOf(fullFiles())))
   }
-  const minutes = (jobs: Job[]): number =>
-    jobs.filter((job) => !job.isDeterministic).reduce((sum, job) => sum + (job.estimatedSeconds ?? 0), 0) / 60
-  for (let sample = 1; sample <= 28; sample++) {
+  const minutes = (jobs: Job[]): number => jobs.reduce((sum, job) => sum + (job.estimatedSeconds ?? 0), 0) / 60
+  for (let sample = 1; sample <= 12; sample++) {
     const chosen = chooseScenarios(sample)
-    assert.equal(chosen.filter(({ file }) => file.includes('gallery')).length, 2)
-    assert.ok(minutes(scenarioJobs(chosen, {})) <= 24, `the scenarios of sample ${sample} take too long`)
-    if (sample <= 4)
-      assert.ok(minutes(fileJobs(fullFiles(sample), {})) <= 24, `shard ${sample} of the slow files is too long`)
+    assert.ok(chosen.some(({ file }) => file.includes('gallery')))
+    const sampled = chosen.filter(({ shard }) => shard !== 'data')
+    assert.ok(minutes(scenarioJobs(sampled, {})) <= 15, `the scenarios of sample ${sample} take too long`)
+    const slow = fullFiles(sample).filter((file) => !guardsData(file))
+    assert.ok(minutes(fileJobs(slow, {})) <= 12, `the slow files of sample ${sample} take too long`)
   }
 })
 
 test('every sample runs the data tests, in a sandbox and without a retry', () => {
   const dataJobs = (scenarios: typeof SCENARIOS, files: string[]): Job[] =>
-    [...scenarioJobs(scenarios, {}), ...fileJobs(files, {})].filter(
-      ({ isDeterministic, env }) => isDeterministic && env?.['PATH']?.endsWith(SANDBOX),
-    )
+    [
+      ...scenarioJobs(
+        scenarios.filter(({ shard }) => shard === 'data'),
+        {},
+      ),
+      ...fileJobs(files, {}),
+    ].filter(({ isDeterministic, env }) => isDeterministic && env?.['PATH']?.endsWith(SANDBOX))
   const all = dataJobs(SCENARIOS, fullFiles())
   for (const name of ['disaster-recovery', 'service-backups', 'coordinators', 'continuous-backups', 'managed-postgres'])
     assert.ok(
       all.some(({ label }) => label.includes(name)),
       name,
     )
-  for (let sample = 1; sample <= 7; sample++)
+  for (let sample = 1; sample <= 12; sample++)
     assert.deepEqual(dataJobs(chooseScenarios(sample), fullFiles(sample)), all)
 })
 

@@ -14,8 +14,7 @@ const LEDGER = `
   setInterval(() => {}, 1000)
 `
 
-test('a service with data waits on a reinstalled machine until the data is restored or abandoned', {
-}, async (t) => {
+test('a service with data waits on a reinstalled machine until the data is restored or abandoned', {}, async (t) => {
   const home = makeHome(t)
   const cwd = home.directory
   const port = await freePort()

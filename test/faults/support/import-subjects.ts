@@ -120,7 +120,7 @@ CREATE TABLE orders (id serial PRIMARY KEY, note text, raw blob) CHARACTER SET u
 INSERT INTO orders (note, raw) SELECT concat('😀\r\nUSE app;\n\\! \'"-- ', rand()), 0x00ff0d0a1a5c27 FROM information_schema.collations;
 CREATE TABLE ${'`line; ítems`'} (id bigint unsigned, CONSTRAINT of_order FOREIGN KEY (id) REFERENCES orders (id));
 CREATE TABLE old (n int); CREATE TABLE older (n int) ENGINE MyISAM;
-/*M! CREATE SEQUENCE numbers NOCACHE */; /*M! ALTER TABLE old ADD number int DEFAULT nextval(numbers) */;
+/*M! CREATE SEQUENCE numbers NOCACHE */; /*M! ALTER TABLE old ADD number int DEFAULT nextval(numbers) */; INSERT INTO old (n) VALUES (0);
 CREATE DEFINER = provider FUNCTION twice(n int) RETURNS int DETERMINISTIC SQL SECURITY INVOKER RETURN 2 * n;
 CREATE DEFINER = provider VIEW notes AS SELECT twice(id) AS n, note, 'é\t\\' AS fixed FROM orders;
 CREATE VIEW first_notes AS SELECT note FROM notes WHERE n < 9;

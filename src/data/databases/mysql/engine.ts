@@ -34,7 +34,7 @@ const SERVER: Omit<ManagedServer, 'kind' | 'image' | 'program'> = {
     if (error.includes('ERROR 1273 '))
       return 'The dump is of another or a newer server. Set "database" to that, or replace the collation in the file'
     return /ERROR (?:1044|1142|1227|1370) /.test(error)
-      ? 'A dump may only change its own database. Remove that statement'
+      ? "A dump may only change its own database. Remove that statement, or name the dump's database in a first line: USE NAME;"
       : undefined
   },
 }

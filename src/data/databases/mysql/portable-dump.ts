@@ -66,6 +66,8 @@ export async function* portableDump({ bytes, note }: DumpFile, server?: Database
     if (name !== undefined && objects.size < OBJECTS_MAX) objects.add(unquoteName(name))
     const [, what] = LEFT_OUT.find(([pattern]) => pattern.test(head)) ?? []
     if (what !== undefined) return void note(`Left out ${what}`)
+    // Nobody else uses these tables, and a locked table could not use its sequence.
+    if (/^(?:UN)?LOCK TABLE/i.test(head)) return undefined
     if (/^SET\b/i.test(head)) return /sql_mode/i.test(head) ? text.replace(unknownMode, '') : text
     if (/^(?:START TRANSACTION|BEGIN(?! NOT)|COMMIT|ROLLBACK)\b/i.test(head)) isInTransaction = /^[SB]/i.test(head)
     else if (!/^(?:SELECT|SHOW|\W)/i.test(head)) outline.fill(piece)

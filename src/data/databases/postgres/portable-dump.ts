@@ -35,7 +35,7 @@ const LEFT_OUT: readonly [RegExp, string?][] = [
   [statement`ALTER .*\sOWNER(?<!(?:\b(?:RENAME|COLUMN|CONSTRAINT|ATTRIBUTE)|,) OWNER) TO NAME\s*;$`, OWNERS],
   [
     statement`(?:CREATE|DROP|ALTER|COMMENT ON) DATABASE\b`,
-    "the statements that drop, create or change a database. It has this server's encoding and locale",
+    "the statements that drop or create a database, or set its limits. It has this server's encoding and locale",
   ],
   [statement`CREATE (?:SCHEMA|FUNCTION) "?_heroku\b`, "Heroku's own schema"],
   [statement`SET default_tablespace = [^']`, 'tablespaces'],
@@ -49,6 +49,7 @@ const CLEANS = statement`(?:DROP|ALTER)\b|SELECT pg_catalog\.lo_unlink|CREATE OR
 const CHANGES_NOTHING = statement`(?:SET|RESET|BEGIN|START|COMMIT|SELECT pg_catalog\.set_config)\b|;`
 const SETTING = statement`ALTER DATABASE NAME (SET (?!"?(?:TABLESPACE|role|default_transaction_read_only)\b).*)`
 const SCHEMA = statement`CREATE SCHEMA (?:IF NOT EXISTS )?(?:AUTHORIZATION )?(NAME)(?: AUTHORIZATION NAME)?\s*;`
+const FORCES_POLICIES = statement`ALTER TABLE (?:ONLY )?(NAME(?:\.NAME)?) FORCE ROW`
 const HARMLESS_COMMAND =
   /^\\(?:(?:un)?restrict|q?echo|warn|timing|pset|(?:un)?set\s+(?:ON_ERROR_\w+|ECHO|QUIET|VERBOSITY))\b/
 
@@ -62,6 +63,9 @@ export async function* portableDump({ bytes, note }: Omit<DumpFile, 'head'>): As
     const [pattern, what] = LEFT_OUT.find(([each]) => each.test(text)) ?? []
     if (what !== undefined) note(`Left out ${what.replace('$1', () => shown(pattern?.exec(text)?.[1] ?? ''))}`)
     if (pattern || (!outline.hasContent && CLEANS.test(text))) return undefined
+    const [, forced] = FORCES_POLICIES.exec(text) ?? []
+    if (forced)
+      note(`Warning: ${shown(forced)} forces row security, so the app sees only the rows that a policy gives it`)
     if (!CHANGES_NOTHING.test(text)) outline.fill(piece)
     return loadable(text).replace(SCHEMA, 'CREATE SCHEMA IF NOT EXISTS $1;')
   }

@@ -18,7 +18,12 @@ const SWITCH_ATTEMPTS = 10
 /** A dump can change the settings of its database, which must not apply to the admin. */
 const PGOPTIONS =
   '-c search_path=pg_catalog -c role=none -c statement_timeout=0 -c client_min_messages=error -c client_encoding=UTF8'
-const INSUFFICIENT_PRIVILEGE = '42501'
+/** By the code of the server's error. */
+const FIXES: Readonly<Record<string, string>> = {
+  '42501': "A dump has only the rights of its database's owner. Remove that statement",
+  '3F000':
+    "The dump needs a schema that it lacks, such as Supabase's auth. Dump that schema too, with pg_dump --schema",
+}
 
 const EXTENSION = statement`CREATE EXTENSION (?:IF NOT EXISTS )?(NAME)(?:.*?\sSCHEMA (NAME))?`
 const POLICY = statement`(?:CREATE|ALTER) POLICY NAME ON NAME(?:\.NAME)?(?: AS \w+)?(?: FOR \w+)? TO (NAME(?:\s*,\s*NAME)*)`
@@ -114,11 +119,12 @@ async function loadStatements(session: DatabaseSession, connection: ImportConnec
           : connection.endRows()
     await work.catch((error: unknown) => {
       const { code, detail, where } = error as Partial<DatabaseError>
-      const fix =
-        code === INSUFFICIENT_PRIVILEGE
-          ? "A dump has only the rights of its database's owner. Remove that statement"
-          : undefined
-      const parts = [`${shown(last.text.replace(/\s*[(';].*/s, ''))}: ERROR: ${messageOf(error)}`, detail, where, fix]
+      const parts = [
+        `${shown(last.text.replace(/\s*[(';].*/s, ''))}: ERROR: ${messageOf(error)}`,
+        detail,
+        where,
+        FIXES[code ?? ''],
+      ]
       throw refusalAt(last, parts.flatMap((part) => (part ? cutReason(part.replace(/\.$/, '')) : [])).join('. '))
     })
   }

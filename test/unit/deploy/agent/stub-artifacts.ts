@@ -5,6 +5,7 @@ import type { Manifest } from '../../../../src/service/index.ts'
 export class StubArtifacts implements AgentArtifacts {
   readonly present = new Set<string>()
   readonly manifests = new Map<string, Manifest>()
+  manifestOf: (digest: string) => Manifest = () => ({})
   readonly fetched: string[] = []
   kind: UnpackedArtifact['kind'] = 'process'
   failure: Error | undefined
@@ -31,7 +32,11 @@ export class StubArtifacts implements AgentArtifacts {
       this.fetched.push(digest)
       this.present.add(digest)
     }
-    return { folder: `/artifacts/${digest}`, manifest: this.manifests.get(digest) ?? {}, kind: this.kind }
+    return {
+      folder: `/artifacts/${digest}`,
+      manifest: this.manifests.get(digest) ?? this.manifestOf(digest),
+      kind: this.kind,
+    }
   }
 
   async keepOnly(wanted: () => ReadonlySet<string>): Promise<void> {

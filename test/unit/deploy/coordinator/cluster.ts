@@ -160,6 +160,10 @@ export class Cluster {
     this.workers.set(nodeId, worker)
     this.onHost(nodeId, host)
     this.members.set(nodeId, 'worker', { startedAtMs, labels })
+    parts.artifacts.manifestOf = (digest) => {
+      const { managedDatabase } = this.uploaded.get(digest)?.manifest ?? {}
+      return managedDatabase ? { managedDatabase } : {}
+    }
     worker.agent = createDeployAgent(
       {
         clock: this.clock,

@@ -483,6 +483,8 @@ const EDIT = fc.record({
     'rotate',
     'rotate',
     'rotate',
+    'import',
+    'import',
     'drop',
     'revert',
     'remove',
@@ -573,6 +575,23 @@ class EditedShop {
     shop.fails = () => false
   }
 
+  /** Plays the client of an import. Nothing else may change the project meanwhile, but a shell can still reach the database. */
+  async #import(database: string, { interruption }: Edit): Promise<number | undefined> {
+    const { shop } = this
+    const { orchestrator, databases, operations } = shop.leader
+    const { release, signal } = await orchestrator.prepareImport(database, databases.transferPlace(database), 'ada')
+    const others = [
+      databases.rotate(database, 'eve'),
+      shop.send(shop.request(this.#fileOf(this.#naming), { force: true })),
+    ]
+    const refused = Promise.all(others.map((other) => assert.rejects(other, { code: 'P2P_DEPLOY_BUSY' })))
+    await Promise.all([refused, shop.cluster.pass(21_000)])
+    orchestrator.requireStableData(database)
+    signal.addEventListener('abort', () => void release(undefined))
+    if (!/cancel|leader/.test(interruption)) void release(interruption === 'none' ? 0 : 1)
+    return operations.list().find(({ kind }) => kind === 'import')?.id
+  }
+
   async apply(edit: Edit): Promise<void> {
     const { command, part, way, prune } = edit
     const { shop } = this
@@ -581,6 +600,10 @@ class EditedShop {
       case 'rotate':
         if (naming.database.isDropped) return undefined
         return this.#interrupt(edit, async () => (await shop.leader.databases.rotate(naming.database.data, 'ada')).id)
+      case 'import':
+        return naming.database.isDropped
+          ? undefined
+          : this.#interrupt(edit, () => this.#import(naming.database.data, edit))
       case 'drop':
         return this.commit({ ...naming, [part]: { ...naming[part], isDropped: true } }, edit)
       case 'revert':
@@ -604,7 +627,7 @@ class EditedShop {
   }
 }
 
-test('through renames and interrupted rotations, no service runs on empty data unasked, or with a refused password', async () => {
+test('through renames, imports and interrupted rotations, no service runs on empty data unasked, or with a refused password', async () => {
   const coverage = new Set<string>()
   const property = fc.asyncProperty(fc.array(EDIT, { minLength: 6, maxLength: 10 }), async (edits) => {
     const world = new EditedShop(coverage)
@@ -624,6 +647,9 @@ test('through renames and interrupted rotations, no service runs on empty data u
     ...PARTS.flatMap((part) => WAYS.map((way) => `${part}: ${way}`)),
     'rotate: cancel',
     'rotate: lose leader',
+    'import: cancel',
+    'import: lose leader',
+    'import failed',
     'rotate failed',
     'rotate succeeded',
     'signed in as app_2',

@@ -101,47 +101,48 @@ scenario('imports-postgres', 'and the version and extensions that were asked for
   return outcomes
 })
 
-for (const kind of ['mariadb', 'mysql'] as const)
-  scenario(`imports-${kind}`, 'and a crash during the switch, and a rotation', async (cleanup) => {
-    const { run, start } = await startNode(cleanup, mysql(kind).image)
-    const subject = mysqlSubject(kind, await freePort())
-    const load = await start(kind, subject.keys)
-    await subject.app(subject.createWritten)
-    const outcomes = await generate(kind, subject, load)
+scenario('imports-mariadb', 'and a crash during the switch, and a rotation', (cleanup) =>
+  importIntoMysql(cleanup, 'mariadb'),
+)
+scenario('imports-mysql', 'the same', (cleanup) => importIntoMysql(cleanup, 'mysql'))
 
-    // An open transaction holds up the switch after it has dropped the triggers, and the server then goes down.
-    await subject.app('CREATE TABLE held (n int)')
-    const before = await subject.describe('app')
-    const isRunning = (text: string) =>
-      eventually(
-        () => subject.admin(`SELECT 1 FROM information_schema.processlist WHERE info LIKE '${text}%'`),
-        Boolean,
-      )
-    const holding = subject.admin('BEGIN; SELECT * FROM app.held; DO sleep(600); DO sleep(600)').catch(() => {})
-    await isRunning('DO sleep')
-    const importing = load('CREATE TABLE other (n int);', '--yes')
-    await isRunning('RENAME TABLE')
-    await crash(subject.keys)
-    assert.equal((await importing).code, 1)
-    await holding
-    await eventually(
-      () => subject.admin('SHOW DATABASES').catch(() => 'p2p_switch'),
-      (names) => !names.includes('p2p_switch'),
-    )
-    assert.deepEqual(await subject.describe('app'), before)
+async function importIntoMysql(cleanup: Cleanup, kind: 'mariadb' | 'mysql'): Promise<string> {
+  const { run, start } = await startNode(cleanup, mysql(kind).image)
+  const subject = mysqlSubject(kind, await freePort())
+  const load = await start(kind, subject.keys)
+  await subject.app(subject.createWritten)
+  const outcomes = await generate(kind, subject, load)
 
-    // Earlier releases changed the login, and left its objects behind.
-    await subject.admin(
-      'CREATE USER app_2; GRANT ALL ON app.* TO app_2; CREATE DEFINER = app_2 VIEW earlier AS SELECT 1',
-      'app',
-    )
-    await answer(() => run('db', 'rotate', kind))
-    await assert.rejects(subject.app('DO 1'), /Access denied/)
-    const asApp = `ALTER VIEW earlier AS SELECT 2; ALTER VIEW first_notes AS SELECT 2; SHOW CREATE FUNCTION twice;
+  // An open transaction holds up the switch after it has dropped the triggers, and the server then goes down.
+  await subject.app('CREATE TABLE held (n int)')
+  const before = await subject.describe('app')
+  const isRunning = (text: string) =>
+    eventually(() => subject.admin(`SELECT 1 FROM information_schema.processlist WHERE info LIKE '${text}%'`), Boolean)
+  const holding = subject.admin('BEGIN; SELECT * FROM app.held; DO sleep(600); DO sleep(600)').catch(() => {})
+  await isRunning('DO sleep')
+  const importing = load('CREATE TABLE other (n int);', '--yes')
+  await isRunning('RENAME TABLE')
+  await crash(subject.keys)
+  assert.equal((await importing).code, 1)
+  await holding
+  await eventually(
+    () => subject.admin('SHOW DATABASES').catch(() => 'p2p_switch'),
+    (names) => !names.includes('p2p_switch'),
+  )
+  assert.deepEqual(await subject.describe('app'), before)
+
+  // Earlier releases changed the login, and left its objects behind.
+  await subject.admin(
+    'CREATE USER app_2; GRANT ALL ON app.* TO app_2; CREATE DEFINER = app_2 VIEW earlier AS SELECT 1',
+    'app',
+  )
+  await answer(() => run('db', 'rotate', kind))
+  await assert.rejects(subject.app('DO 1'), /Access denied/)
+  const asApp = `ALTER VIEW earlier AS SELECT 2; ALTER VIEW first_notes AS SELECT 2; SHOW CREATE FUNCTION twice;
           SELECT convert_tz('2026-07-01 12:00', 'UTC', 'Europe/Berlin')`
-    assert.match(await run('db', 'shell', kind, '--', '-e', asApp), /RETURN 2 \* n.*14:00:00/s)
-    return outcomes
-  })
+  assert.match(await run('db', 'shell', kind, '--', '-e', asApp), /RETURN 2 \* n.*14:00:00/s)
+  return outcomes
+}
 
 scenario('imports-redis', 'and a crash after a rotation has failed', async (cleanup) => {
   const { cli, run, deploy, start } = await startNode(cleanup, redis('redis').image)

@@ -9,7 +9,7 @@ import {
   type ServiceHost,
   type ServiceSpec,
 } from '../../service/index.ts'
-import { toolVariables } from '../databases/recognition.ts'
+import { toolVariables } from '../databases/tool-variables.ts'
 import type { PrivateNetwork } from './private-network.ts'
 import { runScript, type ScriptRunner } from './service-script.ts'
 

@@ -51,6 +51,7 @@ ALTER TABLE orders ENABLE ROW LEVEL SECURITY, OWNER TO provider;
 CREATE POLICY own ON orders TO "Signed in" USING (owner = 'me');
 GRANT SELECT ON orders TO provider, "Signed in"; ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO provider;
 SELECT lo_from_bytea(4242, '\x00ff');
+ALTER DATABASE source_shop SET log_statement = none;
 CREATE PUBLICATION realtime FOR TABLE orders;`
 
 export function postgresSubject(major: 15 | 18, port: number): Subject {

@@ -376,8 +376,8 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
     status: 202,
   }),
   'POST /api/databases/{service}/shell': () => ({ path: '/api/databases/db/shell', init: jsonBody({}), status: 404 }),
-  'POST /api/databases/{service}/export': () => ({ path: '/api/databases/db/export', init: jsonBody({}), status: 404 }),
-  'POST /api/databases/{service}/import': () => ({ path: '/api/databases/db/import', init: jsonBody({}), status: 404 }),
+  'POST /api/databases/{service}/export': () => ({ path: '/api/databases/db/export', init: jsonBody({}) }),
+  'POST /api/databases/{service}/import': () => ({ path: '/api/databases/db/import', init: jsonBody({}) }),
   'POST /api/projects/{project}/stop': () => ({
     path: '/api/projects/shop/stop',
     init: { method: 'POST' },

@@ -43,6 +43,7 @@ export class ImportConnection {
     const [done, copying] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
     const ignore = (): void => {}
     this.#done = done.promise
+    this.#failure = undefined
     this.#client.query({
       submit: () => void this.#send('Q', `${statement}\0`),
       handleCopyInResponse: () => (hasRows ? copying.resolve() : void this.#send('f', 'the dump has no rows here\0')),

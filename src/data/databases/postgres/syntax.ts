@@ -50,7 +50,7 @@ export function unquoteName(name: string): string {
 export function loadable(statement: string): string {
   if (/^ALTER .* ALTER COLUMN .* SET \(.*pg_attver/.test(statement))
     return statement.replace(/^.*\("?pg_attver"?=[^,]*\);$|"?pg_attver"?=[^,)]*, |, "?pg_attver"?=[^,)]*/, '')
-  return statement.replace(/(?<=^SELECT pg_catalog\.set_config\('search_path', ')(?=', false\);$)/, 'public')
+  return statement.replace(/^(SELECT pg_catalog\.set_config\('search_path', ')(?=', false\);$)/, '$1public')
 }
 
 async function* rowsOf(reader: DumpReader, { line }: DumpPiece): AsyncGenerator<DumpPiece> {

@@ -28,7 +28,7 @@ apply() { rules >/dev/null || rm -f "$rotation"; change on resetpass "$(rules | 
 add() { echo "$(rule <"$files/password") $(printf %s "$P2P_NEW_PASSWORD" | rule)" >>"$rotation" && sync "$rotation" "${rotation%/*}" && apply; }
 check() {
   said=$(as_app cli ping 2>&1)
-  case $said in PONG) verify; return ;; *BUSY* | *MISCONF* | *'max number of clients'*) return 0 ;; *WRONGPASS* | *NOAUTH*) apply && return ;; esac
+  case $said in PONG | *BUSY* | *MISCONF* | *'max number of clients'*) return 0 ;; *WRONGPASS* | *NOAUTH*) apply && return ;; esac
   not_ready "$said"
 }
 

@@ -67,6 +67,14 @@ scenario('imports-postgres', 'and the version and extensions that were asked for
   await subject.admin(`COMMENT ON ROLE "p2p-import" IS 'continue'`)
   assert.match((await importing).stderr, /has data\. To replace it, use --yes\n.*app is unchanged/)
   const outcomes = await generate('postgres', subject, load)
+  const provider = `CREATE EXTENSION supabase_vault; ALTER DATABASE old SET search_path = shop, public;
+    SELECT pg_catalog.setval('vault.ids', 1); COPY vault.secrets FROM stdin;\n\\.
+    CREATE TABLE staff (id int PRIMARY KEY, boss int REFERENCES staff);
+    ALTER TABLE staff DISABLE TRIGGER ALL; INSERT INTO staff VALUES (1, 2); INSERT INTO staff VALUES (2, 1); ALTER TABLE staff ENABLE TRIGGER ALL;`
+  assert.match((await load(provider, '--yes')).stderr, /Left out the extension supabase_vault.*Imported 1 table/s)
+  await run('db', 'export', 'pg', 'own.sql')
+  await run('db', 'import', 'pg', 'own.sql', '--yes')
+  assert.equal(await subject.app('SHOW search_path; SELECT count(*) FROM staff'), 'shop, public\n2')
   const newer = `PGDMP\x01\x63${'\0'.repeat(99)}`
   assert.match(
     (await load(newer, '--yes')).stderr,

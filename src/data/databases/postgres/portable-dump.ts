@@ -47,9 +47,11 @@ const LEFT_OUT: readonly [RegExp, string?][] = [
 /** A dump may first remove its objects, which a new database does not have. */
 const CLEANS = statement`(?:DROP|ALTER)\b|SELECT pg_catalog\.lo_unlink|CREATE OR REPLACE VIEW \S+ AS\nSELECT\n\s{4}NULL::`
 const CHANGES_NOTHING = statement`(?:SET|RESET|BEGIN|START|COMMIT|SELECT pg_catalog\.set_config)\b|;`
-const SETTING = statement`ALTER DATABASE NAME (SET (?!"?(?:TABLESPACE|role|default_transaction_read_only)\b).*)`
+const SETTING = statement`ALTER DATABASE :?NAME (SET (?!"?(?:TABLESPACE|role|default_transaction_read_only)\b).*)`
 const SCHEMA = statement`CREATE SCHEMA (?:IF NOT EXISTS )?(?:AUTHORIZATION )?(NAME)(?: AUTHORIZATION NAME)?\s*;`
 const FORCES_POLICIES = statement`ALTER TABLE (?:ONLY )?(NAME(?:\.NAME)?) FORCE ROW`
+/** Only the superuser may turn foreign keys off in this way. */
+const ALL_TRIGGERS = statement`ALTER TABLE NAME(?:\.NAME)? (DIS|EN)ABLE TRIGGER ALL;`
 const HARMLESS_COMMAND =
   /^\\(?:(?:un)?restrict|q?echo|warn|timing|pset|(?:un)?set\s+(?:ON_ERROR_\w+|ECHO|QUIET|VERBOSITY))\b/
 
@@ -63,6 +65,8 @@ export async function* portableDump({ bytes, note }: Omit<DumpFile, 'head'>): As
     const [pattern, what] = LEFT_OUT.find(([each]) => each.test(text)) ?? []
     if (what !== undefined) note(`Left out ${what.replace('$1', () => shown(pattern?.exec(text)?.[1] ?? ''))}`)
     if (pattern || (!outline.hasContent && CLEANS.test(text))) return undefined
+    const [, triggers] = ALL_TRIGGERS.exec(text) ?? []
+    if (triggers) return `SET session_replication_role = ${/^d/i.test(triggers) ? 'replica' : 'origin'};`
     const [, forced] = FORCES_POLICIES.exec(text) ?? []
     if (forced)
       note(`Warning: ${shown(forced)} forces row security, so the app sees only the rows that a policy gives it`)

@@ -18,15 +18,19 @@ const SWITCH_ATTEMPTS = 10
 /** A dump can change the settings of its database, which must not apply to the admin. */
 const PGOPTIONS =
   '-c search_path=pg_catalog -c role=none -c statement_timeout=0 -c client_min_messages=error -c client_encoding=UTF8'
+const MAY_BE_NEWER = 'If the dump is of a newer version or another kind of server, set "database" to that'
 /** By the code of the server's error. */
 const FIXES: Readonly<Record<string, string>> = {
   '42501': "A dump has only the rights of its database's owner. Remove that statement",
+  '42601': MAY_BE_NEWER,
+  '42883': MAY_BE_NEWER,
   '3F000':
     "The dump needs a schema that it lacks, such as Supabase's auth. Dump that schema too, with pg_dump --schema",
 }
 
 const EXTENSION = statement`CREATE EXTENSION (?:IF NOT EXISTS )?(NAME)(?:.*?\sSCHEMA (NAME))?`
 const POLICY = statement`(?:CREATE|ALTER) POLICY NAME ON NAME(?:\.NAME)?(?: AS \w+)?(?: FOR \w+)? TO (NAME(?:\s*,\s*NAME)*)`
+const SEQUENCE_VALUE = statement`SELECT pg_catalog\.setval\('([^']+)'`
 const SETTING = statement`ALTER DATABASE NAME SET (NAME(?:\.NAME)*)`
 
 export const POSTGRES_STAGING: Staging = {
@@ -100,24 +104,32 @@ async function loadStatements(session: DatabaseSession, connection: ImportConnec
       roles.add(name)
     }
     const [, setting] = SETTING.exec(text) ?? []
-    if (setting === undefined || connection.isInTransaction) return connection.run(text, readsRows(text))
-    await connection
-      .run(text)
-      .catch((error: unknown) => note(`Left out the database's setting ${shown(setting)}: ${messageOf(error)}`))
+    const [, sequence] = SEQUENCE_VALUE.exec(text) ?? []
+    await connection.run(text).catch((error: DatabaseError) => {
+      // The schema of an extension that was left out is missing.
+      const name = setting ?? (error.code === '3F000' ? sequence : undefined)
+      if (name === undefined || connection.isInTransaction) throw error
+      note(`Left out the value of ${shown(name)}: ${error.message}`)
+    })
   }
   let last = { line: 1, text: '' }
-  for await (const piece of portableDump({
-    note,
-    bytes: /^(?:PGDMP|toc\.dat)/.test(dump.head) ? asSql(session, dump) : dump.bytes,
-  })) {
-    if (piece.kind === 'statement') last = piece
-    const work =
-      piece.kind === 'statement'
-        ? run(piece)
-        : piece.kind === 'rows'
-          ? connection.sendRows(piece.text)
-          : connection.endRows()
-    await work.catch((error: unknown) => {
+  // A COPY begins with its first row, because a dump may have empty ones for the tables of an extension that was left out.
+  let copy: string | undefined
+  const send = async (piece: DumpPiece): Promise<void> => {
+    if (piece.kind === 'command') return copy === undefined ? connection.endRows() : undefined
+    if (piece.kind === 'statement') {
+      last = piece
+      copy = readsRows(piece.text) ? piece.text : undefined
+      if (copy === undefined) await run(piece)
+    } else if (piece.text !== '') {
+      if (copy !== undefined) await connection.run(copy, true)
+      copy = undefined
+      await connection.sendRows(piece.text)
+    }
+  }
+  const bytes = /^(?:PGDMP|toc\.dat)/.test(dump.head) ? asSql(session, dump) : dump.bytes
+  for await (const piece of portableDump({ note, bytes })) {
+    await send(piece).catch((error: unknown) => {
       const { code, detail, where } = error as Partial<DatabaseError>
       const parts = [
         `${shown(last.text.replace(/\s*[(';].*/s, ''))}: ERROR: ${messageOf(error)}`,

@@ -6,7 +6,12 @@ as_user() ( export PGUSER="$1" PGPASSWORD="$2" PGDATABASE="$database"; shift 2; 
 as_admin() { as_user "$admin" "$(cat "$files/admin")" "$@"; }
 as_app() { as_user "$(cat "$files/user")" "$(cat "$files/password")" "$@"; }
 shell() { psql "$@"; }
-dump() { PGDATABASE=$1 pg_dump --no-password --no-owner --no-acl; }
+# pg_dump has a database's settings only with --create, which would tie the dump to its name.
+dump() {
+  PGDATABASE=$1
+  pg_dump --no-password --no-owner --no-acl && created=$(pg_dump --no-password --create --schema-only --no-comments --exclude-schema='*') || return
+  printf '%s\n' "$created" | sed -n '/^ALTER DATABASE [^ ]* SET /,/^$/{s/^ALTER DATABASE [^ ]*/ALTER DATABASE :"DBNAME"/;p;}'
+}
 facts() { as_admin sql "$@" <./facts.sql; }
 verify() { found=$(as_admin sql -d postgres -c 'SHOW server_version') && require_server postgres "${found%% *}"; }
 

@@ -71,6 +71,11 @@ export class DumpReader {
     return piece
   }
 
+  /** Like `take`. The last statement needs no delimiter, but a file that was cut off seldom ends with a line. */
+  takeStatement(hasDelimiter: boolean): DumpPiece {
+    return this.take(hasDelimiter || this.#text.endsWith('\n') ? 'statement' : 'unfinished')
+  }
+
   async close(): Promise<void> {
     await this.#slices.return(undefined)
   }

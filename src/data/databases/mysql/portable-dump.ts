@@ -43,6 +43,7 @@ export async function* portableDump({ bytes, note }: DumpFile, server?: Database
   // MySQL 8 no longer knows this mode.
   const unknownMode = server === 'mysql' ? /NO_AUTO_CREATE_USER,?/ : ''
   let isInTransaction = false
+  let mayNeedCommit = false
   const rewrite = (piece: DumpPiece): string | undefined => {
     const { kind, text } = piece
     if (kind === 'comment') {
@@ -68,6 +69,7 @@ export async function* portableDump({ bytes, note }: DumpFile, server?: Database
     if (what !== undefined) return void note(`Left out ${what}`)
     // Nobody else uses these tables, and a locked table could not use its sequence.
     if (/^(?:UN)?LOCK TABLE/i.test(head)) return undefined
+    mayNeedCommit ||= /^SET\b.*autocommit/i.test(head)
     if (/^SET\b/i.test(head)) return /sql_mode/i.test(head) ? text.replace(unknownMode, '') : text
     if (/^(?:START TRANSACTION|BEGIN(?! NOT)|COMMIT|ROLLBACK)\b/i.test(head)) isInTransaction = /^[SB]/i.test(head)
     else if (!/^(?:SELECT|SHOW|\W)/i.test(head)) outline.fill(piece)
@@ -83,6 +85,5 @@ export async function* portableDump({ bytes, note }: DumpFile, server?: Database
   }
   if (isInTransaction) throw incomplete('its last transaction is not committed')
   outline.end(note)
-  // The dump may have turned autocommit off.
-  yield Buffer.from('\nCOMMIT\n')
+  if (mayNeedCommit) yield Buffer.from('\nCOMMIT\n')
 }

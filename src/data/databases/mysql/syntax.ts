@@ -47,7 +47,7 @@ export async function* mysqlPieces(bytes: AsyncIterable<Uint8Array>): AsyncGener
           const closer = quotes[token]
           await (closer ? reader.pastQuote(token, closer) : pastComment(token))
         }
-        const piece = reader.take(token === undefined ? 'unfinished' : 'statement')
+        const piece = reader.takeStatement(token !== undefined)
         if (/^[/*!\d\s]*SET\b[^;']*\bsql_mode\s*=/i.test(next))
           quotes = /NO_BACKSLASH_ESCAPES/i.test(piece.text) ? QUOTES : ESCAPING_QUOTES
         yield piece

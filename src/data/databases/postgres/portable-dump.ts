@@ -83,6 +83,8 @@ export async function* portableDump({ bytes, note }: Omit<DumpFile, 'head'>): As
   for await (const piece of postgresPieces(bytes)) {
     const { kind, text } = piece
     outline.see(piece)
+    if (kind === 'comment' && !/^\s*(?:--|\/\*|$)/.test(text))
+      throw refusalAt(piece, 'a statement follows COPY in the same line. Move it below the rows')
     if (kind === 'rows' || text.startsWith('\\.')) yield piece
     else if (text.startsWith('-- PostgreSQL database cluster dump'))
       throw new Error('The dump holds a whole server. Dump one database, with pg_dump')

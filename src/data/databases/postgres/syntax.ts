@@ -19,11 +19,12 @@ export async function* postgresPieces(bytes: AsyncIterable<Uint8Array>): AsyncGe
       const [opener = ''] = /^(?:\s+|--|\/\*|\\)/.exec(next) ?? []
       reader.skip(opener.length)
       if (opener === '--' || opener === '\\') await reader.past(/\n/g)
-      const isComplete =
-        opener === '' ? await pastStatement(reader, hasEscapes) : opener !== '/*' || (await pastComment(reader))
-      const piece = reader.take(
-        !isComplete ? 'unfinished' : opener === '' ? 'statement' : opener === '\\' ? 'command' : 'comment',
-      )
+      if (opener !== '') {
+        const isComplete = opener !== '/*' || (await pastComment(reader))
+        yield reader.take(opener === '\\' ? 'command' : isComplete ? 'comment' : 'unfinished')
+        continue
+      }
+      const piece = reader.takeStatement(await pastStatement(reader, hasEscapes))
       yield piece
       if (/^SET\s+standard_conforming_strings\b/i.test(next)) hasEscapes = /\boff\b/i.test(piece.text)
       if (piece.kind === 'statement' && readsRows(piece.text)) yield* rowsOf(reader, piece)

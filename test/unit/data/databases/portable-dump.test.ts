@@ -123,6 +123,10 @@ test('a table may have the name of its database', async () => {
   assert.match(await mysql(dump), /SELECT staff\.title FROM staff;$/)
 })
 
+test('the last line needs no semicolon', async () => {
+  for (const read of [postgres, mysql]) assert.equal(await read('CREATE TABLE t (n int)\n'), 'CREATE TABLE t (n int)\n')
+})
+
 test('says once what it has left out', async () => {
   const notes: string[] = []
   const dump = 'CREATE PUBLICATION live; GRANT a TO b; REVOKE a FROM b; ALTER DATABASE shop SET timezone TO 1;'

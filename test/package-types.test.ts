@@ -4,7 +4,7 @@ import { dirname, join, relative, resolve } from 'node:path'
 import { test } from 'node:test'
 
 const root = resolve(import.meta.dirname, '..')
-const IMPORTED = /(?<!['"])(?:from|import\(|import)\s*['"]([^'"]+)['"]/g
+const IMPORTED = /(?<!['"-])(?:from|import\(|import)\s*['"]([^'"]+)['"]/g
 
 interface PackageFile {
   exports: Record<string, string | { types: string }>

@@ -8,6 +8,7 @@ import { facts, show } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { connect } from '../session/connect.ts'
 import { PREPARATION_MS_MAX } from '../session/deployment-path.ts'
+import { engineOfFormat } from '../../data/index.ts'
 
 export function registerDefault(command: Command, wrap: ActionWrapper): void {
   defaultCommand(command).action(wrap(run))
@@ -78,8 +79,8 @@ async function run(cli: CliContext, flags: DefaultFlags): Promise<void> {
     ...notes,
     ...(unscheduled.length > 0 ? ['These databases already exist, and have no backups. To set them up:'] : []),
     ...unscheduled.map(
-      ({ name, can_be_continuous: canBeContinuous }) =>
-        `p2p backups set ${name} ${options.join(' ')}${canBeContinuous ? ' --continuous' : ''}`,
+      ({ name, database }) =>
+        `p2p backups set ${name} ${options.join(' ')}${engineOfFormat(database)?.log ? ' --continuous' : ''}`,
     ),
   ]
   for (const line of lines) cli.stderr.write(`${plain(line)}\n`)

@@ -246,7 +246,7 @@ export const SET_DEFAULT_BACKUPS = z.strictObject({ settings: DEFAULT_SETTINGS }
 export const DEFAULT_BACKUPS = z.object({
   settings: describe(DEFAULT_SETTINGS.optional(), 'Absent if new databases get no backups'),
   unscheduled: describe(
-    z.array(z.object({ name: z.string(), database: z.enum(DATABASES), can_be_continuous: z.literal(true).optional() })),
+    z.array(z.object({ name: z.string(), database: z.enum(DATABASES) })),
     'The data directories of existing databases without backups, which the default does not change',
   ),
   notes: describe(z.array(z.string()), 'Warnings from the check of a new destination'),

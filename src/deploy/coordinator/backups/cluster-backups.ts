@@ -231,7 +231,7 @@ export class ClusterBackups implements ServiceBackups {
     const unscheduled = [...this.#directories().values()].flatMap((directory) => {
       const database = engineIn(directory, this.#needs.artifacts)
       return database && !this.record(directory.name)?.isScheduled
-        ? { name: directory.name, database: database.name, ...(database.log && { can_be_continuous: true as const }) }
+        ? { name: directory.name, database: database.name }
         : []
     })
     return { settings: this.defaults.settings, unscheduled, notes: [] }

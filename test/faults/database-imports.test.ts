@@ -55,7 +55,7 @@ async function startNode(cleanup: Cleanup, image: Image) {
 
 scenario('imports-postgres', 'and the version and extensions that were asked for', async (cleanup) => {
   const { image } = postgres(18)
-  const { engine, run, deploy, start } = await startNode(cleanup, image)
+  const { engine, cli, run, deploy, start } = await startNode(cleanup, image)
   const subject = postgresSubject(SEED % 2 === 1 ? 15 : 18, await freePort())
   const load = await start('pg', subject.keys)
   // The dump waits until the admin gives its role a comment.
@@ -75,6 +75,12 @@ scenario('imports-postgres', 'and the version and extensions that were asked for
   await run('db', 'export', 'pg', 'own.sql')
   await run('db', 'import', 'pg', 'own.sql', '--yes')
   assert.equal(await subject.app('SHOW search_path; SELECT count(*) FROM staff'), 'shop, public\n2')
+  const archive = await p2pRunner(cli)('db', 'shell', 'pg', '--', '-c', '\\! pg_dump --format=tar | base64')
+  const whole = Buffer.from(archive, 'base64')
+  assert.match(
+    (await load(whole.subarray(0, whole.indexOf('\\.\n')), '--yes')).stderr,
+    /incomplete: its tar archive has no end/,
+  )
   const newer = `PGDMP\x01\x63${'\0'.repeat(99)}`
   assert.match(
     (await load(newer, '--yes')).stderr,
@@ -228,7 +234,6 @@ async function importOnce(
     text = `${text.slice(0, at)}\n${hostile}\n${text.slice(at)}${damage === 'hostile' ? '' : '\nSELECT * FROM missing;\n'}`
   }
   if (damage === 'cut') {
-    // The end of a tar archive is a script that pg_restore does not read.
     const at = Math.floor((text.length * pick(1, 2, 3, 4, 5, 6, 7, 8)) / 10)
     text = text.slice(0, isPlain && pick(false, true) ? text.indexOf(';\n', at) + 2 : at)
   }
@@ -238,7 +243,7 @@ async function importOnce(
   const confirmed = ['0']
   const importing = load(pick(false, true) ? gzipSync(Buffer.from(text, 'latin1')) : text, '--yes')
   let attempts = 1
-  for (; !(await Promise.race([importing, pause(50)])); attempts++) {
+  for (; !(await Promise.race([importing, pause(100)])); attempts++) {
     const isConfirmed = await subject.app(`INSERT INTO written VALUES (${attempts})`).then(
       () => true,
       () => false,

@@ -4,6 +4,7 @@ import type { DatabaseError } from 'pg'
 import { cutReason } from '../../../base/cut-text.ts'
 import { messageOf } from '../../../base/errors.ts'
 import { untilAborted } from '../../../base/time.ts'
+import { TAR_BLOCK_BYTES } from '../../../bundles/index.ts'
 import { type DumpFile, incomplete, refusalAt, STAGING, shown, UnknownOutcome } from '../dump-file.ts'
 import type { DumpPiece } from '../dump-reader.ts'
 import type { Staging } from '../engine.ts'
@@ -151,14 +152,33 @@ async function* asSql(session: DatabaseSession, dump: DumpFile): AsyncGenerator<
   const output = (chunk: Uint8Array): Promise<void> =>
     untilAborted(new Promise((resolve) => sql.write(chunk, () => resolve())), signal)
   const line = 'pg_restore --create --file=- && cat >/dev/null'
-  const done = session.run([], { title: 'pg_restore', line, input: dump.bytes, output, signal }).then(
-    () => sql.end(),
-    (error: Error) => sql.destroy(error),
-  )
+  const done = session
+    .run([], {
+      title: 'pg_restore',
+      line,
+      input: dump.head.startsWith('toc.dat') ? completeTar(dump.bytes) : dump.bytes,
+      output,
+      signal,
+    })
+    .then(
+      () => sql.end(),
+      (error: Error) => sql.destroy(error),
+    )
   try {
     yield* sql
   } finally {
     left.abort()
     await done
   }
+}
+
+/** pg_restore never exits if a tar archive ends within a file that it skips. */
+async function* completeTar(bytes: DumpFile['bytes']): AsyncGenerator<Uint8Array> {
+  const marker = Buffer.alloc(2 * TAR_BLOCK_BYTES)
+  let end = Buffer.alloc(0)
+  for await (const chunk of bytes) {
+    end = Buffer.concat([end, chunk.subarray(-marker.length)]).subarray(-marker.length)
+    yield chunk
+  }
+  if (!end.equals(marker)) throw incomplete('its tar archive has no end')
 }

@@ -19,6 +19,8 @@ const SWITCH_ATTEMPTS = 10
 /** A dump can change the settings of its database, which must not apply to the admin. */
 const PGOPTIONS =
   '-c search_path=pg_catalog -c role=none -c statement_timeout=0 -c client_min_messages=error -c client_encoding=UTF8'
+/** Depending on its version, the server reports the schema or the relation. */
+const MISSING_SEQUENCE = ['3F000', '42P01']
 const MAY_BE_NEWER = 'If the dump is of a newer version or another kind of server, set "database" to that'
 /** By the code of the server's error. */
 const FIXES: Readonly<Record<string, string>> = {
@@ -107,8 +109,8 @@ async function loadStatements(session: DatabaseSession, connection: ImportConnec
     const [, setting] = SETTING.exec(text) ?? []
     const [, sequence] = SEQUENCE_VALUE.exec(text) ?? []
     await connection.run(text).catch((error: DatabaseError) => {
-      // The schema of an extension that was left out is missing.
-      const name = setting ?? (error.code === '3F000' ? sequence : undefined)
+      // A sequence may belong to an extension that was left out.
+      const name = setting ?? (MISSING_SEQUENCE.includes(error.code ?? '') ? sequence : undefined)
       if (name === undefined || connection.isInTransaction) throw error
       note(`Left out the value of ${shown(name)}: ${error.message}`)
     })

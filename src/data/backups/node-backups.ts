@@ -353,7 +353,8 @@ export class NodeBackups {
           yield chunk
         }
       } catch (error) {
-        failure = error
+        // A load that exits early throws this into the generator, and its own error says why.
+        if ((error as NodeJS.ErrnoException).code !== 'EPIPE') failure = error
         throw error
       }
       enter(run, 'starting')

@@ -2,7 +2,7 @@ import { dirname } from 'node:path'
 import { MONGO_TOOLS, MONGODB } from '../../../../scripts/parts.ts'
 import { type Access, client, type Database, ENTRYPOINT, PYTHON, SERVERS } from './database.ts'
 
-/** Python's driver takes the place of mongosh, which neither Debian nor conda-forge has. A program opens its port only when it is set up. */
+/** Python's driver takes the place of mongosh, which neither Debian nor conda-forge has. A program listens on 127.0.0.1 only once it is set up. */
 const START = `${ENTRYPOINT}
 case $1 in -*) set -- mongod "$@";; esac
 if [ "$(id -u)" = 0 ]; then own /data/db /data/configdb; exec $as_owner "$0" "$@"; fi
@@ -11,7 +11,7 @@ set -- "$@" --dbpath "\${DBPATH:=/data/db}" --port "\${PORT:=27017}" --nounixsoc
 mkdir -p "$DBPATH"
 if [ ! -e "$DBPATH/WiredTiger" ]; then
   host=127.0.0.1
-  [ -z "$P2P_DATA" ] || host=$(mktemp -d)/init.sock
+  [ -z "$P2P_DATA" ] || host=127.0.0.2
   "$@" --bind_ip $host >/dev/null &
   shell() { LANG=C.UTF-8 ${PYTHON} -c "import os, pymongo; env = os.environ; server = pymongo.MongoClient('$host', $PORT, serverSelectionTimeoutMS=120000); $1"; }
   shell "server.admin.command('createUser', env['MONGO_INITDB_ROOT_USERNAME'], pwd=env['MONGO_INITDB_ROOT_PASSWORD'], roles=['root'])"

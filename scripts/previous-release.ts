@@ -8,7 +8,9 @@ import { install, lockedPackages } from './install-program.ts'
 const root = resolve(import.meta.dirname, '..')
 
 /** Update this after each release (docs/internals/checklists/release.md). */
-export const PREVIOUS_RELEASE = { version: '3.8.0', commit: '27ae81d5a96244e65b557aa39ebbe643e9fd296c' }
+export const PREVIOUS_RELEASE = { version: '3.9.0', commit: '5957e2b865a4a77e81f46d3d3f8e0f94153ccfcf' }
+/** The first release with `p2p setup` and the key `database`. */
+export const RELEASE_3_8 = { version: '3.8.0', commit: '27ae81d5a96244e65b557aa39ebbe643e9fd296c' }
 /** The last release whose services stop with the node process. */
 export const RELEASE_WITHOUT_SHIM = { version: '3.4.0', commit: 'a50d66d806c68a33d7ed3143d410353634cc3bb7' }
 

@@ -184,6 +184,17 @@ export const BACKUP_OPERATION = z
   .register(SCHEMA_DOCS, { id: 'ServiceBackupOperation' })
 export type BackupOperation = z.infer<typeof BACKUP_OPERATION>
 
+const BACKUP_COVER = z.object({
+  state: describe(
+    z.enum(['elsewhere', 'same-machine', 'unavailable', 'none']),
+    'Where the best backup is. `unavailable`: its repository is missing, or its node is offline, removed or reinstalled',
+  ),
+  to: describe(z.string().optional(), 'Its destination'),
+  node_id: describe(z.string().optional(), 'The node that stores it'),
+  latest: describe(TIME.optional(), 'The most recent state that it can restore'),
+})
+export type BackupCover = z.infer<typeof BACKUP_COVER>
+
 export const SERVICE_BACKUP_STATUS = z
   .object({
     name: describe(z.string(), "Name of the data directory: a service's own, or one with a project's volumes"),
@@ -198,6 +209,7 @@ export const SERVICE_BACKUP_STATUS = z
     left_out: describe(z.array(z.string()).optional(), 'What the services can write but the backups do not hold'),
     advice: describe(z.string().optional(), 'Why the backups are not made in the best way, and how to change that'),
     last_good: SERVICE_BACKUP.optional(),
+    cover: describe(BACKUP_COVER.optional(), 'Whether the data has a usable backup on another machine now'),
     recoverable: describe(
       z.array(z.object({ from: TIME, to: TIME })).optional(),
       'The periods to which continuous backups can return the database, newest first',

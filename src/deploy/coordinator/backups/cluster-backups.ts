@@ -24,7 +24,7 @@ import { directoriesOf } from '../../contract/volumes.ts'
 import type { DesiredState } from '../desired-state.ts'
 import { busyError } from '../operations/operation-text.ts'
 import type { Reconciler } from '../reconciler.ts'
-import { deploymentOf } from '../../plan/index.ts'
+import { type BackedUpData, type BackupStore, deploymentOf } from '../../plan/index.ts'
 import { beginGroupMove, groupPlans } from '../../plan/move-group.ts'
 import { BackupMaker, type BackupMakerNeeds, type ConfiguredRecord, separateDataText } from './backup-maker.ts'
 import { majorVersionOf, type TaskResult } from '../../../data/index.ts'
@@ -49,13 +49,14 @@ import {
   dataDirectories,
   differingAccounts,
   formatOf,
+  holdsData,
   noBackups,
   refusal,
 } from './data-directories.ts'
 import { ContinuousBackups, LOG_EVERY_MS } from './continuous-backups.ts'
 import { DefaultBackups } from './default-backups.ts'
 import { adviceFor, differencesOf, leftOutOf } from './left-out.ts'
-import { hasChains, LOG_SUFFIX } from './log-periods.ts'
+import { hasChains, isContinuous, LOG_SUFFIX } from './log-periods.ts'
 import { latestOf, replayFor, type RestoreFacts, type RestorePart } from './plan-restore.ts'
 import { baseFor, periodOf, type Recoverable } from './recoverable.ts'
 import { scheduledPointId } from './restore-points.ts'
@@ -131,6 +132,26 @@ export class ClusterBackups implements ServiceBackups {
   /** Whether a secret holds the credentials of a destination. */
   usesSecret(name: string): boolean {
     return [this.defaults, ...this.#records.all.values()].some(({ settings }) => settings?.credentials === name)
+  }
+
+  /** Returns the input of `backupCover` for every deployed data directory. */
+  backedUpData(): BackedUpData[] {
+    return [...this.#directories().values()].map((directory) => {
+      const { name, services, nodes } = directory
+      const record = this.record(name)
+      const schedule = record?.isScheduled
+        ? { isDefault: record.isDefault === true, isContinuous: isContinuous(record) }
+        : undefined
+      const stores = this.#storesOf(name, directory)
+      return { name, services, nodes, schedule, stores, hasData: holdsData(directory, record) }
+    })
+  }
+
+  #storesOf(name: string, directory: DataDirectory | undefined): BackupStore[] {
+    const { settings } = this.record(name) ?? {}
+    if (!settings) return []
+    const latest = this.#recoverable(name, directory).latest?.time
+    return [{ to: settings.to, latest, isMissing: this.#tasks.isMissing(name, settings) }]
   }
 
   /** Says how to restore each directory of a service whose data is unavailable. */
@@ -550,7 +571,7 @@ export class ClusterBackups implements ServiceBackups {
     // A restore may still be tried, because the repository may be back.
     const isMissing = record?.settings !== undefined && this.#tasks.isMissing(name, record.settings)
     const { shown = [], latest } = isMissing ? {} : this.#recoverable(name, directory)
-    const hasData = lastGood !== undefined || (directory?.hasData === true && !record?.isEmpty)
+    const hasData = holdsData(directory, record)
     const status: ServiceBackupStatus = {
       name,
       services: directory?.services ?? [],

@@ -55,6 +55,11 @@ export function dataDirectories(plans: readonly ServicePlan[]): Map<string, Data
   return new Map(directories.map((directory) => [directory.name, directory]))
 }
 
+/** Whether there is anything to lose, as far as the nodes' reports and the backups tell. */
+export function holdsData(directory: DataDirectory | undefined, record: BackupRecord | undefined): boolean {
+  return record?.backups[0] !== undefined || (directory?.hasData === true && !record?.isEmpty)
+}
+
 /** Returns the database whose files are in the directory. A database's other directories have ordinary files. */
 export function engineIn(
   directory: Pick<DataDirectory, 'name' | 'services' | 'deployment'>,

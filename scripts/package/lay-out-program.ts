@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { chmodSync, copyFileSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { NPM_CONTENTS, NPM_FOLDER, NPM_LINKS } from '../../src/node/upgrade/own-npm.ts'
-import brought from '../brought-node.json' with { type: 'json' }
+import brought from '../../src/base/pinned-node.json' with { type: 'json' }
 import { runTool } from './run-tool.ts'
 
 const root = resolve(import.meta.dirname, '../..')
@@ -60,7 +60,7 @@ function downloadNode(processor: Processor, directory: string): void {
     .digest('hex')
   if (digest !== brought.sha256[`linux-${processor}`]) {
     throw new Error(
-      `The binary in ${packageSpec} does not match the checksum in scripts/brought-node.json. See docs/internals/checklists/release.md`,
+      `The binary in ${packageSpec} does not match the checksum in src/base/pinned-node.json. See docs/internals/checklists/release.md`,
     )
   }
   renameSync(join(fetched, 'package/bin/node'), join(directory, 'lib/node'))

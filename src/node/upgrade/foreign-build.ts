@@ -6,6 +6,7 @@ import { delimiter, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import type { Architecture } from '../../base/architecture.ts'
 import { DeployError, messageOf } from '../../base/errors.ts'
+import { PINNED_NODE } from '../../base/pinned-node.ts'
 import { systemCode } from '../../base/system-errors.ts'
 import { VERSION } from '../../base/version.ts'
 import { NODE_SECRETS } from '../../config/index.ts'
@@ -19,15 +20,6 @@ export interface Build {
   sizeBytes: number
   /** SHA-256 of the archive, lower-case hex. */
   digest: string
-}
-
-/** Contents of scripts/brought-node.json. */
-interface PinnedNode {
-  version: string
-  /** The version of npm that goes with it. */
-  npm: string
-  packages: Record<string, string>
-  sha256: Record<string, string>
 }
 
 const NPM_TIMEOUT_MS = 10 * 60_000
@@ -83,7 +75,7 @@ export async function buildAt(file: string): Promise<Build> {
 
 /** @returns the path of the binary, which matches the checksum that this release pins */
 async function fetchNode(architecture: Architecture, folder: string, signal: AbortSignal): Promise<string> {
-  const { version, packages, sha256 } = await readOwnFile<PinnedNode>('scripts/brought-node.json')
+  const { version, packages, sha256 } = PINNED_NODE
   const name = packages[`linux-${architecture}`] as string
   // npm installs a package for another platform only with --force.
   await npmInstall(folder, ['--force', `${name}@${version}`], signal)
@@ -95,7 +87,7 @@ async function fetchNode(architecture: Architecture, folder: string, signal: Abo
 /** Returns npm, and the dependencies at the versions that this coordinator runs. */
 async function dependencies(): Promise<string[]> {
   const packageJson = await readOwnFile<{ dependencies: Record<string, string> }>('package.json')
-  const { npm } = await readOwnFile<PinnedNode>('scripts/brought-node.json')
+  const { npm } = PINNED_NODE
   const own = Object.entries(packageJson.dependencies).map(
     ([name, range]) => `${name}@${installedPackage(name)?.version ?? range}`,
   )
@@ -106,7 +98,16 @@ async function dependencies(): Promise<string[]> {
 async function npmInstall(folder: string, words: readonly string[], signal: AbortSignal): Promise<void> {
   await mkdir(folder, { recursive: true })
   await writeFile(join(folder, 'package.json'), '{}')
-  const flags = ['--ignore-scripts', '--include=optional', '--no-global', '--no-audit', '--no-fund', '--loglevel=error']
+  const flags = [
+    '--ignore-scripts',
+    '--include=optional',
+    '--no-global',
+    '--no-audit',
+    '--no-fund',
+    '--loglevel=error',
+    '--fetch-retry-mintimeout=1000',
+    '--fetch-retry-maxtimeout=3000',
+  ]
   const npm = process.platform === 'win32' ? 'npm.cmd' : 'npm'
   // A system user may have no home directory for the cache.
   const {
@@ -135,7 +136,7 @@ async function readOwnFile<T>(path: string): Promise<T> {
   return JSON.parse(await readFile(join(releaseDirectory(), path), 'utf8')) as T
 }
 
-async function digestOf(file: string): Promise<string> {
+export async function digestOf(file: string): Promise<string> {
   const hash = createHash('sha256')
   for await (const piece of createReadStream(file)) hash.update(piece as Buffer)
   return hash.digest('hex')

@@ -3,6 +3,7 @@ import { hash } from 'node:crypto'
 import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { RESTIC, SANDBOX, SSH_SERVER } from '../../../scripts/parts.ts'
+import { pinnedNpmDirectory } from '../../../src/node/upgrade/own-npm.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { bootMachine, type Machine } from './machine.ts'
 import { makeMachines, type TestMachine } from './namespaces.ts'
@@ -92,7 +93,7 @@ export async function bootServers(
   mkdirSync(join(cwd, 'bin'))
   writeFileSync(join(cwd, 'bin/ssh'), `#!/bin/sh\nexec /usr/bin/ssh -F '${cwd}/ssh_config' "$@"\n`, { mode: 0o755 })
   const env = {
-    PATH: `${join(cwd, 'bin')}:${process.env['PATH']}`,
+    PATH: `${join(cwd, 'bin')}:${process.env['PATH']}:${pinnedNpmDirectory()}`,
     TMPDIR: cwd,
     XDG_CONFIG_HOME: join(cwd, 'xdg'),
     XDG_CACHE_HOME: join(cwd, 'cache'),

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import brought from '../../../scripts/brought-node.json' with { type: 'json' }
+import brought from '../../../src/base/pinned-node.json' with { type: 'json' }
 import { PARTS_DIRECTORY } from '../../../scripts/parts.ts'
 
 function run(cwd: string, command: string, ...args: string[]): string {

@@ -4,7 +4,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { installedProgram, packProgram } from '../../scripts/install-program.ts'
-import { PREVIOUS_RELEASE, previousRelease, RELEASE_WITHOUT_SHIM } from '../../scripts/previous-release.ts'
+import { PREVIOUS_RELEASE, previousRelease, RELEASE_3_8, RELEASE_WITHOUT_SHIM } from '../../scripts/previous-release.ts'
 import about from '../../package.json' with { type: 'json' }
 import { startCluster } from './support/cluster.ts'
 import { seenAlive, send } from './support/deployments.ts'
@@ -167,10 +167,10 @@ for (const { release, outcome, restart } of [
   })
 }
 
-test(`the databases of release ${PREVIOUS_RELEASE.version} keep running through an upgrade and the next deploy`, {
+test(`the databases of release ${RELEASE_3_8.version} keep running through an upgrade and the next deploy`, {
   skip: ['redis-server', 'nginx, mosquitto, gunicorn, postgres'].some(isLeftOut) && 'needs Redis and PostgreSQL',
 }, async (t) => {
-  const command = previousRelease()
+  const command = previousRelease(RELEASE_3_8)
   const home = makeHome(t)
   const cwd = home.directory
   const config = home.config('c1', { port: await freePort(), bind_address: '127.0.0.1', coordinator_mode: true })

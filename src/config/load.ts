@@ -128,6 +128,7 @@ function resolveValues(values: ConfigValues, sources: ConfigSources, workingDire
     bindAddress: values.bind_address ?? allAddresses(),
     port: values.port ?? (role === 'coordinator' ? COORDINATOR_PORT : WORKER_PORT),
     advertiseAddress: values.advertise_address,
+    publicAddress: values.public_address,
     interfaceKinds: values.network_interfaces ?? {},
     labels: values.labels ?? {},
     containerEngineSocket: values.container_engine?.slice('unix://'.length),

@@ -38,6 +38,7 @@ export interface NodeConfig {
   readonly port: number
   /** IP address or hostname, without a port. If undefined, it is detected from the interfaces. */
   readonly advertiseAddress: string | undefined
+  readonly publicAddress?: string | undefined
   /** Interface kinds by name. Overrides automatic detection. */
   readonly interfaceKinds: Readonly<Record<string, InterfaceKind>>
   /** Labels that deployments use to select this node. */

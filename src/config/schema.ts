@@ -112,6 +112,12 @@ export const CONFIG_SCHEMA = z.strictObject({
     description:
       'Address that other nodes dial first. Set it if automatic detection picks the wrong address, for example behind NAT or on a machine with several interfaces.',
   }),
+  public_address: key(z.string().max(253).refine(isHost).optional(), {
+    expects: 'an IP address or hostname, without a port',
+    fallback: 'learned from other nodes, if they dial it',
+    description:
+      'Address at which users reach this machine, if none of its interfaces has it, as in most clouds. It is used in links and DNS advice, and by `p2p` after a failover. Other nodes dial it last. `p2p setup` sets it.',
+  }),
   network_interfaces: key(
     z
       .record(z.string().min(1).max(256), z.enum(INTERFACE_KINDS))

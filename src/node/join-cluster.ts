@@ -51,6 +51,8 @@ export interface ClusterAccess extends NodeStorage {
   addresses: () => string[]
   /** Returns the URL of this node's HTTP API. */
   url: () => string
+  /** Returns that URL for links that people follow. */
+  publicUrl: () => string
   /** Sets which methods take priority when they do not all fit in the node's gossip record. By default, all methods have equal priority. */
   rankMethods: (priority: MethodPriority) => void
 }
@@ -165,6 +167,7 @@ export async function joinCluster(
   )
   termOf = (peerId) => gossip.get(peerId)?.record.term
   timeoutFactor = (peerId) => gossip.timeoutFactor(peerId)
+  const url = (): string => `https://${addresses()[0] ?? formatHostPort('127.0.0.1', transport.address().port)}`
   return {
     ...storage,
     identity,
@@ -180,7 +183,11 @@ export async function joinCluster(
     host,
     engine,
     addresses,
-    url: () => `https://${addresses()[0] ?? formatHostPort('127.0.0.1', transport.address().port)}`,
+    url,
+    publicUrl: () =>
+      config.publicAddress === undefined
+        ? url()
+        : `https://${formatHostPort(config.publicAddress, transport.address().port)}`,
     rankMethods: (priority) => {
       methodPriority = priority
     },

@@ -53,6 +53,7 @@ export async function startServices(
       credentials: trust.credentials,
       addresses: node.addresses,
       port: node.transport.address().port,
+      publicAddress: config.publicAddress,
       clock,
       log,
     }),

@@ -57,8 +57,9 @@ main() {
   install_packages $packages || say 'Continuing without these packages.'
   try_program
   put_in_place
-  write_config
-  if has_systemd; then use_docker; fi
+  config_text=$(worker_config)
+  if has_systemd && lacks_engine; then use_docker; fi
+  write_config "$config_text"
   run_node
   trap - EXIT
 }
@@ -186,9 +187,8 @@ download() {
   done
 }
 
-write_config() {
-  mkdir -p "${config%/*}"
-  cat >"$config" <<END
+worker_config() {
+  cat <<END
 node_id: "$node_id"
 port: $port
 coordinator_addresses: ["$address"]

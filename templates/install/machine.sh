@@ -2,6 +2,7 @@
 # names of the programs to skip, and define other_way, which fails for a machine that cannot run the archive.
 
 program=/opt/p2p-core
+p2p=$program/bin/p2p
 new=$program.new
 link=/usr/local/bin/p2p
 config=/etc/p2p-core/node.yaml
@@ -9,6 +10,8 @@ state=/var/lib/p2p-core
 libraries=/etc/ld.so.conf.d/p2p-core.conf
 unit=/etc/systemd/system/p2p.service
 package_log=/var/log/p2p-core-packages.log
+# Lists the packages while they are being installed, so that a run after a power failure installs them again.
+unfinished=/var/lib/p2p-core-packages.unfinished
 
 say() {
   printf '%s\n' "$*" >&2
@@ -27,8 +30,40 @@ is_wanted() {
   case " $without " in *" $1 "*) return 1 ;; esac
 }
 
+# Writes $2 to the file $1.new, with the owner and permissions of $1.
+stage_file() {
+  mkdir -p "${1%/*}"
+  rm -f "$1.new"
+  if [ -e "$1" ]; then cp -p "$1" "$1.new"; fi
+  printf '%s\n' "$2" >"$1.new" || fail "Cannot write $1.new. Check the free disk space"
+}
+
+# Replaces $2 with $1. After a power failure, $2 is either of them, whole.
+commit_file() {
+  sync "$1"
+  mv "$1" "$2"
+  sync "${2%/*}"
+}
+
+write_file() {
+  stage_file "$1" "$2"
+  commit_file "$1.new" "$1"
+}
+
+# Makes $1 the text of the config file, if the program $p2p accepts it.
+write_config() {
+  file=$(readlink -m "$config")
+  stage_file "$file" "$1"
+  if ! said=$("$p2p" config check "$file.new" 2>&1 >/dev/null); then
+    rm "$file.new"
+    fail "$config was not changed, because the new text is invalid: $said"
+  fi
+  commit_file "$file.new" "$file"
+}
+
 # Prints the Debian packages of the programs that this machine lacks. A program counts as present however it was installed.
 missing_packages() {
+  if [ -e "$unfinished" ]; then cat "$unfinished"; fi
   for entry in docker:dockerd:docker.io restic:restic:restic bubblewrap:bwrap:bubblewrap git:git:git git:git-lfs:git-lfs; do
     executable=${entry#*:}
     if is_wanted "${entry%%:*}" && ! PATH=$PATH:/usr/sbin:/snap/bin command -v "${executable%:*}" >/dev/null; then echo "${entry##*:}"; fi
@@ -50,30 +85,76 @@ missing_compose() {
 }
 
 # The output goes to a file, so that a lost connection cannot interrupt dpkg. NEEDRESTART_SUSPEND keeps other services running.
-run_apt() {
-  DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get -q -y -o DPkg::Lock::Timeout=120 "$@" >>"$package_log" 2>&1 9>&-
+run_logged() {
+  echo "+ $*" >>"$package_log"
+  LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 "$@" >>"$package_log" 2>&1 9>&-
 }
 
-# Installs those of the packages that the machine's package sources offer, and names the others.
-install_packages() {
-  [ $# -gt 0 ] || return 0
-  mkdir -p "${package_log%/*}"
-  run_apt update || say "apt-get update failed: $(tail -n 1 "$package_log")"
+# Prints the errors of the last command in the log.
+package_errors() {
+  tac "$package_log" | sed '/^+ /Q' | tac | grep -E '^(E|dpkg): ' | tail -n 4
+}
+
+# A new machine often updates itself first, so this waits for up to 15 minutes. DPkg::Lock::Timeout would cover only one of apt's locks.
+run_apt() {
+  waits=0
+  until run_logged apt-get -q -y "$@"; do
+    held=$(package_errors | grep -m 1 'Could not get lock') && [ $((waits += 1)) -le 300 ] || return 1
+    if [ $waits = 1 ]; then say "Waiting for another program to finish with apt (${held#E: })"; fi
+    sleep 3
+  done
+}
+
+has_package_sources() {
+  grep -qsE '^[[:space:]]*(deb|Types:)' /etc/apt/sources.list /etc/apt/sources.list.d/*
+}
+
+# Sets `offered` to the packages that the machine's package sources offer, and names the others. Fails if one may be in a source that cannot be read.
+find_offered() {
+  update_errors=
+  if has_package_sources; then
+    run_apt update --error-on=any || { sleep 5 && run_apt update --error-on=any; } || update_errors="apt-get update failed (see $package_log): $(package_errors)"
+  fi
+  if [ -n "$update_errors" ]; then say "$update_errors"; fi
   offered=
   for package; do
     if LC_ALL=C apt-cache policy "$package" 2>/dev/null | grep -q 'Candidate: [0-9]'; then
       offered="$offered $package"
+    # The archive may bring this library.
+    elif [ -n "$update_errors" ] && [ "$package" != libatomic1 ]; then
+      say "Cannot install $package without the package lists"
+      return 1
     else
       say "Cannot install $package: no package source of this machine offers it"
     fi
   done
+}
+
+install_packages() {
+  [ $# -gt 0 ] || return 0
+  mkdir -p "${package_log%/*}"
+  find_offered "$@" || return 1
   [ -n "$offered" ] || return 0
   say "Installing$offered"
   # The node runs etcd itself, so the package must not start another one.
   case $offered in *etcd-server*) systemctl mask --quiet etcd.service ;; esac
-  run_apt install --no-remove $offered && return
-  say "apt-get install failed (see $package_log): $(tail -n 1 "$package_log")"
-  return 1
+  again=
+  if [ -e "$unfinished" ]; then
+    # These cannot finish every package, and the installation below reports what remains.
+    run_logged dpkg --configure -a || :
+    run_apt install --no-remove --fix-broken || :
+    again=--reinstall
+  fi
+  write_file "$unfinished" "$offered"
+  sync -f /var/lib
+  outcome=0
+  run_apt install --no-remove $again $offered || outcome=1
+  if [ $outcome != 0 ]; then say "apt-get install failed (see $package_log): $(package_errors)"; fi
+  # dpkg does not sync what the packages' own scripts write.
+  sync -f /etc /var/lib
+  rm "$unfinished"
+  sync /var/lib
+  return $outcome
 }
 
 create_user() {
@@ -84,12 +165,17 @@ has_docker() {
   [ -S /run/docker.sock ] && getent group docker >/dev/null
 }
 
-# Lets the node run containers, unless its config file already names an engine.
+# Whether the node should use Docker, and $config_text names no engine yet.
+lacks_engine() {
+  is_wanted docker && has_docker && ! printf '%s\n' "$config_text" | grep -qE '^[^#]*container_engine.? *:'
+}
+
+# Lets the node run containers, once $config_text has been written.
 use_docker() {
-  is_wanted docker && has_docker && ! grep -q '^container_engine:' "$config" || return 0
   create_user
   usermod -aG docker p2p
-  printf '\ncontainer_engine: unix:///run/docker.sock\n' >>"$config"
+  config_text="$config_text
+container_engine: unix:///run/docker.sock"
 }
 
 # Verifies $new/archive against $digest, and unpacks it. $1 is the likely cause of a mismatch.
@@ -112,8 +198,12 @@ try_program() {
 }
 
 put_in_place() {
-  if [ -e "$program" ]; then mv "$program" "$new/previous"; fi
-  mv "$new/p2p-core" "$program"
+  sync -f "$new"
+  # Only coreutils 9.5 and later can swap two directories atomically.
+  if ! mv -T --exchange "$new/p2p-core" "$program" 2>/dev/null; then
+    if [ -e "$program" ]; then mv "$program" "$new/previous"; fi
+    mv "$new/p2p-core" "$program"
+  fi
   rm -rf "$new"
   if [ -d "$program/lib/added" ]; then
     mkdir -p "${libraries%/*}"
@@ -125,4 +215,5 @@ put_in_place() {
   elif ! { mkdir -p "${link%/*}" && ln -sf "$program/bin/p2p" "$link"; }; then
     say "Cannot create $link. Run P2P Core as $program/bin/p2p"
   fi
+  sync -f "$program" /etc
 }

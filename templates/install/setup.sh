@@ -49,7 +49,6 @@ step() {
     flock -n 9 || { say 'Waiting for an earlier p2p setup to finish' && flock -w 600 9; } ||
       fail 'Another p2p setup is still working on this machine. Run the command again when it has finished'
   fi
-  p2p=$program/bin/p2p
   if [ -e /usr/lib/p2p-core/bin/p2p ] && [ ! -e "$p2p" ]; then p2p=/usr/bin/p2p; fi
   "$1"
   fact done yes
@@ -66,6 +65,11 @@ inspect() {
   fact hostname "$(uname -n)"
   fact identity "$(cat /etc/machine-id /proc/sys/kernel/random/boot_id 2>/dev/null || :)"
   fact addresses "$(hostname -I 2>/dev/null || :)"
+  fact bridges "$(ip -o address 2>/dev/null | sed -nE 's/^[0-9]+: (docker|br-[0-9a-f]{12}|podman)[^ ]* +inet6? ([^/]+).*/\2/p')"
+  if ufw status verbose 2>/dev/null | grep -qE '^Default: (deny|reject)'; then
+    fact ufw "$(grep -hs '^### tuple ###' /etc/ufw/user.rules /etc/ufw/user6.rules || :)"
+    if grep -qis '^IPV6=.\?yes' /etc/default/ufw; then fact ufw_ipv6 yes; fi
+  fi
   fact memory_kb "$(sed -n 's/^MemTotal: *\([0-9]*\).*/\1/p' /proc/meminfo)"
   fact free_kb "$(df -Pk "$([ -d /opt ] && echo /opt || echo /)" | { read -r _ && read -r _ _ _ free _ && echo "$free"; })"
   fact synchronised "$(timeout 5 timedatectl show -P NTPSynchronized 2>/dev/null || :)"
@@ -73,7 +77,7 @@ inspect() {
   fact listeners "$(ss -Hltnp 2>/dev/null || :)"
   holder=$(find /proc/[0-9]*/fd -lname '/var/lib/dpkg/lock*' 2>/dev/null | head -n 1 | cut -d / -f 3)
   if [ -n "$holder" ]; then fact dpkg_holder "$(cat "/proc/$holder/comm" 2>/dev/null || :) (process $holder)"; fi
-  if [ -n "$(ls /var/lib/dpkg/updates 2>/dev/null)" ]; then fact dpkg_interrupted yes; fi
+  if [ -n "$(ls /var/lib/dpkg/updates 2>/dev/null)" ] && [ -z "$holder" ] && [ ! -e "$unfinished" ]; then fact dpkg_interrupted yes; fi
   fact missing "$(missing_packages)"
   if command -v etcd >/dev/null; then fact etcd yes; fi
   docker_fact
@@ -84,7 +88,10 @@ inspect() {
   file_fact operator "$state/state/operator.json"
   if [ -e "$state/state/vault" ]; then fact vault yes; fi
   if [ "$p2p" = /usr/bin/p2p ]; then fact debian_package yes; fi
-  if [ -x "$program/bin/p2p" ] && [ -x "$program/lib/node" ]; then file_fact package "$program/lib/p2p-core/package.json"; fi
+  if [ -x "$program/bin/p2p" ] && [ -x "$program/lib/node" ]; then
+    file_fact package "$program/lib/p2p-core/package.json"
+    fact node_version "$("$program/lib/node" --version 2>/dev/null || :)"
+  fi
   file_fact unit "$(systemctl show p2p -P FragmentPath)"
   fact enabled "$(systemctl is-enabled p2p 2>/dev/null || :)"
   if systemctl is-active --quiet p2p; then
@@ -128,16 +135,25 @@ probe() {
   }
 }
 
-# Replaces a file atomically.
-write_file() {
-  mkdir -p "${1%/*}"
-  printf '%s\n' "$2" >"$1.new"
-  sync "$1.new"
-  mv "$1.new" "$1"
+# Adds each line of $rules to ufw.
+open_firewall() {
+  printf '%s\n' "$rules" | while read -r rule; do
+    said=$(ufw $rule comment 'P2P Core' 2>&1) || fail "\"ufw $rule\" failed: $said"
+    # ufw rewrites its files in place, and an empty one would lock out SSH at the next boot.
+    sync /etc/ufw/user*.rules
+  done
+}
+
+# At a machine's first boot, cloud-init may still change the package sources.
+wait_for_cloud_init() {
+  cloud-init status 2>/dev/null | grep -q '^status: running' || return 0
+  say 'Waiting for cloud-init to finish'
+  timeout 600 cloud-init status --wait >/dev/null 2>&1 || :
 }
 
 prepare() {
   had_sandbox=$(command -v bwrap || :)
+  if [ -n "$packages" ]; then wait_for_cloud_init; fi
   install_packages $packages || fail 'The packages could not be installed. Fix the error above, or skip a program with --without'
   case $packages in *etcd-server*)
     command -v etcd >/dev/null || fail 'Several coordinators need etcd. Install the package etcd-server, or use --coordinators 1' ;;
@@ -151,7 +167,6 @@ prepare() {
   mv "$upload" "$new/archive"
   unpack 'the upload is incomplete'
   try_program
-  sync -f "$new"
   put_in_place
 }
 
@@ -167,15 +182,39 @@ make_mounted_directory() {
   if [ -d "${backup_directory%/*}" ]; then make_backup_directory; fi
 }
 
+put_config_back() {
+  commit_file "$config_file.previous" "$config_file"
+  "$p2p" service reload >/dev/null 2>&1 9>&- || systemctl restart p2p || :
+  if wait_for_node; then outcome='the node runs with it'; else outcome='the node does not start with it either'; fi
+  rm -f "$needs_reload"
+  echo "The previous $config was put back, and $outcome" >&2
+}
+
+wait_for_node() {
+  waits=0
+  until "$p2p" service status >/dev/null 2>&1; do
+    [ $((waits += 1)) -le 60 ] && ! systemctl is-failed --quiet p2p || return 1
+    sleep 1
+  done
+}
+
 # Writes the config file, and brings the service to the running state.
 start() {
   if [ -n "$cluster" ]; then write_file "$marker" "$cluster"; fi
-  if [ -n "$config_text" ]; then
-    : >"$needs_reload"
-    write_file "$config" "$config_text"
+  old_text=$(cat "$config" 2>/dev/null || :)
+  config_text=${config_text:-$old_text}
+  if lacks_engine; then
+    : >"$needs_restart"
+    use_docker
   fi
-  if is_wanted docker && has_docker && ! grep -q '^container_engine:' "$config"; then : >"$needs_restart"; fi
-  use_docker
+  if [ "$config_text" != "$old_text" ]; then
+    # A link needs no free space, so the old file can be put back on a full disk too.
+    config_file=$(readlink -m "$config")
+    if [ -e "$state/state/vault" ]; then ln -f "$config_file" "$config_file.previous"; fi
+    write_config "$config_text"
+    : >"$needs_reload"
+    if [ -e "$state/state/vault" ]; then trap put_config_back EXIT; fi
+  fi
   make_backup_directory
   export P2P_JOIN_TOKEN AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY AWS_SESSION_TOKEN
   before=$(systemctl show p2p -P MainPID)
@@ -196,11 +235,10 @@ start() {
   fi
   systemctl is-enabled --quiet p2p || systemctl enable --quiet p2p
   rm -f "$needs_reload" "$needs_restart"
-  waits=0
-  until "$p2p" service status >/dev/null 2>&1; do
-    [ $((waits += 1)) -le 60 ] || fail "The node does not start. Its last log lines: $(journalctl -u p2p -n 8 -o cat --no-pager)"
-    sleep 1
-  done
+  wait_for_node || fail "The node does not start. Its last log lines: $(journalctl -u p2p -n 8 -o cat --no-pager)"
+  trap - EXIT
+  if [ -n "$config_file" ]; then rm -f "$config_file.previous"; fi
+  sync -f /etc
   say 'The node is running'
   file_fact operator "$state/state/operator.json"
 }

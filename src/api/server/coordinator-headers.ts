@@ -65,8 +65,11 @@ export function otherLeaderAddress(membership: Membership, host?: string): strin
   return (isPublic(membership, host) ? record.publicAddresses?.[0] : undefined) ?? record.addresses[0]
 }
 
+/** A hostname that this node does not announce is taken for a name of its public address. */
 function isPublic(membership: Membership, host: string | undefined): boolean {
-  return host !== undefined && membership.self().record.publicAddresses?.includes(host) === true
+  const { addresses, publicAddresses } = membership.self().record
+  if (host === undefined || publicAddresses === undefined) return false
+  return publicAddresses.includes(host) || (/\.[a-z][\w-]*:\d+$/i.test(host) && !addresses.includes(host))
 }
 
 function headersOf(membership: Membership, host?: string): Headers {

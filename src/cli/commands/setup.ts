@@ -1,12 +1,11 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import { checkNewPassword, isUserName } from '../../base/account-rules.ts'
-import { CliError, messageOf } from '../../base/errors.ts'
-import { loadConfig } from '../../config/index.ts'
+import { CliError } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
 import { type ActionWrapper, collectChoice, type FlagsOf } from '../options.ts'
 import { plain } from '../output/style.ts'
 import { DEFAULT_PROFILE, readLogin } from '../session/sign-in/login-file.ts'
-import { LETS_ENCRYPT, newConfig } from '../setup/node-settings.ts'
+import { configMistake, LETS_ENCRYPT, newConfig } from '../setup/node-settings.ts'
 import { PROGRAMS, type SetupRequest } from '../setup/request.ts'
 import { setUp } from '../setup/setup.ts'
 import { isDestination } from '../setup/ssh.ts'
@@ -104,11 +103,8 @@ function requestOf(cli: CliContext, flags: SetupFlags): SetupRequest {
 
 /** Validates a flag as the node will validate its key. */
 function checkSetting(flag: string, settings: Record<string, unknown>): void {
-  try {
-    loadConfig({ file: 'node.yaml', text: newConfig('node', undefined, settings), environment: {} })
-  } catch (error) {
-    refuse(`Invalid ${flag}: ${messageOf(error).replace(/^.*?:\d+:\d+: /s, '')}`)
-  }
+  const mistake = configMistake(newConfig('node', undefined, settings))
+  if (mistake !== undefined) refuse(`Invalid ${flag}: ${mistake.replace(/^.*?:\d+:\d+: /s, '')}`)
 }
 
 function refuse(message: string): never {

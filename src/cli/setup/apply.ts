@@ -88,6 +88,7 @@ export class SetupRun {
     await this.#addGateways(cluster, view.gateways)
     await this.#setDefaultBackups(cluster, view)
     await this.#addCoordinators(cluster)
+    await credentials.rememberCoordinators()
     return cluster
   }
 
@@ -96,12 +97,14 @@ export class SetupRun {
     const { cli } = this.#needs
     const cache = join(cli.environment.XDG_CACHE_HOME || join(cli.homeDirectory, '.cache'), 'p2p', 'archives')
     const builds = new Map<MachinePlan, Build>()
+    const made = new Map<Architecture, Build>()
+    const say = (text: string): unknown => cli.stderr.write(`${text}\n`)
     for (const one of this.#options.plan.machines.filter(({ installsProgram }) => installsProgram)) {
       const { cachedBuild } = await cli.load(() => import('../../node/index.ts'))
       const architecture = ARCHITECTURES[one.machine.processor] as Architecture
-      const onBuild = (): unknown =>
-        cli.stderr.write(`Building the archive for Linux on ${architecture}, which is kept in ${cache}\n`)
-      builds.set(one, await cachedBuild(architecture, cache, onBuild))
+      const build = made.get(architecture) ?? (await cachedBuild(architecture, cache, say))
+      made.set(architecture, build)
+      builds.set(one, build)
     }
     return builds
   }
@@ -119,16 +122,15 @@ export class SetupRun {
 
   #start(one: MachinePlan, variables: Readonly<Record<string, string>>): Promise<Facts> {
     const { plan, request, leadAddresses } = this.#options
-    const { machine, isCoordinator } = one
-    const shared = isCoordinator ? plan.shared : {}
-    const changed = one.changedKeys.length > 0 ? changedConfig(machine, shared) : ''
+    const { machine, isCoordinator, keys } = one
+    const changed = one.changedKeys.length > 0 ? changedConfig(machine, keys) : ''
     // A directory that the user has written into the config file is never created, because its disk may not be mounted.
     const own = [LOCAL_BACKUPS, request.backupTo && backupDestination(request.backupTo)]
     const directory = [plan.shared.backup.to]
       .flat()
       .find((to) => isCoordinator && to.startsWith('/') && own.includes(to))
     return this.#step(one, 'start', {
-      config_text: (machine.hasVault ? changed : newConfig(one.nodeId, leadAddresses.get(machine), shared)).trimEnd(),
+      config_text: (machine.hasVault ? changed : newConfig(one.nodeId, leadAddresses.get(machine), keys)).trimEnd(),
       backup_directory: directory ?? '',
       installs_unit: one.installsUnit ? 'yes' : '',
       restarts: one.restarts ? 'yes' : '',

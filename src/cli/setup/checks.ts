@@ -3,6 +3,7 @@ import { plain } from '../output/style.ts'
 import { configurationOfUnit } from '../system-service/systemd-unit.ts'
 import type { ClusterView } from './cluster.ts'
 import { CONFIG_FILE, DATA_DIRECTORY, type Machine, NEW_CLUSTER } from './machine.ts'
+import { changedConfig, configMistake } from './node-settings.ts'
 
 export const ARCHITECTURES: Readonly<Record<string, Architecture>> = { x86_64: 'x64', aarch64: 'arm64' }
 const OLDEST_VERSIONS: Readonly<Record<string, number>> = { debian: 12, ubuntu: 24.04 }
@@ -34,6 +35,26 @@ export function systemProblems(machines: readonly Machine[]): string[] {
       problems.push(`${destination} has only ${memoryMb} MB of memory. Use a machine with 1 GB or more`)
     return problems
   })
+}
+
+/**
+ * Returns the mistakes in the config files, as they would be after setup. One in the lead's file is reported alone, because the others copy it.
+ * @param keysOf returns the keys that setup sets on a machine
+ */
+export function configProblems(
+  machines: readonly Machine[],
+  lead: Machine,
+  keysOf: (machine: Machine) => Record<string, unknown>,
+): string[] {
+  const problemsOf = (machine: Machine): string[] => {
+    const after = machine.hasVault ? configMistake(changedConfig(machine, keysOf(machine))) : undefined
+    if (after === undefined) return []
+    // Only the present text has the line numbers that the user sees.
+    const mistake = configMistake(machine.configText ?? '') ?? after
+    return [`Correct the config file of ${machine.destination}, with which its node could not start: ${plain(mistake)}`]
+  }
+  const own = problemsOf(lead)
+  return own.length > 0 ? own : machines.flatMap(problemsOf)
 }
 
 /**
@@ -77,6 +98,9 @@ function installationProblem(machine: Machine): string | undefined {
   const isElsewhere = settings !== undefined && settings['state_directory'] !== `${DATA_DIRECTORY}/state`
   if (isElsewhere || (unit !== undefined && configurationOfUnit(unit) !== CONFIG_FILE))
     return 'has a node that was installed by hand, and may belong to another cluster. Leave the machine out, or uninstall that node first'
+  const mistake = hasVault && !settings && configText ? configMistake(configText) : undefined
+  if (mistake !== undefined)
+    return `has a config file with which its node could not start. Correct it: ${plain(mistake)}`
   if (hasVault && typeof settings?.['node_id'] !== 'string')
     return `has a node's data in ${DATA_DIRECTORY}, but ${CONFIG_FILE} is missing, invalid or has no node_id. Repair that file, or move the data away`
   if (!hasVault && configText !== undefined && marker === undefined)

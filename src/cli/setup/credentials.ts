@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { codeOf } from '../../base/errors.ts'
+import { codeOf, messageOf } from '../../base/errors.ts'
 import { isLoopback } from '../../base/is-loopback.ts'
 import type { CliContext } from '../context.ts'
 import { plain, styler } from '../output/style.ts'
@@ -64,6 +64,16 @@ export class Credentials {
       await cluster.call('POST /api/users', { body: { name, role: 'admin', password } })
     }
     writeLogin(this.#cli, profile, await signInAt(this.#cli, cluster, { name, profile, password }))
+  }
+
+  /** Every response lists the coordinators, and the profile stores them. Without that, it knows only the machine at which it signed in. */
+  async rememberCoordinators(): Promise<void> {
+    const { profile } = this.#request
+    try {
+      await (await connect(this.#cli, { profile })).call('GET /api/coordinators')
+    } catch (error) {
+      this.#cli.stderr.write(`Warning: the profile "${profile}" cannot reach the cluster: ${messageOf(error)}\n`)
+    }
   }
 
   #knownPassword(cluster: Cluster): string | undefined {

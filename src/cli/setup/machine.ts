@@ -1,5 +1,6 @@
 import { isIP } from 'node:net'
 import { parseDocument } from 'yaml'
+import { isLoopback } from '../../base/is-loopback.ts'
 import { tryParseJson } from '../../base/parse-json.ts'
 import type { OperatorCredential } from '../session/sign-in/credential-file.ts'
 import type { Facts } from './ssh.ts'
@@ -18,7 +19,13 @@ export interface Machine {
   /** Equal for two names of one machine. */
   identity: string
   hostname: string
+  /** Those of its interfaces, except for the bridges of containers. */
   addresses: string[]
+  /** The address to which `ssh` connects, if no interface has it, as in most clouds. */
+  publicAddress: string | undefined
+  /** The rules as ufw stores them, if it is active and denies connections by default. */
+  ufwRules: string | undefined
+  hasUfwIpv6: boolean
   system: { id: string; version: string; name: string; hasSystemd: boolean }
   /** As `uname -m` prints it. */
   processor: string
@@ -49,15 +56,20 @@ export interface Machine {
   hasDebianPackage: boolean
   /** The version in /opt/p2p-core. */
   installedVersion: string | undefined
+  /** The version of Node.js there. */
+  nodeVersion: string | undefined
   unit: string | undefined
   isEnabled: boolean
   /** Set if the service is running. */
   running: { unitRevision: string; needsReload: boolean; needsRestart: boolean } | undefined
 }
 
-/** @param asked the wall times between which the step `inspect` ran */
+/**
+ * @param target.dialled the IP address of the host, if this computer can resolve it
+ * @param asked the wall times between which the step `inspect` ran
+ */
 export function machineOf(
-  { destination, host }: Pick<Machine, 'destination' | 'host'>,
+  { destination, host, dialled }: Pick<Machine, 'destination' | 'host'> & { dialled?: string | undefined },
   facts: Facts,
   asked: { fromMs: number; toMs: number },
 ): Machine {
@@ -65,13 +77,18 @@ export function machineOf(
   const release = (key: string): string => new RegExp(`^${key}="?([^"\n]*)`, 'm').exec(text('os_release'))?.[1] ?? ''
   const timeS = Number(text('time_s'))
   const configText = facts.get('config')
+  const addresses = wordsOf(text('addresses')).filter((address) => isIP(address) !== 0)
+  const isTranslated = dialled !== undefined && !isLoopback(dialled) && !addresses.includes(dialled)
   return {
     destination,
     host,
     // Copies of one image share a machine ID, and containers may share a boot ID.
     identity: ['identity', 'hostname', 'addresses'].map(text).join(),
     hostname: text('hostname'),
-    addresses: wordsOf(text('addresses')).filter((address) => isIP(address) !== 0),
+    addresses: addresses.filter((address) => !wordsOf(text('bridges')).includes(address)),
+    publicAddress: isTranslated ? dialled : undefined,
+    ufwRules: facts.get('ufw'),
+    hasUfwIpv6: facts.has('ufw_ipv6'),
     system: {
       id: release('ID'),
       version: release('VERSION_ID'),
@@ -86,7 +103,7 @@ export function machineOf(
     ports: portsOf(text('sockets'), text('listeners')),
     dpkgHolder: facts.get('dpkg_holder'),
     isDpkgInterrupted: facts.has('dpkg_interrupted'),
-    missingPackages: wordsOf(text('missing')),
+    missingPackages: [...new Set(wordsOf(text('missing')))],
     hasEtcd: facts.has('etcd'),
     ...dockerOf(facts),
     hasBackupParent: facts.has('backup_parent'),
@@ -98,7 +115,9 @@ export function machineOf(
     hasVault: facts.has('vault'),
     hasDebianPackage: facts.has('debian_package'),
     installedVersion: (tryParseJson(text('package')) as { version?: string } | undefined)?.version,
-    unit: facts.get('unit'),
+    nodeVersion: /^v([\d.]+)$/.exec(text('node_version'))?.[1],
+    // A power failure could leave the unit of an earlier release empty.
+    unit: facts.get('unit') || undefined,
     isEnabled: text('enabled') === 'enabled',
     running: facts.has('running')
       ? {

@@ -1,7 +1,10 @@
+import { isIP } from 'node:net'
 import { posix } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { Document, parseDocument } from 'yaml'
-import { DATA_DIRECTORY, type Machine } from './machine.ts'
+import { messageOf } from '../../base/errors.ts'
+import { loadConfig } from '../../config/index.ts'
+import { CONFIG_FILE, DATA_DIRECTORY, type Machine } from './machine.ts'
 import type { SetupRequest } from './request.ts'
 
 /** Every node uses the coordinator's port, so that one firewall rule fits all machines. */
@@ -38,6 +41,28 @@ export function sharedSettings(
     ...before,
     ...(acme && { acme: { ...before.acme, directory, email: acme.email } }),
     backup: { every: '6h', ...before.backup, to } as SharedSettings['backup'],
+  }
+}
+
+/** Returns the key that tells a node its public address. A hostname that the user has put there stays. */
+export function addressSettings(
+  { publicAddress, settings }: Machine,
+  machines: readonly Machine[],
+): { public_address?: string } {
+  const current = settings?.['public_address']
+  if (publicAddress === undefined || (typeof current === 'string' && isIP(current) === 0)) return {}
+  // A router that forwards a port to each machine has one address for all of them.
+  const users = machines.filter((one) => one.publicAddress === publicAddress || one.addresses.includes(publicAddress))
+  return users.length === 1 ? { public_address: publicAddress } : {}
+}
+
+/** Returns what a node would say about a config file with this text, if it would refuse it. */
+export function configMistake(text: string): string | undefined {
+  try {
+    loadConfig({ file: CONFIG_FILE, text, environment: {} })
+    return undefined
+  } catch (error) {
+    return messageOf(error)
   }
 }
 

@@ -1,15 +1,20 @@
+import { isIP } from 'node:net'
 import { gt, valid } from 'semver'
 import { VERSION } from '../../base/version.ts'
 import { plain } from '../output/style.ts'
 import { outdatedSettings, UNIT_REVISION } from '../system-service/systemd-unit.ts'
+import { configProblems } from './checks.ts'
 import type { ClusterView } from './cluster.ts'
+import { missingRules } from './firewall.ts'
 import { type Machine, NEW_CLUSTER } from './machine.ts'
-import { differingKeys, portOf, type SharedSettings, sharedSettings } from './node-settings.ts'
+import { addressSettings, differingKeys, portOf, type SharedSettings, sharedSettings } from './node-settings.ts'
 import { hasS3Credentials, type SetupRequest } from './request.ts'
 
 const GATEWAYS = 3
 /** The archive, its contents and Docker. */
 const FREE_MB_MIN = 1_000
+/** The programs with which a machine updates itself. They finish without a person, so setup waits for them. */
+const UPDATERS = /^(apt|apt-get|dpkg|unattended-upgr|packagekitd|cloud-init) /
 
 /** What setup does on one machine. */
 export interface MachinePlan {
@@ -21,8 +26,12 @@ export interface MachinePlan {
   becomesGateway: boolean
   packages: string[]
   installsProgram: boolean
-  /** The shared keys to write into an existing config file. */
+  /** The keys that setup maintains in its config file. */
+  keys: Record<string, unknown>
+  /** Those that differ in an existing config file. */
   changedKeys: string[]
+  /** The arguments of ufw for each rule to add. */
+  firewallRules: string[]
   addsDocker: boolean
   addsS3Credentials: boolean
   installsUnit: boolean
@@ -104,7 +113,10 @@ export function planSetup(
       !request.without.includes('docker') &&
       (machine.hasDocker || packages.includes('docker.io')) &&
       !(hasVault && settings && 'container_engine' in settings)
-    const changedKeys = hasVault && isCoordinator ? differingKeys(machine, shared) : []
+    // Earlier releases refuse `public_address`.
+    const isCurrent = !hasVault || (view?.version === VERSION && (installsProgram || installedVersion === VERSION))
+    const keys = { ...(isCurrent && addressSettings(machine, machines)), ...(isCoordinator && shared) }
+    const changedKeys = hasVault ? differingKeys(machine, keys) : []
     const addsS3Credentials =
       isCoordinator &&
       usesEnvironment(shared) &&
@@ -120,7 +132,9 @@ export function planSetup(
       becomesGateway: gateways.includes(nodeId),
       packages,
       installsProgram,
+      keys,
       changedKeys,
+      firewallRules: [],
       addsDocker,
       addsS3Credentials,
       installsUnit,
@@ -134,11 +148,17 @@ export function planSetup(
       joins: machine !== lead && (!hasVault || unit === undefined),
     }
   })
+  if (!request.without.includes('ufw'))
+    for (const plan of plans) plan.firewallRules = firewallRulesOf(plan, plans, view)
+  // A later release has keys that this one does not know. Each machine also checks a file before it is written.
+  if (!gt(valid(view?.version) ?? VERSION, VERSION))
+    problems.push(...configProblems(machines, lead, (machine) => plans[machines.indexOf(machine)]?.keys ?? {}))
   problems.push(...plans.flatMap((plan) => machineProblems(plan, view, request)))
   const leadPlan = plans[machines.indexOf(lead)] as MachinePlan
-  if (absent.length > 0 && leadPlan.changedKeys.length > 0)
+  const sharedChanges = leadPlan.changedKeys.filter((key) => key in shared)
+  if (absent.length > 0 && sharedChanges.length > 0)
     problems.push(
-      `All coordinators need the same ${leadPlan.changedKeys.join(' and ')} settings. Name the machines of ${absent.join(', ')} too`,
+      `All coordinators need the same ${sharedChanges.join(' and ')} settings. Name the machines of ${absent.join(', ')} too`,
     )
   return {
     machines: plans,
@@ -216,6 +236,35 @@ export function etcdPortOf({ machine, port }: MachinePlan): number {
   return Number(machine.settings?.['etcd_peer_port'] ?? port + 100)
 }
 
+/** Returns the rules that a machine's ufw lacks for its roles. */
+export function firewallRulesOf(
+  plan: MachinePlan,
+  plans: readonly MachinePlan[],
+  view: ClusterView | undefined,
+): string[] {
+  const { machine, nodeId, port } = plan
+  const members = new Set([
+    ...plans.flatMap((one) => (one.isCoordinator ? one.nodeId : [])),
+    ...(view?.coordinators ?? []).map(({ node_id: id }) => id),
+  ])
+  const addresses = new Map<string, (string | undefined)[]>(view?.nodes.map(({ id, address }) => [id, [address]]))
+  for (const one of plans) addresses.set(one.nodeId, [...one.machine.addresses, one.machine.publicAddress])
+  addresses.delete(nodeId)
+  const addressesOf = (ids: Iterable<string>): string[] =>
+    [...ids].flatMap((id) => addresses.get(id) ?? []).filter((address): address is string => isIP(address ?? '') !== 0)
+  return missingRules(machine, {
+    port,
+    isGateway: plan.becomesGateway || view?.gateways.includes(nodeId) === true,
+    hasContainers: usesDocker(plan),
+    peers: addressesOf(addresses.keys()),
+    etcd: members.has(nodeId) ? { port: etcdPortOf(plan), peers: addressesOf(members) } : undefined,
+  })
+}
+
+export function usesDocker({ addsDocker, machine }: MachinePlan): boolean {
+  return addsDocker || (machine.hasDocker && Boolean(machine.settings?.['container_engine']))
+}
+
 function machineProblems(plan: MachinePlan, view: ClusterView | undefined, request: SetupRequest): string[] {
   const { machine, port, packages, installsProgram } = plan
   const { destination, running, dpkgHolder, freeMb } = machine
@@ -231,9 +280,9 @@ function machineProblems(plan: MachinePlan, view: ClusterView | undefined, reque
     problems.push(
       `Port ${busy} of ${destination} is in use by ${plain(machine.ports.get(busy) as string)}. Stop and disable that program, or move it to another port`,
     )
-  if (dpkgHolder !== undefined && (packages.length > 0 || !machine.hasVault))
+  if (dpkgHolder !== undefined && !UPDATERS.test(dpkgHolder) && (packages.length > 0 || !machine.hasVault))
     problems.push(
-      `The dpkg lock of ${destination} is held by ${plain(dpkgHolder)}. Wait until that program has finished; a new machine often installs updates first`,
+      `The dpkg lock of ${destination} is held by ${plain(dpkgHolder)}. Wait until that program has finished`,
     )
   else if (machine.isDpkgInterrupted && packages.length > 0)
     problems.push(`A package installation on ${destination} was interrupted. Run "sudo dpkg --configure -a" there`)

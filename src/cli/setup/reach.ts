@@ -26,10 +26,15 @@ interface Link {
 /**
  * Checks that this computer and the new machines reach the lead, and that future coordinators reach each other. A machine listens on its free
  * ports meanwhile and answers with a random text, so neither a firewall's rejection nor another machine with the same address passes.
+ * @param closed the machines whose firewall has yet to be opened, to which nothing is tried
  */
-export async function checkReach(plan: SetupPlan, connectionOf: (machine: Machine) => SshConnection): Promise<Reach> {
+export async function checkReach(
+  plan: SetupPlan,
+  connectionOf: (machine: Machine) => SshConnection,
+  closed: readonly MachinePlan[],
+): Promise<Reach> {
   const { lead, machines } = plan
-  const links = linksOf(plan)
+  const links = linksOf(plan).filter(({ to }) => !closed.includes(to))
   const answers = new Map<string, string>()
   const keyOf = (to: MachinePlan, port: number): string => `${to.nodeId} ${port}`
   await Promise.all(
@@ -42,7 +47,7 @@ export async function checkReach(plan: SetupPlan, connectionOf: (machine: Machin
       const isTaken = (port: number): boolean =>
         to.machine.ports.has(port) || (to.machine.running !== undefined && port === to.port)
       const ports = [...new Set(wanted)].filter((port) => !isTaken(port))
-      if (ports.length === 0) return
+      if (ports.length === 0 || closed.includes(to)) return
       const answer = randomUUID()
       for (const port of ports) answers.set(keyOf(to, port), answer)
       await connectionOf(to.machine).step('listen', { ports: ports.join(' '), answer })
@@ -61,16 +66,16 @@ export async function checkReach(plan: SetupPlan, connectionOf: (machine: Machin
       if (host === undefined) {
         const other = to === lead && port === lead.port ? '' : ', or use --coordinators 1'
         reach.problems.push(
-          `${from.machine.destination} cannot reach port ${port} of ${to.machine.destination} (tried ${hosts.join(', ') || 'no address'}). Allow it in the firewall${other}`,
+          `${from.machine.destination} cannot reach port ${port} of ${to.machine.destination} (tried ${hosts.join(', ') || 'no address'}). ${firewallAdvice(to, port)}${other}`,
         )
       } else if (to === lead && port === lead.port) reach.leadAddresses.set(from.machine, formatAddress(host, port))
     }
   }
   const probeFromHere = async (): Promise<void> => {
     const { host, destination } = lead.machine
-    if (await answersAt(host, lead.port, answers.get(keyOf(lead, lead.port)))) return
+    if (closed.includes(lead) || (await answersAt(host, lead.port, answers.get(keyOf(lead, lead.port))))) return
     reach.problems.push(
-      `This computer cannot reach port ${lead.port} of ${destination} at ${host}, which p2p needs for every command. Allow it in the firewall, or use a VPN`,
+      `This computer cannot reach port ${lead.port} of ${destination} at ${host}, which p2p needs for every command. ${firewallAdvice(lead, lead.port)}, or use a VPN`,
     )
   }
   const listening = machines.filter((to) => [...answers.keys()].some((key) => key.startsWith(`${to.nodeId} `)))
@@ -80,6 +85,19 @@ export async function checkReach(plan: SetupPlan, connectionOf: (machine: Machin
     await Promise.allSettled(listening.map(({ machine }) => connectionOf(machine).step('listen', { ports: '' })))
   }
   return reach
+}
+
+/** Returns the running coordinators that this computer could not use after a failover. */
+export async function coordinatorsOutOfReach({ machines }: SetupPlan): Promise<MachinePlan[]> {
+  const coordinators = machines.filter(({ isCoordinator }) => isCoordinator)
+  const answers = await Promise.all(coordinators.map(({ machine, port }) => answersAt(machine.host, port, undefined)))
+  return coordinators.filter((_, index) => !answers[index])
+}
+
+function firewallAdvice({ machine }: MachinePlan, port: number): string {
+  return machine.ufwRules === undefined
+    ? 'Allow it in the firewall'
+    : `Allow it in your provider's firewall and in ufw ("sudo ufw allow ${port}/tcp" there admits everyone)`
 }
 
 function linksOf({ lead, machines }: SetupPlan): Link[] {

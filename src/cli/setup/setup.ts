@@ -1,9 +1,11 @@
+import { lookup } from 'node:dns/promises'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { CliError } from '../../base/errors.ts'
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
+import { plain } from '../output/style.ts'
 import { readLogin } from '../session/sign-in/login-file.ts'
 import { SetupRun, urlOf } from './apply.ts'
 import { becomeRoot, problemOf } from './become-root.ts'
@@ -14,7 +16,7 @@ import { defaultToSet } from './database-backups.ts'
 import { type Machine, machineOf } from './machine.ts'
 import { portOf } from './node-settings.ts'
 import { planSetup } from './plan.ts'
-import { checkReach } from './reach.ts'
+import { checkReach, coordinatorsOutOfReach } from './reach.ts'
 import type { SetupRequest } from './request.ts'
 import { SshConnection } from './ssh.ts'
 import { changesOf, planText, summaryText } from './texts.ts'
@@ -55,7 +57,10 @@ async function inspectAll(
     const fromMs = cli.wallMs()
     const facts = await connection.step('inspect', variables)
     const asked = { fromMs, toMs: cli.wallMs() }
-    return machineOf({ destination: connection.destination, host: await connection.host() }, facts, asked)
+    const host = await connection.host()
+    // A name may be known only to a jump host.
+    const dialled = await lookup(host, { order: 'ipv4first' }).catch(() => undefined)
+    return machineOf({ destination: connection.destination, host, dialled: dialled?.address }, facts, asked)
   }
   const refused = await becomeRoot(cli, connections)
   const results = await Promise.all(connections.map(async (one) => refused.get(one) ?? inspect(one).catch(problemOf)))
@@ -90,10 +95,11 @@ async function setUpMachines(
   const isSignedIn = existing
     ? await credentials.isSignedIn(login, existing)
     : login?.name === admin && signedIn === clusterOf(lead)
-  const { leadAddresses, problems } = await checkReach(plan, connectionOf)
+  const closed = plan.machines.filter(({ firewallRules }) => firewallRules.length > 0)
+  const reach = await checkReach(plan, connectionOf, closed)
   refuse([
     ...plan.problems,
-    ...problems,
+    ...reach.problems,
     existing && view && !isSignedIn ? credentials.signInProblem(existing, view) : undefined,
   ])
 
@@ -113,6 +119,13 @@ async function setUpMachines(
   }
   if (dryRun) return
 
+  for (const { machine, nodeId, firewallRules } of closed) {
+    cli.stderr.write(`${plain(nodeId)}: Adding the rules to ufw\n`)
+    await connectionOf(machine).step('open_firewall', { rules: firewallRules.join('\n') })
+  }
+  const { leadAddresses, problems } = closed.length > 0 ? await checkReach(plan, connectionOf, []) : reach
+  refuse(problems, 'Only the rules were added to ufw')
+
   const run = new SetupRun({ cli, connectionOf, credentials }, { request, plan, leadAddresses, isSignedIn })
   const cluster = await run.apply().catch((error: unknown) => {
     cli.stderr.write('Setup is not finished. Run the same command again to resume it\n')
@@ -125,15 +138,16 @@ async function setUpMachines(
       url: cluster.url,
       secretFiles: credentials.files(cluster),
       backupWarnings: run.backupWarnings,
+      outOfReach: await coordinatorsOutOfReach(plan),
     }),
   )
 }
 
-function refuse(found: readonly (string | undefined)[]): void {
+function refuse(found: readonly (string | undefined)[], outcome = 'Nothing was changed'): void {
   const problems = [...new Set(found)].filter((problem) => problem !== undefined)
   if (problems.length > 0)
     throw new CliError(
       'P2P_CLI_USAGE',
-      `Nothing was changed, because:\n${problems.map((problem) => `  - ${problem}`).join('\n')}`,
+      `${outcome}, because:\n${problems.map((problem) => `  - ${problem}`).join('\n')}`,
     )
 }

@@ -14,13 +14,22 @@ import { commandLine } from '../system-service/run-tool.ts'
 
 /** A function of templates/install/setup.sh. */
 export type Step =
-  'inspect' | 'listen' | 'probe' | 'prepare' | 'start' | 'make_mounted_directory' | 'replace_recovery_key' | 'mark'
+  | 'inspect'
+  | 'listen'
+  | 'probe'
+  | 'open_firewall'
+  | 'prepare'
+  | 'start'
+  | 'make_mounted_directory'
+  | 'replace_recovery_key'
+  | 'mark'
 
 /** The values that a step has reported, by name. */
 export type Facts = ReadonlyMap<string, string>
 
 interface Exit {
   code: number | null
+  /** Standard error, preceded by standard output unless our script ran. A cloud image names the right user there. */
   errors: string
 }
 
@@ -120,7 +129,7 @@ export class SshConnection {
     onProgress: (text: string) => void = (text) => this.#cli.stderr.write(`${this.destination}: ${text}\n`),
   ): Promise<Facts> {
     const facts = new Map<string, string>()
-    await this.#run('exec sh', Readable.from([await stepScript(step, variables)]), (line) => {
+    const said = await this.#run('exec sh', Readable.from([await stepScript(step, variables)]), (line) => {
       const [, name, encoded = ''] = /p2p-fact (\S+) (\S*)$/.exec(line) ?? []
       if (name === undefined) return
       const value = Buffer.from(encoded, 'base64').toString()
@@ -130,13 +139,15 @@ export class SshConnection {
     if (facts.has('done')) return facts
     throw new CliError(
       'P2P_CLI_TOOL_FAILED',
-      `${this.destination} did not run the commands. Check that its account has a shell`,
+      [`${this.destination} did not run the commands. Check that its account has a shell`, ...linesOf(said)].join(
+        '\n  ',
+      ),
     )
   }
 
   /** Uploads the archive that the step `prepare` installs. */
-  upload(file: string): Promise<void> {
-    return this.#run(UPLOAD, createReadStream(file), () => {})
+  async upload(file: string): Promise<void> {
+    await this.#run(UPLOAD, createReadStream(file), () => {})
   }
 
   #control(...words: string[]): Promise<{ stdout: string }> {
@@ -144,12 +155,14 @@ export class SshConnection {
     return promisify(execFile)('ssh', args, { env: this.#cli.environment, timeout: 15_000 })
   }
 
-  async #run(command: string, input: Readable, onLine: (line: string) => void): Promise<void> {
+  /** @returns what the machine said */
+  async #run(command: string, input: Readable, onLine: (line: string) => void): Promise<string> {
     const password = this.#sudoPassword
     const { code, errors } = await (password === undefined
       ? this.#ssh(withoutPassword(command), input, onLine)
       : this.#sudo(password, command, input, onLine))
     if (code !== 0) throw sshFailure(this.destination, code, errors)
+    return errors
   }
 
   /** Holds the input back until the command runs, because sudo-rs reads beyond the password. */
@@ -176,7 +189,13 @@ export class SshConnection {
     child.stderr.setEncoding('utf8').on('data', (text: string) => {
       errors = (errors + text).slice(-ERROR_CHARACTERS_MAX)
     })
-    createInterface({ input: child.stdout }).on('line', onLine)
+    let output = ''
+    let hasScriptRun = false
+    createInterface({ input: child.stdout }).on('line', (line) => {
+      hasScriptRun ||= line.includes('p2p-fact ') || line.endsWith(IS_ROOT)
+      output = hasScriptRun ? '' : `${output}${line}\n`.slice(-ERROR_CHARACTERS_MAX)
+      onLine(line)
+    })
     // The exit code explains a closed pipe.
     child.stdin.on('error', () => input.destroy())
     input.pipe(child.stdin)
@@ -191,7 +210,7 @@ export class SshConnection {
           isMissing ? new CliError('P2P_CLI_TOOL_FAILED', 'ssh is not installed. Install the OpenSSH client') : error,
         )
       })
-      child.once('close', (code) => resolve({ code, errors }))
+      child.once('close', (code) => resolve({ code, errors: output + errors }))
     })
   }
 }
@@ -226,7 +245,7 @@ export function sshFailure(destination: string, code: number | null, errors: str
   } else if (errors.includes('Host key verification failed')) {
     message = `The host key of ${destination} is unknown. Run "ssh ${destination}" once, and compare the fingerprint before you accept it`
   } else if (errors.includes('Permission denied')) {
-    message = `${destination} refused the SSH sign-in. Check the user name, and add your key with "ssh-copy-id ${destination}"`
+    message = `${destination} refused the SSH sign-in (${lines.slice(-3).join(' ')}). Check the user name, and add your key with "ssh-copy-id ${destination}"`
   }
   return new CliError('P2P_CLI_UNREACHABLE', message)
 }

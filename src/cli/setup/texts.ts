@@ -1,3 +1,6 @@
+import { major } from 'semver'
+import { DOCKER_BRIDGES, USE_PORTS } from '../../base/container-ports.ts'
+import { PINNED_NODE } from '../../base/pinned-node.ts'
 import { isPrivateAddress } from '../../base/private-address.ts'
 import { VERSION } from '../../base/version.ts'
 import { DOCKER_PROTECTS_LOOPBACK } from '../doctor/engine-check.ts'
@@ -6,7 +9,7 @@ import type { ClusterView } from './cluster.ts'
 import { settingsAt } from './database-backups.ts'
 import { CONFIG_FILE, type Machine } from './machine.ts'
 import { LETS_ENCRYPT, LOCAL_BACKUPS, type SharedSettings } from './node-settings.ts'
-import { etcdPortOf, type MachinePlan, type SetupPlan } from './plan.ts'
+import { etcdPortOf, firewallRulesOf, type MachinePlan, type SetupPlan, usesDocker } from './plan.ts'
 import type { SetupRequest } from './request.ts'
 
 /** What machines with 2 GB and 1 GB report. */
@@ -15,14 +18,23 @@ const MEMORY_MB = { coordinator: 1_800, worker: 900 }
 /** Lists the changes to a machine. It is empty if the machine is as it should be. */
 export function changesOf(plan: MachinePlan): string[] {
   const { machine, packages, changedKeys, restarts } = plan
-  const { hasVault, running, installedVersion } = machine
+  const { hasVault, running, installedVersion, nodeVersion } = machine
+  const address = plan.keys['public_address']
+  const changesNode = hasVault && nodeVersion !== undefined && major(nodeVersion) !== major(PINNED_NODE.version)
   const restartsLater = running && !restarts && packages.some((name) => name === 'docker.io' || name === 'bubblewrap')
   return [
+    ...plan.firewallRules.map((rule) => `run: ufw ${rule}`),
     packages.length > 0 && `install the packages ${packages.join(', ')}`,
     plan.installsProgram &&
       `install P2P Core ${VERSION} in /opt/p2p-core${installedVersion ? `, in place of ${installedVersion}` : ''}`,
+    plan.installsProgram &&
+      changesNode &&
+      `replace Node.js ${nodeVersion} with ${PINNED_NODE.version}; afterwards, deploy apps with native addons again`,
     !hasVault && `write ${CONFIG_FILE}, and ${plan.joins ? 'join' : 'create'} the cluster`,
     changedKeys.length > 0 && `set ${changedKeys.join(' and ')} in ${CONFIG_FILE}`,
+    typeof address === 'string' &&
+      (!hasVault || changedKeys.includes('public_address')) &&
+      `announce ${address}, to which ssh connects, as its public address`,
     plan.addsDocker && 'let the node use Docker, which is equivalent to root access',
     plan.addsS3Credentials && 'store your S3 credentials in /etc/p2p/secrets.env',
     plan.installsUnit && (machine.unit === undefined ? 'install the systemd service' : 'update the systemd service'),
@@ -68,6 +80,8 @@ export function planText(
         : [directory, 'terms of service.']
     lines.push(`Certificates come from ${name}, for ${request.acme.email}. By continuing, you accept its ${terms}`)
   }
+  if (machines.some(({ firewallRules }) => firewallRules.length > 0))
+    lines.push('To leave the firewall as it is, add --without ufw.')
   if (isNewCluster) lines.push("You get the cluster's recovery key once.")
   if (signIn !== undefined) lines.push(signIn)
   return textOf(lines)
@@ -79,13 +93,15 @@ interface Outcome {
   /** The files to which secrets were written. */
   secretFiles: readonly string[]
   backupWarnings: readonly string[]
+  /** The coordinators to which this computer cannot connect. */
+  outOfReach?: readonly MachinePlan[]
 }
 
 /** Says what no program can do for the user. */
 export function summaryText(
   plan: SetupPlan,
   request: SetupRequest,
-  { view, url, secretFiles, backupWarnings }: Outcome,
+  { view, url, secretFiles, backupWarnings, outOfReach = [] }: Outcome,
 ): string {
   const { machines, shared } = plan
   const names = (some: readonly MachinePlan[]): string => some.map(({ nodeId }) => nodeId).join(', ')
@@ -100,6 +116,13 @@ export function summaryText(
   const databasesTo = view.defaultBackups?.settings?.to
   const tasks = [
     ...secretFiles.map((file) => `Move the secret in ${file} to a safe place, and delete the file.`),
+    ...(request.without.includes('ufw') ? machines : []).flatMap((one) =>
+      firewallRulesOf(one, machines, view).map((rule) => `On ${one.nodeId}, run: sudo ufw ${rule}`),
+    ),
+    ...outOfReach.map(
+      ({ nodeId, port }) =>
+        `Let this computer reach port ${port} of ${nodeId}, or p2p will not work while ${nodeId} is the leader.`,
+    ),
     ...machines.flatMap(({ nodeId, machine }) =>
       machine.missingPackages.length > 0
         ? `Install ${machine.missingPackages.join(', ')} on ${nodeId}, where apt could not find it, and run setup again.`
@@ -154,6 +177,11 @@ export function summaryText(
     `  ${ports(machines, ({ port }) => port)} on every machine, from the other machines and from the computers that use p2p`,
     '  8802 on every machine, from the coordinators',
     ...(view.coordinators.length > 1 ? [`  ${ports(coordinators, etcdPortOf)} between the coordinators`] : []),
+    ...those(
+      usesDocker,
+      (list) =>
+        `  ${USE_PORTS.first} to ${USE_PORTS.last} on ${list}, only from Docker's bridges (${DOCKER_BRIDGES}) on the same machine`,
+    ),
     '',
     'Left for you:',
     ...tasks.map((task) => `  - ${task}`),
@@ -161,8 +189,8 @@ export function summaryText(
   return textOf(lines)
 }
 
-function recordsOf({ host, addresses }: Machine): string[] {
-  const known = /^[\d.]+$|:/.test(host) ? [host, ...addresses] : addresses
+function recordsOf({ host, publicAddress = host, addresses }: Machine): string[] {
+  const known = /^[\d.]+$|:/.test(publicAddress) ? [publicAddress, ...addresses] : addresses
   const typed = (address: string): string => `${address.includes(':') ? 'AAAA' : 'A   '}  ${address}`
   const found = [...new Set(known)].filter((address) => !isPrivateAddress(address))
   return found.length > 0 ? found.map(typed) : [`${typed(known[0] ?? host)}, or the public address that leads to it`]

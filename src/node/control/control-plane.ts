@@ -83,7 +83,7 @@ export async function buildControlPlane(
     },
     {
       cluster: identity.cluster,
-      dashboardUrl: () => `${dashboardOrigin(gateways.admin) ?? node.url()}/dashboard`,
+      dashboardUrl: () => `${dashboardOrigin(gateways.admin) ?? node.publicUrl()}/dashboard`,
       alerts: config.alerts,
     },
   )

@@ -14,18 +14,22 @@ export interface PublicAddressFacts {
   interfaces: readonly string[]
   /** The IP addresses in this node's certificate. */
   certified: readonly string[]
+  /** The key `public_address`. */
+  configured?: string | undefined
   port: number
 }
 
 /**
- * Returns the addresses that reach this node although they are not on its interfaces, as in most clouds. A worker learns its public address
- * from the challenge, and a coordinator from the workers that dial it. Neither source grants any trust: every dial verifies the node's identity.
+ * Returns the addresses that reach this node although they are not on its interfaces, as in most clouds. Unless one is configured, a worker
+ * learns it from the challenge, and a coordinator from the workers that dial it. No source grants any trust: every dial verifies the node's identity.
  */
 export function publicAddresses(membership: Pick<Membership, 'self' | 'members'>, facts: PublicAddressFacts): string[] {
-  const { local, interfaces, certified, port } = facts
+  const { local, interfaces, certified, configured, port } = facts
   const own = new Set([...local, ...interfaces.map((address) => formatHostPort(address, port))])
   const isPublic = (address: string): boolean => !own.has(address) && isRoutable(address)
-  const proved = certified.map((address) => formatHostPort(address, port)).filter(isPublic)
+  const known = (configured === undefined ? certified : [configured, ...certified])
+    .map((address) => formatHostPort(address, port))
+    .filter(isPublic)
   const { nodeId } = membership.self().record
   const reports = membership
     .members()
@@ -35,7 +39,7 @@ export function publicAddresses(membership: Pick<Membership, 'self' | 'members'>
     .sort(([, a], [, b]) => b.length - a.length)
     .slice(0, REPORTED_MAX)
     .map(([address]) => address)
-  return [...new Set([...proved, ...reported])]
+  return [...new Set([...known, ...reported])]
 }
 
 /** Returns the seed addresses that are not on the interfaces of the node that they reach. On one LAN, there are none. */

@@ -15,6 +15,7 @@ export interface RecordPublisherNeeds {
   credentials: Pick<RenewableCredentials, 'addressesChanged' | 'certificate' | 'onChange'>
   /** The port that this node listens on. */
   port: number
+  publicAddress?: string | undefined
   /** Returns this node's current addresses, best first. */
   addresses: () => string[]
   clock: Clock
@@ -65,7 +66,14 @@ export function createRecordPublisher(needs: RecordPublisherNeeds): Component {
 }
 
 /** Returns a function that publishes addresses. The function warns once if they do not all fit in the gossip record. */
-function addressPublisher({ gossip, credentials, addresses: local, port, log }: RecordPublisherNeeds): () => void {
+function addressPublisher({
+  gossip,
+  credentials,
+  addresses: local,
+  port,
+  publicAddress,
+  log,
+}: RecordPublisherNeeds): () => void {
   let hasWarned = false
   return () => {
     const addresses = local()
@@ -73,6 +81,7 @@ function addressPublisher({ gossip, credentials, addresses: local, port, log }: 
       local: addresses,
       interfaces: interfaceFacts().map(({ address }) => address),
       certified: credentials.certificate().ipAddresses,
+      configured: publicAddress,
       port,
     }).slice(0, Math.max(0, ADDRESSES_MAX - addresses.length))
     gossip.update({ addresses: [...addresses, ...found], publicAddresses: found.length > 0 ? found : undefined })

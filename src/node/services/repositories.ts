@@ -50,7 +50,7 @@ export function createRepositories(
     store: term.store,
     runJob: (job) => runPushJob({ ...jobNeeds, client: pushClient() }, job),
     lendToken: (name, rights, project) => people.admin.addTemporary(name, rights, project),
-    publicUrl: () => dashboardOrigin(gateways) ?? node.url(),
+    publicUrl: () => dashboardOrigin(gateways) ?? node.publicUrl(),
     hostUrl(host) {
       const [gateway] = gateways.gateways()
       return `https://${host.replace(/(?=\/|$)/, gateway ? httpsPortOf(gateway) : '')}`

@@ -50,6 +50,7 @@ test('loads the README coordinator file with the documented values and units', (
     bindAddress: '0.0.0.0',
     port: 8001,
     advertiseAddress: undefined,
+    publicAddress: undefined,
     interfaceKinds: {},
     labels: {},
     containerEngineSocket: undefined,

@@ -50,7 +50,7 @@ function empty(name: string, changes: Changes = {}): Machine {
     ...changes,
   }
   const present = Object.entries(facts).filter(([, value]) => value !== undefined)
-  return machineOf({ destination: `root@${name}`, host: name }, new Map(present), {
+  return machineOf({ destination: `root@${name}`, host: name, dialled: changes['dialled'] }, new Map(present), {
     fromMs: 1_000_000,
     toMs: 1_002_000,
   })
@@ -291,4 +291,68 @@ test('keeps the login to another cluster', () => {
     profileProblem({ url, cluster: 'p2p-2' } as Login, 'default', undefined, [empty('a')])
   assert.match(problem('https://other:8001') ?? '', /--profile NAME/)
   assert.deepEqual([problem('https://127.0.0.1:8001'), problem('https://a:8001')], [undefined, undefined])
+})
+
+test('refuses a mistake in a config file with its place, and repairs a copied one', () => {
+  const withMistake = (name: string, text: string) =>
+    coordinator(name, { config: newConfig(name, undefined, BACKUP) + text })
+  const problems = (...machines: Machine[]) => plan(machines, viewOf('ab', 'ab')).problems
+  const [only, ...others] = problems(withMistake('a', 'alerts: { scrpt: /bin/true }'), coordinator('b'))
+  assert.match(only ?? '', /root@a.*node\.yaml:10:.*scrpt/)
+  assert.deepEqual(others, [])
+  assert.match(problems(coordinator('a'), withMistake('b', 'lables: {}')).join(), /root@b.*lables/)
+  assert.deepEqual(
+    problems(withMistake('a', 'alerts: { script: /bin/true }'), withMistake('b', 'alerts: { scrpt: /bin/true }')),
+    [],
+  )
+})
+
+test('tells each node the public address that none of its interfaces has', () => {
+  const addresses = (machines: Machine[], view?: ClusterView) =>
+    plan(machines, view).machines.map(({ keys }) => keys['public_address'])
+  const cloud = { dialled: '203.0.113.1' }
+  assert.deepEqual(
+    addresses([empty('a', cloud), empty('b', { dialled: addressOf('b') }), empty('c', { dialled: '127.0.0.1' })]),
+    ['203.0.113.1', undefined, undefined],
+  )
+  assert.deepEqual(addresses([empty('a', cloud), empty('b', cloud)]), [undefined, undefined])
+  assert.deepEqual(addresses([coordinator('a', cloud)], { ...viewOf('a'), version: '3.8.0' }), [undefined])
+  const upgraded = plan([coordinator('a', cloud)], viewOf('abc', 'abc'))
+  assert.deepEqual([upgraded.lead.changedKeys, upgraded.problems], [['public_address'], []])
+})
+
+test('adds the rules that ufw lacks, and opens no port that its admin has limited', () => {
+  const rules = (tuples: string[], request = {}) => {
+    const ufw = tuples.map((tuple) => `### tuple ### ${tuple}`).join('\n')
+    const b = empty('b', { addresses: '10.0.0.98 172.17.0.1 2001:db8::2', bridges: '172.17.0.1' })
+    return plan([empty('a', { ufw, missing: 'docker.io' }), b, empty('c')], undefined, request).lead.firewallRules
+  }
+  const fromPeers = (port: number) =>
+    ['b', 'c'].map((name) => `allow from ${addressOf(name)} to any port ${port} proto tcp`)
+  const bridges = 'allow in on br-+ to any port 61000:64999 proto tcp'
+  assert.deepEqual(
+    rules(['limit tcp 22 0.0.0.0/0 any 0.0.0.0/0 OpenSSH - in', 'deny any any 0.0.0.0/0 any 192.0.2.9 in']),
+    [...[80, 443, 8001, 8802].map((port) => `allow ${port}/tcp`), ...fromPeers(8101), bridges],
+  )
+  const web = 'allow tcp 80,443 0.0.0.0/0 any 198.51.100.0/24 Nginx%20Full - in'
+  const containers = 'allow tcp 61000:64999 0.0.0.0/0 any 0.0.0.0/0 in_br-+ comment=50'
+  assert.deepEqual(
+    rules([
+      web,
+      containers,
+      'allow tcp 8001 0.0.0.0/0 any 192.0.2.1 in',
+      'allow any 8100:8900 0.0.0.0/0 any 10.0.0.0/24 in',
+    ]),
+    fromPeers(8001),
+  )
+  assert.deepEqual(rules([web, 'allow any any 0.0.0.0/0 any 10.0.0.0/8 in']), [bridges])
+  assert.deepEqual(rules([], { without: ['ufw'] }), [])
+})
+
+test("waits for a machine's own updates, and replaces a unit that a power failure emptied", () => {
+  assert.deepEqual(plan([empty('a', { dpkg_holder: 'unattended-upgr (process 9)', missing: 'git' })]).problems, [])
+  assert.match(plan([empty('a', { dpkg_holder: 'aptitude (process 9)' })]).problems.join(), /held by aptitude/)
+  const emptied = coordinator('a', { unit: '', running: undefined })
+  assert.deepEqual(ownershipProblems([emptied], emptied, { view: undefined, signedIn: undefined }), [])
+  assert.equal(plan([emptied]).lead.installsUnit, true)
 })

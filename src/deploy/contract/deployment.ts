@@ -39,6 +39,8 @@ export interface Deployment extends Omit<Internal<typeof schemas.DEPLOYMENT>, 'e
   network?: string
   /** Set for a Compose service of 3.0 or 3.1, whose manifest alone lists its volumes. */
   hasUnnamedVolumes?: true
+  /** Set for a service of a project whose manifest uses its data directory. */
+  usesDataDirectory?: true
   /** Set for a service of a preview: the only services that it may call. It has no events. */
   callsOnly?: readonly string[]
   /** Features that a node's release must support to run this deployment. */

@@ -34,7 +34,7 @@ import { limitRefusals } from './limited-deploy.ts'
 import { applyChanges, keptFrom, nextDeployment } from './next-deployment.ts'
 import { releaseRefusals, releaseRemarks, releaseSettings } from './release-command.ts'
 import { outdatedRefusals, requiredFeatures } from './required-features.ts'
-import { sharedDataRemarks } from './shared-data.ts'
+import { sharedDataRemarks, usesDataDirectory } from './shared-data.ts'
 import { singletonRefusal } from './singleton-refusal.ts'
 import { hasPlaceholder, unusedOptions } from './unused-options.ts'
 import { relayWarnings } from './relay-checks.ts'
@@ -255,6 +255,8 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
     { ...changed, placement, ...unnamed, ...(database && { database }), ...releaseSettings(request, kept, requested) },
     requested,
   )
+  if (next.project !== undefined && usesDataDirectory({ deployment: next, manifest: requested ?? {} }))
+    next.usesDataDirectory = true
   const isBuilt = !artifact?.image && (artifact?.isSource ?? artifact?.output) !== undefined
   const requires = requiredFeatures(next, requested, isBuilt)
   return requires.length > 0 ? { ...next, requires } : next

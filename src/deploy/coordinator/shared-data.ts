@@ -131,7 +131,7 @@ function storageOf(described: DescribedDeployment): string[] {
 }
 
 /** The volumes of a project do not count, because they are meant to be shared. */
-function usesDataDirectory({ deployment: { volumes = {} }, manifest }: DescribedDeployment): boolean {
+export function usesDataDirectory({ deployment: { volumes = {} }, manifest }: DescribedDeployment): boolean {
   const { data, exec, env, container } = manifest
   const hasFolders = Object.values(container?.volumes ?? {}).some((name) => !Object.hasOwn(volumes, name))
   return data !== 'ephemeral' && (hasFolders || JSON.stringify([exec, env]).includes('{data}'))

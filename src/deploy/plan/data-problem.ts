@@ -1,6 +1,7 @@
 import type { NodeId } from '../../base/identity.ts'
 import { isOnline } from '../../base/member.ts'
 import type { DataProblem, Deployment } from '../contract/deployment.ts'
+import type { DataAffinity } from './data-affinity.ts'
 import { bestHome } from './groups.ts'
 import type { NodeCapacity } from './node-capacity.ts'
 import { isGone } from './plan-node.ts'
@@ -37,6 +38,7 @@ export function dataProblemOf(
   deployment: Deployment,
   dataNodes: ReadonlyMap<NodeCapacity, 'there' | 'lost'>,
   capacities: ReadonlyMap<NodeId, NodeCapacity>,
+  affinity: DataAffinity,
   members?: readonly Deployment[],
 ): DataProblem | undefined {
   const { service, placement } = deployment
@@ -48,14 +50,15 @@ export function dataProblemOf(
   if (!wrong) return undefined
   const { nodeId, isDraining } = wrong.node
   const others = [...capacities.values()].filter((capacity) => !dataNodes.has(capacity))
+  const rank = affinity.rankFor(members ?? [deployment])
   const other = members
-    ? bestHome(members, others)
+    ? bestHome(members, others, rank)
     : others
         .filter(
           (capacity) =>
             capacity.node.status === 'alive' && isEligible(capacity) && hasCapacityFor(deployment, capacity),
         )
-        .sort((a, b) => a.load - b.load)[0]
+        .sort((a, b) => rank(a.node) - rank(b.node) || a.load - b.load)[0]
   const move = `p2p move ${service} ${other?.node.nodeId ?? 'NODE'}`
   if (!isOnline(wrong.node)) {
     const text = `${service} is waiting for ${nodeId}, which has its data and is offline`

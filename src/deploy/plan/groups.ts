@@ -1,6 +1,7 @@
 import { isOnline } from '../../base/member.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import { directoriesOf } from '../contract/volumes.ts'
+import type { DataRank } from './data-affinity.ts'
 import type { NodeCapacity } from './node-capacity.ts'
 import { hasLostEngine, isContainer, isEligible, isGone, lacksEngine } from './plan-node.ts'
 
@@ -69,7 +70,11 @@ function leavesEngine(
 }
 
 /** Chooses the best node that is eligible for all members of a group, preferring one with room for all of them. */
-export function bestHome(members: readonly Deployment[], capacities: Iterable<NodeCapacity>): NodeCapacity | undefined {
+export function bestHome(
+  members: readonly Deployment[],
+  capacities: Iterable<NodeCapacity>,
+  rank?: DataRank,
+): NodeCapacity | undefined {
   const ranked = [...capacities]
     .filter(({ node }) => node.status === 'alive' && members.every((member) => isEligible(node, member)))
     .map((capacity) => {
@@ -82,18 +87,23 @@ export function bestHome(members: readonly Deployment[], capacities: Iterable<No
         planFailure !== undefined,
         !features?.includes('volumes'),
       ]
-      return { capacity, penalty: drawbacks.reduce((sum, isTrue) => 2 * sum + Number(isTrue), 0) }
+      return {
+        capacity,
+        data: rank?.(capacity.node) ?? 0,
+        penalty: drawbacks.reduce((sum, isTrue) => 2 * sum + Number(isTrue), 0),
+      }
     })
   ranked.sort(
     (a, b) =>
       a.penalty - b.penalty ||
+      a.data - b.data ||
       a.capacity.load - b.capacity.load ||
       (a.capacity.node.nodeId < b.capacity.node.nodeId ? -1 : 1),
   )
   return ranked[0]?.capacity
 }
 
-function hasRoom(members: readonly Deployment[], capacity: NodeCapacity): boolean {
+export function hasRoom(members: readonly Deployment[], capacity: NodeCapacity): boolean {
   const running = members.filter(({ isStopped }) => !isStopped)
   const total = (amount: (member: Deployment) => number): number =>
     running.reduce((sum, member) => sum + amount(member) * (member.count === 'every' ? 1 : member.count), 0)

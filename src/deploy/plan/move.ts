@@ -3,7 +3,7 @@ import type { DataMove, Deployment } from '../contract/deployment.ts'
 import { lostData } from './data-problem.ts'
 import { isJobRunning } from './job.ts'
 import { NodeCapacity } from './node-capacity.ts'
-import { outdatedText, type PlanNode } from './plan-node.ts'
+import { isPreview, outdatedText, type PlanNode } from './plan-node.ts'
 import { deploymentOf, type ServicePlan } from './service-plan.ts'
 import { usedServices, withUseRequirement } from './uses.ts'
 
@@ -116,7 +116,7 @@ export function moveRefusal({ plan, from, to, plans, nodes, withoutData, isInGro
     const { text, remedy } = lostData(service, from)
     return `${text}: ${remedy}`
   }
-  if (from === to && (isLost || (isInGroup && withoutData))) return undefined
+  if (from === to && (isLost || (isInGroup && withoutData))) return isSourceUp ? undefined : `${to} is not responding`
   if (places.includes(to)) return `it already runs on ${to}`
   if (!node) return `unknown node ${to}. Known nodes: ${nodes.map(({ nodeId }) => nodeId).join(', ')}`
   if (node.status !== 'alive') return `${to} is not responding`
@@ -128,6 +128,7 @@ export function moveRefusal({ plan, from, to, plans, nodes, withoutData, isInGro
   const missing = capacity.missingLabels(placement.labels).join(', ')
   if (missing !== '') return `${to} lacks the required label ${missing}`
   for (const other of plans) {
+    if (isPreview(deploymentOf(other)) && !isPreview(deployment)) continue
     const { instances = 0 } = other.nodes.find(({ nodeId }) => nodeId === to) ?? {}
     for (let i = 0; i < instances; i++) capacity.take(deploymentOf(other))
   }

@@ -2,12 +2,14 @@ import { DEPLOYED_SERVICE } from '../../base/bounds.ts'
 import type { NodeId } from '../../base/identity.ts'
 import { isOnline } from '../../base/member.ts'
 import type { DataProblem, Deployment } from '../contract/deployment.ts'
+import { DataAffinity, type DataRank, storesData } from './data-affinity.ts'
 import { isPinnedToData, dataProblemOf } from './data-problem.ts'
-import { bestHome, currentHome, type GroupHome, groupsOf } from './groups.ts'
+import { bestHome, currentHome, type GroupHome, groupsOf, hasRoom } from './groups.ts'
 import { NodeCapacity, type PortTable } from './node-capacity.ts'
 import {
   hasLostEngine,
   isGone,
+  isPreview,
   lacksEngine,
   needsReplacements,
   nextChangeMs,
@@ -52,7 +54,8 @@ export interface Placement {
 /**
  * Decides where instances run. Instances are not moved unnecessarily. An instance stays on its node as long as that node is online (or within
  * the grace period), has the required labels, capacity and ports, and is not drained. A service with data always stays, because it would lose
- * its data elsewhere, and the members of a group share one node. Missing instances are placed to give the best spread, and ties go to the least loaded node. The function is
+ * its data elsewhere, and the members of a group share one node. Missing instances are placed to give the best spread, then by
+ * {@link DataAffinity}, and ties go to the least loaded node. Previews get only the capacity that production does not need. The function is
  * deterministic, and feeding its output back as `placed` changes nothing.
  */
 export function place({ deployments, nodes, placed }: PlacementInput): Placement {
@@ -62,7 +65,16 @@ export function place({ deployments, nodes, placed }: PlacementInput): Placement
   )
   const before = Map.groupBy(placed, ({ service }) => service)
   const used = new Set(deployments.flatMap(usedServices))
-  const drafts = deployments.map((deployment) => new Draft(withUseRequirement(deployment, used), capacities))
+  const affinity = new DataAffinity()
+  for (const deployment of deployments) {
+    const places = before.get(deployment.service) ?? []
+    if (storesData(deployment) || (isPinnedToData(deployment) && places.some(({ data }) => data)))
+      affinity.note(
+        deployment,
+        places.map(({ nodeId }) => nodeId),
+      )
+  }
+  const drafts = deployments.map((deployment) => new Draft(withUseRequirement(deployment, used), capacities, affinity))
   const inTurn = [...drafts].sort((a, b) => compareNeed(a.deployment, b.deployment))
   const groups = groupsOf(deployments)
   const grouped = Map.groupBy(
@@ -83,16 +95,13 @@ export function place({ deployments, nodes, placed }: PlacementInput): Placement
     }
   }
   const keep = (draft: Draft): void => draft.keep(before.get(draft.deployment.service) ?? [])
-  for (const draft of inTurn) if (!homeless.has(draft)) keep(draft)
-  for (const draft of inTurn) {
-    if (!homeless.has(draft)) {
-      draft.fill()
-      continue
-    }
+  const fill = (draft: Draft, needsRoom = false): void => {
+    if (!homeless.has(draft)) return draft.fill()
     // The node is chosen only now, so that the load of the services before this one counts.
     const members = grouped.get(groups.get(draft.deployment.service)) ?? []
     const all = members.map(({ deployment }) => deployment)
-    const capacity = bestHome(all, capacities.values())
+    const capacity = bestHome(all, capacities.values(), all.some(storesData) ? affinity.rankFor(all) : undefined)
+    if (needsRoom && !(capacity && hasRoom(all, capacity))) return
     // A group without volumes may be apart while its members get new labels, one after another.
     const home = capacity || all.some(({ volumes }) => volumes) ? { members: all, capacity, hasData: false } : undefined
     for (const member of members) {
@@ -102,8 +111,30 @@ export function place({ deployments, nodes, placed }: PlacementInput): Placement
       member.fill()
     }
   }
-  for (const members of grouped.values()) Draft.reportSplit(members)
-  const services = drafts.map((draft) => draft.result())
+  const reserve = (others: readonly Draft[], sign: 1 | -1): void => {
+    for (const { deployment } of others.filter((other) => !other.deployment.isStopped))
+      for (const { nodeId, instances } of before.get(deployment.service) ?? [])
+        for (let i = 0; i < instances; i++) capacities.get(nodeId)?.take(deployment, sign)
+  }
+  const results = new Map<Draft, ServicePlacement>()
+  /** @param displaceable services that lose their places, but only to instances that fit nowhere else */
+  const placeTier = (tier: readonly Draft[], displaceable: readonly Draft[]): void => {
+    for (const draft of tier) if (!homeless.has(draft)) keep(draft)
+    if (displaceable.length > 0) {
+      reserve(displaceable, 1)
+      for (const draft of tier) fill(draft, true)
+      reserve(displaceable, -1)
+    }
+    for (const draft of tier) fill(draft)
+    for (const members of grouped.values()) Draft.reportSplit(members)
+    for (const draft of tier) results.set(draft, draft.result())
+  }
+  const { production = [], previews = [] } = Object.groupBy(inTurn, ({ deployment }) =>
+    isPreview(deployment) ? 'previews' : 'production',
+  )
+  placeTier(production, previews)
+  placeTier(previews, [])
+  const services = drafts.map((draft) => results.get(draft) as ServicePlacement)
   // Temporary instances come last, so that they only get the capacity that is left.
   for (const [index, service] of services.entries()) {
     const temporary = drafts[index]?.placeTemporary()
@@ -130,6 +161,9 @@ class Draft {
   home: GroupHome | undefined
   #groupProblem: string | undefined
   readonly #capacities: ReadonlyMap<NodeId, NodeCapacity>
+  readonly #affinity: DataAffinity
+  /** The node that has a preview's data, but no room for it. */
+  #waitsOn: NodeCapacity | undefined
   #counts = new Map<NodeId, number>()
   /** The node of each temporary instance that is in a plan. */
   #temporary: NodeCapacity[] = []
@@ -141,8 +175,9 @@ class Draft {
   #total = 0
   #desiredCount = 0
 
-  constructor(deployment: Deployment, capacities: ReadonlyMap<NodeId, NodeCapacity>) {
+  constructor(deployment: Deployment, capacities: ReadonlyMap<NodeId, NodeCapacity>, affinity: DataAffinity) {
     this.deployment = deployment
+    this.#affinity = affinity
     this.#capacities = capacities
     // For a job, each instance is one run, and a node executes at most one run at a time.
     const isOne = deployment.count === 'every' || deployment.job !== undefined
@@ -173,6 +208,15 @@ class Draft {
       else if (!this.#isHome(capacity)) continue
       else if (this.home?.hasData) this.#dataNodes.set(capacity, 'there')
       else if (isGone(capacity.node)) continue
+      const mayWait = isPreview(this.deployment) && before.length === 1 && this.#dataNodes.has(capacity)
+      if (
+        mayWait &&
+        isOnline(node) &&
+        !hasRoom([{ ...this.deployment, count: count === 'every' ? 1 : Math.min(instances, count) }], capacity)
+      ) {
+        this.#waitsOn = capacity
+        continue
+      }
       const max = Math.min(instances, this.#perNodeMax - this.#countOn(capacity))
       for (let i = 0; i < max && this.#canKeepInstances(capacity); i++) this.#put(capacity)
     }
@@ -184,9 +228,10 @@ class Draft {
   /** Places the missing instances. */
   fill(): void {
     const { count, isStopped } = this.deployment
-    if (isStopped) return
+    if (isStopped || this.#waitsOn) return
     if (count !== 'every' && !this.home) this.#leaveLostEngines(count)
     this.#fillTo(count)
+    if (storesData(this.deployment)) this.#affinity.note(this.deployment, this.#counts.keys())
   }
 
   /** Moves instances away from engines that stay down. Those that no other node can run stay, and start again with their engine. */
@@ -268,11 +313,12 @@ class Draft {
   result(): ServicePlacement {
     const { service } = this.deployment
     const missing = this.#desiredCount - this.#total
+    const only = this.#waitsOn ?? this.home?.capacity
     const problems =
       missing > 0 || (this.deployment.count === 'every' && this.#desiredCount === 0 && !this.deployment.isStopped)
         ? placementProblems({
             deployment: this.deployment,
-            rooms: this.home?.capacity ? [this.home.capacity] : [...this.#capacities.values()],
+            rooms: only ? [only] : [...this.#capacities.values()],
             counts: this.#counts,
             perNodeMax: this.#perNodeMax,
             wanted: this.#desiredCount,
@@ -282,9 +328,11 @@ class Draft {
     const { capacity: home, members } = this.home ?? {}
     if (problems.length > 0 && home)
       problems.push(`It can run only on ${home.node.nodeId}, because of its volumes or its project's network.`)
+    if (missing > 0 && isPreview(this.deployment))
+      problems.push('A preview gets only the capacity that production does not need.')
     if (this.#groupProblem !== undefined) problems.push(this.#groupProblem)
     const dataNodes = new Map([...this.#dataNodes].filter(([capacity]) => this.#countOn(capacity) > 0))
-    const dataProblem = dataProblemOf(this.deployment, dataNodes, this.#capacities, members)
+    const dataProblem = dataProblemOf(this.deployment, dataNodes, this.#capacities, this.#affinity, members)
     if (dataProblem) problems.unshift(`${dataProblem.text}: ${dataProblem.remedy}.`)
     return { service, nodes: this.#counts, wanted: this.#desiredCount, problems, ...(dataProblem && { dataProblem }) }
   }
@@ -305,6 +353,7 @@ class Draft {
   #fillCount(candidates: readonly NodeCapacity[], count: number): void {
     if (this.#total >= count) return
     const { placement } = this.deployment
+    const rank = count === 1 && storesData(this.deployment) ? this.#affinity.rankFor([this.deployment]) : undefined
     // Placing an instance changes only its own node's rank, so only that node is reinserted.
     const groups = Map.groupBy(candidates, (capacity) =>
       placement.spreadBy ? (capacity.label(placement.spreadBy) ?? '') : '',
@@ -312,7 +361,7 @@ class Draft {
     const queues = new Map(
       [...groups].map(([value, capacities]) => [
         value,
-        new RankedQueue(capacities.map((capacity) => this.#rank(capacity))),
+        new RankedQueue(capacities.map((capacity) => this.#rank(capacity, rank))),
       ]),
     )
     while (this.#total < count && queues.size > 0) {
@@ -331,10 +380,11 @@ class Draft {
     return this.#countOn(capacity) < this.#perNodeMax && capacity.fits(this.deployment)
   }
 
-  #rank(room: NodeCapacity): RankedNode {
+  #rank(room: NodeCapacity, data?: DataRank): RankedNode {
     return {
       room,
       count: this.#countOn(room),
+      data: data?.(room.node) ?? 0,
       load: room.load,
       tie: tieBreak(this.deployment.service, room.node.nodeId),
     }

@@ -29,6 +29,8 @@ export interface PlanNode {
   isLocal?: boolean
   /** How the node reaches the peers that it cannot dial. */
   paths?: readonly PeerPath[]
+  /** The data directories whose backups the node stores. */
+  backupsOf?: readonly string[]
   /** Why the node did not accept its latest plan. */
   planFailure?: string
   /** Set while the node is online and its container engine does not respond. */
@@ -38,7 +40,7 @@ export interface PlanNode {
 /** An offline node keeps its instances for this long, so that a reboot does not cause rescheduling. So does one whose engine is down. */
 export const AWAY_GRACE_MS = 30_000
 /** Time for a node to refute its death before its replicas get temporary replacements. */
-const REPLACE_AFTER_MS = 2_000
+export const REPLACE_AFTER_MS = 2_000
 
 /** Returns the labels that placement rules match against: the node's own, plus `role` and `node`. */
 export function labelsOf(node: PlanNode): Readonly<Record<string, string>> {
@@ -70,6 +72,10 @@ export function isGone(node: PlanNode): boolean {
 /** Whether the node has failed, but still keeps its instances. A node that has left is usually restarting. */
 export function needsReplacements(node: PlanNode): boolean {
   return node.status === 'dead' && !node.isUnseen && node.awayForMs >= REPLACE_AFTER_MS && !isGone(node)
+}
+
+export function isPreview({ callsOnly }: Pick<Deployment, 'callsOnly'>): boolean {
+  return callsOnly !== undefined
 }
 
 export function isContainer({ requires }: Pick<Deployment, 'requires'>): boolean {

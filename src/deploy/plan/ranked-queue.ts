@@ -5,13 +5,15 @@ export interface RankedNode {
   room: NodeCapacity
   /** Number of instances of the service on the node. */
   count: number
+  /** See `DataRank`. */
+  data: number
   load: number
   tie: number
 }
 
 /** Compares two nodes. @returns a negative number if the first is the better choice for another instance */
 export function compareRank(a: RankedNode, b: RankedNode): number {
-  return a.count - b.count || a.load - b.load || a.tie - b.tie
+  return a.count - b.count || a.data - b.data || a.load - b.load || a.tie - b.tie
 }
 
 /** Queue of nodes, best candidate first. */

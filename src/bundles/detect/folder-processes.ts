@@ -3,6 +3,7 @@ import { isWebAppManifest, type Manifest } from '../../service/index.ts'
 import { readJsonFile } from '../archive/pack-bundle.ts'
 import { detectionNotes, detectService } from './detect-service.ts'
 import { type FrameworkFolders, frameworkFolders, volumesLine } from './framework-folders.ts'
+import { singleInstanceReason } from './local-state.ts'
 import { shellStartScript } from './node-apps.ts'
 import { expandScript, procfileOf, withPython3 } from './procfile.ts'
 import { hasBuildScript, needsBuild, workspaceApps } from '../build/buildable.ts'
@@ -11,6 +12,8 @@ import { hasBuildScript, needsBuild, workspaceApps } from '../build/buildable.ts
 export interface FolderProcesses {
   /** The process that deploying the folder itself starts. */
   main?: { notes: string[]; needsNetwork: boolean }
+  /** Why the main process should not have a second instance. */
+  singleReason?: string | undefined
   /** Set if the folder runs as a program whose framework needs volumes. `line` is for `p2p.yaml`. */
   storage?: { framework: string; line: string } | undefined
   key?: FrameworkFolders['key']
@@ -31,6 +34,7 @@ export async function folderProcesses(folder: string): Promise<FolderProcesses> 
   const raw = isWebAppManifest(found) ? {} : found
   const lines = [...procfileOf(folder)].filter(([type]) => type !== 'web')
   const others = new Map(lines.map(([type, line]) => [type, withPython3(expandScript(folder, line))]))
+  const singleReason = singleInstanceReason(folder, raw as Manifest)
   try {
     const detection = await detectService(folder, raw)
     const { kind } = detection
@@ -47,6 +51,7 @@ export async function folderProcesses(folder: string): Promise<FolderProcesses> 
       kind === 'site' ? hasBuildScript(folder) : (kind === 'program' || raw['exec'] !== undefined) && needsBuild(folder)
     return {
       main: { notes, needsNetwork },
+      singleReason: kind === 'described' && !raw['web'] ? 'it serves no HTTP requests' : singleReason,
       storage,
       key: framework?.key,
       isBuilt,
@@ -59,8 +64,13 @@ export async function folderProcesses(folder: string): Promise<FolderProcesses> 
     const isBuilt = needsBuild(folder)
     const isUnbuilt = error.details['reason'] === 'not-built'
     if (isBuilt && (isUnbuilt || ((hasBuildScript(folder) || shellStartScript(folder)) && others.size === 0)))
-      return { main: { notes: ['What web runs is detected after its build'], needsNetwork: true }, isBuilt, others }
-    if (isUnbuilt) return { main: { notes: [error.message], needsNetwork: true }, others }
+      return {
+        main: { notes: ['What web runs is detected after its build'], needsNetwork: true },
+        singleReason,
+        isBuilt,
+        others,
+      }
+    if (isUnbuilt) return { main: { notes: [error.message], needsNetwork: true }, singleReason, others }
     if (error.details['reason'] === 'no-service' && lines.some(([type]) => type !== 'release'))
       return { isBuilt, others }
     throw error

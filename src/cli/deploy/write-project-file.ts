@@ -3,7 +3,7 @@ import { basename, join, resolve } from 'node:path'
 import { stringify } from 'yaml'
 import { CliError, messageOf } from '../../base/errors.ts'
 import { nearServiceName } from '../../base/service-name.ts'
-import { folderProcesses } from '../../bundles/index.ts'
+import { folderProcesses, singleInstanceReason } from '../../bundles/index.ts'
 import type { CliContext } from '../context.ts'
 import { plain } from '../output/style.ts'
 import { readSource } from './folder-source.ts'
@@ -24,7 +24,7 @@ export async function writeProjectFile(cli: CliContext, path: string, chosenName
   const packageName = (await readSource(folder))?.package?.replace(/\/v\d+$/, '').replace(/.*\//, '')
   const name = chosenName ?? nearServiceName(packageName ?? basename(folder))
   if (name === undefined) throw usage('Cannot derive a name for the project. Specify one: p2p init NAME --from FOLDER')
-  const { main, others, storage, key: secret, isBuilt, apps = [] } = await folderProcesses(folder)
+  const { main, others, storage, key: secret, isBuilt, singleReason, apps = [] } = await folderProcesses(folder)
   const volumes = storage ? [`    ${storage.line}`] : []
   const length = secret?.length === undefined ? '' : `, length: ${secret.length}`
   const secrets = secret ? [`    secrets: { ${secret.variable}: { generate: true${length} } }`] : []
@@ -37,6 +37,14 @@ export async function writeProjectFile(cli: CliContext, path: string, chosenName
   const build = isBuilt ? ['    build: true'] : []
   if (isBuilt || apps.length > 0)
     guesses.push('A node installs the packages and runs the build. p2p plan shows the commands')
+  const countOf = (service: string, reason: string | undefined): string[] => {
+    guesses.push(
+      reason === undefined
+        ? `${service} runs 2 instances, so that it survives the loss of a machine. Remove "count" if it keeps sessions or other state in memory or in files`
+        : `${service} runs 1 instance, because ${reason}`,
+    )
+    return reason === undefined ? ['    count: 2'] : []
+  }
   for (const app of apps) {
     const isUnique = apps.filter((other) => basename(other) === basename(app)).length === 1
     const key = nearServiceName(isUnique ? basename(app) : app) ?? 'web'
@@ -44,6 +52,7 @@ export async function writeProjectFile(cli: CliContext, path: string, chosenName
       `  ${key}:`,
       `    ${entry('path', app)}`,
       '    build: true',
+      ...countOf(key, singleInstanceReason(join(folder, app))),
       '    grant: [net]',
       ...databases.envOf(join(folder, app)),
       `    # hosts: [${key.toLowerCase()}.example]`,
@@ -54,6 +63,7 @@ export async function writeProjectFile(cli: CliContext, path: string, chosenName
     guesses.push(...main.notes)
     lines.push('  web:', `    # ${plain(main.notes[0] ?? '').replace(/ \(override .*/, '')}`, '    path: .', ...build)
     lines.push(
+      ...countOf('web', singleReason),
       ...(main.needsNetwork ? ['    grant: [net]'] : []),
       ...volumes,
       ...secrets,

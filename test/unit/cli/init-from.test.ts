@@ -7,6 +7,7 @@ import { writeFolder } from '../bundles/archive/support.ts'
 import { fakeUser } from './fake-context.ts'
 
 const APP = { path: '.', grant: ['net'] }
+const WEB = { ...APP, count: 2 }
 
 function parse(text: string): object {
   const { name, services } = parseProjectFile(text, 'p2p.yaml')
@@ -28,7 +29,7 @@ test('writes the web process, the workers and the release command of a Procfile,
   assert.deepEqual(parse(text), {
     name: 'shop',
     services: {
-      web: { ...APP, release: 'python3 manage.py migrate' },
+      web: { ...WEB, release: 'python3 manage.py migrate' },
       worker: { ...APP, command: 'celery -A "a: b" # c' },
     },
   })
@@ -37,35 +38,53 @@ test('writes the web process, the workers and the release command of a Procfile,
 
 test('describes a site, an image, an unbuilt app and a folder with only a worker', async (t) => {
   const cases: [files: Record<string, string>, services: object][] = [
-    [{ 'index.html': '' }, { web: { path: '.' } }],
+    [{ 'index.html': '' }, { web: { path: '.', count: 2 } }],
     [
       { Dockerfile: '', Procfile: 'job: python a.py' },
-      { web: APP, job: { ...APP, command: 'python a.py' } },
+      { web: WEB, job: { ...APP, command: 'python a.py' } },
     ],
     [
       { artisan: '', 'bootstrap/app.php': '', 'public/index.php': '' },
       { web: { ...APP, volumes: ['storage:storage/app'], secrets: { APP_KEY: { generate: true, length: 32 } } } },
     ],
-    [{ 'pom.xml': '' }, { web: APP }],
+    [{ 'pom.xml': '' }, { web: WEB }],
     [{ 'index.php': '', 'wp-includes/version.php': '' }, { web: { ...APP, volumes: ['uploads:wp-content/uploads'] } }],
     [
       { 'package.json': '{"name":"my-app","dependencies":{"node-red":"5"}}', Procfile: 'web: node-red' },
       { web: { ...APP, build: true, volumes: ['home:~'] } },
     ],
-    [{ 'package.json': '{"scripts":{"build":"astro build"}}' }, { web: { ...APP, build: true } }],
+    [{ 'package.json': '{"scripts":{"build":"astro build"}}' }, { web: { ...WEB, build: true } }],
     [
       {
         'pnpm-workspace.yaml': 'packages:\n  - "apps/*" # sites\n  - lib\n',
         'apps/api/package.json': '{"scripts":{"start":"node dist/main.js"}}',
         'lib/package.json': '{"scripts":{"build":"tsc"}}',
       },
-      { api: { ...APP, path: 'apps/api', build: true } },
+      { api: { ...WEB, path: 'apps/api', build: true } },
     ],
     [{ Procfile: 'worker: ./a\nrelease: ./b' }, { worker: { ...APP, command: './a', release: './b' } }],
   ]
   for (const [files, services] of cases) {
     const { text = '', stderr } = await init(t, files, 'blog')
     assert.deepEqual(parse(text), { name: 'blog', services }, stderr)
+  }
+})
+
+test('gives an app with local state one instance, and says why', async (t) => {
+  const Procfile = 'web: sleep 60'
+  const cases: [files: Record<string, string>, reason: string][] = [
+    [{ Dockerfile: 'FROM a\nVOLUME /data' }, 'it stores files'],
+    [{ Procfile, 'manifest.json': '{"env":{"STORE":"{data}"}}' }, 'it stores files'],
+    [{ Procfile, 'manifest.json': '{"singleton":true}' }, 'it is a singleton'],
+    [{ Procfile, 'manifest.json': '{"ports":{"http":8080}}' }, 'it has a fixed port'],
+    [{ Procfile, Gemfile: 'gem "sqlite3"' }, 'it may use SQLite'],
+    [{ Procfile, 'manage.py': '' }, 'it may use SQLite'],
+    [{ 'index.php': '' }, 'PHP stores sessions in files'],
+  ]
+  for (const [files, reason] of cases) {
+    const { text = '', stderr } = await init(t, files, 'blog')
+    assert.doesNotMatch(text, /count/)
+    assert.ok(stderr.includes(`web runs 1 instance, because ${reason}`), stderr)
   }
 })
 

@@ -13,6 +13,7 @@ import { registerControlRoutes } from './services/control-routes.ts'
 import { registerCoordinatorRoutes } from './coordinators/coordinator-routes.ts'
 import { registerDashboardPageRoutes } from './dashboard/dashboard-page-routes.ts'
 import { registerDashboardRoutes } from './dashboard/dashboard-routes.ts'
+import { registerNodeCheckRoute } from './deployments/node-check-route.ts'
 import { registerOperationRoutes } from './deployments/operation-routes.ts'
 import { registerProjectRoutes } from './deployments/project-routes.ts'
 import { registerDeploymentRoutes } from './deployments/deployment-routes.ts'
@@ -67,6 +68,7 @@ export function registerRoutes(app: App, needs: RouteNeeds, openApi: OpenApiSour
   registerPreviewRoutes(app, needs)
   registerRepositoryRoutes(app, needs)
   registerOperationRoutes(app, needs)
+  registerNodeCheckRoute(app, needs)
   registerControlRoutes(app, needs)
   registerBackupRoutes(app, needs)
   registerArtifactRoutes(app, needs)

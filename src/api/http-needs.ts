@@ -48,6 +48,7 @@ import type { DashboardCounts, LogStats } from '../telemetry/contract/telemetry-
 import type { WatcherSlots } from './server/watcher-slots.ts'
 import type { ProblemSource } from '../telemetry/contract/problem.ts'
 import type { WhySource } from '../telemetry/contract/why-schemas.ts'
+import type { NodeCheck } from '../deploy/contract/node-check.ts'
 
 /** Shows and changes the set of coordinators. A change continues if its caller disconnects, and repeating it completes an interrupted one. */
 interface CoordinatorAdmin {
@@ -144,6 +145,7 @@ export interface HttpApiNeeds {
   repositories?: Repositories
   artifacts?: ArtifactUploads
   secrets?: Secrets
+  nodeCheck?: NodeCheck
   databases?: Databases
   serviceBackups?: ServiceBackups
   recovery?: ClusterRecovery

@@ -49,6 +49,7 @@ import type * as servicesIn from './services/requests.ts'
 import type * as services from './services/schemas.ts'
 import type * as timelineIn from './timeline/requests.ts'
 import type * as timeline from './timeline/schemas.ts'
+import type { NODE_CHECK } from '../deploy/contract/node-check.ts'
 
 /** The schemas of each route that a client calls. A route without `response` returns no content, or a stream. */
 export interface RouteSchemas {
@@ -183,6 +184,7 @@ export interface RouteSchemas {
   'POST /api/backups/{name}/scan': { body: typeof backups.SCAN_BACKUPS; response: typeof backups.BACKUP_OPERATION }
   'POST /api/backups/{name}/restore': { body: typeof backups.RESTORE_BACKUP; response: typeof backups.BACKUP_OPERATION }
   'POST /api/backups/{name}/key': { response: typeof backups.BACKUP_KEY }
+  'GET /api/node-check': { response: typeof NODE_CHECK }
   'GET /api/volumes': { response: typeof VOLUMES }
   'GET /api/data': { query: typeof servicesIn.DATA_COPIES_QUERY; response: typeof DATA_COPIES }
   'POST /api/data/{service}/{id}/restore': { body: typeof servicesIn.RESTORE_COPY_BODY }

@@ -8,6 +8,7 @@ import { formatAmount, formatCount, percent } from '../components/format.ts'
 import { Coordinators } from '../components/nodes/coordinators.tsx'
 import { JoinTokens, PendingNodes } from '../components/nodes/joining.tsx'
 import { NetworkPaths } from '../components/nodes/network-paths.tsx'
+import { NodeLosses } from '../components/nodes/node-losses.tsx'
 import { PageLoading } from '../components/loading.tsx'
 import { NodeState } from '../components/state.tsx'
 import { Ago } from '../components/time.tsx'
@@ -48,6 +49,7 @@ export function NodesPage() {
           }
         />
         <Coordinators />
+        <NodeLosses />
         <NetworkPaths nodes={nodes} />
         {isAdmin && <JoinTokens />}
       </div>

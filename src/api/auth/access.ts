@@ -213,6 +213,7 @@ export const ACCESS = {
   'POST /api/repos/{name}/deploy': ADMINS,
   'GET /api/repos/{name}/log': OPERATORS, // shows the values of variables
   'POST /api/repos/{name}/webhook': 'open', // the signature is in a header
+  'GET /api/node-check': VIEWERS,
   'GET /api/operations': VIEWERS,
   'GET /api/operations/{id}': VIEWERS,
   'POST /api/operations/{id}/cancel': OPERATORS, // some kinds only for admins

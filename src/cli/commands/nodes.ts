@@ -11,11 +11,13 @@ import { showRows } from '../output/show.ts'
 import { plain } from '../output/style.ts'
 import { connect, type Session } from '../session/connect.ts'
 import { heldTasksText, readTasks } from '../session/node-tasks.ts'
+import { checkNodes, checkNodesCommand } from './nodes-check.ts'
 
 export type ListFlags = FlagsOf<typeof listNodesCommand>
 
 export function register(command: Command, wrap: ActionWrapper): void {
   listNodesCommand(command).action(wrap(listNodes))
+  checkNodesCommand(command).action(wrap(checkNodes))
   listPendingCommand(command).action(wrap(listPending))
   approveNodeCommand(command).action(wrap(approveNode))
   rejectNodeCommand(command).action(wrap(rejectNode))
@@ -31,6 +33,7 @@ Examples:
   p2p nodes                                       list nodes as a table
   p2p nodes --output json                         list nodes as JSON
   p2p nodes --watch                               update live (one line per change when piped)
+  p2p nodes check                                 predict the loss of each node
   p2p nodes pending
   p2p nodes approve worker-3 --fingerprint 5f3a0c91d2e4b768
 `,

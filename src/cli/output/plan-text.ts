@@ -82,14 +82,15 @@ function instances(count: number): string {
 export function remarkLines(
   {
     notes = [],
+    loss_note: lossNote,
     incompatible,
     warnings,
     refusals,
-  }: Pick<DeployPlan, 'notes' | 'incompatible' | 'warnings' | 'refusals'>,
+  }: Pick<DeployPlan, 'notes' | 'loss_note' | 'incompatible' | 'warnings' | 'refusals'>,
   style: Style,
 ): string[] {
   return [
-    ...notes.map((text) => plain(text)),
+    ...notes.concat(lossNote ?? []).map((text) => plain(text)),
     // If nothing calls a method, a breaking change to that method is listed under the warnings instead of here.
     ...incompatible
       .filter(({ callers }) => callers.length > 0)

@@ -446,6 +446,7 @@ export const DEPLOY_PLAN = z
     changes: z.array(z.object({ path: z.string(), from: z.string().optional(), to: z.string().optional() })),
     /** Number of instances on each node before and after the deployment. */
     nodes: z.array(z.object({ node_id: z.string(), from: z.int(), to: z.int(), replaces: z.boolean() })),
+    loss_note: describe(z.string().optional(), 'Set if the loss of a node would leave more services down afterwards'),
     /** Methods that would be removed or change incompatibly, with their callers. */
     incompatible: z.array(z.object({ method: z.string(), what: z.string(), callers: z.array(z.string()) })),
     refusals: describe(

@@ -1,4 +1,4 @@
-import type { UserRole } from '../../base/identity.ts'
+import type { NodeId, UserRole } from '../../base/identity.ts'
 
 export interface HostRoute {
   host: string
@@ -26,6 +26,8 @@ export interface RoutedHost extends Pick<HostRoute, 'host' | 'service'> {
 export interface HostRouter {
   /** Lists the hosts that route to a service. */
   list(): HostRoute[]
+  /** Lists the gateways that serve requests. */
+  gateways(): NodeId[]
   /** Calls the listener after every change of a host, for as long as this coordinator leads. */
   onChange(listener: () => void): void
   /** Returns undefined unless the host routes to a service. */

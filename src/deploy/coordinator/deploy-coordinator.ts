@@ -35,6 +35,8 @@ import { engineCheck } from './engine-check.ts'
 import { ManagedSecrets } from './managed-secrets.ts'
 import type { OrchestratorArtifacts } from './orchestrator-artifacts.ts'
 import { createOrchestratorService } from './orchestrator-service.ts'
+import { ClusterCheck } from './node-check/cluster-check.ts'
+import type { NodeCheck } from '../contract/node-check.ts'
 import { createOperations, withOperations } from './operations/create-operations.ts'
 import { OperationStore } from './operations/operation-store.ts'
 import { PreviewStore } from './previews/preview-store.ts'
@@ -66,6 +68,8 @@ export interface DeployCoordinatorNeeds {
   membership: Membership
   calls: Caller
   artifacts: OrchestratorArtifacts
+  /** Returns the nodes without which there would be no leader. Omitted for a single coordinator. */
+  neededForControl?: (() => NodeId[]) | undefined
   /** Whether the name is reserved for a built-in service. */
   isReserved: (service: string) => boolean
 }
@@ -85,6 +89,7 @@ export interface DeployCoordinator extends Component {
   readonly operations: Operations & Drains & ServiceRoutes & Restores
   /** Resumes the stored operations and accepts new ones. They need the hosts, which are loaded after this component has started. */
   startOperations(router: HostRouter): void
+  readonly nodeCheck: NodeCheck
   readonly secrets: Secrets
   readonly databases: Databases
   readonly serviceBackups: ServiceBackups
@@ -139,6 +144,7 @@ export function createDeployCoordinator(
       verifier,
       state,
       recovery,
+      backupNodes: (): Map<NodeId, string[]> => serviceBackups.byNode(),
       upcomingBundles: () => operationStore.upcomingBundles(),
       sites: () => siteHostnames(hosts?.list() ?? [], operationStore.running(), artifacts),
     },
@@ -162,7 +168,15 @@ export function createDeployCoordinator(
     runner.ended((await replacements.begin(() => [replacement], by)).id)
   const requireStableData = (service: string): void => changes.requireStableData(service)
   const copies = new ClusterCopies({ ...moverNeeds, mover, lastBackupOf, replace, requireStableData }, identity)
+  const nodeCheck = new ClusterCheck({
+    ...moverNeeds,
+    artifacts,
+    backups: (): ClusterBackups => serviceBackups,
+    router: () => hosts,
+    neededForControl: needs.neededForControl ?? (() => [identity.nodeId]),
+  })
   const orchestrator = new StoredOrchestrator({
+    nodeCheck,
     clock,
     log,
     membership,
@@ -215,6 +229,7 @@ export function createDeployCoordinator(
   const databases = new ClusterDatabases({ ...databaseNeeds, operations: runner })
   const projects = new StoredProjects({
     ...shared,
+    nodeCheck,
     random,
     secrets: secretStore,
     artifacts,
@@ -243,6 +258,7 @@ export function createDeployCoordinator(
     projects,
     previews,
     operations,
+    nodeCheck,
     startOperations(provided) {
       hosts = provided
       hosts.onChange(() => reconciler.requestPass())

@@ -13,7 +13,7 @@ import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployme
 import { isFromFile } from '../contract/setting-text.ts'
 import { databaseOfManifest, databaseRefusals, dataProblem, missingServer } from './databases/database-checks.ts'
 import type { ContractOfBundle } from './known-contracts.ts'
-import { deploymentOf, planDeployment, type PlanNode, type ServicePlan } from '../plan/index.ts'
+import { changeTo, deploymentOf, planDeployment, type PlanNode, type ServicePlan } from '../plan/index.ts'
 import {
   changesWithManifest,
   isFromSecret,
@@ -203,6 +203,19 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
     deployment,
     preview: { ...preview, changes, refusals, confirmations, warnings, ...(notes.length > 0 && { notes }) },
   }
+}
+
+/** Returns the plan that a service would have after its rollout. */
+export function assumedPlan(
+  current: ServicePlan | undefined,
+  { deployment, preview }: PreparedDeployment,
+  wallMs: number,
+): ServicePlan {
+  const { generation } = deployment
+  const nodes = preview.nodes.flatMap(({ nodeId, to }) => (to > 0 ? { nodeId, instances: to, generation } : []))
+  // Stopping it keeps `changeTo` from parsing a schedule that may be invalid.
+  const changed = changeTo(current, { ...deployment, isStopped: true }, wallMs)
+  return { ...changed, deployments: [deployment], nodes }
 }
 
 function deploymentFor(input: PreparationInput, base: Deployment | undefined): Deployment {

@@ -54,6 +54,8 @@ export interface ReconcilerNeeds {
   verifier: NodeVerifier
   state: DesiredState
   recovery: Recovery
+  /** See `PlanNode.backupsOf`. */
+  backupNodes(): ReadonlyMap<NodeId, readonly string[]>
   /** See `NodePlan.upcoming`. */
   upcomingBundles(): ReadonlyMap<NodeId, readonly ArtifactDigest[]>
   /** Is called once for all nodes. */
@@ -429,16 +431,19 @@ export class Reconciler {
   planNodes(): PlanNode[] {
     const { clock, membership, state } = this.#needs
     const drained = state.drained()
+    const backups = this.#needs.backupNodes()
     const nodes = membership.members().map(({ record, status }): PlanNode => {
       const { nodeId, role, capacity, features, addresses, paths } = record
       const labels = record.servers?.length ? { ...record.labels, ...serverLabels(record.servers) } : record.labels
       const awayForMs = this.#awayForMs(nodeId, status)
+      const backupsOf = backups.get(nodeId)
       const planFailure = this.#sender.failure(nodeId)
       const engineOutage = this.#engineOutageOf(nodeId, isOnline({ status }) ? record.engineOutage : undefined)
       const node = { nodeId, role, labels, capacity, features, status, awayForMs, isDraining: drained.has(nodeId) }
       return {
         ...node,
         ...listeningAt(addresses),
+        ...(backupsOf && { backupsOf }),
         ...(paths && { paths }),
         ...(record.isRestarting && { isRestarting: true }),
         ...(planFailure !== undefined && { planFailure }),

@@ -26,7 +26,8 @@ import {
 import { groupPlans } from '../plan/move-group.ts'
 import type { RollbackPreview, RollbackRequest } from '../contract/rollback.ts'
 import type { RetainedBundles } from './retained-versions.ts'
-import type { PreparedDeployment } from './prepare-deployment.ts'
+import type { ClusterCheck } from './node-check/cluster-check.ts'
+import { assumedPlan, type PreparedDeployment } from './prepare-deployment.ts'
 import {
   type AssumedState,
   type BundleContracts,
@@ -46,6 +47,7 @@ import { checkGroup, earlierRecord, withEmptyStart, withOnlyBackups } from './vo
 export interface StoredOrchestratorNeeds extends DeploymentPreviewNeeds {
   log: Logger
   mover: ServiceMover
+  nodeCheck: ClusterCheck
   copies: DataCopies
   retained: RetainedBundles
   checkEngines: EngineCheck
@@ -115,7 +117,12 @@ export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData
   }
 
   async plan(request: DeployRequest): Promise<DeployPlan> {
-    return (await this.prepare(request)).preview
+    const { clock, state, nodeCheck } = this.#needs
+    const prepared = await this.prepare(request)
+    if (prepared.preview.refusals.length > 0) return prepared.preview
+    const current = state.plan(request.service)
+    const plans = [...state.plans().filter((plan) => plan !== current), assumedPlan(current, prepared, clock.wallMs())]
+    return (await nodeCheck.withNote([prepared.preview], plans))[0] as DeployPlan
   }
 
   async prepare(request: DeployRequest, assumed?: AssumedState): Promise<PreparedDeployment> {

@@ -20,6 +20,8 @@ export interface TermGroup {
   replicate(digest: ArtifactDigest): Promise<void>
   /** @throws {P2PError} a retryable error if restarting the node now would interrupt control */
   prepareRestart(nodeId: NodeId): Promise<void>
+  /** Returns the members without which there would be no leader. */
+  neededForControl: () => NodeId[]
   problems(): Finding[]
 }
 

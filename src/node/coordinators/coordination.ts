@@ -40,7 +40,14 @@ import { finishRemoval, removeCoordinators } from './remove.ts'
 import { retireFormerCoordinators } from './retire.ts'
 import { canLead, entryOf, JOIN_KEY, type Roster, ROSTER_KEY } from './roster.ts'
 import { EtcdParticipant } from './etcd-participant.ts'
-import { coordinatorsView, isClockOutvoted, leaderlessView, survey, type SurveyedMember } from './status.ts'
+import {
+  neededForControl,
+  coordinatorsView,
+  isClockOutvoted,
+  leaderlessView,
+  survey,
+  type SurveyedMember,
+} from './status.ts'
 
 /** How often a member asks for the roster, and how often the leader checks the members. */
 const ROUND_MS = 3_000
@@ -262,6 +269,7 @@ export class Coordination {
           roleOf: (nodeId, current) => leadership.roleOf(nodeId, current),
           replicate: (digest) => replicateBundle(this.#active.group, digest),
           prepareRestart: (nodeId) => this.#prepareRestart(nodeId),
+          neededForControl: () => this.#neededForControl(leadership),
           problems: () => this.#problems,
         },
       })
@@ -274,6 +282,17 @@ export class Coordination {
       this.#leadership = undefined
       this.#problems = []
     }
+  }
+
+  /** Uses gossip and the last survey, so that a deploy never waits for a member. */
+  #neededForControl({ roster }: Leadership): NodeId[] {
+    const isHealthy = (nodeId: NodeId): boolean =>
+      isPresent(this.#active.group, nodeId) &&
+      !this.#problems.some(
+        ({ id, node_id: of, severity }) => of === nodeId && severity === 'error' && !id.endsWith('/joining'),
+      )
+    const members = roster.map((entry) => ({ ...entry, isHealthy: isHealthy(entry.nodeId) }))
+    return neededForControl(members, this.#participant.stored?.store === 'etcd')
   }
 
   /** An upgrade restarts a member only while all others are healthy, and restarts the leader only after it has handed over. */

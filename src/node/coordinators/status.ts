@@ -174,6 +174,19 @@ export function failuresTolerated(
   return Math.max(0, runsEtcd ? Math.min(standbys, healthy.length - quorumOf(active.length)) : standbys)
 }
 
+/** Returns the members whose loss would leave no quorum, or no coordinator that can lead. */
+export function neededForControl(
+  members: readonly Pick<SurveyedMember, 'nodeId' | 'state' | 'isVoter' | 'isHealthy'>[],
+  runsEtcd: boolean,
+): NodeId[] {
+  const active = members.filter(({ state }) => state === 'active')
+  const healthy = active.filter(({ isHealthy }) => isHealthy)
+  const hasSpareVote = !runsEtcd || healthy.length > quorumOf(active.length)
+  return healthy
+    .filter((member) => !hasSpareVote || healthy.every((other) => other === member || other.isVoter))
+    .map(({ nodeId }) => nodeId)
+}
+
 async function surveyMember(group: Group, entry: RosterEntry): Promise<SurveyedMember> {
   const { nodeId, state, isVoter } = entry
   const problems: Problem[] = []

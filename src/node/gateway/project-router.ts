@@ -16,6 +16,10 @@ export function projectRouter(admin: ReturnType<typeof createGatewayAdmin>, cloc
       admin
         .hosts()
         .flatMap((each) => (each.service === undefined ? [] : { host: formatHost(each), service: each.service })),
+    gateways: () =>
+      admin
+        .gateways()
+        .flatMap(({ nodeId }) => (['starting', 'running'].includes(admin.gatewayState(nodeId).state) ? nodeId : [])),
     onChange: (listener) => admin.onHostsChange(listener),
     find,
     async route({ host, service, login }, owners, by, earlier) {

@@ -40,6 +40,7 @@ export interface Orchestration {
     projects: Projects
     previews: DeployCoordinator['previews']
     operations: DeployCoordinator['operations']
+    nodeCheck: DeployCoordinator['nodeCheck']
     secrets: Secrets
     databases: DeployCoordinator['databases']
     serviceBackups: ServiceBackups
@@ -90,6 +91,7 @@ export function createOrchestration(
           return repository.keepOnly(withRelease(keep), withRelease(needed))
         },
       },
+      neededForControl: term.group?.neededForControl,
       isReserved: isReservedName,
     },
     { ...options, versionsKept: config.serviceVersionsKept },
@@ -108,6 +110,7 @@ export function createOrchestration(
       projects: coordinator.projects,
       previews: coordinator.previews,
       operations: coordinator.operations,
+      nodeCheck: coordinator.nodeCheck,
       secrets: coordinator.secrets,
       databases: coordinator.databases,
       serviceBackups: coordinator.serviceBackups,

@@ -3,6 +3,7 @@ import type { HostRouter } from '../../../src/deploy/contract/host-steps.ts'
 
 /** The router of a simulated cluster, which has no gateways. */
 export const NO_HOSTS: HostRouter = {
+  gateways: () => [],
   list: () => [],
   onChange() {},
   find: () => undefined,

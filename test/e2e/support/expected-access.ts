@@ -320,6 +320,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     'list service backups',
     VIEWERS,
     [
+      'GET /api/node-check',
       'GET /api/backups',
       'GET /api/default-backups',
       'GET /api/backups/{name}',

@@ -24,7 +24,7 @@ import { directoriesOf } from '../../contract/volumes.ts'
 import type { DesiredState } from '../desired-state.ts'
 import { busyError } from '../operations/operation-text.ts'
 import type { Reconciler } from '../reconciler.ts'
-import { type BackedUpData, type BackupStore, deploymentOf } from '../../plan/index.ts'
+import { type BackedUpData, type BackupStore, deploymentOf, storeNode } from '../../plan/index.ts'
 import { beginGroupMove, groupPlans } from '../../plan/move-group.ts'
 import { BackupMaker, type BackupMakerNeeds, type ConfiguredRecord, separateDataText } from './backup-maker.ts'
 import { majorVersionOf, type TaskResult } from '../../../data/index.ts'
@@ -152,6 +152,16 @@ export class ClusterBackups implements ServiceBackups {
     if (!settings) return []
     const latest = this.#recoverable(name, directory).latest?.time
     return [{ to: settings.to, latest, isMissing: this.#tasks.isMissing(name, settings) }]
+  }
+
+  /** Lists the directories whose repository each node stores. It is cheap enough for every pass of the planner. */
+  byNode(): Map<NodeId, string[]> {
+    const found = new Map<NodeId, string[]>()
+    for (const [name, { settings, location }] of this.#records.all) {
+      const nodeId = settings && location && storeNode(settings)
+      if (nodeId) found.set(nodeId, [...(found.get(nodeId) ?? []), name])
+    }
+    return found
   }
 
   /** Says how to restore each directory of a service whose data is unavailable. */

@@ -3,19 +3,11 @@ import { parseUse } from '../../../base/uses.ts'
 import { fixedPorts } from '../../../bundles/index.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../../contract/deployment.ts'
 import type { ProjectPlan, ProjectRequest } from '../../contract/project.ts'
-import {
-  changeTo,
-  deploymentOf,
-  isKeptStopped,
-  jobProgress,
-  type ServicePlan,
-  neededBy,
-  startOrder,
-} from '../../plan/index.ts'
+import { deploymentOf, isKeptStopped, jobProgress, type ServicePlan, neededBy, startOrder } from '../../plan/index.ts'
 import { secretProblem } from '../../secrets/secret-store.ts'
 import type { DeploymentPreviewNeeds } from '../deployment-preview.ts'
 import { busyText } from '../operations/operation-text.ts'
-import type { PreparedDeployment } from '../prepare-deployment.ts'
+import { assumedPlan } from '../prepare-deployment.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
 import { isWaitedFor, type OperationRunner } from '../operations/operation-runner.ts'
 import { type PlannedStep, REPLACEABLE, stepsOf } from '../operations/operation.ts'
@@ -44,6 +36,8 @@ export interface PlannedProject {
   /** What the project's services would be afterwards, including the unlisted ones. */
   deployments: Deployment[]
   replacedData: string[]
+  /** All the cluster's services afterwards. */
+  plans: ServicePlan[]
 }
 
 type WantedService = ProjectRequest['services'][number]
@@ -186,6 +180,7 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
     builds,
     schedules,
     replacedData,
+    plans: plans.filter(({ service }) => !request.prune || !unlisted.includes(service)),
     deployments: result.map((plan) => deploymentOf(plan)),
   }
 }
@@ -280,19 +275,6 @@ function needsRollout({ changes, nodes }: DeployPlan): boolean {
   return (
     changes.some(({ path }) => path !== 'project') || nodes.some(({ from, to, replaces }) => from !== to || replaces)
   )
-}
-
-/** Returns the plan that a service would have after its rollout. */
-function assumedPlan(
-  current: ServicePlan | undefined,
-  { deployment, preview }: PreparedDeployment,
-  wallMs: number,
-): ServicePlan {
-  const { generation } = deployment
-  const nodes = preview.nodes.flatMap(({ nodeId, to }) => (to > 0 ? { nodeId, instances: to, generation } : []))
-  // Stopping it keeps `changeTo` from parsing a schedule that may be invalid.
-  const changed = changeTo(current, { ...deployment, isStopped: true }, wallMs)
-  return { ...changed, deployments: [deployment], nodes }
 }
 
 function ownRefusals(

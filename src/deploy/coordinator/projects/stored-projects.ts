@@ -18,6 +18,7 @@ import {
   type ServiceDefinitions,
 } from '../../contract/project.ts'
 import { deploymentOf } from '../../plan/index.ts'
+import type { ClusterCheck } from '../node-check/cluster-check.ts'
 import { isWaitedFor } from '../operations/operation-runner.ts'
 import { actorOf, busyError } from '../operations/operation-text.ts'
 import { type PlannedStep, REPLACEABLE, type StoredOperation } from '../operations/operation.ts'
@@ -38,6 +39,7 @@ export interface StoredProjectsNeeds extends ProjectNeeds {
   log: Logger
   random: Random
   reconciler: Reconciler
+  nodeCheck: ClusterCheck
   recovery: Pick<Recovery, 'number'>
   router: () => HostRouter
   /** Has the last word on a deploy, before it changes anything. */
@@ -145,7 +147,8 @@ export class StoredProjects implements Projects {
   }
 
   async plan(request: ProjectRequest): Promise<ProjectPlan> {
-    return (await planProject(this.#needs, withDatabaseSecrets(this.#needs, request))).plan
+    const { plan, plans } = await planProject(this.#needs, withDatabaseSecrets(this.#needs, request))
+    return { ...plan, services: await this.#needs.nodeCheck.withNote(plan.services, plans) }
   }
 
   deploy(request: ProjectRequest, hosts: HostSteps, by: string): Promise<ProjectStatus> {

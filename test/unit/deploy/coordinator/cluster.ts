@@ -342,6 +342,7 @@ export class Cluster {
   #router(): HostRouter {
     return {
       list: () => [...this.hosts.values()],
+      gateways: () => [],
       onChange() {},
       find: (host) => this.hosts.get(host),
       route: async ({ host, service, login }, owners, _by, earlier) => {

@@ -1,0 +1,20 @@
+import { NODE_CHECK } from '../../deploy/contract/node-check.ts'
+import type { RouteNeeds } from '../http-needs.ts'
+import { coordinatorPart } from '../server/coordinator-only.ts'
+import type { App } from '../server/fastify-app.ts'
+import { responses } from '../server/response-schemas.ts'
+
+export function registerNodeCheckRoute(app: App, needs: RouteNeeds): void {
+  const check = coordinatorPart(needs.nodeCheck, needs.membership, 'predict the loss of a node')
+  app.route({
+    method: 'GET',
+    url: '/api/node-check',
+    schema: {
+      operationId: 'checkNodes',
+      summary: 'Predict what the loss of each node would do',
+      tags: ['deployments'],
+      response: responses({ 200: NODE_CHECK }),
+    },
+    handler: async () => ({ nodes: await check().run() }),
+  })
+}

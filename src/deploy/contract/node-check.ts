@@ -1,0 +1,36 @@
+import { z } from 'zod'
+import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
+
+const strings = (description: string) => describe(z.array(z.string()), description)
+
+const NODE_LOSS = z
+  .object({
+    node_id: z.string(),
+    is_offline: describe(z.boolean(), 'Whether the node is already lost'),
+    stays_down: strings('Services that would be down or unreachable until the node returns or a user acts'),
+    affected: strings('Services that would keep running, but need one that stays down'),
+    pauses: strings('Services that run only on this node, and would start on another after 30 s'),
+    loses_control: describe(z.boolean(), 'Whether the cluster would have no leader'),
+    data_at_risk: z.array(
+      z.object({
+        name: describe(z.string(), 'A data directory'),
+        since: describe(
+          z.string().optional(),
+          'The time of its backup on another machine. Absent if all of it would be lost',
+        ),
+        text: z.string(),
+      }),
+    ),
+    causes: strings('Sentences that explain the other fields'),
+    fixes: strings('What to change, so that the loss does less harm'),
+  })
+  .register(SCHEMA_DOCS, { id: 'NodeLoss' })
+/** What the loss of one node would do. */
+export type NodeLoss = z.infer<typeof NODE_LOSS>
+
+export const NODE_CHECK = z.object({ nodes: z.array(NODE_LOSS) })
+
+export interface NodeCheck {
+  /** Returns a row for every online node, and for every offline node that something is waiting for. */
+  run(): Promise<NodeLoss[]>
+}

@@ -1,0 +1,190 @@
+import type { NodeId } from '../../../base/identity.ts'
+import { isOnline } from '../../../base/member.ts'
+import { nodeList } from '../../../base/peer-paths.ts'
+import { spanText } from '../../../base/relative-time.ts'
+import type { Deployment } from '../../contract/deployment.ts'
+import type { NodeLoss } from '../../contract/node-check.ts'
+import { settingTextOf } from '../../contract/setting-text.ts'
+import { backupsOn, storesData } from '../../plan/data-affinity.ts'
+import { usesNodeFolders } from '../../plan/data-problem.ts'
+import { type BackedUpData, backupCover, deploymentOf, storeNode } from '../../plan/index.ts'
+import { beginGroupMove } from '../../plan/move-group.ts'
+import { isPreview } from '../../plan/plan-node.ts'
+import type { DownCause, LossInput, PredictedLoss } from '../../plan/predict-loss.ts'
+
+export interface LossFacts extends Pick<LossInput, 'plans' | 'nodes' | 'routed'> {
+  wallMs: number
+  deployments: ReadonlyMap<string, Deployment>
+  /** The directories that hold data, apart from those of previews. */
+  data: readonly BackedUpData[]
+  defaultDestination: string | undefined
+  restoreAdvice: (service: string) => string[]
+}
+
+const CAUSES: Record<DownCause, (names: string, nodeId: NodeId) => string> = {
+  data: (names, nodeId) => `Only ${nodeId} has the data of ${names}`,
+  control: (names) => `Without a leader, nothing can start ${names}`,
+  labels: (names) => `No other node is eligible for ${names}`,
+  capacity: (names) => `No other node has enough memory, CPU or free ports for ${names}`,
+  displaced: (names) => `Production would take the place of ${names}`,
+  code: (names, nodeId) => `Only ${nodeId} has the code of ${names}`,
+  lease: (names) => `Too few nodes could confirm that the singleton lease of ${names} has expired`,
+  dependency: (names) => `A dependency of ${names} would be down, so no new instance could start`,
+  gateway: (names, nodeId) => `${nodeId} is the only gateway for ${names}`,
+  relay: (names, nodeId) => `${nodeId} is the only relay for the connections of ${names}`,
+}
+
+/** Words a prediction, and adds the data that is at risk and the fixes. Previews get no advice. */
+export function describeLoss(loss: PredictedLoss, facts: LossFacts): NodeLoss {
+  const { nodeId, losesControl, down, affected, paused } = loss
+  const isOffline = !isOnline(facts.nodes.find((node) => node.nodeId === nodeId))
+  const services = [...down.keys()].sort()
+  const byCause = [...Map.groupBy(services, (service) => down.get(service) as DownCause)]
+  const production = (names: string[]): Deployment[] =>
+    names.flatMap((name) => facts.deployments.get(name) ?? []).filter((each) => !isPreview(each))
+  const data = dataRisks(nodeId, facts)
+  const fixes = isOffline
+    ? [`Start ${nodeId} again`, ...services.flatMap(facts.restoreAdvice)]
+    : [
+        ...data.fixes,
+        ...(losesControl ? [controlFix(facts)] : []),
+        ...byCause.flatMap(([cause, names]) => production(names).flatMap((each) => fixFor(cause, each, nodeId, facts))),
+        ...production(paused).flatMap((each) => pauseFix(each, facts)),
+      ]
+  return {
+    node_id: nodeId,
+    is_offline: isOffline,
+    stays_down: services,
+    affected: affected.toSorted(),
+    pauses: paused.toSorted(),
+    loses_control: losesControl,
+    data_at_risk: data.risks,
+    causes: [
+      ...(losesControl
+        ? ['The cluster would have no leader, so deploys, rescheduling, jobs and backups would stop']
+        : []),
+      ...byCause.map(([cause, names]) => CAUSES[cause](nodeList(names), nodeId)),
+      ...data.causes,
+    ],
+    fixes: [...new Set(fixes)],
+  }
+}
+
+function dataRisks(
+  nodeId: NodeId,
+  facts: LossFacts,
+): Pick<NodeLoss, 'causes' | 'fixes'> & { risks: NodeLoss['data_at_risk'] } {
+  const others = facts.nodes.filter((node) => node.nodeId !== nodeId)
+  const risks: NodeLoss['data_at_risk'] = []
+  const fixes: string[] = []
+  const uncovered: string[] = []
+  for (const data of facts.data) {
+    const { name, nodes, stores } = data
+    if (!nodes.includes(nodeId) && !stores.some((store) => storeNode(store) === nodeId)) continue
+    const { state, latest } = backupCover(data, others)
+    if (!nodes.includes(nodeId)) {
+      if (state !== 'elsewhere' && backupCover(data, facts.nodes).state === 'elsewhere') uncovered.push(name)
+    } else if (nodes.length > 1) risks.push({ name, text: `this node's part of ${name}` })
+    else if (state === 'elsewhere' && latest !== undefined) {
+      const age = spanText(Math.max(0, facts.wallMs - Date.parse(latest)))
+      risks.push({ name, since: latest, text: `the last ${age} of ${name}` })
+    } else {
+      risks.push({ name, text: `all of ${name}` })
+      fixes.push(backupFix(data, nodeId, facts))
+    }
+  }
+  return {
+    risks,
+    fixes,
+    causes: uncovered.length > 0 ? [`${nodeId} stores the only backups of ${nodeList(uncovered)}`] : [],
+  }
+}
+
+function backupFix({ name, schedule, stores: [store] }: BackedUpData, nodeId: NodeId, facts: LossFacts): string {
+  const others = otherNodes(nodeId, facts)
+  const isApart = (to: NodeId | undefined): boolean =>
+    to === undefined || (to !== nodeId && isOnline(facts.nodes.find((node) => node.nodeId === to)))
+  if (schedule && store?.isMissing) return `The backups of ${name} are missing. For the cause, run: p2p backups ${name}`
+  if (schedule && store && isApart(storeNode(store))) return `Back up ${name} now: p2p backups run ${name}`
+  const destinations = [facts.defaultDestination ?? [], others.map((other) => `node:${other}`)].flat()
+  const to = destinations.find((each) => each !== store?.to && isApart(storeNode({ to: each }))) ?? 'DESTINATION'
+  return `Back up ${name} to another machine: p2p backups set ${name} --to ${to}`
+}
+
+function controlFix({ nodes }: LossFacts): string {
+  if (nodes.filter(({ role }) => role === 'coordinator').length > 1)
+    return 'Too few coordinators are healthy. For the cause, run: p2p coordinators'
+  const workers = nodes.filter((node) => isOnline(node) && node.role === 'worker').map(({ nodeId }) => nodeId)
+  return workers.length < 2
+    ? 'Use three machines, and make each a coordinator'
+    : `Add two coordinators: p2p coordinators add ${workers.slice(0, 2).join(' ')}`
+}
+
+function fixFor(cause: DownCause, deployment: Deployment, nodeId: NodeId, facts: LossFacts): string[] {
+  const { service, placement, database, volumes } = deployment
+  switch (cause) {
+    case 'data': {
+      const names = Object.values(volumes ?? {}).map(({ name }) => name)
+      const files = names.length > 0 ? `the volume ${names.join(', ')}` : service
+      return [
+        ...gatherFix(deployment, nodeId, facts),
+        database
+          ? `A database runs on one node. If ${nodeId} is lost, restore ${service} from its backup on another node`
+          : `If the app supports it, store the data of ${files} in S3 or an external database`,
+      ]
+    }
+    case 'labels': {
+      const labels = Object.entries(placement.labels).map((pair) => pair.join('='))
+      if (placement.labels['node'] !== undefined)
+        return [`Remove the label node=${placement.labels['node']} from ${service}`]
+      return [`Add or undrain a node that can run ${service}${labels.length > 0 ? `, with ${labels.join(', ')}` : ''}`]
+    }
+    case 'capacity':
+      return [`Add a node, or reserve less for ${service}`]
+    case 'code':
+      return [`Deploy ${deployment.project ?? service} again, so that the coordinators have its code`]
+    case 'lease':
+      return ['Start the nodes that are offline, or add a node']
+    case 'gateway':
+      return [
+        `Add a gateway, and its address to your DNS records: p2p gateways add ${otherNodes(nodeId, facts)[0] ?? 'NODE'}`,
+      ]
+    case 'relay':
+      return ['Open the port of another node, so that it can relay too']
+    case 'control':
+    case 'dependency':
+    case 'displaced':
+      return []
+  }
+}
+
+/** Suggests moving data to the node of the project's first database, or of its first service with data. */
+function gatherFix({ project, service }: Deployment, from: NodeId, { plans, nodes }: LossFacts): string[] {
+  const tied = plans.filter((plan) => plan.data?.length === 1 && !plan.job && deploymentOf(plan).project === project)
+  const to = (tied.find((plan) => deploymentOf(plan).database) ?? tied[0])?.data?.[0]?.nodeId
+  const target = nodes.find(({ nodeId }) => nodeId === to)
+  if (project === undefined || !target || to === from) return []
+  const moved = beginGroupMove({ service, from, to: target.nodeId, plans, nodes, data: { id: '', sizeOf: () => 0 } })
+  if ('refusal' in moved || moved.find(({ job }) => !job)?.service !== service) return []
+  const members = moved.map((plan) => deploymentOf(plan))
+  const isFixed = members.some(
+    (each) => usesNodeFolders(each) || each.granted.write.length > 0 || each.placement.labels['node'] !== undefined,
+  )
+  if (isFixed || backupsOn(target, members).length > 0) return []
+  return [`Keep the data of ${project} on one node, so that it depends on fewer: p2p move ${service} ${to}`]
+}
+
+function pauseFix(deployment: Deployment, { routed }: LossFacts): string[] {
+  const { service, count, isSingleton, network } = deployment
+  if (count === 'every' || isSingleton || network !== undefined || storesData(deployment)) return []
+  const setting = settingTextOf({ deployment })
+  if (count > 1)
+    return [
+      `To spread the instances of ${service}, deploy it with ${setting('per-node', String(Math.ceil(count / 2)))}`,
+    ]
+  return routed.has(service) ? [`To avoid the pause of ${service}, deploy it with ${setting('count', '2')}`] : []
+}
+
+function otherNodes(nodeId: NodeId, { nodes }: LossFacts): NodeId[] {
+  return nodes.flatMap((node) => (node.nodeId !== nodeId && isOnline(node) && !node.isDraining ? node.nodeId : []))
+}

@@ -21,7 +21,10 @@ async function projects(cli: CliContext, flags: FlagsOf<typeof projectsCommand>)
   const session = await connect(cli, flags)
   const [response, services] = await Promise.all([session.call('GET /api/projects'), allServices(session)])
   const statusOf = (project: Project): string =>
-    combinedStatus(services.filter(({ service }) => project.services.includes(service)).map(({ status }) => status))
+    combinedStatus(
+      services.filter(({ service }) => project.services.includes(service)).map(({ status }) => status),
+      project,
+    )
   await showRows(
     cli,
     flags.output,

@@ -1,4 +1,4 @@
-import type { ClusterNode, DeploymentStatus } from '../../api/types.ts'
+import type { ClusterNode, DeploymentStatus, Project } from '../../api/types.ts'
 import { codeOf, P2PError } from '../../base/errors.ts'
 import type { Session } from './connect.ts'
 
@@ -51,9 +51,15 @@ export const SERVICE_STATUSES = [
 ]
 
 /** Returns a project's status from those of its services. A status that is not listed above, such as `unknown`, counts as the worst. */
-export function combinedStatus(statuses: readonly string[]): string {
-  const [worst = 'failed'] = statuses.toSorted((a, b) => SERVICE_STATUSES.indexOf(a) - SERVICE_STATUSES.indexOf(b))
+export function combinedStatus(statuses: readonly string[], project?: Project): string {
+  // A service that is still being built has no status of its own.
+  const all = isDeploying(project) ? [...statuses, 'updating'] : statuses
+  const [worst = 'failed'] = all.toSorted((a, b) => SERVICE_STATUSES.indexOf(a) - SERVICE_STATUSES.indexOf(b))
   return worst === 'healthy' && statuses.includes('stopped') ? 'partly stopped' : worst
+}
+
+function isDeploying(project: Project | undefined): boolean {
+  return project?.operation?.kind === 'deploy' && project.operation.state === 'running'
 }
 
 /** Returns all deployments, or none if the node is not a coordinator. */

@@ -1,4 +1,4 @@
-import type { NodeStatus } from '../../api/types.ts'
+import type { NodeStatus, Project } from '../../api/types.ts'
 import { isBuiltInService } from '../../base/service-name.ts'
 import { unlessMissing } from '../older-coordinators/unless-missing.ts'
 import { combinedStatus, SERVICE_STATUSES, summarizeServices } from './all-services.ts'
@@ -48,7 +48,7 @@ export async function readApplications(
     session.call('GET /api/hosts', { signal }).catch(unlessMissing),
   ])
   const summaries = summarizeServices(nodes, deployments).filter(({ service }) => !isBuiltInService(service))
-  const describe = (kind: Application['kind'], name: string, services: string[]): Application => {
+  const describe = (name: string, services: string[], project?: Project): Application => {
     const own = summaries.filter(({ service }) => services.includes(service))
     const running = own.filter(({ status }) => status !== 'job' && status !== 'stopped')
     const hosts = (routed?.hosts ?? []).flatMap(({ host, service = '' }) => (services.includes(service) ? host : []))
@@ -57,8 +57,14 @@ export async function readApplications(
     )
     return {
       name,
-      kind,
-      status: withProblems(combinedStatus(own.map(({ status }) => status)), related),
+      kind: project ? 'project' : 'service',
+      status: withProblems(
+        combinedStatus(
+          own.map(({ status }) => status),
+          project,
+        ),
+        related,
+      ),
       healthy: running.reduce((sum, { healthy }) => sum + healthy, 0),
       wanted: running.reduce((sum, { wanted }) => sum + wanted, 0),
       services,
@@ -68,8 +74,8 @@ export async function readApplications(
   const projects = listed?.projects ?? []
   const members = new Set(projects.flatMap(({ services }) => services))
   const applications = [
-    ...projects.map(({ name, services }) => describe('project', name, services)),
-    ...summaries.flatMap(({ service }) => (members.has(service) ? [] : describe('service', service, [service]))),
+    ...projects.map((project) => describe(project.name, project.services, project)),
+    ...summaries.flatMap(({ service }) => (members.has(service) ? [] : describe(service, [service]))),
   ].toSorted((one, other) => rankOf(one.status) - rankOf(other.status) || one.name.localeCompare(other.name))
   const { attention, problems, cluster_status, data_without_backup, nodes_without_sandbox, waiting_nodes } = leader
   return {

@@ -69,6 +69,7 @@ export async function buildControlPlane(
       store: term.store,
       audit: node.audit,
       deployments: deployments.admin.deployments,
+      operations: deployments.admin.operations,
       serviceBackups: deployments.admin.serviceBackups,
       checkHost: gateways.checkHost,
       findings: () => [

@@ -6,6 +6,7 @@ import type { Logger } from '../../base/log.ts'
 import type { Membership } from '../../base/member.ts'
 import type { NewTimelineEvent } from '../../telemetry/contract/timeline.ts'
 import { watchUpgrades } from '../../deploy/coordinator/index.ts'
+import type { Operations } from '../../deploy/contract/operation.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { ServiceBackups } from '../../data/contract/service-backups.ts'
 import { watchTrustEvents } from '../../pki/coordinator/index.ts'
@@ -32,6 +33,7 @@ export interface ClusterTimelineNeeds extends CoordinatorParts {
   store: ControlStore
   audit: AuditFeed
   deployments: Orchestrator
+  operations: Operations
   serviceBackups: ServiceBackups
   /** Returns the problems that other components have found. */
   findings: () => Finding[]
@@ -59,6 +61,7 @@ export function createTimeline(
     timeline,
     audit,
     deployments,
+    operations,
     serviceBackups,
     metrics,
     findings,
@@ -76,7 +79,16 @@ export function createTimeline(
     alerts: AlertTargets & { heartbeat: string | undefined }
   },
 ): ClusterTimeline {
-  const problems = new ClusterProblems({ clock, store, membership, deployments, serviceBackups, isRevoked, findings })
+  const problems = new ClusterProblems({
+    clock,
+    store,
+    membership,
+    deployments,
+    operations,
+    serviceBackups,
+    isRevoked,
+    findings,
+  })
   const alerts = createAlerts(
     {
       clock,
@@ -110,7 +122,17 @@ export function createTimeline(
       ...(targets.heartbeat === undefined ? [] : [createHeartbeat({ clock, log }, { url: targets.heartbeat })]),
     ],
     admin: {
-      why: createClusterWhy({ clock, membership, metrics, problems, deployments, timeline, logs, checkHost }),
+      why: createClusterWhy({
+        clock,
+        membership,
+        metrics,
+        problems,
+        deployments,
+        operations,
+        timeline,
+        logs,
+        checkHost,
+      }),
       alerts,
       problems,
     },

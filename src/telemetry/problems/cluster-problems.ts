@@ -11,6 +11,7 @@ import { AbsentNodes } from './absent-nodes.ts'
 import { backupProblems, withRestoreRemedy } from './backup-problems.ts'
 import { CrashLoops } from './crash-loops.ts'
 import { ErrorSpikes } from './error-spikes.ts'
+import { isExpectedAtFirst, type OperationList } from './first-deploy.ts'
 import { MemoryShortages } from './memory-shortages.ts'
 import { ProblemTracker } from './problem-list.ts'
 import { deploymentProblems, withExplanation } from './service-problems.ts'
@@ -24,6 +25,7 @@ export interface ClusterProblemsNeeds {
     /** Returns the drained nodes, on which no services may be placed. */
     drains(): ReadonlyMap<NodeId, unknown>
   }
+  operations?: OperationList
   serviceBackups?: Pick<ServiceBackups, 'list'>
   /** Whether the node was revoked or removed, so that its absence is expected. */
   isRevoked: (nodeId: NodeId) => boolean
@@ -116,6 +118,7 @@ export class ClusterProblems implements ProblemSource {
         const lostOn = dead.filter((member) => servicesOf(member).includes(service)).map(({ record }) => record.nodeId)
         return withExplanation(finding, deployed.get(service), lostOn)
       })
+      .filter((finding) => !isExpectedAtFirst(finding, deployed, this.#needs.operations))
     const ids = new Set(reported.map(({ id }) => id))
     const spikes = this.#errors.findings(nowMs).map((spike) => {
       const member = members.find(({ record }) => record.nodeId === spike.node_id)

@@ -14,6 +14,8 @@ import type { ServiceWhyFacts } from './why-facts.ts'
 import { whyHost } from './why-host.ts'
 import { whyNode } from './why-node.ts'
 import { whyService } from './why-service.ts'
+import { type OperationList, pendingDeploy } from '../../problems/first-deploy.ts'
+import { answerOf } from './why-answer.ts'
 
 /** The subset of the coordinator's orchestrator that this module uses. */
 export interface WhyDeployments {
@@ -35,6 +37,7 @@ export interface ClusterWhyNeeds {
   metrics: Pick<DashboardSource, 'services' | 'metrics' | 'hosts'>
   problems: ProblemSource
   deployments: WhyDeployments
+  operations?: OperationList
   timeline: Timeline
   logs: Pick<LogReader, 'query'>
   /** Probes the path that a client takes to a host. Returns undefined if the host is not configured. */
@@ -56,6 +59,13 @@ async function serviceAnswer(needs: ClusterWhyNeeds, name: string): Promise<WhyA
   const { clock, membership, metrics, deployments, timeline, logs } = needs
   const figures = metrics.services().find((service) => service.name === name)
   const deployed = deployments.list().find(({ deployment }) => deployment.service === name)
+  const operation = deployed || figures ? undefined : pendingDeploy(needs.operations, name)
+  if (operation !== undefined) {
+    const text = `${name} has not started yet, because its first deploy is in progress`
+    const cause = { code: 'deploy', text, remedy: `Follow the deploy: p2p operations ${operation} --follow` } as const
+    const context = { nowMs: clock.wallMs(), name, events: [], problems: [], lines: [] }
+    return answerOf('service', context, { state: 'stopped', sentences: [text], cause })
+  }
   const ownEvents = await eventsOf(timeline, clock.wallMs(), { service: name })
   const reports = reportsOf(metrics, name)
   if (!figures && !deployed && ownEvents.length === 0 && reports.length === 0) return undefined

@@ -9,7 +9,7 @@ import { text } from 'node:stream/consumers'
 import { createGunzip } from 'node:zlib'
 import { messageOf } from '../../base/errors.ts'
 import { ByteReader } from '../archive/byte-reader.ts'
-import { type ContextRequest, KEPT_PACKAGES } from '../contract/build.ts'
+import { BUILD_NOTE_PREFIX, type ContextRequest, KEPT_PACKAGES } from '../contract/build.ts'
 import type { SourceSettings } from './pack-source.ts'
 
 const [task, directory = '', ...rest] = process.argv.slice(2)
@@ -23,7 +23,7 @@ try {
     const { packOutput } = await import('./pack-output.ts')
     const settings = JSON.parse(await text(process.stdin)) as SourceSettings
     for (const note of await packOutput(join(directory, 'app'), settings, rest[0] ?? ''))
-      process.stdout.write(`${note}\n`)
+      process.stdout.write(`${BUILD_NOTE_PREFIX}${note}\n`)
   } else if (task === 'context') {
     const { prepareContext } = await import('../dockerfile/build-tasks.ts')
     const source = { content: process.stdin, digest: rest[0] ?? '', sizeBytes: Number(rest[1]) }

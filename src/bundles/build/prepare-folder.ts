@@ -9,6 +9,7 @@ import { readBundle } from '../archive/read-bundle.ts'
 import { has, text } from '../detect/project.ts'
 import { staysInside } from './links.ts'
 import { SOURCE_SETTINGS_PATH, type SourceSettings } from './pack-source.ts'
+import { BUILD_NOTE_PREFIX } from '../contract/build.ts'
 
 /** Folders that make the next build faster. Apart from packages, everything else starts afresh, so that no deleted file survives. */
 export const CACHE_FOLDERS = [
@@ -93,7 +94,9 @@ function provideNode(folders: readonly [string, string], home: string): void {
   const installed = execFileSync('node', ['--version'], { encoding: 'utf8' }).trim()
   if (satisfies(installed, range)) return
   const name = `node-${process.platform === 'darwin' && process.arch === 'arm64' ? 'bin-' : ''}${process.platform}-${process.arch}`
-  process.stdout.write(`Installing Node.js ${range}, because ${origin} asks for it and this node has ${installed}\n`)
+  process.stdout.write(
+    `${BUILD_NOTE_PREFIX}Installing Node.js ${range}, because ${origin} asks for it and this node has ${installed}\n`,
+  )
   const prefix = join(home, 'node')
   const options = ['--no-save', '--no-audit', '--no-fund', '--ignore-scripts', '--no-bin-links', '--prefix', prefix]
   try {

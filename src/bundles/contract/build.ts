@@ -78,3 +78,6 @@ export const KEPT_PACKAGES = 20
 /** The subfolders of an unpacked bundle that hold a build's output, and the list of each layer's entries. */
 export const OUTPUT_FOLDER = 'app'
 export const LISTS_FOLDER = 'layers'
+
+/** Marks our own notes and guesses in a build's log, which the CLI shows even if it hides the rest. */
+export const BUILD_NOTE_PREFIX = 'p2p: '

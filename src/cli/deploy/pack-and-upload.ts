@@ -13,7 +13,7 @@ import { type ContainerOptions, packBundle, type PackedBundle, packImage } from 
 import { packRelease } from '../../deploy/index.ts'
 import type { Manifest } from '../../service/index.ts'
 import type { CliContext } from '../context.ts'
-import { createLiveText } from '../output/live-text.ts'
+import { canRedraw, createLiveText } from '../output/live-text.ts'
 import { progressBar } from '../output/progress-bar.ts'
 import { plain } from '../output/style.ts'
 import type { Session } from '../session/connect.ts'
@@ -246,7 +246,7 @@ function notesOn({ leftOut = [], native = [], notes = [], manifest }: PackedBund
 
 /** Shows the progress of packing as a bar on a terminal, or otherwise as one line per 25 %. The bar disappears when packing is complete. */
 function packProgress(cli: CliContext): (fraction: number) => void {
-  const live = cli.stderr.isTTY && cli.environment.TERM !== 'dumb' ? createLiveText(cli.stderr) : undefined
+  const live = canRedraw(cli) ? createLiveText(cli.stderr) : undefined
   const step = live ? 1 : 25
   let shown = 0
   return (fraction) => {

@@ -1,6 +1,6 @@
 import { formatBytes } from '../../base/bytes.ts'
 import type { CliContext } from '../context.ts'
-import { createLiveText } from '../output/live-text.ts'
+import { canRedraw, createLiveText } from '../output/live-text.ts'
 import { progressBar } from '../output/progress-bar.ts'
 import { plain } from '../output/style.ts'
 import type { Session } from '../session/connect.ts'
@@ -28,7 +28,7 @@ export function transferView(
 ): { progress: (sentBytes: number) => void; lost: (why: string) => void } {
   const textOf = (sent: number): string =>
     `${Math.floor((100 * sent) / sizeBytes)} %, ${formatBytes(sent)} of ${formatBytes(sizeBytes)}`
-  if (cli.stderr.isTTY && cli.environment.TERM !== 'dumb') {
+  if (canRedraw(cli)) {
     const live = createLiveText(cli.stderr)
     let line = ''
     return {

@@ -1,4 +1,4 @@
-import type { Output } from '../context.ts'
+import type { CliContext, Output } from '../context.ts'
 
 const CLEAR_BELOW = '\u001B[J'
 /** Escape sequences that turn line wrapping off and on. With wrapping off, a line wider than the terminal still takes only one row. */
@@ -11,15 +11,24 @@ const COLOUR = /(\p{Cc}\[[\d;]*m)/u
 export interface LiveText {
   /** @param text complete lines; they are truncated to the terminal's width, and lines beyond its height are replaced by a count */
   draw(text: string): void
+  /** Whether the terminal has room for this many lines. */
+  fits(lines: number): boolean
+}
+
+/** Whether progress goes to a terminal that can redraw it. */
+export function canRedraw({ stderr, environment }: Pick<CliContext, 'stderr' | 'environment'>): boolean {
+  return stderr.isTTY === true && environment.TERM !== 'dumb'
 }
 
 export function createLiveText(output: Output): LiveText {
   let drawnLines = 0
+  // A terminal whose size was never set reports 0.
+  const room = (): number => Math.max(1, (output.rows || ROWS_DEFAULT) - 1)
   return {
+    fits: (lines) => lines <= room(),
     draw(text) {
       const lines = text.split('\n').slice(0, -1)
-      // A terminal whose size was never set reports 0.
-      const available = (output.rows || ROWS_DEFAULT) - 1
+      const available = room()
       const shown =
         lines.length <= available
           ? lines

@@ -21,6 +21,11 @@ export function planText(plan: DeployPlan, style: Style): string {
     .join('')
 }
 
+/** Like {@link planText}, but without the fields of a new service, which only repeat its file. */
+export function briefPlanText(plan: DeployPlan, style: Style): string {
+  return planText(plan.from_version === undefined ? { ...plan, changes: [], nodes: [] } : plan, style)
+}
+
 /** Formats what a rollback will do. A refused rollback will do nothing, and its error says why. */
 export function rollbackText(preview: RollbackPreview, style: Style): string {
   if (preview.refusals.length > 0) return ''

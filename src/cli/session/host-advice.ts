@@ -53,6 +53,27 @@ export async function hostAdvice(cli: CliContext, session: Session, hosts: reado
   return `${lines.join('\n')}\n`
 }
 
+/** Lists the URLs of these services. Never rejects, because their deploy has succeeded. */
+export async function addressLines(session: Session, services: readonly string[]): Promise<string> {
+  try {
+    const [{ hosts }, { gateways }] = await Promise.all([
+      session.call('GET /api/hosts'),
+      session.call('GET /api/gateways'),
+    ])
+    const { http_port: httpPort = 80, https_port: httpsPort = 443 } = gateways[0] ?? {}
+    const lineOf = ({ host, certificate, login }: Host): string => {
+      const [scheme, port] = certificate?.is_public || login ? ['https', httpsPort] : ['http', httpPort]
+      return `Address: ${new URL(`${scheme}://${host.replace(/\/|$/, `:${port}/`)}`).href}\n`
+    }
+    return hosts
+      .filter(({ service = '' }) => services.includes(service))
+      .map(lineOf)
+      .join('')
+  } catch {
+    return 'To see its address, run: p2p hosts\n'
+  }
+}
+
 function dnsAdvice(addresses: readonly string[], isBehindProxy: boolean): string[] {
   if (isBehindProxy) return ["Point the hostname's DNS records at the proxy or load balancer in front of your gateways"]
   const list = (some: readonly string[]): string => some.map(plain).join(', ')

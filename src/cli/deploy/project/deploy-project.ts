@@ -4,7 +4,8 @@ import { CliError, codeOf, messageOf, P2PError } from '../../../base/errors.ts'
 import { isForceable } from '../../../deploy/contract/deployment.ts'
 import type { CliContext } from '../../context.ts'
 import type { FlagsOf, withChange, withConnection, withOutput } from '../../options.ts'
-import { changesAnything, planText, remarkLines } from '../../output/plan-text.ts'
+import { canRedraw } from '../../output/live-text.ts'
+import { briefPlanText, changesAnything, planText, remarkLines } from '../../output/plan-text.ts'
 import { show } from '../../output/show.ts'
 import { plain, styler } from '../../output/style.ts'
 import { reportNewBackups } from '../../session/backup-directories.ts'
@@ -13,7 +14,7 @@ import { PREPARATION_MS_MAX } from '../../session/deployment-path.ts'
 import { reportOperation } from '../../session/follow/follow-operation.ts'
 import { followPreview, requirePreviews } from '../../session/follow/follow-preview.ts'
 import { INTERRUPTED } from '../../session/follow/follow-rollout.ts'
-import { hostAdvice } from '../../session/host-advice.ts'
+import { addressLines, hostAdvice } from '../../session/host-advice.ts'
 import { askGrants } from '../ask-grants.ts'
 import { checkProjectSource } from '../check-source.ts'
 import { deployOneByOne, planOneByOne } from '../../older-coordinators/compose-deploy.ts'
@@ -75,7 +76,8 @@ export async function deployProject(
     body.empty_volumes = true
     plan = await requestPlan(session, project, prepared)
   }
-  cli.stderr.write(projectText(cli, cli.stderr, plan, prepared))
+  const isBrief = canRedraw(cli)
+  cli.stderr.write(projectText(cli, cli.stderr, plan, prepared, isBrief ? briefPlanText : planText))
   const refusals = refusalsOf(plan)
   if (refusals.length > 0) {
     cli.stderr.write(`Nothing was changed${refusals.every(isForceable) ? '. Use --force to deploy anyway' : ''}\n`)
@@ -86,7 +88,7 @@ export async function deployProject(
   const params = { project: project.name }
   const started = await session.call('PUT /api/projects/{project}', { params, body, timeoutMs: PREPARATION_MS_MAX })
   let exitCode = 0
-  if (started.operation) exitCode = await reportOperation(cli, session, started.operation, flags)
+  if (started.operation) exitCode = await reportOperation(cli, session, started.operation, flags, { isBrief })
   else if (!prepared.hasOperations) {
     if (started.deploy?.state === 'running') exitCode = await followDeploy(cli, session, started, flags)
     if (exitCode !== INTERRUPTED) exitCode = (await applyBackups(cli, session, prepared.members)) || exitCode
@@ -100,6 +102,13 @@ export async function deployProject(
   const routed = plan.services.flatMap(({ service, changes }) =>
     changes.some(({ path, to }) => path === 'host' && to) ? service : [],
   )
+  if (exitCode === 0 && isBrief)
+    cli.stderr.write(
+      await addressLines(
+        session,
+        body.services.map(({ service }) => service),
+      ),
+    )
   if (exitCode !== 0 || routed.length === 0) return exitCode
   const { hosts } = await session.call('GET /api/hosts')
   cli.stderr.write(
@@ -272,6 +281,7 @@ function projectText(
   stream: CliContext['output'],
   planned: ProjectPlan,
   { members, body: { prune } }: Prepared,
+  serviceText = planText,
 ): string {
   const { plan, advice } = withGrantCommand(planned, members, cli.argv)
   const style = styler(stream, cli.environment)
@@ -291,5 +301,5 @@ function projectText(
     ...remarkLines({ ...plan, incompatible: [] }, style),
     ...(advice ? [plain(advice)] : []),
   ]
-  return [...plan.services.map((each) => planText(each, style)), ...lines.map((line) => `${line}\n`)].join('')
+  return [...plan.services.map((each) => serviceText(each, style)), ...lines.map((line) => `${line}\n`)].join('')
 }

@@ -3,7 +3,7 @@ import { CliError } from '../../../base/errors.ts'
 import { BACKUP_PHASES, hasKnownTotal } from '../../../data/contract/backup-progress.ts'
 import type { BackupOperation } from '../../../data/contract/service-backups.ts'
 import type { CliContext } from '../../context.ts'
-import { createLiveText } from '../../output/live-text.ts'
+import { canRedraw, createLiveText } from '../../output/live-text.ts'
 import { progressBar } from '../../output/progress-bar.ts'
 import { plain } from '../../output/style.ts'
 import type { Session } from '../connect.ts'
@@ -26,7 +26,7 @@ export async function followBackup(
   started: BackupOperation,
   { subject = name, showsSuccess = started.kind !== 'scan' } = {},
 ): Promise<BackupOperation> {
-  const live = cli.stderr.isTTY ? createLiveText(cli.stderr) : undefined
+  const live = canRedraw(cli) ? createLiveText(cli.stderr) : undefined
   let operation = started
   let printedMs = cli.wallMs()
   try {

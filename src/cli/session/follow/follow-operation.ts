@@ -1,5 +1,5 @@
 import type { Operation } from '../../../api/types.ts'
-import type { CliContext } from '../../context.ts'
+import type { CliContext, Output } from '../../context.ts'
 import { outcomeText } from '../../output/rollout-text.ts'
 import { type OutputFormat, show } from '../../output/show.ts'
 import { plain, styler } from '../../output/style.ts'
@@ -8,8 +8,12 @@ import { INTERRUPTED, labelledView, type RolloutProgress } from './follow-rollou
 import { followJobRun } from './report-job-run.ts'
 import { watchUntil } from './watch-until.ts'
 import { buildLogText } from '../../output/build-log.ts'
+import { ServiceLines } from './service-lines.ts'
 
 type Step = Operation['steps'][number]
+
+/** How much of a hidden log is kept for the case of a failure. */
+const HELD_CHARACTERS_MAX = 4 * 2 ** 20
 
 /** Polls an operation until `isEnough` returns true. */
 export type OperationWatch = (signal: AbortSignal, isEnough: (operation: Operation) => boolean) => Promise<Operation>
@@ -19,6 +23,8 @@ export interface FollowOptions {
   watch?: { poll: OperationWatch; command: string }
   /** Set if the caller words the result itself. */
   isQuiet?: boolean
+  /** Shows one live line per service, and the full log only after a failure. Needs a terminal. */
+  isBrief?: boolean
 }
 
 /** Shows the steps of an operation until it ends. Interrupting does not cancel it. @returns undefined if the user interrupted */
@@ -26,11 +32,26 @@ export async function followOperation(
   cli: CliContext,
   session: Session,
   started: Operation,
-  { watch, isQuiet = false }: FollowOptions = {},
+  { watch, isQuiet = false, isBrief = false }: FollowOptions = {},
 ): Promise<Operation | undefined> {
-  const showSteps = stepsView(cli)
-  const isEnough = ({ steps, state }: Operation): boolean => {
+  const lines = isBrief ? new ServiceLines(cli) : undefined
+  const withStderr = (stderr: Output): CliContext => Object.create(cli, { stderr: { value: stderr } })
+  let log = ''
+  const hold: Output['write'] = (text) => {
+    log += String(text)
+    if (log.length > 2 * HELD_CHARACTERS_MAX) log = `(earlier lines omitted)\n${log.slice(-HELD_CHARACTERS_MAX)}`
+  }
+  const showSteps = stepsView(lines ? withStderr({ isTTY: true, write: hold }) : cli)
+  const isEnough = ({ id, steps, state }: Operation): boolean => {
     if (!isQuiet) showSteps(steps)
+    lines?.show(steps)
+    if (lines && state === 'failed') {
+      lines.clear()
+      cli.stderr.write(log)
+    } else if (lines && state === 'succeeded') {
+      lines.finish()
+      cli.stderr.write(`Full log: p2p operations ${id} --follow\n`)
+    }
     return state !== 'running'
   }
   if (isEnough(started)) return started
@@ -39,8 +60,9 @@ export async function followOperation(
   try {
     const params = { id: String(started.id) }
     return await (watch?.poll(signal, isEnough) ??
-      watchUntil(cli, session, 'GET /api/operations/{id}', { params, signal, isEnough }))
+      watchUntil(lines ? withStderr(lines) : cli, session, 'GET /api/operations/{id}', { params, signal, isEnough }))
   } catch (error) {
+    lines?.finish()
     if (!signal.aborted) throw error
     cli.stderr.write(`The operation continues in the background. ${progressHint(started, watch)}\n`)
     return undefined

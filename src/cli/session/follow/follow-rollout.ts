@@ -1,6 +1,6 @@
 import type { Rollout } from '../../../api/types.ts'
 import type { CliContext } from '../../context.ts'
-import { createLiveText } from '../../output/live-text.ts'
+import { canRedraw, createLiveText } from '../../output/live-text.ts'
 import { outcomeText, progressText, rolloutText } from '../../output/rollout-text.ts'
 import { plain, styler } from '../../output/style.ts'
 import { requestFor } from '../api-client.ts'
@@ -63,7 +63,7 @@ export function followHint(service: string): string {
 /** Shows rollout progress as bars on a terminal, and as lines otherwise. */
 export function rolloutView(cli: CliContext): RolloutProgress {
   const write = (text: string): void => void cli.stderr.write(text)
-  return withRelease(cli.stderr.isTTY && cli.environment.TERM !== 'dumb' ? barView(cli) : lineView(write), write)
+  return withRelease(canRedraw(cli) ? barView(cli) : lineView(write), write)
 }
 
 /** Shows rollout progress as lines that start with the service's name, for rollouts that run at the same time. */

@@ -61,10 +61,10 @@ async function serviceAnswer(needs: ClusterWhyNeeds, name: string): Promise<WhyA
   const deployed = deployments.list().find(({ deployment }) => deployment.service === name)
   const operation = deployed || figures ? undefined : pendingDeploy(needs.operations, name)
   if (operation !== undefined) {
-    const text = `${name} has not started yet, because its first deploy is in progress`
+    const text = 'Its first deploy is in progress'
     const cause = { code: 'deploy', text, remedy: `Follow the deploy: p2p operations ${operation} --follow` } as const
     const context = { nowMs: clock.wallMs(), name, events: [], problems: [], lines: [] }
-    return answerOf('service', context, { state: 'stopped', sentences: [text], cause })
+    return answerOf('service', context, { state: 'stopped', sentences: [`${name} has not started yet`], cause })
   }
   const ownEvents = await eventsOf(timeline, clock.wallMs(), { service: name })
   const reports = reportsOf(metrics, name)

@@ -45,6 +45,11 @@ export class SessionProbe {
     this.#thresholds = probeThresholds
   }
 
+  /** The number of consecutive checks without received data. */
+  get silentChecks(): number {
+    return this.#silentChecks
+  }
+
   /** Whether a PING has had no reply for {@link LOST_CHECKS}. */
   get isLost(): boolean {
     return (this.#checksSincePing ?? 0) >= LOST_CHECKS

@@ -82,10 +82,10 @@ export class NodeConnections {
    * @throws {TransportError} P2P_TRANSPORT_UNREACHABLE, in which case nothing was sent to any instance. Its details have `isPaused` if
    * the node asks the request to wait
    */
-  async open(nodeId: NodeId, service: string, affinity?: Affinity): Promise<OpenTunnel> {
+  async open(nodeId: NodeId, service: string, affinity?: Affinity, hasAlternative = false): Promise<OpenTunnel> {
     let isPaused = false
     try {
-      const { connection } = await this.pool.connect(nodeId)
+      const { connection } = await this.pool.connect(nodeId, hasAlternative)
       const { stream, status, headers } = await connection.open({
         [SERVICE_HEADER]: service,
         [PERMIT_HEADER]: this.#settings?.plan.permits[service] ?? '',

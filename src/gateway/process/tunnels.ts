@@ -121,9 +121,10 @@ export class Tunnels {
       for (let reason = 'it is not running on any node'; ; ) {
         const tunnel = isNew ? undefined : await this.#reuse(service, failed, isNonIdempotent, fits)
         if (tunnel) return withTurn(tunnel)
-        for (const node of this.#ranked(service, failed, affinity)) {
+        const nodes = this.#ranked(service, failed, affinity)
+        for (const node of nodes) {
           try {
-            return withTurn(await this.open(service, node, affinity))
+            return withTurn(await this.open(service, node, affinity, node !== nodes.at(-1)))
           } catch (error) {
             reason = messageOf(error)
             isPaused ||= error instanceof P2PError && error.details['isPaused'] === true
@@ -261,12 +262,12 @@ export class Tunnels {
   }
 
   /** Opens a tunnel to an instance on that node. @throws {TransportError} P2P_TRANSPORT_UNREACHABLE */
-  async open(service: string, node: ServiceNode, affinity?: Affinity): Promise<Tunnel> {
+  async open(service: string, node: ServiceNode, affinity?: Affinity, hasAlternative = false): Promise<Tunnel> {
     const { nodeId } = node
     const sequence = ++this.#sequence
     this.#count(service, nodeId, 1)
     try {
-      const { stream, isSticky, ...of } = await this.#connections.open(nodeId, service, affinity)
+      const { stream, isSticky, ...of } = await this.#connections.open(nodeId, service, affinity, hasAlternative)
       if (affinity && !isSticky && !this.#notSticky.has(nodeId)) {
         this.#notSticky.add(nodeId)
         this.#log.warning(

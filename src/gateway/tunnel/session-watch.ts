@@ -6,10 +6,20 @@ import { SessionProbe, TimedPings } from '../../transport/index.ts'
 const CHECK_MS = 1_000
 /** Checks without a reply after which a connection counts as silent. That is soon enough to retry a request on another node. */
 const RESPONSE_CHECKS = 3
+/** Checks without data after which a peer that is known to be dead is given up. TCP needs up to 13 s to resume after an outage of 10 s. */
+const DEAD_PEER_CHECKS = 15
+
+interface WatchOptions {
+  /** The seconds without data after which the other end is pinged. */
+  idleChecks: number
+  /** While this holds, the other end is pinged at every check, so that silence is noticed a second earlier. */
+  isUrgent?: () => boolean
+  isPeerDead?: (() => boolean) | undefined
+}
 
 /**
  * Watches a tunnel connection. After a few seconds without a reply it is *silent*, and work that can go elsewhere should do so. It is destroyed
- * only when it is lost, about a minute later, because its tunnels continue if the line recovers.
+ * only when it is lost, about a minute later unless its peer is dead, because its tunnels continue if the line recovers.
  */
 export class SessionWatch {
   readonly pings: TimedPings
@@ -22,14 +32,14 @@ export class SessionWatch {
   /** Result of the next PING, which is sent once the previous PING is acknowledged. All callers that arrive before then share this promise. */
   #next: Promise<boolean> | undefined
 
-  /** @param idleChecks the seconds without data after which the other end is pinged */
-  constructor(session: Http2Session, clock: Clock, idleChecks: number) {
+  constructor(session: Http2Session, clock: Clock, { idleChecks, isUrgent, isPeerDead }: WatchOptions) {
     this.#session = session
     this.pings = new TimedPings(session, clock)
     const probe = new SessionProbe(this.pings, { idleChecks, responseChecks: RESPONSE_CHECKS })
     const timer = clock.every(CHECK_MS, () => {
-      if (probe.check(false, Math.floor(this.pings.graceMs / CHECK_MS))) this.#silentAtBytes = undefined
-      else if (probe.isLost) session.destroy(new Error('the node stopped responding'))
+      if (probe.check(isUrgent?.(), Math.floor(this.pings.graceMs / CHECK_MS))) this.#silentAtBytes = undefined
+      else if (probe.isLost || (probe.silentChecks >= DEAD_PEER_CHECKS && isPeerDead?.()))
+        session.destroy(new Error('the node stopped responding'))
       else {
         this.#silentAtBytes = session.socket.bytesRead
         this.#listeners.emit()

@@ -33,7 +33,7 @@ export class TunnelConnection {
   constructor(socket: Duplex, clock: Clock) {
     this.#socket = socket
     this.session = connectTunnels(socket).once('goaway', () => this.retire())
-    this.watch = new SessionWatch(this.session, clock, 1)
+    this.watch = new SessionWatch(this.session, clock, { idleChecks: 1, isUrgent: () => this.#tunnels > 0 })
     this.#windows = new TunnelWindows(this.session, clock, this.watch.pings)
   }
 

@@ -7,6 +7,8 @@ import { TunnelConnection } from './tunnel-connection.ts'
 const SHORTER_PATH_RETRY_MS = 60_000
 /** Delay between dials of a node whose connection is silent. Its address or its NAT entry may have changed. */
 const SILENT_RETRY_MS = 5_000
+/** Work that can go to another node waits only until a dial has taken this long. */
+const SLOW_DIAL_MS = 3_000
 
 /** A connection that has been upgraded to a tunnel protocol. */
 export interface Dialled {
@@ -37,6 +39,7 @@ export class TunnelPool<Path extends Dialled = Dialled> {
   readonly #needs: TunnelPoolNeeds<Path>
   readonly #current = new Map<NodeId, Pooled<Path>>()
   readonly #dials = new Map<NodeId, Promise<Pooled<Path>>>()
+  readonly #dialledMs = new WeakMap<Promise<unknown>, number>()
   /** Includes retired connections. */
   readonly #all = new Set<Pooled<Path>>()
 
@@ -44,11 +47,21 @@ export class TunnelPool<Path extends Dialled = Dialled> {
     this.#needs = needs
   }
 
-  /** Returns the connection for a new tunnel, which must be opened at once. @throws the error of the dial */
-  async connect(nodeId: NodeId): Promise<Pooled<Path>> {
+  /**
+   * Returns the connection for a new tunnel, which must be opened at once.
+   * @param hasAlternative whether to give up on a slow dial, which then continues for later tunnels
+   * @throws the error of the dial
+   */
+  async connect(nodeId: NodeId, hasAlternative = false): Promise<Pooled<Path>> {
     const current = this.#current.get(nodeId)
     if (current?.connection.isUsable) return current
-    return this.#dials.get(nodeId) ?? this.#dial(nodeId)
+    const dial = this.#dials.get(nodeId) ?? this.#dial(nodeId)
+    if (!hasAlternative) return dial
+    const { clock } = this.#needs
+    const { promise: late, reject } = Promise.withResolvers<never>()
+    const leftMs = (this.#dialledMs.get(dial) ?? 0) + SLOW_DIAL_MS - clock.nowMs()
+    const timer = clock.after(Math.max(0, leftMs), () => reject(new Error('the node has not responded yet')))
+    return Promise.race([dial, late]).finally(() => timer.cancel())
   }
 
   /** Whether the node has stopped responding, so that other nodes should be tried first. */
@@ -90,6 +103,7 @@ export class TunnelPool<Path extends Dialled = Dialled> {
       .then((path) => (isCurrent() ? this.#use(nodeId, path) : this.#add(nodeId, path)))
       .finally(() => isCurrent() && this.#dials.delete(nodeId))
     this.#dials.set(nodeId, dial)
+    this.#dialledMs.set(dial, this.#needs.clock.nowMs())
     return dial
   }
 

@@ -17,7 +17,7 @@ import { TunnelWindows } from './tunnel-windows.ts'
 
 /** Maximum number of unanswered pings. On a slow link, their replies can wait behind a transfer. */
 const PINGS_MAX = 120
-/** The side that opens tunnels pings every other second, so the side that accepts them pings only after this many seconds of silence. */
+/** The side that opens tunnels pings at least every other second, so the side that accepts them pings only after this many seconds of silence. */
 const SERVER_IDLE_CHECKS = 5
 /** Memory limit in megabytes for all tunnels of a connection. */
 const SESSION_MEMORY_MB = 256
@@ -81,7 +81,7 @@ export function connectTunnels(socket: Duplex): ClientHttp2Session {
 }
 
 /** Starts the HTTP/2 session of the side that accepts tunnels. */
-export function serveTunnels(socket: Duplex, clock: Clock): ServerHttp2Session {
+export function serveTunnels(socket: Duplex, clock: Clock, isPeerDead?: () => boolean): ServerHttp2Session {
   const session = performServerHandshake(socket, {
     maxSessionMemory: SESSION_MEMORY_MB,
     settings: { maxConcurrentStreams: TUNNELS_MAX, initialWindowSize: TUNNEL_WINDOW_BYTES },
@@ -90,6 +90,7 @@ export function serveTunnels(socket: Duplex, clock: Clock): ServerHttp2Session {
     streamResetRate: RESETS_MAX,
   })
   session.setLocalWindowSize(CONNECTION_WINDOW_BYTES)
-  const windows = new TunnelWindows(session, clock, new SessionWatch(session, clock, SERVER_IDLE_CHECKS).pings)
+  const { pings } = new SessionWatch(session, clock, { idleChecks: SERVER_IDLE_CHECKS, isPeerDead })
+  const windows = new TunnelWindows(session, clock, pings)
   return session.on('error', () => {}).on('stream', (tunnel) => windows.add(tunnel))
 }

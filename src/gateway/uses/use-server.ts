@@ -1,5 +1,7 @@
 import type { IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 'node:http2'
-import type { NodeIdentity } from '../../base/identity.ts'
+import type { NodeId, NodeIdentity } from '../../base/identity.ts'
+import { leaderOf } from '../../base/leader.ts'
+import { isOnline, type Membership } from '../../base/member.ts'
 import type { Clock } from '../../base/time.ts'
 import type { UsePermit } from '../../base/uses.ts'
 import { closeGracefully, spliceTcp } from '../../service/index.ts'
@@ -12,6 +14,7 @@ import { USE_STATUS, USES_PROTOCOL } from './use-protocol.ts'
 export interface UseServerNeeds {
   clock: Clock
   transport: Pick<Transport, 'onUpgrade' | 'facts'>
+  membership: Pick<Membership, 'get' | 'members'>
   local: LocalTargets
   permit(target: string): UsePermit | undefined
 }
@@ -40,13 +43,22 @@ export class UseServer {
       socket.end('HTTP/1.1 403 Forbidden\r\ncontent-length: 0\r\nconnection: close\r\n\r\n')
       return
     }
+    const { nodeId } = facts.identity
     const take = (): void => {
-      const session = serveTunnels(socket, this.#needs.clock)
+      const session = serveTunnels(socket, this.#needs.clock, () => this.#isDead(nodeId))
       this.#sessions.add(session)
       session.once('close', () => this.#sessions.delete(session))
       session.on('stream', (stream, headers) => void this.#onTunnel(stream, headers, facts.identity))
     }
     acceptTunnels(socket, take, USES_PROTOCOL)
+  }
+
+  /** A dead client's connections hold database locks. A node that is itself cut off sees all clients as dead, and keeps waiting for them. */
+  #isDead(nodeId: NodeId): boolean {
+    const { membership } = this.#needs
+    if (isOnline(membership.get(nodeId))) return false
+    const coordinators = membership.members().filter(({ record }) => record.role === 'coordinator')
+    return leaderOf(membership) !== undefined || 2 * coordinators.filter(isOnline).length > coordinators.length
   }
 
   /** Never rejects. @param from undefined if the caller's certificate has expired since the handshake */

@@ -38,12 +38,12 @@ async function readAll(socket: Socket): Promise<Buffer> {
 }
 
 /** The app runs on node `a`. The database may run on `a`, `b` or `c`. */
-async function cluster(t: TestContext) {
+async function cluster(t: TestContext, clockOwner = 'a') {
   const clock = new ManualClock(Date.now())
   const permits: UsePermit[] = [{ target: 'db:sql', from: ['a'], to: ['a', 'b', 'c'] }]
   const addresses = new Map<string, string>()
   const start = async (id: string): Promise<UseNode> => {
-    const node = await startUseNode(authority, id, { addresses, permits, ...(id === 'a' && { clock }) })
+    const node = await startUseNode(authority, id, { addresses, permits, ...(id === clockOwner && { clock }) })
     t.after(node.stop)
     return node
   }
@@ -276,6 +276,30 @@ test('keeps the connections to a silent node, sends new ones elsewhere, and rese
   clock.advance(75_000)
   await assert.rejects(readAll(old), { code: 'ECONNRESET' })
 })
+
+for (const [situation, client, coordinator, silentMs, isKept] of [
+  ['is dead', 'dead', 'alive', 17_000, false],
+  ['was declared dead during a short outage', 'dead', 'alive', 13_000, true],
+  ['still responds to other nodes', 'alive', 'alive', 60_000, true],
+  ['seems dead to a node that is itself cut off', 'dead', 'dead', 60_000, true],
+] as const) {
+  test(`${isKept ? 'keeps' : 'resets'} the connections of a silent client that ${situation}`, async (t) => {
+    const { b, clock, addresses, run, dial } = await cluster(t, 'b')
+    const line = await lineTo(t, b)
+    addresses.set('b', line.address)
+    const accepted: Socket[] = []
+    await run(b, (socket) => accepted.push(socket.pipe(socket)))
+    const old = dial().on('error', () => {})
+    assert.equal(await echo(old, 'before'), 'before')
+    line.setSilent(true)
+    b.membership.set('a', 'worker', { status: client })
+    b.membership.set('c', 'coordinator', { status: coordinator })
+    clock.advance(silentMs)
+    if (!isKept) return assert.rejects(readAll(accepted[0] as Socket), { code: 'ECONNRESET' })
+    line.setSilent(false)
+    assert.equal(await echo(old, 'after'), 'after')
+  })
+}
 
 for (const dialler of ['a', 'b'] as const) {
   test(`leaves the relay for new connections once ${dialler} has opened a direct channel`, async (t) => {

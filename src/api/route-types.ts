@@ -16,7 +16,14 @@ import type { DATA_COPIES, VOLUMES } from '../data/contract/data-copies.ts'
 import type * as restores from '../data/contract/restores.ts'
 import type * as backups from '../data/contract/service-backups.ts'
 import type { COMMAND_INPUT_ACK } from '../deploy/contract/service-command.ts'
-import type { ALERT_TEST, ALERTS, SILENCE, SILENCE_REQUEST } from '../telemetry/contract/alert-schemas.ts'
+import type {
+  ALERT_TARGET,
+  ALERT_TEST,
+  ALERTS,
+  SILENCE,
+  SILENCE_REQUEST,
+  TARGET_REQUEST,
+} from '../telemetry/contract/alert-schemas.ts'
 import type { DASHBOARD_METRICS } from '../telemetry/contract/dashboard-schemas.ts'
 import type { LOG_FILTER, LOG_OWNER, LOG_SOURCES, LOGS_CLEARED } from '../telemetry/contract/log-schemas.ts'
 import type { EVENT_FILTER, EVENT_PAGE } from '../telemetry/contract/timeline-schemas.ts'
@@ -148,6 +155,8 @@ export interface RouteSchemas {
   'POST /api/alerts/silences': { body: typeof SILENCE_REQUEST; response: typeof SILENCE }
   'DELETE /api/alerts/silences/{id}': { response: typeof timeline.DONE }
   'POST /api/alerts/test': { body: typeof timelineIn.TEST_ALERTS_BODY; response: typeof ALERT_TEST }
+  'POST /api/alerts/targets': { body: typeof TARGET_REQUEST; response: typeof ALERT_TARGET }
+  'DELETE /api/alerts/targets/{name}': { response: typeof timeline.DONE }
 
   'GET /api/dashboard/metrics': { response: typeof DASHBOARD_METRICS }
   'GET /api/dashboard/full-data': { response: typeof dashboard.DASHBOARD_DATA }

@@ -202,7 +202,7 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
     {
       name: 'alerts',
       usage: '',
-      summary: 'List, acknowledge, silence and test alerts',
+      summary: 'List and silence alerts, and set their targets',
       load: () => import('./commands/alerts.ts'),
     },
     {

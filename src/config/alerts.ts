@@ -1,5 +1,6 @@
 import { z } from 'zod'
 import { isLoopback } from '../base/is-loopback.ts'
+import { isWebhookUrl } from '../base/webhook-url.ts'
 import { PATH } from './path.ts'
 
 const ADDRESS = z
@@ -7,16 +8,7 @@ const ADDRESS = z
   .regex(/^[^\s@<>,]+@[^\s@<>,]+$/)
   .max(254)
 
-/** HTTPS, or plain HTTP to loopback. Credentials in the URL are rejected, because the URL is displayed. */
-const WEBHOOK_URL = z
-  .string()
-  .max(2_048)
-  .refine((text) => {
-    if (!URL.canParse(text)) return false
-    const { protocol, hostname, username, password } = new URL(text)
-    const isHere = isLoopback(hostname)
-    return username === '' && password === '' && (protocol === 'https:' || (protocol === 'http:' && isHere))
-  })
+const WEBHOOK_URL = z.string().max(2_048).refine(isWebhookUrl)
 
 /** The `alerts` key: where a coordinator sends its alerts. */
 export const ALERTS_SCHEMA = z

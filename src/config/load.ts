@@ -270,6 +270,7 @@ function alertsOf(
   const secret = environment?.P2P_WEBHOOK_SECRET || undefined
   return {
     webhooks: webhooks.map((url) => ({ url, secret })),
+    ...(secret !== undefined && { webhookSecret: secret }),
     email: email && {
       ...email,
       port: email.port ?? SMTP_PORTS[email.security],

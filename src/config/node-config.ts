@@ -117,6 +117,8 @@ export interface NodeConfig {
     | undefined
   /** Where a coordinator sends its alerts. Contains secrets. Never log it. */
   readonly alerts: {
+    /** Signs the requests to the targets of `p2p alerts add`. */
+    readonly webhookSecret?: string
     readonly webhooks: readonly { readonly url: string; readonly secret: string | undefined }[]
     readonly email:
       | {

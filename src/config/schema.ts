@@ -383,7 +383,7 @@ export const CONFIG_SCHEMA = z.strictObject({
   alerts: key(ALERTS_SCHEMA, {
     expects:
       'a map of `webhooks` (at most 8 URLs: https://, or http:// for loopback), `email` (`host`, `port`, `security`: tls, starttls or none, `from`, `to`: a list, `user`), `script` (a path) and `heartbeat` (a URL that is requested every minute)',
-    fallback: 'none: no notifications are sent',
+    fallback: 'none: only the targets of `p2p alerts add` are notified',
     description:
       'Where a coordinator sends alert notifications. Set the webhook signing secret in P2P_WEBHOOK_SECRET and the mail server password in P2P_SMTP_PASSWORD. See monitoring.md.',
     isSecret: true,

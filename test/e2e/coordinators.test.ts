@@ -118,10 +118,12 @@ test('two coordinators and a voter survive a frozen and a killed leader, and go 
 
 test('a standby recovers alone after the quorum is lost, and the others return as workers', { skip }, async (t) => {
   const alerts: string[] = []
+  const ofStoredTarget: string[] = []
   const webhook = createServer((request, response) => {
     void json(request).then((body) => {
       const { type, alert } = body as { type: string; alert: { rule: string; remedy: string } }
-      if (alert.rule === 'leader') alerts.push(`${type}: ${alert.remedy}`)
+      if (alert.rule === 'leader')
+        (request.url === '/stored' ? ofStoredTarget : alerts).push(`${type}: ${alert.remedy}`)
       response.end()
     })
   })
@@ -132,6 +134,8 @@ test('a standby recovers alone after the quorum is lost, and the others return a
   const { run, cwd } = cluster
   const config = cluster.files.c3 as string
   await run('coordinators', 'add', 'c2', 'c3')
+  const added = await p2p(['alerts', 'add', '--severity', 'error'], { cwd, input: `${webhooks[0]}stored` })
+  assert.equal(added.code, 0, added.stderr)
   await cluster.setSecret('in/etcd')
   await run('storage', 'backup', 'standby.vault', '--config', config)
   const { recoveryKey } = await cluster.coordinator.event('vault-created')
@@ -176,6 +180,10 @@ test('a standby recovers alone after the quorum is lost, and the others return a
     ({ length }) => length > 1,
   )
   assert.match(alerts.join('\n'), /^fired: .*p2p coordinators recover.*\nresolved: .*$/)
+  await eventually(
+    async () => ofStoredTarget.join(),
+    (got) => got === alerts.join(),
+  )
 
   await Promise.all(['c1', 'c2'].map((nodeId) => cluster.restart(nodeId)))
   const roles = async (): Promise<string> =>

@@ -121,6 +121,8 @@ export const ACCESS = {
   'POST /api/alerts/silences': OPERATORS,
   'DELETE /api/alerts/silences/{id}': OPERATORS,
   'POST /api/alerts/test': OPERATORS,
+  'POST /api/alerts/targets': ADMINS, // the coordinator sends requests to the URL
+  'DELETE /api/alerts/targets/{name}': ADMINS,
   'GET /api/ca': VIEWERS,
   'GET /api/ca/rotation': VIEWERS,
   'POST /api/ca/rotation': ADMINS,

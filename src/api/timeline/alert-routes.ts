@@ -2,7 +2,14 @@ import { z } from 'zod'
 import { DONE } from './schemas.ts'
 import { RpcError } from '../../base/errors.ts'
 import { principalLabel } from '../../base/identity.ts'
-import { ALERT_TEST, ALERTS, SILENCE, SILENCE_REQUEST } from '../../telemetry/contract/alert-schemas.ts'
+import {
+  ALERT_TARGET,
+  ALERT_TEST,
+  ALERTS,
+  SILENCE,
+  SILENCE_REQUEST,
+  TARGET_REQUEST,
+} from '../../telemetry/contract/alert-schemas.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
@@ -11,7 +18,7 @@ import { ACKNOWLEDGE_ALERT_BODY, TEST_ALERTS_BODY } from './requests.ts'
 
 const TAGS = ['alerts']
 
-/** Routes for alerts, acknowledgements and silences. Coordinator only. */
+/** Routes for alerts, acknowledgements, silences and notification targets. Coordinator only. */
 export function registerAlertRoutes(app: App, needs: RouteNeeds): void {
   const alerts = coordinatorPart(needs.alerts, needs.membership, 'manage alerts')
 
@@ -70,6 +77,35 @@ export function registerAlertRoutes(app: App, needs: RouteNeeds): void {
     handler: async ({ params: { id } }) => {
       if (await alerts().endSilence(id)) return { success: true as const }
       throw new RpcError('P2P_HTTP_NOT_FOUND', `Silence ${id} not found`)
+    },
+  })
+
+  app.route({
+    method: 'POST',
+    url: '/api/alerts/targets',
+    schema: {
+      operationId: 'addAlertTarget',
+      summary: 'Add a notification target for all coordinators, or change the one with the same name or URL',
+      tags: TAGS,
+      body: TARGET_REQUEST,
+      response: responses({ 200: ALERT_TARGET }),
+    },
+    handler: async ({ body }) => alerts().addTarget(body),
+  })
+
+  app.route({
+    method: 'DELETE',
+    url: '/api/alerts/targets/:name',
+    schema: {
+      operationId: 'removeAlertTarget',
+      summary: 'Remove a notification target and its queued notifications',
+      tags: TAGS,
+      params: z.strictObject({ name: z.string().min(1).max(300) }),
+      response: responses({ 200: DONE }),
+    },
+    handler: async ({ params: { name } }) => {
+      if (await alerts().removeTarget(name)) return { success: true as const }
+      throw new RpcError('P2P_HTTP_NOT_FOUND', `Notification target "${name}" not found. List them with: p2p alerts`)
     },
   })
 

@@ -1,11 +1,15 @@
-import type { Command } from '@commander-js/extra-typings'
+import { type Command, Option } from '@commander-js/extra-typings'
 import type { Alert, Silence } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
+import { TARGET_FORMATS, TARGET_SEVERITIES } from '../../telemetry/contract/alert-targets.ts'
 import type { CliContext } from '../context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { relativeTime } from '../../base/relative-time.ts'
 import { show, table } from '../output/show.ts'
 import { plain, styler } from '../output/style.ts'
+import { askSecret } from '../prompt.ts'
+import { readSecretFrom } from '../read-secret.ts'
+import { addAlertTarget, parseTargetUrl } from '../session/add-alert-target.ts'
 import { connect } from '../session/connect.ts'
 import { parseTime } from '../session/parse-time.ts'
 
@@ -15,6 +19,8 @@ export function register(command: Command, wrap: ActionWrapper): void {
   listAlertsCommand(command).action(wrap(listAlerts))
   acknowledgeAlertCommand(command).action(wrap(acknowledgeAlert))
   silenceAlertsCommand(command).action(wrap(silenceAlerts))
+  addTargetCommand(command).action(wrap(addTarget))
+  removeTargetCommand(command).action(wrap(removeTarget))
   testAlertsCommand(command).action(wrap(testAlerts))
 }
 
@@ -57,10 +63,11 @@ async function listAlerts(cli: CliContext, flags: FlagsOf<typeof listAlertsComma
           },
           { title: 'WAITING', value: ({ waiting }) => waiting, align: 'right' },
           { title: 'LOST', value: ({ lost }) => lost, align: 'right' },
+          { title: 'SENDS', value: ({ severity }) => (severity === 'error' ? 'errors' : 'all') },
           { title: 'ERROR', value: ({ failure }) => plain(failure ?? '') },
         ])}`,
       )
-    } else parts.push('\nNo notification targets. Set "alerts" in the coordinator\'s config file\n')
+    } else parts.push('\nNo notification targets. Add one with: p2p alerts add\n')
     return parts.join('')
   })
 }
@@ -165,6 +172,55 @@ function activeText({ from, until, recurrence }: Silence, nowMs: number): string
   return `${startText}ends ${relativeTime(Date.parse(until), nowMs)}`
 }
 
+const addTargetCommand = (command: Command) =>
+  withConnection(command.command('add [name]').description('Send alerts to Slack, Discord, ntfy or a webhook'))
+    .addOption(
+      new Option('--severity <level>', 'the lowest severity to send; warning by default').choices(TARGET_SEVERITIES),
+    )
+    .addOption(new Option('--format <format>', 'by default, it is recognised from the URL').choices(TARGET_FORMATS))
+    .addHelpText(
+      'after',
+      `
+The URL is a secret, so the command prompts for it or reads it from stdin. It then sends a test,
+and exits with 1 if that fails. Using the name or URL of an existing target changes that target.
+
+Examples:
+  p2p alerts add
+  p2p alerts add phone --severity error --format ntfy < url.txt
+`,
+    )
+
+/** `p2p alerts add` */
+async function addTarget(
+  cli: CliContext,
+  name: string | undefined,
+  flags: FlagsOf<typeof addTargetCommand>,
+): Promise<number> {
+  refuseUrl(name, 'Run "p2p alerts add", and paste the URL at the prompt or pass it on stdin')
+  const session = await connect(cli, flags)
+  const text = await (cli.input.isTTY
+    ? askSecret(cli, 'URL of the Slack, Discord, ntfy or other webhook')
+    : readSecretFrom(cli, undefined, '--value-fd'))
+  const url = parseTargetUrl(text, cli.input.isTTY ? 'The URL' : 'The URL on stdin')
+  return (await addAlertTarget(cli, session, { url, name, format: flags.format, severity: flags.severity })) ? 0 : 1
+}
+
+const removeTargetCommand = (command: Command) =>
+  withConnection(command.command('remove <name>').description('Stop sending alerts to a target'))
+
+/** `p2p alerts remove NAME` */
+async function removeTarget(cli: CliContext, name: string, flags: FlagsOf<typeof removeTargetCommand>): Promise<void> {
+  refuseUrl(name, 'List the names with: p2p alerts')
+  const session = await connect(cli, flags)
+  await session.call('DELETE /api/alerts/targets/{name}', { params: { name } })
+  cli.stderr.write(`Removed the target ${plain(name)}\n`)
+}
+
+function refuseUrl(name: string | undefined, fix: string): void {
+  if (name?.includes('://'))
+    throw new CliError('P2P_CLI_USAGE', `The argument is the target's name, because its URL is a secret. ${fix}`)
+}
+
 const testAlertsCommand = (command: Command) =>
   withOutput(
     withConnection(
@@ -185,7 +241,7 @@ async function testAlerts(
   const { results } = await session.call('POST /api/alerts/test', { body: target === undefined ? {} : { target } })
   await show(cli, flags.output, results, () => {
     const style = styler(cli.output, cli.environment)
-    if (results.length === 0) return 'No notification targets. Set "alerts" in the coordinator\'s config file\n'
+    if (results.length === 0) return 'No notification targets. Add one with: p2p alerts add\n'
     return results
       .map(({ target: name, sent, duration_ms: ms, failure }) =>
         sent

@@ -69,7 +69,7 @@ function rowsOf(key: string, value: unknown): Row[] {
 }
 
 /** Matches the config keys whose values come from the environment or are as sensitive as a password. */
-const SECRET = /^(key|secret|accessKeyId|clientSecret|password|secretAccessKey|sessionToken)$/
+const SECRET = /^(key|secret|accessKeyId|clientSecret|webhookSecret|password|secretAccessKey|sessionToken)$/
 /** Matches the config keys that hold a URL whose path acts as a credential. */
 const SECRET_URL = /^(url|heartbeat)$/
 

@@ -2,6 +2,7 @@ import type { NodeId } from '../../base/identity.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { AcmeCall, AcmeResult } from '../../pki/contract/acme.ts'
 import type { MemberOptions, SeenChanges } from '../../storage/etcd/index.ts'
+import type { StoredTarget } from '../../telemetry/contract/alert-targets.ts'
 import type { OperatorFile } from '../trust/state-files.ts'
 import type { PeerAddress, Roster, SharedStore } from './roster.ts'
 import type { SettingDigests } from './shared-settings.ts'
@@ -54,8 +55,8 @@ export interface Actions {
   sync: [{ bundles?: boolean }, null]
   status: [EmptyObject, MemberStatus]
   fetch: [{ digest: ArtifactDigest }, null]
-  /** Served by the leader. Null while a restored state is unconfirmed. */
-  roster: [EmptyObject, { roster: Roster; bundles: ArtifactDigest[] } | null]
+  /** Served by the leader. Null while a restored state is unconfirmed. Only coordinators get the bundles and the alert targets. */
+  roster: [EmptyObject, { roster: Roster; bundles: ArtifactDigest[]; alertTargets?: StoredTarget[] } | null]
   /** Served by the leader: the contents of the calling standby's operator credential file. */
   operator: [{ current?: string }, Omit<OperatorFile, 'url'>]
   /** Served by the leader: a revocation list in base64url. */

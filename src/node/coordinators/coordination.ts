@@ -19,7 +19,7 @@ import {
   writeClusterBackup,
 } from '../../storage/etcd/index.ts'
 import type { Finding } from '../../telemetry/contract/problem.ts'
-import { alertSenders, LeaderAlert } from '../../telemetry/coordinator/index.ts'
+import { alertSenders, LeaderAlert, readStoredTargets } from '../../telemetry/coordinator/index.ts'
 import type { BuiltNode } from '../build-services.ts'
 import type { Control } from '../control/control.ts'
 import { closableStore } from '../control/term.ts'
@@ -141,6 +141,7 @@ export class Coordination {
           ...this.#needs,
           store: this.#storage.vault.store,
           senders: alertSenders(clock, this.#options.config.alerts),
+          webhookSecret: this.#options.config.alerts.webhookSecret,
         },
         node.identity,
       ),
@@ -206,7 +207,7 @@ export class Coordination {
     if (action === 'acme') return actions.handlers.acme(forwardedCall(params, caller), caller.nodeId)
     const result = await actions.handlers[action](params as never, caller.nodeId)
     const listed = action === 'roster' && !isCoordinator && (result as Actions['roster'][1])
-    return listed ? { ...listed, bundles: [] } : result
+    return listed ? { roster: listed.roster, bundles: [], alertTargets: [] } : result
   }
 
   /** Returns the leader's revocation list or, while there is no leader, the last one that this node has seen. */
@@ -425,5 +426,6 @@ export class Coordination {
     const { keyspace } = this.#participant
     const term = this.#leadership?.term
     if (keyspace && term) await noticeRestore(this.#needs, term, keyspace, members)
+    if (term) await group.leaderAlert.noteTargets(await readStoredTargets(term.store))
   }
 }

@@ -7,6 +7,7 @@ import type { NodeId } from '../../base/identity.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { Timer } from '../../base/time.ts'
 import { checkExternalEtcd, findEtcd, holdPeerPort, peerPortProblem } from '../../storage/etcd/index.ts'
+import { readStoredTargets } from '../../telemetry/coordinator/index.ts'
 import { parseHostPort } from '../../transport/index.ts'
 import { readOperatorFile, removeCoordinatorFiles, writeOperatorFile } from '../trust/state-files.ts'
 import type { Actions, Handlers, Readiness } from './actions.ts'
@@ -68,11 +69,12 @@ export class MemberActions {
 
   /** Fetches the leader's roster. A node that is no longer in it gives up its membership record and its coordinator's certificate. */
   sync(leader: NodeId): Promise<void> {
-    const { participant, config, node, ask, log, files } = this.#group
+    const { participant, config, node, ask, log, files, leaderAlert } = this.#group
     return this.#queue.run(async () => {
       const response = participant.stored && !node.control.term ? await ask(leader, 'roster', {}) : null
       if (!response) return
       const entry = entryOf(response.roster, config.nodeId)
+      if (response.alertTargets) await leaderAlert.noteTargets(entry ? response.alertTargets : [])
       if (!entry) {
         // The membership record goes last: while it exists, a node that is interrupted here repeats these steps.
         this.#operatorFileFor = ''
@@ -103,7 +105,8 @@ export class MemberActions {
     if (authority.recovery.pendingSinceMs !== undefined && !leadership) return null
     // Read from etcd rather than from memory, so that a deposed leader cannot answer.
     const roster = leadership ? await getJson<Roster>(leadership.term.store, ROSTER_KEY) : []
-    return roster ? { roster, bundles: await plane.deployments.bundles() } : null
+    const alertTargets = leadership ? await readStoredTargets(leadership.term.store) : []
+    return roster ? { roster, bundles: await plane.deployments.bundles(), alertTargets } : null
   }
 
   async #inspect(store: SharedStore): Promise<Readiness> {

@@ -76,7 +76,7 @@ export function createTimeline(
   }: {
     cluster: string
     dashboardUrl: () => string
-    alerts: AlertTargets & { heartbeat: string | undefined }
+    alerts: AlertTargets & { heartbeat: string | undefined; webhookSecret?: string }
   },
 ): ClusterTimeline {
   const problems = new ClusterProblems({
@@ -100,6 +100,7 @@ export function createTimeline(
       logs,
       recorder: timeline,
       senders: alertSenders(clock, targets),
+      webhookSecret: targets.webhookSecret,
     },
     { cluster, dashboardUrl },
   )

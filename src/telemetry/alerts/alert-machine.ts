@@ -130,6 +130,7 @@ export class AlertMachine {
       if (alert.toldMs !== undefined) {
         step.notices.push({ type: 'escalated', alert: { ...alert } })
         alert.toldMs = nowMs
+        alert.wasSentAsError = true
       }
     }
     if (alert.state !== 'pending' || nowMs - alert.sinceMs < pendingMs(alert)) return
@@ -138,6 +139,7 @@ export class AlertMachine {
     delete alert.resolvedMs
     delete alert.acknowledged
     delete alert.toldMs
+    delete alert.wasSentAsError
     step.isChanged = true
   }
 
@@ -164,7 +166,8 @@ export class AlertMachine {
     alert.resolvedMs = nowMs
     step.isChanged = true
     // If a notification was sent when the alert fired, send another now that it is resolved, even if it has since been silenced.
-    if (alert.toldMs !== undefined) step.notices.push({ type: 'resolved', alert: { ...alert } })
+    if (alert.toldMs !== undefined)
+      step.notices.push({ type: 'resolved', alert: { ...alert, ...(alert.wasSentAsError && { severity: 'error' }) } })
   }
 
   #notify(alert: Alert, nowMs: number, step: AlertStep, silences: readonly ActiveSilence[]): void {
@@ -173,6 +176,7 @@ export class AlertMachine {
     if (silencesOf(alert, silences).length > 0) return
     step.notices.push({ type: toldMs === undefined ? 'fired' : 'reminder', alert: { ...alert } })
     alert.toldMs = nowMs
+    if (severity === 'error') alert.wasSentAsError = true
     step.isChanged = true
   }
 

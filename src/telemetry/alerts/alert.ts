@@ -37,6 +37,8 @@ export interface Alert extends Condition {
   resolvedMs?: number | undefined
   /** When the last notification was sent; undefined if none has been sent since the alert fired. */
   toldMs?: number | undefined
+  /** Set if it has been sent as an error since it fired, so that targets for errors also get its resolution. */
+  wasSentAsError?: true
   acknowledged?: { by: string; atMs: number; note?: string | undefined } | undefined
 }
 

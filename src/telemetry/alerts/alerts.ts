@@ -1,14 +1,22 @@
 import type { Component } from '../../base/component.ts'
-import { type ControlStore, getJson, jsonValue } from '../../base/control-store.ts'
+import { getJson, jsonValue } from '../../base/control-store.ts'
 import { messageOf } from '../../base/errors.ts'
 import { Listeners } from '../../base/listeners.ts'
 import type { Logger } from '../../base/log.ts'
 import type { LogReader } from '../contract/log-line.ts'
 import type { Membership } from '../../base/member.ts'
 import type { Random } from '../../base/random.ts'
-import type { Clock, Timer } from '../../base/time.ts'
+import type { Timer } from '../../base/time.ts'
 import { transactSteps } from '../../base/transact-steps.ts'
-import type { AlertsApi, AlertsWire, AlertTest, SilenceRequest, SilenceWire } from '../contract/alert-schemas.ts'
+import type {
+  AlertsApi,
+  AlertsWire,
+  AlertTargetWire,
+  AlertTest,
+  SilenceRequest,
+  SilenceWire,
+  TargetRequest,
+} from '../contract/alert-schemas.ts'
 import { displayName } from '../timeline/deployment-events.ts'
 import type { EventRecorder } from '../timeline/event-store.ts'
 import { followLog } from '../logs/follow-log.ts'
@@ -20,18 +28,16 @@ import { alertWire, firingFirst, silenceWire } from './alert-wire.ts'
 import type { Problem } from '../contract/problem.ts'
 import type { ClusterProblems } from '../problems/cluster-problems.ts'
 import { Silences } from './silences.ts'
-import type { AlertSender } from './send/alert-sender.ts'
+import { LostMachines } from './lost-machines.ts'
+import { StoredTargets, type StoredTargetsNeeds } from './stored-targets.ts'
 
-export interface AlertsNeeds {
-  clock: Clock
-  store: ControlStore
+export interface AlertsNeeds extends StoredTargetsNeeds {
   problems: ClusterProblems
   random: Random
   log: Logger
   membership: Pick<Membership, 'onChange' | 'members'>
   logs: Pick<LogReader, 'subscribe'>
   recorder: EventRecorder
-  senders: readonly AlertSender[]
 }
 
 /**
@@ -55,6 +61,8 @@ class ClusterAlerts implements AlertsApi, Component {
   readonly #outbox: Outbox
   readonly #problems: ClusterProblems
   readonly #silences: Silences
+  readonly #targets: StoredTargets
+  readonly #lost = new LostMachines()
   readonly #stopped = new AbortController()
   readonly #listeners = new Listeners()
   #machine = new AlertMachine([], 0)
@@ -70,7 +78,8 @@ class ClusterAlerts implements AlertsApi, Component {
     this.#log = needs.log.child('Alerts')
     this.#problems = needs.problems
     this.#silences = new Silences(needs)
-    this.#outbox = new Outbox({ ...needs, log: this.#log, onChange: () => this.#notifyListeners() }, needs.senders)
+    this.#outbox = new Outbox({ ...needs, log: this.#log, onChange: () => this.#notifyListeners() })
+    this.#targets = new StoredTargets(needs)
   }
 
   async start(_signal: AbortSignal): Promise<void> {
@@ -78,7 +87,8 @@ class ClusterAlerts implements AlertsApi, Component {
     this.#machine = new AlertMachine((await getJson<Alert[]>(store, STATE)) ?? [], clock.wallMs())
     await this.#silences.load()
     await this.#problems.load()
-    await this.#outbox.start()
+    await this.#targets.load()
+    await this.#outbox.start(this.#targets.senders)
     this.#problems.addSource(() => this.#outbox.findings())
     this.#following = followLog({ clock, log: this.#log, logs }, LOG_FILTER, {
       signal: this.#stopped.signal,
@@ -148,9 +158,21 @@ class ClusterAlerts implements AlertsApi, Component {
     return true
   }
 
+  async addTarget(request: TargetRequest): Promise<AlertTargetWire> {
+    const { name } = await this.#targets.add(request)
+    await this.#outbox.setSenders(this.#targets.senders)
+    return this.#outbox.targets().find((target) => target.name === name) ?? { name, waiting: 0, lost: 0 }
+  }
+
+  async removeTarget(name: string): Promise<boolean> {
+    if (!(await this.#targets.remove(name))) return false
+    await this.#outbox.setSenders(this.#targets.senders)
+    return true
+  }
+
   async test(target: string | undefined, signal: AbortSignal): Promise<AlertTest> {
-    const { clock, senders } = this.#needs
-    const chosen = senders.filter(({ name }) => target === undefined || name === target)
+    const { clock } = this.#needs
+    const chosen = this.#targets.senders.filter(({ name }) => target === undefined || name === target)
     const nowMs = clock.wallMs()
     const condition = {
       id: 'test/alert',
@@ -181,8 +203,13 @@ class ClusterAlerts implements AlertsApi, Component {
     const nowMs = this.#needs.clock.wallMs()
     const hasNewAbsences = this.#problems.trackAbsences()
     // Previews run unfinished code, so their failures raise no alerts.
-    const problems = this.#problems.list().all.filter((each) => raisesAlert(each) && !this.#problems.isOfPreview(each))
-    const alive = this.#needs.membership.members().filter(({ status }) => status === 'alive')
+    const all = this.#problems.list().all.filter((each) => !this.#problems.isOfPreview(each))
+    const members = this.#needs.membership.members()
+    const firing = new Set(this.#machine.alerts.flatMap(({ id, state }) => (state === 'firing' ? id : [])))
+    const problems = this.#lost
+      .merge(all, { nowMs, members, firing, deployed: () => this.#problems.deployed() })
+      .filter(raisesAlert)
+    const alive = members.filter(({ status }) => status === 'alive')
     const disproved = new Set(alive.map(({ record }) => `node/${record.nodeId}`))
     const { isChanged, notices } = this.#machine.step(
       nowMs,

@@ -2,27 +2,26 @@ import { type ControlStore, getJson, jsonValue } from '../../base/control-store.
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
-import type { Clock } from '../../base/time.ts'
 import { transactSteps } from '../../base/transact-steps.ts'
+import type { StoredTarget } from '../contract/alert-targets.ts'
 import type { Alert, Condition } from './alert.ts'
 import { AlertMachine } from './alert-machine.ts'
 import { alertMessage } from './alert-message.ts'
 import { Outbox } from './outbox.ts'
-import type { AlertSender } from './send/alert-sender.ts'
+import { StoredTargets, type StoredTargetsNeeds } from './stored-targets.ts'
 
 const RULE = 'leader'
 const ID = `${RULE}/none`
 /** These entries belong to the node, because the cluster's store is unavailable while the alert fires. */
 const STATE = 'etcd/leader-alert/state'
+const TARGETS = 'etcd/leader-alert/targets'
 const OUTBOX = 'etcd/leader-alert/outbox/'
 
-export interface LeaderAlertNeeds {
-  clock: Clock
+export interface LeaderAlertNeeds extends StoredTargetsNeeds {
   random: Random
   log: Logger
   /** The node's own vault. */
   store: ControlStore
-  senders: readonly AlertSender[]
 }
 
 /** Why there is no leader, and the fix. */
@@ -33,17 +32,19 @@ export class LeaderAlert {
   readonly #needs: LeaderAlertNeeds
   readonly #cluster: string
   readonly #outbox: Outbox
+  readonly #targets: StoredTargets
   #machine = new AlertMachine([], 0)
 
   constructor(needs: LeaderAlertNeeds, { cluster }: { cluster: string }) {
     this.#needs = needs
     this.#cluster = cluster
-    this.#outbox = new Outbox({ ...needs, onChange() {} }, needs.senders, OUTBOX)
+    this.#outbox = new Outbox({ ...needs, onChange() {} }, OUTBOX)
+    this.#targets = new StoredTargets(needs, TARGETS)
   }
 
   /** `firing` from the notification until its resolution. Undefined if this node has no notification targets. */
   get state(): 'ready' | 'firing' | undefined {
-    if (this.#needs.senders.length === 0) return undefined
+    if (this.#targets.senders.length === 0) return undefined
     return this.#machine.alerts.some(({ state }) => state === 'firing') ? 'firing' : 'ready'
   }
 
@@ -51,7 +52,17 @@ export class LeaderAlert {
   async start(): Promise<void> {
     const { store, clock } = this.#needs
     this.#machine = new AlertMachine((await getJson<Alert[]>(store, STATE)) ?? [], clock.wallMs())
-    await this.#outbox.start()
+    await this.#targets.load()
+    await this.#outbox.start(this.#targets.senders)
+  }
+
+  /** Keeps a copy of the cluster's stored targets. Never rejects, because a full disk must not hold up the caller. */
+  async noteTargets(targets: readonly StoredTarget[]): Promise<void> {
+    try {
+      if (await this.#targets.replace(targets)) await this.#outbox.setSenders(this.#targets.senders)
+    } catch (error) {
+      this.#needs.log.warning('Failed to store the alert targets', { reason: messageOf(error) })
+    }
   }
 
   stop(): Promise<void> {

@@ -38,6 +38,8 @@ interface Stored {
 
 interface Lane {
   sender: AlertSender
+  /** Aborted when the target is changed or removed. */
+  closed: AbortController
   /** The queued messages, oldest first. */
   waiting: { key: string; stored: Stored }[]
   running: Promise<void> | undefined
@@ -55,33 +57,19 @@ interface Lane {
  */
 export class Outbox {
   readonly #needs: OutboxNeeds
-  readonly #lanes: Map<string, Lane>
+  #lanes = new Map<string, Lane>()
   readonly #prefix: string
   readonly #stopped = new AbortController()
   #nextNumber = 1
 
-  constructor(needs: OutboxNeeds, senders: readonly AlertSender[], prefix = PREFIX) {
+  constructor(needs: OutboxNeeds, prefix = PREFIX) {
     this.#needs = needs
     this.#prefix = prefix
-    this.#lanes = new Map(
-      senders.map((sender) => [
-        sender.name,
-        {
-          sender,
-          waiting: [],
-          running: undefined,
-          failures: 0,
-          lost: 0,
-          failure: undefined,
-          failingSinceMs: undefined,
-          lastSentMs: undefined,
-        },
-      ]),
-    )
   }
 
   /** Resumes delivery of stored messages. Messages for targets that are no longer configured are deleted. */
-  async start(): Promise<void> {
+  async start(senders: readonly AlertSender[]): Promise<void> {
+    this.#lanes = new Map(senders.map((sender) => [sender.name, newLane(sender)]))
     const { store } = this.#needs
     const forgotten: Step[] = []
     for (const { key, value } of await store.range(this.#prefix)) {
@@ -93,6 +81,24 @@ export class Outbox {
     }
     await transactSteps(store, forgotten)
     for (const lane of this.#lanes.values()) this.#run(lane)
+  }
+
+  /** Changes the targets. A changed target is tried immediately with its queued messages, and those of a removed target are deleted. */
+  async setSenders(senders: readonly AlertSender[]): Promise<void> {
+    const before = this.#lanes
+    const laneOf = (sender: AlertSender): Lane => {
+      const lane = before.get(sender.name)
+      return lane?.sender === sender ? lane : newLane(sender, lane?.waiting.splice(0))
+    }
+    this.#lanes = new Map(senders.map((sender) => [sender.name, laneOf(sender)]))
+    const outdated = [...before.values()].filter(({ sender }) => !senders.includes(sender))
+    for (const { closed } of outdated) closed.abort(new Error('the target has changed'))
+    for (const lane of this.#lanes.values()) if (lane.waiting.length > 0) this.#run(lane)
+    this.#needs.onChange()
+    for (const lane of outdated) {
+      await lane.running
+      await this.#remove(lane, lane.waiting)
+    }
   }
 
   async stop(): Promise<void> {
@@ -110,17 +116,18 @@ export class Outbox {
       // Do not send an alert about a failing target to that same target.
       messages
         .filter(({ alert }) => alert.id !== targetId(lane.sender.name))
+        .filter(({ alert }) => lane.sender.settings?.severity !== 'error' || alert.severity === 'error')
         .map((message) => {
           const key = this.#prefix + String(this.#nextNumber++).padStart(12, '0')
-          return { lane, entry: { key, stored: { target: lane.sender.name, message, sinceMs: nowMs } } }
+          return { key, stored: { target: lane.sender.name, message, sinceMs: nowMs } }
         }),
     )
     return {
-      steps: added.map(({ entry: { key, stored } }) => ({
+      steps: added.map(({ key, stored }) => ({
         operations: [{ type: 'put', key, value: jsonValue(stored) }],
       })),
       send: () => {
-        for (const { lane, entry } of added) lane.waiting.push(entry)
+        for (const entry of added) this.#lanes.get(entry.stored.target)?.waiting.push(entry)
         this.#needs.onChange()
         for (const lane of this.#lanes.values()) this.#run(lane)
       },
@@ -130,6 +137,7 @@ export class Outbox {
   targets(): AlertTargetWire[] {
     return [...this.#lanes.values()].map(({ sender, waiting, lost, failure, lastSentMs }) => ({
       name: sender.name,
+      ...sender.settings,
       waiting: waiting.length,
       lost,
       ...(failure !== undefined && { failure }),
@@ -163,13 +171,13 @@ export class Outbox {
   /** Never rejects. */
   async #sendAll(lane: Lane): Promise<void> {
     const { clock, random, log } = this.#needs
-    const { signal } = this.#stopped
+    const signal = AbortSignal.any([this.#stopped.signal, lane.closed.signal])
     while (!signal.aborted) {
       try {
         await this.#dropOld(lane)
         const [first] = lane.waiting
         if (!first) return
-        const failure = await this.#attempt(lane, first.stored.message)
+        const failure = await this.#attempt(lane, first.stored.message, signal)
         if (signal.aborted) return
         if (failure === undefined) await this.#remove(lane, [first])
         else {
@@ -188,8 +196,8 @@ export class Outbox {
   }
 
   /** @returns the failure reason if the message must be retried */
-  async #attempt(lane: Lane, message: AlertMessage): Promise<string | undefined> {
-    const failure = await attempt(this.#needs.clock, lane.sender, message, this.#stopped.signal)
+  async #attempt(lane: Lane, message: AlertMessage, signal: AbortSignal): Promise<string | undefined> {
+    const failure = await attempt(this.#needs.clock, lane.sender, message, signal)
     if (failure?.kind === 'later') return failure.reason
     const { reason, kind } = failure ?? {}
     lane.failures = 0
@@ -242,6 +250,20 @@ export class Outbox {
       this.#needs.store,
       entries.map(({ key }) => deletion(key)),
     )
+  }
+}
+
+function newLane(sender: AlertSender, waiting: Lane['waiting'] = []): Lane {
+  return {
+    sender,
+    closed: new AbortController(),
+    waiting,
+    running: undefined,
+    failures: 0,
+    lost: 0,
+    failure: undefined,
+    failingSinceMs: undefined,
+    lastSentMs: undefined,
   }
 }
 

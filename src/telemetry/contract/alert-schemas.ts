@@ -1,5 +1,7 @@
 import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { z } from 'zod'
+import { isWebhookUrl, WEBHOOK_URL_RULE } from '../../base/webhook-url.ts'
+import { TARGET_FORMATS, TARGET_SEVERITIES } from './alert-targets.ts'
 import { PROBLEM_CAUSE } from './problem.ts'
 import { EVENT_SEVERITIES } from './timeline.ts'
 
@@ -90,9 +92,26 @@ export const SILENCE_REQUEST = z
   })
 export type SilenceRequest = z.output<typeof SILENCE_REQUEST>
 
-const ALERT_TARGET = z
+export const TARGET_REQUEST = z.strictObject({
+  url: describe(z.string().max(2_048).refine(isWebhookUrl, WEBHOOK_URL_RULE), 'A secret, which no route returns'),
+  name: describe(
+    NAME.regex(/^[a-z\d][\w-]*$/i, 'must consist of letters, digits, - and _').optional(),
+    'Defaults to the name of the format',
+  ),
+  format: describe(z.enum(TARGET_FORMATS).optional(), 'By default, it is recognised from the URL'),
+  severity: describe(z.enum(TARGET_SEVERITIES).optional(), 'The lowest severity to send; `warning` by default'),
+})
+export type TargetRequest = z.output<typeof TARGET_REQUEST>
+
+export const ALERT_TARGET = z
   .object({
     name: z.string(),
+    format: describe(
+      z.enum(TARGET_FORMATS).optional(),
+      'Absent for a target in the config file, like `severity` and `host`',
+    ),
+    severity: describe(z.enum(TARGET_SEVERITIES).optional(), 'The lowest severity that it receives'),
+    host: describe(z.string().optional(), 'The host of its URL'),
     waiting: describe(z.int(), 'Number of queued messages'),
     lost: describe(z.int(), 'Number of messages dropped since the node started'),
     failure: describe(z.string().optional(), 'Why the last attempt failed; absent if it succeeded'),
@@ -129,6 +148,10 @@ export interface AlertsApi {
   silence(request: SilenceRequest, by: string): Promise<SilenceWire>
   /** @returns false if there is no such silence */
   endSilence(id: string): Promise<boolean>
+  /** Adds a target, or changes the one with the same name or URL. @throws {RpcError} P2P_RPC_INVALID_PARAMS */
+  addTarget(request: TargetRequest): Promise<AlertTargetWire>
+  /** @returns false if there is no such target @throws {RpcError} P2P_RPC_INVALID_PARAMS if it is in the config file */
+  removeTarget(name: string): Promise<boolean>
   /** Immediately sends a test message to one target, or to all targets. */
   test(target: string | undefined, signal: AbortSignal): Promise<AlertTest>
 }

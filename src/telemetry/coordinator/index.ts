@@ -1,6 +1,7 @@
 export { type AlertsNeeds, createAlerts } from '../alerts/alerts.ts'
 export { createHeartbeat } from '../alerts/heartbeat.ts'
 export { LeaderAlert, type LeaderOutage } from '../alerts/leader-alert.ts'
+export { readStoredTargets } from '../alerts/stored-targets.ts'
 export { alertSenders, type AlertTargets } from '../alerts/send/alert-senders.ts'
 export { createLogStore, type LogStoreNeeds, type LogStoreOptions } from '../logs/log-store.ts'
 export { createClusterMetrics } from '../metrics/cluster-metrics.ts'

@@ -88,6 +88,10 @@ export class ClusterProblems implements ProblemSource {
     return service !== undefined && this.#needs.deployments.list([service])[0]?.deployment.callsOnly !== undefined
   }
 
+  deployed(): readonly DeployedService[] {
+    return this.#needs.deployments.list()
+  }
+
   list(): ProblemList {
     const { clock, membership, deployments } = this.#needs
     const nowMs = clock.wallMs()

@@ -42,6 +42,8 @@ const SENTENCES: Readonly<Record<string, string>> = {
   'POST /api/alerts/silences': 'silenced alerts',
   'DELETE /api/alerts/silences/{id}': 'ended an alert silence',
   'POST /api/alerts/test': 'sent a test alert',
+  'POST /api/alerts/targets': 'set an alert target',
+  'DELETE /api/alerts/targets/{name}': 'removed an alert target',
   'POST /api/artifacts': 'uploaded a bundle',
   'DELETE /api/deployments/{service}': 'removed {}',
   'POST /api/deployments/{service}/restart': 'restarted {}',

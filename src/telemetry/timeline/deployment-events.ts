@@ -35,13 +35,14 @@ export interface DeployedService
     reason: string
     isStopped: boolean
     requires?: readonly string[]
+    uses?: DeploymentStatus['deployment']['uses']
     callsOnly?: readonly string[] | undefined
   }
   rollout?: Omit<NonNullable<DeploymentStatus['rollout']>, 'service' | 'nodes' | 'startedAtMs'>
   /** Desired number of instances. */
   wanted?: number
   /** Any problem with the location of the service's data. */
-  data?: { problem?: { nodeId: string; text: string; remedy: string } }
+  data?: { nodeIds?: readonly string[]; problem?: { nodeId: string; text: string; remedy: string } }
   job?: Partial<NonNullable<DeploymentStatus['job']>>
 }
 

@@ -384,6 +384,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       'POST /api/alerts/test',
     ],
   ],
+  ['manage alert targets', ADMINS, ['POST /api/alerts/targets', 'DELETE /api/alerts/targets/{name}']],
   ['list pending and banned nodes', OPERATORS, ['GET /api/nodes/pending', 'GET /api/nodes/banned']],
   [
     'manage hosts and their certificates',

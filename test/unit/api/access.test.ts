@@ -189,6 +189,8 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   }),
   'DELETE /api/alerts/silences/{id}': () => ({ path: '/api/alerts/silences/s1', init: { method: 'DELETE' } }),
   'POST /api/alerts/test': () => ({ path: '/api/alerts/test', init: jsonBody({}) }),
+  'POST /api/alerts/targets': () => ({ path: '/api/alerts/targets', init: jsonBody({ url: 'http://127.0.0.1/hook' }) }),
+  'DELETE /api/alerts/targets/{name}': () => ({ path: '/api/alerts/targets/ops', init: { method: 'DELETE' } }),
   'GET /api/events': () => ({ path: '/api/events' }),
   'GET /api/why/{kind}/{name}': () => ({ path: '/api/why/node/worker-1' }),
   'GET /api/logs': () => ({ path: '/api/logs' }),

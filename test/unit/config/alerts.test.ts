@@ -17,6 +17,7 @@ test('loads alert targets, with their secrets from the environment', () => {
     '{webhooks: ["https://a.example/x"], email: {host: mail.example, from: a@b.c, to: [d@e.f], user: u}, script: scripts/on-alert}',
   )
   assert.deepEqual(alerts, {
+    webhookSecret: 'hook-secret',
     webhooks: [{ url: 'https://a.example/x', secret: 'hook-secret' }],
     email: {
       host: 'mail.example',

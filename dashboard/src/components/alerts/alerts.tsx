@@ -1,17 +1,15 @@
-import { Button } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
-import type { Alert, Alerts } from '../../../../src/api/types.ts'
-import { call, messageOf } from '../../api/http.ts'
+import type { Alert } from '../../../../src/api/types.ts'
 import { hasRole } from '../../api/session.ts'
 import { useAlerts } from '../../live/use-alerts.ts'
 import { useLive } from '../../live/use-live.ts'
 import { AlertButtons, alertNotes } from './alert-buttons.tsx'
-import { Empty, ErrorMessage } from '../empty.tsx'
+import { Empty } from '../empty.tsx'
 import { reasonSentence } from './reason.ts'
 import { Section } from '../section.tsx'
 import { Silences } from './silences.tsx'
-import { Mark, State, toneOf } from '../state.tsx'
+import { Targets } from './targets.tsx'
+import { Mark, toneOf } from '../state.tsx'
 import { Ago, For, useNow } from '../time.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 
@@ -72,7 +70,7 @@ export function AlertsPanel() {
           firing.map((alert) => <Firing key={alert.id} alert={alert} />)
         )}
       </Section>
-      <Targets targets={alerts.targets} mayTest={mayChange} />
+      <Targets targets={alerts.targets} mayTest={mayChange} mayChange={hasRole(session.me, 'admin')} />
       <Silences silences={alerts.silences} mayChange={mayChange} />
       {resolved.length > 0 && (
         <Section title="Resolved" note="last 24 hours">
@@ -87,58 +85,5 @@ export function AlertsPanel() {
         </Section>
       )}
     </div>
-  )
-}
-
-function Targets({ targets, mayTest }: { targets: Alerts['targets']; mayTest: boolean }) {
-  const testing = useMutation({ mutationFn: () => call('POST /api/alerts/test', { body: {} }) })
-  const results = new Map(testing.data?.results.map((result) => [result.target, result]))
-  return (
-    <Section
-      title="Notification targets"
-      actions={
-        mayTest && targets.length > 0 ? (
-          <Button variant="default" loading={testing.isPending} onClick={() => testing.mutate()}>
-            Send test
-          </Button>
-        ) : undefined
-      }
-    >
-      {targets.length === 0 && (
-        <p className="muted">
-          No targets are configured, so alerts only appear here. Add webhooks, email or a script under{' '}
-          <span className="mono">alerts</span> in the coordinator’s config file.
-        </p>
-      )}
-      {targets.map(({ name, waiting, failure, last_sent: last }) => {
-        const result = results.get(name)
-        return (
-          <div key={name} className="line-row">
-            <span className="wrap">
-              {escapeInvisible(name)}{' '}
-              <span className="muted small">
-                {waiting > 0 ? `${waiting} queued` : last === undefined ? 'nothing sent yet' : ''}
-                {waiting === 0 && last !== undefined && (
-                  <>
-                    last sent <Ago at={last} />
-                  </>
-                )}
-              </span>
-            </span>
-            {result ? (
-              <State
-                word={
-                  result.sent ? `test sent in ${result.duration_ms} ms` : escapeInvisible(result.failure ?? 'failed')
-                }
-                tone={result.sent ? 'ok' : 'bad'}
-              />
-            ) : (
-              failure !== undefined && <State word={escapeInvisible(failure)} tone="bad" />
-            )}
-          </div>
-        )
-      })}
-      {testing.error && <ErrorMessage>{messageOf(testing.error)}</ErrorMessage>}
-    </Section>
   )
 }

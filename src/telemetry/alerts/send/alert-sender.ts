@@ -1,9 +1,12 @@
+import type { AlertTargetWire } from '../../contract/alert-schemas.ts'
 import type { AlertMessage } from '../alert-message.ts'
 
 /** A notification target. */
 export interface AlertSender {
   /** Unique display name. Contains no secrets. */
   readonly name: string
+  /** Absent for a target in the config file, which receives every alert. */
+  readonly settings?: Pick<AlertTargetWire, 'format' | 'severity' | 'host'>
   /**
    * Resolves when the target has accepted the message.
    * @throws {Error} if delivery fails. The error message is readable and contains no secrets. If the signal aborts, the abort reason is thrown

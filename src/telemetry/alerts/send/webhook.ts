@@ -2,10 +2,14 @@ import { createHmac } from 'node:crypto'
 import http, { type IncomingMessage } from 'node:http'
 import https from 'node:https'
 import type { Clock } from '../../../base/time.ts'
+import type { TargetFormat } from '../../contract/alert-targets.ts'
 import { type AlertSender, PermanentRejection } from './alert-sender.ts'
+import { formatOf, WEBHOOK_FORMATS } from './webhook-formats.ts'
 
 export interface WebhookOptions {
   url: string
+  /** By default, it is recognised from the URL. */
+  format?: TargetFormat
   /** Key for signing requests. Without it, requests are unsigned. */
   secret?: string | undefined
 }
@@ -15,18 +19,26 @@ const RESPONSE_BYTES_MAX = 64 * 1_024
 const USER_AGENT = 'p2p-core-alerts'
 
 /**
- * POSTs the message as JSON. If a secret is set, `P2P-Signature: t=<Unix seconds>,v1=<HMAC-SHA-256 of "<t>.<body>", hex>` proves the origin
+ * POSTs the message. If a secret is set, `P2P-Signature: t=<Unix seconds>,v1=<HMAC-SHA-256 of "<t>.<body>", hex>` proves the origin
  * and time of the request. `P2P-Delivery` lets the receiver detect duplicates. Redirects are not followed.
  */
-export function createWebhook({ clock }: { clock: Clock }, { url, secret }: WebhookOptions): AlertSender {
+export function createWebhook(
+  { clock }: { clock: Clock },
+  { url, secret, format = formatOf(url) }: WebhookOptions,
+): AlertSender {
   const { protocol, host } = new URL(url)
   return {
     name: `webhook ${host}`,
     async send(message, signal) {
-      const body = JSON.stringify(message)
+      const { body: content, query = {} } = WEBHOOK_FORMATS[format](message)
+      const isText = typeof content === 'string'
+      const body = isText ? content : JSON.stringify(content)
+      const target = new URL(url)
+      for (const [name, value] of Object.entries(query))
+        if (!target.searchParams.has(name)) target.searchParams.set(name, value)
       const seconds = Math.floor(clock.wallMs() / 1_000)
       const headers = {
-        'content-type': 'application/json',
+        'content-type': isText ? 'text/plain; charset=utf-8' : 'application/json',
         'content-length': Buffer.byteLength(body),
         'user-agent': USER_AGENT,
         'p2p-delivery': message.delivery,
@@ -35,7 +47,7 @@ export function createWebhook({ clock }: { clock: Clock }, { url, secret }: Webh
       const { request } = protocol === 'https:' ? https : http
       await new Promise<void>((resolve, reject) => {
         // Do not pool the connection: the next message may be hours away.
-        const sending = request(url, { method: 'POST', headers, signal, agent: false })
+        const sending = request(target, { method: 'POST', headers, signal, agent: false })
         sending.once('error', (error) => reject(signal.aborted ? (signal.reason as Error) : error))
         sending.once('response', (answer) => {
           readResponse(answer, host).then(resolve, reject)

@@ -41,6 +41,14 @@ export class StubAlerts implements AlertsApi {
     return id === 's1'
   }
 
+  async addTarget() {
+    return { name: 'ops', waiting: 0, lost: 0 }
+  }
+
+  async removeTarget(name: string): Promise<boolean> {
+    return name === 'ops'
+  }
+
   async test(target: string | undefined) {
     this.asked.push({ target })
     return { results: [{ target: 'webhook a.example', sent: true, duration_ms: 3 }] }

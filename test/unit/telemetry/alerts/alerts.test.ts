@@ -17,6 +17,8 @@ import type { DeployedService } from '../../../../src/telemetry/timeline/deploym
 import { ClusterProblems, createAlerts } from '../../../../src/telemetry/coordinator/index.ts'
 import { SimulatedClock, SimulatedRandom } from '../../../../src/testing/index.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'
+import { serviceRecord } from '../../deploy/members.ts'
+import { Outbox } from '../../../../src/telemetry/alerts/outbox.ts'
 
 const MINUTE = 60_000
 const DEAD: Finding = {
@@ -506,4 +508,129 @@ test('skips a permanently rejected message, and notifies other targets about a f
   await w.clock.run(30 * MINUTE)
   assert.deepEqual(other.take(), ['RESOLVED: Alerts cannot be delivered to strict'])
   assert.deepEqual(strict.take(), ['RESOLVED: w1 is dead', 'RESOLVED: w2 is dead'])
+})
+
+/** Declares w1 dead. It was a coordinator and a gateway, and ran `db`, which `web` uses. */
+function loseMachine(w: World, db: Partial<DeployedService>): void {
+  const sinceMs = w.clock.wallMs()
+  const deployment = { version: '1', by: 'ada', reason: '', isStopped: false }
+  const error = { severity: 'error', title: 'It fails', detail: '' } as const
+  w.members = [
+    {
+      status: 'dead',
+      sinceMs,
+      record: { nodeId: 'w1', services: [serviceRecord('db', 'healthy')] },
+    } as unknown as Member,
+  ]
+  w.deployed = [
+    { deployment: { ...deployment, service: 'db' }, wanted: 1, healthy: 0, ...db },
+    { deployment: { ...deployment, service: 'web', uses: { db: 'db:sql' } }, wanted: 1, healthy: 1 },
+  ]
+  w.present = [
+    { ...DEAD, sinceMs },
+    { ...error, id: 'coordinators/w1/unreachable', cause: 'coordinator', node_id: 'w1' },
+    { ...error, id: 'gateway/w1', cause: 'gateway-down', node_id: 'w1', severity: 'warning' },
+    { ...error, id: 'logs/w2', cause: 'log-errors', node_id: 'w2', severity: 'warning' },
+    { ...error, id: 'service/db', cause: 'unknown', service: 'db' },
+    { ...error, id: 'host/shop.example', cause: 'requests-failing', service: 'web', host: 'shop.example' },
+  ]
+}
+
+function recover(w: World): void {
+  w.deployed = w.deployed.map((each) => ({ ...each, healthy: 1 }))
+  w.present = w.present.filter(({ service }) => service === undefined)
+}
+
+const errorTarget = (): Target => Object.assign(new Target('phone'), { settings: { severity: 'error' } })
+const received = ({ got }: Target): string[] => got.map(({ type, alert }) => `${type} ${alert.severity} ${alert.id}`)
+
+test('a lost machine whose services recover is one warning, also across a change of leader', async (t) => {
+  const [all, errors] = [new Target(), errorTarget()]
+  const w = await world(t, all, errors)
+  loseMachine(w, {})
+  await w.clock.run(45_000)
+  recover(w)
+  await w.clock.run(MINUTE)
+  await w.restart()
+  await w.clock.run(20 * MINUTE)
+  assert.deepEqual([received(all), received(errors)], [['fired warning node/w1'], []])
+})
+
+test('a lost machine with data is one error without a wait, and hides no unrelated problem', async (t) => {
+  const target = new Target()
+  const w = await world(t, target)
+  loseMachine(w, { data: { nodeIds: ['w1'] } })
+  await w.clock.run(15_000)
+  assert.match(target.got[0]?.alert.detail ?? '', /Not recovered: db, shop\.example\./)
+  w.present.push({ ...DEAD, id: 'service/blog', cause: 'exit', service: 'blog', node_id: 'w2' })
+  await w.clock.run(20 * MINUTE)
+  // A new leader counts logged errors from zero.
+  w.present = w.present.filter(({ cause }) => cause !== 'log-errors')
+  await w.restart()
+  await w.clock.run(MINUTE)
+  assert.deepEqual(received(target), ['fired error node/w1', 'fired error service/blog'])
+})
+
+test('a slow recovery is an error, whose resolution reaches a target for errors', async (t) => {
+  const target = errorTarget()
+  const w = await world(t, target)
+  loseMachine(w, {})
+  await w.clock.run(2 * MINUTE)
+  recover(w)
+  await w.clock.run(MINUTE)
+  assert.equal(w.alerts.list().alerts[0]?.severity, 'warning')
+  w.present = []
+  await w.clock.run(2 * MINUTE)
+  assert.deepEqual(received(target), ['fired error node/w1', 'resolved error node/w1'])
+})
+
+test('only a problem that outlasts the loss of a machine gets its own alert', async (t) => {
+  const target = new Target()
+  const w = await world(t, target)
+  loseMachine(w, { data: { nodeIds: ['w1'] } })
+  await w.clock.run(MINUTE)
+  w.members = []
+  w.present.shift()
+  await w.clock.run(20_000)
+  w.present = w.present.filter(({ service }) => service === 'db')
+  await w.clock.run(20_000)
+  assert.deepEqual(received(target), ['fired error node/w1', 'fired error service/db'])
+})
+
+test('stores targets beside those of the config file, and never lists their URLs', async (t) => {
+  const w = await world(t, new Target('script'))
+  const url = (path: string): string => `http://127.0.0.1/secret-${path}`
+  await Promise.all(
+    ['a', 'b', 'c', 'c'].map((path) => w.alerts.addTarget({ url: url(path), format: 'ntfy', severity: 'error' })),
+  )
+  await w.alerts.addTarget({ url: url('d'), name: 'ntfy' })
+  assert.deepEqual([await w.alerts.removeTarget('ntfy-2'), await w.alerts.removeTarget('ntfy-2')], [true, false])
+  await assert.rejects(w.alerts.removeTarget('script'), /config files/)
+  await assert.rejects(w.alerts.addTarget({ url: url('e'), name: 'script' }), /config files/)
+  await assert.rejects(w.alerts.addTarget({ url: 'http://127.0.0.1/', format: 'ntfy' }), /topic/)
+  await w.restart()
+  assert.deepEqual(
+    w.alerts.list().targets.map(({ name, format, severity }) => [name, format, severity].join()),
+    ['script,,', 'ntfy-3,ntfy,error', 'ntfy,ntfy,error'],
+  )
+  assert.doesNotMatch(JSON.stringify(w.alerts.list()), /secret/)
+})
+
+test('a corrected target gets the queued messages immediately, and a removed one leaves none', async (t) => {
+  const [clock, store] = [new SimulatedClock(), new MemoryStore()]
+  const outbox = new Outbox({ clock, store, random: new SimulatedRandom(1), log: silentLogger, onChange() {} })
+  const [wrong, removed, corrected] = [new Target('a'), new Target('b'), new Target('a')]
+  wrong.answer = 'hangs'
+  removed.answer = 'fails'
+  await outbox.start([wrong, removed])
+  t.after(() => outbox.stop())
+  const { steps, send } = outbox.prepare([
+    alertMessage('fired', { ...DEAD, rule: 'node', sinceMs: 0 }, { cluster: 'c1', delivery: '1', nowMs: 0 }),
+  ])
+  await store.transact({ operations: steps.flatMap(({ operations }) => operations) })
+  send()
+  await clock.run(1_000)
+  await outbox.setSenders([corrected])
+  await clock.run(1)
+  assert.deepEqual([corrected.take(), await store.range('')], [['ALERT: w1 is dead'], []])
 })

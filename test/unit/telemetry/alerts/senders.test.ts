@@ -15,6 +15,7 @@ import { createWebhook, signature } from '../../../../src/telemetry/alerts/send/
 import { createTestAuthority } from '../../transport/certificates.ts'
 import { SILENCE, smtpServer } from './smtp-server.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
+import { formatOf } from '../../../../src/telemetry/alerts/send/webhook-formats.ts'
 
 const ALERT = {
   id: 'service/hello',
@@ -307,4 +308,52 @@ test('gives targets unique names that contain no secrets', () => {
     senders.map(({ name }) => name),
     ['webhook a.example', 'webhook a.example 2', 'webhook b.example:8443', 'e-mail mail.example', 'script on-alert'],
   )
+})
+
+describe('a chat service', () => {
+  async function deliver(t: TestContext, format: 'slack' | 'discord' | 'ntfy', text: string) {
+    let got = { body: '', query: new URLSearchParams() }
+    const url = await webServer(t, (request, response) => {
+      got = { body: request.body, query: new URL(request.url ?? '', url).searchParams }
+      response.end()
+    })
+    const alert = { ...ALERT, title: text, detail: text, remedy: `FIX ${text}` }
+    await createWebhook({ clock }, { url: `${url}/topic?auth=key`, format }).send(
+      alertMessage('fired', alert, { cluster: 'c1', delivery: 'd1', nowMs: 0 }),
+      soon(),
+    )
+    return got
+  }
+
+  test('is recognised by its URL, unless that already reads our JSON', () => {
+    const formats = {
+      'hooks.slack.com/services/T/B/x': 'slack',
+      'discord.com/api/webhooks/1/x': 'discord',
+      'ntfy.sh/topic': 'ntfy',
+      'discord.com/api/webhooks/1/x/slack': 'webhook',
+      'ntfy.sh/topic?tpl=1': 'webhook',
+      'discord.com.example/x': 'webhook',
+    }
+    for (const [url, format] of Object.entries(formats)) assert.equal(formatOf(`https://${url}`), format, url)
+  })
+
+  test('gets no markup or mention from the text of an alert', async (t) => {
+    const text = '<!here> & [ä](b) @all'
+    const slack = JSON.parse((await deliver(t, 'slack', text)).body)
+    assert.deepEqual([slack.text.split('\n')[1], slack.mrkdwn], ['&lt;!here&gt; &amp; [ä](b) @all', false])
+    const discord = JSON.parse((await deliver(t, 'discord', text)).body)
+    assert.equal(discord.embeds[0].description.split('\n')[0], String.raw`\<!here\> & \[ä\](b) \@all`)
+    assert.deepEqual(discord.allowed_mentions, { parse: [] })
+    const { body, query } = await deliver(t, 'ntfy', text)
+    assert.equal(body, `${text}\nFIX ${text}`)
+    assert.deepEqual(Object.fromEntries(query), { auth: 'key', title: `ALERT: ${text} (error)`, priority: '4' })
+  })
+
+  test('gets a long alert within its limits, with the fix', async (t) => {
+    const { content, embeds } = JSON.parse((await deliver(t, 'discord', '*'.repeat(9_000))).body)
+    assert.ok(content.length <= 2_000 && embeds[0].description.length <= 4_096)
+    const { body, query } = await deliver(t, 'ntfy', '語'.repeat(9_000))
+    assert.ok(Buffer.byteLength(body) < 4_096 && Buffer.byteLength(query.get('title') ?? '') < 1_024)
+    assert.match(body, /FIX/)
+  })
 })

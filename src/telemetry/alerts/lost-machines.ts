@@ -1,0 +1,137 @@
+import { isOnline, type Member } from '../../base/member.ts'
+import { isBuiltInService } from '../../base/service-name.ts'
+import { parseUse } from '../../base/uses.ts'
+import type { Problem } from '../contract/problem.ts'
+import { sentence } from '../problems/wording.ts'
+import type { DeployedService } from '../timeline/deployment-events.ts'
+
+/** The alert waits this long for services that can start elsewhere: the planner's grace period of 30 s, and a minute to start. */
+const RECOVERY_MS = 90_000
+/** A problem of an affected service is attributed to the loss if it begins within this time of it. */
+const AFTERMATH_MS = 5 * 60_000
+/** After a machine has returned or been removed, its consequences get this long to end before they raise their own alerts. */
+const SETTLE_MS = 30_000
+const LISTED_MAX = 6
+
+interface ClusterState {
+  nowMs: number
+  members: readonly Member[]
+  deployed: () => readonly DeployedService[]
+  /** The IDs of the firing alerts. */
+  firing: ReadonlySet<string>
+}
+
+interface Loss {
+  consequences: Problem[]
+  /** The services and hosts that have not recovered. */
+  down: string[]
+  /** Whether something cannot recover without a person. */
+  isStuck: boolean
+}
+
+/** Makes one alert of a lost machine and its consequences. See docs/adr/0054-lost-machines.md. */
+export class LostMachines {
+  /** When each problem was last part of a machine's alert. */
+  readonly #mergedMs = new Map<string, number>()
+
+  /** Returns the problems without those that a lost machine's problem now describes. */
+  merge(problems: readonly Problem[], state: ClusterState): Problem[] {
+    const { nowMs, members, firing } = state
+    const byId = new Map(problems.map((problem) => [problem.id, problem]))
+    for (const [id, atMs] of this.#mergedMs) if (nowMs - atMs >= SETTLE_MS) this.#mergedMs.delete(id)
+    const withheld = new Set(this.#mergedMs.keys())
+    // Requests and backups fail before the machine is declared dead.
+    const lost = members.filter(({ status }) => status === 'dead' || status === 'suspect')
+    const deployed = new Map((lost.length > 0 ? state.deployed() : []).map((each) => [each.deployment.service, each]))
+    for (const member of lost) {
+      const own = byId.get(`node/${member.record.nodeId}`)
+      if (!own) continue
+      const loss = lossOf(member, byId, deployed, state)
+      for (const { id } of loss.consequences) withheld.add(id)
+      if (member.status === 'suspect') continue
+      for (const { id } of loss.consequences) this.#mergedMs.set(id, nowMs)
+      const mayRecover = loss.down.length > 0 && !loss.isStuck && nowMs - member.sinceMs < RECOVERY_MS
+      if (mayRecover) withheld.add(own.id)
+      byId.set(own.id, {
+        ...own,
+        ...describe(own, loss),
+        severity: loss.down.length > 0 && !mayRecover ? 'error' : 'warning',
+      })
+    }
+    // Withholding an alert that is firing would announce it as resolved.
+    return [...byId.values()].filter(({ id }) => !withheld.has(id) || firing.has(id))
+  }
+}
+
+function lossOf(
+  { record: { nodeId, services }, sinceMs }: Member,
+  problems: ReadonlyMap<string, Problem>,
+  deployed: ReadonlyMap<string, DeployedService>,
+  { nowMs, members, firing }: ClusterState,
+): Loss {
+  const id = `node/${nodeId}`
+  const ran = services
+    .map(({ name }) => name)
+    .filter((name) => !isBuiltInService(name) && !deployed.get(name)?.deployment.callsOnly)
+  const isMissing = (name: string): boolean => {
+    const status = deployed.get(name)
+    if (status) return !status.job && status.healthy === 0 && Boolean(status.wanted)
+    return !members.some((other) => isOnline(other) && other.record.services.some((each) => each.name === name))
+  }
+  const cannotMove = (name: string): boolean => {
+    const status = deployed.get(name)
+    return !status || status.cause === 'placement' || status.data?.nodeIds?.includes(nodeId) === true
+  }
+  // The dead node's record never changes, so later it also lists services that have been removed, or that are merely restarting.
+  const missing = ran.filter(
+    (name) => isMissing(name) && (nowMs - sinceMs < AFTERMATH_MS || (deployed.has(name) && cannotMove(name))),
+  )
+  const [affected, blocked] = [withClients(ran, deployed), withClients(missing, deployed)]
+  const follows = (problem: Problem | undefined): boolean => {
+    if (!problem) return false
+    const { cause, service = '', caused_by: explanation = '' } = problem
+    if (problem.node_id === nodeId || follows(problems.get(explanation))) return true
+    if (firing.has(problem.id)) return false
+    const isAftermath = Math.abs(Date.parse(problem.since) - sinceMs) < AFTERMATH_MS
+    const isIndirect = cause === 'log-errors' || cause === 'service-backup'
+    return blocked.has(service) || (isAftermath && (isIndirect || affected.has(service)))
+  }
+  const consequences = [...problems.values()].filter(
+    (problem) => problem.id !== id && problem.severity !== 'info' && follows(problem),
+  )
+  const failing = consequences.flatMap(({ severity, cause, host, service }) =>
+    severity === 'error' || cause === 'data'
+      ? (host ?? service ?? (cause === 'backup' ? "the coordinator's backup" : []))
+      : [],
+  )
+  return {
+    consequences,
+    down: [...new Set([...missing, ...failing])],
+    isStuck: missing.some(cannotMove) || consequences.some(({ cause }) => cause === 'data' || cause === 'no-gateway'),
+  }
+}
+
+/** Adds the services that use these, directly or not. */
+function withClients(services: readonly string[], deployed: ReadonlyMap<string, DeployedService>): Set<string> {
+  const found = new Set(services)
+  for (let size = 0; size < found.size; ) {
+    size = found.size
+    for (const [name, { deployment }] of deployed)
+      if (Object.values(deployment.uses ?? {}).some((target) => found.has(parseUse(target).service))) found.add(name)
+  }
+  return found
+}
+
+function describe(own: Problem, { consequences, down }: Loss): Pick<Problem, 'detail' | 'remedy'> {
+  const listed = (all: string[], separator: string): string =>
+    [...all.slice(0, LISTED_MAX), ...(all.length > LISTED_MAX ? [`and ${all.length - LISTED_MAX} more`] : [])].join(
+      separator,
+    )
+  const outcome = down.length > 0 ? `Not recovered: ${listed(down, ', ')}.` : 'No service is down because of it.'
+  const titles = [...new Set(consequences.map(({ title }) => title))]
+  const data = consequences.find(({ cause }) => cause === 'data')
+  return {
+    detail: `${own.detail} ${outcome}${titles.length > 0 ? ` Related: ${sentence(listed(titles, '; '))}` : ''}`,
+    remedy: data ? `${sentence(data.remedy)} For all problems, run: p2p status` : own.remedy,
+  }
+}

@@ -1,0 +1,117 @@
+import { type ControlStore, getJson, jsonValue } from '../../base/control-store.ts'
+import { RpcError } from '../../base/errors.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
+import type { Clock } from '../../base/time.ts'
+import type { TargetRequest } from '../contract/alert-schemas.ts'
+import type { StoredTarget } from '../contract/alert-targets.ts'
+import type { AlertSender } from './send/alert-sender.ts'
+import { createWebhook } from './send/webhook.ts'
+import { formatOf } from './send/webhook-formats.ts'
+
+const KEY = 'alerts/targets'
+const TARGETS_MAX = 16
+
+export interface StoredTargetsNeeds {
+  clock: Clock
+  store: ControlStore
+  /** The targets of the config file. */
+  senders: readonly AlertSender[]
+  /** Signs the requests to stored targets. */
+  webhookSecret?: string | undefined
+}
+
+export async function readStoredTargets(store: ControlStore, key = KEY): Promise<StoredTarget[]> {
+  return (await getJson<StoredTarget[]>(store, key)) ?? []
+}
+
+/** The notification targets that users have added, which the encrypted control store holds. */
+export class StoredTargets {
+  readonly #needs: StoredTargetsNeeds
+  readonly #key: string
+  readonly #queue = new SerialQueue()
+  #senders = new Map<StoredTarget, AlertSender>()
+
+  constructor(needs: StoredTargetsNeeds, key = KEY) {
+    this.#needs = needs
+    this.#key = key
+  }
+
+  /** Includes the targets of the config file. */
+  get senders(): AlertSender[] {
+    return [...this.#needs.senders, ...this.#senders.values()]
+  }
+
+  async load(): Promise<void> {
+    this.#use(await readStoredTargets(this.#needs.store, this.#key))
+  }
+
+  /**
+   * Adds a target. If one has the same name, or else the same URL, changes that one and keeps the settings that are omitted.
+   * @throws {RpcError} P2P_RPC_INVALID_PARAMS
+   */
+  add(request: TargetRequest): Promise<StoredTarget> {
+    return this.#queue.run(async () => {
+      const { url } = request
+      const all = this.#targets
+      const earlier = all.find(({ name }) => name === request.name) ?? all.find((each) => each.url === url)
+      const isSameHost = earlier && new URL(earlier.url).host === new URL(url).host
+      const format = request.format ?? (isSameHost ? earlier.format : formatOf(url))
+      const name = request.name ?? earlier?.name ?? this.#freeName(format)
+      this.#refuseConfigured(name)
+      if (format === 'ntfy' && !/\/[\w-]{1,64}$/.test(new URL(url).pathname))
+        throw invalid('An ntfy URL must end with its topic, as in https://ntfy.sh/TOPIC')
+      if (!earlier && all.length >= TARGETS_MAX)
+        throw invalid(`Too many targets: the limit is ${TARGETS_MAX}. Remove one with: p2p alerts remove NAME`)
+      const target = { name, url, format, severity: request.severity ?? earlier?.severity ?? 'warning' }
+      await this.#save([...all.filter((each) => each !== earlier), target])
+      return target
+    })
+  }
+
+  /** @returns false if there is no such target @throws {RpcError} P2P_RPC_INVALID_PARAMS if it is in the config file */
+  remove(name: string): Promise<boolean> {
+    return this.#queue.run(() => {
+      this.#refuseConfigured(name)
+      return this.#save(this.#targets.filter((each) => each.name !== name))
+    })
+  }
+
+  /** @returns whether anything changed */
+  replace(targets: readonly StoredTarget[]): Promise<boolean> {
+    return this.#queue.run(() => this.#save(targets))
+  }
+
+  get #targets(): StoredTarget[] {
+    return [...this.#senders.keys()]
+  }
+
+  async #save(targets: readonly StoredTarget[]): Promise<boolean> {
+    if (JSON.stringify(targets) === JSON.stringify(this.#targets)) return false
+    await this.#needs.store.transact({ operations: [{ type: 'put', key: this.#key, value: jsonValue(targets) }] })
+    this.#use(targets)
+    return true
+  }
+
+  #use(targets: readonly StoredTarget[]): void {
+    const senderOf = ({ name, url, format, severity }: StoredTarget): AlertSender => ({
+      ...createWebhook(this.#needs, { url, format, secret: this.#needs.webhookSecret }),
+      name,
+      settings: { format, severity, host: new URL(url).host },
+    })
+    this.#senders = new Map(targets.map((target) => [target, this.#senders.get(target) ?? senderOf(target)]))
+  }
+
+  #freeName(format: string, number = 1): string {
+    const name = number === 1 ? format : `${format}-${number}`
+    return this.senders.some((each) => each.name === name) ? this.#freeName(format, number + 1) : name
+  }
+
+  #refuseConfigured(name: string): void {
+    if (this.#needs.senders.some((each) => each.name === name))
+      throw invalid(`The target "${name}" comes from "alerts" in the coordinators' config files. Change it there`)
+  }
+}
+
+function invalid(message: string): RpcError {
+  return new RpcError('P2P_RPC_INVALID_PARAMS', message)
+}

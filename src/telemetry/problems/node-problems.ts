@@ -43,6 +43,8 @@ const DISK_WARNING_PERCENT = 90
 const DISK_ERROR_PERCENT = 97
 /** A warning is shown if a disk is expected to fill up within this many hours, even if it still has free space. */
 const DISK_FULL_WARNING_HOURS = 24
+/** On an emptier disk, a fast rate usually comes from one large copy, or from a file that has since been deleted. */
+const DISK_FORECAST_PERCENT_MIN = 25
 /**
  * Clock skew that triggers a warning. The threshold is low because the validity of certificates and tokens is checked to the second. By
  * contrast, log timestamps are corrected only once the skew reaches a minute.
@@ -183,6 +185,7 @@ export function certificateExpiry(whose: string, leftMs: number, lifeMs: number)
 
 function diskProblems({ nodeId, disk, diskPercentPerHour }: MachineFacts): Finding[] {
   const hoursLeft = diskPercentPerHour > 0 ? (100 - disk.percent) / diskPercentPerHour : Number.POSITIVE_INFINITY
+  if (disk.percent < DISK_FORECAST_PERCENT_MIN) return []
   if (disk.percent < DISK_WARNING_PERCENT && hoursLeft > DISK_FULL_WARNING_HOURS) return []
   const full =
     Number.isFinite(hoursLeft) && hoursLeft < 30 * 24

@@ -65,8 +65,9 @@ export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
       // Problems quote the output of services.
       const problems = caller.kind === 'person' && caller.rights === 'previews' ? undefined : needs.problems?.list()
       const attention = problems?.all.filter(({ severity }) => severity !== 'info')
-      const unprotected =
-        problems?.all.flatMap(({ cause, service = '' }) => (cause === 'no-service-backup' ? service : [])) ?? []
+      const [unprotected = [], beside = []] = ['no-service-backup', 'backup-beside-data'].map((wanted) =>
+        problems?.all.flatMap(({ cause, service = '' }) => (cause === wanted ? service : [])),
+      )
       const unconfined =
         problems?.all.flatMap(({ cause, severity, node_id: id = '' }) =>
           cause === 'no-sandbox' && severity === 'info' ? id : [],
@@ -102,6 +103,7 @@ export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
         ...(sharedCache && { shared_cache: toSnakeCase(sharedCache) }),
         ...(backup && { backup }),
         ...(unprotected.length > 0 && { data_without_backup: [...new Set(unprotected)].sort() }),
+        ...(beside.length > 0 && { data_beside_backup: [...new Set(beside)].sort() }),
         ...(unconfined.length > 0 && { nodes_without_sandbox: unconfined.sort() }),
         ...(installations.length > 0 && { stale_installations: installations }),
         ...(recoverySinceMs !== undefined && { recovery_since: isoTime(recoverySinceMs) }),

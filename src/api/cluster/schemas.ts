@@ -171,6 +171,9 @@ export const NODE_STATUS = z
     data_without_backup: z.array(z.string()).optional().register(SCHEMA_DOCS, {
       description: 'Coordinator only: services whose data has no scheduled backups',
     }),
+    data_beside_backup: z.array(z.string()).optional().register(SCHEMA_DOCS, {
+      description: 'Coordinator only: services whose data and backups are on the same machine',
+    }),
     nodes_without_sandbox: z.array(z.string()).optional().register(SCHEMA_DOCS, {
       description: 'Coordinator only: Linux nodes that have no sandbox, except those that `attention` lists for it',
     }),

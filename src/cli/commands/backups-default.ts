@@ -38,9 +38,9 @@ export function scheduleOf({ to, cron, timeZone, keep, credentials }: Omit<Defau
 const defaultCommand = (command: Command) =>
   withSchedule(
     withOutput(
-      withConnection(command.command('default').description('Show or set how every new database is backed up')),
+      withConnection(command.command('default').description('Show or set how new databases and volumes are backed up')),
     ),
-  ).option('--clear', 'give new databases no backups; existing schedules stay')
+  ).option('--clear', 'give new data no backups; existing schedules stay')
 
 type DefaultFlags = FlagsOf<typeof defaultCommand>
 
@@ -60,7 +60,7 @@ async function run(cli: CliContext, flags: DefaultFlags): Promise<void> {
       'P2P_CLI_USAGE',
       'The coordinator runs an earlier release, which has no default backups. Run p2p upgrade first',
     )
-  const { settings, notes, unscheduled } = result
+  const { settings, notes, unscheduled, unscheduled_volumes: volumes = [] } = result
   const shown = settings && { ...BACKUP_DEFAULTS, ...settings }
   await show(cli, flags.output, result, () =>
     shown
@@ -82,6 +82,8 @@ async function run(cli: CliContext, flags: DefaultFlags): Promise<void> {
       ({ name, database }) =>
         `p2p backups set ${name} ${options.join(' ')}${engineOfFormat(database)?.log ? ' --continuous' : ''}`,
     ),
+    ...(volumes.length > 0 ? ['These volumes already exist, and have no backups. To set them up:'] : []),
+    ...volumes.map((name) => `p2p backups set ${name} ${options.join(' ')} --live`),
   ]
   for (const line of lines) cli.stderr.write(`${plain(line)}\n`)
 }

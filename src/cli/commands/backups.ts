@@ -140,10 +140,12 @@ async function list(cli: CliContext, name: string | undefined, flags: FlagsOf<ty
 }
 
 function printNotes(cli: CliContext, status: ServiceBackupStatus): void {
-  const { name, left_out: leftOut = [], log_problem: problem, advice, recoverable } = status
+  const { name, left_out: leftOut = [], log_problem: problem, advice, recoverable, cover } = status
   const lines = [
     ...leftOut.map((text) => `Warning: ${text}`),
     problem && `Warning: the continuous backup of ${name} is incomplete. ${problem}`,
+    status.is_unavailable && `Warning: the backups of ${name} at ${status.settings?.to ?? cover?.to} are unavailable`,
+    cover?.state === 'same-machine' && `Warning: the data of ${name} and its backups are both on ${cover.node_id}`,
     advice,
     recoverable && `${name} can be restored to any time from ${periodsText(recoverable)}`,
   ]
@@ -157,11 +159,13 @@ function stateText({
   late_since: late,
   warning,
   log_problem: problem,
+  is_unavailable: isUnavailable,
   operations,
 }: ServiceBackupStatus): string {
   if (operations.some(({ state }) => state === 'running')) return 'busy'
   if (services.length === 0) return 'removed'
   if (!settings) return 'not scheduled'
+  if (isUnavailable && !failure) return 'unavailable'
   return failure ? 'failed' : late ? 'late' : (warning ?? problem) ? 'warning' : 'scheduled'
 }
 

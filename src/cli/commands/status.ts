@@ -70,6 +70,7 @@ function clusterFacts(cli: CliContext, all: Status): string {
     ...attentionLines(all),
     ['Applications', applicationsText(all)],
     ['Service data', withoutBackupText(all)],
+    ['Service data', besideBackupText(all)],
     ['Sandbox', withoutSandboxText(all)],
     ...installationLines(all),
     ['Members', countsText(members)],
@@ -137,6 +138,13 @@ function attentionLines({ attention = [] }: NodeStatus): [string, string][] {
 
 function withoutBackupText({ data_without_backup: names }: NodeStatus): string | undefined {
   return names && `no backups of ${firstNames(names)}: p2p backups set NAME --to DESTINATION`
+}
+
+function besideBackupText({ data_beside_backup: names }: NodeStatus): string | undefined {
+  return (
+    names &&
+    `on the same machine as its backups: ${firstNames(names)}. To change that: p2p backups set NAME --to DESTINATION`
+  )
 }
 
 function withoutSandboxText({ nodes_without_sandbox: names }: NodeStatus): string | undefined {

@@ -23,6 +23,7 @@ type ClusterProblems = Pick<
   | 'problems'
   | 'cluster_status'
   | 'data_without_backup'
+  | 'data_beside_backup'
   | 'nodes_without_sandbox'
   | 'stale_installations'
   | 'waiting_nodes'
@@ -83,6 +84,7 @@ export async function readApplications(
     problems,
     cluster_status,
     data_without_backup,
+    data_beside_backup: leader.data_beside_backup,
     nodes_without_sandbox,
     stale_installations: leader.stale_installations,
     waiting_nodes,

@@ -1,5 +1,5 @@
 import { CliError, codeOf, DeployError } from '../../base/errors.ts'
-import type { ServiceBackupStatus } from '../../data/contract/service-backups.ts'
+import { earlierBackupsText, type ServiceBackupStatus } from '../../data/contract/service-backups.ts'
 import type { CliContext } from '../context.ts'
 import { plain } from '../output/style.ts'
 import type { Session } from './connect.ts'
@@ -40,10 +40,17 @@ export async function reportNewBackups(
   withVolumes: readonly string[] = [],
 ): Promise<void> {
   const directories = await findDirectories(session, name).catch(() => [])
-  for (const { name: each, is_default: isDefault, operations, last_good: good } of directories) {
+  for (const {
+    name: each,
+    is_default: isDefault,
+    operations,
+    last_good: good,
+    has_unrestored: hasUnrestored,
+  } of directories) {
     const opening = operations.find(({ kind }) => kind === 'set')
     if (isDefault && opening && (opening.state !== 'succeeded' || !good))
       await followBackup(cli, session, each, opening).catch(() => {})
+    else if (isDefault && hasUnrestored) cli.stderr.write(`${earlierBackupsText(plain(each))}\n`)
   }
   const covered = new Set(directories.flatMap(({ settings, services }) => (settings ? services : [])))
   // A service's own directory stays empty if its volumes are in another one.

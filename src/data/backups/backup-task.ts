@@ -149,6 +149,8 @@ const TASK_RESULT = z.object({
       unlogged: TEXT.optional(),
     })
     .optional(),
+  /** Set if the repository is on the disk that holds the data. */
+  is_on_data_disk: z.boolean().optional(),
   /** Set if the backup has limited how much log the server keeps for its slots. */
   has_set_limit: z.boolean().optional(),
   /** The log is stored up to `time`. */

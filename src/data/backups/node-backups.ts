@@ -178,7 +178,11 @@ export class NodeBackups {
       switch (task.action) {
         case 'open': {
           const notes = await this.#checkDirectory(task.repository)
-          return { backups: await repository.list(task.if_missing), notes }
+          return {
+            backups: await repository.list(task.if_missing),
+            notes,
+            ...(notes.length > 0 && { is_on_data_disk: true }),
+          }
         }
         case 'list':
           return task.keep === undefined ? { backups: await repository.list() } : repository.listExpired(task.keep)

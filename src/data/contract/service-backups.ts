@@ -55,7 +55,7 @@ export const BACKUP_SETTINGS = z.strictObject({
 })
 export type BackupSettings = z.infer<typeof BACKUP_SETTINGS>
 
-/** What new databases get. The method depends on the database. */
+/** What new databases and volumes get. The method depends on the database. */
 const DEFAULT_SETTINGS = BACKUP_SETTINGS.pick({
   to: true,
   credentials: true,
@@ -137,6 +137,10 @@ export function unloggedNotes(name: string, { unlogged }: Pick<CopiedServer, 'un
   ]
 }
 
+export function earlierBackupsText(name: string): string {
+  return `The repository has backups of an earlier ${name}. They are not pruned until you restore one: p2p backups restore ${name}`
+}
+
 export const BACKUP_ID = describe(
   z.string().regex(/^[\da-f]{8}$/, 'is not an ID from p2p backups'),
   "Short ID of restic's snapshot",
@@ -152,6 +156,7 @@ export const SERVICE_BACKUP = z
     server: describe(COPIED_SERVER.optional(), 'Set for a physical copy'),
     major_version: describe(z.int().optional(), 'Of PostgreSQL, for a copy of its files'),
     unusable: describe(z.string().optional(), 'Why the service, as it is deployed now, cannot be restored from it'),
+    stored_at: describe(z.string().optional(), 'Set if it is on a node that the schedule has since left'),
     tables: describe(z.int().optional(), 'How many tables the database had'),
     size_bytes: describe(z.number().optional(), 'Size before deduplication and compression'),
     added_bytes: describe(z.number().optional(), 'Size of the data that the repository did not have yet'),
@@ -205,11 +210,22 @@ export const SERVICE_BACKUP_STATUS = z
     format: describe(BACKUP_FORMAT, 'What the next backup will hold'),
     settings: describe(BACKUP_SETTINGS.optional(), 'Absent if no backups are scheduled'),
     is_from_file: describe(z.literal(true).optional(), "Set if the settings come from a project's file"),
-    is_default: describe(z.literal(true).optional(), 'Set if the settings come from the default for new databases'),
+    is_default: describe(
+      z.literal(true).optional(),
+      'Set if the settings come from the default for new databases and volumes',
+    ),
     left_out: describe(z.array(z.string()).optional(), 'What the services can write but the backups do not hold'),
     advice: describe(z.string().optional(), 'Why the backups are not made in the best way, and how to change that'),
     last_good: SERVICE_BACKUP.optional(),
     cover: describe(BACKUP_COVER.optional(), 'Whether the data has a usable backup on another machine now'),
+    is_unavailable: describe(
+      z.literal(true).optional(),
+      'Set if the repository is missing, or its node is offline, removed or reinstalled',
+    ),
+    has_unrestored: describe(
+      z.literal(true).optional(),
+      'Set if the data started empty although its repository already had backups',
+    ),
     recoverable: describe(
       z.array(z.object({ from: TIME, to: TIME })).optional(),
       'The periods to which continuous backups can return the database, newest first',
@@ -256,11 +272,12 @@ export const SET_BACKUPS = z.strictObject({
 
 export const SET_DEFAULT_BACKUPS = z.strictObject({ settings: DEFAULT_SETTINGS })
 export const DEFAULT_BACKUPS = z.object({
-  settings: describe(DEFAULT_SETTINGS.optional(), 'Absent if new databases get no backups'),
+  settings: describe(DEFAULT_SETTINGS.optional(), 'Absent if new databases and volumes get no backups'),
   unscheduled: describe(
     z.array(z.object({ name: z.string(), database: z.enum(DATABASES) })),
     'The data directories of existing databases without backups, which the default does not change',
   ),
+  unscheduled_volumes: describe(z.array(z.string()).optional(), 'The same for the volumes of existing projects'),
   notes: describe(z.array(z.string()), 'Warnings from the check of a new destination'),
 })
 

@@ -78,6 +78,12 @@ export interface DeployRequest extends Internal<typeof schemas.DEPLOY_REQUEST> {
   isAdmin?: boolean
   /** Set if the project's file decides the service's backups. */
   skipsDefaultBackups?: boolean
+  /** Set if it decides those of another service with the same volumes. */
+  skipsVolumeBackups?: boolean
+  /** Set in the first deploy of a project, whose earlier steps may have created the directory of its volumes. */
+  isNewProject?: boolean
+  /** Stores the new version without starting it, because its data has to be restored first. */
+  staysStopped?: boolean
   /** Set if the request returns to an earlier revision of a project. Its version may then be older, and its release command does not run. */
   rollback?: { secretVersions: Readonly<Record<string, number>>; isStopped: boolean }
 }

@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto'
 import { assert } from '../../base/assert.ts'
 import type { Component } from '../../base/component.ts'
 import type { ControlStore } from '../../base/control-store.ts'
@@ -107,6 +108,8 @@ export interface DeployCoordinator extends Component {
   holdersOf(digest: ArtifactDigest): NodeId[]
   /** Returns the services whose bundle exists only on this node. */
   servicesOnlyHere(): string[]
+  /** Returns a hash of what a restore of the cluster cannot do without: secrets, projects, and the places of data and its backups. */
+  essentials(): string
   /** Returns the bundles of all running and retained versions. */
   retainedBundles(): Promise<ReadonlySet<ArtifactDigest>>
 }
@@ -191,6 +194,7 @@ export function createDeployCoordinator(
     checkEngines: engineCheck({ clock, random, calls }, identity),
     isReserved,
     isBackupSecret: (name): boolean => serviceBackups.usesSecret(name),
+    backupWarnings: (service): string[] => serviceBackups.moveWarnings(service),
     restoreAdvice: (service): string[] => serviceBackups.restoreAdvice(service),
     lastBackupOf,
     defaultBackups: (): DefaultBackups => serviceBackups.defaults,
@@ -235,6 +239,7 @@ export function createDeployCoordinator(
     artifacts,
     operations: runner,
     admit: (request, by): Promise<void> => previews.admit(request, by),
+    backups: serviceBackups,
     backupRecord: (directory) => serviceBackups.record(directory),
     isEmptyDatabase: async (service) => (await databases.facts(service).catch(() => undefined))?.isEmpty ?? true,
     restoreCommands: (project, atMs) => serviceBackups.restoreCommands(project, atMs),
@@ -312,6 +317,18 @@ export function createDeployCoordinator(
     ],
     holdersOf: (digest) => reconciler.holdersOf(digest),
     servicesOnlyHere: () => reconciler.servicesOnlyOn(identity.nodeId),
+    essentials: () =>
+      hash(
+        'sha256',
+        JSON.stringify([
+          secretStore.facts(),
+          records.all().map(({ name, deploy }) => [name, deploy?.number]),
+          state
+            .plans()
+            .map(({ service, data = [] }) => [service, data.map((at) => [at.nodeId, at.installation, at.hasOwnData])]),
+          serviceBackups.destinations(),
+        ]),
+      ),
     retainedBundles: async () => (await retained.all()).kept,
     async start() {
       reconciler.start()

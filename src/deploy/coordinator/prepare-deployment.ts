@@ -256,7 +256,10 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
     isSingleton: requested?.singleton ?? false,
     manifestUses: requested?.uses,
     volumes: volumesFor(request, base, requested, input),
-    isStopped: request.rollback?.isStopped ?? (base?.isStopped === true && changesOnlyVariables(request)),
+    isStopped:
+      request.staysStopped ??
+      request.rollback?.isStopped ??
+      (base?.isStopped === true && changesOnlyVariables(request)),
     secretVersions: Object.fromEntries(names.map((name) => [name, secretVersion(name) ?? 0])),
     by,
     atMs,

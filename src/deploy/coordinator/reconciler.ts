@@ -184,6 +184,11 @@ export class Reconciler {
     return new Map(current.map(([nodeId, { report }]) => [nodeId, report]))
   }
 
+  /** Returns the ID of an online node's disk, once the node has reported it. */
+  installationOf(nodeId: NodeId): string | undefined {
+    return isOnline(this.#needs.membership.get(nodeId)) ? this.#reports.get(nodeId)?.report.installation : undefined
+  }
+
   /** Keeps a service in a node's plan, even if it has no instances there. @returns a function that undoes this */
   lend(nodeId: NodeId, service: string): () => void {
     const entry = { nodeId, service }

@@ -48,6 +48,8 @@ export interface StoredOrchestratorNeeds extends DeploymentPreviewNeeds {
   log: Logger
   mover: ServiceMover
   nodeCheck: ClusterCheck
+  /** Says which data of a service's group is on the node that stores its backups. */
+  backupWarnings: (service: string) => string[]
   copies: DataCopies
   retained: RetainedBundles
   checkEngines: EngineCheck
@@ -331,6 +333,7 @@ export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData
     const { mover, state, artifacts } = this.#needs
     const warnings = [
       ...(await mover.move(this.#known(service), request, by)),
+      ...this.#needs.backupWarnings(service),
       ...splitNetworkWarnings(plan, request.to, state.plans(), (one) => artifacts.get(deploymentOf(one).artifact)),
     ]
     return { ...this.get(service), ...(warnings.length > 0 && { warnings }) }

@@ -17,6 +17,8 @@ export interface BackupJob {
   /** Fingerprint of the cluster's root. */
   fingerprint: string
   keep: number
+  /** For each destination, the name of a backup that this one supersedes. */
+  replaces?: Record<string, string | undefined>
   places: readonly BackupTarget[]
 }
 
@@ -24,6 +26,8 @@ export interface BackupJob {
 export interface DestinationResult {
   /** Name of the destination. */
   to: string
+  /** Name of the new backup. */
+  name?: string
   failure?: string
   /** Problems that did not fail the backup. */
   warnings?: string[]
@@ -49,9 +53,10 @@ export async function runBackupJob(
       const onWarning = (warning: string): void => void warnings.add(warning)
       const result: DestinationResult = { to: target.name }
       try {
-        await storeBackup(openPlace(target, { ...needs, onWarning }), bytes, {
+        result.name = await storeBackup(openPlace(target, { ...needs, onWarning }), bytes, {
           cluster: job.cluster,
           keep: job.keep,
+          replaces: job.replaces?.[target.name],
           nowMs: systemClock.wallMs(),
           drill: (found) => drill(found, job),
           onWarning,

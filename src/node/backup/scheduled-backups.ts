@@ -8,7 +8,7 @@ import type { Recovery } from '../../base/recovery.ts'
 import { type Clock, isoTime, type Timer } from '../../base/time.ts'
 import type { Finding } from '../../telemetry/contract/problem.ts'
 import type { Term } from '../control/term.ts'
-import type { BackupJob } from './backup-job.ts'
+import type { BackupJob, DestinationResult } from './backup-job.ts'
 import type { RunBackup } from './backup-process.ts'
 import { type S3CredentialSources, withCredentials } from './s3-credentials.ts'
 
@@ -23,6 +23,8 @@ export interface ScheduledBackupsNeeds {
   isOnline: (nodeId: string) => boolean
   /** Returns the value of a cluster secret. */
   secretValue: (name: string) => string | undefined
+  /** Returns a hash of the state that must not wait for the next scheduled backup. */
+  essentials: () => string
 }
 
 export interface ScheduledBackupsOptions extends Omit<BackupJob, 'file'> {
@@ -37,6 +39,10 @@ interface DestinationState {
   lastGoodMs?: number
   /** Number of entries in that backup. */
   entries?: number
+  /** The hash of its essentials. */
+  essentials?: string
+  /** Set if it was made for a change. The next one replaces it, so that changes do not push the scheduled backups out. */
+  interim?: { name: string | undefined; scheduledMs: number }
   failure?: { reason: string; sinceMs: number }
 }
 
@@ -52,7 +58,7 @@ export interface ScheduledBackups extends Component {
   status(): BackupStatus[]
   /** Returns the problems that should raise an alert: a backup failed, or the last good backup is too old. */
   findings(): Finding[]
-  /** Calls the listener after each backup with the status of every destination. */
+  /** Calls the listener after each scheduled or failed backup with the status of every destination. */
   onEnd(listener: (status: BackupStatus[]) => void): void
 }
 
@@ -60,13 +66,15 @@ const STATE = 'backup/state'
 const FIRST_AFTER_MS = 30_000
 /** Maximum delay before retrying a failed backup. */
 const RETRY_MS_MAX = 3_600_000
-/** How often to check whether a destination that was offline is back. */
-const NODE_CHECK_MS = 5_000
+/** How often to check for changes, and whether a destination that was offline is back. */
+const CHECK_MS = 5_000
+/** Minimum time between a backup and an interim one. */
+const INTERIM_GAP_MS = 20_000
 /** Maximum age of the last good backup, in backup intervals. */
 const PERIODS_MAX = 3
 
 /**
- * Backs up the vault periodically. The vault is first copied to the local disk, so that commits never wait for the network. A separate process
+ * Backs up the vault periodically, and soon after essential changes. The vault is first copied to the local disk, so that commits never wait for the network. A separate process
  * then writes that copy to the destinations and verifies it.
  */
 export function createScheduledBackups(
@@ -86,6 +94,13 @@ class VaultBackups implements ScheduledBackups {
   #states: Record<string, DestinationState> = {}
   #startedMs: number
   #timer: Timer | undefined
+  /** When the next scheduled backup is due, and the earliest time for an interim one, by the monotonic clock. */
+  #dueMs = 0
+  #interimMs = 0
+  /** Nodes that have missed a backup, and get one as soon as they are online. In a new cluster, they have not joined yet. */
+  #awaited: readonly string[] = []
+  /** The essentials of the last attempt at each destination, so that a failing one is not retried at every check. */
+  readonly #attempted = new Map<string, string>()
   #running: Promise<void> = Promise.resolve()
 
   constructor(needs: ScheduledBackupsNeeds, options: ScheduledBackupsOptions) {
@@ -106,8 +121,14 @@ class VaultBackups implements ScheduledBackups {
     this.#states = Object.fromEntries(this.#names().map((to) => [to, states[to] ?? {}]))
     this.#startedMs = clock.wallMs()
     // A wrong clock delays the backup by at most one interval.
-    const ageMs = Math.max(...Object.values(this.#states).map(({ lastGoodMs = 0 }) => this.#startedMs - lastGoodMs))
-    this.#scheduleAfter(Math.min(everyMs, Math.max(FIRST_AFTER_MS, everyMs - Math.max(0, ageMs))))
+    const ageMs = Math.max(
+      ...Object.values(this.#states).map(
+        ({ lastGoodMs = 0, interim }) => this.#startedMs - (interim?.scheduledMs ?? lastGoodMs),
+      ),
+    )
+    this.#dueMs = clock.nowMs() + Math.min(everyMs, Math.max(FIRST_AFTER_MS, everyMs - Math.max(0, ageMs)))
+    this.#interimMs = clock.nowMs() + FIRST_AFTER_MS
+    this.#wait()
   }
 
   async stop(): Promise<void> {
@@ -141,6 +162,7 @@ class VaultBackups implements ScheduledBackups {
         title: failure ? `Backup to ${to} failed` : `The last backup in ${to} is too old`,
         detail: failure?.reason ?? `The last verified backup was created at ${isoTime(lastGoodMs)}.`,
         sinceMs: failure?.sinceMs ?? lastGoodMs,
+        ...(to.startsWith('node:') && { causedBy: [to.replace(':', '/')] }),
       }
     })
   }
@@ -153,36 +175,47 @@ class VaultBackups implements ScheduledBackups {
     return this.#options.places.map(({ name }) => name)
   }
 
-  /** @param awaited nodes that have missed a backup, and get one as soon as they are online. In a new cluster, they have not joined yet */
-  #scheduleAfter(delayMs: number, awaited: readonly string[] = []): void {
-    const stepMs = awaited.length > 0 ? Math.min(delayMs, NODE_CHECK_MS) : delayMs
-    this.#timer = this.#needs.clock.after(stepMs, () => {
-      if (stepMs === delayMs || awaited.some(this.#needs.isOnline)) this.#running = this.#backUp()
-      else this.#scheduleAfter(delayMs - stepMs, awaited)
+  #wait(): void {
+    const { clock } = this.#needs
+    const leftMs = this.#dueMs - clock.nowMs()
+    if (this.#stopped.signal.aborted) return
+    this.#timer = clock.after(leftMs > 0 ? Math.min(leftMs, CHECK_MS) : CHECK_MS, () => {
+      const backup = this.#startDue()
+      if (backup) this.#running = backup.then(() => this.#wait())
+      else this.#wait()
     })
   }
 
-  /** Never rejects. */
-  async #backUp(): Promise<void> {
-    const { everyMs } = this.#options
+  #startDue(): Promise<void> | undefined {
+    const { clock, recovery, isOnline } = this.#needs
+    const { places } = this.#options
     // Do not back up until the recovery is confirmed. A restored vault may be incomplete, and its backups could displace older backups that
     // are complete.
-    if (this.#needs.recovery.pendingSinceMs !== undefined) {
-      this.#scheduleAfter(Math.min(everyMs, RETRY_MS_MAX))
-      return
-    }
-    const offline = this.#options.places.flatMap((place) =>
-      place.kind === 'node' && !this.#needs.isOnline(place.nodeId) ? place.nodeId : [],
-    )
-    const { failures, entries } = await this.#runJob()
+    if (recovery.pendingSinceMs !== undefined) return undefined
+    if (clock.nowMs() >= this.#dueMs || this.#awaited.some(isOnline)) return this.#backUp(places, false)
+    if (clock.nowMs() < this.#interimMs) return undefined
+    const essentials = this.#needs.essentials()
+    const outdated = places
+      .filter((place) => place.kind !== 'node' || isOnline(place.nodeId))
+      .filter(({ name }) => (this.#attempted.get(name) ?? this.#states[name]?.essentials) !== essentials)
+    return outdated.length > 0 ? this.#backUp(outdated, true) : undefined
+  }
+
+  /** Never rejects. */
+  async #backUp(places: BackupJob['places'], isInterim: boolean): Promise<void> {
+    const { state, clock, isOnline } = this.#needs
+    const offline = places.flatMap((place) => (place.kind === 'node' && !isOnline(place.nodeId) ? place.nodeId : []))
+    const essentials = this.#needs.essentials()
+    const { results, entries } = await this.#runJob(places, isInterim)
     if (this.#stopped.signal.aborted) return
-    const { state, clock } = this.#needs
     const nowMs = clock.wallMs()
-    for (const [to, reason] of failures) {
+    for (const { to, name, failure: reason } of results) {
       const { failure, ...before } = this.#states[to] ?? {}
+      const interim = { name, scheduledMs: before.interim?.scheduledMs ?? before.lastGoodMs ?? 0 }
+      this.#attempted.set(to, essentials)
       this.#states[to] =
         reason === undefined
-          ? { lastGoodMs: nowMs, entries }
+          ? { lastGoodMs: nowMs, entries, essentials, ...(isInterim && { interim }) }
           : { ...before, failure: { reason, sinceMs: failure?.sinceMs ?? nowMs } }
       if (reason === undefined) this.#log.info('Backup completed and verified', { to, entries })
       else this.#log.warning('Backup failed', { to, reason })
@@ -190,30 +223,41 @@ class VaultBackups implements ScheduledBackups {
     await put(state.store, STATE, jsonValue(this.#states)).catch((error: unknown) => {
       this.#log.warning('Failed to save backup state', { reason: messageOf(error) })
     })
-    for (const listener of this.#listeners) listener(this.status())
-    const hasFailed = [...failures.values()].some((reason) => reason !== undefined)
-    this.#scheduleAfter(hasFailed ? Math.min(everyMs, RETRY_MS_MAX) : everyMs, hasFailed ? offline : [])
+    const failed = results.flatMap(({ to, failure }) => (failure === undefined ? [] : to))
+    if (!isInterim || failed.length > 0) for (const listener of this.#listeners) listener(this.status())
+    // A node may have died during an interim backup.
+    const lost = places.flatMap((place) =>
+      place.kind === 'node' && failed.includes(place.name) && !isOnline(place.nodeId) ? place.nodeId : [],
+    )
+    this.#awaited = [...(isInterim ? this.#awaited : []), ...(failed.length > 0 ? offline : []), ...lost]
+    this.#interimMs = clock.nowMs() + INTERIM_GAP_MS
+    if (!isInterim) this.#dueMs = clock.nowMs() + this.#options.everyMs
+    if (failed.length > 0) this.#dueMs = Math.min(this.#dueMs, clock.nowMs() + RETRY_MS_MAX)
   }
 
-  /** @returns the number of entries, and the failure reason for each destination (undefined if its backup succeeded) */
-  async #runJob(): Promise<{ entries: number; failures: Map<string, string | undefined> }> {
+  /** @returns the number of entries, and a result for each destination */
+  async #runJob(
+    targets: BackupJob['places'],
+    isInterim: boolean,
+  ): Promise<{ entries: number; results: DestinationResult[] }> {
     const { state, files, run } = this.#needs
     const { stateDirectory, everyMs: _period, credentials, ...job } = this.#options
     const file = join(stateDirectory, 'backup.vault')
+    const keep = job.keep + Number(isInterim)
+    const replaces = Object.fromEntries(targets.map(({ name }) => [name, this.#states[name]?.interim?.name]))
     try {
       await files.removeTree(file)
       const entries = await state.backup(file)
-      const places = await withCredentials(job.places, credentials, this.#needs)
-      const reported = await run({ ...job, places, file }, this.#stopped.signal)
+      const places = await withCredentials(targets, credentials, this.#needs)
+      const reported = await run({ ...job, keep, replaces, places, file }, this.#stopped.signal)
       for (const { to, warnings = [] } of reported) for (const warning of warnings) this.#log.warning(warning, { to })
-      const results = new Map(reported.map((one) => [one.to, one]))
-      const late = "Backup timed out. Check whether the destination's disk or network is hanging"
+      const failure = "Backup timed out. Check whether the destination's disk or network is hanging"
       return {
         entries,
-        failures: new Map(this.#names().map((to) => [to, results.has(to) ? results.get(to)?.failure : late])),
+        results: targets.map(({ name: to }) => reported.find((one) => one.to === to) ?? { to, failure }),
       }
     } catch (error) {
-      return { entries: 0, failures: new Map(this.#names().map((to) => [to, messageOf(error)])) }
+      return { entries: 0, results: targets.map(({ name: to }) => ({ to, failure: messageOf(error) })) }
     } finally {
       await files.removeTree(file).catch(() => {})
     }

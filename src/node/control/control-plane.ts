@@ -7,7 +7,7 @@ import { isOnline } from '../../base/member.ts'
 import { dashboardOrigin } from '../../gateway/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
 import { readBackupNotes } from '../backup/backup-notes.ts'
-import type { BackupStatus, ScheduledBackups } from '../backup/scheduled-backups.ts'
+import type { BackupStatus, ScheduledBackups, ScheduledBackupsNeeds } from '../backup/scheduled-backups.ts'
 import { observedSecrets } from '../development.ts'
 import { createGatewayControl, type GatewayControl } from '../gateway/gateway-control.ts'
 import type { ComponentStack } from '../lifecycle.ts'
@@ -58,7 +58,7 @@ export async function buildControlPlane(
   await stack.start(machineInstaller)
   const deployments = createOrchestration(needs, options)
   const gateways = await createGatewayControl(needs, deployments.admin.deployments, options)
-  const backups = await createBackups(needs, options, deployments.secretValue)
+  const backups = await createBackups(needs, options, deployments)
   const pushes = createRepositories(needs, deployments, gateways.admin, options)
   const oidc = config.oidc && (await createOidcLogin(config.oidc, log, deployments.secretValue))
   const timeline = createTimeline(
@@ -144,7 +144,7 @@ export async function buildControlPlane(
 async function createBackups(
   { node: { unlock, identity, rootKeyEntry, gossip, services }, authority: { ca, recovery }, term }: ControlPlaneNeeds,
   { config: { backup, stateDirectory }, log }: NodeOptions,
-  secretValue: (name: string) => string | undefined,
+  { secretValue, essentials }: Pick<ScheduledBackupsNeeds, 'secretValue' | 'essentials'>,
 ): Promise<ScheduledBackups | undefined> {
   if (!backup) return undefined
   const [{ createScheduledBackups }, { backupRunner }, { nodeAsker }] = await Promise.all([
@@ -163,6 +163,7 @@ async function createBackups(
       state: term,
       recovery,
       secretValue,
+      essentials,
       run: backupRunner(clock, asker),
       isOnline: (nodeId) => isOnline(gossip.get(nodeId)),
     },

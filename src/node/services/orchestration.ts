@@ -27,6 +27,7 @@ export interface Orchestration {
   /** Start these after services and gossip. */
   components: Component[]
   secretValue: (name: string) => string | undefined
+  essentials: DeployCoordinator['essentials']
   pushVariables: DeployCoordinator['pushVariables']
   /** Returns the services whose bundle exists only on this coordinator. */
   servicesOnlyHere: () => string[]
@@ -100,6 +101,7 @@ export function createOrchestration(
     definitions: [upgrades.service, ...coordinator.services],
     components: [coordinator, upgrades],
     secretValue: (name) => coordinator.secretValue(name),
+    essentials: () => coordinator.essentials(),
     pushVariables: (...target) => coordinator.pushVariables(...target),
     servicesOnlyHere: () => coordinator.servicesOnlyHere(),
     bundles: async () => [...withRelease(await coordinator.retainedBundles())],

@@ -7,6 +7,8 @@ export interface StoreBackupOptions {
   cluster: string
   /** Number of backups to retain. */
   keep: number
+  /** The name of a backup that the new one supersedes. It does not count, and is deleted. */
+  replaces?: string | undefined
   nowMs: number
   /** Test-restores the bytes that were read back from the destination. Throws if they would not produce a working coordinator. */
   drill: (bytes: Uint8Array) => Promise<void>
@@ -27,7 +29,7 @@ const DELETE_FAILURES_MAX = 3
 export async function storeBackup(
   place: BackupDestination,
   bytes: Uint8Array,
-  { cluster, keep, nowMs, drill, onWarning }: StoreBackupOptions,
+  { cluster, keep, replaces, nowMs, drill, onWarning }: StoreBackupOptions,
 ): Promise<string> {
   const earlier = (await place.list())
     .flatMap((name) => numberedBackups(cluster, name))
@@ -52,7 +54,9 @@ export async function storeBackup(
     throw error
   }
   const failures: string[] = []
-  for (const old of earlier.slice(0, Math.max(0, earlier.length + 1 - keep))) {
+  const counted = earlier.filter((old) => old.name !== replaces)
+  const kept = counted.slice(Math.max(0, counted.length + 1 - keep))
+  for (const old of earlier.filter((each) => !kept.includes(each))) {
     await place.remove(old.name).catch((error: unknown) => failures.push(messageOf(error)))
     if (failures.length === DELETE_FAILURES_MAX) break
   }

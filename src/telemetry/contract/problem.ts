@@ -42,6 +42,7 @@ export const PROBLEM_CAUSE = z
     'backup',
     'service-backup',
     'no-service-backup',
+    'backup-beside-data',
     'repository',
     'coordinator',
     'alert-delivery',

@@ -1,5 +1,5 @@
 import type { Member } from '../../base/member.ts'
-import type { ServiceBackupStatus } from '../../data/contract/service-backups.ts'
+import { destinationOf, type ServiceBackupStatus } from '../../data/contract/service-backups.ts'
 import type { Finding } from '../contract/problem.ts'
 import type { DeployedService } from '../timeline/deployment-events.ts'
 import { sentence, spanText } from './wording.ts'
@@ -17,7 +17,45 @@ export function backupProblems(status: ServiceBackupStatus, nowMs: number): Find
     const detail = 'It is lost if its disk or its machine is.'
     return [{ ...about, id: `${id}/missing`, cause: 'no-service-backup', severity: 'info', title, detail }]
   }
+  const destination = destinationOf(settings.to)
+  const ofStore = destination.kind === 'node' ? [`node/${destination.nodeId}`] : []
+  const causedBy = [`node/${status.node_id}`, ...ofStore]
   const found: Finding[] = []
+  if (status.cover?.state === 'same-machine' || (good && settings.to === `node:${status.node_id}`)) {
+    found.push({
+      ...about,
+      id: `${id}/same-machine`,
+      cause: 'backup-beside-data',
+      severity: 'info',
+      title: `The data of ${name} and its backups are both on ${status.node_id}`,
+      detail: 'Losing that machine loses both.',
+    })
+  }
+  if (status.has_unrestored) {
+    found.push({
+      ...about,
+      id: `${id}/unrestored`,
+      title: `${name} runs without the data in its earlier backups`,
+      brief: 'has earlier backups that were not restored',
+      detail: `${settings.to} already had backups of ${name} when this cluster first used it.`,
+      remedy: `Restore them with p2p backups restore ${name}, or keep the current data with p2p backups run ${name}`,
+    })
+  }
+  if (status.is_unavailable && !failure) {
+    found.push({
+      ...about,
+      id: `${id}/unavailable`,
+      title: `The backups of ${name} at ${settings.to} are unavailable`,
+      brief: 'has unavailable backups',
+      detail:
+        ofStore.length > 0
+          ? 'That node is offline or removed, or has lost the repository.'
+          : 'The repository is missing.',
+      remedy: `Bring the destination back, or choose another: p2p backups set ${name} --to DESTINATION`,
+      causedBy: ofStore,
+      isTransient: true,
+    })
+  }
   if (failure || lateSince !== undefined) {
     const last = good
       ? `The last good backup is ${spanText(nowMs - Date.parse(good.time))} old.`
@@ -29,7 +67,7 @@ export function backupProblems(status: ServiceBackupStatus, nowMs: number): Find
       brief: failure ? 'failed its last backup' : 'has a late backup',
       detail: failure ? `${sentence(failure.reason)} ${last}` : last,
       sinceMs: Date.parse(lateSince ?? failure?.time ?? ''),
-      causedBy: [`node/${status.node_id}`],
+      causedBy,
     })
   } else if (warning !== undefined) {
     const title = `The backup repository of ${name} needs attention`
@@ -41,7 +79,7 @@ export function backupProblems(status: ServiceBackupStatus, nowMs: number): Find
       detail: sentence(warning),
     })
   }
-  if (good && status.latest_recoverable === undefined) {
+  if (good && status.latest_recoverable === undefined && !status.is_unavailable) {
     found.push({
       ...about,
       id: `${id}/unusable`,
@@ -58,7 +96,7 @@ export function backupProblems(status: ServiceBackupStatus, nowMs: number): Find
       title: `The continuous backup of ${name} is incomplete`,
       brief: 'has an incomplete continuous backup',
       detail: sentence(status.log_problem),
-      causedBy: [`node/${status.node_id}`],
+      causedBy,
     })
   }
   if (verification && !verification.is_good) {

@@ -114,6 +114,7 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
   backup: ['data', 'Until this is fixed, back up manually: p2p storage backup FILE --config FILE'],
   'service-backup': ['data', 'Fix the cause, then run: p2p backups run {service}'],
   'no-service-backup': ['data', 'Schedule backups: p2p backups set {service} --to DESTINATION'],
+  'backup-beside-data': ['data', 'Back up to another machine: p2p backups set {service} --to DESTINATION'],
   repository: ['deploy', 'The repository is checked again every 30 s. For its state: p2p repos'],
   coordinator: ['node', 'To see the state of every coordinator: p2p coordinators'],
   'alert-delivery': ['errors', 'Fix the target, then test it: p2p alerts test'],

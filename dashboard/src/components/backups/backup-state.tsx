@@ -11,6 +11,7 @@ type Props = { status: ServiceBackupStatus }
 const STATES: readonly [word: string, tone: Tone, applies: (status: ServiceBackupStatus) => unknown][] = [
   ['failed', 'bad', ({ failure }) => failure],
   ['test restore failed', 'bad', ({ verification }) => verification?.is_good === false],
+  ['unavailable', 'warn', ({ is_unavailable: isUnavailable }) => isUnavailable],
   ['late', 'warn', ({ late_since: since }) => since],
   ['needs attention', 'warn', ({ warning, log_problem: problem }) => warning ?? problem],
   ['in progress', 'busy', isBusy],

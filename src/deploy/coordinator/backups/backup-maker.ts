@@ -9,6 +9,7 @@ import {
   type BackupFormat,
   type BackupSettings,
   destinationOf,
+  earlierBackupsText,
   repositoryAt,
   type ServiceBackup,
   type ServiceBackups,
@@ -28,6 +29,7 @@ import {
 } from '../../../data/index.ts'
 import type { BackupWork } from './backup-operations.ts'
 import { type BackupRecord, type BackupRecords, withFailedAttempt } from './backup-records.ts'
+import type { BackupStores } from './backup-stores.ts'
 import type { BackupTasks } from './backup-tasks.ts'
 import { type DataDirectory, engineIn, formatOf } from './data-directories.ts'
 import { hasChains, isContinuous, logRepository } from './log-periods.ts'
@@ -40,6 +42,7 @@ export interface BackupMakerNeeds {
   random: Random
   records: BackupRecords
   tasks: BackupTasks
+  stores: BackupStores
   artifacts: Pick<OrchestratorArtifacts, 'get'>
   leader: NodeId
   /** Returns an online node that can open the directory's repository, even if the directory's own node is lost. */
@@ -109,7 +112,7 @@ export class BackupMaker {
         notes.push(`Warning: its backups would fail. ${messageOf(error)}`)
       })
     deployed()
-    const { location: old, earlierKeys = [] } = before
+    const { location: old } = before
     const hasMoved = old !== undefined && (!isAt(old, access) || password !== before.password)
     const isSameSchedule =
       before.isScheduled && (['cron', 'time-zone'] as const).every((key) => before.settings?.[key] === settings[key])
@@ -127,16 +130,13 @@ export class BackupMaker {
       warning: undefined,
       ...(!isSameSchedule && { sinceMs: clock.wallMs(), attemptedMs: undefined, failure: undefined }),
       ...(hasMoved && { sinceMs: clock.wallMs(), failure: undefined, verification: undefined }),
-      ...(hasMoved &&
-        before.backups.length > 0 && { earlierKeys: [{ ...old, password: before.password }, ...earlierKeys] }),
+      ...(hasMoved && withEarlierKeys(before)),
+      ...(!old && keySecret === undefined && opened?.inherited?.length && { hasUnrestored: true }),
     })
     if (hasMoved && before.log) await records.updateLog(name, { chain: undefined })
     if (hasMoved && before.backups.length > 0)
       notes.push(`The backups at ${before.settings?.to} stay there, but are no longer listed or pruned`)
-    if (opened?.inherited?.length)
-      notes.push(
-        `The repository has backups of an earlier ${name}. They are not pruned until you restore one: p2p backups restore ${name}`,
-      )
+    if (opened?.inherited?.length) notes.push(earlierBackupsText(name))
     const packed = artifacts.get(deployment.artifact)
     const format = formatOf(directory, { settings, method }, artifacts)
     const folder = format === 'dump' ? undefined : databaseFolderOf(packed)
@@ -198,8 +198,60 @@ export class BackupMaker {
     const { backups = [] } = await tasks.run(nodeId, { action: 'list', repository }, operation)
     requireBackups(backups, record, repository)
     operation.status.notes.push(...lossNotes(backups, record))
-    await records.update(name, { backups: withSizes(backups, record.backups) })
+    await records.update(name, {
+      backups: withSizes(backups, record.backups),
+      installation: this.#needs.stores.installationAt(record.location),
+    })
     return `The repository has ${backups.length} ${backups.length === 1 ? 'backup' : 'backups'}`
+  }
+
+  /** Continues a schedule in a repository on a node, which it may have used before. The next backup is due immediately. */
+  async relocate(directory: DataDirectory, store: NodeId, operation: BackupWork): Promise<void> {
+    const { clock, records, tasks } = this.#needs
+    const { name } = directory
+    const before = records.all.get(name) as ConfiguredRecord
+    const { location, installation, backups, former = [], inherited = [], log } = before
+    const all = [...(location ? [{ location, installation, backups }] : []), ...former]
+    const known = all.flatMap((each) => each.backups)
+    const settings = { ...before.settings, to: `node:${store}` }
+    const [nodeId, access] = [this.#needs.reachableNode(directory), tasks.access(name, settings, before.password)]
+    const opened = await this.#open(nodeId, access, 'create', { ...before, backups: known }, operation)
+    if (hasChains(opened))
+      await tasks.run(nodeId, { action: 'open', repository: logRepository(access), if_missing: 'create' }, operation)
+    const unknown = opened.backups.flatMap(({ id }) => (known.some((each) => each.id === id) ? [] : id))
+    await records.update(name, {
+      ...opened,
+      settings,
+      inherited: [...inherited, ...unknown],
+      former: all.filter((each) => each.location.node !== store && each.backups.length > 0),
+      isRelocated: true,
+      sinceMs: clock.wallMs(),
+      attemptedMs: undefined,
+      unfinished: 0,
+      failure: undefined,
+      warning: undefined,
+      verification: undefined,
+      log: log && { ...log, chain: undefined, isMissing: false },
+    })
+  }
+
+  /** Reads a repository that the record may not know, or only in part. It creates nothing. */
+  async rediscover(name: string, settings: BackupSettings, nodeId: NodeId, operation: BackupWork): Promise<void> {
+    const { clock, records, tasks } = this.#needs
+    const before = records.all.get(name) ?? (await records.blank(name, clock.wallMs()))
+    const access = tasks.access(name, settings, before.password)
+    const opened = await this.#open(nodeId, access, before.backups.length > 0 ? 'fail' : 'ignore', before, operation)
+    requireBackups(opened.backups, before, access)
+    if (opened.backups.length === 0) return
+    await records.update(name, {
+      ...(!records.all.has(name) && before),
+      ...(before.location && !isAt(before.location, access) && withEarlierKeys(before)),
+      ...opened,
+      settings: before.settings?.to === settings.to ? before.settings : settings,
+      load: settings.load ?? before.load,
+      isEmpty: false,
+      failure: undefined,
+    })
   }
 
   /** Records the outcome, unless this node stops leading. */
@@ -305,6 +357,7 @@ export class BackupMaker {
       begunMs: undefined,
       warning,
       isEmpty: false,
+      isRelocated: undefined,
     })
     if (hasLog) await records.updateLog(name, { chain: backup.server?.chain, ...(hasSetLimit && { hasSetLimit }) })
     const problem =
@@ -370,7 +423,7 @@ export class BackupMaker {
     ifMissing: TaskOf<'open'>['if_missing'],
     record: BackupRecord,
     operation: BackupWork,
-  ): Promise<Pick<BackupRecord, 'location' | 'backups' | 'inherited'>> {
+  ): Promise<Pick<BackupRecord, 'location' | 'installation' | 'onDiskOf' | 'backups' | 'inherited'>> {
     const { tasks, leader } = this.#needs
     const destination = destinationOf(repository.to)
     for (const each of new Set([nodeId, ...(destination.kind === 'node' ? [leader] : [])]))
@@ -379,6 +432,7 @@ export class BackupMaker {
       backups = [],
       notes = [],
       path,
+      is_on_data_disk: isOnDataDisk,
     } = await tasks.run(nodeId, { action: 'open', repository, if_missing: ifMissing }, operation)
     const isSame = record.location !== undefined && isAt(record.location, repository)
     if (isSame && ifMissing === 'fail') requireBackups(backups, record, repository)
@@ -388,12 +442,27 @@ export class BackupMaker {
       ...(destination.kind === 'node' && { node: destination.nodeId }),
     }
     const inherited = backups.map(({ id }) => id).filter((id) => !isSame || record.inherited?.includes(id))
-    return { location, backups: withSizes(backups, record.backups), inherited }
+    return {
+      location,
+      installation: this.#needs.stores.installationAt(location),
+      onDiskOf: isOnDataDisk ? nodeId : undefined,
+      backups: withSizes(backups, record.backups),
+      inherited,
+    }
   }
 }
 
 export function separateDataText({ name, nodes }: DataDirectory): string {
   return `${name} has a separate data directory on each of ${nodes.join(', ')}, but backups need one. Run it on one node`
+}
+
+/** Keeps only the keys of a record's repositories, for a schedule that the user moves elsewhere. */
+function withEarlierKeys(record: BackupRecord): Pick<BackupRecord, 'earlierKeys' | 'former'> {
+  const { password, former = [], earlierKeys = [] } = record
+  const left = [record, ...former].flatMap(({ location, backups }) =>
+    location && backups.length > 0 ? { ...location, password } : [],
+  )
+  return { earlierKeys: [...left, ...earlierKeys], former: undefined }
 }
 
 function isAt({ node, repository }: NonNullable<BackupRecord['location']>, access: RepositoryAccess): boolean {

@@ -34,6 +34,18 @@ export interface BackupRecord extends Pick<ServiceBackupStatus, 'failure' | 'war
   pausedFor?: string | undefined
   /** Absent until the repository has been created. */
   location?: Omit<BackupKey, 'password'> | undefined
+  /** The installation ID of the node that stores the repository. */
+  installation?: string | undefined
+  /** The node whose data was on the same disk as the repository, when that was opened. */
+  onDiskOf?: string | undefined
+  /** The repositories that a default schedule has left. They have the same password, and are not pruned. */
+  former?: NodeRepository[] | undefined
+  /** Set from a move to another repository until the first backup there. */
+  isRelocated?: boolean | undefined
+  /** Set if new data found a repository with backups, until the user restores one. */
+  hasUnrestored?: boolean | undefined
+  /** The last restore of the coordinator after which the data was in its place, and whether it needed no restore for that. */
+  seen?: { recovery: number; hasSurvived: boolean }
   earlierKeys?: BackupKey[]
   /** The last load command, which older dumps still need after the settings have changed. */
   load?: string | undefined
@@ -65,6 +77,15 @@ export interface BackupRecord extends Pick<ServiceBackupStatus, 'failure' | 'war
   /** How a database is read, and why if that is not the best way. Absent for schedules from before 3.5, which keep their dumps. */
   method?: { kind: 'physical' | 'logical' | 'files'; reason?: string | undefined } | undefined
   log?: LogRecord | undefined
+}
+
+export interface NodeRepository extends Pick<BackupRecord, 'installation' | 'backups'> {
+  location: NonNullable<BackupRecord['location']>
+}
+
+/** Whether the newest backup is one of earlier data. A backup of a new, empty database would hide it, just before the user restores it. */
+export function awaitsRestore({ inherited = [], backups }: BackupRecord): boolean {
+  return inherited.includes(backups[0]?.id ?? '')
 }
 
 /** The state of continuous backups. */
@@ -186,9 +207,12 @@ export function scheduleOf(record: BackupRecord): Schedule {
   const verifiedMs = verification ? Date.parse(verification.time) : sinceMs
   // The first backup is tested as soon as the schedule has made one, and so is the next one after a failed test.
   const isTestPending = !verification?.is_good && attemptedMs > verifiedMs && goodMs > verifiedMs
-  const isFirstDue = record.isDefault && record.attemptedMs === undefined && (record.isPending || backups.length === 0)
+  const isFirst = record.isRelocated || (record.isDefault && (record.isPending || backups.length === 0))
+  const isFirstDue = isFirst && record.attemptedMs === undefined
+  // A volume is usually empty at its first deploy, and should not wait for the night once it has files.
+  const emptyMs = record.isDefault && record.isEmpty && !failure ? attemptedMs + RETRY.afterMs : Infinity
   const schedule = {
-    backupMs: isFirstDue ? sinceMs : Math.min(after(attemptedMs), retryMs),
+    backupMs: isFirstDue ? sinceMs : Math.min(after(attemptedMs), retryMs, emptyMs),
     isRetry: retryMs < after(attemptedMs),
     expectedMs: after(Math.max(sinceMs, goodMs)),
     verifyMs: backups.length === 0 ? Infinity : verifiedMs + (isTestPending ? 0 : VERIFY_EVERY_MS),

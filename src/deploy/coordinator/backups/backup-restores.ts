@@ -73,7 +73,11 @@ export class BackupRestores {
     const isCurrent = tasks.supports(nodeId, 'physicalBackups')
     if (physicalCopiesOf(format) && !isCurrent)
       throw refusal(name, `Node ${nodeId} runs an earlier release, which cannot read backup ${id}. Run p2p upgrade`)
-    const repository = tasks.access(name, record.settings, record.password)
+    const repository = tasks.access(
+      name,
+      backup.stored_at ? { to: backup.stored_at } : record.settings,
+      record.password,
+    )
     return {
       repository,
       directory: target.name,

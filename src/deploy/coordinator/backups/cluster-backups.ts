@@ -24,12 +24,12 @@ import { directoriesOf } from '../../contract/volumes.ts'
 import type { DesiredState } from '../desired-state.ts'
 import { busyError } from '../operations/operation-text.ts'
 import type { Reconciler } from '../reconciler.ts'
-import { type BackedUpData, type BackupStore, deploymentOf, storeNode } from '../../plan/index.ts'
-import { beginGroupMove, groupPlans } from '../../plan/move-group.ts'
+import { type BackedUpData, backupCover, type BackupStore, deploymentOf, storeNode } from '../../plan/index.ts'
+import { beginGroupMove, directoriesIn, groupPlans } from '../../plan/move-group.ts'
 import { BackupMaker, type BackupMakerNeeds, type ConfiguredRecord, separateDataText } from './backup-maker.ts'
 import { majorVersionOf, type TaskResult } from '../../../data/index.ts'
 import { type PlannedUpgrade, planUpgrade } from './major-upgrade.ts'
-import { BackupOperations, type BackupWork } from './backup-operations.ts'
+import { BackupOperations, type BackupWork, newBackupWork } from './backup-operations.ts'
 import {
   type BackupSource,
   type Step,
@@ -39,8 +39,17 @@ import {
   type StoredOperation,
 } from '../operations/operation.ts'
 import type { OperationStore } from '../operations/operation-store.ts'
-import { type BackupRecord, BackupRecords, lateSinceMs, scheduleOf, withFailedAttempt } from './backup-records.ts'
+import {
+  awaitsRestore,
+  type BackupRecord,
+  BackupRecords,
+  lateSinceMs,
+  scheduleOf,
+  withFailedAttempt,
+} from './backup-records.ts'
 import { BackupRestores, type BackupToRead } from './backup-restores.ts'
+import { BackupStores } from './backup-stores.ts'
+import { LostData } from './lost-data.ts'
 import { BackupTasks, type BackupTasksNeeds } from './backup-tasks.ts'
 import { homeWarnings } from '../home-warnings.ts'
 import {
@@ -50,6 +59,7 @@ import {
   differingAccounts,
   formatOf,
   holdsData,
+  holdsVolumes,
   noBackups,
   refusal,
 } from './data-directories.ts'
@@ -68,6 +78,7 @@ const CHECK_MS = 10_000
 const BUSY_MAX = 2
 const PLAN_WAIT = { pollMs: 50, msMax: 15_000 }
 const PROGRESS_MS = 5_000
+const RELOCATION = { retryMs: 120_000, nodesMax: 3 }
 const POINT_BYTES = 4
 const SCHEDULE = 'schedule'
 
@@ -88,6 +99,10 @@ type Started = ReturnType<ServiceBackups['startAll']>
 /** Checks the users' requests, follows the schedules, and reports the state of every directory's backups. */
 export class ClusterBackups implements ServiceBackups {
   readonly defaults: DefaultBackups
+  readonly lost: LostData
+  readonly #stores: BackupStores
+  /** When a schedule last failed to continue on another node. */
+  readonly #stuckMs = new Map<string, number>()
   readonly #needs: ClusterBackupsNeeds
   readonly #records: BackupRecords
   readonly #operations: BackupOperations
@@ -103,8 +118,11 @@ export class ClusterBackups implements ServiceBackups {
     this.#records = new BackupRecords(needs)
     this.#operations = new BackupOperations(needs)
     this.#tasks = new BackupTasks(needs)
+    this.#stores = new BackupStores({ ...needs, leader: needs.identity.nodeId })
+    this.lost = new LostData({ ...needs, records: this.#records, isOnline: (nodeId) => this.#isOnline(nodeId) })
     const shared = {
       ...needs,
+      stores: this.#stores,
       records: this.#records,
       tasks: this.#tasks,
       leader: needs.identity.nodeId,
@@ -119,6 +137,12 @@ export class ClusterBackups implements ServiceBackups {
     this.#continuous = new ContinuousBackups({
       ...shared,
       serverNode: this.#serverNode.bind(this),
+      readerOfLost: (directory) =>
+        this.#isUnavailable(directory) &&
+        needs.recovery.pendingSinceMs === undefined &&
+        !this.lost.isUnseen(directory.name)
+          ? this.#reachableNode(directory)
+          : undefined,
       isBusy: (name) => this.#operations.running(name) > 0 || this.#isRestoring(name),
       startBackup: (name) => void this.run(name, 'continuous backup'),
     })
@@ -148,10 +172,72 @@ export class ClusterBackups implements ServiceBackups {
   }
 
   #storesOf(name: string, directory: DataDirectory | undefined): BackupStore[] {
-    const { settings } = this.record(name) ?? {}
-    if (!settings) return []
-    const latest = this.#recoverable(name, directory).latest?.time
-    return [{ to: settings.to, latest, isMissing: this.#tasks.isMissing(name, settings) }]
+    const record = this.#records.all.get(name)
+    if (!record?.settings) return []
+    const receiver = { name, majorVersion: directory && this.#majorVersionOf(directory) }
+    const former = (record.former ?? []).map((each) => ({ ...record, ...each, to: `node:${each.location.node}` }))
+    return [{ ...record, to: record.settings.to }, ...former].map((each) => ({
+      to: each.to,
+      latest: this.#continuous.recoverable(name, each, receiver, false).latest?.time,
+      isMissing: this.#tasks.isMissing(name, { to: each.to }) || this.#stores.isReinstalled(each),
+      onDiskOf: each.onDiskOf,
+    }))
+  }
+
+  #coverOf(name: string, directory: DataDirectory | undefined): ReturnType<typeof backupCover> {
+    const stores = this.#storesOf(name, directory)
+    const members = stores.flatMap((store) => this.#needs.membership.get(storeNode(store) ?? '') ?? [])
+    const nodes = members.map(({ record: { nodeId }, status }) => ({ nodeId, status }))
+    return backupCover({ nodes: directory?.nodes ?? [], stores }, nodes)
+  }
+
+  /** Call it once a move has begun. */
+  moveWarnings(service: string): string[] {
+    const { state } = this.#needs
+    const plans = groupPlans(service, state.plans()) ?? [state.plan(service) ?? []].flat()
+    const directories = this.#directories()
+    return [...new Set(plans.flatMap(directoriesIn))].flatMap((name) => {
+      const { location, isDefault, isScheduled } = this.record(name) ?? {}
+      if (!isScheduled || !directories.get(name)?.nodes.includes(location?.node ?? '')) return []
+      const cause = `${location?.node} also stores the backups of ${name}`
+      return isDefault
+        ? `${cause}, so they will continue on another node`
+        : `${cause}, so losing it would lose both. Choose another destination: p2p backups set ${name} --to DESTINATION`
+    })
+  }
+
+  /** Lists what a restored coordinator needs to find the repositories. */
+  destinations(): unknown[] {
+    const records = [...this.#records.all].map(([name, { settings, location }]) => [name, settings, location])
+    return [this.defaults.settings, records]
+  }
+
+  /** Whether a destination has backups of a directory that this coordinator may not know. */
+  async existAt(name: string, settings: BackupSettings, nodeId: NodeId, signal: AbortSignal): Promise<boolean> {
+    const { password } = this.record(name) ?? (await this.#records.blank(name, 0))
+    const task = {
+      action: 'open',
+      repository: this.#tasks.access(name, settings, password),
+      if_missing: 'ignore',
+    } as const
+    const { backups = [] } = await this.#tasks.run(nodeId, task, newBackupWork('scan', '', signal))
+    return backups.length > 0
+  }
+
+  /** Finds the backups that are newer than the coordinator's own. @returns why they cannot be read */
+  async rediscover(
+    name: string,
+    settings: BackupSettings,
+    nodeId: NodeId,
+    context: TaskContext,
+  ): Promise<string | undefined> {
+    const failure = await this.#runStep(name, name, context, async (operation) => {
+      await this.#maker.rediscover(name, settings, nodeId, operation)
+      await this.#continuous.scan(name, nodeId, operation)
+      return 'The repository was read'
+    })
+    const fix = `If they are elsewhere now, run: p2p backups set ${name} --to DESTINATION`
+    return failure && `The backups of ${name} at ${settings.to} cannot be read. ${failure.message}. ${fix}`
   }
 
   /** Lists the directories whose repository each node stores. It is cheap enough for every pass of the planner. */
@@ -169,9 +255,10 @@ export class ClusterBackups implements ServiceBackups {
     return [...this.#directories().values()]
       .filter((each) => each.services.includes(service) && each.hasData && this.#isUnavailable(each))
       .filter(({ name }) => this.#records.all.get(name)?.location)
+      .filter((each) => each.deployment.project === undefined || !this.lost.isLost(each))
       .map(
         (each) =>
-          `${service} cannot start without its data on ${each.nodes[0]}. If that is lost, restore a backup: p2p backups restore ${each.name} --node ${this.#nodeFor(each)}`,
+          `${service} cannot start without its data on ${each.nodes[0]}. If that is lost, restore a backup: p2p backups restore ${each.name} --node ${this.restoreNode(each)}`,
       )
   }
 
@@ -210,7 +297,12 @@ export class ClusterBackups implements ServiceBackups {
       )
     this.#unsubscribe = reconciler.onChange(() => this.#openPending())
     this.#timers = [
-      clock.every(CHECK_MS, () => this.#startDue()),
+      clock.every(CHECK_MS, () => {
+        this.#startDue()
+        this.#followNodes().catch((error: unknown) =>
+          log.warning('Failed to check the destinations of backups', { reason: messageOf(error) }),
+        )
+      }),
       clock.every(LOG_EVERY_MS, () => this.#continuous.tick(() => this.#directories())),
     ]
   }
@@ -223,14 +315,14 @@ export class ClusterBackups implements ServiceBackups {
 
   list(): ServiceBackupStatus[] {
     const directories = this.#directories()
-    const removed = [...this.#records.all].flatMap(([name, { backups }]) => (backups.length > 0 ? name : []))
+    const removed = [...this.#records.all.keys()].filter((name) => this.record(name)?.backups[0])
     return [...new Set([...directories.keys(), ...removed])]
       .sort()
       .map((name) => this.#status(name, directories.get(name)))
   }
 
   get(name: string): ReturnType<ServiceBackups['get']> {
-    const record = this.#records.all.get(name)
+    const record = this.record(name)
     const directory = record ? this.#directories().get(name) : this.#directory(name)
     const group = directory ? this.#groupOf(directory).map((other) => other.name) : []
     const { unusable } = this.#recoverable(name, directory)
@@ -265,7 +357,15 @@ export class ClusterBackups implements ServiceBackups {
         ? { name: directory.name, database: database.name }
         : []
     })
-    return { settings: this.defaults.settings, unscheduled, notes: [] }
+    const volumes = [...this.#directories().values()]
+      .filter((each) => holdsVolumes(each, this.#needs.artifacts) && !engineIn(each, this.#needs.artifacts))
+      .flatMap(({ name, deployment }) => (this.record(name)?.isScheduled || deployment.callsOnly ? [] : name))
+    return {
+      settings: this.defaults.settings,
+      unscheduled,
+      ...(volumes.length > 0 && { unscheduled_volumes: volumes }),
+      notes: [],
+    }
   }
 
   async setDefault(settings: DefaultSettings | undefined, by: string): ReturnType<ServiceBackups['setDefault']> {
@@ -299,8 +399,10 @@ export class ClusterBackups implements ServiceBackups {
     }
   }
 
+  /** Its backups include those on the nodes that the schedule has left. */
   record(name: string): BackupRecord | undefined {
-    return this.#records.all.get(name)
+    const record = this.#records.all.get(name)
+    return record && this.#stores.withFormer(record)
   }
 
   /** Applies the settings of a project's file. */
@@ -327,9 +429,10 @@ export class ClusterBackups implements ServiceBackups {
   run(name: string, by: string, point?: string): BackupOperation {
     this.#requireRunnable(name)
     this.#open(name)
-    return this.#start(name, 'backup', by, (operation) =>
-      this.#maker.backUp(this.#directory(name), { isScheduled: by === SCHEDULE, point }, operation),
-    )
+    return this.#start(name, 'backup', by, async (operation) => {
+      await this.#relocate(name, operation, true)
+      return this.#maker.backUp(this.#directory(name), { isScheduled: by === SCHEDULE, point }, operation)
+    })
   }
 
   verify(name: string, by: string): BackupOperation {
@@ -366,7 +469,7 @@ export class ClusterBackups implements ServiceBackups {
     this.#open(name)
     const nodeId = node ?? this.#reachableNode(this.#directories().get(name))
     return this.#start(name, 'scan', by, async (operation) => {
-      const message = await this.#maker.scan(name, this.#configured(name), nodeId, operation)
+      const message = await this.#maker.scan(name, this.#records.all.get(name) as ConfiguredRecord, nodeId, operation)
       await this.#continuous.flush(this.#directories().get(name), operation.signal)
       await this.#continuous.scan(name, nodeId, operation)
       if (await this.#continuous.forgetDamage(name))
@@ -378,7 +481,9 @@ export class ClusterBackups implements ServiceBackups {
   }
 
   restoreFacts(): RestoreFacts {
-    const known = [...this.#records.all].filter(([, { settings, backups }]) => settings && backups.length > 0)
+    const known = [...this.#records.all]
+      .map(([name, record]) => [name, this.#stores.withFormer(record)] as const)
+      .filter(([, { settings, backups }]) => settings && backups.length > 0)
     return {
       wallMs: this.#needs.clock.wallMs(),
       directories: this.#directories(),
@@ -419,7 +524,7 @@ export class ClusterBackups implements ServiceBackups {
       const backup = record.backups.find((each) => each.id === id)
       if (!backup) throw new Error(`Backup ${id} of ${name} has been pruned`)
       if (until !== undefined) await this.#continuous.flush(this.#directories().get(name), operation.signal)
-      if (isLatest) await this.#continuous.scan(name, nodeId, operation)
+      if (isLatest && !backup.stored_at) await this.#continuous.scan(name, nodeId, operation)
       const target = this.#directory(directory)
       const replay =
         until === undefined ? until : replayFor(name, this.#recoverable(name, target), backup, until, isLatest)
@@ -477,8 +582,13 @@ export class ClusterBackups implements ServiceBackups {
     return status.state === 'failed' ? { state: 'failed', message: status.message } : undefined
   }
 
-  /** Call it when a directory has got other data. If that is from a backup of an earlier service, those may now be pruned. */
-  async replaced(name: string, backup: BackupSource | undefined): Promise<void> {
+  /**
+   * Call it when a directory has got other data. If that is from a backup of an earlier service, those may now be pruned.
+   * @param isFinal false if the next deploy should restore it again, unless the current one succeeds
+   */
+  async replaced(name: string, backup: BackupSource | undefined, isFinal = true): Promise<void> {
+    if (isFinal) await this.lost.markSeen(name)
+    if (this.record(name)?.hasUnrestored) await this.#records.update(name, { hasUnrestored: undefined })
     await this.#continuous.replaced(name)
     if (backup?.name === name && this.record(name)?.inherited?.includes(backup.id))
       await this.#records.update(name, { inherited: undefined })
@@ -489,10 +599,11 @@ export class ClusterBackups implements ServiceBackups {
   }
 
   key(name: string): ReturnType<ServiceBackups['key']> {
-    const { location, password, earlierKeys: earlier } = this.#configured(name)
+    const { location, password, former = [], earlierKeys = [] } = this.#configured(name)
+    const earlier = [...former.map((each) => ({ ...each.location, password })), ...earlierKeys]
     if (!location) throw noBackups(name)
     const log = hasChains(this.#configured(name)) && { log_repository: location.repository + LOG_SUFFIX }
-    return { ...location, password, ...log, ...(earlier && { earlier }) }
+    return { ...location, password, ...log, ...(earlier.length > 0 && { earlier }) }
   }
 
   #start(...request: Parameters<BackupOperations['start']>): BackupOperation {
@@ -548,6 +659,63 @@ export class ClusterBackups implements ServiceBackups {
     void this.#operations.settled(name).then(() => this.#isPending(name) || this.#startDue())
   }
 
+  /** Compares the records with the nodes as they are now. */
+  async #followNodes(): Promise<void> {
+    const { clock, recovery } = this.#needs
+    if (recovery.pendingSinceMs !== undefined) return
+    const onNodes = [...this.#records.all].filter(([, { location }]) => location?.node !== undefined)
+    const directories = onNodes.length > 0 ? this.#directories() : undefined
+    for (const [name] of onNodes) {
+      if (!this.#relocationOf(directories?.get(name), false) || this.#operations.running(name) > 0) continue
+      if (clock.nowMs() - (this.#stuckMs.get(name) ?? -Infinity) < RELOCATION.retryMs || this.#isFullyBusy()) continue
+      this.#start(name, 'set', SCHEDULE, async (operation) => {
+        await this.#relocate(name, operation, false)
+        return operation.status.notes.at(-1) ?? 'The destination stays'
+      })
+      void this.#operations.settled(name).then(() => this.#startDue())
+    }
+    // Releases before 3.10 did not record it.
+    for (const [name, { location, installation: known }] of onNodes) {
+      const installation = this.#stores.installationAt(location)
+      if (known === undefined && installation !== undefined && this.#operations.running(name) === 0)
+        await this.#records.update(name, { installation })
+    }
+    await this.lost.observe(() => this.#directories())
+  }
+
+  /** A schedule stays where it is while its data is unavailable, because a restore needs that repository. */
+  #relocationOf(directory: DataDirectory | undefined, isDue: boolean): ReturnType<BackupStores['relocation']> {
+    const record = directory && this.#records.all.get(directory.name)
+    if (!directory || !record) return undefined
+    const found = this.#stores.relocation(record, directory.nodes, { preferred: this.defaults.settings?.to, isDue })
+    if (!found || this.#isUnavailable(directory) || this.lost.isLost(directory)) return undefined
+    const { hold, move } = directory.plan
+    return hold || move?.state === 'copying' || this.#isRestoring(directory.name) ? undefined : found
+  }
+
+  /** Continues a schedule in another repository, if it needs one. If no node works, the schedule stays and reports its own problem. */
+  async #relocate(name: string, operation: BackupWork, isDue: boolean): Promise<void> {
+    const { clock, log } = this.#needs
+    const directory = this.#directory(name)
+    const { reason, nodes = [] } = this.#relocationOf(directory, isDue) ?? {}
+    for (const nodeId of nodes.slice(0, RELOCATION.nodesMax)) {
+      try {
+        await this.#continuous.relocating(name, () => this.#maker.relocate(directory, nodeId, operation))
+        log.warning('Service backups continue in another repository', { service: name, node: nodeId, reason })
+        operation.status.notes.push(`The backups of ${name} continue on ${nodeId}, because ${reason}`)
+        return
+      } catch (error) {
+        operation.signal.throwIfAborted()
+        this.#stuckMs.set(name, clock.nowMs())
+        operation.status.notes.push(`Warning: the backups of ${name} cannot continue on ${nodeId}. ${messageOf(error)}`)
+      }
+    }
+  }
+
+  #isFullyBusy(): boolean {
+    return [...this.#records.all.keys()].filter((each) => this.#operations.running(each) > 0).length >= BUSY_MAX
+  }
+
   #startDue(): void {
     this.#openPending()
     const { clock, recovery } = this.#needs
@@ -564,22 +732,25 @@ export class ClusterBackups implements ServiceBackups {
     const directories = this.#directories()
     for (const { name, backupMs, verifyMs, isRetry } of due) {
       const directory = directories.get(name)
-      if ([...all.keys()].filter((each) => this.#operations.running(each) > 0).length >= BUSY_MAX) return
-      if (!directory || this.#isRestoring(name)) continue
+      if (this.#isFullyBusy()) return
+      if (!directory || this.#isRestoring(name) || this.lost.isLost(directory)) continue
       const { project = directory.deployment.service } = directory.deployment
       const point = isRetry ? all.get(name)?.attemptedPoint : scheduledPointId(project, backupMs)
       const mayVerify = verifyMs <= nowMs && directory.writer !== undefined && !this.#isUnavailable(directory)
-      if (mayVerify && this.#recoverable(name, directory).latest) this.verify(name, SCHEDULE)
+      const isReadable = !this.#stores.isUnavailable(this.#configured(name))
+      if (mayVerify && isReadable && this.#recoverable(name, directory).latest) this.verify(name, SCHEDULE)
       if (backupMs <= nowMs) this.run(name, SCHEDULE, point)
     }
   }
 
   #status(name: string, directory: DataDirectory | undefined): ServiceBackupStatus {
     const { clock, artifacts } = this.#needs
-    const record = this.#records.all.get(name)
+    const record = this.record(name)
     const lastGood = record?.backups[0]
     // A restore may still be tried, because the repository may be back.
-    const isMissing = record?.settings !== undefined && this.#tasks.isMissing(name, record.settings)
+    const isMissing =
+      record?.settings !== undefined &&
+      (this.#tasks.isMissing(name, record.settings) || this.#stores.isUnavailable(record))
     const { shown = [], latest } = isMissing ? {} : this.#recoverable(name, directory)
     const hasData = holdsData(directory, record)
     const status: ServiceBackupStatus = {
@@ -590,10 +761,13 @@ export class ClusterBackups implements ServiceBackups {
       has_data: hasData,
       format: directory || !lastGood ? formatOf(directory, record ?? {}, artifacts) : lastGood.format,
       last_good: lastGood,
+      cover: this.#coverOf(name, directory),
+      ...(isMissing && { is_unavailable: true }),
+      ...(record?.hasUnrestored && awaitsRestore(record) && { has_unrestored: true }),
       ...(shown.length > 0 && { recoverable: shown }),
       ...(latest && { latest_recoverable: latest.time }),
       verification: record?.verification,
-      restore_node: directory && lastGood && this.#isUnavailable(directory) ? this.#nodeFor(directory) : undefined,
+      restore_node: directory && lastGood && this.#isUnavailable(directory) ? this.restoreNode(directory) : undefined,
       operations: this.#operationsOf(name),
     }
     if (!record?.isScheduled || !directory) return status
@@ -622,18 +796,19 @@ export class ClusterBackups implements ServiceBackups {
 
   /** Returns the node that opens a directory's repository: its own, or else the one that it would be restored on, or else the leader. */
   #reachableNode(directory: DataDirectory | undefined): NodeId {
-    const nodeId = directory?.nodes[0] === undefined ? '' : this.#nodeFor(directory)
+    const nodeId = directory?.nodes[0] === undefined ? '' : this.restoreNode(directory)
     return this.#isOnline(nodeId) ? nodeId : this.#needs.identity.nodeId
   }
 
   /** Suggests a node to restore on. The node that stores the backups comes last, because they would then be beside the data. */
-  #nodeFor({ name, nodes: [from = ''], deployment: { service } }: DataDirectory): string {
+  restoreNode({ name, nodes: [from = ''], deployment: { service } }: DataDirectory): string {
     if (this.#isOnline(from)) return from
     const [plans, nodes] = [this.#needs.state.plans(), this.#needs.reconciler.planNodes()]
     const store = this.#records.all.get(name)?.location?.node
     const rank = ({ nodeId, role }: (typeof nodes)[number]): number =>
       nodeId === store ? 2 : Number(role !== 'worker')
     const fitting = nodes
+      .filter(({ status }) => status === 'alive')
       .toSorted((a, b) => rank(a) - rank(b))
       .find(({ nodeId: to }) => !('refusal' in beginGroupMove({ service, from, to, plans, nodes, data: undefined })))
     return fitting?.nodeId ?? 'NODE'
@@ -661,7 +836,12 @@ export class ClusterBackups implements ServiceBackups {
   #recoverable(name: string, target: DataDirectory | undefined, isFlushed = false): Recoverable {
     const source = isFlushed ? this.#directories().get(name) : undefined
     const receiver = { name: target?.name ?? name, majorVersion: target && this.#majorVersionOf(target) }
-    return this.#continuous.recoverable(name, receiver, source !== undefined && this.#serverNode(source) !== undefined)
+    return this.#continuous.recoverable(
+      name,
+      this.record(name) ?? { backups: [] },
+      receiver,
+      source !== undefined && this.#serverNode(source) !== undefined,
+    )
   }
 
   /** What the server has said counts for as long as it runs the same bundle. */
@@ -729,7 +909,7 @@ export class ClusterBackups implements ServiceBackups {
     if (nodeId !== undefined && this.#isOnline(nodeId)) return nodeId
     const problem =
       nodeId === undefined ? `${name} is on no node` : `${nodeId}, which has the data of ${name}, is offline`
-    const other = nodeId === undefined ? 'NODE' : this.#nodeFor(directory)
+    const other = nodeId === undefined ? 'NODE' : this.restoreNode(directory)
     throw refusal(name, `${problem}. To restore it on another node: p2p backups restore ${name} --node ${other}`)
   }
 
@@ -755,7 +935,7 @@ export class ClusterBackups implements ServiceBackups {
   }
 
   #configured(name: string): ConfiguredRecord {
-    const record = this.#records.all.get(name)
+    const record = this.record(name)
     if (record?.settings) return record as ConfiguredRecord
     throw refusal(name, `${name} has no backups. Set them up with: p2p backups set ${name} --to DESTINATION`)
   }

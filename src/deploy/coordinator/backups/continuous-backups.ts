@@ -9,7 +9,7 @@ import { destinationOf } from '../../../data/contract/service-backups.ts'
 import type { LogCursor, LogDamage, RepositoryAccess, TaskResult } from '../../../data/index.ts'
 import type { ConfiguredRecord } from './backup-maker.ts'
 import { newBackupWork, type BackupWork } from './backup-operations.ts'
-import type { BackupRecords, LogEnd } from './backup-records.ts'
+import { awaitsRestore, type BackupRecords, type LogEnd } from './backup-records.ts'
 import type { BackupTasks } from './backup-tasks.ts'
 import type { DataDirectory } from './data-directories.ts'
 import {
@@ -44,6 +44,8 @@ export interface ContinuousBackupsNeeds {
   leader: NodeId
   /** Returns the node on which a directory's PostgreSQL should be running now, if there is one. */
   serverNode(directory: DataDirectory): NodeId | undefined
+  /** Returns a node that can read the log of a directory whose own node is lost. */
+  readerOfLost(directory: DataDirectory): NodeId | undefined
   /** Whether another operation may be reading the directory's log, or adding a chain to it. */
   isBusy: (name: string) => boolean
   startBackup(name: string): void
@@ -86,6 +88,7 @@ export class ContinuousBackups {
       const [directory, progress] = [deployed?.get(name), this.#progressOf(name)]
       const nodeId = directory && this.#needs.serverNode(directory)
       if (!directory || nodeId === undefined) progress.goodMs = clock.nowMs()
+      if (directory && nodeId === undefined && progress.listedMs === -Infinity) this.#catchUp(directory)
       if (!directory || nodeId === undefined || progress.isWorking) continue
       progress.isWorking = true
       void this.#inTurn(name, (operation) => this.#advance(directory, nodeId, operation))
@@ -94,14 +97,37 @@ export class ContinuousBackups {
     }
   }
 
+  /** The previous leader stored more of the log than it recorded, and a lost server will store nothing that corrects the period. */
+  #catchUp(directory: DataDirectory): void {
+    const { name } = directory
+    const nodeId = this.#needs.readerOfLost(directory)
+    if (nodeId === undefined) return
+    // Long ago, so that the next piece still reads the repository.
+    this.#progressOf(name).listedMs = 0
+    this.#inTurn(name, (operation) => this.scan(name, nodeId, operation)).catch(() => {})
+  }
+
+  /** Runs work that changes the repository, while no piece is being stored. */
+  relocating(name: string, work: () => Promise<void>): Promise<void> {
+    return this.#inTurn(name, async () => {
+      await work()
+      Object.assign(this.#progressOf(name), { goodMs: this.#needs.clock.nowMs(), failure: undefined })
+      if (this.#needs.records.all.get(name)?.log) await this.#save(name)
+    })
+  }
+
   async stop(): Promise<void> {
     this.#stopping.abort(new Error('The coordinator stopped leading'))
     await Promise.all(this.#progress.values().map(({ queue }) => queue.settled))
   }
 
   /** @param isRunning whether the server can store the rest of its log, as it does before a restore */
-  recoverable(name: string, receiver: RecoverableFacts['receiver'], isRunning: boolean): Recoverable {
-    const record = this.#needs.records.all.get(name) ?? ({ backups: [] } as RecoverableFacts['record'])
+  recoverable(
+    name: string,
+    record: RecoverableFacts['record'],
+    receiver: RecoverableFacts['receiver'],
+    isRunning: boolean,
+  ): Recoverable {
     const nowMs = this.#needs.clock.wallMs()
     const isOpen = isRunning && !record.log?.isMissing
     return recoverable({
@@ -127,9 +153,7 @@ export class ContinuousBackups {
   needsCopy(directory: DataDirectory): boolean {
     const record = this.#needs.records.all.get(directory.name)
     if (!record || !isContinuous(record) || record.isPending || record.log?.chain !== undefined) return false
-    // A copy of a new, empty database would become the newest backup, just before the user restores the real one.
-    const awaitsRestore = record.inherited?.includes(record.backups[0]?.id ?? '')
-    return !awaitsRestore && this.#needs.serverNode(directory) !== undefined
+    return !awaitsRestore(record) && this.#needs.serverNode(directory) !== undefined
   }
 
   problem(name: string): string | undefined {

@@ -43,7 +43,8 @@ export function dataDirectories(plans: readonly ServicePlan[]): Map<string, Data
     const isBesideVolumes = volumes.length > 0 && volumes.every(({ directory }) => directory !== name)
     return {
       name,
-      services: users.map(({ service }) => service),
+      // A problem of the directory is reported for the first, which should not be a job.
+      services: users.toSorted((a, b) => Number(!!a.job) - Number(!!b.job)).map(({ service }) => service),
       plan,
       deployment,
       nodes: placesOf(users),
@@ -58,6 +59,17 @@ export function dataDirectories(plans: readonly ServicePlan[]): Map<string, Data
 /** Whether there is anything to lose, as far as the nodes' reports and the backups tell. */
 export function holdsData(directory: DataDirectory | undefined, record: BackupRecord | undefined): boolean {
   return record?.backups[0] !== undefined || (directory?.hasData === true && !record?.isEmpty)
+}
+
+/** Whether a service of a project has a volume in the directory. A container's private volumes are in its own directory. */
+export function holdsVolumes(
+  { name, deployment }: Pick<DataDirectory, 'name' | 'deployment'>,
+  artifacts: Pick<OrchestratorArtifacts, 'get'>,
+): boolean {
+  const { project, service, artifact, volumes = {} } = deployment
+  const mounted = Object.values(artifacts.get(artifact)?.manifest.container?.volumes ?? {})
+  const directories = [...Object.keys(volumes), ...mounted].map((volume) => volumes[volume]?.directory ?? service)
+  return project !== undefined && directories.includes(name)
 }
 
 /** Returns the database whose files are in the directory. A database's other directories have ordinary files. */

@@ -12,9 +12,10 @@ import type { DesiredState } from '../desired-state.ts'
 import type { OrchestratorArtifacts } from '../orchestrator-artifacts.ts'
 import { newBackupWork, type BackupWork } from './backup-operations.ts'
 import type { BackupRecord, BackupRecords } from './backup-records.ts'
+import type { BackupStores } from './backup-stores.ts'
 import type { BackupTasks } from './backup-tasks.ts'
-import { type DataDirectory, engineIn, refusal } from './data-directories.ts'
-import { databaseFolderOf } from './left-out.ts'
+import { type DataDirectory, engineIn, holdsVolumes, refusal } from './data-directories.ts'
+import { databaseFolderOf, liveCopyText } from './left-out.ts'
 import { LOG_SUFFIX } from './log-periods.ts'
 
 const KEY = 'deploy/default-backups'
@@ -25,11 +26,12 @@ const CHECK_MS_MAX = 3 * MINUTE_MS
 interface DefaultBackupsNeeds {
   clock: Clock
   store: ControlStore
-  membership: Pick<Membership, 'members'>
+  membership: Pick<Membership, 'members' | 'get'>
   state: Pick<DesiredState, 'plans'>
   artifacts: Pick<OrchestratorArtifacts, 'get'>
   records: BackupRecords
   tasks: BackupTasks
+  stores: BackupStores
   leader: NodeId
 }
 
@@ -53,7 +55,7 @@ interface Decision {
   note: string
 }
 
-/** Stores the default destination, and decides which databases get it. */
+/** Stores the default destination, and decides which databases and volumes get it. */
 export class DefaultBackups {
   readonly #needs: DefaultBackupsNeeds
   #settings: DefaultSettings | undefined
@@ -115,7 +117,7 @@ export class DefaultBackups {
     ]
   }
 
-  /** Says how a deploy leaves the backups of its databases. */
+  /** Says how a deploy leaves the backups of its databases and volumes. */
   notes(deploy: PlannedDeploy): string[] {
     return this.#decide(deploy).map(({ note }) => note)
   }
@@ -145,14 +147,22 @@ export class DefaultBackups {
     const { settings, password, location } = records.all.get(name) as BackupRecord & { settings: BackupSettings }
     const to = this.#destinationFor(settings.to, nodes)
     if (to === settings.to || location) return settings
+    if (this.#isOffline(settings.to)) return { ...settings, to }
     const repository = tasks.access(name, settings, password)
     const { backups = [] } = await tasks.run(nodeId, { action: 'open', repository, if_missing: 'ignore' }, work)
     return backups.length > 0 ? settings : { ...settings, to }
   }
 
-  /** A backup beside its data is lost with it. The leader has the keys anyway, so storing it there trusts no further machine. */
+  /** A backup beside its data is lost with it. */
   #destinationFor(to: string, nodes: readonly NodeId[]): string {
-    return nodes.some((nodeId) => to === `node:${nodeId}`) ? `node:${this.#needs.leader}` : to
+    if (!this.#isOffline(to) && !nodes.some((nodeId) => to === `node:${nodeId}`)) return to
+    const [other = this.#needs.leader] = this.#needs.stores.candidates(nodes, undefined)
+    return `node:${other}`
+  }
+
+  #isOffline(to: string): boolean {
+    const destination = destinationOf(to)
+    return destination.kind === 'node' && !isOnline(this.#needs.membership.get(destination.nodeId))
   }
 
   #decide({ request, deployment, preview }: PlannedDeploy): Decision[] {
@@ -167,37 +177,51 @@ export class DefaultBackups {
       return []
     return directoriesOf(deployment).flatMap((name): Decision | [] => {
       const database = engineIn({ name, services: [service], deployment }, artifacts)
-      if (database === undefined) return []
+      if (!database && (!holdsVolumes({ name, deployment }, artifacts) || !this.#settings)) return []
       const users = state
         .plans()
         .flatMap((plan) => (directoriesOf(deploymentOf(plan)).includes(name) ? deploymentOf(plan) : []))
-      const isNew = users.every(
-        (user) => user.service === service && !engineIn({ name, services: [service], deployment: user }, artifacts),
-      )
       const record = records.all.get(name)
+      const isNew = database
+        ? users.every(
+            (user) => user.service === service && !engineIn({ name, services: [service], deployment: user }, artifacts),
+          )
+        : users.length === 0 || (!record && request.isNewProject === true)
+      if (!database && request.skipsVolumeBackups) return []
       const isPaused = project !== undefined && record?.pausedFor === project
       if (isPaused || (record?.isScheduled && !(isNew && record.isDefault))) return []
-      const none = (reason: string): Decision => ({ name, note: `${name} is a database without backups. ${reason}` })
-      if (databaseFolderOf(packed) !== undefined)
+      const none = (reason: string): Decision => ({
+        name,
+        note: `${name} ${database ? 'is a database' : 'has volumes'} without backups. ${reason}`,
+      })
+      if (database && databaseFolderOf(packed) !== undefined)
         return none('Its files are in a folder of the node: move them into a volume')
       if (nodes.length > 1) return none('It has separate data on several nodes: run it on one')
       if (!isNew || (record?.settings && !record.isDefault))
-        return none(`To set them up: p2p backups set ${name} --to ${this.#settings?.to ?? 'DESTINATION'}`)
+        return none(
+          `To set them up: p2p backups set ${name} --to ${this.#settings?.to ?? 'DESTINATION'}${this.#settings?.credentials ? ` --credentials ${this.#settings.credentials}` : ''}${database ? '' : ' --live'}`,
+        )
       if (!this.#settings) return none('To back up every new database: p2p backups default --to DESTINATION')
-      const continuous = database.log !== undefined && isServiceName(name + LOG_SUFFIX)
-      // A database that was removed continues its repository.
-      const settings = (record?.location && record.settings) ?? { ...this.#settings, ...(continuous && { continuous }) }
+      const continuous = database?.log !== undefined && isServiceName(name + LOG_SUFFIX)
+      // A copy of an application may not become healthy without a network, which would raise an alert that nobody asked for.
+      const method = database ? continuous && { continuous } : ({ live: true, verify: 'read' } as const)
+      // Data that was removed continues its repository.
+      const base: BackupSettings = (record?.location && record.settings) ?? this.#settings
+      const { continuous: _continuous, live: _live, verify: _verify, ...schedule } = base
+      const settings: BackupSettings = { ...schedule, ...method }
       const to = record?.location ? settings.to : this.#destinationFor(settings.to, nodes)
       const where =
         to !== settings.to
-          ? `, because it runs on the default destination, ${settings.to}`
+          ? this.#isOffline(settings.to)
+            ? `, because the default destination, ${settings.to}, is offline`
+            : `, because it runs on the default destination, ${settings.to}`
           : nodes.some((nodeId) => to === `node:${nodeId}`)
             ? ', by default. It runs on that node too, so losing the node loses its backups: choose another with p2p backups set'
             : ', by default'
       return {
         name,
         settings,
-        note: `${name} will be backed up ${settings.continuous ? 'continuously ' : ''}to ${to}${where}`,
+        note: `${name} will be backed up ${settings.continuous ? 'continuously ' : ''}to ${to}${where}${database ? '' : `. ${liveCopyText(name)}`}`,
       }
     })
   }

@@ -39,12 +39,18 @@ export function unmountedDataWarnings({ job, env }: Deployment, service: PackedS
 export function adviceFor(
   name: string,
   format: BackupFormat,
-  { method, isFromFile }: BackupRecord,
+  { method, isFromFile, isDefault, settings }: BackupRecord,
 ): string | undefined {
+  if (isDefault && settings?.live) return liveCopyText(name)
   if (method?.reason !== undefined) return fallbackText(name, method)
   if (method || physicalCopiesOf(format) || !engineOfFormat(format)?.physical) return undefined
   const how = isFromFile ? 'add "logical: false" to its backup keys' : 'run p2p backups set again'
   return `${name} is backed up as a dump. A physical copy restores faster and more reliably: ${how}`
+}
+
+/** Says what the default backup of a volume cannot promise. */
+export function liveCopyText(name: string): string {
+  return `${name} is copied while its services run, so files that change meanwhile may be inconsistent. That suits uploads and SQLite, but no other database. To stop the services for the copy, use p2p backups set without --live`
 }
 
 export function fallbackText(name: string, { kind, reason }: NonNullable<BackupRecord['method']>): string {

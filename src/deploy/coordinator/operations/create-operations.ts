@@ -20,6 +20,7 @@ import { moveSteps } from './move-steps.ts'
 import { OperationRunner, type OperationRunnerNeeds } from './operation-runner.ts'
 import { serviceText } from './operation-text.ts'
 import type { OperationRules, StepRunner } from './operation.ts'
+import { recoverStep } from './recover-step.ts'
 import { ServiceChanges } from './service-changes.ts'
 import { serviceRules } from './service-rules.ts'
 import { type ServiceStepNeeds, serviceSteps } from './service-steps.ts'
@@ -63,6 +64,7 @@ export function createOperations(needs: OperationsNeeds): {
       ...moveSteps(needs),
       ...dataSteps({ ...needs, holds }),
       ...hostSteps(router, records),
+      recover: recoverStep({ ...needs, holds }),
       build: needs.build,
       accounts: needs.accounts,
       schedule: { run: (step, context) => backups.schedule(step, context) },

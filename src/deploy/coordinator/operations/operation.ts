@@ -93,6 +93,8 @@ export type Action =
   | { action: 'evacuate'; nodeId: NodeId; isLast: boolean; warnings?: string[] }
   /** `copy` is the ID of the result. It stays absent if the node can stage the backup only while the services are held. */
   | { action: 'stage'; directory: string; nodeId: NodeId; backup: BackupSource; copy?: string | undefined }
+  /** Restores the data that was lost together with the coordinator, before the rollouts of a deploy. */
+  | { action: 'recover'; directories: readonly RecoveredDirectory[]; mayStartEmpty: boolean }
   /** The halves of a major upgrade, before and after its deploy. */
   | { action: 'convert'; half: 'dump_old' | 'load_new'; directory: string; nodeId: NodeId; copy?: string | undefined }
   | {
@@ -127,6 +129,14 @@ export type Action =
       previous?: string
     }
   | { action: 'discard'; directory: string; nodeId: NodeId; copy: string }
+
+export interface RecoveredDirectory {
+  name: string
+  /** Where its backups are, if it has any. */
+  settings: BackupSettings | undefined
+  /** The planned node of data that the coordinator's backup does not know. It is restored only if a repository is found. */
+  newOn?: NodeId | undefined
+}
 
 export interface BackupSource {
   /** The directory of which it is a backup. */

@@ -13,6 +13,7 @@ import { isWaitedFor, type OperationRunner } from '../operations/operation-runne
 import { type PlannedStep, REPLACEABLE, stepsOf } from '../operations/operation.ts'
 import { restoredAccess } from '../rollback.ts'
 import { generationRefusals, missingSecrets } from './generated-secrets.ts'
+import { lostDirectories, type RecoveryNeeds, recoverySteps, withRecovery } from './plan-recovery.ts'
 import { planSchedules, type ScheduleChange } from './plan-schedules.ts'
 import { limitsFor, pruneDenials, serviceDenials } from './project-rights.ts'
 import { indexesOf } from './project-steps.ts'
@@ -21,7 +22,10 @@ import type { Reconciler } from '../reconciler.ts'
 import { onceOnly, withEmptyStart } from '../volume-checks.ts'
 import { type DataNeeds, findEmptyStarts } from './replaced-data.ts'
 
-export interface ProjectNeeds extends DataNeeds, Pick<DeploymentPreviewNeeds, 'clock' | 'secrets'> {
+export interface ProjectNeeds
+  extends DataNeeds,
+    Pick<RecoveryNeeds, 'backups'>,
+    Pick<DeploymentPreviewNeeds, 'clock' | 'secrets'> {
   orchestrator: StoredOrchestrator
   reconciler: Pick<Reconciler, 'planNodes'>
   operations: OperationRunner
@@ -32,6 +36,8 @@ export interface PlannedProject {
   /** These and the schedules carry out the plan, unless it has refusals. */
   rollouts: PlannedStep[]
   builds: PlannedBuild[]
+  /** Restores lost data between the builds and the rollouts. */
+  recovery: PlannedStep[]
   schedules: ScheduleChange[]
   /** What the project's services would be afterwards, including the unlisted ones. */
   deployments: Deployment[]
@@ -70,6 +76,8 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
     ...plans.map((plan) => deploymentOf(plan)).flatMap((each) => each.project ?? each.network ?? []),
   ]
   const generated = missingSecrets(needs, wanted).map(({ name }) => name)
+  const isNewProject = unlisted.length === 0 && !wanted.some(({ service }) => state.plan(service))
+  const lost = lostDirectories(needs, request)
   const ordered = inOrder(wanted, (service) => requestedNeeds(needs, service))
   // Clients go back before what they use, unless they would wait for a service that is not there.
   const isReversed =
@@ -83,6 +91,7 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
       continue
     }
     let own = requestOf(request, each)
+    if (isNewProject) own.isNewProject = true
     if (consents.includes(onceOnly({ service, generation: state.lastGeneration(service) + 1 }))) own.emptyVolumes = true
     const current = state.plan(service)
     const replaces = current && !isKeptStopped(current.rollout) ? [] : predecessors(needs, each, unlisted)
@@ -101,7 +110,7 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
     if (build?.record.artifact !== undefined) own = { ...own, artifact: build.record.artifact }
     const prepared = await orchestrator.prepare(own, assumed)
     listed.push(prepared.deployment)
-    const preview = withoutIdleRuns(prepared.preview, current)
+    const preview = withRecovery(needs, withoutIdleRuns(prepared.preview, current), lost)
     const refusals = [
       ...preview.refusals,
       ...ownRefusals(needs, request, each, replaces),
@@ -168,7 +177,12 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
   const names = [...wanted.map(({ service }) => service), ...unlisted]
   const result = plans.filter(({ service }) => names.includes(service))
   const remaining = result.filter(({ service }) => !request.prune || !unlisted.includes(service))
-  const { changes: schedules, warnings } = planSchedules(request, remaining, state.plans(), needs.backupRecord)
+  const { changes: schedules, warnings } = planSchedules(
+    request,
+    remaining,
+    lost.length > 0 ? [] : state.plans(),
+    needs.backupRecord,
+  )
   warnings.push(...(confinement?.warnings ?? []))
   const backups = schedules.map(({ directory: name, settings }) => ({
     name,
@@ -178,6 +192,7 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
     plan: { project, services: previews, unlisted, warnings, refusals, backups, ...(rollback && { restored }) },
     rollouts,
     builds,
+    recovery: recoverySteps(needs, request, lost, remaining),
     schedules,
     replacedData,
     plans: plans.filter(({ service }) => !request.prune || !unlisted.includes(service)),
@@ -207,6 +222,10 @@ export function ownedServices({ state, artifacts }: ProjectNeeds, project: strin
 function requestOf(request: ProjectRequest, wanted: WantedService): DeployRequest {
   const { project, isComplete, isAdmin, force, reason, source, rollback } = request
   const restored = ownValue(rollback?.services ?? {}, wanted.service)
+  // Nobody else's settings are applied, and the default is better than no backups.
+  const decides = ({ backup }: WantedService): boolean => backup === false || Boolean(backup && isAdmin)
+  const volumesOf = (each: WantedService): string[] => Object.values(each.request.volumes ?? {})
+  const decided = request.services.filter(decides).flatMap(volumesOf)
   return {
     ...wanted.request,
     service: wanted.service,
@@ -214,8 +233,8 @@ function requestOf(request: ProjectRequest, wanted: WantedService): DeployReques
     isProjectStep: true,
     ...(isComplete && { isComplete }),
     ...(isAdmin && { isAdmin }),
-    // Nobody else's settings are applied, and the default is better than no backups.
-    ...((wanted.backup === false || (wanted.backup && isAdmin)) && { skipsDefaultBackups: true }),
+    ...(decides(wanted) && { skipsDefaultBackups: true }),
+    ...(volumesOf(wanted).some((name) => decided.includes(name)) && { skipsVolumeBackups: true }),
     ...(force && { force }),
     ...(request.emptyVolumes && { emptyVolumes: true }),
     ...(reason !== undefined && { reason }),

@@ -15,7 +15,7 @@ export interface ScheduleChange extends Omit<Extract<Action, { action: 'schedule
  * Compares a file's backup settings with the cluster's. A schedule that was set by hand stays unless the file replaces it. Only an admin may
  * change one, so for anyone else the schedule of a pruned service resumes as it was when the service returns.
  * @param plans the project's services, as they would be after the deploy
- * @param before all services now
+ * @param before the services whose directories need not wait for a rollout
  */
 export function planSchedules(
   { project, services, isAdmin }: ProjectRequest,
@@ -32,7 +32,7 @@ export function planSchedules(
     const current = record?.isScheduled || isPaused ? record : undefined
     const wanted = settingsOfDirectory(directory, listed)
     const isDescribed = listed.some(({ backup }) => backup !== undefined)
-    const isDeclined = current?.isDefault && listed.some(({ backup }) => backup === false)
+    const isDeclined = current?.isDefault && listed.length > 0 && listed.every(({ backup }) => backup === false)
     const differs = wanted
       ? !isDeepStrictEqual(wanted, current?.settings)
       : isDeclined || (isDescribed && current?.isFromFile)

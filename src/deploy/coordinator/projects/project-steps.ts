@@ -38,7 +38,7 @@ export function deploySteps({ rollouts, schedules, hosts, owners, pruned }: Depl
   return steps
 }
 
-/** Puts the builds first, one after another. Nothing else happens unless all of them succeed. */
+/** Puts the builds first, one after another, and then a restore of lost data. Nothing else happens unless all of them succeed. */
 export function afterBuilds(builds: readonly PlannedStep[], steps: readonly PlannedStep[]): PlannedStep[] {
   if (builds.length === 0) return [...steps]
   const shifted = (indexes: readonly number[] = []): number[] => indexes.map((index) => index + builds.length)

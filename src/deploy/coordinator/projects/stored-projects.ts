@@ -172,7 +172,10 @@ export class StoredProjects implements Projects {
       await this.#needs.admit(request, by)
       await operations.abandon(replaced.id, `Superseded: ${actorOf(by)} has changed ${project} in the meantime`)
     }
-    const { plan, rollouts, builds, schedules, deployments, replacedData } = await planProject(this.#needs, request)
+    const { plan, rollouts, builds, recovery, schedules, deployments, replacedData } = await planProject(
+      this.#needs,
+      request,
+    )
     requireAccepted(plan)
     await this.#needs.admit(request, by)
     const names = [...services.map(({ service }) => service), ...ownedServices(this.#needs, project)]
@@ -184,7 +187,7 @@ export class StoredProjects implements Projects {
     const owners = [...new Set([...records.get(project).knownServices, ...names])]
     const pruned = prune ? plan.unlisted : []
     const steps = afterBuilds(
-      builds.flatMap(({ step }) => step ?? []),
+      [...builds.flatMap(({ step }) => step ?? []), ...recovery],
       deploySteps({ rollouts, schedules, hosts, owners, pruned }),
     )
     for (const { step, record } of builds) if (step) await this.#needs.artifacts.replicate?.(record.source)

@@ -212,5 +212,5 @@ function isFirst({ cursor }: LogLine, index: number, lines: readonly LogLine[]):
 
 /** Data without a backup explains no failure. */
 function problemsOf({ problems }: { problems: ProblemSource }): Problem[] {
-  return problems.list().all.filter(({ cause }) => cause !== 'no-service-backup')
+  return problems.list().all.filter(({ cause }) => cause !== 'no-service-backup' && cause !== 'backup-beside-data')
 }

@@ -7,6 +7,7 @@ import type { BackupJob, DestinationResult } from '../../../../src/node/backup/b
 import { createScheduledBackups } from '../../../../src/node/backup/scheduled-backups.ts'
 import { SimulatedClock } from '../../../../src/testing/simulated-clock.ts'
 import { openVault, PLOT_KEY, world } from '../../storage/support.ts'
+import { storeBackup } from '../../../../src/storage/index.ts'
 
 const HOUR_MS = 3_600_000
 const NAS = { kind: 'folder', name: '/mnt/nas', path: '/mnt/nas' } as const
@@ -41,6 +42,7 @@ async function backups(t: TestContext) {
           },
           recovery,
           isOnline: (nodeId) => scene.online.has(nodeId),
+          essentials: () => JSON.stringify(scene.secrets),
           secretValue: (name) => scene.secrets[name],
           run: async (job) => {
             jobs.push(job)
@@ -162,4 +164,37 @@ test('a node that missed a backup gets one as soon as it is online', async (t) =
   await scene.clock.run(2 * HOUR_MS)
   assert.equal(scene.jobs.length, 2)
   await scheduled.stop()
+})
+
+test('a change is backed up within a minute, also across a restart, and displaces no scheduled backup', async (t) => {
+  const scene = await backups(t)
+  const files = new Map<string, Uint8Array>()
+  const place = {
+    list: async () => [...files.keys()],
+    read: async (name: string) => files.get(name) as Uint8Array,
+    write: async (name: string, bytes: Uint8Array) => void files.set(name, bytes),
+    remove: async (name: string) => void files.delete(name),
+  }
+  scene.options.places = [NAS]
+  scene.answer = async () => {
+    const { keep, replaces } = scene.jobs.at(-1) as BackupJob
+    const options = { cluster: 'c', keep, replaces: replaces?.[NAS.name], nowMs: 0, drill: async () => {} }
+    return [{ to: NAS.name, name: await storeBackup(place, new Uint8Array(1), options) }]
+  }
+  const numbers = () => [...files.keys()].map((name) => Number(name.split('-')[1]))
+  const first = await scene.start()
+  await scene.clock.run(17 * HOUR_MS)
+  for (const number of [4, 5, 6]) {
+    scene.secrets['key'] = String(number)
+    await scene.clock.run(40_000)
+    assert.deepEqual(numbers(), [1, 2, 3, number])
+  }
+  scene.secrets['key'] = 'just before the restart'
+  await first.stop()
+  const second = await scene.start()
+  await scene.clock.run(40_000)
+  assert.deepEqual(numbers(), [1, 2, 3, 7])
+  await scene.clock.run(2 * HOUR_MS)
+  assert.deepEqual(numbers(), [2, 3, 8])
+  await second.stop()
 })

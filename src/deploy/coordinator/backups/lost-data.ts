@@ -1,0 +1,58 @@
+import type { NodeId } from '../../../base/identity.ts'
+import type { Recovery } from '../../../base/recovery.ts'
+import type { Reconciler } from '../reconciler.ts'
+import type { BackupRecords } from './backup-records.ts'
+import type { DataDirectory } from './data-directories.ts'
+
+interface LostDataNeeds {
+  recovery: Pick<Recovery, 'backupNumber' | 'restoredAtMs'>
+  reconciler: Pick<Reconciler, 'installationOf'>
+  records: BackupRecords
+  isOnline(nodeId: NodeId): boolean
+}
+
+/** Decides which data was lost together with the coordinator. Only that is ever restored without being asked for. See ADR 53. */
+export class LostData {
+  readonly #needs: LostDataNeeds
+
+  constructor(needs: LostDataNeeds) {
+    this.#needs = needs
+  }
+
+  /** Whether the coordinator comes from a backup, and has not seen a directory's data since. */
+  isUnseen(name: string): boolean {
+    const { recovery, records } = this.#needs
+    return recovery.backupNumber > (records.all.get(name)?.seen?.recovery ?? 0)
+  }
+
+  /** If other data has survived, a node that is offline may have survived too. */
+  isLost({ name, plan: { data = [] } }: DataDirectory): boolean {
+    const { recovery, reconciler, records } = this.#needs
+    const [place, other] = data
+    if (!place || other || !this.isUnseen(name)) return false
+    const { nodeId, installation } = place
+    if (this.#needs.isOnline(nodeId))
+      return installation !== undefined && (reconciler.installationOf(nodeId) ?? installation) !== installation
+    return !records.all.values().some(({ seen }) => seen?.recovery === recovery.backupNumber && seen.hasSurvived)
+  }
+
+  /** Records the data that is in its place, so that no later outage counts as part of the disaster. */
+  async observe(directories: () => ReadonlyMap<string, DataDirectory>): Promise<void> {
+    const { recovery, reconciler, records } = this.#needs
+    const unseen = [...records.all].filter(([name]) => this.isUnseen(name))
+    const deployed = unseen.length > 0 ? directories() : undefined
+    for (const [name, { sinceMs }] of unseen) {
+      const { data = [], hold } = deployed?.get(name)?.plan ?? {}
+      const isThere = data.some(
+        ({ nodeId, installation }) => installation !== undefined && installation === reconciler.installationOf(nodeId),
+      )
+      if (isThere && !hold) await this.markSeen(name, sinceMs < (recovery.restoredAtMs ?? 0))
+    }
+  }
+
+  async markSeen(name: string, hasSurvived = false): Promise<void> {
+    const { recovery, records } = this.#needs
+    if (records.all.has(name) && this.isUnseen(name))
+      await records.update(name, { seen: { recovery: recovery.backupNumber, hasSurvived } })
+  }
+}

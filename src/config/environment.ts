@@ -15,6 +15,7 @@ export const NODE_SECRETS = [
 /** Every environment variable that users can set for P2P Core. */
 export const ENVIRONMENT_VARIABLES: readonly string[] = [
   ...NODE_SECRETS,
+  'P2P_ALERT_URL',
   'P2P_ARCHIVE_PASSWORD',
   'P2P_CONTAINER_ENGINE',
   'P2P_FINGERPRINT',

@@ -5,6 +5,7 @@ import type { CliContext } from '../context.ts'
 import { type ActionWrapper, collectChoice, type FlagsOf } from '../options.ts'
 import { plain } from '../output/style.ts'
 import { DEFAULT_PROFILE, readLogin } from '../session/sign-in/login-file.ts'
+import { givenAlertUrl } from '../setup/alert-target.ts'
 import { configMistake, LETS_ENCRYPT, newConfig } from '../setup/node-settings.ts'
 import { PROGRAMS, type SetupRequest } from '../setup/request.ts'
 import { setUp } from '../setup/setup.ts'
@@ -50,6 +51,8 @@ Name each machine as you would for ssh, as root or as a user with sudo. It must
 run Debian 12, Ubuntu 24.04 or later. Run the command again to resume or
 repair, or with one more machine to add it.
 
+It asks where to send alerts. With --yes, set P2P_ALERT_URL instead.
+
 Examples:
   p2p setup root@203.0.113.1 root@203.0.113.2 root@203.0.113.3 --email ops@shop.example
   p2p setup ubuntu@web-1 --without docker
@@ -87,6 +90,7 @@ function requestOf(cli: CliContext, flags: SetupFlags): SetupRequest {
   if (!isUserName(admin))
     refuse(`Invalid --admin "${plain(admin)}": use a name of lowercase letters and digits, such as ada`)
   if (environment.P2P_USER_PASSWORD !== undefined) checkNewPassword(environment.P2P_USER_PASSWORD, admin)
+  givenAlertUrl(cli)
   const s3Credentials = ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY', 'AWS_SESSION_TOKEN'].flatMap((name) =>
     environment[name] ? [[name, environment[name]] as const] : [],
   )

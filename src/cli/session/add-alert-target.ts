@@ -20,7 +20,7 @@ export function parseTargetUrl(text: string, source = 'The URL'): string {
 /** Stores a notification target and sends it a test. @returns whether the test was delivered */
 export async function addAlertTarget(
   cli: CliContext,
-  session: Session,
+  session: Pick<Session, 'call'>,
   body: CallOptions<'POST /api/alerts/targets'>['body'],
 ): Promise<boolean> {
   const target = await session.call('POST /api/alerts/targets', { body }).catch(unlessMissing)

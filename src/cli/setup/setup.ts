@@ -7,6 +7,7 @@ import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
 import { plain } from '../output/style.ts'
 import { readLogin } from '../session/sign-in/login-file.ts'
+import { setUpAlerts } from './alert-target.ts'
 import { SetupRun, urlOf } from './apply.ts'
 import { becomeRoot, problemOf } from './become-root.ts'
 import { clusterOf, leadOf, ownershipProblems, systemProblems } from './checks.ts'
@@ -131,11 +132,13 @@ async function setUpMachines(
     cli.stderr.write('Setup is not finished. Run the same command again to resume it\n')
     throw error
   })
+  const hasAlerts = await setUpAlerts(cli, cluster, !yes)
   cli.stderr.write('\n')
   cli.output.write(
     summaryText(plan, request, {
       view: await cluster.view(),
       url: cluster.url,
+      hasAlerts,
       secretFiles: credentials.files(cluster),
       backupWarnings: run.backupWarnings,
       outOfReach: await coordinatorsOutOfReach(plan),

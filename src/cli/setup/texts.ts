@@ -90,6 +90,7 @@ export function planText(
 interface Outcome {
   view: ClusterView
   url: string
+  hasAlerts?: boolean
   /** The files to which secrets were written. */
   secretFiles: readonly string[]
   backupWarnings: readonly string[]
@@ -101,7 +102,7 @@ interface Outcome {
 export function summaryText(
   plan: SetupPlan,
   request: SetupRequest,
-  { view, url, secretFiles, backupWarnings, outOfReach = [] }: Outcome,
+  { view, url, hasAlerts, secretFiles, backupWarnings, outOfReach = [] }: Outcome,
 ): string {
   const { machines, shared } = plan
   const names = (some: readonly MachinePlan[]): string => some.map(({ nodeId }) => nodeId).join(', ')
@@ -163,7 +164,8 @@ export function summaryText(
         `New databases are still backed up to ${databasesTo}. To change that: p2p backups default --to DESTINATION${profile}`,
     databasesTo !== undefined &&
       `After deploying a database, store its backup key outside the cluster: p2p backups key PROJECT${profile}`,
-    `Add a second factor (p2p account totp${profile}) and alerts, as the production checklist describes.`,
+    !hasAlerts && `To be notified of outages, add a working alert target: p2p alerts add${profile}`,
+    `Add a second factor (p2p account totp${profile}), as the production checklist describes.`,
   ].filter((task) => typeof task === 'string')
   const lines = [
     `The cluster is ready at ${url}, and you are signed in as ${request.admin}. Next: p2p deploy${profile}`,

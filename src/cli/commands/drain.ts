@@ -65,6 +65,7 @@ async function drain(cli: CliContext, node: string, flags: FlagsOf<typeof drainC
     interruption.dispose()
   }
   const held = heldTasksText(tasks)
+  if (flags.keepData && result.state === 'succeeded' && result.message) cli.stderr.write(`${plain(result.message)}\n`)
   if (held !== undefined) cli.stderr.write(`Not drained. ${held}. ${taskAdvice(tasks)}\n`)
   if (result.state === 'failed') cli.stderr.write(`${plain(result.message ?? '')}. ${undo}\n`)
   else if (held === undefined) cli.stderr.write(`Drained: ${plain(node)} can be shut down. ${undo}\n`)

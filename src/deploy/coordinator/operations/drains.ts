@@ -5,6 +5,7 @@ import { homesLeftOn } from '../home-warnings.ts'
 import { returnSteps } from '../projects/project-steps.ts'
 import type { Reconciler } from '../reconciler.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
+import { servicesOn } from './move-steps.ts'
 import type { OperationRunner } from './operation-runner.ts'
 import type { OperationRules, PlannedStep, StoredOperation } from './operation.ts'
 
@@ -21,7 +22,7 @@ export function createDrains(
         if (running) await operations.abandon(running.id, 'Another drain of the node replaced this one')
         const warnings = homesLeftOn(reconciler.reports(), nodeId)
         await orchestrator.drain(nodeId, by)
-        const steps = planDrain(nodeId, keepsData ? [] : orchestrator.list(), warnings)
+        const steps = planDrain(nodeId, orchestrator.list(), { keepsData, warnings })
         return operations.begin({ ...target, kind: 'drain', by, steps })
       }
       return operations.enter(target, begin, () => true)
@@ -37,7 +38,11 @@ export function createDrains(
 }
 
 /** Services without data leave by themselves. Those with data move one group at a time, so that they do not compete for the disk and the link. */
-function planDrain(nodeId: NodeId, statuses: readonly DeploymentStatus[], warnings: string[]): PlannedStep[] {
+function planDrain(
+  nodeId: NodeId,
+  statuses: readonly DeploymentStatus[],
+  { keepsData, warnings }: { keepsData: boolean; warnings: string[] },
+): PlannedStep[] {
   const tied = statuses.filter(({ data }) => data?.nodeIds.includes(nodeId))
   const groups = Map.groupBy(tied, ({ deployment, group }) => group?.join(', ') ?? deployment.service)
   const moves = [...groups].map(
@@ -52,6 +57,7 @@ function planDrain(nodeId: NodeId, statuses: readonly DeploymentStatus[], warnin
   const last = { action: 'evacuate', title: `Empty ${nodeId}`, nodeId, isLast: true } as const
   const first = { ...last, title: 'Move the services without data', isLast: false }
   const end = { ...last, ...(warnings.length > 0 && { warnings }) }
+  if (keepsData) return [{ ...end, title: first.title, keepsData }]
   return moves.length === 0 ? [end] : [first, ...moves, { ...end, after: [moves.length] }]
 }
 
@@ -65,10 +71,8 @@ export function drainRules(orchestrator: StoredOrchestrator): OperationRules {
     finish({ subject: nodeId, state, cancellation }) {
       if (cancellation)
         return `${nodeId} is ${orchestrator.drains().has(nodeId) ? 'still' : 'no longer'} drained. The services that have left it stay where they are`
-      const left = orchestrator
-        .list()
-        .filter(({ instances }) => instances.some((each) => each.nodeId === nodeId))
-        .map(({ deployment }) => deployment.service)
+      const left = servicesOn(orchestrator, nodeId).map(({ deployment }) => deployment.service)
+      if (left.length > 0 && state === 'succeeded') return `Kept on ${nodeId}, with their data: ${left.join(', ')}`
       if (left.length > 0)
         return `Not empty: ${left.join(', ')} ${left.length === 1 ? 'remains' : 'remain'} on ${nodeId}`
       return state === 'succeeded' ? `${nodeId} runs no deployed service` : `Not empty: some data remains on ${nodeId}`

@@ -119,14 +119,23 @@ function obstacleTo(
 /** Waits until only the services that cannot simply start elsewhere are left on a drained node. */
 async function evacuate(
   { orchestrator }: MoveStepNeeds,
-  { nodeId, isLast, warnings: notes }: Step<'evacuate'>,
+  { nodeId, isLast, keepsData, warnings: notes }: Step<'evacuate'>,
   context: StepContext<'evacuate'>,
 ): Promise<StepResult> {
   const left = await context.until(() => {
-    const running = orchestrator.list().filter(({ instances }) => instances.some((each) => each.nodeId === nodeId))
-    const names = running.map((status) => withProblems(status, nodeId, isLast))
-    if (running.length > 0) context.report(`Still running: ${names.join(', ')}`)
-    return running.every(({ stays }) => stays?.includes(nodeId)) && running
+    const present = servicesOn(orchestrator, nodeId)
+    const withData = new Set(
+      orchestrator.list().flatMap(({ deployment, data }) => (data?.nodeIds.includes(nodeId) ? deployment.service : [])),
+    )
+    const isKept = ({ deployment, group = [deployment.service] }: DeploymentStatus): boolean =>
+      keepsData === true && group.some((service) => withData.has(service))
+    const isSettled = (status: DeploymentStatus): boolean =>
+      status.job ? !hasRunOn(status, nodeId) : status.stays?.includes(nodeId) === true || isKept(status)
+    const names = present
+      .filter((status) => (status.job ? hasRunOn(status, nodeId) : !isKept(status)))
+      .map((status) => (isKept(status) ? status.deployment.service : withProblems(status, nodeId, isLast)))
+    if (names.length > 0) context.report(`Still running: ${names.join(', ')}`)
+    return present.every(isSettled) && present.filter((status) => !isKept(status))
   }, JOB_WAIT_MS_MAX)
   if (!isLast || left.length === 0) return { state: 'succeeded', notes }
   return {
@@ -134,6 +143,21 @@ async function evacuate(
     notes,
     message: `Still running: ${left.map((each) => withProblems(each, nodeId, true)).join(', ')}`,
   }
+}
+
+/** Lists the services with an instance on a node. A job keeps its instance between runs, which counts only if its data is there. */
+export function servicesOn(orchestrator: StoredOrchestrator, nodeId: NodeId): DeploymentStatus[] {
+  return orchestrator
+    .list()
+    .filter(({ instances }) => instances.some((each) => each.nodeId === nodeId))
+    .filter((status) => !status.job || hasRunOn(status, nodeId) || status.data?.nodeIds.includes(nodeId))
+}
+
+/** The instance counts too, because the plan drops the run of a stopped job before its process has exited. */
+function hasRunOn({ job, instances }: DeploymentStatus, nodeId: NodeId): boolean {
+  return [...(job?.runs ?? []), ...instances].some(
+    (each) => each.nodeId === nodeId && (each.state === 'running' || each.state === 'stopping'),
+  )
 }
 
 function withProblems({ deployment, problems, data }: DeploymentStatus, nodeId: NodeId, isLast: boolean): string {

@@ -90,7 +90,7 @@ export type Action =
       hasBegun?: true
     }
   /** `warnings` are known only while the services are still on the node, and are shown at the end. */
-  | { action: 'evacuate'; nodeId: NodeId; isLast: boolean; warnings?: string[] }
+  | { action: 'evacuate'; nodeId: NodeId; isLast: boolean; keepsData?: true; warnings?: string[] }
   /** `copy` is the ID of the result. It stays absent if the node can stage the backup only while the services are held. */
   | { action: 'stage'; directory: string; nodeId: NodeId; backup: BackupSource; copy?: string | undefined }
   /** Restores the data that was lost together with the coordinator, before the rollouts of a deploy. */

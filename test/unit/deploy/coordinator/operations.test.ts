@@ -186,6 +186,17 @@ test('a drain moves a service with its data although the leader restarts', async
   assert.equal(readFileSync(join(cluster.dataOf(to, 'shop-db'), 'rows'), 'utf8'), 'order 41')
 })
 
+test('a drain that keeps the data succeeds once the other services have left', async (t) => {
+  const cluster = await started(t)
+  await cluster.orchestrator.drain('w2', 'ada')
+  cluster.host('w1').data.add('shop-db')
+  await ended(cluster, deploy(cluster, { db: 1, web: 1 }))
+  await cluster.orchestrator.undrain('w2', 'ada')
+  const drain = await ended(cluster, leaderOf(cluster).operations.drain('w1', 'ada', true))
+  assert.deepEqual([drain?.state, drain?.message], ['succeeded', 'Kept on w1, with their data: shop-db'])
+  assert.deepEqual(Object.keys(cluster.running('shop-web')), ['w2'])
+})
+
 test('a drain names the files that stay in a home folder', async (t) => {
   const cluster = await started(t)
   for (const nodeId of WORKERS) cluster.host(nodeId).homes.set('shop-web', 'wiki.db')

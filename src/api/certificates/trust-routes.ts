@@ -104,7 +104,7 @@ function registerRotationRoutes(app: App, rotation: () => CaRotationAdmin): void
 function registerNodeRoutes(
   app: App,
   admin: () => TrustAdmin,
-  { membership, deployments, isCoordinator }: RouteNeeds,
+  { membership, deployments, isCoordinator, coordinators }: RouteNeeds,
 ): void {
   const tags = ['trust']
   const inUse = (nodeId: string): RevokeOptions => {
@@ -128,7 +128,7 @@ function registerNodeRoutes(
       response: responses({ 200: REVOKED_CERTIFICATES }),
     },
     handler: async ({ params: { id }, caller }) => {
-      if (isCoordinator?.(id)) {
+      if (isCoordinator?.(id) && isOnline(membership.get(id))) {
         const message = `${id} is a coordinator or voter, and still counts towards the quorum. First run: p2p coordinators remove ${id}`
         throw new NetworkError('P2P_CLUSTER_REFUSED', message, { node: id })
       }
@@ -139,7 +139,9 @@ function registerNodeRoutes(
           { node: id },
         )
       }
-      const revoked = await admin().revokeNode(id, { ...inUse(id), isRemoved: true })
+      const options = { ...inUse(id), isRemoved: true }
+      if (isCoordinator?.(id)) await coordinators?.remove({ nodes: [id] })
+      const revoked = await admin().revokeNode(id, options)
       if (deployments?.drains().has(id)) await deployments.undrain(id, principalLabel(caller))
       return { revoked }
     },

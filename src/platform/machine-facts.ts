@@ -4,6 +4,7 @@ import { availableParallelism, type CpuInfo, cpus, freemem, hostname, loadavg, t
 import { arch, availableMemory, constrainedMemory, memoryUsage, platform } from 'node:process'
 import { interfaceFacts } from './interface-facts.ts'
 import { lastKnown } from './last-known.ts'
+import { bootId } from './boot-facts.ts'
 
 /** Finding the memory limit takes several files, and it rarely changes. */
 const READINGS_PER_LIMIT = 30
@@ -25,6 +26,7 @@ export function createMachineFacts() {
     loadAverage: () => loadavg() as [number, number, number],
     disk: diskFacts,
     networkInterfaces: interfaceFacts,
+    bootId,
     uptimeSeconds: () => uptime(),
     processMemoryBytes: lastKnown(() => memoryUsage.rss()),
   }

@@ -255,3 +255,13 @@ replace_recovery_key() {
 mark() {
   write_file "$marker" "$cluster"
 }
+
+# The name may lead to another machine by now, so the identity is checked in the same command.
+reboot_machine() {
+  [ "$(cat /proc/sys/kernel/random/boot_id)" = "$boot_id" ] ||
+    fail 'This is not the machine that was checked, or it has been rebooted since. Run the command again'
+  say Rebooting
+  # The shutdown may terminate this command before it has returned.
+  trap '' TERM
+  systemctl reboot
+}

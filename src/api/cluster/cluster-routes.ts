@@ -73,6 +73,8 @@ export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
           cause === 'no-sandbox' && severity === 'info' ? id : [],
         ) ?? []
       const installations = problems?.all.filter(({ cause }) => cause === 'stale-installation') ?? []
+      const toReboot =
+        problems?.all.flatMap(({ cause, node_id: id = '' }) => (cause === 'needs-reboot' ? id : [])) ?? []
       const hasProblem = attention?.some(({ node_id: subject }) => subject === record.nodeId) === true
       const { certificateNotAfterMs, refusal, memoryRssBytes, storageBytes, sharedCache, backup, recoverySinceMs } =
         nodeFacts()
@@ -105,6 +107,7 @@ export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
         ...(unprotected.length > 0 && { data_without_backup: [...new Set(unprotected)].sort() }),
         ...(beside.length > 0 && { data_beside_backup: [...new Set(beside)].sort() }),
         ...(unconfined.length > 0 && { nodes_without_sandbox: unconfined.sort() }),
+        ...(toReboot.length > 0 && { nodes_needing_reboot: toReboot.sort() }),
         ...(installations.length > 0 && { stale_installations: installations }),
         ...(recoverySinceMs !== undefined && { recovery_since: isoTime(recoverySinceMs) }),
         timestamp: health.timestamp,

@@ -177,6 +177,9 @@ export const NODE_STATUS = z
     nodes_without_sandbox: z.array(z.string()).optional().register(SCHEMA_DOCS, {
       description: 'Coordinator only: Linux nodes that have no sandbox, except those that `attention` lists for it',
     }),
+    nodes_needing_reboot: z.array(z.string()).optional().register(SCHEMA_DOCS, {
+      description: 'Leader only: the nodes on whose machines an installed update needs a reboot',
+    }),
     stale_installations: z.array(PROBLEM).optional().register(SCHEMA_DOCS, {
       description:
         'Coordinator only: releases, installed commands and systemd units that do not match the rest of their node',

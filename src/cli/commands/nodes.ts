@@ -12,6 +12,7 @@ import { plain } from '../output/style.ts'
 import { connect, type Session } from '../session/connect.ts'
 import { heldTasksText, readTasks } from '../session/node-tasks.ts'
 import { checkNodes, checkNodesCommand } from './nodes-check.ts'
+import { registerReboot } from './nodes-reboot.ts'
 
 export type ListFlags = FlagsOf<typeof listNodesCommand>
 
@@ -23,6 +24,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
   rejectNodeCommand(command).action(wrap(rejectNode))
   revokeNodeCommand(command).action(wrap(revokeNode))
   removeNodeCommand(command).action(wrap(removeNode))
+  registerReboot(command, wrap)
   banNodeCommand(command).action(wrap(banNode))
   unbanNodeCommand(command).action(wrap(unbanNode))
   listBannedCommand(command).action(wrap(listBanned))

@@ -73,6 +73,7 @@ function clusterFacts(cli: CliContext, all: Status): string {
     ['Service data', besideBackupText(all)],
     ['Sandbox', withoutSandboxText(all)],
     ...installationLines(all),
+    ['Reboot', rebootText(all)],
     ['Members', countsText(members)],
     ['Waiting', waiting.length > 0 ? `${waiting.map(plain).join(', ')} for approval: p2p nodes pending` : undefined],
   ])
@@ -149,6 +150,12 @@ function besideBackupText({ data_beside_backup: names }: NodeStatus): string | u
 
 function withoutSandboxText({ nodes_without_sandbox: names }: NodeStatus): string | undefined {
   return names && `none on ${firstNames(names)}, so programs are not confined: run p2p doctor there`
+}
+
+function rebootText({ nodes_needing_reboot: names }: NodeStatus): string | undefined {
+  if (!names) return undefined
+  const which = names.length > PROBLEMS_SHOWN ? '--all' : plain(names.join(' '))
+  return `${firstNames(names)} ${names.length === 1 ? 'needs' : 'need'} a reboot: p2p nodes reboot ${which}`
 }
 
 /** Lists what is stale, each with its fix. */

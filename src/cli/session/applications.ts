@@ -25,6 +25,7 @@ type ClusterProblems = Pick<
   | 'data_without_backup'
   | 'data_beside_backup'
   | 'nodes_without_sandbox'
+  | 'nodes_needing_reboot'
   | 'stale_installations'
   | 'waiting_nodes'
 >
@@ -86,6 +87,7 @@ export async function readApplications(
     data_without_backup,
     data_beside_backup: leader.data_beside_backup,
     nodes_without_sandbox,
+    nodes_needing_reboot: leader.nodes_needing_reboot,
     stale_installations: leader.stale_installations,
     waiting_nodes,
     applications,

@@ -23,6 +23,7 @@ export type Step =
   | 'make_mounted_directory'
   | 'replace_recovery_key'
   | 'mark'
+  | 'reboot_machine'
 
 /** The values that a step has reported, by name. */
 export type Facts = ReadonlyMap<string, string>

@@ -32,6 +32,8 @@ export interface MachineFacts {
   networkInterfaces(): InterfaceFact[]
   /** Returns the seconds since the machine booted. */
   uptimeSeconds(): number
+  /** Returns the ID that Linux gives each boot. */
+  bootId?(): Promise<string | undefined>
   /** Resident memory of this process, in bytes. */
   processMemoryBytes(): number
 }

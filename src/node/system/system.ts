@@ -65,6 +65,7 @@ const SYSTEM_INFO = z.object({
   cpu_count: z.number(),
   memory_total: z.number().describe('Bytes'),
   boot_time: z.number().describe('Unix seconds'),
+  boot_id: z.string().optional().describe('Linux only: identifies this boot of the machine'),
   disk_usage: DISK,
   network_interfaces: z.array(
     z.object({
@@ -160,6 +161,7 @@ export function createSystemService(needs: SystemServiceNeeds, options: SystemSe
             cpu_count: host.cpuCount,
             memory_total: host.memory().totalBytes,
             boot_time: Math.round(clock.wallMs() / 1_000 - host.uptimeSeconds()),
+            ...(host.bootId && { boot_id: await host.bootId() }),
             disk_usage: await diskUsage(host, options.statePath),
             network_interfaces: host.networkInterfaces().map((fact) => ({
               name: fact.name,

@@ -10,6 +10,7 @@ import {
   folderSizes,
   systemClock as clock,
   systemRandom as random,
+  needsReboot,
 } from '../../platform/index.ts'
 import type { GatewayTraffic } from '../../gateway/contract/host-traffic.ts'
 import { type ServiceDefinition, type ServiceManager, type SandboxFailure, systemTools } from '../../service/index.ts'
@@ -64,16 +65,6 @@ export function createMetrics(
     )
     return failure
   }
-  let stale: StalePart[] = []
-  // Each report carries the result of the check before it.
-  const lastStaleParts = (): StalePart[] => {
-    staleParts?.().then(
-      (parts) => (stale = parts),
-      () => {},
-    )
-    return stale
-  }
-  lastStaleParts()
   const reporter = createMetricsReporter(
     {
       clock,
@@ -89,7 +80,8 @@ export function createMetrics(
       traffic,
       tasks,
       sandboxFailure,
-      staleParts: lastStaleParts,
+      staleParts: previousResult(staleParts, []),
+      needsReboot: previousResult(needsReboot, false),
       own: { report: (from, report) => void cluster()?.report(from, report) },
       folderSizes,
     },
@@ -105,4 +97,18 @@ export function createMetrics(
     // Prefer this machine's live metrics, which are newer than its last report.
     machines: () => [...own(), ...(cluster()?.machines() ?? []).filter((known) => known.nodeId !== nodeId)],
   }
+}
+
+/** Lets each report carry the result of the check before it, so that no report waits for one. */
+function previousResult<T>(check: (() => Promise<T>) | undefined, initial: T): () => T {
+  let result = initial
+  const read = (): T => {
+    check?.().then(
+      (found) => (result = found),
+      () => {},
+    )
+    return result
+  }
+  read()
+  return read
 }

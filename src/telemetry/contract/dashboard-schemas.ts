@@ -265,6 +265,7 @@ export const NODE_REPORT = z.object({
       .catch(undefined),
     'Present if a Linux node has no sandbox. `programs` counts the services of kind `exec` that run there',
   ),
+  needs_reboot: describe(z.literal(true).optional(), 'Set if an installed update needs a reboot of the machine'),
   stale_parts: describe(
     z
       .array(z.object({ part: z.enum(INSTALLATION_PARTS), detail: text(500), remedy: text(500) }))

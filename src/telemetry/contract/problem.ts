@@ -23,6 +23,7 @@ export const PROBLEM_CAUSE = z
     'clock',
     'no-sandbox',
     'stale-installation',
+    'needs-reboot',
     'log-errors',
     'node-certificate',
     'server-certificate',

@@ -53,7 +53,7 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
   ],
   'node-down': [
     'node',
-    'Check that the machine is running and connected; the node rejoins automatically. To remove it permanently: p2p nodes remove {node}',
+    'Check that the machine is running and connected; the node rejoins automatically. If it is lost, run p2p setup again with an empty machine and --replace {node}. To remove it permanently: p2p nodes remove {node}',
   ],
   'node-suspect': ['node', 'Check that the machine is running and connected; the node rejoins automatically.'],
   'node-left': [
@@ -70,6 +70,7 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
   'indirect-path': ['node', 'Open the port in both directions if you want a direct connection'],
   clock: ['node', 'Enable time synchronisation (NTP) on both machines.'],
   'no-sandbox': ['node', 'Run p2p doctor on {node}.'],
+  'needs-reboot': ['node', 'Reboot it: p2p nodes reboot {node}'],
   'stale-installation': ['node', 'Install the release that {node} runs, then run p2p service install there.'],
   'log-errors': [
     'errors',

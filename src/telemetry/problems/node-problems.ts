@@ -25,6 +25,7 @@ export interface MachineFacts {
   certificate: { notBeforeMs: number; notAfterMs: number } | undefined
   noSandbox?: MetricsReport['no_sandbox']
   staleParts?: readonly StalePart[] | undefined
+  needsReboot?: boolean | undefined
 }
 
 /**
@@ -120,6 +121,7 @@ export function machineProblems(machine: MachineFacts, nowMs: number): Finding[]
     ...clockProblems(machine),
     ...sandboxProblems(machine),
     ...installationProblems(machine),
+    ...rebootProblems(machine),
   ]
 }
 
@@ -264,6 +266,21 @@ function installationProblems({ nodeId, staleParts = [] }: MachineFacts): Findin
     // During a package upgrade, the files change a moment before the node does.
     isTransient: part === 'release',
   }))
+}
+
+function rebootProblems({ nodeId, needsReboot }: MachineFacts): Finding[] {
+  if (!needsReboot) return []
+  return [
+    {
+      id: `reboot/${nodeId}`,
+      cause: 'needs-reboot',
+      severity: 'info',
+      title: `Node ${nodeId} needs a reboot`,
+      brief: 'needs a reboot',
+      detail: 'An installed update takes effect only after a reboot.',
+      node_id: nodeId,
+    },
+  ]
 }
 
 /** Formats a time span as `in 3 days`, `in 5 hours`, `in 20 minutes` or `in a minute`. */

@@ -136,6 +136,7 @@ export class ReportedProblems {
       certificate: certificate && { notBeforeMs: certificate.not_before, notAfterMs: certificate.not_after },
       noSandbox: report.no_sandbox,
       staleParts: report.stale_parts,
+      needsReboot: report.needs_reboot,
     }
   }
 }

@@ -42,6 +42,9 @@ export interface Machine {
   p2p(args: readonly string[], environment?: Readonly<Record<string, string>>): Promise<Outcome>
   /** Reboots cleanly and resolves when the machine is up again. */
   reboot(): Promise<void>
+  /** Kills all of its processes at once. Its network stays up. */
+  powerOff(): Promise<void>
+  powerOn(): Promise<void>
 }
 
 interface MachineOptions {
@@ -53,16 +56,18 @@ interface MachineOptions {
 const PROGRAM = ['/opt/node', '/opt/p2p-core/bin/p2p.cjs'] as const
 
 /**
- * Boots a machine and removes it after the test. Requires root on Linux and systemd-container.
+ * Boots a machine and removes it after the test. It boots again whenever it reboots itself. Requires root on Linux and systemd-container.
  * @param options.host the test machine whose network to use; if set, nothing is installed
  * @param options.hasDpkg gives the machine a writable `/usr` and an empty package database
  */
 export async function bootMachine(t: Cleanup, options: MachineOptions = {}): Promise<Machine> {
   const directory = mkdtempSync(join(tmpdir(), 'p2p-machine-'))
   const groups = new ControlGroupsOfMachine(basename(directory))
-  let running: Running | undefined
+  let running: Promise<Running> | undefined
+  let isRemoved = false
   t.after(async () => {
-    await running?.end()
+    isRemoved = true
+    await (await running?.catch(() => undefined))?.end()
     await groups.remove()
     rmSync(directory, { recursive: true, force: true })
   })
@@ -72,9 +77,20 @@ export async function bootMachine(t: Cleanup, options: MachineOptions = {}): Pro
       mkdirSync(join(directory, path), { recursive: true })
     writeFileSync(join(machineRoot, 'var/lib/dpkg/status'), '')
   }
-  running = await boot(machineRoot, groups, options)
-  const run = (command: readonly string[], environment = {}): Promise<Outcome> =>
-    runOn((running as Running).init, command, environment)
+  const powerOn = async (): Promise<void> => {
+    running = boot(machineRoot, groups, options)
+    const { ended } = await running
+    // The next command reports a failure to boot.
+    ended.then((code) => (code === EXIT_REBOOT && !isRemoved ? powerOn() : undefined)).catch(() => {})
+  }
+  await powerOn()
+  const current = (): Promise<Running> => running as Promise<Running>
+  const run = async (command: readonly string[], environment = {}): Promise<Outcome> => {
+    const { init, hasEnded } = await current()
+    // Another process may have its PID by now.
+    if (hasEnded()) return { code: -1, stdout: '', stderr: 'The machine is off' }
+    return runOn(init, command, environment)
+  }
   return {
     root: machineRoot,
     run,
@@ -85,11 +101,18 @@ export async function bootMachine(t: Cleanup, options: MachineOptions = {}): Pro
     },
     p2p: (args, environment) => run([...PROGRAM, ...args], environment),
     async reboot() {
+      const { ended } = await current()
       await run(['systemctl', 'reboot'])
-      const code = await (running as Running).ended
+      const code = await ended
       if (code !== EXIT_REBOOT) throw new Error(`The machine exited with code ${code} instead of rebooting`)
-      running = await boot(machineRoot, groups, options)
+      await current()
     },
+    async powerOff() {
+      const { init, ended, hasEnded } = await current()
+      if (!hasEnded()) process.kill(init, 'SIGKILL')
+      await ended
+    },
+    powerOn,
   }
 }
 
@@ -112,6 +135,7 @@ interface Running {
   /** PID of its init process in the outer namespace. */
   init: number
   ended: Promise<number | null>
+  hasEnded: () => boolean
   end(): Promise<void>
 }
 
@@ -144,8 +168,9 @@ async function boot(
   let said = ''
   for (const stream of [container.stdout, container.stderr]) stream?.on('data', (chunk) => (said += chunk))
   const ended = once(container, 'exit').then(([code]) => code as number | null)
+  const hasEnded = (): boolean => container.exitCode !== null || container.signalCode !== null
   const end = async (): Promise<void> => {
-    if (container.exitCode === null && container.signalCode === null) container.kill('SIGTERM')
+    if (!hasEnded()) container.kill('SIGTERM')
     await ended
   }
   try {
@@ -159,7 +184,7 @@ async function boot(
     )
     const isUp = ({ stdout }: Outcome): boolean => stdout.trim() === 'running'
     await eventually(() => runOn(init as number, ['systemctl', 'is-system-running', '--wait'], {}), isUp)
-    return { init: init as number, ended, end }
+    return { init: init as number, ended, hasEnded, end }
   } catch (error) {
     await end()
     throw error

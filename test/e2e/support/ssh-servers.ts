@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process'
-import { hash } from 'node:crypto'
-import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { hash, randomBytes } from 'node:crypto'
+import { cpSync, existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { RESTIC, SANDBOX, SSH_SERVER } from '../../../scripts/parts.ts'
 import { pinnedNpmDirectory } from '../../../src/node/upgrade/own-npm.ts'
@@ -81,10 +81,7 @@ export async function bootServers(
         ${hasPackages ? 'dpkg -i /srv/repository/*.deb' : ''}
         systemctl enable --now sshd`
       await machine.must(['sh', '-ec', script], { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', PASSWORD })
-      await eventually(
-        () => machine.must(['ss', '-Hltn']),
-        (listeners) => listeners.includes(':22 '),
-      )
+      await acceptsSsh(machine)
       return { ...machine, name, host }
     }),
   )
@@ -100,6 +97,25 @@ export async function bootServers(
     USER: 'ada',
   }
   return { servers, laptop: { cwd, prefix: own.prefix, env, knownHosts } }
+}
+
+/** Cuts a server's power, and boots it without P2P Core and its data. It keeps its address, packages and host key. */
+export async function reinstall(server: Server): Promise<void> {
+  await server.powerOff()
+  const patterns = ['{opt,etc,var/lib,var/backups}/p2p*', 'etc/systemd/system/{,*/}p2p*', 'var/log/journal']
+  for (const path of globSync(patterns, { cwd: server.root }))
+    rmSync(join(server.root, path), { recursive: true, force: true })
+  writeOn(server, 'etc/machine-id', `${randomBytes(16).toString('hex')}\n`)
+  await server.powerOn()
+  await server.run(['sh', '-c', 'rm -f /usr/local/bin/p2p; userdel p2p'])
+  await acceptsSsh(server)
+}
+
+async function acceptsSsh(machine: Machine): Promise<void> {
+  await eventually(
+    () => machine.must(['ss', '-Hltn']),
+    (listeners) => listeners.includes(':22 '),
+  )
 }
 
 /** @returns the public key */

@@ -41,6 +41,7 @@ export interface MetricsReporterNeeds extends ServiceMeterNeeds {
   sandboxFailure?: () => SandboxFailure | undefined
   /** Returns the parts of the node's installation that do not match the others. */
   staleParts?: () => StalePart[]
+  needsReboot?: () => boolean
   /** Returns the validity period of the node's certificate, in Unix milliseconds. */
   certificate: () => { notBeforeMs: number; notAfterMs: number }
   /** On a coordinator, receives the coordinator's own reports. */
@@ -177,6 +178,7 @@ class PeriodicReporter implements MetricsReporter, Component {
       ...(tasks && { tasks }),
       ...(failure && { no_sandbox: this.#withPrograms(failure) }),
       ...(stale.length > 0 && { stale_parts: stale }),
+      ...(this.#needs.needsReboot?.() && { needs_reboot: true }),
     }
     this.#callsBefore = calls
     return report

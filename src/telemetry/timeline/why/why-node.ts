@@ -92,7 +92,7 @@ function diagnoseAlive(facts: NodeWhyFacts, problems: readonly Problem[]): Diagn
     `${name} is alive and has been running for ${spanText(nowMs - startedAtMs)}`,
     ...titlesOf(problems.filter(({ cause }) => cause === 'indirect-path')),
     ...problems.flatMap(({ cause, severity, detail, remedy }) =>
-      cause === 'stale-installation' && severity === 'info' ? `${detail} ${remedy}` : [],
+      (cause === 'stale-installation' || cause === 'needs-reboot') && severity === 'info' ? `${detail} ${remedy}` : [],
     ),
   ]
   if (failing.length > 0) sentences.push(`Unhealthy services: ${failing.map(({ service }) => service).join(', ')}`)

@@ -1,0 +1,63 @@
+import type { ApiResult } from '../../api/types.ts'
+import type { Session } from '../session/connect.ts'
+
+export type ClusterState = Pick<ApiResult<'GET /api/deployments'>, 'deployments'> &
+  Pick<ApiResult<'GET /cluster/nodes'>, 'nodes'> &
+  Pick<ApiResult<'GET /api/gateways'>, 'gateways'> & { control: ApiResult<'GET /api/coordinators'> }
+
+export async function readState(session: Pick<Session, 'call'>): Promise<ClusterState> {
+  // The first request moves the session to the leader, which alone knows the drains.
+  const { deployments } = await session.call('GET /api/deployments')
+  const { nodes } = await session.call('GET /cluster/nodes')
+  const { gateways } = await session.call('GET /api/gateways')
+  return { deployments, nodes, gateways, control: await session.call('GET /api/coordinators') }
+}
+
+/** Says why the cluster cannot spare a machine now. Services and gateways only have to be as healthy as they were before. */
+export function obstaclesIn(now: ClusterState, before: ClusterState): string[] {
+  const { leader, coordinators, failures_tolerated: tolerated } = now.control
+  const isControlWeak =
+    leader === null ||
+    tolerated < Math.max(before.control.failures_tolerated, coordinators.length >= 3 ? 1 : 0) ||
+    coordinators.some(({ state }) => state === 'unreachable' || state === 'joining')
+  const healthyBefore = new Map(before.deployments.map(({ deployment, healthy }) => [deployment.service, healthy]))
+  return [
+    ...now.nodes.flatMap(({ node_id: id, status, drain }) =>
+      status === 'alive' || drain !== undefined ? [] : `${id} is not online. See: p2p why ${id}`,
+    ),
+    ...(isControlWeak ? ['Not all coordinators are healthy. See: p2p coordinators'] : []),
+    ...now.gateways.flatMap(({ node_id: id, state, plan_state: plan }) =>
+      (state !== 'running' || plan === 'pending') && runningGateways(before).includes(id)
+        ? `The gateway on ${id} is not ready. See: p2p gateways`
+        : [],
+    ),
+    ...now.deployments.flatMap(
+      ({ deployment: { service, is_stopped: isStopped }, job, healthy, wanted, rollout, move }) => {
+        if (move) return `${service} is being moved. Wait for that: p2p operations`
+        if (rollout?.state === 'running') return `${service} is rolling out. Wait for that: p2p services ${service}`
+        const needed = job || isStopped ? 0 : Math.min(wanted, healthyBefore.get(service) ?? 0)
+        return healthy < needed
+          ? `${service} has ${healthy} of ${wanted} healthy instances. See: p2p why ${service}`
+          : []
+      },
+    ),
+  ]
+}
+
+export function runningGateways({ gateways }: ClusterState): string[] {
+  return gateways.flatMap(({ node_id: id, state }) => (state === 'running' ? id : []))
+}
+
+/** Lists the services whose only healthy instances are on a node. */
+export function onlyOn({ deployments }: ClusterState, nodeId: string): string[] {
+  return deployments.flatMap(({ deployment, job, instances }) => {
+    const healthy = instances.filter(({ state, health }) => state === 'running' && health === 'healthy')
+    return !job && healthy.length > 0 && healthy.every(({ node_id: id }) => id === nodeId) ? deployment.service : []
+  })
+}
+
+export function jobsRunningOn({ deployments }: ClusterState, nodeId: string): string[] {
+  return deployments.flatMap(({ deployment, job }) =>
+    job?.runs.some(({ node_id: id, state }) => id === nodeId && state === 'running') ? deployment.service : [],
+  )
+}

@@ -41,6 +41,8 @@ function start() {
 /** Returns the path of the small bundle that holds only this command, or undefined if the command has none (scripts/build.ts). */
 function commandBundle(name) {
   if (!/^[a-z]+$/.test(name) || process.env.P2P_PROGRAM) return undefined
+  // This subcommand needs SSH and much of setup, which would slow down the others.
+  if (name === 'nodes' && process.argv.includes('reboot')) return undefined
   const bundle = path.join(__dirname, '..', 'dist', 'chunks', 'command-' + name + '.cjs')
   return fs.existsSync(bundle) ? bundle : undefined
 }

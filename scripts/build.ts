@@ -218,10 +218,13 @@ function onlyCommand({ name, usage, summary }: CommandEntry): Plugin {
         contents: `import { register } from './commands/${name}.ts'
           export const COMMANDS = { Commands: [{ ...${JSON.stringify({ name, usage, summary })}, load: async () => ({ register }) }] }`,
       }))
-      pluginBuild.onResolve({ filter: /\/run-node\.ts$|\/node\/index\.ts$|^@bomb\.sh\/|^pg$/ }, ({ path }) => ({
-        path,
-        namespace: 'unused',
-      }))
+      pluginBuild.onResolve(
+        { filter: /\/run-node\.ts$|\/node\/index\.ts$|\/reboot\/reboot\.ts$|^@bomb\.sh\/|^pg$/ },
+        ({ path }) => ({
+          path,
+          namespace: 'unused',
+        }),
+      )
       if (PACKING_COMMANDS.includes(name)) return
       pluginBuild.onResolve({ filter: new RegExp(`^(${LAZY_PACKAGES.join('|')})$`) }, ({ path }) => ({
         path: `./package-${path}.cjs`,

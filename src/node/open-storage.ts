@@ -18,6 +18,7 @@ import type { ComponentStack } from './lifecycle.ts'
 import type { NodeOptions } from './options.ts'
 import { identityOptions, rootKeyEntryOf } from './trust/identity-options.ts'
 import { hideStateFromGit } from './trust/state-files.ts'
+import { saveSettings } from './backup/saved-settings.ts'
 
 /** The node's local storage, opened before it joins a cluster. */
 export interface NodeStorage {
@@ -45,6 +46,8 @@ export async function openStorage(stack: ComponentStack, options: NodeOptions): 
   await logSpool.start((position) => options.shim?.send('commit', { position }))
   await options.shim?.load()
   const storedRole = await loadStoredRole(vault.store, identityOptions(config).entries)
+  // A full disk must not stop the node.
+  await saveSettings(vault.store, config).catch((error: unknown) => log.warning('Failed to save settings', { error }))
   const role = storedRole?.role ?? config.role
   const hasEtcdMembership = (await vault.store.get(ETCD_MEMBERSHIP_KEY)) !== undefined
   const recovery = createRecovery({ store: vault.store, clock, log: silentLogger })

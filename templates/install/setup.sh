@@ -3,6 +3,8 @@
 
 # Holds the ID of the machine's cluster. On the first machine it holds "new" until the user has received the recovery key.
 marker=/etc/p2p-core/setup-cluster
+# Describes the lost node whose place this machine takes, until setup has finished.
+succession=/etc/p2p-core/setup-succession
 upload=$program.upload
 listener=p2p-setup-check
 lock=/run/p2p-setup.lock
@@ -43,7 +45,7 @@ step() {
   export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C
   cd /
   # The checks write nothing, not even the lock file.
-  case $1 in inspect | listen | probe) ;; *) : >>"$lock" ;; esac
+  case $1 in inspect | listen | probe | list_directory | read_file) ;; *) : >>"$lock" ;; esac
   if [ -e "$lock" ]; then
     exec 9<"$lock"
     flock -n 9 || { say 'Waiting for an earlier p2p setup to finish' && flock -w 600 9; } ||
@@ -85,6 +87,7 @@ inspect() {
   if grep -qs '^AWS_SECRET_ACCESS_KEY=' /etc/p2p/secrets.env; then fact s3_credentials yes; fi
   file_fact config "$config"
   file_fact marker "$marker"
+  file_fact succession "$succession"
   file_fact operator "$state/state/operator.json"
   if [ -e "$state/state/vault" ]; then fact vault yes; fi
   if [ "$p2p" = /usr/bin/p2p ]; then fact debian_package yes; fi
@@ -246,7 +249,7 @@ start() {
 # Replaces a recovery key that an interrupted run may not have delivered. The cluster has nothing to serve yet.
 replace_recovery_key() {
   systemctl stop p2p
-  key=$(setpriv --reuid=p2p --regid=p2p --init-groups "$p2p" storage rekey --new-recovery-key --config "$config" 2>&1) || failure=$key
+  key=$(as_node "$p2p" storage rekey --new-recovery-key --config "$config" 2>&1) || failure=$key
   systemctl start p2p
   [ -z "${failure:-}" ] || fail "$failure"
   fact recovery_key "$(printf %s "$key" | grep -o 'P2PR-[A-Za-z0-9-]*')"
@@ -254,6 +257,52 @@ replace_recovery_key() {
 
 mark() {
   write_file "$marker" "$cluster"
+}
+
+list_directory() {
+  fact names "$(ls -A -- "$path" 2>/dev/null || :)"
+}
+
+read_file() {
+  bytes=$(base64 -w 0 -- "$path")
+  fact bytes "$bytes"
+}
+
+note_succession() {
+  if [ -n "$note" ]; then write_file "$succession" "$note"; else rm -f "$succession"; fi
+}
+
+# Makes a backup this machine's vault, with a new key file. The vault appears last, so an interruption leaves the machine empty.
+restore_vault() {
+  [ ! -e "$state/state/vault" ] || fail "This machine already has a node's data in $state"
+  say "Restoring $backup_name"
+  write_file "$marker" "$cluster"
+  write_config "$config_text"
+  create_user
+  work=$state/restoring
+  rm -rf "$work"
+  install -d -m 700 -o p2p -g p2p "$state" "$state/state" "$work"
+  printf %s "$backup_bytes" | base64 -d >"$work/$backup_name"
+  change_vault restore "$work/$backup_name"
+  change_vault rekey --new-plot "$state/plot"
+  # The user p2p may have had another ID on the lost machines.
+  for directory in "$backup_parent/p2p-core" "$backup_parent/p2p-databases"; do
+    if [ -n "$backup_parent" ] && [ -d "$directory" ] && ! as_node test -w "$directory"; then
+      say "Giving $directory to the user p2p"
+      chown -hR p2p:p2p "$directory" || fail "The user p2p cannot write to $directory. Allow that on the file server"
+    fi
+  done
+  mv "$work/vault.notes" "$work/vault" "$state/state"
+  rm -rf "$work"
+  sync -f "$state"
+}
+
+as_node() {
+  setpriv --reuid=p2p --regid=p2p --init-groups "$@"
+}
+
+change_vault() {
+  said=$(export P2P_RECOVERY_KEY="$recovery_key" && as_node "$p2p" storage "$@" --config "$config" --storage "$work/vault" 2>&1) || fail "$said"
 }
 
 # The name may lead to another machine by now, so the identity is checked in the same command.

@@ -1,15 +1,16 @@
 import assert from 'node:assert/strict'
-import { execFileSync, spawn } from 'node:child_process'
+import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import * as fs from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
-import { MARIADB, MONGO_TOOLS, MONGODB, RESTIC, SEAWEEDFS } from '../../scripts/parts.ts'
+import { MARIADB, MONGO_TOOLS, MONGODB, RESTIC } from '../../scripts/parts.ts'
 import { startCluster } from './support/cluster.ts'
 import { isLeftOut } from './support/left-out.ts'
 import { POSTGRES_PROGRAM } from './support/server-programs.ts'
-import { eventually, freePort, makeHome, p2p, p2pRunner } from './support/node-process.ts'
+import { eventually, makeHome, p2p, p2pRunner } from './support/node-process.ts'
+import { startS3 } from './support/s3-server.ts'
 
 const lacks = (...parts: string[]) => ({ skip: parts.some(isLeftOut) && `needs ${parts.join(', ')}` })
 const program = (name: string, exec: object, more: object = {}): string =>
@@ -256,41 +257,9 @@ test('service backups', lacks('restic 0.14'), async (t) => {
   })
 
   await t.test('stores in S3, and names wrong credentials', lacks('seaweedfs'), async (own) => {
-    const identity = {
-      name: 'p2p',
-      credentials: [{ accessKey: 'id', secretKey: 'right-4711' }],
-      actions: ['Admin', 'Read', 'Write', 'List'],
-    }
-    fs.writeFileSync(join(cwd, 's3.json'), JSON.stringify({ identities: [identity] }))
-    const ports: string[] = []
-    for (const name of ['s3', 'master', 'volume', 'filer'])
-      ports.push(`-${name}.port=${await freePort()}`, `-${name}.port.grpc=${await freePort()}`)
-    const args = [
-      'server',
-      '-s3',
-      '-s3.config=s3.json',
-      '-s3.port.iceberg=0',
-      '-master.telemetry=false',
-      '-ip=127.0.0.1',
-      '-ip.bind=127.0.0.1',
-      '-dir=s3',
-      '-master.volumeSizeLimitMB=16',
-      ...ports,
-    ]
-    fs.mkdirSync(join(cwd, 's3'))
-    const server = spawn(SEAWEEDFS, args, { cwd, stdio: 'ignore' })
-    own.after(() => server.kill('SIGKILL'))
-    const url = `http://127.0.0.1:${ports[0]?.split('=')[1]}`
+    const url = await startS3(own, { accessKey: 'id', secretKey: 'right-4711' })
     await deploy('notes', 'cloud', 'w2')
     await write('cloud', 'first')
-    await eventually(
-      () =>
-        fetch(url).then(
-          () => true,
-          () => false,
-        ),
-      Boolean,
-    )
     const set = () => run('backups', 'set', 'cloud', '--to', `s3:${url}/backups`, '--credentials', 's3')
     await setSecret('s3', 'AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=wrong-4711')
     await assert.rejects(set(), (error: Error) => /credentials/.test(error.message) && !/4711/.test(error.message))

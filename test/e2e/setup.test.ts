@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict'
-import { execFile, spawn, spawnSync } from 'node:child_process'
+import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { globSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { VERSION } from '../../src/base/version.ts'
@@ -16,6 +15,7 @@ import { isLeftOut } from './support/left-out.ts'
 import { type Cleanup, eventually, P2P, p2p, p2pRunner } from './support/node-process.ts'
 import { startPebble } from './support/pebble.ts'
 import { bootServers, type Laptop, PASSWORD, type Server, writeOn } from './support/ssh-servers.ts'
+import { interrupt } from './support/interrupt-setup.ts'
 
 const skip = [
   'systemd-nspawn',
@@ -45,42 +45,6 @@ services:
 require('http').createServer((_, response) => {
   require('child_process').execFile('/usr/lib/postgresql/15/bin/psql', query, (error, text) => response.end(error?.message ?? text.trim()))
 }).listen(process.env.PORT)`,
-}
-
-/** Where a run is interrupted: at the nth line of progress that matches. */
-interface Interruption {
-  how: 'kill' | 'cut'
-  at: RegExp
-  nth: number
-}
-
-/** Runs setup until the interruption, which kills it with its `ssh` processes, or cuts all its connections. */
-async function interrupt(
-  { cwd, prefix, env }: Laptop,
-  args: readonly string[],
-  { how, at, nth }: Interruption,
-): Promise<void> {
-  const [command = '', ...words] = [...prefix, process.execPath, P2P, ...args]
-  const child = spawn(command, words, {
-    cwd,
-    env: { ...process.env, ...env },
-    stdio: ['ignore', 'ignore', 'pipe'],
-    detached: true,
-  })
-  const cut = (): void => {
-    for (const socket of globSync(join(cwd, 'p2p-*/[0-9]')))
-      spawnSync('ssh', ['-F', 'none', '-S', socket, '-O', 'exit', 'server'])
-  }
-  let count = 0
-  let said = ''
-  createInterface({ input: child.stderr }).on('line', (line) => {
-    said += `${line}\n`
-    if (!at.test(line) || ++count !== nth) return
-    if (how === 'kill') process.kill(-(child.pid as number), 'SIGKILL')
-    cut()
-  })
-  const [code] = await once(child, 'close')
-  assert.ok(code === 0 || count >= nth, `it failed without an interruption:\n${said}`)
 }
 
 /** Runs `p2p` in a terminal, and types one of the passwords each time it asks for sudo's. @returns what the terminal has shown */

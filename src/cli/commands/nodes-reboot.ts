@@ -35,7 +35,6 @@ Examples:
 
 /** `p2p nodes reboot NODE… | --all` */
 async function reboot(cli: CliContext, names: string[], flags: FlagsOf<typeof rebootCommand>): Promise<number> {
-  const { isDestination } = await import('../setup/ssh.ts')
   const { rebootMachines } = await import('../reboot/reboot.ts')
   if (cli.platform === 'win32') refuse('p2p nodes reboot needs the ssh of Linux or macOS. On Windows, run it in WSL')
   if (names.length > 0 === (flags.all === true)) refuse('Either name the nodes to reboot, or add --all')
@@ -43,7 +42,7 @@ async function reboot(cli: CliContext, names: string[], flags: FlagsOf<typeof re
   if (!timeoutMs) refuse(`Invalid --timeout "${plain(flags.timeout)}": expected a duration such as 10m`)
   const destinations = (flags.ssh ?? []).map((text) => {
     const [, nodeId = '', destination = ''] = /^([^=]+)=(.*)$/.exec(text) ?? []
-    if (!isDestination(destination)) refuse(`Invalid --ssh "${plain(text)}": expected NODE=USER@HOST`)
+    if (destination === '') refuse(`Invalid --ssh "${plain(text)}": expected NODE=USER@HOST`)
     return [nodeId, destination] as const
   })
   const request = { ...flags, names, timeoutMs, destinations: new Map(destinations) }

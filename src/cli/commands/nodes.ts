@@ -206,6 +206,28 @@ async function warnOfTasks(cli: CliContext, session: Session, id: string): Promi
     cli.stderr.write(`${held}. No other node takes over its tasks: see p2p tasks --node ${plain(id)}\n`)
 }
 
+/** Says what the cluster loses with a node. A failure to find out must not prevent the removal. */
+async function warnOfLosses(cli: CliContext, session: Session, id: string): Promise<void> {
+  const { directories = [] } = (await session.call('GET /api/backups').catch(() => undefined)) ?? {}
+  const { coordinators = [] } = (await session.call('GET /api/coordinators').catch(() => undefined)) ?? {}
+  const warnings = directories.flatMap(({ name, node_id: nodeId, has_data: hasData, cover, restore_node: target }) => {
+    if (nodeId !== id || !hasData)
+      return cover?.node_id === id
+        ? `${id} stores the backups of ${name}, which are lost with it. See: p2p backups`
+        : []
+    if (cover && cover.state !== 'elsewhere') return `${id} has the only copy of ${name}, which has no backup elsewhere`
+    return `${id} has the data of ${name}${cover ? `. Restore it with: p2p backups restore ${name} --node ${target ?? 'NODE'}` : ''}`
+  })
+  if (coordinators.some(({ node_id: nodeId, state }) => nodeId === id && state === 'unreachable'))
+    warnings.push(
+      `${id} is a coordinator or voter, and ${coordinators.length - 1} will remain. To replace it, run p2p setup again with an empty machine and --replace ${id}`,
+    )
+  for (const warning of warnings) cli.stderr.write(`warning: ${plain(warning)}\n`)
+}
+
+/** A coordinator has to leave etcd first. */
+const REMOVAL_MS_MAX = 120_000
+
 const removeNodeCommand = (command: Command) =>
   withConnection(
     command.command('remove <id>').description('Remove a permanently lost node from all lists and alerts'),
@@ -214,11 +236,12 @@ const removeNodeCommand = (command: Command) =>
 /** `p2p nodes remove ID` */
 async function removeNode(cli: CliContext, id: string, flags: FlagsOf<typeof removeNodeCommand>): Promise<void> {
   const session = await connect(cli, flags)
+  await warnOfLosses(cli, session, id)
   if (!flags.yes) {
     await warnOfTasks(cli, session, id)
     await confirm(cli, `${id} will be permanently removed from the cluster. Continue?`, '--yes')
   }
-  await session.call('DELETE /api/nodes/{id}', { params: { id } })
+  await session.call('DELETE /api/nodes/{id}', { params: { id }, timeoutMs: REMOVAL_MS_MAX })
   cli.stderr.write(
     `Removed: ${plain(id)}. Any tasks stored on it will not run. To be used again, the node must rejoin the cluster\n`,
   )

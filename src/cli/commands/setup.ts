@@ -2,7 +2,7 @@ import { type Command, Option } from '@commander-js/extra-typings'
 import { checkNewPassword, isUserName } from '../../base/account-rules.ts'
 import { CliError } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
-import { type ActionWrapper, collectChoice, type FlagsOf } from '../options.ts'
+import { type ActionWrapper, collect, collectChoice, type FlagsOf } from '../options.ts'
 import { plain } from '../output/style.ts'
 import { DEFAULT_PROFILE, readLogin } from '../session/sign-in/login-file.ts'
 import { givenAlertUrl } from '../setup/alert-target.ts'
@@ -10,6 +10,7 @@ import { configMistake, LETS_ENCRYPT, newConfig } from '../setup/node-settings.t
 import { PROGRAMS, type SetupRequest } from '../setup/request.ts'
 import { setUp } from '../setup/setup.ts'
 import { isDestination } from '../setup/ssh.ts'
+import { isNodeId } from '../../base/identity.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   setupCommand(command).action(wrap(setup))
@@ -41,6 +42,12 @@ const setupCommand = (command: Command) =>
       '--admin <name>',
       'admin to create and sign in as (default: your user name; password: generated, or P2P_USER_PASSWORD)',
     )
+    .option('--replace <node>', 'let an empty machine take the place of this lost node (repeatable)', collect)
+    .option('--without-data', 'with --replace: give up data that has no backup, and start its services empty')
+    .option(
+      '--restore <source>',
+      'restore a lost cluster from a mounted directory, s3://BUCKET/FOLDER or node:NAME (env: P2P_RECOVERY_KEY)',
+    )
     .option('--profile <name>', 'save the login under this profile name')
     .option('--dry-run', 'check the machines and show the plan, without changing anything')
     .option('-y, --yes', 'skip the confirmation prompt')
@@ -56,6 +63,8 @@ It asks where to send alerts. With --yes, set P2P_ALERT_URL instead.
 Examples:
   p2p setup root@203.0.113.1 root@203.0.113.2 root@203.0.113.3 --email ops@shop.example
   p2p setup ubuntu@web-1 --without docker
+  p2p setup root@203.0.113.1 root@203.0.113.9 root@203.0.113.3 --replace web-2
+  p2p setup root@203.0.113.7 --restore /mnt/nas
 `,
     )
 
@@ -100,9 +109,24 @@ function requestOf(cli: CliContext, flags: SetupFlags): SetupRequest {
     acme: email === undefined ? undefined : { directory, email },
     backupTo,
     s3Credentials: Object.fromEntries(s3Credentials),
+    ...repairOf(flags),
     admin,
     profile,
   }
+}
+
+function repairOf({ replace, withoutData, restore }: SetupFlags): Partial<SetupRequest> {
+  if (withoutData && !replace) refuse('--without-data requires --replace')
+  if (replace && restore !== undefined)
+    refuse('--replace and --restore cannot be used together. Use --restore only if all coordinators are lost')
+  const invalid = replace?.find((name) => !isNodeId(name))
+  if (invalid !== undefined) refuse(`Invalid --replace "${plain(invalid)}": expected a name that "p2p nodes" lists`)
+  if (restore !== undefined) {
+    if (!/^(\/|s3:\/\/|node:)\P{Cc}*$/u.test(restore))
+      refuse('Invalid --restore: expected an absolute path on the machines, s3://BUCKET/FOLDER or node:NAME')
+    if (restore.startsWith('s3:')) checkSetting('--restore', { backup: { every: '6h', to: restore } })
+  }
+  return { replace: replace && [...new Set(replace)], withoutData, restore }
 }
 
 /** Validates a flag as the node will validate its key. */

@@ -12,6 +12,7 @@ import { isDestination, type SshConnection } from '../setup/ssh.ts'
 import { type ClusterState, obstaclesIn, onlyOn, readState, runningGateways } from './cluster-state.ts'
 import { identityProblem } from './identity.ts'
 import { MachineReboot, type RebootTarget } from './machine-reboot.ts'
+import { unlessMissing } from '../older-coordinators/unless-missing.ts'
 
 export interface RebootRequest {
   /** Empty for all nodes. */
@@ -82,7 +83,7 @@ function chooseMachines(
       status === 'alive' ? [] : `${id} is not online. See: p2p why ${id}`,
     ),
     ...[...chosen].flatMap(([id, destination]) =>
-      isDestination(destination) ? [] : `${id} has no address for SSH. Add --ssh ${id}=USER@HOST`,
+      isDestination(destination) ? [] : `${id} has no valid SSH destination. Give one with --ssh ${id}=USER@HOST`,
     ),
     ...obstaclesIn(state, state),
   ]
@@ -98,7 +99,8 @@ async function checkMachines(
 ): Promise<RebootTarget[]> {
   const machines = await inspectAll(cli, connections, {})
   const ownBootId = await (await cli.load(() => import('../../node/index.ts'))).bootId()
-  const problems: (string | undefined)[] = []
+  const check = await session.call('GET /api/node-check').catch(unlessMissing)
+  const problems = [check ? undefined : 'The coordinator runs an earlier release. Run: p2p upgrade']
   const targets: RebootTarget[] = []
   for (const [index, nodeId] of nodeIds.entries()) {
     const machine = machines[index] as Machine | string
@@ -109,9 +111,7 @@ async function checkMachines(
         ? `${machine}. For another user or address, add --ssh ${nodeId}=USER@HOST`
         : identityProblem(machine, { nodeId, bootId }, ownBootId),
     )
-    const staysDown = state.deployments.flatMap(({ deployment, data }) =>
-      data?.node_ids.includes(nodeId) ? deployment.service : [],
-    )
+    const { stays_down: staysDown = [], affected = [] } = check?.nodes.find(({ node_id: id }) => id === nodeId) ?? {}
     const isIndispensable = state.nodes.length === 1 || runningGateways(state).join() === nodeId
     targets.push({
       nodeId,
@@ -119,7 +119,7 @@ async function checkMachines(
       connection: connections[index] as SshConnection,
       isIndispensable,
       wasDrained: state.nodes.some(({ node_id: id, drain }) => id === nodeId && drain !== undefined),
-      pauses: [...new Set([...staysDown, ...(isIndispensable ? onlyOn(state, nodeId) : [])])].sort(),
+      pauses: [...new Set([...staysDown, ...affected, ...(isIndispensable ? onlyOn(state, nodeId) : [])])].sort(),
     })
   }
   refuse(problems)

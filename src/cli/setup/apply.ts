@@ -1,4 +1,4 @@
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import type { Architecture } from '../../base/architecture.ts'
 import { CliError, codeOf, messageOf } from '../../base/errors.ts'
 import { formatAddress } from '../../config/index.ts'
@@ -7,19 +7,17 @@ import type { CliContext } from '../context.ts'
 import { plain } from '../output/style.ts'
 import { PREPARATION_MS_MAX } from '../session/deployment-path.ts'
 import { ARCHITECTURES } from './checks.ts'
-import { Cluster, type ClusterView } from './cluster.ts'
+import { CHANGE_MS_MAX, Cluster, type ClusterView, waitFor } from './cluster.ts'
 import type { Credentials } from './credentials.ts'
-import { defaultDirectory, defaultToSet, s3Secret } from './database-backups.ts'
+import { defaultDirectory, defaultToSet, restoredBucket, s3Secret } from './database-backups.ts'
 import { dockerOf, type Machine, NEW_CLUSTER, operatorOf, wordsOf } from './machine.ts'
 import { backupDestination, changedConfig, LOCAL_BACKUPS, newConfig } from './node-settings.ts'
 import { coordinatorsToAdd, gatewaysToAdd, type MachinePlan, needsStart, type SetupPlan } from './plan.ts'
 import type { SetupRequest } from './request.ts'
 import type { Facts, SshConnection, Step } from './ssh.ts'
+import type { Repair } from './repair.ts'
 
 const TOKEN_TTL_S = 300
-const POLL_MS = 500
-const SETTLE_MS_MAX = 90_000
-const PROMOTION_MS_MAX = 5 * 60_000
 
 export interface ApplyNeeds {
   cli: CliContext
@@ -32,6 +30,7 @@ export interface ApplyOptions {
   plan: SetupPlan
   leadAddresses: ReadonlyMap<Machine, string>
   isSignedIn: boolean
+  repair: Repair | undefined
 }
 
 export function urlOf({ machine, port }: Pick<MachinePlan, 'machine' | 'port'>): string {
@@ -42,6 +41,8 @@ export function urlOf({ machine, port }: Pick<MachinePlan, 'machine' | 'port'>):
 export class SetupRun {
   /** Why the backups of databases would fail. */
   readonly backupWarnings: string[] = []
+  /** What a replacement or restore leaves for the user. */
+  readonly repairTasks: string[] = []
   readonly #needs: ApplyNeeds
   readonly #options: ApplyOptions
 
@@ -55,6 +56,12 @@ export class SetupRun {
     const { machines, lead, isNewCluster } = this.#options.plan
     const builds = await this.#builds()
     await finishAll(machines.map((one) => this.#prepare(one, builds.get(one))))
+    const { repair } = this.#options
+    const successors = machines.filter(({ succession }) => succession)
+    await finishAll(
+      successors.map((one) => this.#step(one, 'note_succession', { note: JSON.stringify(one.succession) })),
+    )
+    if (repair?.backup) await this.#restoreVault(repair.backup)
 
     // Stopped coordinators start together, because they need each other. Running nodes restart in turn, so that the others keep serving.
     const members = machines.filter((one) => !one.joins && (needsStart(one) || (one === lead && isNewCluster)))
@@ -73,11 +80,12 @@ export class SetupRun {
       )
     const cluster = new Cluster(cli, urlOf(lead), operator)
     if (isNewCluster) await this.#deliverRecoveryKey(cluster, facts?.get('recovery_key'))
+    await repair?.beforeJoining(cluster)
 
     const view = await cluster.view()
     if (!this.#options.isSignedIn) await credentials.signIn(cluster, view)
     await finishAll(machines.filter(({ joins }) => joins).map((one) => this.#join(one, cluster)))
-    await this.#waitFor(async () => {
+    await waitFor(this.#needs.cli, async () => {
       const nodes = await cluster.nodes()
       const absent = machines.find(({ nodeId }) => !nodes.some(({ id, isAlive }) => id === nodeId && isAlive))
       return (
@@ -85,10 +93,14 @@ export class SetupRun {
         `${absent.nodeId} is running, but has not joined the cluster. See "journalctl -u p2p" on ${absent.machine.destination}`
       )
     })
-    await this.#addGateways(cluster, view.gateways)
+    await this.#addGateways(cluster)
     await this.#setDefaultBackups(cluster, view)
     await this.#addCoordinators(cluster)
     await credentials.rememberCoordinators()
+    this.repairTasks.push(...((await repair?.finish(cluster)) ?? []))
+    // The lead's note goes last, because it marks a restore as unfinished.
+    for (const one of successors.sort((a, b) => Number(a === lead) - Number(b === lead)))
+      await this.#step(one, 'note_succession', { note: '' })
     return cluster
   }
 
@@ -139,6 +151,20 @@ export class SetupRun {
     })
   }
 
+  async #restoreVault({ name, bytes, recoveryKey }: NonNullable<Repair['backup']>): Promise<void> {
+    const { plan, request } = this.#options
+    const { lead } = plan
+    const { cluster = '', backupTo = request.backupTo } = lead.succession?.restore ?? {}
+    await this.#step(lead, 'restore_vault', {
+      cluster,
+      config_text: newConfig(lead.nodeId, undefined, lead.keys).trimEnd(),
+      backup_name: basename(name),
+      backup_bytes: Buffer.from(bytes).toString('base64'),
+      backup_parent: backupTo?.startsWith('/') ? backupTo : '',
+      recovery_key: recoveryKey,
+    })
+  }
+
   /** @param key missing if an earlier run created the cluster */
   async #deliverRecoveryKey(cluster: Cluster, key: string | undefined): Promise<void> {
     const { lead } = this.#options.plan
@@ -161,14 +187,16 @@ export class SetupRun {
     }
   }
 
-  async #addGateways(cluster: Cluster, current: readonly string[]): Promise<void> {
+  async #addGateways(cluster: Cluster): Promise<void> {
     const { machines } = this.#options.plan
+    const { gateways: current, former = [] } = await cluster.call('GET /api/gateways')
     const added = gatewaysToAdd(
       machines.flatMap((one) => (one.becomesGateway ? one.nodeId : [])),
-      current,
+      current.map(({ node_id: id }) => id),
+      former.flatMap(({ node_id: id }) => (machines.some((one) => one.succession?.nodeId === id) ? id : [])),
     )
     for (const id of added) await cluster.call('PUT /api/gateways/{id}', { params: { id }, body: {} })
-    await this.#waitFor(async () => {
+    await waitFor(this.#needs.cli, async () => {
       const { gateways } = await cluster.call('GET /api/gateways')
       const own = gateways.filter(({ node_id: id }) => machines.some(({ nodeId }) => nodeId === id))
       const late = own.find(({ state }) => state !== 'running' && state !== 'drained')
@@ -188,7 +216,9 @@ export class SetupRun {
     )
     if (nodes.length === 0) return
     this.#needs.cli.stderr.write(`Adding the coordinators ${nodes.join(', ')}\n`)
-    await cluster.call('POST /api/coordinators/add', { body: { nodes, voters: [] }, timeoutMs: PROMOTION_MS_MAX })
+    const voters = nodes.filter((id) => machines.some((one) => one.nodeId === id && !one.isCoordinator))
+    const body = { nodes: nodes.filter((id) => !voters.includes(id)), voters }
+    await cluster.call('POST /api/coordinators/add', { body, timeoutMs: CHANGE_MS_MAX })
   }
 
   /** The cluster is useful without them, so a destination that does not work is left to the user. */
@@ -196,7 +226,9 @@ export class SetupRun {
     const { request, plan } = this.#options
     const mayLackDirectory = request.backupTo !== undefined || plan.machines.some(({ joins }) => joins)
     const settings =
-      defaultToSet(request, plan.backupNode, view) ?? (mayLackDirectory ? defaultDirectory(view) : undefined)
+      defaultToSet(request, plan.backupNode, view) ??
+      restoredBucket(request, view) ??
+      (mayLackDirectory ? defaultDirectory(view) : undefined)
     if (!settings) return
     this.#needs.cli.stderr.write(`Checking ${plain(settings.to)} for the backups of databases\n`)
     const variables = { backup_directory: settings.to }
@@ -216,16 +248,6 @@ export class SetupRun {
     } catch (error) {
       if (codeOf(error) !== 'P2P_DEPLOY_REFUSED') throw error
       this.backupWarnings.push(messageOf(error))
-    }
-  }
-
-  /** @param obstacle returns what is still wrong, which becomes the error if it lasts */
-  async #waitFor(obstacle: () => Promise<string | undefined>): Promise<void> {
-    const { cli } = this.#needs
-    const limitMs = cli.wallMs() + SETTLE_MS_MAX
-    for (let text = await obstacle(); text !== undefined; text = await obstacle()) {
-      if (cli.wallMs() > limitMs) throw new CliError('P2P_CLI_TOOL_FAILED', text)
-      await cli.pause(POLL_MS, new AbortController().signal)
     }
   }
 

@@ -20,7 +20,7 @@ export async function becomeRoot(
       locked.add(connection)
       problems.set(
         connection,
-        `${connection.destination} cannot use sudo without a password. Run setup in a terminal and type it, connect as root, or give this user a NOPASSWD rule in /etc/sudoers.d. sudo must not have the setting requiretty`,
+        `${connection.destination} cannot use sudo without a password. Run the command in a terminal and type it, connect as root, or give this user a NOPASSWD rule in /etc/sudoers.d. sudo must not have the setting requiretty`,
       )
     }
   }

@@ -64,7 +64,9 @@ export function configProblems(
 export function leadOf(machines: readonly Machine[], signedIn: string | undefined): Machine {
   const first = machines[0] as Machine
   const coordinators = machines.filter(({ operator, hasVault }) => operator && hasVault)
-  const id = coordinators.some((one) => clusterOf(one) === signedIn) ? signedIn : clusterOf(first)
+  // The first machine may have been reinstalled.
+  const found = machines.map(clusterOf).find((one) => one !== undefined)
+  const id = coordinators.some((one) => clusterOf(one) === signedIn) ? signedIn : found
   const own = coordinators.filter((one) => clusterOf(one) === id)
   return own.find(({ running }) => running) ?? own[0] ?? first
 }
@@ -77,16 +79,17 @@ export function clusterOf({ hasVault, operator, marker }: Machine): string | und
 /**
  * Returns the reasons why setup must leave machines alone: they hold a node that is not of the lead's cluster, or that setup cannot maintain.
  * @param known.signedIn the ID of the cluster to which this computer is signed in
+ * @param known.restores the ID of the cluster that is being restored
  */
 export function ownershipProblems(
   machines: readonly Machine[],
   lead: Machine,
-  known: { view: ClusterView | undefined; signedIn: string | undefined },
+  known: { view: ClusterView | undefined; signedIn: string | undefined; restores?: string | undefined },
 ): string[] {
   return machines.flatMap((machine) => {
     const problem =
       installationProblem(machine) ??
-      (machine === lead ? leadProblem(lead, known.signedIn) : memberProblem(machine, lead, known.view))
+      (machine === lead ? leadProblem(lead, known.signedIn) : memberProblem(machine, lead, known))
     return problem === undefined ? [] : `${machine.destination} ${problem}`
   })
 }
@@ -110,15 +113,20 @@ function installationProblem(machine: Machine): string | undefined {
 
 function leadProblem(lead: Machine, signedIn: string | undefined): string | undefined {
   if (!lead.hasVault || lead.marker === NEW_CLUSTER) return undefined
-  if (!lead.operator)
-    return `already belongs to a cluster, as a worker. Name a coordinator of that cluster too. To reuse the machine, ${REMOVE_NODE}`
+  if (!lead.operator) return lead.succession?.restore ? undefined : workerProblem(lead)
   if (lead.marker !== undefined || lead.operator.cluster === signedIn) return undefined
   return `belongs to another cluster, ${plain(lead.operator.cluster)}, which setup did not create. To maintain it with setup, sign in to it first with "p2p login"`
 }
 
-function memberProblem(machine: Machine, lead: Machine, view: ClusterView | undefined): string | undefined {
+function memberProblem(
+  machine: Machine,
+  lead: Machine,
+  { view, restores }: { view: ClusterView | undefined; restores?: string | undefined },
+): string | undefined {
   if (!machine.hasVault) return undefined
   const cluster = clusterOf(machine)
+  if (restores !== undefined && (cluster ?? restores) === restores) return undefined
+  if (!lead.operator && lead.marker !== NEW_CLUSTER) return workerProblem(machine)
   // The join command does not record the cluster on the machine.
   const isMember =
     cluster === undefined
@@ -131,5 +139,21 @@ function memberProblem(machine: Machine, lead: Machine, view: ClusterView | unde
   if (cluster === undefined && lead.hasVault && !view)
     return `has a node, whose cluster cannot be checked while a coordinator is stopped. Run setup without this machine first`
   const name = cluster === undefined || cluster === NEW_CLUSTER ? '' : `, ${plain(cluster)}`
-  return `belongs to another cluster${name}. To add machines to that cluster, name its coordinator first; if that is lost, restore its backup. To reuse this machine, ${REMOVE_NODE}`
+  return `belongs to another cluster${name}. To add machines to that cluster, leave out those of other clusters. To reuse this machine, ${REMOVE_NODE}`
+}
+
+function workerProblem({ settings }: Machine): string {
+  const source = `node:${plain(String(settings?.['node_id']))}`
+  return `already belongs to a cluster, as a worker. Name a coordinator of that cluster too. If it has none left, name an empty machine and add --restore with the place of its backups, such as ${source}`
+}
+
+/** Says why `--replace` has no cluster to work on. */
+export function noClusterText(lead: Machine): string {
+  return lead.operator
+    ? '--replace needs a running cluster, but its coordinators are stopped. To start them, run setup with only their machines'
+    : '--replace needs a surviving coordinator, so name its machine too. If all coordinators are lost, use --restore SOURCE instead'
+}
+
+export function noQuorumText({ destination }: Machine): string {
+  return `The cluster has no leader, which needs a majority of its coordinators. If they are only stopped, name their machines too. If they are lost, first recover the cluster on ${destination}: see "p2p coordinators recover --help"`
 }

@@ -1,5 +1,5 @@
 import type { ApiResult, ApiRoute, Coordinators } from '../../api/types.ts'
-import { codeOf, type ErrorCode } from '../../base/errors.ts'
+import { CliError, codeOf, type ErrorCode } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
 import { unlessMissing } from '../older-coordinators/unless-missing.ts'
 import type { RouteArguments } from '../session/api-client.ts'
@@ -20,6 +20,10 @@ export interface ClusterView {
 }
 
 const TOKEN_TTL_S = 2 * 3_600
+const POLL_MS = 500
+const SETTLE_MS_MAX = 90_000
+/** Time limit for adding or removing coordinators. */
+export const CHANGE_MS_MAX = 5 * 60_000
 const RETRY_MS = 1_000
 /** Covers a node's start and an election. */
 const OUTAGE_MS_MAX = 60_000
@@ -71,6 +75,13 @@ export class Cluster {
     return nodes.map(({ node_id: id, address, status }) => ({ id, address, isAlive: status === 'alive' }))
   }
 
+  /** Also lets its singletons start elsewhere. A refusal of that means that it has none, and `p2p why` explains any other. */
+  async removeNode(id: string): Promise<void> {
+    await this.call('DELETE /api/nodes/{id}', { params: { id }, timeoutMs: CHANGE_MS_MAX })
+    const body = { jsonrpc: '2.0', id: 1, method: 'orchestrator/confirm_node_lost', params: { node_id: id } }
+    await this.call('POST /rpc', { body }).catch(() => {})
+  }
+
   async view(): Promise<ClusterView> {
     return {
       users: (await this.call('GET /api/users')).users.map(({ name }) => name),
@@ -89,5 +100,18 @@ export class Cluster {
       await this.#finder.call({ caCertificate, accessToken: undefined }, 'POST /auth/token', { body })
     ).access_token
     return { caCertificate, accessToken: this.#accessToken }
+  }
+}
+
+/** @param obstacle returns what is still wrong, which becomes the error if it lasts */
+export async function waitFor(
+  cli: CliContext,
+  obstacle: () => Promise<string | undefined>,
+  timeoutMs = SETTLE_MS_MAX,
+): Promise<void> {
+  const limitMs = cli.wallMs() + timeoutMs
+  for (let text = await obstacle(); text !== undefined; text = await obstacle()) {
+    if (cli.wallMs() > limitMs) throw new CliError('P2P_CLI_TOOL_FAILED', text)
+    await cli.pause(POLL_MS, new AbortController().signal)
   }
 }

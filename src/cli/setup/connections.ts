@@ -1,3 +1,4 @@
+import { lookup } from 'node:dns/promises'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -35,18 +36,21 @@ export async function inspectAll(
     const fromMs = cli.wallMs()
     const facts = await connection.step('inspect', variables)
     const asked = { fromMs, toMs: cli.wallMs() }
-    return machineOf({ destination: connection.destination, host: await connection.host() }, facts, asked)
+    const host = await connection.host()
+    // A name may be known only to a jump host.
+    const dialled = await lookup(host, { order: 'ipv4first' }).catch(() => undefined)
+    return machineOf({ destination: connection.destination, host, dialled: dialled?.address }, facts, asked)
   }
   const refused = await becomeRoot(cli, connections)
   return Promise.all(connections.map(async (one) => refused.get(one) ?? inspect(one).catch(problemOf)))
 }
 
 /** @throws {CliError} P2P_CLI_USAGE with all of the problems, if there are any */
-export function refuse(found: readonly (string | undefined)[]): void {
+export function refuse(found: readonly (string | undefined)[], outcome = 'Nothing was changed'): void {
   const problems = [...new Set(found)].filter((problem) => problem !== undefined)
   if (problems.length > 0)
     throw new CliError(
       'P2P_CLI_USAGE',
-      `Nothing was changed, because:\n${problems.map((problem) => `  - ${problem}`).join('\n')}`,
+      `${outcome}, because:\n${problems.map((problem) => `  - ${problem}`).join('\n')}`,
     )
 }

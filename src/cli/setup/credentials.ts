@@ -6,11 +6,12 @@ import { isLoopback } from '../../base/is-loopback.ts'
 import type { CliContext } from '../context.ts'
 import { plain, styler } from '../output/style.ts'
 import { connect } from '../session/connect.ts'
-import { type Login, profileFiles, writeLogin, writePrivate } from '../session/sign-in/login-file.ts'
+import { type Login, profileFiles, readCoordinators, writeLogin, writePrivate } from '../session/sign-in/login-file.ts'
 import { signInAt } from '../session/sign-in/sign-in-by-name.ts'
 import type { Cluster, ClusterView } from './cluster.ts'
 import type { Machine } from './machine.ts'
 import type { SetupRequest } from './request.ts'
+import { endpointOf, stillRunning } from './repair.ts'
 
 /** Hands the cluster's first secrets to the user, and signs this computer in. */
 export class Credentials {
@@ -35,7 +36,7 @@ export class Credentials {
     }
   }
 
-  /** Returns the reason why signing in would fail. Setup never resets a password. */
+  /** Returns the reason why signing in would fail. Only a restore resets a password. */
   signInProblem(cluster: Cluster, view: ClusterView): string | undefined {
     const { admin } = this.#request
     if (!view.users.includes(admin) || this.#cli.input.isTTY || this.#knownPassword(cluster) !== undefined)
@@ -54,16 +55,29 @@ export class Credentials {
 
   /** Creates the admin if necessary. The user gets the password first, so an interruption cannot leave an account that nobody can use. */
   async signIn(cluster: Cluster, view: ClusterView): Promise<void> {
-    const { admin: name, profile } = this.#request
+    const { admin: name, profile, restore } = this.#request
     let password = this.#knownPassword(cluster)
-    if (!view.users.includes(name)) {
-      if (password === undefined) {
-        password = randomBytes(18).toString('base64url')
-        this.#deliver(`Password of ${name}`, password, this.#passwordFile(cluster))
+    const signIn = async (): Promise<void> =>
+      void writeLogin(this.#cli, profile, await signInAt(this.#cli, cluster, { name, profile, password }))
+    const exists = view.users.includes(name)
+    if (exists && restore === undefined) return signIn()
+    if (exists && (password !== undefined || this.#cli.input.isTTY)) {
+      try {
+        return await signIn()
+      } catch (error) {
+        if (!codeOf(error)?.startsWith('P2P_AUTH_')) throw error
       }
-      await cluster.call('POST /api/users', { body: { name, role: 'admin', password } })
     }
-    writeLogin(this.#cli, profile, await signInAt(this.#cli, cluster, { name, profile, password }))
+    if (password === undefined) {
+      password = randomBytes(18).toString('base64url')
+      this.#deliver(`Password of ${name}`, password, this.#passwordFile(cluster))
+    }
+    if (exists) {
+      // The password may have been lost with the cluster, and the recovery key proves more than it would.
+      await cluster.call('POST /api/users/{name}/reset', { params: { name }, body: { password } })
+      this.#cli.stderr.write(`The password and second factor of ${name} have been reset\n`)
+    } else await cluster.call('POST /api/users', { body: { name, role: 'admin', password } })
+    await signIn()
   }
 
   /** Every response lists the coordinators, and the profile stores them. Without that, it knows only the machine at which it signed in. */
@@ -124,4 +138,18 @@ export function profileProblem(
   if (isLoopback(host) || machines.some((machine) => [machine.host, ...machine.addresses].includes(host)))
     return undefined
   return `The profile "${profile}" is signed in to another cluster, ${plain(login.cluster)} at ${login.url}. To add machines to it, name one of its coordinators too. For a separate cluster, add --profile NAME`
+}
+
+/** Keeps setup from replacing the login to a cluster that has lost one machine, but still runs on others. */
+export async function survivorProblem(
+  cli: CliContext,
+  login: Login | undefined,
+  profile: string,
+  cluster: string | undefined,
+): Promise<string | undefined> {
+  if (!login || login.cluster === cluster || isLoopback(endpointOf(login.url)[0]?.host ?? '')) return undefined
+  const urls = readCoordinators(cli, profile)?.coordinators ?? []
+  const hosts = (await stillRunning(urls.flatMap(endpointOf), login.ca_certificate)).map(({ host }) => host)
+  if (hosts.length === 0) return undefined
+  return `The cluster of the profile "${profile}" still runs at ${hosts.join(', ')}. To replace one of its machines, name those too, and add --replace NAME. For a separate cluster, add --profile NAME`
 }

@@ -38,6 +38,13 @@ export function defaultDirectory({ defaultBackups }: ClusterView): DefaultSettin
   return settings?.to.startsWith('/') && settings.to.endsWith(`/${FOLDER}`) ? settings : undefined
 }
 
+/** Returns the default of a restored cluster if it is setup's own bucket, whose credentials may have changed since the backup. */
+export function restoredBucket(request: SetupRequest, { defaultBackups }: ClusterView): DefaultSettings | undefined {
+  const settings = defaultBackups?.settings
+  if (request.restore === undefined || request.backupTo === undefined || !hasS3Credentials(request)) return undefined
+  return settings?.credentials === S3_SECRET && settings.to === settingsAt(request.backupTo).to ? settings : undefined
+}
+
 /** restic writes an S3 address differently from the coordinator. */
 export function settingsAt(backupTo: string): DefaultSettings {
   const address = parseS3Address(backupTo)

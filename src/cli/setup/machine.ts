@@ -10,6 +10,25 @@ export const DATA_DIRECTORY = '/var/lib/p2p-core'
 /** Stands for the cluster's ID on the first machine, until the user has received the recovery key. */
 export const NEW_CLUSTER = 'new'
 
+/** The place that a machine takes. It is noted there until setup has finished, because the cluster forgets a node when it is removed. */
+export interface Succession {
+  nodeId: string
+  labels: Record<string, string>
+  isGateway?: boolean
+  /** Set if the lost node was one `of` several coordinators and voters. */
+  seat?: { isVoter: boolean; of: number }
+  /** Set on the machine that gets the coordinator's backup. */
+  restore?: RestoreNote
+}
+
+export interface RestoreNote {
+  cluster: string
+  acme: { directory: string; email: string } | undefined
+  backupTo: string | undefined
+  /** The old nodes that no machine replaces. */
+  removes: string[]
+}
+
 /** What the checks have found on a machine. */
 export interface Machine {
   /** As the user has named it. */
@@ -50,6 +69,8 @@ export interface Machine {
   settings: Record<string, unknown> | undefined
   /** The cluster for which an earlier setup has prepared the machine. */
   marker: string | undefined
+  /** Left by an interrupted `--replace` or `--restore`. */
+  succession: Succession | undefined
   /** Only a coordinator has one. */
   operator: OperatorCredential | undefined
   hasVault: boolean
@@ -111,6 +132,7 @@ export function machineOf(
     configText,
     settings: configText === undefined ? undefined : settingsOf(configText),
     marker: facts.get('marker'),
+    succession: tryParseJson(text('succession')) as Succession | undefined,
     operator: operatorOf(facts),
     hasVault: facts.has('vault'),
     hasDebianPackage: facts.has('debian_package'),

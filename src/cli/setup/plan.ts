@@ -6,7 +6,7 @@ import { outdatedSettings, UNIT_REVISION } from '../system-service/systemd-unit.
 import { configProblems } from './checks.ts'
 import type { ClusterView } from './cluster.ts'
 import { missingRules } from './firewall.ts'
-import { type Machine, NEW_CLUSTER } from './machine.ts'
+import { type Machine, NEW_CLUSTER, type Succession } from './machine.ts'
 import { addressSettings, differingKeys, portOf, type SharedSettings, sharedSettings } from './node-settings.ts'
 import { hasS3Credentials, type SetupRequest } from './request.ts'
 
@@ -20,6 +20,8 @@ const UPDATERS = /^(apt|apt-get|dpkg|unattended-upgr|packagekitd|cloud-init) /
 export interface MachinePlan {
   machine: Machine
   nodeId: string
+  /** Set if it takes the place of a lost node. */
+  succession: Succession | undefined
   port: number
   isCoordinator: boolean
   becomesCoordinator: boolean
@@ -56,18 +58,22 @@ export interface SetupPlan {
 
 /**
  * Decides what to change. It depends only on the present state, so a second run resumes an interrupted one.
- * @param view undefined if there is no cluster yet, or it is stopped
+ * @param present undefined if there is no cluster yet, or it is stopped
  */
 export function planSetup(
   machines: readonly Machine[],
   lead: Machine,
-  view: ClusterView | undefined,
+  present: ClusterView | undefined,
   request: SetupRequest,
+  successors: ReadonlyMap<Machine, Succession> = new Map(),
 ): SetupPlan {
+  const view = present && withoutLost(present, successors)
+  const successions = [...successors.values()]
+  const seats = successions.flatMap(({ nodeId, seat }) => (seat ? { nodeId, ...seat } : []))
   const problems: string[] = []
-  const ids = nodeIds(machines, view, problems)
+  const ids = nodeIds(machines, view, successors, problems)
   const size = new Set([...ids, ...(view?.nodes ?? []).map(({ id }) => id)]).size
-  const coordinatorCount = request.coordinators ?? (size >= 3 ? 3 : 1)
+  const coordinatorCount = request.coordinators ?? Math.max(size >= 3 ? 3 : 1, ...seats.map(({ of }) => of))
   const current =
     view?.coordinators ??
     ids.flatMap((id, index) =>
@@ -75,7 +81,11 @@ export function planSetup(
         ? { node_id: id, state: 'standby' as const }
         : [],
     )
-  const promoted = coordinatorsToAdd(ids, current, coordinatorCount)
+  const promoted = coordinatorsToAdd(
+    [...new Set([...seats.map(({ nodeId }) => nodeId), ...ids])],
+    current,
+    coordinatorCount,
+  )
   const reached = new Set([...current.map(({ node_id: id }) => id), ...promoted]).size
   if (request.coordinators !== undefined && reached !== request.coordinators) {
     problems.push(
@@ -84,7 +94,11 @@ export function planSetup(
         : `--coordinators ${request.coordinators} needs as many machines. Name more machines, or ask for fewer coordinators`,
     )
   }
-  const gateways = gatewaysToAdd(ids, view?.gateways ?? [])
+  const gateways = gatewaysToAdd(
+    ids,
+    view?.gateways ?? [],
+    successions.flatMap(({ nodeId, isGateway }) => (isGateway ? nodeId : [])),
+  )
   const absent = current
     .filter(({ node_id: id, state }) => !ids.includes(id) && state !== 'voter')
     .map(({ node_id: id }) => plain(id))
@@ -94,11 +108,13 @@ export function planSetup(
   const shared = sharedSettings(lead, request, mayChange ? others.slice(0, reached > 1 ? 2 : 1) : [])
   const plans = machines.map((machine, index): MachinePlan => {
     const nodeId = ids[index] as string
+    const succession = successors.get(machine)
     const isCoordinator =
-      promoted.includes(nodeId) || current.some(({ node_id: id, state }) => id === nodeId && state !== 'voter')
+      !succession?.seat?.isVoter &&
+      (promoted.includes(nodeId) || current.some(({ node_id: id, state }) => id === nodeId && state !== 'voter'))
     const { hasVault, unit, running, installedVersion, settings } = machine
     const needsEtcd =
-      isCoordinator &&
+      (isCoordinator || promoted.includes(nodeId)) &&
       promoted.length > 0 &&
       !machine.hasEtcd &&
       !settings?.['etcd_path'] &&
@@ -115,7 +131,12 @@ export function planSetup(
       !(hasVault && settings && 'container_engine' in settings)
     // Earlier releases refuse `public_address`.
     const isCurrent = !hasVault || (view?.version === VERSION && (installsProgram || installedVersion === VERSION))
-    const keys = { ...(isCurrent && addressSettings(machine, machines)), ...(isCoordinator && shared) }
+    const labels = hasVault ? {} : (succession?.labels ?? {})
+    const keys = {
+      ...(Object.keys(labels).length > 0 && { labels }),
+      ...(isCurrent && addressSettings(machine, machines)),
+      ...(isCoordinator && shared),
+    }
     const changedKeys = hasVault ? differingKeys(machine, keys) : []
     const addsS3Credentials =
       isCoordinator &&
@@ -126,6 +147,7 @@ export function planSetup(
     return {
       machine,
       nodeId,
+      succession,
       port: portOf(machine),
       isCoordinator,
       becomesCoordinator: promoted.includes(nodeId),
@@ -163,7 +185,7 @@ export function planSetup(
   return {
     machines: plans,
     lead: leadPlan,
-    isNewCluster: !lead.hasVault || lead.marker === NEW_CLUSTER,
+    isNewCluster: !leadPlan.succession && (!lead.hasVault || lead.marker === NEW_CLUSTER),
     coordinatorCount,
     shared,
     backupNode: others[0],
@@ -183,8 +205,26 @@ export function coordinatorsToAdd(
   return [...unfinished, ...(others.length < lacking ? [] : others.slice(0, lacking))]
 }
 
-export function gatewaysToAdd(named: readonly string[], current: readonly string[]): string[] {
-  return named.filter((id) => !current.includes(id)).slice(0, Math.max(0, GATEWAYS - current.length))
+/** @param inherited the nodes that replace a gateway, however many there are */
+export function gatewaysToAdd(
+  named: readonly string[],
+  current: readonly string[],
+  inherited: readonly string[],
+): string[] {
+  const taken = new Set([...current, ...inherited])
+  const others = named.filter((id) => !taken.has(id)).slice(0, Math.max(0, GATEWAYS - taken.size))
+  return [...inherited.filter((id) => !current.includes(id)), ...others]
+}
+
+/** Returns the cluster as it will be once the nodes that empty machines replace have been removed. */
+function withoutLost(view: ClusterView, successors: ReadonlyMap<Machine, Succession>): ClusterView {
+  const lost = new Set([...successors].flatMap(([{ hasVault }, { nodeId }]) => (hasVault ? [] : nodeId)))
+  return {
+    ...view,
+    nodes: view.nodes.filter(({ id }) => !lost.has(id)),
+    coordinators: view.coordinators.filter(({ node_id: id }) => !lost.has(id)),
+    gateways: view.gateways.filter((id) => !lost.has(id)),
+  }
 }
 
 /** Whether the step `start` has anything to do. */
@@ -201,16 +241,27 @@ export function needsStart(plan: MachinePlan): boolean {
 }
 
 /** A node keeps its ID. A new one gets its machine's hostname, with a number if that is taken. */
-function nodeIds(machines: readonly Machine[], view: ClusterView | undefined, problems: string[]): string[] {
-  const existing = machines.map(({ hasVault, settings }) => (hasVault ? String(settings?.['node_id']) : undefined))
+function nodeIds(
+  machines: readonly Machine[],
+  view: ClusterView | undefined,
+  successors: ReadonlyMap<Machine, Succession>,
+  problems: string[],
+): string[] {
+  const existing = machines.map((one) =>
+    one.hasVault ? String(one.settings?.['node_id']) : successors.get(one)?.nodeId,
+  )
   const taken = new Set([...existing, ...(view?.nodes ?? []).map(({ id }) => id)])
-  return machines.map(({ destination, hostname, addresses }, index) => {
+  return machines.map(({ destination, hostname, addresses, succession }, index) => {
     if (existing[index] !== undefined) return existing[index]
+    if (succession && view)
+      problems.push(
+        `${destination} was about to replace ${plain(succession.nodeId)} when setup was interrupted. Repeat that command, or delete /etc/p2p-core/setup-succession there`,
+      )
     const former = view?.nodes.find(({ address, isAlive }) => !isAlive && addresses.includes(address))
     if (former) {
       const id = plain(former.id)
       problems.push(
-        `${destination} is empty, but the cluster still lists the node ${id} at its address. If the machine was reinstalled, run "p2p nodes remove ${id}" first`,
+        `${destination} is empty, but the cluster still lists the node ${id} at its address. If the machine was reinstalled, add --replace ${id}`,
       )
     }
     const name = hostname
@@ -244,7 +295,7 @@ export function firewallRulesOf(
 ): string[] {
   const { machine, nodeId, port } = plan
   const members = new Set([
-    ...plans.flatMap((one) => (one.isCoordinator ? one.nodeId : [])),
+    ...plans.flatMap((one) => (one.isCoordinator || one.becomesCoordinator ? one.nodeId : [])),
     ...(view?.coordinators ?? []).map(({ node_id: id }) => id),
   ])
   const addresses = new Map<string, (string | undefined)[]>(view?.nodes.map(({ id, address }) => [id, [address]]))

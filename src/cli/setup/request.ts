@@ -11,6 +11,12 @@ export interface SetupRequest {
   backupTo: string | undefined
   /** Environment variables with S3 credentials, for the coordinators. */
   s3Credentials: Readonly<Record<string, string>>
+  /** The lost nodes whose places empty machines take. */
+  replace?: readonly string[] | undefined
+  /** Whether to replace them even if data without a backup is lost. */
+  withoutData?: boolean | undefined
+  /** Where the backups are from which the cluster is restored. */
+  restore?: string | undefined
   admin: string
   profile: string
 }

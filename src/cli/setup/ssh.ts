@@ -23,6 +23,10 @@ export type Step =
   | 'make_mounted_directory'
   | 'replace_recovery_key'
   | 'mark'
+  | 'list_directory'
+  | 'read_file'
+  | 'note_succession'
+  | 'restore_vault'
   | 'reboot_machine'
 
 /** The values that a step has reported, by name. */

@@ -17,7 +17,10 @@ const MEMORY_MB = { coordinator: 1_800, worker: 900 }
 
 /** Lists the changes to a machine. It is empty if the machine is as it should be. */
 export function changesOf(plan: MachinePlan): string[] {
-  const { machine, packages, changedKeys, restarts } = plan
+  const { machine, packages, changedKeys, restarts, succession } = plan
+  const labels = Object.entries(succession?.labels ?? {})
+    .map((label) => label.join('='))
+    .join(', ')
   const { hasVault, running, installedVersion, nodeVersion } = machine
   const address = plan.keys['public_address']
   const changesNode = hasVault && nodeVersion !== undefined && major(nodeVersion) !== major(PINNED_NODE.version)
@@ -30,7 +33,8 @@ export function changesOf(plan: MachinePlan): string[] {
     plan.installsProgram &&
       changesNode &&
       `replace Node.js ${nodeVersion} with ${PINNED_NODE.version}; afterwards, deploy apps with native addons again`,
-    !hasVault && `write ${CONFIG_FILE}, and ${plan.joins ? 'join' : 'create'} the cluster`,
+    !hasVault && `write ${CONFIG_FILE}, and ${plan.joins ? 'join' : succession ? 'restore' : 'create'} the cluster`,
+    !hasVault && succession && `take the place of the lost ${plan.nodeId}${labels && `, with the labels ${labels}`}`,
     changedKeys.length > 0 && `set ${changedKeys.join(' and ')} in ${CONFIG_FILE}`,
     typeof address === 'string' &&
       (!hasVault || changedKeys.includes('public_address')) &&
@@ -43,8 +47,9 @@ export function changesOf(plan: MachinePlan): string[] {
     restarts && 'restart the node, with its programs and containers',
     restartsLater && 'restart the node, with its programs and containers, once it has Docker or bubblewrap',
     running && !restarts && (running.needsReload || changedKeys.length > 0) && 'reload the node',
-    plan.becomesGateway && 'make it a gateway on ports 80 and 443',
-    plan.becomesCoordinator && 'make it a coordinator',
+    plan.becomesGateway &&
+      `make it a gateway ${succession?.isGateway ? 'with the same settings' : 'on ports 80 and 443'}`,
+    plan.becomesCoordinator && `make it a ${plan.isCoordinator ? 'coordinator' : 'voter'}`,
   ].filter((line) => typeof line === 'string')
 }
 
@@ -55,7 +60,11 @@ export function changesOf(plan: MachinePlan): string[] {
 export function planText(
   { machines, lead, shared, isNewCluster }: SetupPlan,
   request: SetupRequest,
-  { signIn, databasesTo }: { signIn?: string | undefined; databasesTo?: string | undefined },
+  {
+    signIn,
+    databasesTo,
+    repairs = [],
+  }: { repairs?: readonly string[] | undefined; signIn?: string | undefined; databasesTo?: string | undefined },
 ): string {
   const lines = machines.flatMap((plan) => {
     const { destination, system, processor, memoryMb } = plan.machine
@@ -65,7 +74,7 @@ export function planText(
       ...(changes.length > 0 ? changes : ['nothing to change']).map((change) => `  ${change}`),
     ]
   })
-  lines.push('', `The coordinator's state is backed up to ${[shared.backup.to].flat().join(', ')}.`)
+  lines.push('', ...repairs, `The coordinator's state is backed up to ${[shared.backup.to].flat().join(', ')}.`)
   const before = lead.machine.hasVault
     ? (lead.machine.settings?.['backup'] as Partial<SharedSettings['backup']>)
     : undefined
@@ -94,6 +103,7 @@ interface Outcome {
   /** The files to which secrets were written. */
   secretFiles: readonly string[]
   backupWarnings: readonly string[]
+  repairTasks?: readonly string[]
   /** The coordinators to which this computer cannot connect. */
   outOfReach?: readonly MachinePlan[]
 }
@@ -102,7 +112,7 @@ interface Outcome {
 export function summaryText(
   plan: SetupPlan,
   request: SetupRequest,
-  { view, url, hasAlerts, secretFiles, backupWarnings, outOfReach = [] }: Outcome,
+  { view, url, hasAlerts, secretFiles, repairTasks = [], backupWarnings, outOfReach = [] }: Outcome,
 ): string {
   const { machines, shared } = plan
   const names = (some: readonly MachinePlan[]): string => some.map(({ nodeId }) => nodeId).join(', ')
@@ -116,6 +126,12 @@ export function summaryText(
   const profile = request.profile === 'default' ? '' : ` --profile ${request.profile}`
   const databasesTo = view.defaultBackups?.settings?.to
   const tasks = [
+    ...repairTasks,
+    ...view.nodes.flatMap(({ id, isAlive }) =>
+      isAlive
+        ? []
+        : `${id} is offline. If it is lost, run setup again with an empty machine and --replace ${id}, or: p2p nodes remove ${id}${profile}`,
+    ),
     ...secretFiles.map((file) => `Move the secret in ${file} to a safe place, and delete the file.`),
     ...(request.without.includes('ufw') ? machines : []).flatMap((one) =>
       firewallRulesOf(one, machines, view).map((rule) => `On ${one.nodeId}, run: sudo ufw ${rule}`),

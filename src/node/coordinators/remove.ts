@@ -48,7 +48,7 @@ export async function removeCoordinators(group: Group, nodes: readonly NodeId[])
     .filter((nodeId) => !isPresent(group, nodeId))
     .map(
       (nodeId) =>
-        `${nodeId} is not running. It becomes a worker when it starts. If it is gone for good, run: p2p nodes remove ${nodeId}`,
+        `${nodeId} is not running. It becomes a worker when it starts. If it is gone for good, run p2p setup again with an empty machine and --replace ${nodeId}, or run: p2p nodes remove ${nodeId}`,
     )
   if (view.store === 'etcd' && view.coordinators.length === 2) {
     notes.push('Two members remain, so the cluster loses quorum if either fails. Add a third, or remove one of them')

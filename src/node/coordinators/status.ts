@@ -92,7 +92,7 @@ export function removalAdvice(
   const active = members.filter(({ state }) => state === 'active')
   return runsEtcd && active.filter(({ status }) => status).length < quorumOf(active.length)
     ? '. If a majority is lost for good, see: p2p coordinators recover --help'
-    : `, or run: p2p coordinators remove ${nodeId}`
+    : `, replace it (p2p setup with --replace ${nodeId}), or run: p2p coordinators remove ${nodeId}`
 }
 
 /** Returns the first member whose clock agrees with those of most members that responded, and with at least one other. */

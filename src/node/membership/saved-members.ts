@@ -101,6 +101,13 @@ export function createSavedMembers({ store, gossip, clock, log }: SavedMembersNe
   }
 }
 
+/** Returns the records of the members among a vault's entries. */
+export function savedRecords(entries: ReadonlyMap<string, Uint8Array>): NodeRecord[] {
+  return [...entries].flatMap(([key, value]) =>
+    key.startsWith(PREFIX) ? (JSON.parse(decoder.decode(decode(value).envelope.bytes)) as NodeRecord) : [],
+  )
+}
+
 /** Omits services and their health, which change often and are of little use once the member is gone. */
 function stableState({ status, record }: Pick<Member, 'status' | 'record'>): string {
   return [status, record.startedAtMs, record.certificateSerial].join(' ')

@@ -70,7 +70,7 @@ export async function storeBackup(
  * @throws {StorageError} P2P_STORAGE_NOT_FOUND if there is no backup or the cluster is ambiguous
  */
 export function newestBackup(names: readonly string[], cluster?: string): { name: string; number: number } {
-  const clusters = [...new Set(names.flatMap((name) => /^(.+)-\d+-[\dT-]{15}\.vault$/.exec(name)?.[1] ?? []))]
+  const clusters = clustersOf(names)
   const [only, ...others] = cluster === undefined ? clusters : [cluster]
   if (others.length > 0) {
     const message = `found backups of several clusters; choose one with --cluster ${clusters.join(' | ')}`
@@ -79,6 +79,11 @@ export function newestBackup(names: readonly string[], cluster?: string): { name
   const [newest] = names.flatMap((name) => numberedBackups(only ?? '', name)).sort((a, b) => b.number - a.number)
   if (newest) return newest
   throw new StorageError('P2P_STORAGE_NOT_FOUND', `no backup${cluster === undefined ? '' : ` of ${cluster}`} was found`)
+}
+
+/** Lists the clusters that have backups among `names`. */
+export function clustersOf(names: readonly string[]): string[] {
+  return [...new Set(names.flatMap((name) => /^(.+)-\d+-[\dT-]{15}\.vault$/.exec(name)?.[1] ?? []))]
 }
 
 function numberedBackups(cluster: string, name: string): { name: string; number: number }[] {

@@ -131,3 +131,19 @@ test('shows the members with an expired login that cannot be renewed without a l
   const shown = await user.run('coordinators', '-o', 'json')
   assert.deepEqual([shown.code, JSON.parse(shown.output)], [0, state])
 })
+
+test('says what is lost with a node before it is removed', async (t) => {
+  const { user, node } = await cluster(t)
+  const directories = [
+    { name: 'db', node_id: 'w2', has_data: true, cover: { state: 'elsewhere' }, restore_node: 'w1' },
+    { name: 'files', node_id: 'w2', has_data: true, cover: { state: 'unavailable', node_id: 'w2' } },
+    { name: 'cache', node_id: 'w1', has_data: true, cover: { state: 'unavailable', node_id: 'w2' } },
+  ]
+  node.answers['GET /api/backups'] = { body: { directories } }
+  const { code, stderr } = await user.run('nodes', 'remove', 'w2')
+  assert.equal(code, 2)
+  assert.match(
+    stderr,
+    /restore db --node w1\n.*only copy of files.*\n.*stores the backups of cache.*\n.*--replace w2\n/,
+  )
+})

@@ -19,6 +19,11 @@ test('refuses invalid arguments before it connects', { skip }, async (t) => {
     [['a', '--backup-to', 'nas'], /absolute path/],
     [['a', '--backup-to', '/tmp/backups'], /cannot keep files/],
     [['a', '--backup-to', 's3://key:secret@bucket'], /credentials are not allowed/],
+    [['a', '--without-data'], /requires --replace/],
+    [['a', '--replace', 'root@b'], /Invalid --replace/],
+    [['a', '--replace', 'b', '--restore', '/mnt/nas'], /cannot be used together/],
+    [['a', '--restore', 'nas'], /Invalid --restore.*absolute path/],
+    [['a', '--restore', 's3://key:secret@bucket'], /credentials are not allowed/],
     [['a', '--admin', 'operator'], /Invalid --admin/],
     [['a', '--profile', '../x'], /Invalid profile/],
   ]

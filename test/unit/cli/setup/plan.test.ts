@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { VERSION } from '../../../../src/base/version.ts'
+import { identityProblem } from '../../../../src/cli/reboot/identity.ts'
 import type { Login } from '../../../../src/cli/session/sign-in/login-file.ts'
 import { leadOf, ownershipProblems, systemProblems } from '../../../../src/cli/setup/checks.ts'
 import type { ClusterView } from '../../../../src/cli/setup/cluster.ts'
@@ -9,6 +10,7 @@ import { defaultToSet, s3Secret } from '../../../../src/cli/setup/database-backu
 import { CONFIG_FILE, type Machine, machineOf } from '../../../../src/cli/setup/machine.ts'
 import { changedConfig, newConfig } from '../../../../src/cli/setup/node-settings.ts'
 import { planSetup } from '../../../../src/cli/setup/plan.ts'
+import { pairUp } from '../../../../src/cli/setup/repair.ts'
 import type { SetupRequest } from '../../../../src/cli/setup/request.ts'
 import { changesOf, planText, summaryText } from '../../../../src/cli/setup/texts.ts'
 import { systemdUnit, UNIT_REVISION } from '../../../../src/cli/system-service/systemd-unit.ts'
@@ -266,14 +268,14 @@ test('refuses what would fail halfway', () => {
   assert.match(unmounted.problems.join(), /^root@b has no directory/)
   assert.match(problem({}, { backupTo: 's3://bucket/p2p' }), /Set AWS_ACCESS_KEY_ID/)
   const lost = { ...viewOf('a'), nodes: [{ id: 'b', address: addressOf('b'), isAlive: false }] }
-  assert.match(plan([coordinator('a'), empty('b')], lost).problems.join(), /p2p nodes remove b/)
+  assert.match(plan([coordinator('a'), empty('b')], lost).problems.join(), /add --replace b$/)
 })
 
 test("never takes over a node's state", () => {
   const problem = (machines: Machine[], view?: ClusterView, signedIn?: string): string =>
     ownershipProblems(machines, leadOf(machines, signedIn), { view, signedIn }).join()
-  assert.match(problem([empty('a'), worker('b')]), /root@b belongs to another cluster/)
-  assert.match(problem([empty('b'), coordinator('a')]), /root@a belongs to another cluster/)
+  assert.match(problem([empty('a'), worker('b')]), /root@b already belongs to a cluster.*--restore.*node:b$/)
+  assert.equal(problem([empty('b'), coordinator('a')]), '')
   assert.equal(problem([empty('b'), coordinator('a')], viewOf('a'), 'p2p-1'), '')
   assert.equal(problem([worker('b'), coordinator('a')], viewOf('ab')), '')
   assert.match(problem([worker('b')]), /as a worker/)
@@ -355,4 +357,57 @@ test("waits for a machine's own updates, and replaces a unit that a power failur
   const emptied = coordinator('a', { unit: '', running: undefined })
   assert.deepEqual(ownershipProblems([emptied], emptied, { view: undefined, signedIn: undefined }), [])
   assert.equal(plan([emptied]).lead.installsUnit, true)
+})
+
+test('a successor gets the name, labels and roles of the lost node, before any other machine', () => {
+  const machines = [coordinator('a'), worker('f'), empty('x')]
+  const view = { ...viewOf('abcdef', 'abcde'), gateways: ['a', 'b', 'c', 'd'] }
+  for (const isVoter of [false, true]) {
+    const succession = { nodeId: 'b', labels: { disk: 'ssd' }, isGateway: true, seat: { isVoter, of: 5 } }
+    const planned = planSetup(
+      machines,
+      machines[0] as Machine,
+      view,
+      REQUEST,
+      new Map([[machines[2] as Machine, succession]]),
+    )
+    const [, other, own] = planned.machines
+    assert.deepEqual([planned.problems, other?.becomesCoordinator, other?.becomesGateway], [[], false, false])
+    assert.deepEqual(
+      [
+        own?.nodeId,
+        own?.keys['labels'],
+        own?.becomesGateway,
+        own?.becomesCoordinator,
+        own?.isCoordinator,
+        own?.packages,
+      ],
+      ['b', { disk: 'ssd' }, true, true, !isVoter, ['etcd-server']],
+    )
+  }
+})
+
+test('pairs a lost node by an earlier note, its address or its name, and never with a machine in use', () => {
+  const lost = ['a', 'b', 'c', 'd'].map((nodeId) => ({ nodeId, endpoints: [{ host: addressOf(nodeId), port: 8001 }] }))
+  const machines = [
+    empty('x', { hostname: 'c.example' }),
+    empty('y', { hostname: 'c', addresses: addressOf('b') }),
+    empty('b', { succession: '{"nodeId":"a"}' }),
+    worker('d'),
+  ]
+  assert.deepEqual(
+    [...pairUp(lost, machines)].map(([id, { host }]) => `${id} ${host}`),
+    ['a b', 'b y', 'c x'],
+  )
+})
+
+test("reboots only a node's own machine, and only if the node will start again", () => {
+  const problem = (changes: Changes, bootId = 'boot-1', own = 'boot-0'): string =>
+    identityProblem(worker('b', { identity: 'boot-1', ...changes }), { nodeId: 'b', bootId }, own) ?? ''
+  assert.equal(problem({}), '')
+  assert.match(problem({}, 'boot-2'), /not the machine of b/)
+  assert.match(problem({ config: 'node_id: c' }), /not the machine of b/)
+  assert.match(problem({}, ''), /cannot prove/)
+  assert.match(problem({}, 'boot-1', 'boot-1'), /runs on this computer/)
+  assert.match(problem({ enabled: 'disabled' }), /systemctl enable p2p/)
 })

@@ -157,6 +157,7 @@ export async function buildServices(
         peers,
         shownConfig: () => redactedConfig(config),
         renewCertificate: () => trust.credentials.renewNow(),
+        checkFirewall: access.engine?.firewall.check.bind(access.engine.firewall),
         ...(authority && {
           revokedTokens: () => authority.tokenIssuer.revokedIds(),
           revokedCertificates: (known, countMax) => authority.revocationLog.after(known, countMax),

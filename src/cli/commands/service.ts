@@ -1,6 +1,6 @@
-import { chownSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { chownSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { get } from 'node:https'
-import { dirname, join, resolve } from 'node:path'
+import { join, resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
 import { CliError, messageOf } from '../../base/errors.ts'
 import { loadConfig, type NodeConfig } from '../../config/index.ts'
@@ -20,10 +20,12 @@ import {
 import { managerOf, requireManager } from '../system-service/machine-manager.ts'
 import { type MachineUser, createSystemUser } from '../system-service/machine-user.ts'
 import { NEEDRESTART_FILE, NEEDRESTART_OVERRIDE } from '../system-service/needrestart.ts'
+import { findForeignFiles } from '../system-service/node-files.ts'
 import { commandLine, runTool } from '../system-service/run-tool.ts'
 import { secretNames, secretsFileWith } from '../system-service/secrets-file.ts'
 import type { ServiceManager, ServiceState } from '../system-service/service-manager.ts'
 import { SERVICE_NAME } from '../system-service/systemd-unit.ts'
+import { writeDurably } from '../system-service/write-durably.ts'
 import { type ActionWrapper, type FlagsOf, withOutput } from '../options.ts'
 import { facts, show } from '../output/show.ts'
 import { announce } from '../run-node.ts'
@@ -31,7 +33,7 @@ import { announce } from '../run-node.ts'
 const RUNNING_WORK = 'any job or p2p exec command that is running on this node (see p2p jobs)'
 
 /** Maximum time to wait for a node to open its port. */
-const START_MS_MAX = 60_000
+const START_MS_MAX = 180_000
 const POLL_MS = 250
 const RESPONSE_MS_MAX = 5_000
 
@@ -102,27 +104,55 @@ async function installService(cli: CliContext, flags: FlagsOf<typeof installServ
     cli.stderr.write(`  stops     ${stopped.join(', ')} (services with data) until the node has restarted\n`)
   if (before?.isRunning) cli.stderr.write(`  kills     ${RUNNING_WORK}\n`)
   if (!flags.yes) await confirm(cli, 'Install it?', '--yes')
-  if (before?.isRunning) manager.stop()
+  const putBack = before?.isRunning ? stopForChange(cli, manager, before) : undefined
   // Skip the trial start if the node was already running with this configuration.
   const isKnown = before?.isRunning && before.configurationFile === file && !hasToken
   let isWaiting: boolean
   try {
     const user = handOver(plan)
     isWaiting = !isKnown && (await firstStart(cli, { ...plan, user })) === 'pending'
+    const { secretsFile } = manager
+    if (hasSecrets && secretsFile !== undefined)
+      writeDurably(secretsFile, secretsFileWith(environment, secretsFile), 0o600)
+    if (needsProfile) installProfile(cli)
+    if (needsOverride) writeDurably(NEEDRESTART_FILE, NEEDRESTART_OVERRIDE, 0o644)
+    writeDurably(manager.file, text, 0o644)
+    manager.start()
   } catch (error) {
-    if (before?.isRunning) manager.start()
+    putBack?.()
     throw error
   }
-  const { secretsFile } = manager
-  if (hasSecrets && secretsFile !== undefined)
-    writeAtomically(secretsFile, secretsFileWith(environment, secretsFile), 0o600)
-  if (needsProfile) installProfile(cli)
-  if (needsOverride) writeAtomically(NEEDRESTART_FILE, NEEDRESTART_OVERRIDE, 0o644)
-  writeAtomically(manager.file, text, 0o644)
-  manager.start()
-  if (!isWaiting) return await outcome(cli, manager, config)
+  if (!isWaiting) return await outcome(cli, manager, config, putBack)
   cli.stderr.write('Installed. The node starts at boot and joins the cluster once it is approved\n')
   return 0
+}
+
+/** Stops the running service. @returns a function that starts it again, with the definition, secrets and user that it had */
+function stopForChange(
+  cli: CliContext,
+  manager: ServiceManager,
+  { configurationFile, user }: ServiceState,
+): () => void {
+  const files = [manager.file, manager.secretsFile ?? []].flat().map((path) => ({
+    path,
+    old: existsSync(path) ? { text: readFileSync(path, 'utf8'), mode: statSync(path).mode } : undefined,
+  }))
+  manager.stop()
+  return () => {
+    try {
+      for (const { path, old } of files) {
+        if (!old) rmSync(path, { force: true })
+        else if (!hasText(path, old.text)) writeDurably(path, old.text, old.mode)
+      }
+      if (configurationFile !== undefined) {
+        const config = loadConfig({ file: configurationFile, environment: cli.environment })
+        handOver(planInstall(config, configurationFile, user))
+      }
+    } finally {
+      manager.start()
+    }
+    cli.stderr.write('The previous service was put back and started. Check it with: p2p service status\n')
+  }
 }
 
 function planText(
@@ -142,7 +172,7 @@ function planText(
     ...(user.ids ? [] : [`  creates   the system user ${user.name}`]),
     ...handOver.map(({ path, isWhole }) => {
       if (!existsSync(path)) return `  creates   ${path}`
-      return `  chowns    ${path}${isWhole ? ' and its contents' : ''} to user ${user.name}`
+      return `  chowns    ${path}${isWhole ? ' and its contents' : ''} to user ${user.name}${isWhole ? ", except for containers' volumes" : ''}`
     }),
     `  runs      ${service.command.join(' ')}`,
     `            as user ${user.name}, now and at every boot`,
@@ -153,7 +183,7 @@ function planText(
 /** A failure is only a warning, because the node has been stopped by now, and can run without sandboxes. */
 function installProfile(cli: CliContext): void {
   try {
-    writeAtomically(PROFILE_FILE, APPARMOR_PROFILE, 0o644)
+    writeDurably(PROFILE_FILE, APPARMOR_PROFILE, 0o644)
     runTool('apparmor_parser', ['--replace', PROFILE_FILE])
   } catch (error) {
     cli.stderr.write(
@@ -169,7 +199,9 @@ function handOver({ user, handOver: items }: InstallPlan): MachineUser {
   for (const { path, isWhole } of items) {
     // `created` is the topmost directory that had to be created, so any new parent directories change owner too.
     const created = existsSync(path) ? undefined : mkdirSync(path, { recursive: true, mode: 0o700 })
-    if (created !== undefined || isWhole) runTool('chown', ['-hR', `${uid}:${gid}`, created ?? path])
+    if (created !== undefined) runTool('chown', ['-hR', `${uid}:${gid}`, created])
+    else if (isWhole)
+      runTool('find', [...findForeignFiles(path, uid), '-exec', 'chown', '-h', `${uid}:${gid}`, '{}', '+'])
     else chownSync(path, uid, gid)
   }
   return owner
@@ -191,7 +223,12 @@ async function firstStart(cli: CliContext, plan: InstallPlan): Promise<'ready' |
 }
 
 /** Waits until the node responds, fails or times out. @returns the exit code */
-async function outcome(cli: CliContext, manager: ServiceManager, config: NodeConfig): Promise<number> {
+async function outcome(
+  cli: CliContext,
+  manager: ServiceManager,
+  config: NodeConfig,
+  onCrash: (() => void) | undefined,
+): Promise<number> {
   const { logCommand } = manager
   const limitMs = cli.wallMs() + START_MS_MAX
   // With port 0 the actual port is unknown, so there is nothing to probe.
@@ -200,6 +237,7 @@ async function outcome(cli: CliContext, manager: ServiceManager, config: NodeCon
     // A restart means that the node has already crashed.
     if (!state || state.state === 'failed' || state.state === 'inactive' || (state.restarts ?? 0) > 0) {
       cli.stderr.write(`Installed, but the node does not stay running. Check the logs: ${logCommand}\n`)
+      onCrash?.()
       return 1
     }
     if (cli.wallMs() > limitMs) {
@@ -348,6 +386,7 @@ async function uninstallService(cli: CliContext, flags: FlagsOf<typeof uninstall
 }
 
 function remove(cli: CliContext, manager: ServiceManager, { file }: ServiceState): void {
+  manager.disable()
   manager.stop()
   if (file === manager.file) {
     rmSync(file)
@@ -398,13 +437,6 @@ function requireRoot({ environment }: CliContext, args: readonly string[]): void
 
 function hasText(path: string, text: string): boolean {
   return existsSync(path) && readFileSync(path, 'utf8') === text
-}
-
-/** Replaces a file atomically, so that readers never see partly written content. */
-function writeAtomically(path: string, text: string, mode: number): void {
-  mkdirSync(dirname(path), { recursive: true, mode: 0o755 })
-  writeFileSync(`${path}.new`, text, { mode })
-  renameSync(`${path}.new`, path)
 }
 
 /** Returns the names of the services that have data in a local node's state directory. */

@@ -7,6 +7,8 @@ import { systemCode } from '../../base/system-errors.ts'
 import type { NodeConfig } from '../../config/index.ts'
 import { holdsService, whyNoService } from '../../service/index.ts'
 import { type Finding, ok, problem, skippedFinding, warning } from './finding.ts'
+import { findForeignFiles } from '../system-service/node-files.ts'
+import { commandLine } from '../system-service/run-tool.ts'
 
 const FREE_BYTES_WARNED = 1024 ** 3
 const FREE_BYTES_MIN = 100 * 1024 ** 2
@@ -53,7 +55,8 @@ async function checkStateEntries(stateDirectory: string): Promise<Finding[]> {
     const code = await access(path, constants.R_OK | constants.W_OK).then(() => undefined, systemCode)
     // A running node may have deleted the file since it was listed.
     if (code === undefined || code === 'ENOENT') continue
-    const remedy = `run the node as the owner of that file, or run: sudo chown -R "$USER" ${stateDirectory}`
+    const others = commandLine(['find', ...findForeignFiles(stateDirectory, process.getuid?.() ?? 0)])
+    const remedy = `run the node as the owner of that file, or run: sudo ${others} -exec chown -h "$USER" {} +`
     return [problem(check, `this user cannot read and write ${path} (${code})`, remedy)]
   }
   return []

@@ -6,6 +6,7 @@ import type { NodeConfig } from '../../config/index.ts'
 import { packageRoot } from '../develop/package-root.ts'
 import { inaccessibleTo, findUser, type MachineUser } from './machine-user.ts'
 import { isSharedFolder, moveAdvice } from './move-advice.ts'
+import { findForeignFiles } from './node-files.ts'
 import { tryTool, commandLine } from './run-tool.ts'
 import type { NodeService } from './service-manager.ts'
 import { SERVICE_USER } from './systemd-unit.ts'
@@ -18,7 +19,7 @@ const PRIVATE_ON_MACOS =
 /** A path that the service user must own. Created if missing. */
 export interface HandOver {
   path: string
-  /** Whether ownership applies recursively. */
+  /** Whether it is the state directory, whose contents belong to the user too, except for containers' volumes. */
   isWhole: boolean
 }
 
@@ -177,7 +178,7 @@ function nearestExisting(path: string): string {
 function belongsTo({ ids }: MachineUser, { path, isWhole }: HandOver): boolean {
   if (!ids || !existsSync(path)) return false
   if (!isWhole) return statSync(path).uid === ids.uid
-  return tryTool('find', [path, '!', '-user', String(ids.uid), '-print', '-quit']).output === ''
+  return tryTool('find', [...findForeignFiles(path, ids.uid), '-print', '-quit']).output === ''
 }
 
 /**

@@ -53,6 +53,8 @@ export const launchd: ServiceManager = {
   },
 
   stop: () => unload(),
+  // Deleting the file is enough.
+  disable: () => {},
   forget: () => {},
 }
 

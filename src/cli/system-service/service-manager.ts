@@ -41,8 +41,9 @@ export interface ServiceManager {
   state(): ServiceState | undefined
   /** Reloads the definition, enables the service and starts or restarts it. */
   start(): void
-  /** Stops the service gracefully and disables it. Keeps the file. */
+  /** Stops the service gracefully. It still starts at the next boot. */
   stop(): void
+  disable(): void
   /** Clears the manager's state after the file has been deleted. */
   forget(): void
   /** Command that shows the node's log. */

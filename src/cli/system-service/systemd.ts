@@ -2,6 +2,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { tryTool, runTool, toolLines } from './run-tool.ts'
 import type { ServiceManager } from './service-manager.ts'
 import { configurationOfUnit, SERVICE_NAME, systemdUnit } from './systemd-unit.ts'
+import { syncDirectory } from './write-durably.ts'
 
 const UNIT = `${SERVICE_NAME}.service`
 const SECRETS_FILE = '/etc/p2p/secrets.env'
@@ -41,10 +42,12 @@ export const systemd: ServiceManager = {
   start() {
     runTool('systemctl', ['daemon-reload'])
     runTool('systemctl', ['enable', '--quiet', UNIT])
+    syncDirectory('/etc/systemd/system/multi-user.target.wants')
     runTool('systemctl', ['restart', UNIT])
   },
 
-  stop: () => void runTool('systemctl', ['disable', '--quiet', '--now', UNIT]),
+  stop: () => void runTool('systemctl', ['stop', UNIT]),
+  disable: () => void runTool('systemctl', ['disable', '--quiet', UNIT]),
 
   forget() {
     runTool('systemctl', ['daemon-reload'])

@@ -5,7 +5,7 @@ import { cutReason } from '../../base/cut-text.ts'
 import { codeOf, DeployError, messageOf } from '../../base/errors.ts'
 import { ByteReader } from '../../bundles/index.ts'
 import { asWorkload, portableMode } from '../../platform/os/index.ts'
-import type { EngineFiles, FileProgram } from '../../service/index.ts'
+import type { EngineFiles, NodeProgram } from '../../service/index.ts'
 import { freeAfterUse, readInBlocks } from './chunks.ts'
 import { type BytePath, quote } from './data-entries.ts'
 import { type TreeEntry, type TreeFrame, treeProgram, type TreeRequest } from './tree-program.ts'
@@ -34,12 +34,12 @@ export interface TreeOptions {
  * and one that is abandoned makes the tree unusable. Every method throws {@link DeployError} P2P_DEPLOY_INVALID.
  */
 export class DataTree implements AsyncDisposable {
-  readonly #program: FileProgram
+  readonly #program: NodeProgram
   readonly #reader: ByteReader
   readonly #errors: Promise<string>
   readonly #skipped: readonly BytePath[]
 
-  constructor(program: FileProgram, skipped: readonly BytePath[], freesChunks: boolean) {
+  constructor(program: NodeProgram, skipped: readonly BytePath[], freesChunks: boolean) {
     this.#program = program
     this.#reader = new ByteReader(freesChunks ? freeAfterUse(readInBlocks(program.stdout, 1)) : program.stdout)
     this.#errors = text(program.stderr).catch(messageOf)
@@ -150,7 +150,7 @@ export class DataTree implements AsyncDisposable {
   }
 }
 
-async function runLocally(args: readonly string[]): Promise<FileProgram> {
+async function runLocally(args: readonly string[]): Promise<NodeProgram> {
   const { SystemRoot } = process.env
   const [command, ...words] = asWorkload([process.execPath, ...args])
   const child = spawn(command, words, { env: { SystemRoot }, windowsHide: true })

@@ -1,6 +1,7 @@
 import { hash } from 'node:crypto'
 import type { Http2Stream } from 'node:http2'
 import { createServer, type Server, Socket } from 'node:net'
+import { USE_PORTS } from '../../base/container-ports.ts'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import type { Logger } from '../../base/log.ts'
 import { PAUSE_WAIT_MS_MAX } from '../../base/planned-stop.ts'
@@ -16,8 +17,6 @@ import {
 } from '../../service/index.ts'
 import { plainAddress } from '../../transport/index.ts'
 
-/** Above the ports that Linux assigns to outgoing connections, and above the usual ports of servers. */
-const PORTS = { first: 61_000, count: 4_000 }
 const BIND_ATTEMPTS_MAX = 64
 /** A connection waits this long for an instance, which covers a restart, and is then reset unless the target is paused. */
 export const WAIT_MS_MAX = 30_000
@@ -99,7 +98,7 @@ export class UseListener {
     const offset = hash('sha256', `${this.service} ${this.target}`, 'buffer').readUInt32BE()
     const ports = Array.from(
       { length: BIND_ATTEMPTS_MAX - 1 },
-      (_, i) => PORTS.first + ((offset + i + 1) % PORTS.count),
+      (_, i) => USE_PORTS.first + ((offset + i + 1) % (USE_PORTS.last - USE_PORTS.first + 1)),
     )
     const { shim } = this.#needs
     try {

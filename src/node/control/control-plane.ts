@@ -23,9 +23,11 @@ import { createStateFileWriter } from '../trust/state-file-writer.ts'
 import { createMachineInstaller } from '../upgrade/machine-installer.ts'
 import { builtInServices } from './built-ins.ts'
 import type { ControlPlaneNeeds } from './coordinator-parts.ts'
+import type { FirewallBlock } from '../../base/container-ports.ts'
 
 /** The timeout is short because the worker responds as soon as it has scheduled the renewal. */
 const RENEW_TIMEOUT_MS = 10_000
+const FIREWALL_TIMEOUT_MS = 20_000
 
 /** The components that change the cluster's state. They run only on the leader, and are created again for each term. */
 export interface ControlPlane {
@@ -72,6 +74,16 @@ export async function buildControlPlane(
       operations: deployments.admin.operations,
       serviceBackups: deployments.admin.serviceBackups,
       checkHost: gateways.checkHost,
+      async checkFirewall(nodeId) {
+        const context = contextOfNode(
+          { clock, random },
+          identity,
+          'system',
+          FIREWALL_TIMEOUT_MS,
+          new AbortController().signal,
+        )
+        return ((await services.call('system/check_firewall', {}, context, nodeId)) as { block?: FirewallBlock }).block
+      },
       findings: () => [
         ...coordinator.metrics.findings(),
         ...gateways.findings(),

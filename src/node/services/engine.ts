@@ -1,4 +1,9 @@
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { toHex } from '../../base/bytes.ts'
+import type { FirewallBlock } from '../../base/container-ports.ts'
+import { silentLogger } from '../../base/log.ts'
 import { ENGINE_LABEL } from '../../base/member.ts'
 import type { NodeConfig } from '../../config/index.ts'
 import { installationId } from '../../data/index.ts'
@@ -38,4 +43,18 @@ export async function probeEngine(socketPath: string): Promise<{ name: string; p
   const { name, platform } = await client.version()
   const { DockerRootDir: directory = '' } = await client.call<{ DockerRootDir?: string }>('GET', '/info')
   return { name, platform, directory }
+}
+
+/** Connects to this machine from a container, as an installation of its own, so that it touches nothing of a running node. @throws {RpcError} */
+export async function probeFirewall(socketPath: string): Promise<FirewallBlock | undefined> {
+  const stateDirectory = await mkdtemp(join(tmpdir(), 'p2p-doctor-'))
+  const installation = toHex(random.bytes(8))
+  const engine = new ContainerEngine({ clock, random, log: silentLogger }, { socketPath, stateDirectory, installation })
+  try {
+    return await engine.firewall.check()
+  } finally {
+    await engine.stop()
+    await rm(stateDirectory, { recursive: true })
+    await engine.client.call('DELETE', `/images/${await engine.images.empty()}`)
+  }
 }

@@ -1,4 +1,5 @@
 import { z } from 'zod'
+import type { FirewallBlock } from '../../base/container-ports.ts'
 import { USER_ROLES } from '../../base/identity.ts'
 import { RpcError } from '../../base/errors.ts'
 import { roundTo } from '../../base/rounded.ts'
@@ -22,6 +23,8 @@ export interface SystemServiceNeeds {
   shownConfig: () => Record<string, unknown>
   /** Starts renewing the node's certificate. */
   renewCertificate: () => void
+  /** Set if the node has a container engine. */
+  checkFirewall?: (() => Promise<FirewallBlock | undefined>) | undefined
   /** Coordinator only: returns the IDs of revoked access tokens and sessions, most recently revoked first. */
   revokedTokens?: () => readonly string[]
   /**
@@ -137,7 +140,7 @@ const SERVICE_METHODS = z.object({
 
 /** Creates the built-in `system` service, which reports on this machine and node, renews the node's certificate on request, and queues tasks. */
 export function createSystemService(needs: SystemServiceNeeds, options: SystemServiceOptions): ServiceDefinition {
-  const { clock, host, services, shownConfig, renewCertificate } = needs
+  const { clock, host, services, shownConfig, renewCertificate, checkFirewall } = needs
   const { revokedTokens, revokedCertificates, recallRevocations } = needs
   return defineService({
     name: 'system',
@@ -251,6 +254,16 @@ export function createSystemService(needs: SystemServiceNeeds, options: SystemSe
         params: NOTHING,
         result: z.object({ node_id: z.string(), config: z.record(z.string(), z.unknown()) }),
         handler: () => ({ node_id: options.nodeId, config: shownConfig() }),
+      }),
+      ...(checkFirewall && {
+        check_firewall: method({
+          description: 'Connects to this node from a container, and returns the firewall rule that is missing, if any',
+          public: true,
+          requiredRole: 'operator',
+          params: NOTHING,
+          result: z.object({ block: z.object({ reason: z.string(), rule: z.string() }).optional() }),
+          handler: async () => ({ block: await checkFirewall() }),
+        }),
       }),
       ...(revokedTokens && {
         list_revoked_tokens: method({

@@ -26,6 +26,7 @@ import type { Finding, ProblemSource } from '../../telemetry/contract/problem.ts
 import type { BackupStatus, ScheduledBackups } from '../backup/scheduled-backups.ts'
 import type { HostFinding } from '../../gateway/contract/gateway-admin.ts'
 import type { CoordinatorParts } from '../control/coordinator-parts.ts'
+import type { FirewallBlock } from '../../base/container-ports.ts'
 
 export interface ClusterTimelineNeeds extends CoordinatorParts {
   log: Logger
@@ -40,6 +41,7 @@ export interface ClusterTimelineNeeds extends CoordinatorParts {
   backups: ScheduledBackups | undefined
   isRevoked: (nodeId: NodeId) => boolean
   /** Checks each step of a client's route to a host. Resolves to undefined for an unknown host. */
+  checkFirewall?: (nodeId: string) => Promise<FirewallBlock | undefined>
   checkHost: ((host: string) => Promise<HostFinding[] | undefined>) | undefined
 }
 
@@ -67,6 +69,7 @@ export function createTimeline(
     findings,
     isRevoked,
     checkHost,
+    checkFirewall,
     backups,
   }: ClusterTimelineNeeds,
   {
@@ -133,6 +136,7 @@ export function createTimeline(
         timeline,
         logs,
         checkHost,
+        checkFirewall,
       }),
       alerts,
       problems,

@@ -15,6 +15,7 @@ import { AddressFile } from './address-file.ts'
 import { type GuardedContainer, guardContainers, STOP_LABEL, stopScript } from './container-guard.ts'
 import { EngineBuilds } from './engine-builds.ts'
 import { EngineClient, ignoreStatuses } from './engine-client.ts'
+import { EngineFirewall } from './engine-firewall.ts'
 import { EngineHealth } from './engine-health.ts'
 import { EngineImages } from './engine-images.ts'
 import { EngineNetworks, INSTALLATION_LABEL } from './engine-networks.ts'
@@ -47,6 +48,7 @@ export class ContainerEngine implements Component {
   readonly health: EngineHealth
   readonly images: EngineImages
   readonly networks: EngineNetworks
+  readonly firewall: EngineFirewall
   readonly builds: EngineBuilds
   readonly stateDirectory: string
   /** Labels for everything that this process creates. */
@@ -83,6 +85,7 @@ export class ContainerEngine implements Component {
     this.images = new EngineImages(needs.clock, this.client, installation)
     const addresses = new AddressFile(this.#needs.log, join(stateDirectory, 'container-addresses.json'))
     this.networks = new EngineNetworks(this.client, installation, addresses)
+    this.firewall = new EngineFirewall(needs.clock, this)
     this.builds = new EngineBuilds(needs.clock, this.client, this.networks, installation)
     this.labels = { [INSTALLATION_LABEL]: installation, [PROCESS_LABEL]: toHex(needs.random.bytes(8)) }
     for (const { record } of survivorsOf(needs.shim)) {
@@ -117,6 +120,7 @@ export class ContainerEngine implements Component {
   /** If a container may be left, the guard stays and removes it after the node has exited. */
   async stop(): Promise<void> {
     this.beginClosing()
+    await this.firewall.stop()
     await this.#swept?.catch(() => {})
     if (this.#containers.size > 0) return
     this.#removeGuard?.()

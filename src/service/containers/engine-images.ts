@@ -79,7 +79,7 @@ export class EngineImages {
     })
   }
 
-  /** Returns the name of an image without files, for containers that are never started. */
+  /** Returns the name of an image without files, for containers that mount all that they need. */
   empty(): Promise<string> {
     async function* archive(): AsyncGenerator<Uint8Array> {
       yield new Uint8Array(EMPTY_ARCHIVE_BYTES)

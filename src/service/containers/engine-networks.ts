@@ -150,16 +150,18 @@ export class EngineNetworks {
     const names = (await this.#client.version()).isPodman
       ? (await this.#client.call<PodmanNetwork[]>('GET', '/libpod/networks/json', { query })).map(({ name }) => name)
       : (await this.#client.call<DockerNetwork[]>('GET', '/networks', { query })).map(({ Name }) => Name)
-    for (const name of names) {
-      await this.#changes.run(async () => {
-        if (this.#used.values().some((used) => used.some((place) => place.name === name))) return
-        this.#addresses.delete(name)
-        this.#found.delete(name)
-        // The engine refuses if a user has connected another container.
-        await this.#client.call('DELETE', `/networks/${name}`).catch(ignoreStatuses(403, 404, 409, 500))
-      })
-    }
+    for (const name of names) await this.removeIfUnused(name)
     await this.storeAddresses()
+  }
+
+  removeIfUnused(name: string): Promise<void> {
+    return this.#changes.run(async () => {
+      if (this.#used.values().some((used) => used.some((place) => place.name === name))) return
+      this.#addresses.delete(name)
+      this.#found.delete(name)
+      // The engine refuses if a user has connected another container.
+      await this.#client.call('DELETE', `/networks/${name}`).catch(ignoreStatuses(403, 404, 409, 500))
+    })
   }
 
   #addressesOf(network: string, subnet: string): StableAddresses {

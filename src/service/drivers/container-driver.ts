@@ -1,3 +1,4 @@
+import { firewallBlockText } from '../../base/container-ports.ts'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import { delay } from '../../base/time.ts'
 import type { Settings } from '../child/child-message.ts'
@@ -6,6 +7,7 @@ import { NAME_LABEL } from '../containers/container-engine.ts'
 import { guardContainers } from '../containers/container-guard.ts'
 import type { MountNeeds } from '../containers/container-mounts.ts'
 import { EngineError, ignoreStatuses } from '../containers/engine-client.ts'
+import { usesThroughBridge } from '../containers/engine-firewall.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
 import { causeOf, exitText, isOutOfMemory, type ProcessExit, withSignal } from '../processes/exit-text.ts'
 import { familyOf, memoryOf, statOf } from '../processes/linux-processes.ts'
@@ -298,6 +300,11 @@ class ContainerRun implements InstanceRun, RunContainer {
     }
     signal.throwIfAborted()
     this.#facts = await container.start()
+    // A failed deploy shows this log.
+    if (usesThroughBridge(spec))
+      void engine.firewall
+        .checkIfDue()
+        .then((block) => block && this.#log.write('ERROR', `On this node, ${firewallBlockText(block)}`, {}))
     return container
   }
 

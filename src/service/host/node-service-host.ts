@@ -5,6 +5,7 @@ import type { ExpectedServices } from '../calls/routing/expected-services.ts'
 import type { OwnCaller } from '../calls/routing/router.ts'
 import { basename } from 'node:path'
 import type { Duplex, Writable } from 'node:stream'
+import { firewallBlockText } from '../../base/container-ports.ts'
 import { RpcError } from '../../base/errors.ts'
 import { homeFilesText } from '../../base/home-files.ts'
 import type { Files } from '../../base/files.ts'
@@ -15,6 +16,7 @@ import type { Random } from '../../base/random.ts'
 import { type Clock, delay } from '../../base/time.ts'
 import { SecretMask } from '../../base/secret-mask.ts'
 import type { ContainerEngine } from '../containers/container-engine.ts'
+import { usesThroughBridge } from '../containers/engine-firewall.ts'
 import type { Caller, ServiceContract } from '../definition/descriptor.ts'
 import type { MethodDispatcher } from '../calls/dispatch/method-dispatcher.ts'
 import type {
@@ -136,6 +138,7 @@ export class NodeServiceHost implements ServiceHost {
       onAwaited: (name, services) => void (this.#isRestarting || this.#pools.get(name)?.noteAwaited(services)),
     })
     needs.uses?.onChange(() => this.#changed())
+    needs.engine?.firewall.onChange(() => this.#changed())
   }
 
   /** Sorted by name. */
@@ -177,7 +180,11 @@ export class NodeServiceHost implements ServiceHost {
 
   states(): ServiceState[] {
     return this.pools().map((pool) => {
-      const unreachableUses = this.#needs.uses?.problems(pool.spec.name) ?? []
+      const block = this.#needs.engine?.firewall.block
+      const unreachableUses =
+        block && usesThroughBridge(pool.spec)
+          ? [firewallBlockText(block)]
+          : (this.#needs.uses?.problems(pool.spec.name) ?? [])
       const isKept = this.#needs.shim?.isKeeping && outlivesNode(pool.spec)
       return { ...pool.state(), ...(isKept && { isKept }), ...(unreachableUses.length > 0 && { unreachableUses }) }
     })

@@ -1,9 +1,14 @@
 import { execFile } from 'node:child_process'
+import { existsSync } from 'node:fs'
 import { access, constants, mkdir, readFile, rmdir, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
+import { setTimeout } from 'node:timers/promises'
 import { promisify } from 'node:util'
+import { systemCode } from '../../base/system-errors.ts'
 
 const PERIOD_US = 100_000
+const REMOVE_ATTEMPTS_MAX = 100
+const REMOVE_PAUSE_MS = 20
 const MIB = 1024 * 1024
 /** Subgroup for the node's own processes. A group that contains processes cannot limit its subgroups (cgroups(7), "no internal processes"). */
 const OWN = 'node'
@@ -77,7 +82,11 @@ export class ControlGroups {
     const group = join(this.#directory, `service-${instance.replace('#', '-')}-${process.pid}-${++this.#count}`)
     await mkdir(group)
     try {
-      if (memoryMb !== undefined) await writeFile(join(group, 'memory.max'), String(memoryMb * MIB))
+      if (memoryMb !== undefined) {
+        await writeFile(join(group, 'memory.max'), String(memoryMb * MIB))
+        // Otherwise a program at its limit keeps growing into swap. A kernel without swap lacks this file.
+        if (existsSync(join(this.#directory, 'memory.swap.max'))) await writeFile(join(group, 'memory.swap.max'), '0')
+      }
       if (cpus !== undefined) {
         await writeFile(join(group, 'cpu.max'), `${Math.max(1_000, Math.round(cpus * PERIOD_US))} ${PERIOD_US}`)
       }
@@ -102,8 +111,11 @@ export function controlGroupAt(directory: string): ControlGroup {
     },
     async remove() {
       await writeFile(join(directory, 'cgroup.kill'), '1').catch(() => {})
-      // Recently killed processes may still keep the group busy. A leftover empty group is harmless.
-      await rmdir(directory).catch(() => {})
+      // Killed processes keep the group busy until they have exited.
+      for (let attempt = 1; attempt <= REMOVE_ATTEMPTS_MAX; attempt++) {
+        if ((await rmdir(directory).catch(systemCode)) !== 'EBUSY') return
+        await setTimeout(REMOVE_PAUSE_MS)
+      }
     },
   }
 }

@@ -72,6 +72,7 @@ export async function memoryOf(pids: readonly number[]): Promise<number> {
 }
 
 interface ResidentMemory {
+  /** Includes what is in swap, so that limits hold on a machine that has some. */
   own: number
   /** File mappings and shared memory, which other processes may also have mapped. */
   shared: number
@@ -81,13 +82,16 @@ interface ResidentMemory {
 export async function residentOf(pid: number): Promise<ResidentMemory | undefined> {
   const text = readCounters(`${pid}/status`)
   if (text === undefined) return undefined
-  return { own: sizeIn(text, 'RssAnon'), shared: sizeIn(text, 'RssFile') + sizeIn(text, 'RssShmem') }
+  return {
+    own: sizeIn(text, 'RssAnon') + sizeIn(text, 'VmSwap'),
+    shared: sizeIn(text, 'RssFile') + sizeIn(text, 'RssShmem'),
+  }
 }
 
 /** Reads the proportional set size, which divides each page among the processes that share it (proc_pid_smaps(5)). */
 async function proportionalOf(pid: number): Promise<number | undefined> {
   const text = await readFile(`/proc/${pid}/smaps_rollup`, 'utf8').catch(() => undefined)
-  return text === undefined ? undefined : sizeIn(text, 'Pss')
+  return text === undefined ? undefined : sizeIn(text, 'Pss') + sizeIn(text, 'SwapPss')
 }
 
 /** Sizes are in KiB regardless of the page size. */

@@ -11,6 +11,7 @@ import type { WhyAnswer, WhyOptions, WhySource } from '../../contract/why-schema
 import type { Problem, ProblemSource } from '../../contract/problem.ts'
 import type { DeployedService } from '../deployment-events.ts'
 import type { ServiceWhyFacts } from './why-facts.ts'
+import { type FirewallNeeds, withFirewallCheck } from './why-firewall.ts'
 import { whyHost } from './why-host.ts'
 import { whyNode } from './why-node.ts'
 import { whyService } from './why-service.ts'
@@ -20,7 +21,7 @@ import { answerOf } from './why-answer.ts'
 /** The subset of the coordinator's orchestrator that this module uses. */
 export interface WhyDeployments {
   list(): readonly {
-    deployment: { service: string; version: string; by: string; isStopped: boolean }
+    deployment: { service: string; version: string; by: string; isStopped: boolean; requires?: readonly string[] }
     wanted: number
     rollout?: { state: string; reason?: string; nodes: readonly { nodeId: string; reason?: string }[] }
     problems: readonly string[]
@@ -31,7 +32,7 @@ export interface WhyDeployments {
   }[]
 }
 
-export interface ClusterWhyNeeds {
+export interface ClusterWhyNeeds extends FirewallNeeds {
   clock: Clock
   membership: Membership
   metrics: Pick<DashboardSource, 'services' | 'metrics' | 'hosts'>
@@ -55,7 +56,11 @@ export function createClusterWhy(needs: ClusterWhyNeeds): WhySource {
   return { why: (kind, name, options = {}) => answers[kind](needs, name, options) }
 }
 
-async function serviceAnswer(needs: ClusterWhyNeeds, name: string): Promise<WhyAnswer | undefined> {
+async function serviceAnswer(
+  needs: ClusterWhyNeeds,
+  name: string,
+  { mayProbe = false }: WhyOptions,
+): Promise<WhyAnswer | undefined> {
   const { clock, membership, metrics, deployments, timeline, logs } = needs
   const figures = metrics.services().find((service) => service.name === name)
   const deployed = deployments.list().find(({ deployment }) => deployment.service === name)
@@ -115,7 +120,9 @@ async function serviceAnswer(needs: ClusterWhyNeeds, name: string): Promise<WhyA
       },
     }),
   }
-  return whyService(facts)
+  const connectsToNode = ['containers', 'uses'].every((feature) => deployed?.deployment.requires?.includes(feature))
+  const answer = whyService(facts)
+  return mayProbe && connectsToNode ? withFirewallCheck(needs, answer, nodes) : answer
 }
 
 /** Returns the reason why a rollout is waiting, either as a whole or on one of its nodes. */
@@ -137,7 +144,7 @@ async function hostAnswer(
   if (!figures) return undefined
   const findings = mayProbe ? ((await checkHost?.(requested).catch(probeFailure)) ?? []) : []
   const [service, { lines }] = await Promise.all([
-    figures.service === undefined ? undefined : serviceAnswer(needs, figures.service),
+    figures.service === undefined ? undefined : serviceAnswer(needs, figures.service, { mayProbe }),
     logs.query({ host: name, level: 'WARNING' }, { limit: LINES_MAX }),
   ])
   const problems = problemsOf(needs)

@@ -8,6 +8,7 @@ import { guardContainers } from '../containers/container-guard.ts'
 import type { MountNeeds } from '../containers/container-mounts.ts'
 import { EngineError, ignoreStatuses } from '../containers/engine-client.ts'
 import { usesThroughBridge } from '../containers/engine-firewall.ts'
+import { finishFirstStart, prepareFirstStart } from '../containers/first-start.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
 import { causeOf, exitText, isOutOfMemory, type ProcessExit, withSignal } from '../processes/exit-text.ts'
 import { familyOf, memoryOf, statOf } from '../processes/linux-processes.ts'
@@ -156,7 +157,10 @@ class ContainerRun implements InstanceRun, RunContainer {
     // A script reaches a program on the container's loopback, but a gateway does not.
     if (web && !this.#isCompose) await this.requireListening(web.port, true)
     const container = this.#container as Container
-    return runInContainer(this.#needs, container.name, { ...check, args: container.expand(check.args, 'health.args') })
+    const args = container.expand(check.args, 'health.args')
+    const result = await runInContainer(this.#needs, container.name, { ...check, args })
+    if (result.exit.code === 0) await finishFirstStart(this.#needs.engine.stateDirectory, this.#runSpec.spec)
+    return result
   }
 
   async requireListening(portName: string | undefined, mayBeClosed = false): Promise<void> {
@@ -287,6 +291,13 @@ class ContainerRun implements InstanceRun, RunContainer {
     const name = await (kept && shim ? engine.reserveKept(id, shim) : engine.reserve(id))
     const container = new Container(this.#needs, this.#runSpec, name)
     this.#container = container
+    const aside = await prepareFirstStart(engine.stateDirectory, spec)
+    if (aside !== undefined)
+      this.#log.write(
+        'WARNING',
+        `Creating the database again, because a reboot interrupted that. The unfinished files are in ${aside}`,
+        {},
+      )
     await container.create(this.ports, signal, undefined, owner)
     kept?.note({ ports: this.ports, ...container.record(owner) })
     await this.#attach(container)

@@ -20,9 +20,11 @@ start() {
   [ ! -L "$installed" ] || [ -x "$installed/bin/postgres" ] ||
     hidden="$installed is a link to $(readlink "$installed"), which the service cannot read. Install that version below /usr"
   require_server postgres "$(postgres --version 2>/dev/null | cut -d ' ' -f 3)" "$hidden"
-  statements='' sum=$(cksum <"$files/admin")
+  statements='' data=$PGDATA sum=$(cksum <"$files/admin")
   if [ ! -s "$PGDATA/PG_VERSION" ]; then
     require_new "$PGDATA" 'Set PGDATA to the folder of the existing one'
+    # A new data directory gets its name only when it is complete.
+    [ -e "$data" ] || { PGDATA=${data%/}.new && rm -rf "$PGDATA"; }
     initdb --username="$admin" --pwfile="$files/admin" --auth=scram-sha-256 --encoding=UTF8 --locale=C.UTF-8 >/dev/null
     [ "$database" = postgres ] || statements="CREATE DATABASE \"$database\""
   fi
@@ -33,6 +35,7 @@ start() {
       postgres --single "$@" -c exit_on_error=on -c log_statement=none -c log_min_duration_statement=-1 -c log_min_error_statement=panic postgres >/dev/null
     echo "$sum" >"$PGDATA/p2p-password"
   fi
+  [ "$PGDATA" = "$data" ] || { mv "$PGDATA" "$data" && sync "$(dirname "$data")" && PGDATA=$data; } || exit
   exec postgres -h 127.0.0.1 -p "$port" -k '' "$@"
 }
 

@@ -39,7 +39,10 @@ const agent = new Agent({ keepAlive: true })
 const figures = new Map<string, number[]>()
 
 function record(values: Record<string, number>): void {
-  for (const [name, value] of Object.entries(values)) figures.set(name, [...(figures.get(name) ?? []), value])
+  for (const [name, value] of Object.entries(values)) {
+    figures.set(name, [...(figures.get(name) ?? []), value])
+    console.log(`  ${name}: ${value.toFixed(2)}`)
+  }
 }
 
 async function visit(port: number, host: string): Promise<string> {
@@ -113,9 +116,11 @@ async function measureDeploys({ cwd, port, deploy, secondLog }: Cluster): Promis
   for (const [row, commands] of Object.entries(rows)) {
     for (const folder of folders) writeFileSync(join(folder, 'app/page.tsx'), page.replace('Hello world!', row))
     await execute('sync', ['-f', cwd])
+    console.log(`  ${row}: building by hand`)
     const baseline = await byHand(cwd, commands, row)
     // Otherwise the deploy would pay for writing the baseline's files.
     await execute('sync', ['-f', cwd])
+    console.log(`  ${row}: deploying`)
     const [bytesBefore, deployed] = [fetchedBytes(secondLog()), deploy('next', web)]
     const seconds = await untilServed(port, row, deployed)
     await deployed
@@ -173,6 +178,7 @@ async function measureVisitors({ cwd, port, deploy }: Cluster): Promise<void> {
 }
 
 for (let round = 0; round < Number(flags.rounds); round++) {
+  console.log(`Round ${round + 1} of ${flags.rounds}`)
   await withCleanup(async (cleanup) => {
     const cluster = await startBuilder(cleanup)
     if (flags.only !== 'visitors') await measureDeploys(cluster)

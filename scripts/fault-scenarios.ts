@@ -26,6 +26,8 @@ const FIRST_SHARDS: typeof PART_COUNTS = {
 const ROUND_TRIP = ['container engines', 'current Docker', 'restic 0.14']
 const WITH_DJANGO = [...ROUND_TRIP, 'django, psycopg2, tcpdump']
 
+const SERVER = ['server image', 'pebble', 'curl', 'docker-registry', 'nginx, mosquitto, gunicorn, postgres']
+
 const SHOP = ['restic 0.14', 'bubblewrap']
 const COMPOSE_SHOP = [...SHOP, 'container engines', 'current Docker', 'nginx, mosquitto, gunicorn, postgres']
 
@@ -69,6 +71,8 @@ const WHOLE = {
   redis: [5, 'round-trip', 65, [...ROUND_TRIP, 'redis-server']],
   valkey: [7, 'round-trip', 45, [...ROUND_TRIP, 'valkey server']],
   sqlite: ['data', 'round-trip', 55, WITH_DJANGO],
+  'new-server': ['data', 'real-server', 600, SERVER],
+  'upgraded-server': ['data', 'real-server', 600, SERVER],
   'package-managers': [8, 'package-managers', 110, ['go, composer, bundler', 'uv, pip', 'bubblewrap']],
   'managed-postgres': [
     'data',

@@ -27,6 +27,8 @@ export interface Part {
   mountedAt?: string
   /** An application of the gallery, whose own fetch.sh runs in a copy of its folder. */
   app?: AppName | undefined
+  /** Makes the part, once its packages are installed. */
+  build?(): void
 }
 
 export const PARTS_DIRECTORY = resolve(import.meta.dirname, '../node_modules/.cache/parts')
@@ -104,6 +106,8 @@ export const MONGO_TOOLS = join(condaFolder('mongo-tools'), 'bin')
 export const SANDBOX = join(PARTS_DIRECTORY, 'bubblewrap/usr/bin')
 /** Root of the unpacked packages of OpenSSH's server and of sudo. */
 export const SSH_SERVER = join(PARTS_DIRECTORY, 'openssh-server')
+/** The disk, the kernel and the keys that build-server-image.sh makes. */
+export const SERVER_IMAGE = join(PARTS_DIRECTORY, 'server-image')
 /** The files of Debian's needrestart and its Perl modules. */
 export const NEEDRESTART = join(PARTS_DIRECTORY, 'needrestart')
 
@@ -121,6 +125,15 @@ export const CURRENT_DOCKER = join(PARTS_DIRECTORY, 'sid')
 /** @param name the package name, optionally with a version, such as `nodejs=26` */
 function condaFolder(name: string): string {
   return join(PARTS_DIRECTORY, 'conda', name.replace(/[= ].*/, ''))
+}
+
+/** Returns the directories below {@link PARTS_DIRECTORY} in which a part is installed. */
+export function foldersOf({ unpackedPackages = [], suite = unpackedPackages[0], condaPackage, app }: Part): string[] {
+  return [
+    suite && join(PARTS_DIRECTORY, suite),
+    condaPackage && condaFolder(condaPackage),
+    app && fetchedApp(app),
+  ].filter((folder) => folder !== undefined)
 }
 
 export function hasCommand(command: string): boolean {
@@ -502,6 +515,14 @@ export const PARTS: readonly Part[] = [
     ],
   },
   {
+    name: 'server image',
+    tier: 'scenarios',
+    usedBy: 'p2p setup on a server with its own kernel',
+    isThere: () => existsSync(join(SERVER_IMAGE, 'disk')) && existsSync('/dev/net/tun'),
+    debianPackages: ['debootstrap', 'debian-archive-keyring', 'dpkg-dev', 'e2fsprogs', 'openssh-client'],
+    build: buildServerImage,
+  },
+  {
     name: 'go, composer, bundler',
     tier: 'scenarios',
     usedBy: 'builds with each package manager',
@@ -543,6 +564,7 @@ export function installMissing(parts: readonly Part[]): Part[] {
   if (missing.length === 0) return []
   console.error(`Installing test dependencies: ${missing.map((part) => part.name).join(', ')}`)
   installPackages(missing)
+  for (const part of missing) part.build?.()
   for (const { app } of missing) if (app !== undefined && process.platform === 'linux') fetchApp(app)
   return missing.filter((part) => !part.isThere())
 }
@@ -620,8 +642,7 @@ function unpack({ unpackedPackages: names = [], suite }: Part): void {
  * @returns the options with which apt uses them
  */
 function fetchSuite(suite: string, directory: string): string[] {
-  const query = ['indextargets', '--format', '$(REPO_URI)', 'Origin: Debian', 'Label: Debian']
-  const [mirror] = execFileSync('apt-get', query, { encoding: 'utf8' }).split('\n')
+  const mirror = debianMirror()
   const sources = join(directory, 'sources.list')
   mkdirSync(join(directory, 'lists/partial'), { recursive: true })
   writeFileSync(sources, `deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] ${mirror} ${suite} main\n`)
@@ -635,4 +656,20 @@ function fetchSuite(suite: string, directory: string): string[] {
   ].flatMap((option) => ['-o', option])
   execFileSync('apt-get', [...options, 'update', '-qq'], { stdio: ['ignore', 'ignore', 'inherit'] })
   return options
+}
+
+function debianMirror(): string {
+  const query = ['indextargets', '--format', '$(REPO_URI)', 'Origin: Debian', 'Label: Debian']
+  return execFileSync('apt-get', query, { encoding: 'utf8' }).split('\n')[0] as string
+}
+
+function buildServerImage(): void {
+  if (process.arch !== 'x64' || process.getuid?.() !== 0 || !hasCommand('debootstrap')) return
+  rmSync(SERVER_IMAGE, { recursive: true, force: true })
+  mkdirSync(SERVER_IMAGE, { recursive: true })
+  const script = ['sh', join(import.meta.dirname, 'build-server-image.sh'), SERVER_IMAGE, debianMirror()]
+  const { status, stdout, stderr } = spawnSync('unshare', ['--mount', '--pid', '--fork', '--mount-proc', ...script], {
+    encoding: 'utf8',
+  })
+  if (status !== 0) console.error(stdout.slice(-2_000), stderr.slice(-2_000))
 }

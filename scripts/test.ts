@@ -12,6 +12,7 @@ import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { delimiter, relative, resolve, sep } from 'node:path'
 import { parseArgs } from 'node:util'
+import { NEEDS } from '../bench/support/needs.ts'
 import { chooseScenarios, needsOf, type Scenario, SCENARIOS } from './fault-scenarios.ts'
 import { installedProgram, PROGRAM_VARIABLE } from './install-program.ts'
 import { installNewestNodes } from './newest-nodes.ts'
@@ -205,6 +206,7 @@ const quick = quickFiles()
 const isQuick = (tier === 'quick' || tier === 'explore') && files.every((file) => quick.includes(file))
 const named = SCENARIOS.filter((each) => files.some((file) => resolve(root, file) === resolve(root, each.file)))
 const needed = [...scenarios, ...named].flatMap(({ name }) => needsOf(name))
+if (tier === 'full' || files.some((file) => file.includes('bench-starts'))) needed.push(...Object.values(NEEDS).flat())
 const leftOut = installMissing(
   PARTS.filter((part) => {
     if (part.tier === 'scenarios') return needed.includes(part.name)

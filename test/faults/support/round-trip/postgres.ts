@@ -27,7 +27,7 @@ fi
 exec "$@"`
 
 /** @param bin the directory of its programs */
-function postgresImage(major: 15 | 18, bin: string): Image {
+export function postgresImage(major: 15 | 18, bin: string): Image {
   const dataPath = major < 18 ? '/var/lib/postgresql/data' : '/var/lib/postgresql'
   return {
     name: `postgres:${major}`,

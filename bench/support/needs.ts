@@ -32,7 +32,7 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   revocation: [],
   'rolling-update': [],
   services: [],
-  setup: [NAMESPACES, ETCD, 'systemd-nspawn', 'sshd, sudo', 'bubblewrap'],
+  setup: [NAMESPACES, ETCD, 'systemd-nspawn', 'sshd, sudo', 'bubblewrap', 'restic 0.14'],
   'slow-link': [NAMESPACES, 'delay line'],
   tables: [],
   uses: [SERVERS],

@@ -1,6 +1,6 @@
 /*
  * The fault scenarios in test/faults/, which put three coordinators and a worker through one fault each. Together they take over an hour, so
- * each run takes a sample, which includes the data tests and two or three applications of the gallery.
+ * each run takes a sample, which includes the data tests, one scenario on the virtual server and two or three applications of the gallery.
  */
 import { APPS, type AppName } from './gallery.ts'
 import { inSample, type Shard } from './sample.ts'
@@ -71,8 +71,8 @@ const WHOLE = {
   redis: [5, 'round-trip', 65, [...ROUND_TRIP, 'redis-server']],
   valkey: [7, 'round-trip', 45, [...ROUND_TRIP, 'valkey server']],
   sqlite: ['data', 'round-trip', 55, WITH_DJANGO],
-  'new-server': ['data', 'real-server', 600, SERVER],
-  'upgraded-server': ['data', 'real-server', 600, SERVER],
+  'new-server': [1, 'real-server', 900, SERVER],
+  'upgraded-server': [2, 'real-server', 900, SERVER],
   'package-managers': [8, 'package-managers', 110, ['go, composer, bundler', 'uv, pip', 'bubblewrap']],
   'managed-postgres': [
     'data',
@@ -128,8 +128,13 @@ export function needsOf(name: string): string[] {
 }
 
 export function chooseScenarios(sample: number): Scenario[] {
-  const { apps = [], faults = [] } = Object.groupBy(SCENARIOS, ({ name }) =>
-    APPS.some(([app]) => app === name) ? 'apps' : 'faults',
+  // Each list has shards of its own.
+  const lists = Map.groupBy(SCENARIOS, (each) =>
+    APPS.some(([app]) => app === each.name) ? 'apps' : isOnServer(each) ? 'server' : 'faults',
   )
-  return [...inSample(apps, sample), ...inSample(faults, sample)]
+  return [...lists.values()].flatMap((list) => inSample(list, sample))
+}
+
+export function isOnServer({ needs }: Scenario): boolean {
+  return needs === SERVER
 }

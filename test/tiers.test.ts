@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { NEEDS } from '../bench/support/needs.ts'
-import { chooseScenarios, needsOf, SCENARIOS } from '../scripts/fault-scenarios.ts'
+import { chooseScenarios, isOnServer, needsOf, SCENARIOS } from '../scripts/fault-scenarios.ts'
 import { PARTS, SANDBOX } from '../scripts/parts.ts'
 import { skippedSample } from '../scripts/sample.ts'
 import { type Job, neverRun } from '../scripts/test-jobs.ts'
@@ -66,7 +66,8 @@ test('consecutive samples take every slow file and fault scenario in turn, and a
   for (let sample = 1; sample <= 12; sample++) {
     const chosen = chooseScenarios(sample)
     assert.ok(chosen.some(({ file }) => file.includes('gallery')))
-    const sampled = chosen.filter(({ shard }) => shard !== 'data')
+    assert.equal(chosen.filter(isOnServer).length, 1)
+    const sampled = chosen.filter((each) => each.shard !== 'data' && !isOnServer(each))
     assert.ok(minutes(scenarioJobs(sampled, {})) <= 15, `the scenarios of sample ${sample} take too long`)
     const slow = fullFiles(sample).filter((file) => !guardsData(file))
     assert.ok(minutes(fileJobs(slow, {})) <= 12, `the slow files of sample ${sample} take too long`)

@@ -26,6 +26,8 @@ export interface Job {
   args: string[]
   env?: NodeJS.ProcessEnv
   node?: string
+  /** Set if its arguments have another timeout than the usual one. */
+  timeoutMs?: number | undefined
   estimatedSeconds?: number | undefined
   /** Jobs with the same key do not overlap. A file that is repeated on another platform may use the same ports and paths. */
   exclusiveKey?: string | undefined
@@ -117,7 +119,7 @@ export async function runJob(job: Job): Promise<JobResult> {
   // A pipe would stay open as long as any process that the test has left behind.
   const file = join(directory, 'output')
   const fd = openSync(file, 'a')
-  const limit = { timeout: TEST_TIMEOUT_MS + 60_000, killSignal: 'SIGKILL' } as const
+  const limit = { timeout: (job.timeoutMs ?? TEST_TIMEOUT_MS) + 60_000, killSignal: 'SIGKILL' } as const
   const child = spawn(node, args, { cwd: root, env, stdio: ['ignore', fd, fd], ...limit })
   const [code, signal] = await once(child, 'exit')
   closeSync(fd)

@@ -1,7 +1,7 @@
 /* Decides which test files each tier runs, in which processes and in which order. */
 import { globSync, readFileSync, statSync } from 'node:fs'
 import { delimiter, join, resolve } from 'node:path'
-import { SCENARIOS, type Scenario } from './fault-scenarios.ts'
+import { isOnServer, SCENARIOS, type Scenario } from './fault-scenarios.ts'
 import { SANDBOX } from './parts.ts'
 import { inSample } from './sample.ts'
 import { type Job, TEST_TIMEOUT_MS } from './test-jobs.ts'
@@ -167,10 +167,13 @@ export function longestFirst(jobs: readonly Job[]): Job[] {
 }
 
 export function fileJob(file: string, env: NodeJS.ProcessEnv, ...flags: string[]): Job {
-  const args = [...TEST_FLAGS, '--test-reporter=spec', ...flags, file]
+  // The virtual server has one emulated core, which it shares with the other tests.
+  const timeoutMs = TEST_TIMEOUT_MS * (SCENARIOS.some((each) => each.file === file && isOnServer(each)) ? 2 : 1)
+  const args = [...TEST_FLAGS, `--test-timeout=${timeoutMs}`, '--test-reporter=spec', ...flags, file]
   return {
     label: file,
     args,
+    timeoutMs,
     env: guardsData(file) ? withSandbox(env) : env,
     estimatedSeconds: DATA_FILES[file] ?? SLOW_FILES[file]?.seconds,
     exclusiveKey: file,

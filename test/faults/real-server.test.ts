@@ -9,8 +9,6 @@ import { p2p, p2pRunner } from '../e2e/support/node-process.ts'
 import { scenario } from './support/define-scenario.ts'
 import { Site } from './support/server/site.ts'
 
-/** The server has one emulated core, which it shares with the other tests. */
-const TIMEOUT_MS = 60 * 60_000
 const DEPLOY = ['deploy', 'shop']
 const BRIDGE_RULE = 'allow in on br-+ to any port 61000:64999 proto tcp'
 
@@ -24,51 +22,50 @@ async function expectFinished(site: Site): Promise<void> {
   )
 }
 
-scenario(
-  'new-server',
-  'setup and deploy work on a rented server, through power cuts',
-  (cleanup) =>
-    Site.use(cleanup, async (site) => {
-      const { server } = site
-      await site.cutDuring(site.setup, [
-        /rules to ufw/,
-        /Uploading/,
-        /Installing .*docker/,
-        /Installing the service/,
-        /is running/,
-        /Gateways added/,
-      ])
-      await site.run(...site.setup)
-      await site.cutDuring(
-        DEPLOY,
-        [/Uploading/, /\$ npm run build/, /Step 2/, /shop-db.*starting/, /shop-web.*starting/],
-        () => patiently(async () => assert.doesNotMatch(await site.run('operations'), /running/)),
-      )
-      await site.run(...DEPLOY)
-      await site.expectWorking()
-      const groups = 'grep -l "populated 0" /sys/fs/cgroup/system.slice/p2p.service/*/cgroup.events || :'
-      assert.equal(await server.must(groups), '', 'the builds leave no control group')
-      await server.cutPower()
-      await server.boot()
-      await expectFinished(site)
+scenario('new-server', 'setup and deploy work on a rented server, through power cuts', (cleanup) =>
+  Site.use(cleanup, async (site) => {
+    const { server } = site
+    await site.cutDuring(site.setup, [
+      /rules to ufw/,
+      /Uploading/,
+      /Installing .*docker/,
+      /Installing the service/,
+      /is running/,
+      /Gateways added/,
+    ])
+    await site.run(...site.setup)
+    await site.cutDuring(
+      DEPLOY,
+      [/Uploading/, /\$ npm run build/, /Step 2/, /shop-db.*starting/, /shop-web.*starting/],
+      () => patiently(async () => assert.doesNotMatch(await site.run('operations'), /running/)),
+    )
+    await site.run(...DEPLOY)
+    await site.expectWorking()
+    const groups = 'grep -l "populated 0" /sys/fs/cgroup/system.slice/p2p.service/*/cgroup.events || :'
+    assert.equal(await server.must(groups), '', 'the builds leave no control group')
+    await server.cutPower()
+    await server.boot()
+    await expectFinished(site)
 
-      await server.must(`ufw delete ${BRIDGE_RULE}`)
+    await server.must(`ufw delete ${BRIDGE_RULE}`)
+    // The check may take longer than the command waits, and is then reported to the next one.
+    await patiently(async () => {
       const { stdout: why } = await p2p(['why', 'shop-worker'], server.laptop)
       assert.ok(why.includes(`sudo ufw ${BRIDGE_RULE}`), why)
-      const [finding, ...others] = await site.doctor()
-      assert.deepEqual([finding?.check, others], ['Firewall', []])
-      assert.match((await p2p(['status'], server.laptop)).stdout, /shop-worker cannot reach/)
-      await server.must(finding?.remedy?.replace(/^sudo /, '') ?? '')
-      await site.expectWorking()
+    })
+    const [finding, ...others] = await site.doctor()
+    assert.deepEqual([finding?.check, others], ['Firewall', []])
+    assert.match((await p2p(['status'], server.laptop)).stdout, /shop-worker cannot reach/)
+    await server.must(finding?.remedy?.replace(/^sudo /, '') ?? '')
+    await site.expectWorking()
 
-      assert.doesNotMatch(
-        await site.visit('/grow').catch(String),
-        /grown/,
-        'a program does not outgrow its limit into swap',
-      )
-      assert.match(await server.must('dmesg'), /Memory cgroup out of memory/)
-    }),
-  TIMEOUT_MS,
+    assert.doesNotMatch(
+      await site.visit('/grow').catch(String),
+      /grown/,
+      'a program does not outgrow its limit into swap',
+    )
+    assert.match(await server.must('dmesg'), /Memory cgroup out of memory/)
+  }),
 )
 
 scenario(
@@ -94,5 +91,4 @@ scenario(
       await site.run(...site.setup)
       await expectFinished(site)
     }),
-  TIMEOUT_MS,
 )

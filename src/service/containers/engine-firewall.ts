@@ -44,6 +44,8 @@ export class EngineFirewall {
   readonly #changes = new Listeners()
   #block: FirewallBlock | undefined
   #running: Promise<FirewallBlock | undefined> | undefined
+  /** Removing the container and its network takes as long as creating them, so the answer does not wait for that. */
+  #cleaned = Promise.resolve()
   #startedMs = -Infinity
   #recheck: Timer | undefined
 
@@ -76,6 +78,7 @@ export class EngineFirewall {
 
   async stop(): Promise<void> {
     await this.#running?.catch(() => {})
+    await this.#cleaned
     this.#recheck?.cancel()
   }
 
@@ -83,23 +86,26 @@ export class EngineFirewall {
     this.#recheck?.cancel()
     this.#startedMs = this.#clock.nowMs()
     const before = this.#block
+    const cleanup = new AsyncDisposableStack()
     try {
-      this.#block = await this.#connectFromContainer()
+      await this.#cleaned
+      this.#block = await this.#connectFromContainer(cleanup)
       if (before?.reason !== this.#block?.reason) this.#changes.emit()
       return this.#block
     } finally {
+      // The node removes any leftover at its next start.
+      this.#cleaned = cleanup.disposeAsync().catch(() => {})
       this.#running = undefined
       if (this.#block && !this.#engine.isClosing)
         this.#recheck = this.#clock.after(RECHECK_MS, () => void this.checkIfDue())
     }
   }
 
-  async #connectFromContainer(): Promise<FirewallBlock | undefined> {
+  async #connectFromContainer(cleanup: AsyncDisposableStack): Promise<FirewallBlock | undefined> {
     const engine = this.#engine
     const { isPodman } = await engine.client.version()
     const name = await engine.reserve('firewall-check')
     const server = createServer((socket) => socket.destroy())
-    await using cleanup = new AsyncDisposableStack()
     cleanup.defer(async () => {
       server.close()
       await engine.remove(name)

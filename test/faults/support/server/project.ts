@@ -11,7 +11,7 @@ import { postgresImage } from '../round-trip/postgres.ts'
 
 export const HOST = 'shop.example'
 export const CONTAINER_USER = 4321
-export const MEMORY_MB = 200
+const MEMORY_MB = 200
 
 const SERVER = `const pool = new (require('pg').Pool)({ connectionString: process.env.DATABASE_URL }).on('error', () => {})
 const GROW = 'const kept = []; while (kept.length < ${MEMORY_MB / 5}) kept.push(Buffer.alloc(1e7, 1)); console.log("grown")'
@@ -84,7 +84,7 @@ services:
     path: web
     build: true
     hosts: [${HOST}]
-    memory: ${MEMORY_MB}
+    limits: { memoryMb: ${MEMORY_MB} }
     env: { DATABASE_URL: "{url:db}", npm_config_offline: "true" }
   worker:
     path: worker

@@ -119,6 +119,8 @@ export interface DeploymentStatus extends Internal<typeof schemas.DEPLOYMENT_STA
   deployment: VisibleDeployment
   /** The service's uses that cannot be reached. The API shows them only as part of `problems`. */
   unreachableUses?: string[]
+  /** An offline node whose singleton lease never expires, and keeps this service's group from starting elsewhere. Not part of the API. */
+  leasedTo?: NodeId
   /** The code for the first of `problems`. Absent if an older node reported that problem. Not part of the API. */
   cause?: FailureCause
 }

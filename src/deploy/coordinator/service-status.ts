@@ -2,7 +2,7 @@ import type { NodeId } from '../../base/identity.ts'
 import type { FailureCause } from '../../base/failure-cause.ts'
 import { parseUse, unreachableUse } from '../../base/uses.ts'
 import type { Manifest } from '../../service/index.ts'
-import type { AssignmentReport, PlanReport } from '../model.ts'
+import type { AssignmentReport, Lease, PlanReport } from '../model.ts'
 import { type RolloutStatus, type DeploymentStatus, visibleDeployment } from '../contract/deployment.ts'
 import { deploymentOf, isKeptStopped, movePhase, type ServicePlan } from '../plan/index.ts'
 import { isPinnedToData } from '../plan/data-problem.ts'
@@ -19,6 +19,7 @@ export interface StatusInput {
   manifest?: Pick<Manifest, 'data' | 'container'> | undefined
   /** Explains why a node cannot get the singleton's lease. */
   leaseObstacle?: (nodeId: NodeId) => string | undefined
+  leases?: readonly Lease[]
 }
 
 /** Builds a service's user-facing status: the desired state, the reported state and the reasons for any difference. */
@@ -30,6 +31,7 @@ export function serviceStatus({
   group,
   manifest,
   leaseObstacle,
+  leases = [],
 }: StatusInput): DeploymentStatus {
   const { wanted, problems, dataProblem } = placement
   const ownReports = reportsOn(plan.service, reports)
@@ -52,6 +54,10 @@ export function serviceStatus({
     .map(
       ({ nodeId }) => `${nodeId}: ${leaseObstacle?.(nodeId) ?? 'waiting for other nodes to renew its singleton lease'}`,
     )
+  const lasting = leases.find(
+    ({ service, holder, witnesses }) =>
+      witnesses.length === 0 && !reports.has(holder) && (group ?? [plan.service]).includes(service),
+  )
   const job = jobStatus(plan)
   const move = moveStatus(plan, reports)
   const commandsOn = ownReports.filter(({ report }) => report.commands).map(({ nodeId }) => nodeId)
@@ -97,6 +103,7 @@ export function serviceStatus({
     ...(plan.strays && { strays: [...plan.strays] }),
     ...(unusedDataOn.length > 0 && { unusedDataOn }),
     ...(leaseProblems[0] !== undefined && { leaseProblem: leaseProblems[0] }),
+    ...(lasting && { leasedTo: lasting.holder }),
     ...(commandsOn.length > 0 && { commandsOn }),
     ...(job && { job }),
   }

@@ -596,6 +596,7 @@ export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData
       placement,
       group: state.index().groups.get(plan.service),
       manifest: this.#needs.artifacts.get(deploymentOf(plan).artifact)?.manifest,
+      leases: this.#needs.state.leases().leases,
       leaseObstacle: (nodeId) => reconciler.leaseObstacle(plan.service, nodeId),
     })
   }

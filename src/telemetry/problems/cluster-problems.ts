@@ -14,7 +14,7 @@ import { ErrorSpikes } from './error-spikes.ts'
 import { isExpectedAtFirst, type OperationList } from './first-deploy.ts'
 import { MemoryShortages } from './memory-shortages.ts'
 import { ProblemTracker } from './problem-list.ts'
-import { deploymentProblems, withExplanation } from './service-problems.ts'
+import { deploymentProblems, withExplanation, withLeaseRemedy } from './service-problems.ts'
 
 export interface ClusterProblemsNeeds {
   clock: Clock
@@ -100,7 +100,9 @@ export class ClusterProblems implements ProblemSource {
     const backups = this.#needs.serviceBackups?.list() ?? []
     const lost = backups.filter(({ restore_node: node }) => node !== undefined)
     const deployed = new Map(
-      deployments.list().map((status) => [status.deployment.service, withRestoreRemedy(status, lost, dead, nowMs)]),
+      deployments
+        .list()
+        .map((status) => [status.deployment.service, withLeaseRemedy(withRestoreRemedy(status, lost, dead, nowMs))]),
     )
     const ofDeployments = [...deployed.values()].flatMap((status) => deploymentProblems(status, nowMs))
     // A node reports a job's failed run as a failing instance. That is the same problem, and the job is not a service that is down.

@@ -189,3 +189,14 @@ export function deploymentProblems(status: DeployedService, nowMs: number): Find
   }
   return found.map((finding) => ({ ...finding, service }))
 }
+
+/** Adds the step without which a restore or a move could not start a singleton on another node. */
+export function withLeaseRemedy(deployed: DeployedService): DeployedService {
+  const { leasedTo: nodeId, data } = deployed
+  if (!data?.problem || data.problem.nodeId !== nodeId) return deployed
+  const release = `if ${nodeId} is permanently gone, first release its singleton lease: p2p call orchestrator/confirm_node_lost node_id=${nodeId}`
+  return {
+    ...deployed,
+    data: { ...data, problem: { ...data.problem, remedy: `${release}; to recover, ${data.problem.remedy}` } },
+  }
+}

@@ -21,6 +21,7 @@ export interface DeployedService
       | 'strays'
       | 'unusedDataOn'
       | 'leaseProblem'
+      | 'leasedTo'
       | 'unreachableUses'
       | 'running'
       | 'healthy'

@@ -51,12 +51,12 @@ export function benchPlanner({ nodes, services, rounds }: PlannerBenchOptions): 
   })
 }
 
-function node(nodeId: string): PlanNode {
+export function node(nodeId: string): PlanNode {
   const capacity = { cpus: 64, memoryBytes: 2 ** 38 }
   return { nodeId, role: 'worker', labels: {}, capacity, status: 'alive', awayForMs: 0, isDraining: false }
 }
 
-function deployment(service: string, count: Deployment['count']): Deployment {
+export function deployment(service: string, count: Deployment['count']): Deployment {
   return {
     service,
     generation: 1,
@@ -84,7 +84,7 @@ export function formatRow({ name, instances, fromNothingMs, runningMs }: Planner
   return `${name}: ${instances} instances, from nothing ${medianOf(fromNothingMs)} ms, running ${medianOf(runningMs)} ms, n=${runningMs.length}`
 }
 
-function medianOf(figures: readonly number[]): string {
+export function medianOf(figures: readonly number[]): string {
   const sorted = [...figures].sort((a, b) => a - b)
   return (sorted[Math.floor(sorted.length / 2)] as number).toFixed(1)
 }

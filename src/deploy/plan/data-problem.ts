@@ -2,7 +2,7 @@ import type { NodeId } from '../../base/identity.ts'
 import { isOnline } from '../../base/member.ts'
 import type { DataProblem, Deployment } from '../contract/deployment.ts'
 import type { DataAffinity } from './data-affinity.ts'
-import { bestHome } from './groups.ts'
+import { bestHome, hasRoom } from './groups.ts'
 import type { NodeCapacity } from './node-capacity.ts'
 import { isGone } from './plan-node.ts'
 
@@ -52,7 +52,11 @@ export function dataProblemOf(
   const others = [...capacities.values()].filter((capacity) => !dataNodes.has(capacity))
   const rank = affinity.rankFor(members ?? [deployment])
   const other = members
-    ? bestHome(members, others, rank)
+    ? bestHome(
+        members,
+        others.filter((capacity) => hasRoom(members.map(withoutPorts), capacity)),
+        rank,
+      )
     : others
         .filter(
           (capacity) =>
@@ -65,7 +69,7 @@ export function dataProblemOf(
     return {
       nodeId,
       text,
-      remedy: `start ${nodeId} again, or start elsewhere without the data: ${move} --without-data`,
+      remedy: `start ${nodeId} again, or ${other ? '' : 'add a node that can run it and '}start elsewhere without the data: ${move} --without-data`,
     }
   }
   const why = isDraining ? 'is being drained' : `has no label ${missingLabels(wrong)}`
@@ -79,6 +83,11 @@ export function dataProblemOf(
     remedy,
     ...(other && !hasNodeFolders && { moveTo: other.node.nodeId }),
   }
+}
+
+/** On the same machine, a group's ports are taken by the group itself. */
+function withoutPorts(deployment: Deployment): Deployment {
+  return { ...deployment, ports: [] }
 }
 
 /** Whether the service would fit on the given node after leaving its current node. The two nodes may be on the same machine and share ports. */

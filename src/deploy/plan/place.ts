@@ -8,6 +8,7 @@ import { bestHome, currentHome, type GroupHome, groupsOf, hasRoom } from './grou
 import { NodeCapacity, type PortTable } from './node-capacity.ts'
 import {
   hasLostEngine,
+  isContainer,
   isGone,
   isPreview,
   lacksEngine,
@@ -29,6 +30,8 @@ export interface PlacementInput {
    * when the node was reinstalled. `temporary` instances are in addition to `instances`.
    */
   placed: readonly { service: string; nodeId: NodeId; instances: number; temporary?: number; data?: 'there' | 'lost' }[]
+  /** Further services, which are known to stay where they are. They only use up capacity. */
+  fixed?: readonly { deployment: Deployment; nodes: ReadonlyMap<NodeId, number> }[]
 }
 
 export interface ServicePlacement {
@@ -58,11 +61,14 @@ export interface Placement {
  * {@link DataAffinity}, and ties go to the least loaded node. Previews get only the capacity that production does not need. The function is
  * deterministic, and feeding its output back as `placed` changes nothing.
  */
-export function place({ deployments, nodes, placed }: PlacementInput): Placement {
+export function place({ deployments, nodes, placed, fixed = [] }: PlacementInput): Placement {
   const localPorts: PortTable = new Map()
   const capacities = new Map(
     nodes.map((node) => [node.nodeId, new NodeCapacity(node, node.isLocal ? localPorts : new Map())]),
   )
+  for (const { deployment, nodes: counts } of fixed)
+    for (const [nodeId, instances] of counts)
+      for (let i = 0; i < instances; i++) capacities.get(nodeId)?.take(deployment)
   const before = Map.groupBy(placed, ({ service }) => service)
   const used = new Set(deployments.flatMap(usedServices))
   const affinity = new DataAffinity()
@@ -229,7 +235,7 @@ class Draft {
   fill(): void {
     const { count, isStopped } = this.deployment
     if (isStopped || this.#waitsOn) return
-    if (count !== 'every' && !this.home) this.#leaveLostEngines(count)
+    if (count !== 'every' && !this.home && isContainer(this.deployment)) this.#leaveLostEngines(count)
     this.#fillTo(count)
     if (storesData(this.deployment)) this.#affinity.note(this.deployment, this.#counts.keys())
   }
@@ -330,6 +336,15 @@ class Draft {
       problems.push(`It can run only on ${home.node.nodeId}, because of its volumes or its project's network.`)
     if (missing > 0 && isPreview(this.deployment))
       problems.push('A preview gets only the capacity that production does not need.')
+    if (missing > 0 && isPreview(this.deployment) && (this.#waitsOn || this.home?.hasData)) {
+      const all = members ?? [this.deployment]
+      const other = bestHome(
+        all,
+        this.#capacities.values().filter((each) => each !== only && hasRoom(all, each)),
+      )
+      if (other && isOnline(only?.node))
+        problems.push(`To move it with its data, run: p2p move ${service} ${other.node.nodeId}`)
+    }
     if (this.#groupProblem !== undefined) problems.push(this.#groupProblem)
     const dataNodes = new Map([...this.#dataNodes].filter(([capacity]) => this.#countOn(capacity) > 0))
     const dataProblem = dataProblemOf(this.deployment, dataNodes, this.#capacities, this.#affinity, members)

@@ -3,12 +3,11 @@ import { isOnline } from '../../base/member.ts'
 import { onlyRelay } from '../../base/peer-paths.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import { neededBy } from './dependencies.ts'
-import { groupsOf } from './groups.ts'
 import { type LeaseTable, quorumOf } from './lease.ts'
 import { place, type PlacementInput, type ServicePlacement } from './place.ts'
 import { AWAY_GRACE_MS, isEligible, isPreview, type PlanNode, REPLACE_AFTER_MS } from './plan-node.ts'
 import { placeableDeployment, placedInstances, type ServicePlan } from './service-plan.ts'
-import { usedServices } from './uses.ts'
+import { usedServices, withUseRequirement } from './uses.ts'
 
 export interface LossInput {
   plans: readonly ServicePlan[]
@@ -38,29 +37,50 @@ export interface PredictedLoss {
   paused: string[]
 }
 
+interface PlacedService {
+  deployment: Deployment
+  placed: PlacementInput['placed']
+  nodes: ServicePlacement['nodes']
+  /** Whether only the loss of one of its own nodes could move it. */
+  isSettled: boolean
+}
+
 /** Asks the planner what it would do without a node. Nodes that are offline now are assumed to stay offline. */
 export class LossPredictor {
   readonly #input: LossInput
   readonly #online: readonly PlanNode[]
-  readonly #deployments: readonly Deployment[]
-  readonly #placed: PlacementInput['placed']
+  readonly #services: readonly PlacedService[]
   /** The services that should be running, with their online nodes or, if they have none, the nodes that they wait for. */
   readonly #running: { deployment: Deployment; nodeIds: NodeId[]; needs: string[] }[]
   readonly #relays: ReadonlySet<NodeId | undefined>
-  readonly #grouped: ReadonlySet<string>
 
   constructor(input: LossInput) {
     this.#input = input
     this.#online = input.nodes.filter(isOnline)
     // An operation holds a service only for a while.
-    this.#deployments = input.plans.map(({ hold: _, ...plan }) => placeableDeployment(plan))
-    this.#placed = placedInstances(input.plans)
+    const placeable = input.plans.map(({ hold: _, ...plan }) => placeableDeployment(plan))
+    const used = new Set(placeable.flatMap(usedServices))
+    const deployments = placeable.map((each) => withUseRequirement(each, used))
+    const current = placedInstances(input.plans)
     this.#relays = new Set(this.#online.flatMap(({ paths = [] }) => paths.map(({ relay }) => relay)))
-    this.#grouped = new Set(groupsOf(this.#deployments).keys())
     const online = new Set(this.#online.map(({ nodeId }) => nodeId))
-    const places = Map.groupBy(this.#placed, ({ service }) => service)
-    const jobs = new Set(this.#deployments.flatMap(({ service, job }) => (job ? service : [])))
-    this.#running = this.#deployments.flatMap((deployment) => {
+    const places = Map.groupBy(current, ({ service }) => service)
+    const { services } = place({ deployments, nodes: input.nodes, placed: current })
+    this.#services = deployments.map((deployment, index) => {
+      const { nodes, problems } = services[index] as ServicePlacement
+      const placed = places.get(deployment.service) ?? []
+      const stays = placed.every(
+        ({ nodeId, instances, temporary }) => online.has(nodeId) && nodes.get(nodeId) === instances && !temporary,
+      )
+      return {
+        deployment,
+        placed,
+        nodes,
+        isSettled: stays && nodes.size === placed.length && problems.length === 0 && !isPreview(deployment),
+      }
+    })
+    const jobs = new Set(deployments.flatMap(({ service, job }) => (job ? service : [])))
+    this.#running = deployments.flatMap((deployment) => {
       const { service, isStopped, count, job } = deployment
       const all = places.get(service)?.map(({ nodeId }) => nodeId)
       if (!all || isStopped || count === 0 || job?.kind === 'once') return []
@@ -89,7 +109,7 @@ export class LossPredictor {
         !nodeIds.some(isAlive) && nodeIds.some(isLost) ? deployment : [],
       ),
     )
-    const placements = this.#placeWithout(lost, stranded)
+    const placements = this.#placeWithout([...lost])
     const down = new Map<string, DownCause>()
     /** Where each service would run. */
     const up = new Map<string, NodeId[]>()
@@ -153,30 +173,30 @@ export class LossPredictor {
     }
   }
 
-  /** Returns the placements after the grace period. Services whose placement cannot change the answer may be omitted. */
-  #placeWithout(lost: ReadonlySet<NodeId>, stranded: ReadonlySet<Deployment>): Map<string, ServicePlacement> {
-    const isContested = this.#deployments.some((each) => (stranded.has(each) || isPreview(each)) && needsRoom(each))
-    const deployments = this.#deployments.filter(
-      (each) => isContested || stranded.has(each) || this.#grouped.has(each.service),
+  /** Returns the placements after the grace period. To save time, projects in which nothing can move are not placed again, and are omitted. */
+  #placeWithout(lost: readonly NodeId[]): Map<string, ServicePlacement> {
+    const projectOf = ({ deployment }: PlacedService): string =>
+      deployment.project ?? deployment.network ?? deployment.service
+    const mayMove = ({ deployment, nodes, isSettled }: PlacedService): boolean =>
+      !isSettled || (lost.some((id) => nodes.has(id)) && (deployment.count !== 'every' || nodes.size <= lost.length))
+    const projects = new Set(this.#services.filter(mayMove).map(projectOf))
+    const { movable = [], fixed = [] } = Object.groupBy(this.#services, (each) =>
+      projects.has(projectOf(each)) ? 'movable' : 'fixed',
     )
-    const after = (awayForMs: number, placed: PlacementInput['placed']): ServicePlacement[] => {
+    const deployments = movable.map(({ deployment }) => deployment)
+    const placed = movable.flatMap((each) => each.placed)
+    const after = (awayForMs: number): ServicePlacement[] => {
       const nodes = this.#input.nodes.map((node): PlanNode => {
         if (!isOnline(node)) return { ...node, awayForMs: AWAY_GRACE_MS }
-        return lost.has(node.nodeId) ? { ...node, status: 'dead', awayForMs } : node
+        return lost.includes(node.nodeId) ? { ...node, status: 'dead', awayForMs } : node
       })
-      return place({ deployments, nodes, placed }).services
+      return deployments.length > 0 ? place({ deployments, nodes, placed, fixed }).services : []
     }
     // Replicas get temporary replacements first, which then stay where they are.
-    const replacements = (isContested ? after(REPLACE_AFTER_MS, this.#placed) : []).flatMap(
-      ({ service, temporary = [] }) =>
-        [...temporary].map(([nodeId, count]) => ({ service, nodeId, instances: 0, temporary: count })),
-    )
-    return new Map(after(AWAY_GRACE_MS, [...this.#placed, ...replacements]).map((each) => [each.service, each]))
+    for (const { service, temporary = [] } of after(REPLACE_AFTER_MS))
+      for (const [nodeId, count] of temporary) placed.push({ service, nodeId, instances: 0, temporary: count })
+    return new Map(after(AWAY_GRACE_MS).map((each) => [each.service, each]))
   }
-}
-
-function needsRoom({ reserve, ports = [] }: Deployment): boolean {
-  return reserve.cpus > 0 || reserve.memoryMb > 0 || ports.length > 0
 }
 
 /** @param update returns whether it has changed anything */

@@ -26,7 +26,7 @@ export interface ClusterCheckNeeds {
   state: Pick<DesiredState, 'plans' | 'leases'>
   reconciler: Pick<Reconciler, 'planNodes' | 'holdersOf' | 'hasHeardFromNodes'>
   artifacts: Pick<OrchestratorArtifacts, 'get'>
-  backups: () => Pick<ClusterBackups, 'backedUpData' | 'restoreAdvice'> & { defaults: Pick<DefaultBackups, 'settings'> }
+  backups: () => Pick<ClusterBackups, 'backedUpData'> & { defaults: Pick<DefaultBackups, 'settings'> }
   router: () => Pick<HostRouter, 'list' | 'gateways'> | undefined
   neededForControl: () => readonly NodeId[]
 }
@@ -63,7 +63,6 @@ export class ClusterCheck implements NodeCheck {
         .backedUpData()
         .filter(({ hasData, services: [user = ''] }) => hasData && !isPreview(deployments.get(user) ?? {})),
       defaultDestination: backups.defaults.settings?.to,
-      restoreAdvice: (service: string) => backups.restoreAdvice(service),
     }
     const predictor = new LossPredictor(input)
     const rows = await this.#inSlices(input.nodes, ({ nodeId }) => describeLoss(predictor.predict(nodeId), facts))

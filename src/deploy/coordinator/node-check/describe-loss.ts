@@ -18,8 +18,9 @@ export interface LossFacts extends Pick<LossInput, 'plans' | 'nodes' | 'routed'>
   /** The directories that hold data, apart from those of previews. */
   data: readonly BackedUpData[]
   defaultDestination: string | undefined
-  restoreAdvice: (service: string) => string[]
 }
+
+const COORDINATORS_WANTED = 3
 
 const CAUSES: Record<DownCause, (names: string, nodeId: NodeId) => string> = {
   data: (names, nodeId) => `Only ${nodeId} has the data of ${names}`,
@@ -44,7 +45,7 @@ export function describeLoss(loss: PredictedLoss, facts: LossFacts): NodeLoss {
     names.flatMap((name) => facts.deployments.get(name) ?? []).filter((each) => !isPreview(each))
   const data = dataRisks(nodeId, facts)
   const fixes = isOffline
-    ? [`Start ${nodeId} again`, ...services.flatMap(facts.restoreAdvice)]
+    ? [`Start ${nodeId} again. If it is lost, follow the advice of: p2p why ${services[0] ?? nodeId}`]
     : [
         ...data.fixes,
         ...(losesControl ? [controlFix(facts)] : []),
@@ -112,12 +113,14 @@ function backupFix({ name, schedule, stores: [store] }: BackedUpData, nodeId: No
 }
 
 function controlFix({ nodes }: LossFacts): string {
-  if (nodes.filter(({ role }) => role === 'coordinator').length > 1)
+  const coordinators = nodes.filter(({ role, status }) => role === 'coordinator' && status !== 'left')
+  const missing = COORDINATORS_WANTED - coordinators.length
+  if (missing <= 0 || (coordinators.length > 1 && nodes.some(({ status }) => status === 'dead')))
     return 'Too few coordinators are healthy. For the cause, run: p2p coordinators'
   const workers = nodes.filter((node) => isOnline(node) && node.role === 'worker').map(({ nodeId }) => nodeId)
-  return workers.length < 2
+  return workers.length < missing
     ? 'Use three machines, and make each a coordinator'
-    : `Add two coordinators: p2p coordinators add ${workers.slice(0, 2).join(' ')}`
+    : `Run three coordinators: p2p coordinators add ${workers.slice(0, missing).join(' ')}`
 }
 
 function fixFor(cause: DownCause, deployment: Deployment, nodeId: NodeId, facts: LossFacts): string[] {

@@ -321,6 +321,16 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     assert.deepEqual(await Promise.all(marks.map((mark) => mark.getAttribute('class'))), ['ok', 'warn', 'bad'])
   })
 
+  await t.test('shows what the loss of each machine would do, worst first', async (t) => {
+    const { page } = await enter(t, browser, stub, '/nodes')
+    const section = page.getByRole('region', { name: 'If a machine is lost' })
+    await section.getByText('You would have to act for 1 of 3 machines').waitFor()
+    assert.match(
+      await section.innerText(),
+      /berlin-1\s+Down until you act\s+shop-db[^]*p2p backups set[^]*berlin-2[^]*oslo-1/,
+    )
+  })
+
   await t.test('shows pushed updates when a node dies or is removed', async (t) => {
     const { page } = await enter(t, browser, stub, '/nodes')
     const row = page.getByRole('row', { name: /^worker-oslo-2/ })

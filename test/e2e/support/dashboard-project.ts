@@ -188,6 +188,38 @@ export const PREVIEW: Preview = {
   expires_at_ms: NOW_MS + 6.5 * 86_400_000,
 }
 
+const HARMLESS = {
+  is_offline: false,
+  loses_control: false,
+  stays_down: [],
+  affected: [],
+  pauses: [],
+  data_at_risk: [],
+  causes: [],
+  fixes: [],
+}
+
+export const NODE_CHECK: ApiResult<'GET /api/node-check'> = {
+  nodes: [
+    { ...HARMLESS, node_id: 'worker-oslo-1' },
+    {
+      ...HARMLESS,
+      node_id: 'worker-berlin-2',
+      pauses: ['blog-web'],
+      fixes: ['To avoid the pause of blog-web, deploy it with "count: 2"'],
+    },
+    {
+      ...HARMLESS,
+      node_id: 'worker-berlin-1',
+      stays_down: ['shop-db', 'shop-web'],
+      affected: ['shop-worker'],
+      data_at_risk: [{ name: 'shop_volumes', text: 'all of shop_volumes' }],
+      causes: ['Only worker-berlin-1 has the data of shop-db, shop-web'],
+      fixes: ['Back up shop_volumes to another machine: p2p backups set shop_volumes --to node:worker-oslo-1'],
+    },
+  ],
+}
+
 export const PROJECT_ROUTES = {
   '/api/repos': { repositories: [REPOSITORY] },
   '/api/repos/tickets/log': {

@@ -6,7 +6,15 @@ import { type WebSocket, WebSocketServer } from 'ws'
 import { systemFiles } from '../../../src/platform/index.ts'
 import { readDashboardFile } from '../../../src/api/dashboard/dashboard-files.ts'
 import { DASHBOARD_POLICY } from '../../../src/api/dashboard/dashboard-page-routes.ts'
-import { CONNECTED, PROJECT, PROJECT_LINES, PROJECT_ROUTES, restorePlan, STAGING } from './dashboard-project.ts'
+import {
+  CONNECTED,
+  NODE_CHECK,
+  PROJECT,
+  PROJECT_LINES,
+  PROJECT_ROUTES,
+  restorePlan,
+  STAGING,
+} from './dashboard-project.ts'
 import type { Cleanup } from './node-process.ts'
 import type { Gateway, Host, WhyAnswer } from '../../../src/api/types.ts'
 
@@ -904,6 +912,7 @@ function answersOf(options: StubOptions): Record<string, unknown> {
       issued: ALL.map(certificate),
     },
     '/api/hosts': { hosts: HOSTS },
+    '/api/node-check': NODE_CHECK,
     '/api/coordinators': {
       store: 'etcd',
       leader: 'coordinator-1',

@@ -39,6 +39,12 @@ export class StubMembers implements Membership {
     return () => this.#listeners.delete(listener)
   }
 
+  remove(nodeId: NodeId): void {
+    const member = this.#members.get(nodeId) as Member
+    this.#members.delete(nodeId)
+    for (const listener of this.#listeners) listener({ member, previous: member.status, isRemoved: true })
+  }
+
   set(
     nodeId: NodeId,
     role: NodeRole,

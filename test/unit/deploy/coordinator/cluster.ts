@@ -5,6 +5,7 @@ import { Readable } from 'node:stream'
 import type { NodeId, NodeIdentity, Principal } from '../../../../src/base/identity.ts'
 import { RpcError } from '../../../../src/base/errors.ts'
 import { silentLogger } from '../../../../src/base/log.ts'
+import { isOnline, type Member } from '../../../../src/base/member.ts'
 import type { HostRouter, RoutedHost } from '../../../../src/deploy/contract/host-steps.ts'
 import {
   createDeployCoordinator,
@@ -53,6 +54,7 @@ export interface Uploaded {
 
 /** Number of versions per service that the coordinator retains. */
 export const VERSIONS_KEPT = 3
+const DEAD_AFTER_MS = 6_000
 
 /** A coordinator and workers on one simulated clock, each with its own vault. Calls between them are plain function calls. */
 export class Cluster {
@@ -74,6 +76,7 @@ export class Cluster {
   readonly hosts = new Map<string, RoutedHost>()
   /** Unreachable nodes. */
   readonly cut = new Set<NodeId>()
+  readonly #silent = new Set<NodeId>()
   /** Awaited before each call between nodes. */
   onCall: (method: string, to: NodeId) => Promise<void> = async () => {}
   /** Carries a stream from one node to another. */
@@ -193,6 +196,7 @@ export class Cluster {
     await worker.agent.start(new AbortController().signal)
     // Simulates gossip about which services run where.
     host.onChange(() => {
+      if (this.#silent.has(nodeId)) return
       const up = host.states().filter(({ instances }) => instances.some(({ state }) => state === 'running'))
       this.members.set(nodeId, 'worker', { startedAtMs, labels, services: up.map(({ name }) => serviceRecord(name)) })
     })
@@ -228,6 +232,15 @@ export class Cluster {
     await worker.vault.stop()
     this.members.set(nodeId, 'worker', { status: 'dead', startedAtMs: worker.startedAtMs })
     await this.settled()
+  }
+
+  /** Cuts a node off for good while it keeps running. Calls hang until gossip has declared it dead. */
+  dropPackets(nodeId: NodeId): void {
+    this.cut.add(nodeId)
+    this.#silent.add(nodeId)
+    const { role, labels, services } = (this.members.get(nodeId) as Member).record
+    this.clock.after(2_000, () => this.members.set(nodeId, role, { status: 'suspect', labels, services }))
+    this.clock.after(DEAD_AFTER_MS, () => this.members.set(nodeId, role, { status: 'dead', labels, services }))
   }
 
   host(nodeId: NodeId): StubHost {
@@ -313,6 +326,8 @@ export class Cluster {
         if (caller.kind === 'node' && (caller.nodeId !== nodeId || caller.role !== role)) throw new Error('a lie')
         const to = target === 'coordinator' ? 'c1' : (target as NodeId)
         await this.onCall(method, to)
+        if ([nodeId, to].some((each) => this.#silent.has(each) && isOnline(this.members.get(each))))
+          await new Promise<void>((resolve) => this.clock.after(DEAD_AFTER_MS, resolve))
         if (this.cut.has(nodeId) || this.cut.has(to)) throw new RpcError('P2P_RPC_NO_INSTANCE', `${to} is not reached`)
         // Round-trip through JSON, as the network would.
         const sent = JSON.parse(JSON.stringify(params)) as object

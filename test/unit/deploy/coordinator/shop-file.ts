@@ -23,6 +23,7 @@ export interface ShopService {
   volumes?: string[]
   hasData?: boolean
   isContainer?: boolean
+  isSingleton?: boolean
   startEmpty?: string[]
 }
 export type ShopFile = Record<string, ShopService>
@@ -91,11 +92,12 @@ export class Shop {
   }
 
   request(file: ShopFile, more: Partial<ProjectRequest> = {}): ProjectRequest {
-    const nameOf = (key: string): string => file[key]?.name ?? `shop-${key}`
+    const { project = 'shop' } = more
+    const nameOf = (key: string): string => file[key]?.name ?? `${project}-${key}`
     const services = Object.entries(file).map(([key, keys]): ProjectRequest['services'][number] => {
       const { database, url, startEmpty } = keys
       const [admin, user, password] = ['admin-password', 'user', 'password'].map(
-        (role) => `shop/${url ?? key}.${role}`,
+        (role) => `${project}/${url ?? key}.${role}`,
       ) as [string, string, string]
       const volumes = Object.fromEntries(
         (keys.volumes ?? []).map((text) => [text.replace(/=.*/, ''), text.replace(/.*=/, '')]),
@@ -119,7 +121,7 @@ export class Shop {
         },
       }
     })
-    return { project: 'shop', services, isComplete: true, isAdmin: true, ...more }
+    return { project, services, isComplete: true, isAdmin: true, ...more }
   }
 
   #upload(service: string, keys: ShopService, volumes: string[]): string {
@@ -136,7 +138,7 @@ export class Shop {
         ? {
             container: { image: 'app', volumes: Object.fromEntries(volumes.map((each, index) => [`/${index}`, each])) },
           }
-        : { exec: { command: 'app', env } }
+        : { exec: { command: 'app', env }, ...(keys.isSingleton && { singleton: true }) }
     const content = JSON.stringify([service, written])
     const digest = this.#bundles.get(content) ?? `${this.#bundles.size}-${kind || hasData ? 'data' : 'plain'}`
     this.#bundles.set(content, digest)

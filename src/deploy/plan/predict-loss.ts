@@ -58,7 +58,7 @@ export class LossPredictor {
     this.#input = input
     this.#online = input.nodes.filter(isOnline)
     // An operation holds a service only for a while.
-    const placeable = input.plans.map(({ hold: _, ...plan }) => placeableDeployment(plan))
+    const placeable = input.plans.map(({ hold: _hold, ...plan }) => placeableDeployment(plan))
     const used = new Set(placeable.flatMap(usedServices))
     const deployments = placeable.map((each) => withUseRequirement(each, used))
     const current = placedInstances(input.plans)

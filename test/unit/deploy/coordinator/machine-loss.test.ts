@@ -54,7 +54,7 @@ class Trial {
 
   async #step(step: (typeof HISTORY_STEPS)[number]): Promise<void> {
     const [world, random] = [this.world, this.#random]
-    const [nodeId, service = ''] = [pick(random, world.workers), pick(random, world.services())]
+    const [nodeId, service] = [pick(random, world.workers), pick(random, world.services())]
     if (step === 'move')
       return world.run(['move', service, nodeId]).then(
         () => void this.events.push(`history: move ${service} ${nodeId}`),

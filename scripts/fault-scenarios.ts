@@ -35,7 +35,7 @@ const COMPOSE_SHOP = [...SHOP, 'container engines', 'current Docker', 'nginx, mo
 const WHOLE = {
   'frozen-leader': [11, 'absent-leader', 110],
   'cut-off-leader': [2, 'absent-leader', 110],
-  'predicted-loss': [8, 'predicted-loss', 200, ['restic 0.14', 'redis-server']],
+  'predicted-loss': [5, 'predicted-loss', 220, ['restic 0.14', 'redis-server']],
   'back-to-one': [6, 'changes', 45],
   'full-disk': [11, 'machine', 70],
   'stalled-disk': [11, 'machine', 55, 'loop devices'],

@@ -3,6 +3,7 @@ import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import type { DeploymentStatus } from '../../src/api/types.ts'
+import type { ServiceBackupStatus } from '../../src/data/contract/service-backups.ts'
 import { writeFolder } from '../unit/bundles/archive/support.ts'
 import { interrupt } from './support/interrupt-setup.ts'
 import { eventually } from './support/node-process.ts'
@@ -29,9 +30,17 @@ test('one command replaces a lost machine at another address, with its data', { 
   const { run, attempt, json, refusal, nodes, openShop, contents, assertThreeCoordinators } = shopOwner(laptop)
   await run(...setupOf(servers.slice(0, 3)))
   const filled = await openShop()
-  const [name = ''] = (await json<DeploymentStatus>('services', 'shop-db')).data?.node_ids ?? []
+  const [name = ''] =
+    (await json<{ deployment: DeploymentStatus }>('services', 'shop-db')).deployment.data?.node_ids ?? []
   const lost = servers.find((one) => one.name === name) as Server
   const node = async () => (await nodes()).find(({ node_id: id }) => id === name)
+  // The reload would interrupt the first test restores.
+  await eventually(
+    () => json<ServiceBackupStatus[]>('backups'),
+    (rows) =>
+      rows.some((row) => row.name === 'shop-db' && row.verification) &&
+      rows.every(({ operations }) => operations.every(({ state }) => state !== 'running')),
+  )
   appendFileSync(join(lost.root, 'etc/p2p-core/node.yaml'), 'labels: { rack: left }\n')
   await lost.must(['/opt/p2p-core/bin/p2p', 'service', 'reload'])
   await eventually(node, (one) => one?.metadata.labels['rack'] === 'left')

@@ -47,7 +47,7 @@ async function startBucket(t: Cleanup, servers: readonly Server[], laptop: Lapto
 async function backUpCoordinator(laptop: Laptop): Promise<void> {
   const { json } = shopOwner(laptop)
   const sinceMs = Date.now()
-  await p2pRunner({ ...laptop, input: 'value' })('secrets', 'set', 'last')
+  await p2pRunner({ ...laptop, input: String(sinceMs) })('secrets', 'set', 'last')
   await eventually(
     () => json<NodeStatus>('status'),
     ({ backup }) => backup?.places.every(({ last_good: time = '' }) => Date.parse(time) > sinceMs) === true,

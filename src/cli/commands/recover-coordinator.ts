@@ -19,7 +19,14 @@ export const recoverCommand = (command: Command) =>
       `
 Make sure that the other coordinators stay off, stop the surviving node, and run this on
 its machine as the node's user. A voter cannot recover the cluster: if no coordinator is
-left, use p2p storage restore.
+left, use p2p setup --restore.
+
+On a machine that p2p setup made, run these as root, and then setup with --replace:
+  systemctl stop p2p
+  runuser -u p2p -- p2p coordinators recover --config /etc/p2p-core/node.yaml
+  systemctl start p2p
+  p2p login --credential-file /var/lib/p2p-core/state/operator.json
+  p2p recovery confirm
 `,
     )
 

@@ -56,8 +56,14 @@ export function onlyOn({ deployments }: ClusterState, nodeId: string): string[] 
   })
 }
 
-export function jobsRunningOn({ deployments }: ClusterState, nodeId: string): string[] {
-  return deployments.flatMap(({ deployment, job }) =>
-    job?.runs.some(({ node_id: id, state }) => id === nodeId && state === 'running') ? deployment.service : [],
+/** Names a job, backup or restore that a reboot of the node would interrupt. */
+export async function workOn(session: Pick<Session, 'call'>, nodeId: string): Promise<string | undefined> {
+  const { deployments } = await session.call('GET /api/deployments')
+  const job = deployments.find((one) => one.job?.runs.some((run) => run.node_id === nodeId && run.state === 'running'))
+  if (job) return `The job ${job.deployment.service} is running`
+  const busy = (await session.call('GET /api/backups')).directories.find(
+    ({ node_id: id, settings, operations }) =>
+      (id === nodeId || settings?.to === `node:${nodeId}`) && operations.some(({ state }) => state === 'running'),
   )
+  return busy && `A backup of ${busy.name} is being made, tested or restored`
 }

@@ -7,7 +7,7 @@ import { callMethod } from '../session/call-method.ts'
 import type { Session } from '../session/connect.ts'
 import { followOperation } from '../session/follow/follow-operation.ts'
 import type { SshConnection } from '../setup/ssh.ts'
-import { type ClusterState, jobsRunningOn, obstaclesIn, onlyOn, readState } from './cluster-state.ts'
+import { type ClusterState, obstaclesIn, onlyOn, readState, workOn } from './cluster-state.ts'
 
 /** Stays within the default rate limit. */
 const POLL_MS = 1_500
@@ -86,10 +86,7 @@ export class MachineReboot {
     const { cli, session, signal } = this.#needs
     const { target, before } = this.#options
     // The drain would wait for jobs too, but with its gateway closed.
-    await this.#waitFor(`A job on ${nodeId} has not finished`, { timeoutMs: DAY_MS }, async () => {
-      const [job] = jobsRunningOn(await readState(session), nodeId)
-      return job && `The job ${job} is running`
-    })
+    await this.#waitFor(`${nodeId} has not finished its work`, { timeoutMs: DAY_MS }, () => workOn(session, nodeId))
     if (!target.isIndispensable) {
       this.#say('Moving the services without data away')
       const request = { params: { id: nodeId }, query: { keep_data: 'true' as const } }
@@ -157,7 +154,7 @@ export class MachineReboot {
         throw failure(`${problem} within ${spanText(timeoutMs)}. ${text}${advice && `. ${advice}`}`)
       if (cli.wallMs() - shownMs < PROGRESS_MS) continue
       shownMs = cli.wallMs()
-      this.#say(advice ? 'Waiting for the machine' : `Waiting: ${text}`)
+      this.#say(advice ? 'Waiting for it to return' : `Waiting: ${text}`)
     }
   }
 

@@ -1,3 +1,4 @@
+import { VERSION } from '../../base/version.ts'
 import { plain } from '../output/style.ts'
 import { connect } from '../session/connect.ts'
 import type { Cluster, ClusterView } from './cluster.ts'
@@ -17,6 +18,10 @@ export async function planReplacement(
   { cluster, view }: { cluster: Pick<Cluster, 'call' | 'caCertificate'>; view: ClusterView },
   { replace: names = [], withoutData = false, profile }: SetupRequest,
 ): Promise<Repair> {
+  if (view.version !== VERSION)
+    refuse([
+      `--replace needs this p2p and the cluster on one release, but they have ${VERSION} and ${plain(view.version)}. Run "p2p upgrade" first, or use the p2p of the cluster's release`,
+    ])
   const { nodes } = await cluster.call('GET /cluster/nodes')
   const { issued } = await cluster.call('GET /api/ca')
   const { former = [] } = await cluster.call('GET /api/gateways')

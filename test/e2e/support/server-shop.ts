@@ -52,12 +52,7 @@ export function readinessOf({ host }: Server): Promise<number> {
 
 /** Runs `p2p` as the owner of a shop on servers that setup has made. */
 export function shopOwner(laptop: Laptop) {
-  const attempt = async (args: string[], env = {}) => {
-    const result = await p2p(args, { ...laptop, env: { ...laptop.env, ...env } })
-    if (!args.includes('json'))
-      console.log(new Date().toISOString(), args.join(' '), '\n', result.stderr, result.stdout) // DEBUG
-    return result
-  }
+  const attempt = (args: string[], env = {}) => p2p(args, { ...laptop, env: { ...laptop.env, ...env } })
   const run = async (...args: string[]): Promise<string> => {
     const { code, stdout, stderr } = await attempt(args)
     assert.equal(code, 0, `p2p ${args.join(' ')}\n${stderr}${stdout}`)
@@ -100,7 +95,7 @@ export function shopOwner(laptop: Laptop) {
         ['a', 'b', 'c'].map((id) => [id, 'alive', 'coordinator', undefined]),
       )
       assert.equal((await json<ApiResult<'GET /api/coordinators'>>('coordinators')).failures_tolerated, 1)
-      assert.equal((await run('gateways')).match(/\brunning\b/g)?.length, 3)
+      assert.equal((await run('gateways')).match(/accepting requests/g)?.length, 3)
     },
   }
 }

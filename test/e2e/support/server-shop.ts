@@ -69,14 +69,14 @@ export function shopOwner(laptop: Laptop) {
     json,
     nodes,
     contents,
-    async refusal(args: string[], env = {}): Promise<string> {
+    refusal: async (args: string[], env = {}): Promise<string> => {
       const { code, stderr } = await attempt(args, env)
       assert.equal(code, 2, stderr)
       return stderr
     },
     recoveryKey: (): string => readFileSync(globSync(join(laptop.cwd, 'xdg/p2p/recovery-key-*')).join(), 'utf8').trim(),
     /** Deploys the shop, fills it and backs it up. @returns its contents */
-    async openShop(): Promise<string> {
+    openShop: async (): Promise<string> => {
       await writeFolder(join(laptop.cwd, 'shop'), SHOP)
       await run('deploy', 'shop')
       await run(...inApp(`touch "$UPLOADS/photo"; ${PSQL} 'CREATE TABLE orders AS SELECT 42'`))
@@ -89,7 +89,7 @@ export function shopOwner(laptop: Laptop) {
       assert.match(filled, /\nphoto\n42\n$/)
       return filled
     },
-    async assertThreeCoordinators(): Promise<void> {
+    assertThreeCoordinators: async (): Promise<void> => {
       assert.deepEqual(
         (await nodes()).map(({ node_id: id, status, role, drain }) => [id, status, role, drain]),
         ['a', 'b', 'c'].map((id) => [id, 'alive', 'coordinator', undefined]),

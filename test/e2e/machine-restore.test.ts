@@ -115,5 +115,5 @@ test('restores the only coordinator from a surviving worker, at another address'
     (await nodes()).map(({ node_id: id, address, status }) => `${id} ${address} ${status}`),
     [`a ${spare.host.address} alive`, `b ${b.host.address} alive`],
   )
-  assert.match(await run('secrets'), /last/)
+  assert.match(await run('secrets', 'list'), /last/)
 })

@@ -21,6 +21,7 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   kills: [],
   'large-cluster': ['chromium'],
   linearizability: [ETCD],
+  'machine-loss': [NAMESPACES, ETCD, SERVERS, 'systemd-nspawn', 'sshd, sudo', 'bubblewrap', 'restic 0.14'],
   maintenance: [...ENGINE, SERVERS, 'bubblewrap', 'restic 0.14'],
   'membership-hosts': [NAMESPACES],
   'membership-real': ['serf'],

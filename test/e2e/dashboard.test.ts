@@ -622,6 +622,28 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     assert.deepEqual(complaints, [])
   })
 
+  await t.test('adds a notification target, tests it and removes it', async (t) => {
+    const stub = await startDashboardStub(t, { role: 'admin' })
+    const { page, complaints } = await enter(t, browser, stub, '/events?view=alerts')
+    const target = { name: 'ntfy', format: 'ntfy', severity: 'error', host: 'ntfy.example', waiting: 0, lost: 0 }
+    const show = (targets: object[]) =>
+      stub.push({ type: 'alerts', data: { alerts: ALERTS, silences: SILENCES, targets } })
+    const sent = (path: string) => page.waitForResponse(`**/api/alerts/${path}`).then((response) => response.request())
+    await page.route('**/api/alerts/targets', (route) => route.fulfill({ json: target }))
+    await page.getByLabel('Webhook URL').fill('https://ntfy.example/topic')
+    await page.getByLabel('Format').selectOption('ntfy')
+    await page.getByLabel('Receives').selectOption('error')
+    const [added, tested] = await Promise.all([sent('targets'), sent('test'), page.getByText('Add target').click()])
+    assert.deepEqual(added.postDataJSON(), { url: 'https://ntfy.example/topic', format: 'ntfy', severity: 'error' })
+    assert.deepEqual(tested.postDataJSON(), { target: 'ntfy' })
+    assert.equal(await page.getByLabel('Webhook URL').inputValue(), '')
+    show([...TARGETS, target])
+    await page.locator('.line-row', { hasText: 'ntfy at ntfy.example, only errors' }).getByRole('button').click()
+    await Promise.all([sent('targets/ntfy'), page.getByRole('dialog').getByRole('button', { name: 'Remove' }).click()])
+    assert.equal(stub.acts.splice(0).at(-1), 'DELETE /api/alerts/targets/ntfy')
+    assert.deepEqual(complaints, [])
+  })
+
   await t.test('schedules recurring and one-off silences', async (t) => {
     const { page, complaints } = await enter(t, browser, stub, '/events?view=alerts')
     const answered = () => page.waitForResponse((response) => response.url().endsWith('/api/alerts/silences'))

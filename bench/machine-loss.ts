@@ -75,6 +75,8 @@ await withCleanup(async (cleanup) => {
   for (const lost of [a, c]) {
     await measureLoss(laptop, servers, lost, c)
     for (const { host } of servers) host.filter()
+    // TCP can stay silent for as long again, which would give the next measurement a head start.
+    await pause(1.5 * OUTAGE_MS)
     await untilWhole(laptop, servers)
   }
   await measureLoss(laptop, servers, b, c)

@@ -16,7 +16,12 @@ import { deployment, medianOf, node } from './planner.ts'
 
 const TARGET_MS = 2_000
 
-/** Every service reserves memory and every tenth project is a preview, so the check can skip nothing. */
+function cpuMs(): number {
+  const { user, system } = process.threadCpuUsage()
+  return (user + system) / 1_000
+}
+
+/** Every service reserves memory and every tenth project is a preview, which is placed again for each node. */
 function project(index: number, webCount: number): Deployment[] {
   const name = `p${index}`
   const common = { project: name, ...(index % 10 === 9 && { callsOnly: [] }) }
@@ -61,10 +66,10 @@ export async function benchNodeCheck(options: { nodes: number; projects: number;
     const startedMs = clock.nowMs()
     const watch = (sinceMs: number): NodeJS.Immediate =>
       setImmediate(() => {
-        turnsMs.push(clock.nowMs() - sinceMs)
-        turn = watch(clock.nowMs())
+        turnsMs.push(cpuMs() - sinceMs)
+        turn = watch(cpuMs())
       })
-    let turn = watch(startedMs)
+    let turn = watch(cpuMs())
     down = (await check.run()).flatMap((row) => row.stays_down).length
     clearImmediate(turn)
     const checkedMs = clock.nowMs()
@@ -88,7 +93,7 @@ if (import.meta.main) {
     const { checkMs, plannerMs, turnsMs } = await benchNodeCheck(options, webCount)
     const p99 = turnsMs.toSorted((a, b) => a - b)[Math.floor(turnsMs.length * 0.99)] ?? 0
     console.log(
-      `${options.nodes} nodes, ${options.projects * (webCount + 3)} instances: check ${medianOf(checkMs)} ms (target ${TARGET_MS}), one placement ${medianOf(plannerMs)} ms, event loop blocked p99 ${p99.toFixed(1)} ms, n=${checkMs.length}`,
+      `${options.nodes} nodes, ${options.projects * (webCount + 3)} instances: check ${medianOf(checkMs)} ms (target ${TARGET_MS}), one placement ${medianOf(plannerMs)} ms, CPU time per turn of the event loop p99 ${p99.toFixed(1)} ms, n=${checkMs.length}`,
     )
   }
 }

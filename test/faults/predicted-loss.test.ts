@@ -36,7 +36,11 @@ function fileOf({ name, services }: GeneratedProject): string {
     }
     return [key, isDatabase ? { database: 'redis:7' } : app]
   })
-  return stringify({ name, services: Object.fromEntries(entries) })
+  return stringify({
+    name,
+    services: Object.fromEntries(entries),
+    environments: { preview: { services: { web: { count: 1 } } } },
+  })
 }
 
 scenario(

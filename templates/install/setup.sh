@@ -68,7 +68,9 @@ inspect() {
   fact identity "$(cat /etc/machine-id /proc/sys/kernel/random/boot_id 2>/dev/null || :)"
   fact addresses "$(hostname -I 2>/dev/null || :)"
   fact bridges "$(ip -o address 2>/dev/null | sed -nE 's/^[0-9]+: (docker|br-[0-9a-f]{12}|podman)[^ ]* +inet6? ([^/]+).*/\2/p')"
-  if ufw status verbose 2>/dev/null | grep -qE '^Default: (deny|reject)'; then
+  if ! said=$(ufw status verbose 2>&1); then
+    if command -v ufw >/dev/null && grep -qs '^ENABLED=yes' /etc/ufw/ufw.conf; then say "Warning: setup adds no firewall rules, because ufw fails: $said"; fi
+  elif echo "$said" | grep -qE '^Default: (deny|reject)'; then
     fact ufw "$(grep -hs '^### tuple ###' /etc/ufw/user.rules /etc/ufw/user6.rules || :)"
     if grep -qis '^IPV6=.\?yes' /etc/default/ufw; then fact ufw_ipv6 yes; fi
   fi

@@ -115,7 +115,7 @@ function NewTarget({ onAdded }: { onAdded: (name: string) => void }) {
           type="url"
           autoComplete="off"
           spellCheck={false}
-          placeholder="Slack, Discord, ntfy or other"
+          placeholder="Slack, Discord, ntfy…"
           value={url}
           onChange={(event) => setUrl(event.currentTarget.value)}
         />

@@ -67,7 +67,7 @@ export class Site {
       await steps(site)
     } catch (error) {
       const { stdout } = await server.run('journalctl -u p2p -u docker -n 60 -o cat')
-      throw new Error(`${story()}\n${(error as Error).stack}\n${stdout || server.console}`)
+      throw new Error(`${story()}\n${stdout || server.console}`, { cause: error })
     }
     return story()
   }

@@ -61,7 +61,10 @@ export class VirtualServer {
     cleanup.after(() => this.cutPower())
     execFileSync('sh', ['-ec', NETWORK])
     execFileSync('cp', ['--sparse=always', join(SERVER_IMAGE, 'disk'), cwd])
-    writeFileSync(join(cwd, 'known_hosts'), `${PUBLIC_ADDRESS} ${readFileSync(join(SERVER_IMAGE, 'host-key.pub'))}`)
+    writeFileSync(
+      join(cwd, 'known_hosts'),
+      `${PUBLIC_ADDRESS} ${readFileSync(join(SERVER_IMAGE, 'host-key.pub'), 'utf8')}`,
+    )
     writeFileSync(join(cwd, 'ssh_config'), `IdentityFile ${SERVER_IMAGE}/key\nUserKnownHostsFile ${cwd}/known_hosts\n`)
     mkdirSync(join(cwd, 'bin'))
     writeFileSync(join(cwd, 'bin/ssh'), `#!/bin/sh\nexec /usr/bin/ssh -F '${cwd}/ssh_config' "$@"\n`, { mode: 0o755 })

@@ -1,4 +1,4 @@
-/* Runs the commands of docs/guides/disaster-recovery.md as they appear on the page. */
+/* Runs the commands of docs/reference/recovery.md as they appear on the page. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -12,8 +12,7 @@ import { isLeftOut } from './support/left-out.ts'
 import { eventually, freePort, makeHome, P2P, p2pRunner, startNode } from './support/node-process.ts'
 import { POSTGRES_PROGRAM } from './support/server-programs.ts'
 
-const guide = (name: string): string =>
-  fs.readFileSync(join(import.meta.dirname, `../../docs/guides/${name}.md`), 'utf8')
+const page = fs.readFileSync(join(import.meta.dirname, '../../docs/reference/recovery.md'), 'utf8')
 const START = 'p2p --config config/coordinator.yaml'
 const PATH = `${RESTIC.oldest}:${process.env['PATH']}:/usr/lib/postgresql/15/bin`
 const AS_POSTGRES = process.getuid?.() === 0 ? 'runuser -u postgres --' : ''
@@ -21,7 +20,7 @@ const PSQL = 'PGPASSWORD=$(cat "$PASSWORD") psql -U postgres -h "$PGDATA" -qAt'
 const execute = promisify(execFile)
 
 /** Returns the code blocks under a heading. */
-function blocksOf(page: string, heading: string): string[] {
+function blocksOf(heading: string): string[] {
   const section = page.split(/^## /m).find((text) => text.startsWith(`${heading}\n`)) ?? ''
   const blocks = [...section.matchAll(/^```\w+\n([^]*?)^```$/gm)].map(([, text = '']) => text)
   assert.ok(blocks.length > 0, `the page has code under "${heading}"`)
@@ -132,7 +131,6 @@ async function newMachines(t: TestContext, safe: string, to = join(safe, 'nas'),
 const missing = ['restic 0.14', 'nginx, mosquitto, gunicorn, postgres'].find(isLeftOut)
 
 test('the guide to losing every machine', { skip: missing && `needs ${missing}` }, async (t) => {
-  const page = guide('disaster-recovery')
   const safe = temporaryDirectory(t)
   const lost = await newMachines(t, safe, 'node:coordinator')
   const coordinator = await lost.startCoordinator()
@@ -144,7 +142,7 @@ test('the guide to losing every machine', { skip: missing && `needs ${missing}` 
     () => lost.run('backups', 'run', 'shop-app').catch(() => undefined),
     (output) => output !== undefined,
   )
-  await lost.follow(blocksOf(page, 'Prepare')[0])
+  await lost.follow(blocksOf('Prepare')[0])
   // The coordinator's backup knows nothing of these backups.
   const fill = `${PSQL} -c 'create database shop' -c '\\c shop' -c 'create table orders as select 42'`
   await lost.run('exec', 'shop-db', '--', 'sh', '-c', fill)
@@ -164,30 +162,32 @@ test('the guide to losing every machine', { skip: missing && `needs ${missing}` 
 
   await t.test("with the coordinator's backup", async (own) => {
     const machines = await newMachines(own, safe)
-    const [restoreCoordinator, restoreData, , restoreNewer] = blocksOf(page, "With the coordinator's backup")
+    const [restoreCoordinator, restoreData, restoreNewer] = blocksOf("With the coordinator's backup")
     await machines.addWorker('worker-2', await machines.follow(restoreCoordinator, recoveryKey))
     const output = await machines.follow(restoreData)
-    assert.match(output, /If that is lost, restore a backup: p2p backups restore shop-db --node worker-2/)
-    assert.match(output, /Make sure that worker-1 is switched off[^]*Done: Restored .* of shop-db on worker-2/)
-    assert.match(output, /worker-1 is not responding, and may still be running shop-db/)
+    assert.match(output, /Restored shop-db on worker-2 from backup/)
+    assert.match(output, /Make sure that worker-1 is switched off/)
     assert.equal(await machines.contents(), '42\npicture\n')
-    assert.match(await machines.follow(restoreNewer), /The repository has backups of an earlier blog-db/)
+    assert.match(await machines.follow(restoreNewer), /Restored blog-db on worker-2/)
     assert.equal(await machines.run('exec', 'blog-db', '--', 'sh', '-c', `${PSQL} -c 'table posts'`), '7\n')
   })
 
   await t.test("with the coordinator's backup and another build", async (own) => {
     const machines = await newMachines(own, safe)
-    const [restoreCoordinator, , startAgain] = blocksOf(page, "With the coordinator's backup")
+    const [restoreCoordinator, deploy] = blocksOf("With the coordinator's backup")
     for (const folder of ['db', 'web']) fs.writeFileSync(join(machines.cwd, 'shop', folder, 'build'), '2')
     await machines.addWorker('worker-2', await machines.follow(restoreCoordinator, recoveryKey))
-    assert.match(await machines.shell('p2p deploy shop --detach'), /artifact[^]*p2p backups restore shop-db/)
-    await machines.follow(startAgain)
+    const file = join(machines.cwd, 'shop/p2p.yaml')
+    const release = `release: 'cat "$UPLOADS/a" >>"$UPLOADS/released"', volumes:`
+    fs.writeFileSync(file, fs.readFileSync(file, 'utf8').replace('volumes:', release))
+    await machines.follow(deploy)
+    assert.equal(await machines.run('exec', 'shop-web', '--', 'sh', '-c', 'cat "$UPLOADS/released"'), 'picture\n')
     assert.equal(await machines.contents(), '42\npicture\n')
   })
 
   await t.test('with only the keys', async (own) => {
     const machines = await newMachines(own, safe)
-    const [deploy, restore] = blocksOf(page, 'With only the keys')
+    const [deploy, restore] = blocksOf('With only the keys')
     await machines.startCoordinator()
     await machines.logIn()
     await machines.addWorker('worker-2', await machines.shell('p2p token create'))
@@ -204,7 +204,7 @@ test('the guide to losing every machine', { skip: missing && `needs ${missing}` 
     const server = temporaryDirectory(own)
     fs.chmodSync(server, 0o777)
     Object.assign(machines.env, { PGDATA: join(server, 'main'), PGHOST: server, PGUSER: 'postgres' })
-    await machines.follow(blocksOf(page, 'With restic alone')[0])
+    await machines.follow(blocksOf('With restic alone')[0])
     await machines.shell(`echo 'local all all trust' >"$PGDATA/pg_hba.conf"`)
     await machines.shell(`${AS_POSTGRES} pg_ctl start -l ${server}/log -o "-h '' -k ${server}"`)
     try {
@@ -237,7 +237,7 @@ test('the guide to a backup on a node', async (t) => {
     /Copy coordinator-backups from the state directory of worker-1/,
   )
   fs.cpSync(join(worker.stateDirectory, 'coordinator-backups'), join(safe, 'coordinator-backups'), { recursive: true })
-  await machines.follow(blocksOf(guide('disaster-recovery'), 'From a backup on a node')[0], recoveryKey)
+  await machines.follow(blocksOf('From a backup on a node')[0], recoveryKey)
   assert.match(await machines.shell('p2p secrets list'), /^c +1 /m)
   await eventually(
     () => machines.shell('p2p nodes'),

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { freePort, makeHome, type NodeProcess, p2p, startNode } from './support/node-process.ts'
 
-const PAGE = readFileSync(join(import.meta.dirname, '../../docs/guides/backup-and-restore.md'), 'utf8')
+const PAGE = readFileSync(join(import.meta.dirname, '../../docs/reference/coordinator-backups.md'), 'utf8')
 const START = 'p2p --config config/coordinator.yaml'
 
 /** Returns the commands under a heading of the guide, verbatim. */

@@ -223,7 +223,7 @@ async function run(t: TestContext, cleanup: Cleanup): Promise<void> {
   })
 
   await t.test('restic and PostgreSQL alone can do the same, as the guide says', async (own) => {
-    const guide = readFileSync(join(import.meta.dirname, '../../docs/guides/disaster-recovery.md'), 'utf8')
+    const guide = readFileSync(join(import.meta.dirname, '../../docs/reference/recovery.md'), 'utf8')
     const [, block] = /### To a point in time[^]*?```sh\n([^]*?)```/.exec(guide) ?? []
     const { repository, password } = JSON.parse(await cluster.run('backups', 'key', 'db', '-o', 'json'))
     const [base] = JSON.parse(await cluster.run('backups', 'db', '-o', 'json')) as ServiceBackup[]

@@ -148,14 +148,16 @@ export function planRestore(
   if (skipped.length > 0)
     warn(`These have no known backup, so any data of theirs stays as it is: ${skipped.join(', ')}`)
   for (const nodeId of new Set(parts.flatMap(({ target }) => target.nodes.filter((each) => !facts.isOnline(each)))))
-    warn(
-      `Make sure that ${nodeId} is switched off. If it is only cut off, it keeps accepting writes, which are not merged`,
-    )
+    warn(switchOffText(nodeId))
   const [replaced, age] = [parts.map(({ target }) => target.name).join(', '), ageText(facts, parts)]
   const summary = parts.every((part) => part.name === part.target.name)
     ? `The changes of the last ${age} are lost in ${replaced}`
     : `All data in ${replaced} is replaced with data of ${name} that is ${age} old`
   return { parts, consequences, summary, warnings }
+}
+
+export function switchOffText(nodeId: NodeId): string {
+  return `Make sure that ${nodeId} is switched off. If it is only cut off, it keeps accepting writes, which are not merged`
 }
 
 /** Formats the age of the oldest data that is restored. */

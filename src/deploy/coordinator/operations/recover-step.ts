@@ -6,7 +6,7 @@ import { destinationOf, unloggedNotes } from '../../../data/contract/service-bac
 import { deploymentOf } from '../../plan/index.ts'
 import { groupPlans } from '../../plan/move-group.ts'
 import { type DataDirectory, dataDirectories, holdsData, refusal } from '../backups/data-directories.ts'
-import { latestOf } from '../backups/plan-restore.ts'
+import { latestOf, switchOffText } from '../backups/plan-restore.ts'
 import { periodOf } from '../backups/recoverable.ts'
 import { withBuiltBundle } from '../builds/build-results.ts'
 import type { DataStepNeeds } from './data-steps.ts'
@@ -35,6 +35,8 @@ export function recoverStep(needs: DataStepNeeds): StepRunner<'recover'> {
       for (const { name, nodeId } of parts) mover.checkPlace(name, { to: nodeId })
       for (const { name, nodeId } of await withBackups(needs, parts, { mayStartEmpty, notes }, context))
         notes.push(...(await restore(needs, name, nodeId, context)))
+      const left = parts.flatMap(({ name, nodeId }) => directoryOf(needs, name).nodes.filter((old) => old !== nodeId))
+      notes.push(...[...new Set(left)].map(switchOffText))
       for (const { name, nodeId } of parts) await mover.place(name, { to: nodeId })
       // Otherwise a reinstalled node would refuse a directory that is empty on purpose.
       await reconciler.inTurn(() =>

@@ -243,6 +243,10 @@ export const SERVICE_BACKUP_STATUS = z
       z.object({ time: TIME, id: BACKUP_ID, is_good: z.boolean(), detail: z.string() }).optional(),
       'The last test restore',
     ),
+    awaits_deploy: describe(
+      z.literal(true).optional(),
+      "Set if the data was lost with the coordinator, so that the project's next deploy restores it",
+    ),
     restore_node: describe(
       z.string().optional(),
       'Set if the data is lost or offline: a node to restore it on, or `NODE`',

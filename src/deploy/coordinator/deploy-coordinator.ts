@@ -195,6 +195,7 @@ export function createDeployCoordinator(
     isReserved,
     isBackupSecret: (name): boolean => serviceBackups.usesSecret(name),
     backupWarnings: (service): string[] => serviceBackups.moveWarnings(service),
+    isRestoredByDeploy: (service): boolean => serviceBackups.isRestoredByDeploy(service),
     restoreAdvice: (service): string[] => serviceBackups.restoreAdvice(service),
     lastBackupOf,
     defaultBackups: (): DefaultBackups => serviceBackups.defaults,

@@ -1,5 +1,5 @@
 import { codeOf, messageOf } from '../../base/errors.ts'
-import type { Membership } from '../../base/member.ts'
+import { type Membership, NODE_FEATURES } from '../../base/member.ts'
 import { ownValue } from '../../base/own-value.ts'
 import type { Clock } from '../../base/time.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
@@ -36,6 +36,8 @@ export interface DeploymentPreviewNeeds {
   isBackupSecret: (name: string) => boolean
   /** Says how to restore the backups of a service whose data is unavailable. */
   restoreAdvice: (service: string) => string[]
+  /** Whether the deploy of its project restores a service's data, on another node if necessary. */
+  isRestoredByDeploy: (service: string) => boolean
   lastBackupOf: (directory: string) => string | undefined
   defaultBackups: () => Pick<DefaultBackups, 'notes' | 'schedule'>
 }
@@ -156,6 +158,8 @@ export class DeploymentPreview {
   /** A node that has not been seen since the coordinator started has at least the features with which it ran the service. */
   #withKnownFeatures(node: PlanNode, plan: ServicePlan | undefined): PlanNode {
     if (!plan || !usesDataOn(plan, node.nodeId) || this.#needs.membership.get(node.nodeId)) return node
+    // The restore checks the node that takes its place.
+    if (this.#needs.isRestoredByDeploy(plan.service)) return { ...node, features: Object.keys(NODE_FEATURES) }
     return { ...node, features: plan.deployments[0]?.requires ?? [] }
   }
 

@@ -125,6 +125,10 @@ export function withRestoreRemedy(
 ): DeployedService {
   const { service, isStopped } = deployed.deployment
   const status = lost.find(({ services }) => services.includes(service))
+  if (status?.awaits_deploy && deployed.data?.problem) {
+    const remedy = `deploy or push ${status.project} again, which restores its latest backups first`
+    return { ...deployed, data: { ...deployed.data, problem: { ...deployed.data.problem, remedy } } }
+  }
   if (status?.latest_recoverable === undefined) return deployed
   const { name, latest_recoverable: latest, restore_node: node, node_id: nodeId = '' } = status
   // The planner reports a problem only after a grace period.

@@ -250,12 +250,21 @@ export class ClusterBackups implements ServiceBackups {
     return found
   }
 
+  isRestoredByDeploy(service: string): boolean {
+    return [...this.#directories().values()].some((each) => each.services.includes(service) && this.#awaitsDeploy(each))
+  }
+
+  #awaitsDeploy(directory: DataDirectory): boolean {
+    const { name, deployment } = directory
+    return deployment.project !== undefined && this.lost.isLost(directory) && this.record(name)?.settings !== undefined
+  }
+
   /** Says how to restore each directory of a service whose data is unavailable. */
   restoreAdvice(service: string): string[] {
+    if (this.isRestoredByDeploy(service)) return []
     return [...this.#directories().values()]
       .filter((each) => each.services.includes(service) && each.hasData && this.#isUnavailable(each))
       .filter(({ name }) => this.#records.all.get(name)?.location)
-      .filter((each) => each.deployment.project === undefined || !this.lost.isLost(each))
       .map(
         (each) =>
           `${service} cannot start without its data on ${each.nodes[0]}. If that is lost, restore a backup: p2p backups restore ${each.name} --node ${this.restoreNode(each)}`,
@@ -767,7 +776,11 @@ export class ClusterBackups implements ServiceBackups {
       ...(shown.length > 0 && { recoverable: shown }),
       ...(latest && { latest_recoverable: latest.time }),
       verification: record?.verification,
-      restore_node: directory && lastGood && this.#isUnavailable(directory) ? this.restoreNode(directory) : undefined,
+      ...(directory && this.#awaitsDeploy(directory) && { awaits_deploy: true }),
+      restore_node:
+        directory && (lastGood ?? this.#awaitsDeploy(directory)) && this.#isUnavailable(directory)
+          ? this.restoreNode(directory)
+          : undefined,
       operations: this.#operationsOf(name),
     }
     if (!record?.isScheduled || !directory) return status

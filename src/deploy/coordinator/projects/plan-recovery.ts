@@ -42,7 +42,8 @@ export function withRecovery(
   const change = hasLostData
     ? { path: 'data', from: 'lost', to: 'restored from its latest backup' }
     : { path: 'run', from: 'down', to: 'after the restore' }
-  return { ...preview, changes: [...changes, change] }
+  // The restore may choose another node.
+  return { ...preview, ...(hasLostData && { nodes: [] }), changes: [...changes, change] }
 }
 
 /**

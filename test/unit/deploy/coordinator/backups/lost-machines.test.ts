@@ -249,6 +249,7 @@ test('lost data without a backup starts empty only with consent', async (t) => {
   await deploy()
   await backUp('monday', ['shop-db'])
   await backUpCoordinator()(() => reinstall('w1'))
+  assert.ok(backups().get('shop-db').awaits_deploy)
   assert.match(await deploy(), /^failed: shop_volumes has no backup.*--empty-volumes/)
   assert.equal(await deploy('1.0.0', true), 'succeeded')
   assert.deepEqual([...starts], ['monday '])

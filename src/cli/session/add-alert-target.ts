@@ -36,7 +36,7 @@ export async function addAlertTarget(
   )
   if (format === 'webhook' && body.format === undefined)
     say(
-      'That format is generic JSON. For your own ntfy or Slack-compatible server, repeat: p2p alerts add --format FORMAT',
+      `That format is generic JSON. For your own ntfy or Slack-compatible server, run: p2p alerts add ${name} --format FORMAT`,
     )
   const { results } = await session.call('POST /api/alerts/test', { body: { target: name }, timeoutMs: TEST_MS_MAX })
   const { sent = false, failure = 'it was not sent' } = results[0] ?? {}

@@ -80,7 +80,7 @@ export function planText(
     : undefined
   const dropped = [before?.to ?? []].flat().filter((place) => ![shared.backup.to].flat().includes(place))
   if (dropped.length > 0) lines.push(`It is no longer backed up to ${dropped.join(', ')}.`)
-  if (databasesTo !== undefined) lines.push(`New databases are backed up to ${databasesTo}.`)
+  if (databasesTo !== undefined) lines.push(`New databases and volumes are backed up to ${databasesTo}.`)
   if (request.acme && shared.acme) {
     const { directory } = shared.acme
     const [name, terms] =
@@ -177,7 +177,7 @@ export function summaryText(
       ? `Databases get no backups. Run setup again with --backup-to, or: p2p backups default --to DESTINATION${profile}`
       : request.backupTo !== undefined &&
         databasesTo !== settingsAt(request.backupTo).to &&
-        `New databases are still backed up to ${databasesTo}. To change that: p2p backups default --to DESTINATION${profile}`,
+        `New databases and volumes are still backed up to ${databasesTo}. To change that: p2p backups default --to DESTINATION${profile}`,
     databasesTo !== undefined &&
       `After deploying a database, store its backup key outside the cluster: p2p backups key PROJECT${profile}`,
     !hasAlerts && `To be notified of outages, add a working alert target: p2p alerts add${profile}`,

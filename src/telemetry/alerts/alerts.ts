@@ -188,6 +188,7 @@ class ClusterAlerts implements AlertsApi, Component {
       chosen.map(async (sender) => {
         const beganMs = clock.nowMs()
         const failure = await attempt(clock, sender, message, ended)
+        if (!ended.aborted) this.#outbox.noteTest(sender.name, failure?.reason)
         return {
           target: sender.name,
           sent: failure === undefined,

@@ -11,6 +11,8 @@ const RECOVERY_MS = 90_000
 const AFTERMATH_MS = 5 * 60_000
 /** After a machine has returned or been removed, its consequences get this long to end before they raise their own alerts. */
 const SETTLE_MS = 30_000
+/** The same for services that waited for the machine's data, which may have to be restored. Its alert stays open meanwhile. */
+const REPAIR_MS = 15 * 60_000
 const LISTED_MAX = 6
 
 interface ClusterState {
@@ -33,6 +35,8 @@ interface Loss {
 export class LostMachines {
   /** When each problem was last part of a machine's alert. */
   readonly #mergedMs = new Map<string, number>()
+  /** The losses that needed a person, by the ID of their alert, as they were when the machine was last seen dead. */
+  readonly #outages = new Map<string, { problem: Problem; down: readonly string[]; atMs: number }>()
 
   /** Returns the problems without those that a lost machine's problem now describes. */
   merge(problems: readonly Problem[], state: ClusterState): Problem[] {
@@ -42,7 +46,9 @@ export class LostMachines {
     const withheld = new Set(this.#mergedMs.keys())
     // Requests and backups fail before the machine is declared dead.
     const lost = members.filter(({ status }) => status === 'dead' || status === 'suspect')
-    const deployed = new Map((lost.length > 0 ? state.deployed() : []).map((each) => [each.deployment.service, each]))
+    const deployed = new Map(
+      (lost.length + this.#outages.size > 0 ? state.deployed() : []).map((each) => [each.deployment.service, each]),
+    )
     for (const member of lost) {
       const own = byId.get(`node/${member.record.nodeId}`)
       if (!own) continue
@@ -52,15 +58,41 @@ export class LostMachines {
       for (const { id } of loss.consequences) this.#mergedMs.set(id, nowMs)
       const mayRecover = loss.down.length > 0 && !loss.isStuck && nowMs - member.sinceMs < RECOVERY_MS
       if (mayRecover) withheld.add(own.id)
+      if (loss.isStuck) this.#outages.set(own.id, { problem: own, down: loss.down, atMs: nowMs })
+      else this.#outages.delete(own.id)
       byId.set(own.id, {
         ...own,
-        ...describe(own, loss),
+        ...describe(own, loss, true),
         severity: loss.down.length > 0 && !mayRecover ? 'error' : 'warning',
       })
+    }
+    for (const [id, { problem, down: before, atMs }] of this.#outages) {
+      if (atMs === nowMs) continue
+      const down = before.filter((name) => isStillDown(deployed.get(name)))
+      if (down.length === 0 || !firing.has(id) || nowMs - atMs > REPAIR_MS) {
+        this.#outages.delete(id)
+        continue
+      }
+      const blocked = withClients(down, deployed)
+      const consequences = problems.filter(({ service = '', severity }) => blocked.has(service) && severity !== 'info')
+      for (const each of consequences) {
+        withheld.add(each.id)
+        this.#mergedMs.set(each.id, nowMs)
+      }
+      const title = `Services are down after the loss of ${problem.node_id}`
+      const ongoing = { ...problem, title, detail: 'The node has returned or been removed.', remedy: 'Run: p2p status' }
+      byId.set(id, { ...ongoing, ...describe(ongoing, { consequences, down }, false), severity: 'error' })
     }
     // Withholding an alert that is firing would announce it as resolved.
     return [...byId.values()].filter(({ id }) => !withheld.has(id) || firing.has(id))
   }
+}
+
+/** A restore holds its services, which then want no instances. */
+function isStillDown(status: DeployedService | undefined): boolean {
+  return (
+    status !== undefined && !status.job && status.healthy === 0 && (Boolean(status.wanted) || status.hold !== undefined)
+  )
 }
 
 function lossOf(
@@ -122,16 +154,24 @@ function withClients(services: readonly string[], deployed: ReadonlyMap<string, 
   return found
 }
 
-function describe(own: Problem, { consequences, down }: Loss): Pick<Problem, 'detail' | 'remedy'> {
+function describe(
+  own: Problem,
+  { consequences, down }: Omit<Loss, 'isStuck'>,
+  isDead: boolean,
+): Pick<Problem, 'detail' | 'remedy'> {
   const listed = (all: string[], separator: string): string =>
     [...all.slice(0, LISTED_MAX), ...(all.length > LISTED_MAX ? [`and ${all.length - LISTED_MAX} more`] : [])].join(
       separator,
     )
   const outcome = down.length > 0 ? `Not recovered: ${listed(down, ', ')}.` : 'No service is down because of it.'
   const titles = [...new Set(consequences.map(({ title }) => title))]
-  const data = consequences.find(({ cause }) => cause === 'data')
+  const restores = [...new Set(consequences.flatMap(({ cause, remedy }) => (cause === 'data' ? sentence(remedy) : [])))]
+  const others = restores.length > 1 ? ' Other data needs the same: see p2p backups.' : ''
   return {
     detail: `${own.detail} ${outcome}${titles.length > 0 ? ` Related: ${sentence(listed(titles, '; '))}` : ''}`,
-    remedy: data ? `${sentence(data.remedy)} For all problems, run: p2p status` : own.remedy,
+    remedy:
+      restores[0] === undefined
+        ? own.remedy
+        : `${restores[0]}${others}${isDead ? ` With an empty machine, p2p setup --replace ${own.node_id} restores all of it.` : ''}`,
   }
 }

@@ -145,6 +145,15 @@ export class Outbox {
     }))
   }
 
+  /** Shows a test's result in the list of targets. It raises no alert, because the user has just seen it. */
+  noteTest(name: string, failure: string | undefined): void {
+    const lane = this.#lanes.get(name)
+    if (!lane || lane.failingSinceMs !== undefined) return
+    lane.failure = failure
+    if (failure === undefined) lane.lastSentMs = this.#needs.clock.wallMs()
+    this.#needs.onChange()
+  }
+
   /** Reports each failing target as a problem, so that the remaining targets are notified of it. */
   findings(): Finding[] {
     return [...this.#lanes.values()].flatMap(({ sender: { name }, failure, failingSinceMs }) =>
@@ -181,7 +190,7 @@ export class Outbox {
         if (signal.aborted) return
         if (failure === undefined) await this.#remove(lane, [first])
         else {
-          if (lane.failure === undefined) {
+          if (lane.failingSinceMs === undefined) {
             log.warning('Failed to send alert; retrying', { target: lane.sender.name, reason: failure })
           }
           this.#failed(lane, failure)

@@ -16,6 +16,7 @@ export interface DeployedService
     Pick<
       DeploymentStatus,
       | 'move'
+      | 'hold'
       | 'lastMove'
       | 'problems'
       | 'strays'

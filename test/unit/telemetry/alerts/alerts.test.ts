@@ -571,6 +571,23 @@ test('a lost machine with data is one error without a wait, and hides no unrelat
   assert.deepEqual(received(target), ['fired error node/w1', 'fired error service/blog'])
 })
 
+test("a lost machine's alert stays open while its data is restored, but not for ever", async (t) => {
+  for (const isRestored of [true, false]) {
+    const target = new Target()
+    const w = await world(t, target)
+    loseMachine(w, { data: { nodeIds: ['w1'] } })
+    await w.clock.run(MINUTE)
+    w.members = w.members.map((member) => ({ ...member, status: 'alive' }))
+    w.present = w.present.filter(({ service }) => service !== undefined)
+    await w.clock.run(10 * MINUTE)
+    assert.deepEqual(received(target), ['fired error node/w1'])
+    if (isRestored) recover(w)
+    await w.clock.run(10 * MINUTE)
+    assert.equal(received(target)[1], 'resolved error node/w1')
+    assert.equal(received(target).includes('fired error service/db'), !isRestored)
+  }
+})
+
 test('a slow recovery is an error, whose resolution reaches a target for errors', async (t) => {
   const target = errorTarget()
   const w = await world(t, target)

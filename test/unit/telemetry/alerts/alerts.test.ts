@@ -607,6 +607,7 @@ test('only a problem that outlasts the loss of a machine gets its own alert', as
   loseMachine(w, { data: { nodeIds: ['w1'] } })
   await w.clock.run(MINUTE)
   w.members = []
+  w.deployed = w.deployed.map((each) => ({ ...each, healthy: 1 }))
   w.present.shift()
   await w.clock.run(20_000)
   w.present = w.present.filter(({ service }) => service === 'db')

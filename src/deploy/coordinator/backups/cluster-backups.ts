@@ -48,6 +48,7 @@ import {
   withFailedAttempt,
 } from './backup-records.ts'
 import { BackupRestores, type BackupToRead } from './backup-restores.ts'
+import { BackupRelocations } from './backup-relocations.ts'
 import { BackupStores } from './backup-stores.ts'
 import { LostData } from './lost-data.ts'
 import { BackupTasks, type BackupTasksNeeds } from './backup-tasks.ts'
@@ -78,7 +79,6 @@ const CHECK_MS = 10_000
 const BUSY_MAX = 2
 const PLAN_WAIT = { pollMs: 50, msMax: 15_000 }
 const PROGRESS_MS = 5_000
-const RELOCATION = { retryMs: 120_000, nodesMax: 3 }
 const POINT_BYTES = 4
 const SCHEDULE = 'schedule'
 
@@ -101,8 +101,7 @@ export class ClusterBackups implements ServiceBackups {
   readonly defaults: DefaultBackups
   readonly lost: LostData
   readonly #stores: BackupStores
-  /** When a schedule last failed to continue on another node. */
-  readonly #stuckMs = new Map<string, number>()
+  readonly #relocations: BackupRelocations
   readonly #needs: ClusterBackupsNeeds
   readonly #records: BackupRecords
   readonly #operations: BackupOperations
@@ -145,6 +144,17 @@ export class ClusterBackups implements ServiceBackups {
           : undefined,
       isBusy: (name) => this.#operations.running(name) > 0 || this.#isRestoring(name),
       startBackup: (name) => void this.run(name, 'continuous backup'),
+    })
+    this.#relocations = new BackupRelocations({
+      ...shared,
+      operations: this.#operations,
+      maker: this.#maker,
+      continuous: this.#continuous,
+      preferred: () => this.defaults.settings?.to,
+      directories: () => this.#directories(),
+      needsRepository: (each) => this.#isUnavailable(each) || this.lost.isLost(each) || this.#isRestoring(each.name),
+      isFullyBusy: () => this.#isFullyBusy(),
+      startDue: () => this.#startDue(),
     })
   }
 
@@ -308,7 +318,8 @@ export class ClusterBackups implements ServiceBackups {
     this.#timers = [
       clock.every(CHECK_MS, () => {
         this.#startDue()
-        this.#followNodes().catch((error: unknown) =>
+        if (this.#needs.recovery.pendingSinceMs !== undefined) return
+        Promise.all([this.#relocations.check(), this.lost.observe(() => this.#directories())]).catch((error: unknown) =>
           log.warning('Failed to check the destinations of backups', { reason: messageOf(error) }),
         )
       }),
@@ -439,7 +450,7 @@ export class ClusterBackups implements ServiceBackups {
     this.#requireRunnable(name)
     this.#open(name)
     return this.#start(name, 'backup', by, async (operation) => {
-      await this.#relocate(name, operation, true)
+      await this.#relocations.relocate(name, operation, true)
       return this.#maker.backUp(this.#directory(name), { isScheduled: by === SCHEDULE, point }, operation)
     })
   }
@@ -666,59 +677,6 @@ export class ClusterBackups implements ServiceBackups {
       }
     })
     void this.#operations.settled(name).then(() => this.#isPending(name) || this.#startDue())
-  }
-
-  /** Compares the records with the nodes as they are now. */
-  async #followNodes(): Promise<void> {
-    const { clock, recovery } = this.#needs
-    if (recovery.pendingSinceMs !== undefined) return
-    const onNodes = [...this.#records.all].filter(([, { location }]) => location?.node !== undefined)
-    const directories = onNodes.length > 0 ? this.#directories() : undefined
-    for (const [name] of onNodes) {
-      if (!this.#relocationOf(directories?.get(name), false) || this.#operations.running(name) > 0) continue
-      if (clock.nowMs() - (this.#stuckMs.get(name) ?? -Infinity) < RELOCATION.retryMs || this.#isFullyBusy()) continue
-      this.#start(name, 'set', SCHEDULE, async (operation) => {
-        await this.#relocate(name, operation, false)
-        return operation.status.notes.at(-1) ?? 'The destination stays'
-      })
-      void this.#operations.settled(name).then(() => this.#startDue())
-    }
-    // Releases before 3.10 did not record it.
-    for (const [name, { location, installation: known }] of onNodes) {
-      const installation = this.#stores.installationAt(location)
-      if (known === undefined && installation !== undefined && this.#operations.running(name) === 0)
-        await this.#records.update(name, { installation })
-    }
-    await this.lost.observe(() => this.#directories())
-  }
-
-  /** A schedule stays where it is while its data is unavailable, because a restore needs that repository. */
-  #relocationOf(directory: DataDirectory | undefined, isDue: boolean): ReturnType<BackupStores['relocation']> {
-    const record = directory && this.#records.all.get(directory.name)
-    if (!directory || !record) return undefined
-    const found = this.#stores.relocation(record, directory.nodes, { preferred: this.defaults.settings?.to, isDue })
-    if (!found || this.#isUnavailable(directory) || this.lost.isLost(directory)) return undefined
-    const { hold, move } = directory.plan
-    return hold || move?.state === 'copying' || this.#isRestoring(directory.name) ? undefined : found
-  }
-
-  /** Continues a schedule in another repository, if it needs one. If no node works, the schedule stays and reports its own problem. */
-  async #relocate(name: string, operation: BackupWork, isDue: boolean): Promise<void> {
-    const { clock, log } = this.#needs
-    const directory = this.#directory(name)
-    const { reason, nodes = [] } = this.#relocationOf(directory, isDue) ?? {}
-    for (const nodeId of nodes.slice(0, RELOCATION.nodesMax)) {
-      try {
-        await this.#continuous.relocating(name, () => this.#maker.relocate(directory, nodeId, operation))
-        log.warning('Service backups continue in another repository', { service: name, node: nodeId, reason })
-        operation.status.notes.push(`The backups of ${name} continue on ${nodeId}, because ${reason}`)
-        return
-      } catch (error) {
-        operation.signal.throwIfAborted()
-        this.#stuckMs.set(name, clock.nowMs())
-        operation.status.notes.push(`Warning: the backups of ${name} cannot continue on ${nodeId}. ${messageOf(error)}`)
-      }
-    }
   }
 
   #isFullyBusy(): boolean {

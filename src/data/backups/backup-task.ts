@@ -178,6 +178,8 @@ export const TASK_EVENT = z.union([
     failure: TEXT,
     data: RESTORE_EFFECT.optional(),
     is_missing: z.boolean().optional(),
+    /** Set if the node interrupted the task, because it is stopping. */
+    is_stopping: z.boolean().optional(),
     log_damage: LOG_DAMAGE.optional(),
   }),
 ])

@@ -126,6 +126,7 @@ export class NodeBackups {
         return {
           failure,
           ...(run.data && { data: run.data }),
+          ...(this.#stopping.signal.aborted && { is_stopping: true }),
           ...(isMissing && { is_missing: true }),
           ...(run.logDamage && { log_damage: run.logDamage }),
         }

@@ -16,6 +16,8 @@ export interface BackupWork {
   signal: AbortSignal
   /** Whether a restore is waiting for this operation, which then no longer waits for a lost node. */
   delaysRestore(): boolean
+  /** Called if a node interrupts a task, because it is stopping. */
+  onNodeStop?: () => void
   /** Called if a node finds a part of the log damaged. */
   onLogDamage?: (damage: LogDamage) => void
   /** Set by work that had nothing to do. The state changes only together with the message. */

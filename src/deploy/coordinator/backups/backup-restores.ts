@@ -37,23 +37,24 @@ export class BackupRestores {
     return copy === undefined ? undefined : `${nodeId}-${copy}`
   }
 
-  /** Records the outcome, unless this node stops leading. */
+  /** Records the outcome, unless this node stops leading or the testing node stops. The test is then still due. */
   async verify(part: BackupToRead, operation: BackupWork): Promise<string> {
     const { clock, records, tasks } = this.#needs
     const { name, record, backup, target, nodeId } = part
     const save = (isGood: boolean, detail: string): Promise<void> =>
       records.update(name, { verification: { time: isoTime(clock.wallMs()), id: backup.id, is_good: isGood, detail } })
     operation.status.total_bytes = backup.size_bytes
+    let isInterrupted = false
     try {
       const task = { action: 'verify', ...this.source(part), may_start: record.settings.verify !== 'read' } as const
       const { notes = [] } = await this.#needs.withService(nodeId, target.deployment.service, operation.signal, () =>
-        tasks.run(nodeId, task, operation),
+        tasks.run(nodeId, task, { ...operation, onNodeStop: () => (isInterrupted = true) }),
       )
       await save(true, notes[0] ?? '')
       return `Backup ${backup.id} of ${name} passed its test restore. ${notes[0]}`
     } catch (error) {
       operation.signal.throwIfAborted()
-      await save(false, cutReason(messageOf(error)))
+      if (!isInterrupted) await save(false, cutReason(messageOf(error)))
       throw error
     }
   }

@@ -122,6 +122,7 @@ export class BackupTasks {
       if ('repository' in task && 'result' in event) this.#missing.delete(placeOf(task.repository))
       if ('failure' in event) {
         if ('repository' in task && event.is_missing) this.#missing.add(placeOf(task.repository))
+        if (event.is_stopping) operation.onNodeStop?.()
         if (event.log_damage) operation.onLogDamage?.(event.log_damage)
         throw new Error(`On ${nodeId}: ${event.failure}`)
       }

@@ -42,8 +42,10 @@ export function withRecovery(
   const change = hasLostData
     ? { path: 'data', from: 'lost', to: 'restored from its latest backup' }
     : { path: 'run', from: 'down', to: 'after the restore' }
+  const { text } = orchestrator.get(service).data?.problem ?? {}
+  const warnings = preview.warnings.filter((warning) => text === undefined || !warning.startsWith(text))
   // The restore may choose another node.
-  return { ...preview, ...(hasLostData && { nodes: [] }), changes: [...changes, change] }
+  return { ...preview, ...(hasLostData && { nodes: [], warnings }), changes: [...changes, change] }
 }
 
 /**

@@ -8,6 +8,7 @@ import { checkEtcd } from '../doctor/etcd-check.ts'
 import { checkCompose, checkEngine } from '../doctor/engine-check.ts'
 import { checkSecrets, checkServices, checkStateDirectory } from '../doctor/file-checks.ts'
 import { type Finding, ok, problem, warning } from '../doctor/finding.ts'
+import { checkFirewall } from '../doctor/firewall-check.ts'
 import { checkLogin } from '../doctor/login-check.ts'
 import { checkConfinement, checkEnvironment, checkNodeVersion } from '../doctor/machine-checks.ts'
 import { checkCoordinators, checkPorts } from '../doctor/network-checks.ts'
@@ -74,10 +75,19 @@ async function checkConfiguration(
     ),
     checkCoordinators(config, () => cli.wallMs()),
     checkRedis(config.redisUrl),
-    checkEngine(config.containerEngineSocket, config.stateDirectory, tools),
+    checkContainers(config, tools),
     checkOidc(config.oidc),
   ])
   return [ok('Configuration', `${file}: ${role} ${config.nodeId}`), ...findings, ...checked.flat()]
+}
+
+async function checkContainers(
+  { containerEngineSocket: socket, stateDirectory }: NodeConfig,
+  tools: NodeTools,
+): Promise<Finding[]> {
+  const findings = await checkEngine(socket, stateDirectory, tools)
+  // The first finding says whether the engine responds.
+  return socket !== undefined && findings[0]?.result === 'ok' ? [...findings, await checkFirewall(socket)] : findings
 }
 
 /**

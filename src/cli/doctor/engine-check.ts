@@ -1,6 +1,5 @@
 import { spawnSync } from 'node:child_process'
 import { statSync } from 'node:fs'
-import { USE_PORTS } from '../../base/container-ports.ts'
 import { messageOf } from '../../base/errors.ts'
 import { socketAccessFix, type SystemTools } from '../../service/index.ts'
 import type { CliContext } from '../context.ts'
@@ -21,11 +20,10 @@ export async function checkEngine(
   if (socketPath === undefined) return []
   const { probeEngine } = await import('../../node/index.ts')
   const found = await probeEngine(socketPath).then(
-    async ({ name, platform, directory }) => [
+    ({ name, platform, directory }) => [
       ok(CHECK, `${name} (${platform}) at ${socketPath}`),
       ...checkAccess(socketPath, stateDirectory),
       ...checkRelease(name, directory),
-      await checkFirewall(socketPath),
     ],
     (error: unknown) => [
       problem(CHECK, messageOf(error), `check the engine with: docker --host unix://${socketPath} version`),
@@ -40,18 +38,6 @@ export async function checkEngine(
       sandboxFailure?.remedy ?? 'install bubblewrap',
     ),
   ]
-}
-
-async function checkFirewall(socketPath: string): Promise<Finding> {
-  const check = 'Firewall'
-  const { probeFirewall } = await import('../../node/index.ts')
-  try {
-    const block = await probeFirewall(socketPath)
-    return block ? problem(check, block.reason, block.rule) : ok(check, 'a container can connect to the node')
-  } catch (error) {
-    const remedy = `make sure that the engine's bridges may connect to the TCP ports ${USE_PORTS.first} to ${USE_PORTS.last}`
-    return warning(check, `cannot tell whether containers can connect to the node: ${messageOf(error)}`, remedy)
-  }
 }
 
 /** Root reaches every socket, so this asks as the user who owns the node's state. */

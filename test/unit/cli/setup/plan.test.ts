@@ -409,5 +409,6 @@ test("reboots only a node's own machine, and only if the node will start again",
   assert.match(problem({ config: 'node_id: c' }), /not the machine of b/)
   assert.match(problem({}, ''), /cannot prove/)
   assert.match(problem({}, 'boot-1', 'boot-1'), /runs on this computer/)
+  assert.match(problem({ config: newConfig('b', 'a:8001', { lables: 1 }) }), /would not start again.*lables/)
   assert.match(problem({ enabled: 'disabled' }), /systemctl enable p2p/)
 })

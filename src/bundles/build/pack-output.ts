@@ -23,13 +23,14 @@ import { type PackedBundle, packFiles } from '../archive/write-bundle.ts'
 import { BUILT_LIST_NAME, type BuiltFile, type BundleOutput } from '../contract/build.ts'
 import { APP_SHELL, usesSdk } from '../detect/detect-service.ts'
 import { knownProgram } from '../detect/known-program.ts'
-import { shellStartScript, siteFolder } from '../detect/node-apps.ts'
+import { shellStartScript, siteFolder, startScriptName, startsPreview } from '../detect/node-apps.ts'
 import { hasRouter } from '../detect/php-site.ts'
 import { has, isRunnable, text } from '../detect/project.ts'
 import { checkLimits, type Entry, packLayers } from './layers.ts'
 import { innerTarget } from './links.ts'
 import type { SourceSettings } from './pack-source.ts'
 import { CACHE_FOLDERS } from './prepare-folder.ts'
+import { checkSite } from './check-site.ts'
 
 /**
  * Detects what a finished build runs, and packs it into a directory that then holds nothing else. A program gets layers. A static site and an
@@ -78,18 +79,20 @@ async function packDetected(
   const program = knownProgram(folder)
   if ((project.command ?? kind ?? exec ?? web?.files) || isRunnable(program))
     return packBundle(folder, output, { ...options, project })
-  const script = program || usesSdk(folder) ? undefined : shellStartScript(folder)
-  if (script !== undefined) {
+  const script = program || usesSdk(folder) ? undefined : startScriptName(folder)
+  const packScript = async (): Promise<PackedBundle> => {
     const started = { ...project, command: `npm run ${script}`, listens: true }
     const packed = await packBundle(folder, output, { ...options, project: started })
     const note = `${service} runs the script "${script}" of package.json in a shell (override with "command" in p2p.yaml)`
     return { ...packed, notes: [note, ...(packed.notes ?? [])] }
   }
+  if (script !== undefined && shellStartScript(folder)) return packScript()
   const site = siteFolder(folder)
   if (site !== undefined) return packSite(folder, output, { ...settings, site, web }, options)
   return packBundle(folder, output, { ...options, project }).catch((error: unknown) => {
     if (!(error instanceof DeployError) || !/^(not-built|no-service)$/.test(String(error.details['reason'])))
       throw error
+    if (script !== undefined && error.details['reason'] === 'no-service' && !startsPreview(folder)) return packScript()
     throw new Error(
       `the build has produced nothing to run, so correct it or set "command" or "web.files". ${error.message}`,
     )
@@ -102,6 +105,7 @@ async function packSite(
   { service, version, project, site, web }: SourceSettings & { site: string; web: Manifest['web'] },
   options: PackOptions,
 ): Promise<PackedBundle> {
+  await checkSite(folder, site)
   const pages = join(folder, site)
   const isSinglePage = APP_SHELL.test(text(pages, 'index.html')) && !has(pages, '404.html')
   const served = { ...(isSinglePage && { fallback: 'index.html' }), ...web, files: '.' }
@@ -110,7 +114,12 @@ async function packSite(
   const packed = await packBundle(pages, output, { ...options, project: { ...project, manifest } })
   const note = `${service} is a static site, because the build has written ${site}/index.html (override with "command" or "web.files" in p2p.yaml)`
   const fallback = served.fallback === undefined ? [] : [`Unknown paths get ${served.fallback}`]
-  return { ...packed, notes: [note, ...fallback, ...(packed.notes ?? [])] }
+  const script = startsPreview(folder) ? undefined : startScriptName(folder)
+  const unused =
+    script === undefined
+      ? []
+      : [`The script "${script}" does not run. If it starts a server, set "command: npm run ${script}"`]
+  return { ...packed, notes: [note, ...unused, ...fallback, ...(packed.notes ?? [])] }
 }
 
 async function packProgram(

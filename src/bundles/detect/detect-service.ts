@@ -16,7 +16,7 @@ import { readable } from '../archive/packed-file.ts'
 import { selectFiles } from '../archive/service-folder.ts'
 import { loneArchive } from './compiled-apps.ts'
 import { knownProgram, projectsBelow } from './known-program.ts'
-import { builtSite, packagedApp } from './node-apps.ts'
+import { builtSite, packagedApp, shellStartScript, startWords } from './node-apps.ts'
 import { phpServer } from './php-site.ts'
 import { procfileApp, procfileOf, procfileRelease } from './procfile.ts'
 import { type LookupResult, has, isRunnable, type KnownProgram, names, text } from './project.ts'
@@ -88,6 +88,9 @@ async function detectWithPage(folder: string, raw: Record<string, unknown>, page
     // Only a runnable program conflicts with a static site. This is because a site's build output often includes a package.json that refers to
     // a missing server.
     if (isRunnable(found)) throw conflict(`signs of ${found.name} (${found.why})`)
+    const server =
+      shellStartScript(folder) && startWords(folder).find((word) => /\.[cm]?[jt]s$/.test(word) && has(folder, word))
+    if (server) throw conflict(`a start script that runs ${server}`)
     return { kind: 'site' }
   }
   if (isRunnable(found)) {

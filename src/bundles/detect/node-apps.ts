@@ -1,6 +1,15 @@
 import { sep } from 'node:path'
 import { commandsOf, dependenciesOf, findPackage, readPackageJson } from '../archive/installed-packages.ts'
-import { type LookupResult, has, type KnownProgram, names, parseCommand, text, type UnreadyProgram } from './project.ts'
+import {
+  type LookupResult,
+  has,
+  type KnownProgram,
+  names,
+  parseCommand,
+  shellScripts,
+  text,
+  type UnreadyProgram,
+} from './project.ts'
 
 export const NODE_ENV = { NODE_ENV: 'production' }
 const BUILD = 'Build it (npm run build) and deploy again'
@@ -94,7 +103,7 @@ export function builtSite(folder: string): UnreadyProgram | undefined {
     : { name: 'a static site project', first: `Its built pages are in ${site}. Deploy that folder` }
 }
 
-const CALLS_SCRIPT = /^(?:npm run|yarn(?: run)?|pnpm(?: run)?) (\S+)$/
+const CALLS_SCRIPT = /^(?:npm run|yarn(?: run)?|pnpm(?: run)?|bun run) (\S+)$/
 const START_SCRIPTS = ['start:prod', 'start']
 /** Development servers, which some projects use as their start script. */
 const DEVELOPMENT = /^(dev|develop|serve|react-scripts|vite|nodemon)$/
@@ -110,7 +119,10 @@ export function nodeApp(folder: string): LookupResult {
   if (APP_SERVER.test(exec.command)) return packagedApp(folder)
   if (exec.command !== 'node') return undefined
   const name = NODE_PROGRAM
-  return exec.args.every((word) => isResolvable(folder, word)) ? { name, why, exec } : { name, first: BUILD }
+  const isPreloaded = (index: number): boolean => /^(-r|--require|--import|--loader)$/.test(exec.args[index - 1] ?? '')
+  return exec.args.every((word, index) => isPreloaded(index) || isResolvable(folder, word))
+    ? { name, why, exec }
+    : { name, first: BUILD }
 }
 
 /** Detects an app whose start script runs a command provided by one of the app's dependencies. */
@@ -140,21 +152,50 @@ export function withoutNodemon(line: string): string {
   return line.replace(/^nodemon(?= [\w./-]+\.[cm]?js$)/, 'node')
 }
 
-/** Returns the name of a start script that needs a shell and ends by starting a server, as `prisma migrate deploy && node dist/main.js` does. */
-export function shellStartScript(folder: string): string | undefined {
+const RUNTIME = /^(node|bun|deno|pm2-runtime|gunicorn|uvicorn)$/
+export const SCRIPT_DEPTH_MAX = 8
+
+export function startScriptName(folder: string): string | undefined {
   const { scripts = {} } = readPackageJson(folder)
-  const key = START_SCRIPTS.find((name) => typeof scripts[name] === 'string')
-  if (key === undefined || startScript(folder).exec.command !== '') return undefined
-  const last = String(scripts[key]).split(/&&|;/).at(-1)?.trim() ?? ''
-  const words = (scripts[CALLS_SCRIPT.exec(last)?.[1] ?? ''] ?? last).split(/\s+/)
-  const isServer = words.some((word) => word === 'node' || APP_SERVER.test(word))
-  return isServer && !words.some((word) => DEVELOPMENT.test(word)) ? key : undefined
+  return START_SCRIPTS.find((name) => typeof scripts[name] === 'string')
+}
+
+/** Returns the words of the start script's last command. Calls of other scripts and of the folder's shell scripts are followed. */
+export function startWords(folder: string): string[] {
+  const { scripts = {} } = readPackageJson(folder)
+  const follow = (line: string, depth: number): string[] => {
+    const last = line.split(/&&|;/).at(-1)?.trim() ?? ''
+    const words = last.split(/\s+/)
+    if (depth === SCRIPT_DEPTH_MAX) return words
+    const other = scripts[CALLS_SCRIPT.exec(last.replace(/^exec /, ''))?.[1] ?? '']
+    if (typeof other === 'string') return follow(other, depth + 1)
+    const lines = shellScripts(
+      folder,
+      words.filter((word) => !seen.has(word) && seen.add(word)),
+    ).flatMap((source) => source.match(/^[ \t]*(?!#|echo\b)\S.*/gm) ?? [])
+    return [...words, ...lines.flatMap((each) => follow(each, depth + 1))]
+  }
+  const seen = new Set<string>()
+  return follow(scripts[startScriptName(folder) ?? ''] ?? '', 0)
+}
+
+/** Whether the start script runs a development server, or one that only serves files. */
+export function startsPreview(folder: string): boolean {
+  return startWords(folder).some(
+    (word) => DEVELOPMENT.test(word) || /^--serve$|^(http|live|webpack-dev)[.-]server$|\.html$/.test(word),
+  )
+}
+
+/** Returns the name of a start script that starts a server indirectly, as `prisma migrate deploy && node dist/main.js` and `sh start.sh` do. */
+export function shellStartScript(folder: string): string | undefined {
+  const isServer = startWords(folder).some((word) => RUNTIME.test(word) || APP_SERVER.test(word))
+  return isServer && !nodeApp(folder) && !startsPreview(folder) ? startScriptName(folder) : undefined
 }
 
 /** Returns the command that `npm start` runs. It is empty if there is no start script or the script needs a shell. */
 function startScript(folder: string): Pick<KnownProgram, 'why' | 'exec'> {
   const { scripts = {} } = readPackageJson(folder)
-  const key = START_SCRIPTS.find((name) => typeof scripts[name] === 'string')
+  const key = startScriptName(folder)
   if (key === undefined && has(folder, 'package.json') && has(folder, 'server.js')) {
     const exec = { command: 'node', args: ['server.js'], env: { ...NODE_ENV } }
     return { why: 'it has package.json and server.js', exec }

@@ -1,7 +1,7 @@
 import { shellCommand } from '../../platform/os/index.ts'
 import { escapePlaceholders } from '../../service/index.ts'
 import { readPackageJson } from '../archive/installed-packages.ts'
-import { isPackageCommand, NODE_ENV, withoutNodemon } from './node-apps.ts'
+import { isPackageCommand, NODE_ENV, SCRIPT_DEPTH_MAX, withoutNodemon } from './node-apps.ts'
 import { phpServer } from './php-site.ts'
 import { has, type KnownProgram, type LookupResult, parseCommand, text } from './project.ts'
 
@@ -10,7 +10,6 @@ const SERVERS =
   /^(gunicorn|uvicorn|hypercorn|daphne|waitress-serve|streamlit|flask|python3?|node|bundle|ruby|puma|java|php)$/
 const NAME = 'a web app'
 const WHY = 'its Procfile has a "web" line'
-const SCRIPT_DEPTH_MAX = 8
 
 /** Parses the folder's Procfile into a map from process type to command line. */
 export function procfileOf(folder: string): Map<string, string> {

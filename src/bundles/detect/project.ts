@@ -67,11 +67,16 @@ const SCRIPT_BYTES_MAX = 64 * 1_024
 /** Returns a service's commands, and the text of the folder's shell scripts that they name. */
 export function commandTexts(folder: string, { exec, release }: Manifest): string[] {
   const commands = [...(exec ? [[exec.command, ...(exec.args ?? [])].join(' ')] : []), ...(release ? [release] : [])]
-  const scripts = wordsOf(commands)
+  return [...commands, ...shellScripts(folder, wordsOf(commands))]
+}
+
+/** Returns the text of the folder's shell scripts among the words of a command. */
+export function shellScripts(folder: string, words: readonly string[]): string[] {
+  return words
     .filter((path) => !path.startsWith('/') && (statsOf(folder, path)?.size ?? Infinity) <= SCRIPT_BYTES_MAX)
     .map((path) => ({ path, source: text(folder, path) }))
     .filter(({ path, source }) => path.endsWith('.sh') || /^#!.*sh\b/.test(source))
-  return [...commands, ...scripts.map(({ source }) => source)]
+    .map(({ source }) => source)
 }
 
 /** Characters that only a shell can interpret. */

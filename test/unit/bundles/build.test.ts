@@ -123,6 +123,18 @@ test('detects what a built folder runs', async (t) => {
   const cases: [packageJson: object, files: Record<string, string>, expected: RegExp][] = [
     [{ scripts: { start: 'prisma migrate deploy && npm run go', go: 'node a.js' } }, page, /runs the script "start"/],
     [{ scripts: { start: 'node a.js && vite' } }, page, /static site/],
+    [
+      { scripts: { start: 'sh run.sh' } },
+      { ...page, 'run.sh': '# not for dev\nexec node a.js' },
+      /runs the script "start"/,
+    ],
+    [{ scripts: { start: 'sh run.sh' } }, { ...page, 'run.sh': 'node a.js\nnpx http-server dist' }, /static site/],
+    [{ scripts: { start: 'node -r dotenv/config dist/a.js' } }, { ...page, 'dist/a.js': '' }, /is a Node.js program/],
+    [{ scripts: { start: 'launcher --all' } }, {}, /runs the script "start"/],
+    [{ scripts: { start: 'docusaurus start' } }, page, /static site.*\nThe script "start" does not run/],
+    [{ scripts: { start: 'launcher ./dist/a.js' } }, { ...page, 'dist/a.js': '' }, /server code: a\.js.*set "command"/],
+    [{}, { ...page, 'dist/mail.php': '<?php' }, /server code: mail\.php/],
+    [{}, { ...page, 'dist/index.cjs': `require("http");${'a;'.repeat(9_000)}b.listen(1)` }, /server code: index\.cjs/],
     [{ dependencies: { hexo: '7' } }, { 'public/index.html': '' }, /has written public\/index.html/],
     [{}, { 'docs/.vitepress/dist/index.html': '' }, /static site/],
     [{ scripts: { start: 'node dist/main' } }, { 'dist/src/main.js': '' }, /produced nothing to run/],

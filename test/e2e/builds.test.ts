@@ -46,7 +46,11 @@ const WEB = {
 }
 const SITE = {
   path: 'site',
-  build: 'mkdir dist && cp page.html dist/index.html',
+  build: {
+    command: 'mkdir dist && echo $API $COMMIT | cat page.html - >dist/index.html',
+    env: { COMMIT: '{git:commit}' },
+  },
+  env: { API: 'api.example' },
   hosts: ['site.example'],
   'healthy-for': '0s',
 }
@@ -97,7 +101,7 @@ test('a node builds a project from its source', async (t) => {
     assert.match(output, /\| token \[redacted\] password undefined priority 19\n/i)
     assert.match(output, /Building shop-worker on builder.*Reusing the previous build/s)
     first = await shows(/^first 0\.\d+ 3 euros$/)
-    await shows(/id="root"/, 'site.example', '/any/route')
+    await shows(/id="root".*api\.example [\da-f]{40}/, 'site.example', '/any/route')
     assert.ok(!existsSync(join(folder, 'node_modules')))
   })
 
@@ -121,8 +125,8 @@ test('a node builds a project from its source', async (t) => {
     ]
     const web = { ...WEB, count: 2 }
     await assert.rejects(
-      deploy({ web, site: { ...SITE, path: 'stale', command: 'true', build: true } }),
-      /"npm ci.*" exited with code 1\. If package-lock\.json is out of date, run "npm install"/,
+      deploy({ web, site: { ...SITE, path: 'stale', command: 'true', build: true, secrets: WEB.secrets } }),
+      /"npm ci.*" exited with code 1\. If package-lock\.json is out of date, run "npm install".*did not get PASSWORD/,
     )
     for (const [build, cause] of failures)
       await assert.rejects(deploy({ web, site: { ...SITE, command: 'true', build } }), cause)

@@ -44,12 +44,12 @@ export async function packSource(
   folder: string,
   output: string,
   options: PackOptions & { name: string; project: ProjectSettings },
-  own: { install?: string | false | undefined; command?: string | false | undefined; secrets?: unknown },
+  own: { install?: string | false | undefined; command?: string | false | undefined; env?: unknown; secrets?: unknown },
 ): Promise<PackedBundle> {
   const { name: service, project } = options
   const absolute = await realpath(folder)
   if (await isContainer(absolute, options)) {
-    const key = (['install', 'command', 'secrets'] as const).find((each) => own[each] !== undefined)
+    const key = (['install', 'command', 'env', 'secrets'] as const).find((each) => own[each] !== undefined)
     if (key === undefined) return packBundle(folder, output, options)
     const fix = 'Remove it, or set "container: false" to build without the Dockerfile'
     throw refusal(`build.${key}`, `does not apply to ${service}, which is a container. ${fix}`)

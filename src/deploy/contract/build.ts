@@ -19,6 +19,13 @@ export const BUILD = z.strictObject({
     "Set instead of `commands` if the source has a Dockerfile for the node's engine",
   ),
   folder: describe(INNER_FOLDER, "The service's folder within the source"),
+  env: describe(
+    z
+      .record(z.string().regex(VARIABLE_NAME, VARIABLE_NAME_RULE), z.string().max(4_096))
+      .refine((names) => Object.keys(names).length <= 64, 'must have at most 64 variables')
+      .optional(),
+    "Variables for the build alone, which override the service's",
+  ),
   secrets: describe(
     z
       .record(z.string().regex(VARIABLE_NAME, VARIABLE_NAME_RULE), z.string().min(1).max(128))

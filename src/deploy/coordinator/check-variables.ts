@@ -28,7 +28,11 @@ export function variableRefusals(request: DeployRequest, { deployment, manifest 
     .filter((name) => manifest.secrets?.includes(name) === true || hasPlaceholder(manifest, 'secret', name))
     .map((name) => `its bundle needs the secret ${name}: deploy the folder without that secret`)
   if (names.length === 0) return needed
-  if (isWholeSite(manifest)) return [`a static site runs no code, so it cannot use the variables ${names.join(', ')}`]
+  if (isWholeSite(manifest)) {
+    // The variables of a site in p2p.yaml are for its build. The client refuses them if there is none.
+    const areForBuild = isFromFile({ deployment, manifest }) && (request.artifact !== undefined || !request.env)
+    return areForBuild ? [] : [`a static site runs no code, so it cannot use the variables ${names.join(', ')}`]
+  }
   if (manifest.kind === 'inline') {
     return ['an inline service shares the environment of the node: set "kind": "process", or use "config"']
   }

@@ -16,6 +16,9 @@ const SETTINGS = z
   .strictObject({
     install: z.union([COMMAND, z.literal(false)]).describe('Shell command that replaces the detected installation'),
     command: z.union([COMMAND, z.literal(false)]).describe('Shell command that replaces the detected build'),
+    env: z
+      .record(VARIABLE, z.union([z.string().max(4_096), z.number(), z.boolean()]))
+      .describe("Variables for the build alone, which override the service's"),
     secrets: z
       .union([VARIABLE, z.array(VARIABLE), z.record(VARIABLE, SECRET)])
       .describe("Secrets that the build gets: by variable, or a list of the service's variables"),
@@ -44,7 +47,7 @@ export function buildSettings(key: z.input<typeof BUILD_KEY> | undefined): Build
 
 /** @param secrets `ofService` has the service's own, by variable. `inCluster` resolves a name in the file */
 export function buildRequest(
-  { secrets: listed = {}, label, memory, timeout }: BuildSettings,
+  { secrets: listed = {}, env, label, memory, timeout }: BuildSettings,
   detected: NonNullable<PackedBundle['build']>,
   { ofService, inCluster }: { ofService: Readonly<Record<string, string>>; inCluster: (name: string) => string },
 ): ProjectRequest['services'][number]['build'] {
@@ -55,10 +58,15 @@ export function buildRequest(
   return {
     ...detected,
     secrets: Object.fromEntries(named.map(([variable, name]) => [variable, inCluster(name)])),
-    labels: label && Object.fromEntries(Object.entries(label).map(([name, value]) => [name, String(value)])),
+    env: env && asStrings(env),
+    labels: label && asStrings(label),
     memory_mb: memory,
     timeout_ms: timeout === undefined ? undefined : parseDuration(timeout),
   }
+}
+
+function asStrings(values: object): Record<string, string> {
+  return Object.fromEntries(Object.entries(values).map(([name, value]) => [name, String(value)]))
 }
 
 /** An earlier release is recognised by a route that it lacks. */

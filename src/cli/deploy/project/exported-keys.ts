@@ -43,7 +43,7 @@ export function exportedKeys({ project, keys, deployment, definition, env, hosts
   }
   // `{url:db.host}` is deployed as a plain variable with `{uses:db.host}`.
   const urls = Object.fromEntries(
-    Object.entries(definition['env'] ?? {}).filter(([, text]) => String(text).includes('{url:')),
+    Object.entries(definition['env'] ?? {}).filter(([, text]) => /\{(url|git):/.test(String(text))),
   )
   const all = {
     name: service === `${project}-${keys.get(service)}` && deployment.project !== undefined ? undefined : service,

@@ -39,6 +39,7 @@ import { reservedFiles } from './reserved-files.ts'
 import { resolveServices } from './resolve-keys.ts'
 import { MANIFEST_KEYS, type ResolvedKeys, type ServiceKeys } from './service-keys.ts'
 import { buildRequest, buildSettings, requireBuilds } from './build-key.ts'
+import { COMMIT_PLACEHOLDER, withCommit } from './commit-placeholder.ts'
 
 const FILE_BYTES_MAX = 1_024 * 1_024
 
@@ -98,7 +99,9 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
     try {
       if (own.length === 0 && typeof backup !== 'string')
         members.push({
-          ...(await (database ? databaseMember(context, key, keys, database) : memberOf(context, key, keys))),
+          ...(await (database
+            ? databaseMember(context, key, keys, database)
+            : memberOf(context, key, await withCommit(keys, folder)))),
           backup,
         })
     } catch (error) {
@@ -232,6 +235,11 @@ function keyProblems({ cli, file, flags }: FileContext, keys: ResolvedKeys): [ke
       '"exec" is not for a container; use "container.files", "container.env" or "container.cwd"',
     ],
     [image !== undefined && keys.build, 'build', '"build" is for a folder, and an image is already built; remove one'],
+    [
+      /\{(url|secret|uses|volume):/.test(JSON.stringify(buildSettings(keys.build)?.env ?? {})),
+      'build',
+      '"build.env" cannot refer to databases, secrets, services or volumes; use a plain value, or "build.secrets"',
+    ],
     [login !== undefined && listOf(hosts).length === 0, 'login', '"login" requires "hosts"'],
     [after && dependsOn, 'dependsOn', '"after" and "dependsOn" cannot be combined; remove one'],
     [
@@ -481,5 +489,5 @@ function definitionOf(keys: ServiceKeys): object {
 }
 
 function hasPlaceholders(text: string): boolean {
-  return escapePlaceholders(text) !== text || text.includes('{url:')
+  return escapePlaceholders(text) !== text || text.includes('{url:') || text.includes(COMMIT_PLACEHOLDER)
 }

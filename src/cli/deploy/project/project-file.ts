@@ -140,10 +140,15 @@ function asWritten(data: DataFile, value: unknown, path: Path): unknown {
   const own = path[0] === 'environments' ? path.slice(2) : path
   const isInService = own[0] === 'services'
   const isShared = own.length === 2 && own[0] === 'env'
-  if (isShared || (isInService && own.length === 4 && ['env', 'label', 'labels'].includes(own[2] ?? ''))) {
+  const isInBuildEnv = isInService && own[2] === 'build' && own[3] === 'env'
+  if (
+    isShared ||
+    (isInBuildEnv && own.length === 5) ||
+    (isInService && own.length === 4 && ['env', 'label', 'labels'].includes(own[2] ?? ''))
+  ) {
     return typeof value === 'number' || typeof value === 'boolean' ? (data.sourceOf(path) ?? String(value)) : value
   }
-  if (!isMapping(value) || own.length > 3) return value
+  if (!isMapping(value) || (own.length > 3 && !isInBuildEnv)) return value
   const isService = isInService && own.length === 2
   const hasKeys = isService || (own.length === 0 && path.length !== 1)
   const entries = Object.entries(value).filter(([key]) => !(hasKeys && key.startsWith('x-')))

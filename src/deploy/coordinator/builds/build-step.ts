@@ -123,7 +123,8 @@ class BuildFollower {
         const message =
           state === 'waiting' ? `Waiting for another build on ${nodeId}` : `Building ${service} on ${nodeId}`
         context.report(message, this.#log)
-        if (state === 'failed') return { state, message: `on ${nodeId}, ${reason}` }
+        if (state === 'failed')
+          return { state, message: [`on ${nodeId}, ${reason}`, ...(this.#step.differences ?? [])].join('. ') }
         if (files) {
           await context.save({ artifact: await context.waitFor(this.#collect(files)) })
           return { state: 'succeeded', message: `Built ${service} in ${spanText(clock.wallMs() - startedAtMs)}` }

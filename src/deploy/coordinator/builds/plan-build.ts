@@ -3,12 +3,13 @@ import { ENGINE_LABEL, NODE_FEATURES, type NodeFeature } from '../../../base/mem
 import type { Build } from '../../contract/build.ts'
 import type { DeployPlan, DeployRequest } from '../../contract/deployment.ts'
 import type { ProjectRequest } from '../../contract/project.ts'
-import { isEligible, outdatedText, type PlanNode, type ServicePlan } from '../../plan/index.ts'
+import { deploymentOf, isEligible, outdatedText, type PlanNode, type ServicePlan } from '../../plan/index.ts'
 import type { PlannedStep } from '../operations/operation.ts'
 import type { OrchestratorArtifacts } from '../orchestrator-artifacts.ts'
 import type { ProjectStore, StoredBuild } from '../projects/project-store.ts'
 import type { Reconciler } from '../reconciler.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
+import { buildVariables } from './build-variables.ts'
 
 interface PlanBuildNeeds {
   records: Pick<ProjectStore, 'revisions'>
@@ -37,12 +38,9 @@ export async function planBuild(
   const { commands, folder, image, secrets = {} } = build
   const { platform } = artifacts.get(source)?.image ?? {}
   const labels = { ...(build.labels ?? own.placement?.labels), ...(platform && { [ENGINE_LABEL]: platform }) }
-  // The values of placeholders exist only where the service runs. A Dockerfile gets only its arguments.
-  const env = Object.fromEntries(
-    Object.entries(image ? {} : (own.env ?? {}))
-      .flatMap(([name, value]) => (value === null || /\{(uses|volume):/.test(value) ? [] : [[name, value] as const]))
-      .sort(([a], [b]) => (a < b ? -1 : 1)),
-  )
+  const isDatabase = (name: string): boolean =>
+    assumed.plans.some((plan) => plan.service === name && deploymentOf(plan).database !== undefined)
+  const { env, differences } = buildVariables(own, artifacts.get(source)?.manifest ?? {}, build, isDatabase)
   const pinned = Object.entries(secrets).map(([variable, name]) => ({
     variable,
     name,
@@ -81,6 +79,7 @@ export async function planBuild(
     build,
     labels,
     env,
+    differences,
     cache,
   } as const
   return {

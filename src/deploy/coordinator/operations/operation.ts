@@ -55,6 +55,8 @@ export type Action =
       /** Of the nodes that may build. */
       labels: Readonly<Record<string, string>>
       env: Readonly<Record<string, string>>
+      /** How its variables differ from the service's, for the message of a failure. */
+      differences?: readonly string[]
       secrets: readonly { variable: string; name: string; version: number }[]
       cache: string
       /** Set if the node must not reuse its previous build. */

@@ -10,6 +10,7 @@ import { BUILD_OUTPUT, type BuildJob } from '../../../../src/deploy/contract/bui
 import { builderProblem, chooseBuilder } from '../../../../src/deploy/coordinator/builds/plan-build.ts'
 import type { PlanNode, ServicePlan } from '../../../../src/deploy/plan/index.ts'
 import { systemClock as clock } from '../../../../src/platform/index.ts'
+import { buildVariables } from '../../../../src/deploy/coordinator/builds/build-variables.ts'
 
 function node(nodeId: string, more: Partial<PlanNode> = {}): PlanNode {
   const role = nodeId === 'leader' ? 'coordinator' : 'worker'
@@ -65,4 +66,25 @@ test('a build is stopped before the disk is full, and its files are removed', as
   const place = { directory, log: new OutputTail(clock, BUILD_OUTPUT, () => {}), cancelled: t.signal }
   await assert.rejects(runBuild(needs, job, place), /the disk is almost full .*Free up space/)
   assert.ok(!existsSync(directory))
+})
+
+test('a build gets stand-ins for databases, and no other placeholder or secret', () => {
+  const own = {
+    env: { TITLE: 'a', MODE: 'run', DB_PORT: '{uses:db.port}', API: 'http://{uses:api}', FILES: '{volume:files}' },
+    uses: { db: 'shop-db:sql', api: 'shop-api:http' },
+    secrets: { KEY: 'shop/key', TOKEN: 'shop/token', 'db.password': 'shop/db.password' },
+  }
+  const manifest = {
+    env: { URL: 'mysql://{secret:db.user}:{secret:db.password|url}@{uses:db}/app', MIXED: '{secret:KEY}@{uses:db}' },
+  }
+  const build = { env: { MODE: 'build' }, secrets: { TOKEN: 'shop/token' } }
+  const { env, differences } = buildVariables(own, manifest, build, (service) => service === 'shop-db')
+  assert.deepEqual(env, {
+    DB_PORT: '1',
+    MODE: 'build',
+    TITLE: 'a',
+    URL: 'mysql://none:none@no-database-during-build.invalid:1/app',
+  })
+  assert.match(differences.join('\n'), /did not get API, FILES, KEY, MIXED\..*\n.*stand-in for DB_PORT, URL\./)
+  assert.deepEqual(buildVariables(own, manifest, { image: { args: {}, labels: {} } }, () => true).env, {})
 })

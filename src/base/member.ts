@@ -127,7 +127,7 @@ export interface NodeRecord {
   capacity: { cpus: number; memoryBytes: number }
   /** Such as `linux-x64`. Absent in records of earlier releases, as is `runtimes`. */
   platform?: string | undefined
-  /** The versions of `node`, `python`, `php` and `ruby` when the node started, as far as they are known. */
+  /** The versions of `node`, `python`, `php`, `ruby` and `go` that the node had when it started, or `unknown`. */
   runtimes?: Record<string, string> | undefined
   /** The database servers that were installed when the node started, such as `postgres:17.2`. */
   servers?: string[] | undefined

@@ -29,6 +29,7 @@ export { imageFailure, isImageFailure } from './image/image-failure.ts'
 export { type ContainerOptions, type LocalImage, packContainer } from './image/pack-container.ts'
 export { gzippedLayer, SavedArchive, type SavedImage } from './image/saved-image.ts'
 export { inspectLocalBuild } from './local-build/inspect-build.ts'
+export { inspectSource } from './local-build/runtime-versions.ts'
 export type { Finding, TargetNode } from './local-build/local-build.ts'
 export {
   NO_PERMISSIONS,

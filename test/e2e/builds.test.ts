@@ -32,6 +32,8 @@ fs.writeFileSync('dist/server.js', \`require('http').createServer((_, response) 
   'stale/package.json': '{"dependencies":{"added":"file:added"}}',
   'stale/added/package.json': '{"name":"added","version":"1.0.0"}',
   'stale/package-lock.json': '{"lockfileVersion":3,"packages":{"":{}}}',
+  'pinned/package.json': '{}',
+  'pinned/.nvmrc': 'lts/unknown',
   'site/page.html': '<div id="root"></div>',
 }
 
@@ -127,6 +129,10 @@ test('a node builds a project from its source', async (t) => {
     await assert.rejects(
       deploy({ web, site: { ...SITE, path: 'stale', command: 'true', build: true, secrets: WEB.secrets } }),
       /"npm ci.*" exited with code 1\. If package-lock\.json is out of date, run "npm install".*did not get PASSWORD/,
+    )
+    await assert.rejects(
+      deploy({ web, pinned: { path: 'pinned', build: true } }),
+      /on \S+, \.nvmrc asks for Node\.js lts\/unknown/,
     )
     for (const [build, cause] of failures)
       await assert.rejects(deploy({ web, site: { ...SITE, command: 'true', build } }), cause)

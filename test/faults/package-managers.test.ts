@@ -63,8 +63,8 @@ const PROJECTS: Record<string, Project> = {
       'pyproject.toml': `[project]\nname = "uv-app"\nversion = "1.0"\nrequires-python = ">=3.9"\ndependencies = ["money"]
 [tool.uv]\nno-index = true\nfind-links = ["wheels"]`,
     },
-    // The node's Python is used, whichever the developer has.
-    'uv lock && echo 3.9 >.python-version',
+    // The node's Python is used, although the developer has another patch release.
+    `uv lock && python3 -V | sed 's/Python //; s/[0-9]*$/99/' >.python-version`,
   ),
   // It is not a package that pip could build.
   pip: pythonProject({

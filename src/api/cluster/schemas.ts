@@ -61,7 +61,7 @@ export const CLUSTER_NODE = z
       platform: z.string().optional().register(SCHEMA_DOCS, { description: 'Such as `linux-x64`. Absent before 3.6' }),
       runtimes: z.record(z.string(), z.string()).optional().register(SCHEMA_DOCS, {
         description:
-          'The versions of `node`, `python`, `php` and `ruby` when the node started, as far as they are known',
+          'The versions of `node`, `python`, `php`, `ruby` and `go` that the node had when it started, or `unknown`',
       }),
     }),
     capabilities: z

@@ -25,7 +25,7 @@ interface PackageJson {
   packageManager?: string
   devEngines?: { packageManager?: { name?: string; version?: string } }
   workspaces?: string[] | { packages?: string[] }
-  engines?: { node?: string }
+  engines?: Record<string, string>
   dependencies?: Record<string, string>
   devDependencies?: Record<string, string>
   optionalDependencies?: Record<string, string>

@@ -2,8 +2,9 @@ import { join, posix } from 'node:path'
 import { dependenciesOf, readPackageJson } from '../archive/installed-packages.ts'
 import { has } from '../detect/project.ts'
 import { findSource, isPackageOf } from './source-files.ts'
+import { runsBun } from './javascript-commands.ts'
 
-const PACKAGE_LISTS = ['requirements.txt', 'pyproject.toml', 'composer.json', 'Gemfile', 'go.mod']
+const PACKAGE_LISTS = ['requirements.txt', 'pyproject.toml', 'Pipfile', 'composer.json', 'Gemfile', 'go.mod']
 /** Signs of an app that needs no start script: Vite's page, and the settings of Nuxt, Astro and SvelteKit. Libraries may have them too. */
 const APP_FILES = ['index.html', 'nuxt.config.ts', 'astro.config.mjs', 'astro.config.ts', 'src/app.html']
 
@@ -14,7 +15,14 @@ export function hasBuildScript(folder: string): boolean {
 /** Whether a folder has packages to install, or something to build. */
 export function needsBuild(folder: string): boolean {
   const hasPackages = dependenciesOf(readPackageJson(folder)).length > 0
-  return hasPackages || hasBuildScript(folder) || PACKAGE_LISTS.some((name) => has(folder, name))
+  const isWorkspace = readPackageJson(folder).workspaces !== undefined || has(folder, 'pnpm-workspace.yaml')
+  return (
+    hasPackages ||
+    isWorkspace ||
+    runsBun(folder) ||
+    hasBuildScript(folder) ||
+    PACKAGE_LISTS.some((name) => has(folder, name))
+  )
 }
 
 /** Lists the packages of a workspace that have a start script, or build a page. @param root a real path */

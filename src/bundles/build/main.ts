@@ -18,7 +18,8 @@ try {
   if (task === 'prepare') {
     const { prepareFolder } = await import('./prepare-folder.ts')
     const source = { content: process.stdin, digest: rest[0] ?? '', sizeBytes: Number(rest[1]) }
-    if (await prepareFolder(directory, source, rest[2] === 'keep')) process.exitCode = KEPT_PACKAGES
+    if (await prepareFolder(directory, source, rest[2] === 'keep', rest[3] === 'strict'))
+      process.exitCode = KEPT_PACKAGES
   } else if (task === 'pack') {
     const { packOutput } = await import('./pack-output.ts')
     const settings = JSON.parse(await text(process.stdin)) as SourceSettings

@@ -16,6 +16,8 @@ import { has } from '../detect/project.ts'
 import { buildCommands } from './commands.ts'
 import { innerTarget } from './links.ts'
 import { findSource, slashed } from './source-files.ts'
+import { pinProblem, runtimePins, runtimesOf } from '../detect/runtime-pins.ts'
+import { wantedNode } from './runtimes.ts'
 
 /** The file in a source bundle that holds its {@link SourceSettings}. */
 export const SOURCE_SETTINGS_PATH = '.p2p/source.json'
@@ -90,9 +92,19 @@ export async function packSource(
     line === undefined ? usual : line === false ? [] : [{ line, folder: source.folder }]
   const commands = [...chosen(own.install, detected.install), ...chosen(own.command, detected.build)]
   if (commands.length === 0) {
-    const files = 'package.json, requirements.txt, pyproject.toml, composer.json, Gemfile or go.mod'
-    throw refusal(service, `has nothing to build: it has no ${files}. Set "build" to a command, or remove it`)
+    const files = 'package.json, requirements.txt, pyproject.toml, Pipfile, composer.json, Gemfile or go.mod'
+    throw refusal(
+      service,
+      `has nothing to build: it has no ${files}. Add a Dockerfile, set "build" to a command, or remove it`,
+    )
   }
+  if (own.install === undefined) notes.push(...detected.notes)
+  for (const runtime of runtimesOf(absolute)) {
+    const problem = pinProblem(runtime, runtimePins(absolute, runtime))
+    if (problem !== undefined) notes.push(`Warning: ${problem}`)
+  }
+  const node = wantedNode([absolute, root])
+  if (node) notes.push(`Using Node.js ${node.range}, because ${node.origin} asks for it`)
   if (source.folder !== '') notes.push(`Packing the workspace ${root}, which ${source.folder} belongs to`)
   if (selection.leftOut.size > 0) {
     const names = [...selection.leftOut].slice(0, 8).join(', ')

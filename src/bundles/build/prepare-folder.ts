@@ -1,14 +1,14 @@
 import { execFileSync } from 'node:child_process'
-import { copyFileSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { appendFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
-import { satisfies, validRange } from 'semver'
 import { RUNTIME_PROGRAMS } from '../../service/index.ts'
-import { readPackageJson } from '../archive/installed-packages.ts'
 import { readBundle } from '../archive/read-bundle.ts'
 import { has, text } from '../detect/project.ts'
 import { staysInside } from './links.ts'
 import { SOURCE_SETTINGS_PATH, type SourceSettings } from './pack-source.ts'
+import { checkRuntimes, provideNode } from './runtimes.ts'
+import { messageOf } from '../../base/errors.ts'
 import { BUILD_NOTE_PREFIX } from '../contract/build.ts'
 
 /** Folders that make the next build faster. Apart from packages, everything else starts afresh, so that no deleted file survives. */
@@ -29,12 +29,14 @@ export interface SourceBundle {
 /**
  * Replaces the previous build in `work/app` with a bundle's source, and adds the Node.js that it asks for.
  * @param mayKeep whether the previous build has installed the same packages
+ * @param isStrict whether a version that cannot be honoured is an error
  * @returns whether its node_modules were kept
  */
 export async function prepareFolder(
   work: string,
   { content, ...bundle }: SourceBundle,
   mayKeep: boolean,
+  isStrict: boolean,
 ): Promise<boolean> {
   const [root, previous] = [join(work, 'app'), join(work, 'previous')]
   for (const path of [previous, join(work, 'tmp')]) removeTree(path)
@@ -57,6 +59,12 @@ export async function prepareFolder(
   for (const [path, target] of Object.entries(links)) if (staysInside(path, target)) symlinkSync(target, place(path))
   for (const path of CACHE_FOLDERS.map((each) => join(folder, each)))
     if (has(previous, path) && !has(root, path)) renameSync(join(previous, path), place(path))
+  try {
+    checkRuntimes(join(root, folder))
+  } catch (error) {
+    if (isStrict) throw error
+    process.stdout.write(`${BUILD_NOTE_PREFIX}Warning: ${messageOf(error)}\n`)
+  }
   provideNode([join(root, folder), root], join(work, 'home'))
   const own = join(root, folder, RUNTIME_PROGRAMS, 'node')
   const version = execFileSync(has('', own) ? own : 'node', ['--version'], { encoding: 'utf8' })
@@ -78,34 +86,4 @@ function removeTree(path: string): void {
     execFileSync('chmod', ['-R', 'u+rwX', path])
     rmSync(path, { recursive: true, force: true })
   }
-}
-
-/** npm verifies the download's checksum. @param folders the service's, and then its workspace */
-function provideNode(folders: readonly [string, string], home: string): void {
-  const [range, origin] =
-    folders
-      .flatMap((folder) => [
-        [text(folder, '.nvmrc').trim(), '.nvmrc'],
-        [text(folder, '.node-version').trim(), '.node-version'],
-        [readPackageJson(folder).engines?.node, 'engines.node'],
-      ])
-      .find(([wanted]) => wanted && validRange(wanted) !== null) ?? []
-  if (range === undefined) return
-  const installed = execFileSync('node', ['--version'], { encoding: 'utf8' }).trim()
-  if (satisfies(installed, range)) return
-  const name = `node-${process.platform === 'darwin' && process.arch === 'arm64' ? 'bin-' : ''}${process.platform}-${process.arch}`
-  process.stdout.write(
-    `${BUILD_NOTE_PREFIX}Installing Node.js ${range}, because ${origin} asks for it and this node has ${installed}\n`,
-  )
-  const prefix = join(home, 'node')
-  const options = ['--no-save', '--no-audit', '--no-fund', '--ignore-scripts', '--no-bin-links', '--prefix', prefix]
-  try {
-    execFileSync('npm', ['install', ...options, `${name}@${range}`], { stdio: ['ignore', 'inherit', 'inherit'] })
-  } catch (error) {
-    const fix = `Correct ${origin}, or install that version and npm on the node`
-    throw new Error(`npm could not install Node.js ${range}, and this node has ${installed}. ${fix}`, { cause: error })
-  }
-  const programs = join(folders[0], RUNTIME_PROGRAMS)
-  mkdirSync(programs, { recursive: true })
-  copyFileSync(join(prefix, 'node_modules', name, 'bin/node'), join(programs, 'node'))
 }

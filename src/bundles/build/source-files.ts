@@ -19,7 +19,14 @@ export interface Source {
   leftOut: string[]
 }
 
-const LOCK_FILES = ['package-lock.json', 'npm-shrinkwrap.json', 'pnpm-lock.yaml', 'yarn.lock']
+export const LOCK_FILES = [
+  'package-lock.json',
+  'npm-shrinkwrap.json',
+  'pnpm-lock.yaml',
+  'yarn.lock',
+  'bun.lock',
+  'bun.lockb',
+]
 /** What was installed or built on this machine. Within a checkout, git knows better. */
 const LOCAL_FOLDER = /(^|\/)(node_modules|\.?venv|\.next|\.nuxt|\.output|\.svelte-kit)(\/|$)/
 /** Builds read these, and they often hold no credentials. */
@@ -116,7 +123,8 @@ const READS_SOURCE = /"((pre|post)?install|(pre|post)?prepare|prepublish)"\s*:|"
 /** Returns a hash of the files that decide what a JavaScript package manager installs, or undefined if others may too. */
 export function installationInputs({ root, paths }: Source): string | undefined {
   const locks = LOCK_FILES.filter((file) => paths.includes(file))
-  if (locks.length === 0 || paths.some((path) => /^\.yarnrc\.yml$|binding\.gyp$/.test(path))) return undefined
+  if (locks.length === 0 || paths.some((path) => /^(\.yarnrc\.yml|bun\.lockb?)$|binding\.gyp$/.test(path)))
+    return undefined
   const contents = paths.filter((path) => INSTALLATION_FILE.test(path)).map((path) => `${path}\n${text(root, path)}`)
   const locked = locks.map((file) => text(root, file))
   if (contents.some((each) => READS_SOURCE.test(each)) || locked.some((each) => each.includes('__metadata:')))

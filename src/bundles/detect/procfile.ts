@@ -29,7 +29,7 @@ export function procfileRelease(folder: string): string | undefined {
 
 /** Replaces a line such as `npm run serve` with the script that it runs, so that the nodes need no package manager. */
 export function expandScript(folder: string, line: string, depth = 0): string {
-  const [, name] = /^(?:npm run(?:-script)?|npm(?= start$)|yarn(?: run)?|pnpm(?: run)?) (\S+)$/.exec(line) ?? []
+  const [, name] = /^(?:npm run(?:-script)?|npm(?= start$)|yarn(?: run)?|pnpm(?: run)?|bun run) (\S+)$/.exec(line) ?? []
   const { scripts = {} } = readPackageJson(folder)
   if (name === undefined || typeof scripts[name] !== 'string' || depth >= SCRIPT_DEPTH_MAX) return line
   const steps = [`pre${name}`, name, `post${name}`]

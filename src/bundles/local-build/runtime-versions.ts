@@ -1,80 +1,61 @@
 import { intersects, validRange } from 'semver'
-import { tryParseJson } from '../../base/parse-json.ts'
-import { text } from '../detect/project.ts'
+import { type Runtime, runtimePins, RUNTIMES, runtimesOf } from '../detect/runtime-pins.ts'
 import { type Finding, type LocalBuild, runsNode, someOf } from './local-build.ts'
 
-/** A file that asks for a version, and what it says. A pinned version is cut to the part that decides compatibility. */
-type Request = [file: string, versions: unknown]
+type Target = Pick<LocalBuild, 'folder' | 'nodes' | 'variables'>
 
 /** Finds nodes whose runtime is not the version that the app asks for. That is not fatal, because many apps run on others. */
 export async function runtimeFindings(build: LocalBuild): Promise<Finding[]> {
-  const { folder, manifest, files, variables } = build
+  const { manifest, files, variables } = build
   const { exec, env } = manifest
   // Such a program chooses its own runtime.
   if (!exec || 'PATH' in { ...env, ...exec.env, ...variables } || /\/(node|python|php|ruby)[\d.]*$/.test(exec.command))
     return []
   const packs = (pattern: RegExp): boolean => files.some(({ path }) => pattern.test(path))
-  const found = (file: string, pattern: RegExp): Request => [file, pattern.exec(text(folder, file))?.[1]]
-  const json = (file: string) =>
-    tryParseJson(text(folder, file)) as Record<string, Record<string, unknown> | undefined> | undefined
-  const runtimes: [runtime: string, title: string, isUsed: boolean, requests: Request[]][] = [
-    [
-      'node',
-      'Node.js',
-      runsNode(build) && !packs(/^node_modules\/node\//),
-      [
-        ['package.json', json('package.json')?.['engines']?.['node']],
-        found('.nvmrc', /^v?(\d+)/m),
-        found('.node-version', /^v?(\d+)/m),
-        found('.tool-versions', /^node(?:js)?\s+(\d+)/m),
-      ],
-    ],
-    [
-      'python',
-      'Python',
-      !runsNode(build) && packs(/\.py$/),
-      [
-        found('pyproject.toml', /^requires-python\s*=\s*["']([^"']+)/m),
-        found('.python-version', /^(\d+\.\d+)/m),
-        found('runtime.txt', /^python-(\d+\.\d+)/m),
-        found('.tool-versions', /^python\s+(\d+\.\d+)/m),
-      ],
-    ],
-    ['php', 'PHP', packs(/\.php$/), [['composer.json', json('composer.json')?.['require']?.['php']]]],
-    [
-      'ruby',
-      'Ruby',
-      packs(/\.r[bu]$/),
-      [found('.ruby-version', /(\d+\.\d+)/), found('.tool-versions', /^ruby\s+(\d+\.\d+)/m)],
-    ],
+  const used: [Runtime, boolean][] = [
+    ['node', runsNode(build) && !packs(/^node_modules\/node\//)],
+    ['python', !runsNode(build) && packs(/\.py$/)],
+    ['php', packs(/\.php$/)],
+    ['ruby', packs(/\.r[bu]$/)],
   ]
   const findings: Finding[] = []
-  for (const [runtime, title, isUsed, requests] of runtimes) {
-    for (const [file, versions] of isUsed ? requests : []) {
-      const range = typeof versions === 'string' && validRange(runtime === 'node' ? versions : asNpmRange(versions))
-      if (!range) continue
-      const others = (await build.nodes()).flatMap(({ nodeId, runtimes: installed }) => {
-        const version = validRange(installed?.[runtime] ?? '*')
-        return version === null || intersects(range, version) ? [] : `${nodeId} has ${installed?.[runtime]}`
-      })
-      if (others.length === 0) continue
+  for (const [runtime, isUsed] of used) if (isUsed) findings.push(...(await versionFindings(build, runtime)))
+  return findings
+}
+
+/**
+ * Finds runtimes that a node's build will lack. None is fatal, because nodes report only what they had when they started. The build decides,
+ * and installs Node.js itself.
+ */
+export async function inspectSource(target: Target): Promise<Finding[]> {
+  if ('PATH' in target.variables) return []
+  const findings: Finding[] = []
+  for (const runtime of runtimesOf(target.folder).filter((each) => each !== 'node')) {
+    const nodes = await target.nodes()
+    const lacking = nodes.filter(({ runtimes }) => runtimes && !runtimes[runtime]).map(({ nodeId }) => nodeId)
+    // Only the node that builds needs a compiler.
+    if (lacking.length > 0 && (runtime !== 'go' || lacking.length === nodes.length))
       findings.push({
-        problem: `${file} asks for ${title} ${versions}, but ${someOf(others)}`,
-        fix: `install that version on the nodes, or correct ${file}`,
-        remainsWithBuild: runtime !== 'node',
+        problem: `the app needs ${RUNTIMES[runtime].title}, which ${someOf(lacking)} did not report at startup`,
+        fix: 'install it there, choose other nodes with "label", or add a Dockerfile',
+        remainsWithBuild: true,
       })
-      break
-    }
+    findings.push(...(await versionFindings(target, runtime)))
   }
   return findings
 }
 
-/** Converts a constraint of Python or Composer, in which `~8.1` allows any later 8. Exclusions are dropped. */
-function asNpmRange(constraint: string): string {
-  return constraint
-    .replaceAll(/!=\s*[\d.*]+/g, '')
-    .replaceAll(/~=?\s*(\d+\.\d+)(?![\d.])/g, '^$1')
-    .replaceAll(/([~=])=/g, '$1')
-    .replaceAll(/\|+/g, '||')
-    .replaceAll(',', ' ')
+async function versionFindings(target: Target, runtime: Runtime): Promise<Finding[]> {
+  for (const { file, shown, range = '*' } of runtimePins(target.folder, runtime)) {
+    const others = (await target.nodes()).flatMap(({ nodeId, runtimes: installed }) => {
+      const version = validRange(installed?.[runtime] ?? '*')
+      return version === null || intersects(range, version) ? [] : `${nodeId} has ${installed?.[runtime]}`
+    })
+    if (others.length === 0) continue
+    const problem = `${file} asks for ${RUNTIMES[runtime].title} ${shown}, but ${someOf(others)}`
+    return [
+      { problem, fix: `install that version on the nodes, or correct ${file}`, remainsWithBuild: runtime !== 'node' },
+    ]
+  }
+  return []
 }

@@ -1,5 +1,11 @@
 import { DeployError } from '../../base/errors.ts'
-import { type Finding, inspectLocalBuild, type PackedBundle, type TargetNode } from '../../bundles/index.ts'
+import {
+  type Finding,
+  inspectLocalBuild,
+  inspectSource,
+  type PackedBundle,
+  type TargetNode,
+} from '../../bundles/index.ts'
 import type { CliContext } from '../context.ts'
 import { plain } from '../output/style.ts'
 import type { Session } from '../session/connect.ts'
@@ -15,7 +21,7 @@ export interface LocalBuildSettings {
 }
 
 /**
- * Checks a folder that is deployed as it was installed and built on this machine. Do not call it for a service that a node builds.
+ * Checks a folder that is deployed as it was installed and built on this machine. Of a source that a node builds, only the runtimes are checked.
  * @returns the bundle, with a note for each warning
  * @throws {DeployError} P2P_BUNDLE_DEPENDENCY if the service cannot work on its nodes
  */
@@ -25,11 +31,11 @@ export async function checkLocalBuild(
   packed: PackedBundle,
   settings: LocalBuildSettings,
 ): Promise<PackedBundle> {
-  const { contents: files, native = [], notes = [], manifest } = packed
-  if (!files) return packed
+  const { contents: files = [], native = [], notes = [], manifest } = packed
+  if (packed.build ? packed.build.image : !packed.contents) return packed
   const set = Object.entries(settings.env ?? {}).filter((entry): entry is [string, string] => entry[1] !== null)
   let nodes: Promise<TargetNode[]> | undefined
-  const findings = await inspectLocalBuild({
+  const findings = await (packed.build ? inspectSource : inspectLocalBuild)({
     folder: settings.folder,
     manifest: manifest.manifest,
     files,

@@ -64,6 +64,11 @@ export const REVISION_BUILDS = z.object({
 
 export type RevisionBuild = Internal<typeof REVISION_BUILDS>['builds'][number]
 
+/**
+ * Set in a job's `env` if the node must refuse a runtime version that it cannot provide. It is not a field, which a node of 3.9 would reject.
+ */
+export const STRICT_VERSIONS = 'P2P_STRICT_VERSIONS'
+
 /** What the leader asks a node to build. */
 export const BUILD_JOB = z.strictObject({
   id: z.string().max(200),

@@ -5,11 +5,11 @@ import { promisify } from 'node:util'
 import { servicePath } from './service-path.ts'
 import { findCommand } from './system-tools.ts'
 
-const COMMANDS = { node: 'node', python: 'python3', php: 'php', ruby: 'ruby' }
+const COMMANDS = { node: 'node', python: 'python3', php: 'php', ruby: 'ruby', go: 'go' }
 const VERSION_TIMEOUT_MS = 2_000
 
 /**
- * Returns the versions of the runtimes that programs find in their PATH, and omits those that it cannot tell. Most are links to a name such as
+ * Returns the versions of the runtimes that programs find in their PATH, or `unknown` where it cannot tell. Most are links to a name such as
  * `python3.11`. They are not run, because that would delay the node's start, and opens an installation dialog on a Mac.
  */
 export async function installedRuntimes(path = servicePath()): Promise<Record<string, string>> {
@@ -17,7 +17,7 @@ export async function installedRuntimes(path = servicePath()): Promise<Record<st
   for (const [runtime, command] of Object.entries(COMMANDS)) {
     const found = findCommand(command, '/', path)
     const version = found && (await versionOf(runtime, found).catch(() => undefined))
-    if (version) versions[runtime] = version
+    if (found) versions[runtime] = version || 'unknown'
   }
   return versions
 }

@@ -28,6 +28,8 @@ import { NO_PERMISSIONS } from '../../../src/bundles/permissions.ts'
 import { pruneCaches } from '../../../src/deploy/agent/builds/build-caches.ts'
 import { commitFolder } from '../../support/git-repository.ts'
 import { writeFolder } from './archive/support.ts'
+import { checkRuntimes, wantedNode } from '../../../src/bundles/build/runtimes.ts'
+import { inspectSource } from '../../../src/bundles/local-build/runtime-versions.ts'
 
 async function folderOf(t: TestContext, files: Record<string, string> = {}): Promise<string> {
   const folder = realpathSync(mkdtempSync(join(tmpdir(), 'p2p-build-')))
@@ -37,8 +39,11 @@ async function folderOf(t: TestContext, files: Record<string, string> = {}): Pro
 }
 
 async function commandsOf(folder: string): Promise<string> {
-  const { install, build } = buildCommands(await findSource(folder))
-  return [...install, ...build].map(({ line, folder: within }) => `${within}$ ${line}`).join('\n')
+  const { install, build, notes } = buildCommands(await findSource(folder))
+  return [...install, ...build]
+    .map(({ line, folder: within }) => `${within}$ ${line}`)
+    .concat(notes)
+    .join('\n')
 }
 
 test('chooses the commands from the files', async (t) => {
@@ -74,6 +79,24 @@ test('chooses the commands from the files', async (t) => {
     ],
     [{ 'pyproject.toml': `[project]\n${dependencies}` }, /python 'fastapi\[standard\]>=1' 'a; os_name == "nt"'\n/],
     [{ 'pyproject.toml': `[build-system]\n[project]\n${dependencies}` }, /python \.\n/],
+    [
+      { ...app, 'bun.lock': '', '.bun-version': '1.2.3' },
+      /bun@1\.2\.3\n\$ bun install .*--frozen-lockfile\n\$ bun run build$/,
+    ],
+    [{ ...app, 'bun.lockb': '', 'package-lock.json': '' }, /^\$ npm ci .*bun\.lockb is not used/s],
+    [{ 'package.json': '{"scripts":{"start":"bun a.ts"}}' }, /bun@1\n.*cp .* \.p2p\/bin$/],
+    [{ 'package.json': '{"engines":{"pnpm":"12.x"}}', 'pnpm-lock.yaml': '' }, /pnpm@12\n.* --no-prod /],
+    [
+      { 'pyproject.toml': '[tool.poetry]\nname = "a"\n[build-system]', 'poetry.lock': '' },
+      /poetry export .*\n.*txt"\n/,
+    ],
+    [
+      { 'pyproject.toml': '[tool.poetry]\nname = "a"\n[build-system]', 'poetry.lock': '', 'src/a/b.py': '' },
+      /txt" \.\n/,
+    ],
+    [{ 'pyproject.toml': '[project]', 'pdm.lock': '' }, /pdm export /],
+    [{ Pipfile: '', 'Pipfile.lock': '' }, /pipenv verify .*pipenv requirements /],
+    [{ 'requirements.txt': '', 'poetry.lock': '' }, /poetry\.lock is not used/],
     [{ ...app, 'composer.json': '{}' }, /^\$ \S+ composer install --no-dev.*\n\$ npm install/],
     [rails, /deployment true.*\n.*assets:precompile$/],
     [{ ...rails, 'config/application.rb': '# require "sprockets/railtie"' }, /bundle install$/],
@@ -273,4 +296,39 @@ test('node_modules is kept only while nothing that decides it has changed', asyn
   for (const changes of ['package-lock.json', '.npmrc', 'lib/package.json'].map((path) => ({ [path]: 'two' })))
     assert.notEqual(await inputsOf(changes), first)
   assert.equal(await inputsOf({ 'package.json': '{"scripts":{"postinstall":"node app.js"}}' }), undefined)
+})
+
+test('follows every way to pin Node.js', async (t) => {
+  const open = { 'package.json': '{"engines":{"node":">=18"}}' }
+  const cases: [files: Record<string, string>, range: string][] = [
+    [{ '.nvmrc': '# for the shop\nlts/Iron\r\n' }, '20'],
+    [{ ...open, '.node-version': 'v22.1.0' }, 'v22.1.0'],
+    [{ ...open, '.tool-versions': 'ruby 3.3.0\nnodejs 22.2.0' }, '22.2.0'],
+    [{ ...open, 'mise.toml': '[tools]\nnode = { version = "24" }' }, '24'],
+    [{ ...open, '.nvmrc': 'node' }, '>=18'],
+  ]
+  for (const [files, range] of cases) assert.equal(wantedNode([await folderOf(t, files)])?.range, range)
+})
+
+test('refuses versions that are unknown, contradictory or not installed', async (t) => {
+  const check = async (files: Record<string, string>) =>
+    checkRuntimes(await folderOf(t, { 'requirements.txt': '', ...files }), () => '3.11.2')
+  await check({
+    '.python-version': '3.11.9',
+    'pyproject.toml': '[project]\nrequires-python = ">3.11,!=3.12.*"',
+    '.ruby-version': '2.0',
+  })
+  await assert.rejects(
+    check({ '.tool-versions': 'python 3.13.1' }),
+    /Python 3\.13, but this node has 3\.11\.2\. Add a Dockerfile/,
+  )
+  await assert.rejects(check({ Gemfile: 'ruby "~> 2.7"' }), /Gemfile asks for Ruby ~> 2\.7, but this node/)
+  await assert.rejects(check({ '.python-version': 'pypy3.11' }), /not a known version/)
+  await assert.rejects(
+    check({ '.nvmrc': '20', 'package.json': '{"engines":{"node":"22"}}' }),
+    /20, but package\.json asks for 22/,
+  )
+  const nodes = async () => [{ nodeId: 'w1', runtimes: {} }]
+  const [finding] = await inspectSource({ folder: await folderOf(t, { 'go.mod': '' }), variables: {}, nodes })
+  assert.match(finding?.problem ?? '', /needs Go, which w1 did not report/)
 })

@@ -143,5 +143,5 @@ test('a node finds the versions of its runtimes', async (t) => {
   await writeFolder(folder, { 'python3.11': '', php: '' })
   for (const name of ['python3.11', 'php']) chmodSync(join(folder, name), 0o755)
   symlinkSync('python3.11', join(folder, 'python3'))
-  assert.deepEqual(await installedRuntimes(folder), { node: process.versions.node, python: '3.11' })
+  assert.deepEqual(await installedRuntimes(folder), { node: process.versions.node, python: '3.11', php: 'unknown' })
 })

@@ -414,7 +414,7 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
           await checkOptions(uploads.session, packed, isUnused ? { ...own, env: undefined } : own, asFileKey)
           const { env } = body
           if (isUnused) delete body.env
-          if (folder === undefined || packed.build) return packed
+          if (folder === undefined) return packed
           const labels = async () => spec.label ?? {}
           const local = { folder, env, labels, force: context.flags.force, isInProject: true }
           return checkLocalBuild(cli, uploads.session, packed, local)

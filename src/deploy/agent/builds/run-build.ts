@@ -17,7 +17,7 @@ import {
   PYTHON_PACKAGES,
   type ServiceHost,
 } from '../../../service/index.ts'
-import type { BuildJob } from '../../contract/build.ts'
+import { type BuildJob, STRICT_VERSIONS } from '../../contract/build.ts'
 import type { OutputTail } from '../output-tail.ts'
 import { pruneCaches, recordOwner, removeCache } from './build-caches.ts'
 import { buildImage } from './build-image.ts'
@@ -141,17 +141,18 @@ async function build(
   }
   const source = (): AsyncIterable<Uint8Array> => store.read(job.source, 0, signal)
   const { filesId, settings } = await readSourceBundle(source(), { digest: job.source, sizeBytes, signal })
-  const key = hash('sha256', JSON.stringify([filesId, job.commands, job.folder, job.env, job.salt]))
-  const packagesKey = hash('sha256', JSON.stringify([job.commands, job.env, job.salt]))
+  const { [STRICT_VERSIONS]: strict, ...requested } = job.env
+  const key = hash('sha256', JSON.stringify([filesId, job.commands, job.folder, requested, job.salt]))
+  const packagesKey = hash('sha256', JSON.stringify([job.commands, requested, job.salt]))
   const [lastKey, lastPackagesKey] = (await readFile(keyFile, 'utf8').catch(() => '')).split(' ')
   if (lastKey === key) log.add(['Reusing the previous build, which is the same'])
   else {
     await rm(keyFile, { force: true })
-    const variables = { ...job.env, ...job.secrets }
+    const variables = { ...requested, ...job.secrets }
     const ofNpm = Object.entries(variables).filter(([name]) => /^(npm_config_.*|https?_proxy)$/i.test(name))
     const mayKeep = lastPackagesKey === packagesKey && job.commands.some(({ inputs }) => inputs !== undefined)
     const prepared = await runTool(
-      ['prepare', work, job.source, String(sizeBytes), mayKeep ? 'keep' : 'install'],
+      ['prepare', work, job.source, String(sizeBytes), mayKeep ? 'keep' : 'install', strict ? 'strict' : 'lenient'],
       source,
       {
         env: { ...Object.fromEntries(ofNpm), ...own },
@@ -189,5 +190,5 @@ function failureText(
   const [, name = 'a program that it needs'] = /([^\s:]+): (?:command )?not found$/.exec(lines.at(-1) ?? '') ?? []
   const missing = lines.at(-1)?.endsWith('No module named pip') ? 'pip' : result === NOT_FOUND ? name : undefined
   if (missing === undefined) return [failure, advice].filter(Boolean).join('. ')
-  return `${failure}, because ${missing} is not installed. Install it on the node or add it to the project's packages, or choose another node with "build.label"`
+  return `${failure}, because ${missing} is not installed. Install it on the node or add it to the project's packages, choose another node with "build.label", or add a Dockerfile`
 }

@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto'
 import { ENGINE_LABEL, NODE_FEATURES, type NodeFeature } from '../../../base/member.ts'
-import type { Build } from '../../contract/build.ts'
+import { type Build, STRICT_VERSIONS } from '../../contract/build.ts'
 import type { DeployPlan, DeployRequest } from '../../contract/deployment.ts'
 import type { ProjectRequest } from '../../contract/project.ts'
 import { deploymentOf, isEligible, outdatedText, type PlanNode, type ServicePlan } from '../../plan/index.ts'
@@ -31,7 +31,7 @@ export interface PlannedBuild {
 /** Plans the build of one service. @param own its request, whose bundle is the source */
 export async function planBuild(
   { records, artifacts, orchestrator, reconciler }: PlanBuildNeeds,
-  { project, limits, force }: ProjectRequest,
+  { project, limits, force, preview: ofPreview }: ProjectRequest,
   { own, build, assumed }: { own: DeployRequest; build: Build; assumed: Assumed },
 ): Promise<PlannedBuild> {
   const { service, artifact: source = '' } = own
@@ -71,6 +71,8 @@ export async function planBuild(
   const owner = limits && !limits.projects.includes(project) ? service : ''
   const recipe = image ? service : commands.map(({ line }) => line)
   const cache = idOf([project, owner, Object.values(secrets).sort(), recipe, folder])
+  // An app that already runs on another version than it asks for must stay deployable. One with its own PATH chooses its runtime.
+  const isStrict = !image && !ofPreview && !('PATH' in env) && !assumed.plans.some((plan) => plan.service === service)
   const step = {
     action: 'build',
     title: `Build ${service}`,
@@ -78,7 +80,7 @@ export async function planBuild(
     source,
     build,
     labels,
-    env,
+    env: isStrict ? { ...env, [STRICT_VERSIONS]: '1' } : env,
     differences,
     cache,
   } as const

@@ -1,0 +1,109 @@
+import { intersects, validRange } from 'semver'
+import { has, names, text } from './project.ts'
+import { settingOf } from './settings-files.ts'
+
+/** `files` matches the names of files that show that an app needs the runtime. `tools` are its names in asdf and mise. */
+export const RUNTIMES = {
+  node: { title: 'Node.js', files: /^package\.json$/, tools: ['node', 'nodejs'] },
+  python: { title: 'Python', files: /^(requirements\.txt|pyproject\.toml|Pipfile)$/, tools: ['python'] },
+  ruby: { title: 'Ruby', files: /^Gemfile$/, tools: ['ruby'] },
+  php: { title: 'PHP', files: /^(composer\.json|index\.php)$/, tools: ['php'] },
+  go: { title: 'Go', files: /^go\.mod$/, tools: ['go', 'golang'] },
+} as const
+
+export type Runtime = keyof typeof RUNTIMES
+
+export interface RuntimePin {
+  file: string
+  written: string
+  /** A single version is cut to the part that decides compatibility. */
+  shown: string
+  /** The compatible versions, in npm's notation. Undefined if the text is not understood. */
+  range: string | undefined
+}
+
+/** The long-term releases of Node.js, from version 4 in steps of 2. */
+const LTS_NAMES = 'argon boron carbon dubnium erbium fermium gallium hydrogen iron jod krypton lithium'.split(' ')
+
+/** Returns the runtimes that a folder's build needs. */
+export function runtimesOf(folder: string): Runtime[] {
+  const files = names(folder, '.')
+  // Hugo has a go.mod for its themes.
+  const own = files.filter((name) => name !== 'go.mod' || !files.some((each) => each.startsWith('hugo.')))
+  return (Object.keys(RUNTIMES) as Runtime[]).filter((runtime) =>
+    own.some((name) => RUNTIMES[runtime].files.test(name)),
+  )
+}
+
+/** Lists the versions that a folder's files ask for, in their order of precedence. */
+export function runtimePins(folder: string, runtime: Runtime): RuntimePin[] {
+  type Source = [file: string, place?: RegExp | string]
+  const own: Record<Runtime, Source[]> = {
+    node: [
+      ['.nvmrc'],
+      ['.node-version'],
+      ['package.json', 'engines.node'],
+      ['package.json', 'volta.node'],
+      ['package.json', 'devEngines.runtime.version'],
+    ],
+    python: [
+      ['pyproject.toml', 'project.requires-python'],
+      ['pyproject.toml', 'tool.poetry.dependencies.python'],
+      ['.python-version'],
+      ['runtime.txt', /^python-(\S+)/m],
+      ['Pipfile', 'requires.python_version'],
+    ],
+    ruby: [['.ruby-version'], ['Gemfile', /^ruby[ (]+["']([^"'#]+)/m]],
+    php: [['composer.json', 'require.php'], ['.php-version']],
+    // Go itself enforces go.mod.
+    go: [['.go-version']],
+  }
+  const shared = RUNTIMES[runtime].tools.flatMap((tool): Source[] => [
+    ['.tool-versions', new RegExp(String.raw`^${tool}[ \t]+(\S+)`, 'm')],
+    ...['mise.toml', '.mise.toml'].flatMap((file) =>
+      ['', '.version'].map((end): Source => [file, `tools.${tool}${end}`]),
+    ),
+  ])
+  const isForOther = (place: unknown): boolean =>
+    place === 'devEngines.runtime.version' && settingOf(folder, 'package.json', 'devEngines.runtime.name') !== 'node'
+  return [...own[runtime], ...shared].flatMap(([file, place = /^[ \t]*([^#\s][^#\n]*)/m]) => {
+    if (!has(folder, file) || isForOther(place)) return []
+    const [found] = [
+      typeof place === 'string' ? settingOf(folder, file, place) : place.exec(text(folder, file))?.[1],
+    ].flat()
+    return typeof found === 'string' ? { file, ...pinOf(runtime, found.trim()) } : []
+  })
+}
+
+function pinOf(runtime: Runtime, written: string): Omit<RuntimePin, 'file'> {
+  if (/^(node|latest|stable|current|system)$/.test(written)) return { written, shown: written, range: '*' }
+  const lts = /^lts([/-]\*)?$/.test(written)
+    ? LTS_NAMES.length - 1
+    : LTS_NAMES.indexOf(written.toLowerCase().replace(/^lts[/-]/, ''))
+  if (runtime === 'node' && lts >= 0) return { written, shown: written, range: String(4 + 2 * lts) }
+  const single = runtime === 'node' ? /^v?(\d+)[\d.]*$/ : /^(?:ruby-|c?python[-@])?(\d+\.\d+)[\d.]*(?:-?p\d+)?$/
+  const shown = single.exec(written)?.[1] ?? written
+  return { written, shown, range: validRange(runtime === 'node' ? shown : asNpmRange(shown)) ?? undefined }
+}
+
+/** Describes a pin that is not understood, or two that contradict each other. @returns sentences without a final full stop */
+export function pinProblem(runtime: Runtime, pins: readonly RuntimePin[]): string | undefined {
+  for (const { file, written, range } of pins) {
+    const asks = `${file} asks for ${RUNTIMES[runtime].title} ${written}`
+    if (range === undefined) return `${asks}, which is not a known version. Write a version number`
+    const other = pins.find((each) => !intersects(range, each.range ?? '*'))
+    if (other) return `${asks}, but ${other.file} asks for ${other.written}. Correct one of them`
+  }
+  return undefined
+}
+
+/** Converts a constraint of Python, Bundler or Composer, in which `~8.1` allows any later 8. Exclusions are dropped. */
+function asNpmRange(constraint: string): string {
+  return constraint
+    .replaceAll(/!=\s*[\d.*]+/g, '')
+    .replaceAll(/~[=>]?\s*(\d+\.\d+)(?![\d.])/g, '^$1')
+    .replaceAll(/>\s*(\d+\.\d+)(?![\d.])/g, '>$1.0')
+    .replaceAll(/([~=])=/g, '$1')
+    .replaceAll(/\|+/g, '||')
+    .replaceAll(',', ' ')
+}

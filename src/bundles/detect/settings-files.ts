@@ -1,0 +1,22 @@
+import { parse } from 'smol-toml'
+import { tryParseJson } from '../../base/parse-json.ts'
+import { text } from './project.ts'
+
+/**
+ * Reads a value from a JSON or TOML file of another tool.
+ * @param path keys, separated by dots
+ * @returns undefined if it is missing, or if the file is invalid, which that tool reports
+ */
+export function settingOf(folder: string, file: string, path: string): unknown {
+  const source = text(folder, file)
+  const all = file.endsWith('.json') ? tryParseJson(source) : tryParseToml(source)
+  return path.split('.').reduce((value, key) => (value as Record<string, unknown> | undefined)?.[key], all)
+}
+
+function tryParseToml(source: string): unknown {
+  try {
+    return parse(source)
+  } catch {
+    return undefined
+  }
+}

@@ -9,7 +9,8 @@ const PACKAGE_LISTS = ['requirements.txt', 'pyproject.toml', 'Pipfile', 'compose
 const APP_FILES = ['index.html', 'nuxt.config.ts', 'astro.config.mjs', 'astro.config.ts', 'src/app.html']
 
 export function hasBuildScript(folder: string): boolean {
-  return readPackageJson(folder).scripts?.['build'] !== undefined
+  const { scripts = {} } = readPackageJson(folder)
+  return 'build' in scripts || 'heroku-postbuild' in scripts
 }
 
 /** Whether a folder has packages to install, or something to build. */

@@ -18,6 +18,7 @@ import { innerTarget } from './links.ts'
 import { findSource, slashed } from './source-files.ts'
 import { pinProblem, runtimePins, runtimesOf } from '../detect/runtime-pins.ts'
 import { wantedNode } from './runtimes.ts'
+import { readPackageJson } from '../archive/installed-packages.ts'
 
 /** The file in a source bundle that holds its {@link SourceSettings}. */
 export const SOURCE_SETTINGS_PATH = '.p2p/source.json'
@@ -98,6 +99,8 @@ export async function packSource(
       `has nothing to build: it has no ${files}. Add a Dockerfile, set "build" to a command, or remove it`,
     )
   }
+  if (own.command === undefined && readPackageJson(absolute).scripts?.['heroku-postbuild'])
+    notes.push('The script "heroku-postbuild" does not run. If the app needs it, set "build: npm run heroku-postbuild"')
   if (own.install === undefined) notes.push(...detected.notes)
   for (const runtime of runtimesOf(absolute)) {
     const problem = pinProblem(runtime, runtimePins(absolute, runtime))

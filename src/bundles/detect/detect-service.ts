@@ -27,6 +27,10 @@ export type Detection =
 
 export const DOCKERFILES = ['Dockerfile', 'Containerfile'] as const
 
+export function dockerfileOf(folder: string): string | undefined {
+  return DOCKERFILES.find((name) => has(folder, name))
+}
+
 /**
  * Decides how to run a folder. Server code is never published as static files unless the manifest requests it.
  * @param folder an absolute path
@@ -39,7 +43,7 @@ export async function detectService(folder: string, raw: Record<string, unknown>
   const { kind, exec, web, container } = raw
   if (container !== undefined && container !== false) return { kind: 'described' }
   const isDescribed = kind !== undefined || exec !== undefined || (web as Manifest['web'])?.files !== undefined
-  const dockerfile = container === false || isDescribed ? undefined : DOCKERFILES.find((name) => has(folder, name))
+  const dockerfile = container === false || isDescribed ? undefined : dockerfileOf(folder)
   if (dockerfile !== undefined && !hasServiceCode(folder, script)) return { kind: 'dockerfile', name: dockerfile }
   const isDeclared = !isDescribed && !usesSdk(folder) && isRunnable(procfileApp(folder))
   const declared = isDeclared ? knownProgram(folder) : undefined
@@ -143,6 +147,7 @@ function unrecognisedText(folder: string): string {
           'Its Procfile has no "web" line. To run its other processes, create a p2p.yaml with "p2p init --from FOLDER".',
         ]),
     ...(below.length === 0 ? [] : [`These subfolders look deployable: ${below.join(', ')}.`]),
+    'For another language or framework, add a Dockerfile.',
     'To run a program, set "exec" in manifest.json. To publish the folder as a static site, put {"web":{"files":"."}} in manifest.json.',
   ].join(' ')
 }
@@ -173,6 +178,9 @@ export function detectionNotes(folder: string, name: string, detection: Detectio
   return [
     `${name} is ${program.name}, because ${program.why}. Start command: "${command}" (override with ${isInProject ? '"command" in p2p.yaml' : '"exec" in manifest.json'})`,
     ...(program.hint === undefined ? [] : [program.hint]),
+    ...(readPackageJson(folder).scripts?.['prestart'] && !procfileOf(folder).has('web')
+      ? ['The script "prestart" does not run. If the app needs it, run it in "build" or "release"']
+      : []),
     ...(SERVES_ITSELF.test(entry)
       ? [
           'Warning: the app serves its entire folder, including its source code. Move the public files to a subfolder and serve only that subfolder',

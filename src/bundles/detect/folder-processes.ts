@@ -1,22 +1,19 @@
 import { DeployError } from '../../base/errors.ts'
-import { isWebAppManifest, type Manifest } from '../../service/index.ts'
+import { isWebAppManifest, isWholeSite, type Manifest } from '../../service/index.ts'
 import { readJsonFile } from '../archive/pack-bundle.ts'
-import { detectionNotes, detectService } from './detect-service.ts'
-import { type FrameworkFolders, frameworkFolders, volumesLine } from './framework-folders.ts'
+import { detectionNotes, detectService, dockerfileOf } from './detect-service.ts'
 import { singleInstanceReason } from './local-state.ts'
-import { shellStartScript } from './node-apps.ts'
+import { startScriptName, startsPreview } from './node-apps.ts'
 import { expandScript, procfileOf, withPython3 } from './procfile.ts'
 import { hasBuildScript, needsBuild, workspaceApps } from '../build/buildable.ts'
+import { has } from './project.ts'
 
 /** What a folder runs, according to detection and its Procfile. */
 export interface FolderProcesses {
   /** The process that deploying the folder itself starts. */
-  main?: { notes: string[]; needsNetwork: boolean }
+  main?: { notes: string[]; needsNetwork: boolean; dockerfile?: string | undefined; isSite?: boolean }
   /** Why the main process should not have a second instance. */
   singleReason?: string | undefined
-  /** Set if the folder runs as a program whose framework needs volumes. `line` is for `p2p.yaml`. */
-  storage?: { framework: string; line: string } | undefined
-  key?: FrameworkFolders['key']
   /** Set if a node should install and build it. */
   isBuilt?: boolean
   /** The folders of a workspace's apps, if the workspace itself runs nothing. */
@@ -43,17 +40,22 @@ export async function folderProcesses(folder: string): Promise<FolderProcesses> 
         ? ['web runs as its manifest.json or main file describes']
         : detectionNotes(folder, 'web', detection, true)
     const needsNetwork = kind === 'program' || kind === 'dockerfile' || (raw as Manifest).permissions?.net === true
-    const framework = kind === 'program' || raw['exec'] ? frameworkFolders(folder) : undefined
-    const line = framework && volumesLine(framework)
-    const storage = framework && line ? { framework: framework.name, line } : undefined
     // An image has its own programs, so its commands stay as they are written.
     const isBuilt =
       kind === 'site' ? hasBuildScript(folder) : (kind === 'program' || raw['exec'] !== undefined) && needsBuild(folder)
     return {
-      main: { notes, needsNetwork },
+      main: {
+        notes,
+        needsNetwork,
+        isSite: kind === 'site' || isWholeSite(raw as Manifest),
+        dockerfile:
+          kind === 'dockerfile'
+            ? detection.name
+            : raw['container']
+              ? (dockerfileOf(folder) ?? 'Dockerfile')
+              : undefined,
+      },
       singleReason: kind === 'described' && !raw['web'] ? 'it serves no HTTP requests' : singleReason,
-      storage,
-      key: framework?.key,
       isBuilt,
       others: kind === 'dockerfile' ? new Map(lines) : others,
     }
@@ -61,11 +63,18 @@ export async function folderProcesses(folder: string): Promise<FolderProcesses> 
     if (!(error instanceof DeployError)) throw error
     const apps = await workspaceApps(folder)
     if (apps.length > 0) return { apps, others: new Map() }
-    const isBuilt = needsBuild(folder)
+    const hasScript = startScriptName(folder) !== undefined && !startsPreview(folder)
+    const isBuilt = needsBuild(folder) || hasScript
     const isUnbuilt = error.details['reason'] === 'not-built'
-    if (isBuilt && (isUnbuilt || ((hasBuildScript(folder) || shellStartScript(folder)) && others.size === 0)))
+    if (isBuilt && (isUnbuilt || ((hasBuildScript(folder) || hasScript) && others.size === 0)))
       return {
-        main: { notes: ['What web runs is detected after its build'], needsNetwork: true },
+        main: {
+          notes: [
+            'What web runs is detected after its build',
+            ...(isUnbuilt && !hasBuildScript(folder) && !has(folder, 'go.mod') ? [error.message] : []),
+          ],
+          needsNetwork: true,
+        },
         singleReason,
         isBuilt,
         others,

@@ -6,6 +6,7 @@ import { phpSite } from './php-site.ts'
 import { procfileApp } from './procfile.ts'
 import { type LookupResult, has, isRunnable, type KnownProgram, names, text } from './project.ts'
 import { pythonApp } from './python-apps.ts'
+import { RAILS_ENV } from './frameworks.ts'
 
 /**
  * Detects the server in a folder from the files that frameworks and builds produce, without running any code. The server listens on the
@@ -49,7 +50,7 @@ function withBuild(declared: KnownProgram, { exec, files, copies }: KnownProgram
 function rubyApp(folder: string): LookupResult {
   if (!has(folder, 'config.ru')) return undefined
   if (has(folder, 'bin/rails') && has(folder, 'config/application.rb')) {
-    const env = { RAILS_ENV: 'production', RAILS_LOG_TO_STDOUT: '1', RAILS_SERVE_STATIC_FILES: '1' }
+    const env = { ...RAILS_ENV }
     const exec = { command: 'ruby', args: ['bin/rails', 'server', '-b', '127.0.0.1', '-p', '{port}'], env }
     const hint =
       'Rails needs the secret RAILS_MASTER_KEY or SECRET_KEY_BASE, because config/master.key is not packed. To migrate its database, set "release: ruby bin/rails db:prepare"'

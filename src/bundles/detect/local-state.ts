@@ -1,7 +1,7 @@
 import type { Manifest } from '../../service/index.ts'
 import { databaseDrivers } from './database-drivers.ts'
 import { DOCKERFILES } from './detect-service.ts'
-import { frameworkFolders } from './framework-folders.ts'
+import { frameworkOf } from './frameworks.ts'
 import { has, text } from './project.ts'
 
 /**
@@ -13,7 +13,7 @@ export function singleInstanceReason(folder: string, manifest: Manifest = {}): s
   const drivers = databaseDrivers(folder)
   const hasSqlServer = drivers.has('postgres') || drivers.has('mysql') || drivers.has('mariadb')
   const storesFiles =
-    Object.keys({ ...frameworkFolders(folder)?.volumes, ...manifest.container?.volumes }).length > 0 ||
+    Object.keys({ ...frameworkOf(folder)?.volumes, ...manifest.container?.volumes }).length > 0 ||
     /\{data\}|\{volume:/.test(JSON.stringify(manifest) + text(folder, 'Procfile')) ||
     manifest.permissions?.write?.[0] !== undefined ||
     DOCKERFILES.some((name) => /^\s*VOLUME\s/im.test(text(folder, name)))

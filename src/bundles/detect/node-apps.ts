@@ -3,6 +3,7 @@ import { commandsOf, dependenciesOf, findPackage, readPackageJson } from '../arc
 import {
   type LookupResult,
   has,
+  isRunnable,
   type KnownProgram,
   names,
   parseCommand,
@@ -20,6 +21,9 @@ export function builtApp(folder: string): LookupResult {
   const node = (...args: string[]): KnownProgram['exec'] => ({ command: 'node', args, env: { ...NODE_ENV } })
   const nitro = '.output/server/index.mjs'
   if (has(folder, nitro)) return { name: 'a Nuxt app', why: `it has ${nitro}`, exec: node(nitro), files: ['.output'] }
+  const adonis = 'build/bin/server.js'
+  if (has(folder, 'adonisrc.ts') && has(folder, adonis) && !isRunnable(nodeApp(folder)))
+    return { name: 'an AdonisJS app', why: `it has ${adonis}`, exec: node(adonis) }
   if (has(folder, 'build/handler.js')) {
     const env = {
       ...NODE_ENV,

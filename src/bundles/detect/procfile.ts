@@ -68,7 +68,9 @@ export function programOfLine(folder: string, declared: string, options: LineOpt
     const first = `${origin} runs http.server, which would publish the whole folder. To do that, put {"web":{"files":"."}} in manifest.json`
     return { name: NAME, first }
   }
-  const { command, args: written, env } = parseCommand(line)
+  const { command: named, args: written, env } = parseCommand(line)
+  // Heroku has the programs of a Go build in its PATH.
+  const command = named !== '' && has(folder, 'go.mod') && has(folder, `bin/${named}`) ? `bin/${named}` : named
   if (/heroku-php-(apache2|nginx)$/.test(command)) {
     const last = written.at(-2)?.startsWith('-') ? undefined : written.at(-1)
     return phpServer(last?.replace(/\/$/, '') ?? '.', WHY)

@@ -4,8 +4,20 @@ export function pythonApp(folder: string): LookupResult {
   return djangoSite(folder) ?? pythonModule(folder)
 }
 
+function settingsModule(folder: string): string | undefined {
+  return /DJANGO_SETTINGS_MODULE['"](?:,|\]\s*=)\s*['"](\w+\.[\w.]+)/.exec(text(folder, 'manage.py'))?.[1]
+}
+
+/** Returns the name of a Django project's package, and the text of its settings and of the files that they usually extend. */
+export function djangoSettings(folder: string): { project: string; source: string } {
+  const parts = settingsModule(folder)?.split('.') ?? []
+  const [own, parent] = [parts.join('/'), parts.slice(0, -1).join('/')]
+  const files = [own, `${own}/__init__`, `${own}/base`, `${parent}/base`, `${parent}/common`]
+  return { project: parts[0] ?? '', source: files.map((file) => text(folder, `${file}.py`)).join('\n') }
+}
+
 function djangoSite(folder: string): LookupResult {
-  const settings = /DJANGO_SETTINGS_MODULE['"](?:,|\]\s*=)\s*['"](\w+\.[\w.]+)/.exec(text(folder, 'manage.py'))?.[1]
+  const settings = settingsModule(folder)
   if (settings === undefined) return undefined
   // wsgi.py is in one of the parent packages of the settings module. For example, `config.settings.production` implies `config.wsgi`.
   const packages = settings.split('.').map((_, index, parts) => parts.slice(0, index + 1))

@@ -27,7 +27,7 @@ export async function runtimeFindings(build: LocalBuild): Promise<Finding[]> {
  * Finds runtimes that a node's build will lack. None is fatal, because nodes report only what they had when they started. The build decides,
  * and installs Node.js itself.
  */
-export async function inspectSource(target: Target): Promise<Finding[]> {
+export async function sourceRuntimeFindings(target: Target): Promise<Finding[]> {
   if ('PATH' in target.variables) return []
   const findings: Finding[] = []
   for (const runtime of runtimesOf(target.folder).filter((each) => each !== 'node')) {

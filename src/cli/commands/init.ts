@@ -37,7 +37,7 @@ const initCommand = (command: Command) =>
 async function init(cli: CliContext, name: string | undefined, flags: FlagsOf<typeof initCommand>): Promise<void> {
   if (name !== undefined && !isServiceName(name)) throw badName(name)
   if (flags.from !== undefined)
-    return (await import('../deploy/write-project-file.ts')).writeProjectFile(cli, flags.from, name)
+    return (await import('../deploy/init/write-project-file.ts')).writeProjectFile(cli, flags.from, name)
   if (name === undefined) {
     throw new CliError(
       'P2P_CLI_USAGE',

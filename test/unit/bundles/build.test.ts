@@ -29,7 +29,7 @@ import { pruneCaches } from '../../../src/deploy/agent/builds/build-caches.ts'
 import { commitFolder } from '../../support/git-repository.ts'
 import { writeFolder } from './archive/support.ts'
 import { checkRuntimes, wantedNode } from '../../../src/bundles/build/runtimes.ts'
-import { inspectSource } from '../../../src/bundles/local-build/runtime-versions.ts'
+import { sourceRuntimeFindings } from '../../../src/bundles/local-build/runtime-versions.ts'
 
 async function folderOf(t: TestContext, files: Record<string, string> = {}): Promise<string> {
   const folder = realpathSync(mkdtempSync(join(tmpdir(), 'p2p-build-')))
@@ -329,6 +329,6 @@ test('refuses versions that are unknown, contradictory or not installed', async 
     /20, but package\.json asks for 22/,
   )
   const nodes = async () => [{ nodeId: 'w1', runtimes: {} }]
-  const [finding] = await inspectSource({ folder: await folderOf(t, { 'go.mod': '' }), variables: {}, nodes })
+  const [finding] = await sourceRuntimeFindings({ folder: await folderOf(t, { 'go.mod': '' }), variables: {}, nodes })
   assert.match(finding?.problem ?? '', /needs Go, which w1 did not report/)
 })

@@ -45,7 +45,14 @@ test('describes a site, an image, an unbuilt app and a folder with only a worker
     ],
     [
       { artisan: '', 'bootstrap/app.php': '', 'public/index.php': '' },
-      { web: { ...APP, volumes: ['storage:storage/app'], secrets: { APP_KEY: { generate: true, length: 32 } } } },
+      {
+        web: {
+          ...APP,
+          volumes: ['storage:storage/app'],
+          env: { LOG_CHANNEL: 'stderr' },
+          secrets: { APP_KEY: { generate: true, length: 32 } },
+        },
+      },
     ],
     [{ 'pom.xml': '' }, { web: WEB }],
     [{ 'index.php': '', 'wp-includes/version.php': '' }, { web: { ...APP, volumes: ['uploads:wp-content/uploads'] } }],
@@ -99,7 +106,7 @@ test('writes nothing over an existing file, for an empty folder or with the flag
   assert.match((await mixed.user.run('init')).stderr, /Missing argument/)
 })
 
-test('proposes a database for each driver, and only as a comment if the app supports several', async (t) => {
+test('proposes a database for each driver, and leaves the choice to the user if the app supports several', async (t) => {
   const Procfile = 'web: sleep 60\nworker: sleep 60'
   const packages = (...names: string[]) => ({
     'package.json': JSON.stringify({
@@ -132,4 +139,201 @@ test('proposes a database for each driver, and only as a comment if the app supp
     assert.deepEqual([Object.keys(web?.env ?? {}).length, worker?.env], [databases.length, web?.env])
     assert.match(stderr, /depends on/)
   }
+})
+
+async function servicesOf(t: TestContext, files: Record<string, string>) {
+  const { text = '', stderr, code, user } = await init(t, files, 'shop')
+  assert.equal(code, 0, stderr)
+  return { services: parseProjectFile(text, 'p2p.yaml').services, stderr, text, folder: join(user.folder, 'my app') }
+}
+
+const GENERATED = { generate: true }
+const RAILS = { 'config.ru': '', 'config/application.rb': '', 'bin/rails': '' }
+
+test('knows Rails however it is started or packaged', async (t) => {
+  const app = { ...RAILS, 'config/database.yml': 'production:\n  adapter: sqlite3\n  database: db/a.sqlite3\n' }
+  const Dockerfile = 'FROM ruby AS base\nENV ROOT=/rails\nWORKDIR $ROOT\nFROM base AS build\nWORKDIR /tmp\nFROM base'
+  const forms: [files: Record<string, string>, mount: string, directory: string][] = [
+    [{}, 'storage', '{volume:storage}'],
+    [{ Procfile: 'web: bundle exec puma' }, 'storage', '{volume:storage}'],
+    [{ Dockerfile }, '/rails/storage', '/rails/storage'],
+  ]
+  for (const [files, mount, directory] of forms) {
+    assert.partialDeepStrictEqual((await servicesOf(t, { ...app, ...files })).services['web'], {
+      env: { RAILS_ENV: 'production', DATABASE_URL: `sqlite3:${directory}/production.sqlite3` },
+      secrets: { SECRET_KEY_BASE: GENERATED },
+      volumes: [`storage:${mount}`],
+      release: 'ruby bin/rails db:prepare',
+    })
+  }
+  assert.match(
+    (await servicesOf(t, { ...app, Dockerfile: 'FROM ruby' })).stderr,
+    /warning: Rails saves files in storage/,
+  )
+})
+
+test('connects a database as the app expects it, and migrates it', async (t) => {
+  const npm = (json: object) => ({ 'package.json': JSON.stringify(json) })
+  const cases: [files: Record<string, string>, env: object, release?: string][] = [
+    [
+      { ...npm({ dependencies: { pg: '8' } }), 'knexfile.js': 'const { DB_HOST, DB_PASS } = process.env' },
+      { DB_HOST: '{url:db.host}', DB_PASS: '{url:db.password}' },
+      'knex migrate:latest',
+    ],
+    [
+      {
+        ...npm({ devDependencies: { '@sveltejs/kit': '2', postgres: '3' } }),
+        'drizzle.config.ts': 'env.POSTGRES_URL',
+        'drizzle/0.sql': '',
+      },
+      { POSTGRES_URL: '{url:db}' },
+      'drizzle-kit migrate',
+    ],
+    [
+      {
+        ...npm({ scripts: { migrate: 'prisma migrate dev' } }),
+        'prisma/migrations/a': '',
+        'prisma/schema.prisma': 'datasource db {\n provider = "sqlite"\n url = env("DATABASE_URL")\n}',
+      },
+      { DATABASE_URL: 'file:{volume:data}/app.db' },
+      'prisma migrate deploy',
+    ],
+    [
+      { 'requirements.txt': '-r lists/a.txt', 'lists/a.txt': '-r a.txt\nSQLAlchemy\nasyncpg', 'alembic.ini': '' },
+      {
+        DATABASE_URL: 'postgresql+asyncpg://{url:db.user}:{url:db.password}@{url:db.host}:{url:db.port}/{url:db.name}',
+      },
+      'python3 -m alembic upgrade head',
+    ],
+    [{ 'go.mod': 'module a\nrequire github.com/lib/pq v1.10.0' }, { DATABASE_URL: '{url:db}?sslmode=disable' }],
+    [
+      { artisan: '', 'bootstrap/app.php': '', '.env.example': 'DB_CONNECTION=mysql' },
+      { DB_CONNECTION: 'mysql', DB_PORT: '{url:db.port}' },
+      'php artisan migrate --force',
+    ],
+    [
+      {
+        ...RAILS,
+        Procfile: 'web: rake db:migrate && puma',
+        'config/database.yml': 'production:\n  queue:\n    adapter: postgresql',
+      },
+      { QUEUE_DATABASE_URL: '{url:db}_queue' },
+    ],
+  ]
+  for (const [files, env, release] of cases) {
+    const { web } = (await servicesOf(t, { Procfile: 'web: sleep 60', ...files })).services
+    assert.partialDeepStrictEqual(web?.env, env)
+    assert.equal(web?.release, release)
+  }
+})
+
+test('takes over render.yaml, and names the rest', async (t) => {
+  const blueprint = `databases: [{ name: main, postgresMajorVersion: 16 }]
+envVarGroups: [{ name: all, envVars: [{ key: KEY, generateValue: true }, { key: FORMAT, value: other }] }]
+services:
+  - type: web
+    name: site
+    runtime: python
+    region: ohio
+    buildCommand: ./build.sh
+    startCommand: gunicorn a:b
+    disk: { name: files, mountPath: /var/data }
+    envVars:
+      - fromGroup: all
+      - { key: URL, fromDatabase: { name: main, property: connectionString } }
+      - { key: FORMAT, value: "{data}" }
+      - { key: UPLOADS, value: /var/data/uploads }
+      - { key: API_TOKEN, value: hunter2 }
+      - { key: OTHER, fromService: { name: elsewhere, type: pserv, property: host } }
+  - { type: cron, name: nightly, runtime: docker, schedule: 0 3 * * *, dockerCommand: ./clean }`
+  const script = '#!/bin/sh\nset -e\npip install -r requirements.txt\npython css.py\npython manage.py migrate'
+  const { services, stderr, text } = await servicesOf(t, {
+    'render.yaml': blueprint,
+    'build.sh': script,
+    Dockerfile: '',
+    'fly.toml': '',
+  })
+  assert.deepEqual(services, {
+    db: { database: 'postgres:16' },
+    site: {
+      ...APP,
+      container: false,
+      build: { command: 'python3 css.py' },
+      command: 'gunicorn a:b',
+      web: {},
+      release: 'python3 manage.py migrate',
+      env: { URL: '{url:db}', FORMAT: '{brace}data}', UPLOADS: '{volume:site-files}/uploads' },
+      secrets: { API_TOKEN: 'API_TOKEN', KEY: GENERATED },
+      volumes: ['site-files'],
+    },
+    nightly: { ...APP, command: './clean', cron: '0 3 * * *' },
+  })
+  assert.match(
+    stderr,
+    /except for services\.region.*set shop\/API_TOKEN.*OTHER of site.*nothing was taken from fly\.toml/s,
+  )
+  assert.doesNotMatch(text + stderr, /hunter2/)
+})
+
+test('takes over fly.toml and app.json', async (t) => {
+  const toml = `processes = { jobs = "./work", app = "./serve" }
+http_service = { internal_port = 3000, processes = ["app"] }
+mounts = { source = "data", destination = "/data", processes = ["app"] }
+deploy.release_command = "./migrate"
+env = { PORT = 3000, MODE = "a" }`
+  assert.deepEqual((await servicesOf(t, { 'fly.toml': toml, Dockerfile: '' })).services, {
+    jobs: { ...APP, command: './work', env: { MODE: 'a' } },
+    app: { ...APP, command: './serve', env: { MODE: 'a' }, port: 3_000, volumes: ['data:/data'], release: './migrate' },
+  })
+  const json = {
+    env: { KEY: { generator: 'secret' }, MAIL: {}, THEME: { required: false } },
+    addons: ['heroku-redis:mini', 'papertrail'],
+    formation: { web: { quantity: 3 } },
+  }
+  const { services, stderr } = await servicesOf(t, { 'app.json': JSON.stringify(json), Procfile: 'web: sleep 60' })
+  assert.deepEqual(services['web'], {
+    ...APP,
+    count: 3,
+    env: { REDIS_URL: '{url:redis}' },
+    secrets: { KEY: GENERATED, MAIL: 'MAIL' },
+  })
+  assert.match(stderr, /THEME is not set.*add-on papertrail/s)
+})
+
+test("writes nothing if another platform's file is invalid", async (t) => {
+  for (const [file, content] of Object.entries({
+    'render.yaml': 'services: [1]',
+    'fly.toml': 'a = hunter2',
+    'app.json': '{"env":',
+  })) {
+    const { code, text, stderr } = await init(t, { [file]: content, Procfile: 'web: sleep 60' })
+    assert.deepEqual(
+      [code, text, stderr.includes(`Cannot read ${file}`), stderr.includes('hunter2')],
+      [2, undefined, true, false],
+    )
+  }
+})
+
+test('writes down the version of Node.js, unless the app limits it', async (t) => {
+  for (const [node, isWritten] of [
+    [undefined, true],
+    ['>=18', true],
+    ['22.x', false],
+  ] as const) {
+    const { folder } = await servicesOf(t, {
+      'package.json': JSON.stringify({ engines: { node }, scripts: { build: 'a' } }),
+    })
+    assert.equal(existsSync(join(folder, '.node-version')), isWritten)
+  }
+})
+
+test('names the variables, processes and folders that it leaves out', async (t) => {
+  const files = {
+    Procfile: 'web: node a.js\ncss: tailwindcss --watch',
+    'a.js': 'process.env.MAIL_URL',
+    'apps/api/go.mod': '',
+  }
+  const { services, stderr } = await servicesOf(t, files)
+  assert.deepEqual(Object.keys(services), ['web'])
+  assert.match(stderr, /web needs: MAIL_URL.*"css" line was skipped.*apps\/api has its own packages/s)
 })

@@ -145,3 +145,9 @@ test('a node finds the versions of its runtimes', async (t) => {
   symlinkSync('python3.11', join(folder, 'python3'))
   assert.deepEqual(await installedRuntimes(folder), { node: process.versions.node, python: '3.11', php: 'unknown' })
 })
+
+test('warns if a Procfile starts Rails in development mode', async (t) => {
+  const rails = { 'config.ru': '', 'config/application.rb': '', Procfile: 'web: bundle exec puma' }
+  assert.match(await checked(t, rails), /development mode.*RAILS_ENV/)
+  assert.equal(await checked(t, rails, { env: { RAILS_ENV: 'production' } }), '')
+})

@@ -101,7 +101,7 @@ test('a node builds a project from its source', async (t) => {
       worker: { ...WEB, hosts: [], command: 'node -e "require(\'money\'); setInterval(() => {}, 1e3)"' },
     })
     assert.match(output, /\| token \[redacted\] password undefined priority 19\n/i)
-    assert.match(output, /Building shop-worker on builder.*Reusing the previous build/s)
+    assert.match(output, /Built shop-web .*Reusing the previous build.*Built shop-worker /s)
     first = await shows(/^first 0\.\d+ 3 euros$/)
     await shows(/id="root".*api\.example [\da-f]{40}/, 'site.example', '/any/route')
     assert.ok(!existsSync(join(folder, 'node_modules')))
@@ -131,7 +131,7 @@ test('a node builds a project from its source', async (t) => {
       /"npm ci.*" exited with code 1\. If package-lock\.json is out of date, run "npm install".*did not get PASSWORD/,
     )
     await assert.rejects(
-      deploy({ web, pinned: { path: 'pinned', build: true } }),
+      deploy({ web, pinned: { path: 'pinned', build: true, grant: 'net' } }),
       /on \S+, \.nvmrc asks for Node\.js lts\/unknown/,
     )
     for (const [build, cause] of failures)

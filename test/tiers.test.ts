@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { NEEDS } from '../bench/support/needs.ts'
 import { chooseScenarios, isOnServer, needsOf, SCENARIOS } from '../scripts/fault-scenarios.ts'
-import { PARTS, SANDBOX } from '../scripts/parts.ts'
+import * as parts from '../scripts/parts.ts'
 import { skippedSample } from '../scripts/sample.ts'
 import { type Job, neverRun } from '../scripts/test-jobs.ts'
 import { fileJobs, filesOf, fullFiles, guardsData, quickJobs, scenarioJobs } from '../scripts/test-tiers.ts'
@@ -37,7 +37,7 @@ test('the list of fault scenarios matches their files, which contain no other te
   assert.deepEqual(new Set(defined), new Set(listed))
   for (const need of SCENARIOS.flatMap(({ name }) => needsOf(name)))
     assert.ok(
-      PARTS.some(({ name }) => name === need),
+      parts.PARTS.some(({ name }) => name === need),
       need,
     )
 })
@@ -51,9 +51,31 @@ test('a benchmark that needs a build or other programs prepares them before it i
   })
   assert.deepEqual(new Set(prepared), new Set(Object.keys(NEEDS).map((name) => `bench/${name}.ts`)))
   const unknown = Object.values(NEEDS).flatMap((needs) =>
-    needs.filter((need) => !PARTS.some(({ name }) => name === need)),
+    needs.filter((need) => !parts.PARTS.some(({ name }) => name === need)),
   )
   assert.deepEqual(unknown, [])
+})
+
+test('a benchmark lists the unpacked programs that it and its support files use', () => {
+  const unlisted = Object.entries(NEEDS).flatMap(([name, needs]) => {
+    const listed = parts.PARTS.filter((part) => needs.includes(part.name)).flatMap(parts.foldersOf)
+    const files = new Set([join(root, `bench/${name}.ts`)])
+    const used = new Set<string>()
+    for (const file of files) {
+      for (const [, names = '', path = ''] of readFileSync(file, 'utf8').matchAll(
+        /^import \{([^}]*)\} from '(\.[^']*)'/gm,
+      )) {
+        if (path.endsWith('/parts.ts')) for (const each of names.match(/\b[A-Z_]+\b/g) ?? []) used.add(each)
+        else if (!path.includes('/src/')) files.add(resolve(file, '..', path))
+      }
+    }
+    const isUnlisted = (constant: string): boolean => {
+      const paths = JSON.stringify(parts[constant as keyof typeof parts])
+      return paths.includes(`${parts.PARTS_DIRECTORY}/`) && !listed.some((folder) => paths.includes(folder))
+    }
+    return [...used].filter(isUnlisted).map((constant) => `${name}: ${constant}`)
+  })
+  assert.deepEqual(unlisted, [])
 })
 
 test('consecutive samples take every slow file and fault scenario in turn, and are about equally long', () => {
@@ -82,7 +104,7 @@ test('every sample runs the data tests, in a sandbox and without a retry', () =>
         {},
       ),
       ...fileJobs(files, {}),
-    ].filter(({ isDeterministic, env }) => isDeterministic && env?.['PATH']?.endsWith(SANDBOX))
+    ].filter(({ isDeterministic, env }) => isDeterministic && env?.['PATH']?.endsWith(parts.SANDBOX))
   const all = dataJobs(SCENARIOS, fullFiles())
   for (const name of ['disaster-recovery', 'service-backups', 'coordinators', 'continuous-backups', 'managed-postgres'])
     assert.ok(

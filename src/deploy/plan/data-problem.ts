@@ -66,10 +66,12 @@ export function dataProblemOf(
   const move = `p2p move ${service} ${other?.node.nodeId ?? 'NODE'}`
   if (!isOnline(wrong.node)) {
     const text = `${service} is waiting for ${nodeId}, which has its data and is offline`
+    const drained = others.find((each) => each.node.isDraining && isOnline(each.node) && missingLabels(each) === '')
+    const first = drained ? `run p2p undrain ${drained.node.nodeId}` : 'add a node that can run it'
     return {
       nodeId,
       text,
-      remedy: `start ${nodeId} again, or ${other ? '' : 'add a node that can run it and '}start elsewhere without the data: ${move} --without-data`,
+      remedy: `start ${nodeId} again, or ${other ? '' : `${first} and `}start elsewhere without the data: ${move} --without-data`,
     }
   }
   const why = isDraining ? 'is being drained' : `has no label ${missingLabels(wrong)}`

@@ -34,7 +34,13 @@ export async function programUser(name: string | undefined): Promise<ProgramUser
  * program ran as root.
  */
 export async function chownTree({ uid, gid }: ProgramUser, directory: string): Promise<void> {
-  await run('find', [directory, '!', '-user', String(uid), '-exec', 'chown', '-h', `${uid}:${gid}`, '{}', '+'])
+  const args = [directory, '!', '-user', String(uid), '-exec', 'chown', '-h', `${uid}:${gid}`, '{}', '+']
+  await run('find', args, { env: { ...process.env, LC_ALL: 'C' } }).catch((error: Error & { stderr?: string }) => {
+    // A running instance may delete files meanwhile.
+    const isVanished = (line: string): boolean =>
+      line.includes(`${directory}/`) && line.endsWith(': No such file or directory')
+    if (!(error.stderr ?? '').trim().split('\n').every(isVanished)) throw error
+  })
 }
 
 /** Makes a service's directory world-readable. The enclosing node directory stays private. */

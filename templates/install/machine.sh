@@ -22,6 +22,9 @@ fail() {
   exit 1
 }
 
+# A minimal container may lack this command.
+command -v sync >/dev/null || sync() { :; }
+
 has_systemd() {
   [ -d /run/systemd/system ]
 }

@@ -15,6 +15,7 @@ const root = resolve(import.meta.dirname, '../..')
 const RUN_MS = 5_000
 /** The namespaces end whatever the benchmark has started. The shell stays, because the first process of a namespace ignores signals. */
 const ISOLATED = `ip link set lo up
+chmod 1777 "$TMPDIR"
 mount -t tmpfs tmpfs /run
 for folder; do mount -t tmpfs tmpfs "$folder"; done
 "$NODE" --conditions=source "$BENCHMARK"

@@ -70,7 +70,7 @@ test('a benchmark lists the unpacked programs that it and its support files use'
       }
     }
     const isUnlisted = (constant: string): boolean => {
-      const paths = JSON.stringify(parts[constant as keyof typeof parts])
+      const paths = JSON.stringify(Reflect.get(parts, constant))
       return paths.includes(`${parts.PARTS_DIRECTORY}/`) && !listed.some((folder) => paths.includes(folder))
     }
     return [...used].filter(isUnlisted).map((constant) => `${name}: ${constant}`)

@@ -196,19 +196,12 @@ function registerReadRoutes(app: App, needs: RouteNeeds, { api, apiFor }: Access
 }
 
 /** @throws {RpcError} P2P_RPC_ACCESS_DENIED if the caller is limited to other services */
-function rightsOver(
-  service: string,
-  caller: Principal,
-  needs: RouteNeeds,
-): Pick<DeployRequest, 'limitedTo' | 'projectLimit' | 'isAdmin'> {
+function rightsOver(service: string, caller: Principal, needs: RouteNeeds): Pick<DeployRequest, 'rights'> {
   const account = limitsOf(caller, needs)
   requireOwnService(account, service)
   const project = account?.projects.find((name) => needs.projects?.get(name)?.services.includes(service))
-  return {
-    ...(account && { limitedTo: account.services }),
-    ...(project !== undefined && { projectLimit: { project, secrets: [] } }),
-    ...(caller.kind === 'person' && caller.role === 'admin' && { isAdmin: true }),
-  }
+  if (account) return { rights: { services: account.services, ...(project !== undefined && { project }) } }
+  return caller.kind === 'person' && caller.role === 'admin' ? { rights: 'admin' } : {}
 }
 
 function registerDeployRoutes(app: App, needs: RouteNeeds, api: () => Orchestrator): void {

@@ -75,8 +75,9 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
       ...(needs.people?.admin?.list().flatMap((user) => user.projects ?? []) ?? []),
       ...(needs.repositories?.list().map(({ name }) => name) ?? []),
     ]
-    const expectedProjects = (limits ?? preview) ? expected() : []
-    return { project, limits, expectedProjects, isAdmin: accessRoleOf(caller) === 'admin' }
+    if (!limits && !preview) return { project, rights: accessRoleOf(caller) === 'admin' ? 'admin' : 'operator' }
+    const own = limits?.projects.find((name) => name === project)
+    return { project, rights: { services: limits?.services ?? [], project: own, expectedProjects: expected() } }
   }
 
   function requestOf(project: string, body: z.output<typeof PROJECT_REQUEST>, caller: Principal): ProjectRequest {
@@ -86,7 +87,10 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
   async function planned(request: ProjectRequest, caller: Principal) {
     // A preview has the same limits whoever deploys it.
     const ofPreview = request.preview && { name: principalLabel(caller), previewsOf: [request.preview.project] }
-    const limits = ofPreview && request.limits ? { ...ofPreview, ...request.limits } : limitsOf(caller, needs)
+    const limits =
+      ofPreview && typeof request.rights === 'object'
+        ? { ...ofPreview, services: request.rights.services, projects: [request.project] }
+        : limitsOf(caller, needs)
     // The project's plan refuses the services that the caller may not add.
     const names = request.services.map(({ service }) => service)
     const account = limits && { ...limits, services: [...limits.services, ...names] }

@@ -5,6 +5,7 @@ import type { NodeFeature } from '../../base/member.ts'
 import type { Uses } from '../../base/uses.ts'
 import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 import type * as schemas from './deployment-schemas.ts'
+import type { DeployRights } from './rights.ts'
 
 /* The types are inferred from the schemas, which document their fields. This file does not load zod, so that commands start quickly. */
 
@@ -62,11 +63,9 @@ export function visibleDeployment({ env, ...rest }: Deployment): VisibleDeployme
 /** Request to deploy. Omitted fields keep their value, or get the default for a new service. */
 export interface DeployRequest extends Internal<typeof schemas.DEPLOY_REQUEST> {
   service: string
-  /** Set if the caller may deploy only these services. Such a caller cannot give a service access to anything else. */
-  limitedTo?: readonly string[]
-  /** Set with `limitedTo` if the caller has the service's whole project: its secrets, volumes and network, and the secrets that the request stores. */
-  projectLimit?: { project: string; secrets: readonly string[] }
-  /** Set with `projectLimit` for a service of a preview: the original project, and the preview's services. */
+  /** Defaults to `operator`. */
+  rights?: DeployRights
+  /** Set for a service of a preview: the original project, and the preview's services. */
   preview?: { project: string; services: readonly string[] }
   /** Runs the release command even if nothing has changed. */
   repeatsRelease?: boolean
@@ -74,8 +73,6 @@ export interface DeployRequest extends Internal<typeof schemas.DEPLOY_REQUEST> {
   isComplete?: boolean
   /** Set if the deploy of a project has checked which volumes take the place of others. */
   isProjectStep?: boolean
-  /** Whether the caller may grant privileges. */
-  isAdmin?: boolean
   /** Set if the project's file decides the service's backups. */
   skipsDefaultBackups?: boolean
   /** Set if it decides those of another service with the same volumes. */

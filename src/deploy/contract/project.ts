@@ -5,6 +5,7 @@ import type { HostSteps } from './host-steps.ts'
 import type { OperationStatus } from './operation.ts'
 import type * as schemas from './project-schemas.ts'
 import type { RevisionBuild } from './build.ts'
+import type { DeployRights } from './rights.ts'
 
 export type ProjectPlan = Internal<typeof schemas.PROJECT_PLAN>
 export type ProjectStatus = Internal<typeof schemas.PROJECT>
@@ -15,11 +16,7 @@ export type ServiceDefinitions = Internal<typeof schemas.PROJECT_DEFINITIONS>['d
 
 export interface ProjectRequest extends Internal<typeof schemas.PROJECT_REQUEST> {
   project: string
-  /** Set if the caller may deploy only these services, or only its projects. */
-  limits?: { services: readonly string[]; projects: readonly string[] } | undefined
-  /** The projects for which tokens exist. They may not have been deployed yet. */
-  expectedProjects?: readonly string[]
-  isAdmin: boolean
+  rights: DeployRights
   /** What `Previews.confine` has found out about a preview's request. */
   confinement?: Pick<ProjectPlan, 'warnings' | 'refusals'> & { sharedSecrets: readonly string[] }
   /** Set if the request was made from an earlier revision. */
@@ -31,8 +28,7 @@ export interface ProjectRequest extends Internal<typeof schemas.PROJECT_REQUEST>
   }
 }
 
-export interface RollbackChoice
-  extends Pick<ProjectRequest, 'project' | 'limits' | 'expectedProjects' | 'isAdmin' | 'force'> {
+export interface RollbackChoice extends Pick<ProjectRequest, 'project' | 'rights' | 'force'> {
   /** By default, the last successful revision before what is running. */
   revision?: number | undefined
 }

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
-import type { DeployRequest } from './deployment.ts'
 import { DEPLOY_PLAN } from './deployment-schemas.ts'
+import type { DeployRights } from './rights.ts'
 
 export interface RollbackRequest {
   /** By default, a rollout in progress is cancelled, or else the last change is undone. */
@@ -12,11 +12,8 @@ export interface RollbackRequest {
   isExact?: boolean
   /** From a preview. The rollback is refused if it would no longer do what that preview said. */
   fingerprint?: string | undefined
-  /** Set if the caller may deploy only these services. */
-  limitedTo?: readonly string[] | undefined
-  projectLimit?: DeployRequest['projectLimit']
-  /** Whether the caller may restore privileges. */
-  isAdmin?: boolean
+  /** Defaults to `operator`. */
+  rights?: DeployRights
 }
 
 export const ROLLBACK_PREVIEW = z

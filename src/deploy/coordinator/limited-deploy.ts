@@ -6,13 +6,11 @@ import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployme
 import { previewPrefixOf } from '../contract/previews.ts'
 import { missingGrants, missingPrivileges, NO_PERMISSIONS } from '../../bundles/index.ts'
 import { deploymentOf, lastGood, type ServicePlan } from '../plan/index.ts'
+import { type DeployRights, limitsOf } from '../contract/rights.ts'
 
 export interface LimitContext {
-  /** The services that the caller may deploy; undefined if the caller is not limited. */
-  limitedTo: readonly string[] | undefined
-  projectLimit?: DeployRequest['projectLimit']
+  rights: DeployRights | undefined
   preview?: DeployRequest['preview']
-  isAdmin: boolean | undefined
   /** The service's plan before the change. */
   plan: ServicePlan | undefined
   manifestOf: (deployment: Deployment) => Manifest | undefined
@@ -26,27 +24,31 @@ export interface LimitContext {
  * privilege. A preview has no such exceptions.
  */
 export function limitRefusals(next: Deployment, context: LimitContext): DeployPlan['refusals'] {
-  const { limitedTo, plan } = context
+  const { rights, plan } = context
   if (context.preview) return previewRefusals(next, { ...context, plan: undefined })
   const fallback = plan && lastGood(plan)
   const held = plan ? deploymentOf(plan).granted : NO_PERMISSIONS
   const gained = new Set(
     [next, ...(fallback ? [fallback] : [])].flatMap(({ granted }) => missingPrivileges(granted, held)),
   )
-  if (gained.size > 0 && !context.isAdmin) {
+  if (gained.size > 0 && rights !== 'admin') {
     const message = `only an admin can grant ${[...gained].join(', ')}, which gives power over the node: ask an admin to make this change once`
     return [{ code: 'P2P_RPC_ACCESS_DENIED', message }]
   }
-  if (!limitedTo) return []
+  const limits = limitsOf(rights)
+  if (!limits) return []
+  const scope = limits.project === undefined ? limits.services.join(', ') : `the project ${limits.project}`
   const actions = new Set([next, ...(fallback ? [fallback] : [])].flatMap((result) => gainedAccess(result, context)))
   return [...actions].map((action) => ({
     code: 'P2P_RPC_ACCESS_DENIED',
-    message: `a token that is limited to ${context.projectLimit ? `the project ${context.projectLimit.project}` : limitedTo.join(', ')} cannot ${action}: ask an operator to make this change once`,
+    message: limits.isMember
+      ? `a member of ${scope} cannot ${action}: ask an admin to make this change once`
+      : `a token that is limited to ${scope} cannot ${action}: ask an operator to make this change once`,
   }))
 }
 
 function previewRefusals(next: Deployment, context: LimitContext): DeployPlan['refusals'] {
-  const outside = next.dependsOn.filter(({ service }) => !context.limitedTo?.includes(service))
+  const outside = next.dependsOn.filter(({ service }) => !limitsOf(context.rights)?.services.includes(service))
   return [...gainedAccess(next, context), ...outside.map(({ service }) => `depend on ${service}`)].map((action) => ({
     code: 'P2P_RPC_ACCESS_DENIED',
     message: `a preview cannot ${action}: change that for previews`,
@@ -55,30 +57,30 @@ function previewRefusals(next: Deployment, context: LimitContext): DeployPlan['r
 
 function gainedAccess(
   result: Deployment,
-  { limitedTo = [], projectLimit, preview, plan, manifestOf, isBackupSecret }: LimitContext,
+  { rights, preview, plan, manifestOf, isBackupSecret }: LimitContext,
 ): string[] {
+  const { services = [], project, secrets: allowed = [] } = limitsOf(rights) ?? {}
   const current = plan && deploymentOf(plan)
-  const knownSecrets = [...Object.values(current?.secrets ?? {}), ...(projectLimit?.secrets ?? [])]
-  const prefix = `${projectLimit?.project ?? result.service}/`
+  const knownSecrets = [...Object.values(current?.secrets ?? {}), ...allowed]
+  const prefix = `${project ?? result.service}/`
   const secrets = Object.values(result.secrets).filter(
     (name) => !knownSecrets.includes(name) && !name.startsWith(prefix),
   )
   const held = Object.values(current?.secrets ?? {})
   const credentials = Object.values(result.secrets).filter((name) => !held.includes(name) && isBackupSecret(name))
   const replaced = Object.entries(result.secretVersions ?? {}).filter(
-    ([name, version]) =>
-      version < (ownValue(current?.secretVersions ?? {}, name) ?? 0) && !projectLimit?.secrets.includes(name),
+    ([name, version]) => version < (ownValue(current?.secretVersions ?? {}, name) ?? 0) && !allowed.includes(name),
   )
   const knownUses = Object.values(current?.uses ?? {})
   const uses = Object.values(result.uses ?? {}).filter(
-    (target) => !knownUses.includes(target) && !limitedTo.includes(parseUse(target).service),
+    (target) => !knownUses.includes(target) && !services.includes(parseUse(target).service),
   )
   const grants = missingGrants(result.granted, {
     ...(current?.granted ?? NO_PERMISSIONS),
     net: true,
     childProcess: true,
   })
-  const hasProject = projectLimit !== undefined && projectLimit.project === result.project
+  const hasProject = project !== undefined && project === result.project
   // A container of 3.0 or 3.1 is in its project's network, but does not name the project.
   const joins = !hasProject && result.project !== undefined && result.project !== (current?.project ?? current?.network)
   const mounted = Object.values(current?.volumes ?? {}).map(({ name }) => name)
@@ -99,7 +101,7 @@ function gainedAccess(
     ...grants.map((grant) => `grant ${grant}`),
     ...(result.artifact === current?.artifact
       ? []
-      : bundleGains(result.service, manifestOf(result), current && manifestOf(current), projectLimit?.project)),
+      : bundleGains(result.service, manifestOf(result), current && manifestOf(current), project)),
   ]
 }
 

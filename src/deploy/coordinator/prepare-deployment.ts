@@ -132,10 +132,8 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
     ...(contradiction === undefined ? [] : [{ code: 'P2P_DEPLOY_INVALID', message: contradiction }]),
     ...(input.artifact
       ? limitRefusals(deployment, {
-          limitedTo: request.limitedTo,
-          projectLimit: request.projectLimit,
+          rights: request.rights,
           preview: request.preview,
-          isAdmin: request.isAdmin,
           plan,
           manifestOf: input.manifestOf,
           isBackupSecret: input.isBackupSecret,
@@ -280,15 +278,7 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
 
 /** Whether a request only edits variables. Such a request leaves a stopped service stopped. */
 function changesOnlyVariables(request: DeployRequest): boolean {
-  const {
-    service: _service,
-    reason: _reason,
-    force: _force,
-    limitedTo: _limitedTo,
-    projectLimit: _projectLimit,
-    isAdmin: _isAdmin,
-    ...rest
-  } = request
+  const { service: _service, reason: _reason, force: _force, rights: _rights, ...rest } = request
   return Object.keys(rest).join() === 'env'
 }
 

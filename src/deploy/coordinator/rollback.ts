@@ -109,7 +109,7 @@ interface Decision extends Pick<RollbackPreview, 'summary'>, Partial<Pick<Rollba
 function previewOf(
   needs: RollbackNeeds,
   plan: ServicePlan,
-  { limitedTo, projectLimit, isAdmin }: RollbackRequest,
+  { rights }: RollbackRequest,
   { summary, target, result, refusals = [], notes = [] }: Decision,
 ): RollbackPreview {
   const current = deploymentOf(plan)
@@ -122,9 +122,7 @@ function previewOf(
     }))
   // A limited token is not told which secrets of other services exist.
   const denied = limitRefusals(result, {
-    limitedTo,
-    projectLimit,
-    isAdmin,
+    rights,
     plan,
     manifestOf,
     isBackupSecret: needs.isBackupSecret,

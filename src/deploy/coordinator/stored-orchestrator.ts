@@ -43,6 +43,7 @@ import type { ServiceMover } from './service-mover.ts'
 import { rolloutStatus, serviceStatus, stillWanted } from './service-status.ts'
 import { singletonRefusal } from './singleton-refusal.ts'
 import { checkGroup, earlierRecord, withEmptyStart, withOnlyBackups } from './volume-checks.ts'
+import { type DeployRights, limitsOf } from '../contract/rights.ts'
 
 export interface StoredOrchestratorNeeds extends DeploymentPreviewNeeds {
   log: Logger
@@ -71,7 +72,7 @@ interface ChangeOptions {
 interface Reversal {
   undone: number
   to?: number | undefined
-  isAdmin: boolean
+  rights: DeployRights
 }
 
 const ROLLBACK: ChangeOptions = { release: 'skip', regroup: { force: false } }
@@ -188,7 +189,7 @@ export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData
     const requested = artifacts.get(request.artifact ?? (current ? deploymentOf(current).artifact : ''))
     if (requested?.isSource)
       throw new DeployError('P2P_DEPLOY_INVALID', 'The bundle is source that has not been built. Deploy its p2p.yaml')
-    if (requested?.manifest.kind === 'container' || request.limitedTo)
+    if (requested?.manifest.kind === 'container' || limitsOf(request.rights))
       refuse((await this.#checked(request, contracts)).preview)
     if (request.artifact !== undefined && artifacts.get(request.artifact)) await artifacts.replicate?.(request.artifact)
     return this.#serialise(async () => {
@@ -252,14 +253,14 @@ export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData
    * Cancels the rollout of the generation `undone`, or returns to exactly the generation `to` if that rollout has succeeded. Does nothing if the
    * service has changed since, if `to` never worked, or if it is a one-off job, which would run again.
    */
-  revert(service: string, by: string, { undone, to, isAdmin }: Reversal): Promise<void> {
+  revert(service: string, by: string, { undone, to, rights }: Reversal): Promise<void> {
     return this.#serialise(async () => {
       const { rollout } = this.#needs.state.plan(service) ?? {}
       if (rollout?.to !== undone) return
-      if (rollout.state === 'running') return void (await this.#rollBack(service, by, { isAdmin }))
+      if (rollout.state === 'running') return void (await this.#rollBack(service, by, { rights }))
       const earlier = (await this.history(service)).find(({ deployment }) => deployment.generation === to)
       if (rollout.state === 'succeeded' && earlier?.state === 'succeeded' && earlier.deployment.job?.kind !== 'once')
-        await this.#rollBack(service, by, { isAdmin, generation: to, isExact: true })
+        await this.#rollBack(service, by, { rights, generation: to, isExact: true })
     })
   }
 

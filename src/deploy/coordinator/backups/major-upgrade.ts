@@ -69,7 +69,7 @@ function requestFor(
     service,
     artifact,
     force: true,
-    isAdmin: true,
+    rights: 'admin',
     reason: 'major upgrade of PostgreSQL',
     ...(project !== undefined && { project }),
     ...(volumes && { volumes: Object.fromEntries(kept) }),

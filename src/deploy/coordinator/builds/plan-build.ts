@@ -31,7 +31,7 @@ export interface PlannedBuild {
 /** Plans the build of one service. @param own its request, whose bundle is the source */
 export async function planBuild(
   { records, artifacts, orchestrator, reconciler }: PlanBuildNeeds,
-  { project, limits, force, preview: ofPreview }: ProjectRequest,
+  { project, rights, force, preview: ofPreview }: ProjectRequest,
   { own, build, assumed }: { own: DeployRequest; build: Build; assumed: Assumed },
 ): Promise<PlannedBuild> {
   const { service, artifact: source = '' } = own
@@ -68,7 +68,7 @@ export async function planBuild(
   const problem = builderProblem(reconciler.planNodes(), labels, build)
   if (problem !== undefined) refusals.push({ code: 'P2P_DEPLOY_REFUSED', message: problem, key: 'build' })
   // A build can leave anything in its caches, and read what others have left there.
-  const owner = limits && !limits.projects.includes(project) ? service : ''
+  const owner = typeof rights === 'object' && rights.project === undefined ? service : ''
   const recipe = image ? service : commands.map(({ line }) => line)
   const cache = idOf([project, owner, Object.values(secrets).sort(), recipe, folder])
   // An app that already runs on another version than it asks for must stay deployable. One with its own PATH chooses its runtime.

@@ -3,6 +3,8 @@ import type { NodeId } from '../../../base/identity.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import type { ArtifactDigest } from '../../../bundles/contract/artifact.ts'
 import { hasEnded, type Step, stepsOf, type StoredOperation } from './operation.ts'
+import { fromStoredRequest, toStoredRequest } from './stored-rights.ts'
+import type { DeployRequest } from '../../contract/deployment.ts'
 
 const PREFIX = 'deploy/operation/'
 /** Operations that are kept of each kind and target, so that a slow client still finds its result. */
@@ -23,7 +25,8 @@ export class OperationStore {
   }
 
   async load(): Promise<void> {
-    for (const { value } of await this.#store.range(PREFIX)) this.remember(parseJsonValue(value) as StoredOperation)
+    for (const { value } of await this.#store.range(PREFIX))
+      this.remember(withRequests(parseJsonValue(value) as StoredOperation, fromStoredRequest))
   }
 
   /** Oldest first. */
@@ -102,5 +105,22 @@ function putOf(operation: StoredOperation): StoreWrite {
   const steps = operation.steps.map((step) =>
     step.action === 'deploy' && hasEnded(step) ? { ...step, request: undefined } : step,
   )
-  return { type: 'put', key: keyOf(operation.id), value: jsonValue({ ...operation, steps }) }
+  return {
+    type: 'put',
+    key: keyOf(operation.id),
+    value: jsonValue(withRequests({ ...operation, steps }, toStoredRequest)),
+  }
+}
+
+function withRequests(operation: StoredOperation, convert: (request: DeployRequest) => DeployRequest): StoredOperation {
+  const steps = operation.steps.map((step) =>
+    step.action === 'deploy'
+      ? {
+          ...step,
+          ...(step.request && { request: convert(step.request) }),
+          ...(step.back && { back: convert(step.back) }),
+        }
+      : step,
+  )
+  return { ...operation, steps }
 }

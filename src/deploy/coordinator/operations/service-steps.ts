@@ -127,7 +127,7 @@ async function revert(
   await orchestrator.revert(service, cancellation?.by ?? by, {
     undone,
     to,
-    isAdmin: cancellation?.mayRestorePrivileges ?? false,
+    rights: cancellation?.mayRestorePrivileges ? 'admin' : 'operator',
   })
   await context.until(() => state.plan(service)?.rollout.state !== 'running', OWN_LIMIT)
   const { rollout } = state.plan(service) ?? {}
@@ -235,7 +235,7 @@ async function watchRollout(
   // The rights to return to the previous version were checked with the deploy.
   if (cause !== 'ended')
     await orchestrator
-      .revert(service, `the failure of ${cause.service}`, { undone: generation, isAdmin: true })
+      .revert(service, `the failure of ${cause.service}`, { undone: generation, rights: 'admin' })
       .catch((error: unknown) => (error instanceof DeployError ? undefined : Promise.reject(error)))
   const outcome = await outcomeOf(needs, service, generation, context)
   const plan = state.plan(service)

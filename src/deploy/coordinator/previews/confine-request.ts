@@ -1,5 +1,6 @@
 import { type PreviewSettings, previewPrefixOf } from '../../contract/previews.ts'
 import type { ProjectRequest } from '../../contract/project.ts'
+import { limitsOf } from '../../contract/rights.ts'
 
 type WantedService = ProjectRequest['services'][number]
 
@@ -57,8 +58,11 @@ export function confineRequest(request: ProjectRequest, name: string, facts: Con
   return {
     ...request,
     services,
-    isAdmin: false,
-    limits: { services: facts.services, projects: [request.project] },
+    rights: {
+      services: facts.services,
+      project: request.project,
+      expectedProjects: limitsOf(request.rights)?.expectedProjects ?? [],
+    },
     preview: { project: settings.project, name },
     confinement: {
       sharedSecrets: secrets.filter((secret) => secret.startsWith(shared) && !facts.isForeignSecret(secret)),

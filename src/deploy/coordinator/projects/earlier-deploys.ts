@@ -4,6 +4,7 @@ import type { NewOperation } from '../operations/operation-runner.ts'
 import { plansOf, type ProjectNeeds } from './plan-project.ts'
 import { deploySteps, indexesOf } from './project-steps.ts'
 import type { ProjectRecord, Revision, StoredDeploy } from './project-store.ts'
+import { fromStoredRequest } from '../operations/stored-rights.ts'
 
 /**
  * Converts the last deploy that a release before 3.5 recorded into revisions, so that it can be rolled back, and into an operation if it is
@@ -60,7 +61,8 @@ export async function convertEarlierDeploy(
   const rollouts: NewOperation['steps'][number][] = []
   for (const { reason: message, after = [], replaces = [], ...step } of steps) {
     const title = `Deploy ${step.service}`
-    rollouts.push({ ...step, message, action: 'deploy', title, replaces, needs: indexesOf(rollouts, after) })
+    const request = step.request && fromStoredRequest(step.request)
+    rollouts.push({ ...step, request, message, action: 'deploy', title, replaces, needs: indexesOf(rollouts, after) })
   }
   const rest = { hosts: { first: [], last: last.routes, removed: last.removedHosts }, owners, pruned: last.pruned }
   const planned = deploySteps({ ...rest, rollouts, schedules: [] })

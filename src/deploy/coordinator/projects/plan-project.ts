@@ -15,7 +15,7 @@ import { restoredAccess } from '../rollback.ts'
 import { generationRefusals, missingSecrets } from './generated-secrets.ts'
 import { lostDirectories, type RecoveryNeeds, recoverySteps, withRecovery } from './plan-recovery.ts'
 import { planSchedules, type ScheduleChange } from './plan-schedules.ts'
-import { limitsFor, pruneDenials, serviceDenials } from './project-rights.ts'
+import { rightsFor, pruneDenials, serviceDenials } from './project-rights.ts'
 import { indexesOf } from './project-steps.ts'
 import { type PlannedBuild, planBuild } from '../builds/plan-build.ts'
 import type { Reconciler } from '../reconciler.ts'
@@ -220,10 +220,10 @@ export function ownedServices({ state, artifacts }: ProjectNeeds, project: strin
 }
 
 function requestOf(request: ProjectRequest, wanted: WantedService): DeployRequest {
-  const { project, isComplete, isAdmin, force, reason, source, rollback } = request
+  const { project, isComplete, rights, force, reason, source, rollback } = request
   const restored = ownValue(rollback?.services ?? {}, wanted.service)
   // Nobody else's settings are applied, and the default is better than no backups.
-  const decides = ({ backup }: WantedService): boolean => backup === false || Boolean(backup && isAdmin)
+  const decides = ({ backup }: WantedService): boolean => backup === false || Boolean(backup && rights === 'admin')
   const volumesOf = (each: WantedService): string[] => Object.values(each.request.volumes ?? {})
   const decided = request.services.filter(decides).flatMap(volumesOf)
   return {
@@ -232,7 +232,6 @@ function requestOf(request: ProjectRequest, wanted: WantedService): DeployReques
     project,
     isProjectStep: true,
     ...(isComplete && { isComplete }),
-    ...(isAdmin && { isAdmin }),
     ...(decides(wanted) && { skipsDefaultBackups: true }),
     ...(volumesOf(wanted).some((name) => decided.includes(name)) && { skipsVolumeBackups: true }),
     ...(force && { force }),
@@ -240,7 +239,7 @@ function requestOf(request: ProjectRequest, wanted: WantedService): DeployReques
     ...(reason !== undefined && { reason }),
     ...(source && { source }),
     ...(restored && { rollback: restored }),
-    ...limitsFor(request, wanted),
+    ...rightsFor(request, wanted),
   }
 }
 

@@ -54,13 +54,13 @@ export function withRecovery(
  */
 export function recoverySteps(
   { state, backups }: RecoveryNeeds,
-  { project, services, isAdmin, emptyVolumes = false }: ProjectRequest,
+  { project, services, rights, emptyVolumes = false }: ProjectRequest,
   lost: readonly DataDirectory[],
   plans: readonly ServicePlan[],
 ): PlannedStep[] {
   const usersOf = (directory: DataDirectory) => services.filter(({ service }) => directory.services.includes(service))
   const settingsOf = (directory: DataDirectory) =>
-    (isAdmin ? settingsOfDirectory(directory.name, usersOf(directory)) : undefined) ??
+    (rights === 'admin' ? settingsOfDirectory(directory.name, usersOf(directory)) : undefined) ??
     backups.record(directory.name)?.settings
   const unknown = [...dataDirectories(plans).values()].flatMap((directory): RecoveredDirectory | [] => {
     const { name, nodes } = directory

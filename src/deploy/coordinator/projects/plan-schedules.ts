@@ -18,7 +18,7 @@ export interface ScheduleChange extends Omit<Extract<Action, { action: 'schedule
  * @param before the services whose directories need not wait for a rollout
  */
 export function planSchedules(
-  { project, services, isAdmin }: ProjectRequest,
+  { project, services, rights }: ProjectRequest,
   plans: readonly ServicePlan[],
   before: readonly ServicePlan[],
   recordOf: (directory: string) => BackupRecord | undefined,
@@ -38,9 +38,9 @@ export function planSchedules(
       : isDeclined || (isDescribed && current?.isFromFile)
     // After a disaster, the rollouts wait for a restore, which needs the new destination.
     const waitsFor = existing.has(directory) ? [] : users
-    if (differs && isAdmin) changes.push({ directory, waitsFor, settings: wanted ?? 'none' })
+    if (differs && rights === 'admin') changes.push({ directory, waitsFor, settings: wanted ?? 'none' })
     else if (isPaused) changes.push({ directory, waitsFor, settings: 'resumed' })
-    if (differs && !isAdmin) denied.push(directory)
+    if (differs && rights !== 'admin') denied.push(directory)
   }
   const warning = `the backup settings of ${denied.join(', ')} are NOT applied, because only an admin may change them. Deploy this file once as an admin`
   return { changes, warnings: denied.length > 0 ? [warning] : [] }

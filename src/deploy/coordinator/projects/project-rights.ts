@@ -4,6 +4,7 @@ import { deploymentOf } from '../../plan/index.ts'
 import type { SecretStore } from '../../secrets/secret-store.ts'
 import type { DesiredState } from '../desired-state.ts'
 import type { ProjectRecord } from './project-store.ts'
+import { limitsOf, mayPrune } from '../../contract/rights.ts'
 
 type Refusals = DeployPlan['refusals']
 type WantedService = ProjectRequest['services'][number]
@@ -20,18 +21,22 @@ interface RightsContext {
   secrets: Pick<SecretStore, 'version'>
 }
 
-/** Returns the limits under which a service of the project is deployed; see `limitRefusals`. */
-export function limitsFor(
-  { project, limits, services, rollback, preview, confinement }: ProjectRequest,
+/** Returns the rights under which a service of the project is deployed; see `limitRefusals`. */
+export function rightsFor(
+  { rights, services, rollback, preview, confinement }: ProjectRequest,
   { secretValues = [] }: WantedService,
-): Pick<DeployRequest, 'limitedTo' | 'projectLimit' | 'preview'> {
-  if (!limits) return {}
-  if (!limits.projects.includes(project)) return { limitedTo: limits.services }
+): Pick<DeployRequest, 'rights' | 'preview'> {
+  if (typeof rights !== 'object') return { rights }
+  const { expectedProjects: _expected, ...limits } = rights
+  if (limits.project === undefined) return { rights: limits }
   const names = services.map(({ service }) => service)
   const stored = rollback?.ownSecrets ?? secretValues.map(({ name }) => name)
   return {
-    limitedTo: [...new Set([...limits.services, ...names])],
-    projectLimit: { project, secrets: [...stored, ...(confinement?.sharedSecrets ?? [])] },
+    rights: {
+      ...limits,
+      services: [...new Set([...limits.services, ...names])],
+      secrets: [...stored, ...(confinement?.sharedSecrets ?? [])],
+    },
     ...(preview && { preview: { project: preview.project, services: names.toSorted() } }),
   }
 }
@@ -43,32 +48,30 @@ export function serviceDenials(wanted: WantedService, context: RightsContext): R
   return messages.flatMap((message) => (message === undefined ? [] : { code: 'P2P_RPC_ACCESS_DENIED', message }))
 }
 
-/** As with `p2p remove`, only an admin may remove services, or a token that an admin made for the project. */
-export function pruneDenials(
-  { project, prune, isAdmin, limits }: ProjectRequest,
-  unlisted: readonly string[],
-): Refusals {
-  if (!prune || unlisted.length === 0 || isAdmin || limits?.projects.includes(project)) return []
+export function pruneDenials({ prune, rights }: ProjectRequest, unlisted: readonly string[]): Refusals {
+  if (!prune || unlisted.length === 0 || mayPrune(rights)) return []
   const message = `only an admin or a token of the project may remove ${unlisted.join(', ')}: deploy without --prune`
   return [{ code: 'P2P_RPC_ACCESS_DENIED', message }]
 }
 
 function nameDenial(service: string, { request, record, projects, state }: RightsContext): string | undefined {
-  const { project, limits } = request
+  const { project } = request
+  const limits = limitsOf(request.rights)
   if (!limits || limits.services.includes(service)) return undefined
-  if (!limits.projects.includes(project))
+  if (limits.project === undefined)
     return `a token that is limited to ${limits.services.join(', ')} cannot deploy ${service}`
-  const fix = 'ask an operator to deploy the project once'
-  if (state.plan(service)) return `a token for the project ${project} cannot take over the service ${service}: ${fix}`
+  const who = `${limits.isMember ? 'a member of' : 'a token for'} the project ${project}`
+  const fix = `ask an ${limits.isMember ? 'admin' : 'operator'} to deploy the project once`
+  if (state.plan(service)) return `${who} cannot take over the service ${service}: ${fix}`
   const reservedFor = (others: readonly string[]): string | undefined => {
     // The names of shop-staging also start with shop-.
     const nearer = others.find((other) => other.startsWith(`${project}-`) && `${service}-`.startsWith(`${other}-`))
     return (
       nearer &&
-      `a token for the project ${project} cannot add ${service}, because that name is reserved for the project ${nearer}: choose another name, or ${fix}`
+      `${who} cannot add ${service}, because that name is reserved for the project ${nearer}: choose another name, or ${fix}`
     )
   }
-  const taken = reservedFor([...projects, ...(request.expectedProjects ?? [])])
+  const taken = reservedFor([...projects, ...(limits.expectedProjects ?? [])])
   if (taken) return taken
   // Another owner may have used the name since the project had it.
   const wasOwn = state.lastGeneration(service) === 0 || state.formerProjectOf(service) === project
@@ -76,16 +79,17 @@ function nameDenial(service: string, { request, record, projects, state }: Right
   const reserved = reservedFor(ENVIRONMENTS.map((environment) => `${project}-${environment}`))
   if (reserved) return reserved
   if (!service.startsWith(`${project}-`))
-    return `a token for the project ${project} can only add services whose names start with ${project}-: ${fix}`
+    return `${who} can only add services whose names start with ${project}-: ${fix}`
   if (state.dataLeftOn(service).length > 0)
-    return `a token for the project ${project} cannot use the data that an earlier ${service} has left: ${fix}`
+    return `${who} cannot use the data that an earlier ${service} has left: ${fix}`
   return undefined
 }
 
 /** A preview's removal deletes the data of its services, so it must never get a name that anything else has, or has had. */
 function previewNameDenial(service: string, { request, projects, state }: RightsContext): string | undefined {
-  const { project, limits, expectedProjects = [] } = request
-  if (limits?.services.includes(service)) return undefined
+  const { project } = request
+  const { services = [], expectedProjects = [] } = limitsOf(request.rights) ?? {}
+  if (services.includes(service)) return undefined
   if (!service.startsWith(`${project}-`))
     return `the names of this preview's services must start with ${project}-: remove "name" for previews`
   // The record of a preview goes with its data, whereas that of another project stays.
@@ -108,9 +112,12 @@ function secretDenials({ service, secretValues = [] }: WantedService, context: R
     if (!name.startsWith(`${service}/`)) return `the name of the secret ${name} must start with ${service}/`
     const users = state.plans().filter((plan) => Object.values(deploymentOf(plan).secrets).includes(name))
     const other = users.find((plan) => plan.service !== service)
-    if (other && !request.isAdmin) return `only an admin may set the secret ${name}, because ${other.service} uses it`
+    if (other && request.rights !== 'admin')
+      return `only an admin may set the secret ${name}, because ${other.service} uses it`
     // An unused secret may be the cluster's own, such as backup credentials.
     const isForeign = users.length === 0 && secrets.version(name) !== undefined && !record.secrets.includes(name)
-    return isForeign && !request.isAdmin ? `only an admin may replace the secret ${name}, which no service uses` : []
+    return isForeign && request.rights !== 'admin'
+      ? `only an admin may replace the secret ${name}, which no service uses`
+      : []
   })
 }

@@ -8,6 +8,7 @@ import { isSameApartFromSecretValues } from '../next-deployment.ts'
 import { plansOf, type ProjectNeeds } from './plan-project.ts'
 import type { Revision } from './project-store.ts'
 import { rollbackTarget } from './revisions.ts'
+import { mayPrune } from '../../contract/rights.ts'
 
 type WantedService = ProjectRequest['services'][number]
 
@@ -18,7 +19,7 @@ type WantedService = ProjectRequest['services'][number]
 export function rollbackRequest(needs: ProjectNeeds, choice: RollbackChoice): ProjectRequest {
   const { state, records, secrets, artifacts } = needs
   const { revision: _number, ...caller } = choice
-  const { project, isAdmin, limits } = caller
+  const { project, rights } = caller
   const revisions = records.revisions(project)
   const target = chosenRevision(needs, choice)
   const later = revisions.filter(({ number }) => number > target.number)
@@ -78,7 +79,7 @@ export function rollbackRequest(needs: ProjectNeeds, choice: RollbackChoice): Pr
     ...caller,
     services: deployments.map(wantedOf),
     isComplete: true,
-    prune: isAdmin || limits?.projects.includes(project) === true,
+    prune: mayPrune(rights),
     file: target.file,
     source: target.source,
     reason: `rollback to revision ${target.number}`,

@@ -18,7 +18,7 @@ function pruned(caller: object): ReturnType<typeof planHosts> {
   const services = [{ service: 'shop-web', request: {} }]
   return planHosts(
     context,
-    { project: 'shop', services, isComplete: true, prune: true, isAdmin: false },
+    { project: 'shop', services, isComplete: true, prune: true, rights: 'operator' },
     { project: 'shop', services: [], unlisted: [], warnings: [], refusals: [] },
   )
 }

@@ -134,7 +134,7 @@ test('a limited deploy token changes only its own services, even after a reset',
   }
   assert.equal(await status(ask('/api/deployments/blog', { artifact: DIGEST }, 'PUT')), 202)
   assert.deepEqual(deployments.done, [
-    ['deploy', { artifact: DIGEST, service: 'blog', limitedTo: ['blog'] }, 'person:ci'],
+    ['deploy', { artifact: DIGEST, service: 'blog', rights: { services: ['blog'] } }, 'person:ci'],
   ])
 })
 

@@ -43,7 +43,7 @@ async function started(t: TestContext) {
         generatedSecrets: [{ name: 'shop/KEY', length: 33 }],
       },
     ]
-    return { project: 'shop', services, isComplete: true, isAdmin: false, ...more }
+    return { project: 'shop', services, isComplete: true, rights: 'operator', ...more }
   }
   const ended = async ({ id }: { id: number }) => {
     while (coordinator().operations.get(id)?.state === 'running') await cluster.pass(1_000)
@@ -66,7 +66,7 @@ test("generates each secret once, also for a project's token, and only under the
   const { coordinator, requestOf, deploy, refusals, secretsOf } = await started(t)
   await coordinator().projects.plan(requestOf())
   assert.deepEqual(coordinator().secrets.list(), [])
-  await deploy(requestOf('postgres:15', { limits: { services: [], projects: ['shop'] } }))
+  await deploy(requestOf('postgres:15', { rights: { services: [], project: 'shop' } }))
   const first = secretsOf('w2', 'shop-web')
   assert.match(Object.values(first).join(' '), /^app_1 [\da-f]{40} [\da-f]{33}$/)
   assert.equal(secretsOf('w1', 'shop-db')['app.password'], first['password'])

@@ -148,7 +148,15 @@ class World {
         ...(service !== 'shop-db' && { secrets: { KEY: 'shop/key' }, volumes: { uploads: 'uploads' } }),
       },
     }))
-    const request = { project: 'shop', services, isComplete: true, isAdmin: true, prune: true, force, emptyVolumes }
+    const request = {
+      project: 'shop',
+      services,
+      isComplete: true,
+      rights: 'admin' as const,
+      prune: true,
+      force,
+      emptyVolumes,
+    }
     await this.#send(request, versions)
   }
 
@@ -192,7 +200,7 @@ class World {
       case 'project deploy':
         return this.#deployProject(event)
       case 'project rollback': {
-        const request = projects.rollbackRequest({ project: 'shop', isAdmin: true, force })
+        const request = projects.rollbackRequest({ project: 'shop', rights: 'admin', force })
         return this.#send(request, this.#revisions.get(request.rollback?.to ?? 0) ?? assert.fail('an unknown revision'))
       }
       case 'project stop':

@@ -10,9 +10,7 @@ test("a project's token may use the project's secrets, but not the credentials o
     limitRefusals(
       { ...DEPLOYMENT_DEFAULTS, ...version, ...history, secrets: { KEY: secret } },
       {
-        limitedTo: ['shop-web'],
-        projectLimit: { project: 'shop', secrets: [] },
-        isAdmin: false,
+        rights: { services: ['shop-web'], project: 'shop' },
         plan: undefined,
         manifestOf: () => ({}),
         isBackupSecret: (name) => name === 'shop/s3',

@@ -41,11 +41,11 @@ function deploy(cluster: Cluster, file: File, backup?: BackupSettings | null) {
     const request = { artifact, dependsOn, placement: { labels: { role: 'worker' } } }
     return { service, request, hosts: [{ host: `${key}.example` }], backup }
   })
-  return send(cluster, { project: 'shop', services, isComplete: true, isAdmin: true, prune: true, force: true })
+  return send(cluster, { project: 'shop', services, isComplete: true, rights: 'admin', prune: true, force: true })
 }
 
 function rollBack(cluster: Cluster, revision?: number) {
-  return send(cluster, leaderOf(cluster).projects.rollbackRequest({ project: 'shop', isAdmin: true, revision }))
+  return send(cluster, leaderOf(cluster).projects.rollbackRequest({ project: 'shop', rights: 'admin', revision }))
 }
 
 /** Lets time pass until no operation is running. @returns the latest one */
@@ -123,7 +123,7 @@ test('a rollback to a revision whose secret is gone is refused with its fix', as
   await secrets.set('shop/key', 'value', 'ada')
   const request = { artifact: cluster.upload('shop-web', '1.0.0'), secrets: { KEY: 'shop/key' } }
   const services = [{ service: 'shop-web', request }]
-  await ended(cluster, send(cluster, { project: 'shop', services, isComplete: true, isAdmin: true }))
+  await ended(cluster, send(cluster, { project: 'shop', services, isComplete: true, rights: 'admin' }))
   await ended(cluster, deploy(cluster, { web: 2 }))
   await secrets.delete('shop/key', 'ada')
   await assert.rejects(async () => rollBack(cluster), /p2p secrets set shop\/key/)

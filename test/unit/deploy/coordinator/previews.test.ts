@@ -45,7 +45,7 @@ async function start(t?: TestContext, settings: Partial<PreviewSettings> = {}) {
       project,
       services: [{ secretValues: [{ name: `${service}/key`, value: 'value' }], ...wanted, service, request }],
       isComplete: true,
-      isAdmin: true,
+      rights: 'admin',
       ...(preview !== undefined && { preview: { project: 'shop', name: preview } }),
     })
   }

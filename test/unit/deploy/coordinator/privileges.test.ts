@@ -32,20 +32,23 @@ test('only an admin adds a privilege, and a service keeps only those that it use
   assert.throws(() => request({ privileged: true }), /"privileges": \["privileged"\]/)
   const vpn = () => request({ capAdd: ['NET_ADMIN'] }, ['cap=NET_ADMIN'])
   const granted = { ...NET, privileges: ['cap=NET_ADMIN', 'privileged'] }
-  assert.match(await refusals({ ...vpn(), granted: NET, isAdmin: true }), /as an admin, use --grant net,cap=NET_ADMIN/)
-  for (const caller of [{}, { limitedTo: ['vpn'] }])
+  assert.match(
+    await refusals({ ...vpn(), granted: NET, rights: 'admin' }),
+    /as an admin, use --grant net,cap=NET_ADMIN/,
+  )
+  for (const caller of [{}, { rights: { services: ['vpn'] } }])
     await assert.rejects(
       orchestrator.deploy({ ...vpn(), granted, force: true, ...caller }, ADA),
       /only an admin can grant cap=NET_ADMIN/,
     )
-  assert.deepEqual(await deploy({ ...vpn(), granted, isAdmin: true }), ['cap=NET_ADMIN'])
-  assert.deepEqual(await deploy({ ...vpn(), limitedTo: ['vpn'] }), ['cap=NET_ADMIN'])
+  assert.deepEqual(await deploy({ ...vpn(), granted, rights: 'admin' }), ['cap=NET_ADMIN'])
+  assert.deepEqual(await deploy({ ...vpn(), rights: { services: ['vpn'] } }), ['cap=NET_ADMIN'])
   assert.match(
-    await refusals({ ...request({ portAddresses: { http: ['0.0.0.0'] } }), limitedTo: ['vpn'] }),
+    await refusals({ ...request({ portAddresses: { http: ['0.0.0.0'] } }), rights: { services: ['vpn'] } }),
     /cannot publish ports on 0\.0\.0\.0/,
   )
 
   assert.equal(await deploy(request({})), undefined)
   await assert.rejects(orchestrator.rollback('vpn', ADA, { force: true }), /only an admin can grant cap=NET_ADMIN/)
-  assert.deepEqual((await orchestrator.previewRollback('vpn', { isAdmin: true })).refusals, [])
+  assert.deepEqual((await orchestrator.previewRollback('vpn', { rights: 'admin' })).refusals, [])
 })

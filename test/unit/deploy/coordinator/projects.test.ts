@@ -61,7 +61,7 @@ function requestOf(cluster: Cluster, file: File, more: Partial<ProjectRequest> =
     }
     return { service, request, secretValues: secret === undefined ? [] : [{ name: `${service}/key`, value: secret }] }
   })
-  return { project, services, isComplete: true, isAdmin: true, ...more }
+  return { project, services, isComplete: true, rights: 'admin', ...more }
 }
 
 /** Lets time pass until the project and all its rollouts are at rest. @returns the state of its latest deploy */
@@ -361,10 +361,10 @@ test('a forced deploy never leaves the predecessor of a renamed service stopped'
 
 test("a project's token cannot take the names of a project whose name extends its own", async (t) => {
   const cluster = await started(t)
-  const token = { isAdmin: false, limits: { services: [], projects: ['shop'] } }
+  const token = { rights: { services: [], project: 'shop' } }
   const attempt = (service: string, expectedProjects: string[] = []): Promise<string> =>
     refusalsOf(cluster, {
-      ...requestOf(cluster, {}, { ...token, expectedProjects }),
+      ...requestOf(cluster, {}, { rights: { ...token.rights, expectedProjects } }),
       services: [{ service, request: { artifact: cluster.upload(service, '1.0.0'), placement: ON_WORKERS } }],
     })
   assert.equal(await attempt('shop-mail-worker'), '')
@@ -386,7 +386,7 @@ test("a project's token keeps a service that an operator has named like an envir
   assert.equal(await ended(cluster), 'succeeded')
   const asToken = (owned: string[]) =>
     refusalsOf(cluster, {
-      ...requestOf(cluster, {}, { isAdmin: false, limits: { services: owned, projects: ['shop'] } }),
+      ...requestOf(cluster, {}, { rights: { services: owned, project: 'shop' } }),
       services,
     })
   assert.equal(await asToken(['shop-test-db']), '')
@@ -400,7 +400,7 @@ test("a project's token deploys that project for the first time, and reaches not
   await deploy(cluster, { db: { version: 1, secret: 'production', hasVolume: true } })
   await cluster.coordinator?.secrets.set('shop/password', 'production', 'ada')
   await cluster.coordinator?.secrets.set('shop-staging-web/key', "the cluster's own", 'ada')
-  const token = { project: 'shop-staging', isAdmin: false, limits: { services: [], projects: ['shop-staging'] } }
+  const token = { project: 'shop-staging', rights: { services: [], project: 'shop-staging' } }
   const attempt = (changes: object, wanted: object = {}): Promise<string> => {
     const request = requestOf(cluster, { worker: { version: 1 } }, token)
     return refusalsOf(cluster, {
@@ -421,7 +421,7 @@ test("a project's token deploys that project for the first time, and reaches not
     await refusalsOf(cluster, requestOf(cluster, { web: { version: 1, secret: 'x' } }, token)),
     /only an admin may replace the secret/,
   )
-  const limited = { service: 'shop-x', limitedTo: ['shop-x'], artifact: cluster.upload('shop-x', '1.0.0') }
+  const limited = { service: 'shop-x', rights: { services: ['shop-x'] }, artifact: cluster.upload('shop-x', '1.0.0') }
   await assert.rejects(
     cluster.orchestrator.deploy({ ...limited, project: 'shop', volumes: { uploads: 'uploads' } }, 'ci'),
     /cannot add a service to the project shop/,
@@ -432,7 +432,7 @@ test("a project's token deploys that project for the first time, and reaches not
 
 test("a project's token gets a former name back only if no other owner has used it since", async (t) => {
   const cluster = await started(t)
-  const token = { isAdmin: false, limits: { services: [], projects: ['shop'] } }
+  const token = { rights: { services: [], project: 'shop' } }
   const named = (more: Partial<ProjectRequest>): ProjectRequest => ({
     ...requestOf(cluster, {}, more),
     services: [{ service: 'db', request: { artifact: cluster.upload('db', '1.0.0'), placement: ON_WORKERS } }],

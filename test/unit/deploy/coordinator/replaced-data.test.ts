@@ -63,7 +63,7 @@ for (const isContainer of [false, true])
     await assert.rejects(shop.deploy(file(['files'], ['media'])), /"files=media"/)
     await shop.deploy(file(['uploads']))
     assert.equal(
-      await shop.ended(await shop.send(shop.leader.projects.rollbackRequest({ project: 'shop', isAdmin: true }))),
+      await shop.ended(await shop.send(shop.leader.projects.rollbackRequest({ project: 'shop', rights: 'admin' }))),
       'succeeded',
     )
     await shop.deploy(file(['media', 'cache']))

@@ -121,7 +121,7 @@ export class Shop {
         },
       }
     })
-    return { project, services, isComplete: true, isAdmin: true, ...more }
+    return { project, services, isComplete: true, rights: 'admin', ...more }
   }
 
   #upload(service: string, keys: ShopService, volumes: string[]): string {

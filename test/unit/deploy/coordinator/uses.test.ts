@@ -107,7 +107,7 @@ test('refuses uses that cannot work', async (t) => {
     await refusals('web', 'w2', APP, { env: { A: '{uses:cache.port}' } }),
     /\{uses:cache.port\} has no value/,
   )
-  assert.match(await refusals('web', 'w2', APP, { limitedTo: ['web'] }), /cannot use db:sql/)
+  assert.match(await refusals('web', 'w2', APP, { rights: { services: ['web'] } }), /cannot use db:sql/)
   assert.throws(() => parseManifest({ uses: { db: 'postgres:5432' } }), /uses.db: must be SERVICE:PORT/)
 })
 

@@ -110,7 +110,7 @@ test('lets a limited token use only the secrets and paths that belong to its ser
   for (const name of ['shop/db', 'blog/db', 'mail']) await cluster.coordinator?.secrets.set(name, 'x', 'ada')
   await deploy({ artifact: cluster.upload(service, '1.0.0'), placement, secrets: { MAIL: 'mail' } })
   const refusals = async (request: Omit<DeployRequest, 'service'>): Promise<string> =>
-    (await plan({ ...request, limitedTo: [service] })).refusals.map(({ message }) => message).join()
+    (await plan({ ...request, rights: { services: [service] } })).refusals.map(({ message }) => message).join()
   const granted = { net: true, childProcess: false, read: [], write: [] }
   assert.equal(await refusals({ secrets: { DB: 'shop/db' }, granted }), '')
   assert.match(await refusals({ secrets: { DB: 'blog/db' }, force: true }), /cannot use the secret blog\/db/)
@@ -123,7 +123,7 @@ test('lets a limited token publish on loopback only, and keep its container wher
   const { cluster, plan } = await started(t)
   const refusals = async (container: object): Promise<string> => {
     const artifact = cluster.upload(service, '1.0.0', { manifest: { container: { image: 'shop', ...container } } })
-    return (await plan({ artifact, limitedTo: [service] })).refusals.map(({ message }) => message).join()
+    return (await plan({ artifact, rights: { services: [service] } })).refusals.map(({ message }) => message).join()
   }
   assert.doesNotMatch(await refusals({ publishOn: '::1' }), /limited/)
   assert.match(await refusals({ publishOn: '0.0.0.0' }), /cannot publish ports on 0\.0\.0\.0/)
@@ -143,7 +143,7 @@ test("keeps a limited token's container out of other segments, addresses and loo
   await cluster.orchestrator.deploy({ service, artifact: upload('3.0.0', {}), force: true }, 'ada')
   await cluster.ended(service)
   const refusals = async (network: object): Promise<string> =>
-    (await plan({ artifact: upload('3.0.1', network), limitedTo: [service] })).refusals
+    (await plan({ artifact: upload('3.0.1', network), rights: { services: [service] } })).refusals
       .map(({ message }) => message)
       .join()
   assert.doesNotMatch(await refusals({ aliases: [`${service}-1`] }), /limited/)
@@ -169,20 +169,20 @@ for (const [action, withdraw] of Object.entries(WITHDRAWALS)) {
     await deploy({ artifact: cluster.upload(service, '1.0.0'), placement, ...settings })
     const refused = { code: 'P2P_DEPLOY_REFUSED', message: new RegExp(`cannot ${action}`) }
     const rollback = (generation?: number) =>
-      orchestrator.rollback(service, 'ci', { generation, force: true, limitedTo: [service] })
+      orchestrator.rollback(service, 'ci', { generation, force: true, rights: { services: [service] } })
     await withdraw(cluster)
     await assert.rejects(rollback(), refused, 'by cancelling the rollout')
     const artifact = cluster.upload(service, '1.1.0')
-    const replacing = orchestrator.deploy({ service, artifact, force: true, limitedTo: [service] }, 'ci')
+    const replacing = orchestrator.deploy({ service, artifact, force: true, rights: { services: [service] } }, 'ci')
     await assert.rejects(replacing, refused, 'by replacing the rollout with one that may fail')
     assert.equal(await cluster.ended(service), 'succeeded')
     await assert.rejects(rollback(), refused)
     await assert.rejects(rollback(1), refused)
-    const { refusals, restored } = await orchestrator.previewRollback(service, { limitedTo: [service] })
+    const { refusals, restored } = await orchestrator.previewRollback(service, { rights: { services: [service] } })
     assert.match(refusals[0]?.message ?? '', refused.message)
     assert.equal(restored.length, 1)
 
-    await deploy({ artifact: cluster.upload(service, '1.2.0'), limitedTo: [service] })
+    await deploy({ artifact: cluster.upload(service, '1.2.0'), rights: { services: [service] } })
     assert.equal((await rollback()).toVersion, '1.0.0', 'its own deploy can be rolled back')
   })
 }

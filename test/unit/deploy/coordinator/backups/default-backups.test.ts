@@ -74,7 +74,11 @@ async function start(t: TestContext) {
         request: requestOf(service, 'redis-server'),
       }))
       await cluster.awaited(
-        leader().projects.deploy({ project: 'shop', services, isComplete: true, isAdmin }, HOSTS, 'ci'),
+        leader().projects.deploy(
+          { project: 'shop', services, isComplete: true, rights: isAdmin ? 'admin' : 'operator' },
+          HOSTS,
+          'ci',
+        ),
       )
       await settle()
     },

@@ -85,7 +85,7 @@ async function start(t: TestContext, to: string | undefined) {
       serviceOf('shop-cron', 'sh', { volumes, job: { kind: 'cron', schedule: '0 0 29 2 *', timeZone: 'UTC' } }),
       serviceOf('shop-web', 'sh', { volumes, dependsOn: [{ service: 'shop-db', healthy: true }] }),
     ]
-    return { project: 'shop', services, isComplete: true, isAdmin: false, emptyVolumes }
+    return { project: 'shop', services, isComplete: true, rights: 'operator' as const, emptyVolumes }
   }
   if (to !== undefined) await cluster.awaited(backups().setDefault({ to }, 'ada'))
   return {

@@ -85,7 +85,7 @@ async function start() {
     return { service, request }
   })
   const hosts = { first: [], last: [], removed: [], owned: [] }
-  await settle(leader().projects.deploy({ project: 'shop', services, isComplete: true, isAdmin: true }, hosts, 'ada'))
+  await settle(leader().projects.deploy({ project: 'shop', services, isComplete: true, rights: 'admin' }, hosts, 'ada'))
   await settle(leader().serviceBackups.changeAll({ names: SERVICES, set: { settings: { to: '/nas' } } }, 'ada'))
   const write = (file: string): void => {
     for (const directory of SERVICES.map((name) => cluster.dataOf('w1', name))) {
@@ -315,7 +315,12 @@ test('a new preview is seeded once, also across a change of leader, and its rele
       const request = { artifact: cluster.upload(service, '1.0.0'), placement: { labels: { node: 'w1' } } }
       return { service, request: { ...request, ...(key === 'app' && { release: 'migrate' }) } }
     })
-    const request = leader().previews.confine({ project, services, isAdmin: true, preview: { project: 'shop', name } })
+    const request = leader().previews.confine({
+      project,
+      services,
+      rights: 'admin',
+      preview: { project: 'shop', name },
+    })
     await leader().projects.deploy(request, { first: [], last: [], removed: [], owned: [] }, 'ada')
   }
   const until = async (...states: string[]) => {

@@ -253,6 +253,7 @@ export interface RouteSchemas {
   'POST /api/repos': { body: typeof repos.REPOSITORY_REQUEST; response: typeof repos.CONNECTED_REPOSITORY }
   'DELETE /api/repos/{name}': object
   'POST /api/repos/{name}/deploy': { body: typeof repos.BRANCH_CHOICE; response: typeof repos.REPOSITORY }
+  'POST /api/repos/{name}/approve': { body: typeof repos.APPROVE_PUSH; response: typeof repos.REPOSITORY }
   'GET /api/repos/{name}/log': { query: typeof repos.PUSH_LOG_QUERY; response: typeof repos.PUSH_LOG }
   'GET /api/operations': { query: typeof deployIn.OPERATIONS_QUERY; response: typeof OPERATIONS }
   'GET /api/operations/{id}': { query: typeof WATCH_QUERY; response: typeof OPERATION }

@@ -212,7 +212,8 @@ export const ACCESS = {
   'GET /api/repos': OPERATORS,
   'POST /api/repos': ADMINS,
   'DELETE /api/repos/{name}': ADMINS,
-  'POST /api/repos/{name}/deploy': ADMINS,
+  'POST /api/repos/{name}/deploy': OPERATORS,
+  'POST /api/repos/{name}/approve': OPERATORS,
   'GET /api/repos/{name}/log': OPERATORS, // shows the values of variables
   'POST /api/repos/{name}/webhook': 'open', // the signature is in a header
   'GET /api/node-check': VIEWERS,

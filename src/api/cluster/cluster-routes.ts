@@ -64,7 +64,10 @@ export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
       const health = healthOf({ clock, services, nodeId: () => record.nodeId })
       // Problems quote the output of services.
       const problems = caller.kind === 'person' && caller.rights === 'previews' ? undefined : needs.problems?.list()
-      const attention = problems?.all.filter(({ severity }) => severity !== 'info')
+      const attention = problems?.all.filter((each) => each.severity !== 'info' && !each.is_of_preview)
+      const notices =
+        problems?.all.filter((each) => (each.severity === 'info' ? each.cause === 'repository' : each.is_of_preview)) ??
+        []
       const [unprotected = [], beside = []] = ['no-service-backup', 'backup-beside-data'].map((wanted) =>
         problems?.all.flatMap(({ cause, service = '' }) => (cause === wanted ? service : [])),
       )
@@ -96,7 +99,7 @@ export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
         },
         ...(attention && {
           attention,
-          problems: problems?.groups,
+          problems: problems?.groups.filter((group) => !group.is_of_preview),
           cluster_status: attention.length > 0 ? ('degraded' as const) : ('healthy' as const),
         }),
         ...(trustAdmin && { waiting_nodes: trustAdmin.pending().map((node) => node.node_id) }),
@@ -108,6 +111,7 @@ export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
         ...(beside.length > 0 && { data_beside_backup: [...new Set(beside)].sort() }),
         ...(unconfined.length > 0 && { nodes_without_sandbox: unconfined.sort() }),
         ...(toReboot.length > 0 && { nodes_needing_reboot: toReboot.sort() }),
+        ...(notices.length > 0 && { notices }),
         ...(installations.length > 0 && { stale_installations: installations }),
         ...(recoverySinceMs !== undefined && { recovery_since: isoTime(recoverySinceMs) }),
         timestamp: health.timestamp,

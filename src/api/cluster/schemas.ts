@@ -180,6 +180,10 @@ export const NODE_STATUS = z
     nodes_needing_reboot: z.array(z.string()).optional().register(SCHEMA_DOCS, {
       description: 'Leader only: the nodes on whose machines an installed update needs a reboot',
     }),
+    notices: z.array(PROBLEM).optional().register(SCHEMA_DOCS, {
+      description:
+        'Coordinator only: what pushes have left behind, and the problems of previews. They leave the cluster healthy',
+    }),
     stale_installations: z.array(PROBLEM).optional().register(SCHEMA_DOCS, {
       description:
         'Coordinator only: releases, installed commands and systemd units that do not match the rest of their node',

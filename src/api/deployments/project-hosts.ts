@@ -46,8 +46,9 @@ export async function planHosts(
     const host = formatHost(place)
     if (!own.includes(service) || listed.some((route) => route.host === host)) continue
     const isOfUnlisted = found.unlisted.includes(service)
-    // A rollback leaves the hosts that were added by hand.
-    const isFormer = recorded.includes(host) || (request.prune && !request.rollback)
+    // A rollback and a push leave the hosts that were added by hand.
+    const isFormer =
+      recorded.includes(host) || (request.prune && !request.rollback && (!request.push || request.preview))
     const isUnwanted = isOfUnlisted ? request.prune : request.isComplete && isFormer
     const obstacle = isUnwanted ? removalObstacle(context, table, existing, place.name) : undefined
     const isRemoved = isUnwanted && obstacle === undefined
@@ -56,7 +57,12 @@ export async function planHosts(
     else if (recorded.includes(host)) kept.push({ host, service })
     if (isRemoved) remarks.push({ service, changes: [{ path: 'host', from: host }] })
     else if (request.isComplete && !request.rollback && !isOfUnlisted && !isUnwanted)
-      remarks.push({ service, warnings: [`${host} also routes to it. Add it to "hosts", or use --prune to remove it`] })
+      remarks.push({
+        service,
+        warnings: [
+          `${host} also routes to it. Add it to "hosts", or ${request.push ? `run p2p hosts remove ${host}` : 'use --prune to remove it'}`,
+        ],
+      })
   }
   const services = found.services.map((plan) => {
     const added = remarks.filter(({ service }) => service === plan.service)

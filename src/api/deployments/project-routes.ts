@@ -95,7 +95,11 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
     const names = request.services.map(({ service }) => service)
     const account = limits && { ...limits, services: [...limits.services, ...names] }
     const context = { needs, admin: gatewayAdmin(), caller, account }
-    return planHosts(context, request, await projects().plan(request))
+    const plan = async (each: ProjectRequest) => ({
+      ...(await planHosts(context, each, await projects().plan(each))),
+      request: each,
+    })
+    return needs.repositories?.plannerOf(principalLabel(caller))?.plan(request, plan) ?? plan(request)
   }
 
   function rollbackOf(project: string, choice: Pick<RollbackChoice, 'revision' | 'force'>, caller: Principal) {
@@ -182,8 +186,7 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
     },
     handler: async (incoming, reply) => {
       const { params, body, caller } = incoming
-      const request = requestOf(params.project, body, caller)
-      const { plan, steps } = await planned(request, caller)
+      const { plan, steps, request } = await planned(requestOf(params.project, body, caller), caller)
       requireAccepted(plan)
       const status = await projects().deploy(request, steps, principalLabel(caller))
       if (body.prune && plan.unlisted.length > 0) incoming.actNote = `prunes ${plan.unlisted.join(', ')}`

@@ -4,6 +4,7 @@ import { principalLabel } from '../../base/identity.ts'
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { PROJECT_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import {
+  APPROVE_PUSH,
   BRANCH_CHOICE,
   CONNECTED_REPOSITORY,
   PUSH_LOG,
@@ -12,10 +13,12 @@ import {
   REPOSITORY,
   REPOSITORY_REQUEST,
 } from '../../deploy/contract/repository.ts'
+import { accessRoleOf } from '../auth/access.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
+import { limitsOf } from '../users/service-limits.ts'
 
 const tags = ['deployments']
 const params = z.object({ name: PROJECT_NAME })
@@ -88,6 +91,27 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
   })
 
   app.route({
+    method: 'POST',
+    url: '/api/repos/:name/approve',
+    schema: {
+      operationId: 'approvePush',
+      summary: 'Approve what a push is waiting for, and deploy it',
+      description: "Its plan is in the push's log. The approval is refused if the branch has a newer commit.",
+      tags,
+      params,
+      body: APPROVE_PUSH,
+      response: responses({ 202: REPOSITORY }),
+    },
+    handler: async (request, reply) => {
+      const { params, body, caller } = request
+      const rank = limitsOf(caller, needs) ? 'member' : accessRoleOf(caller) === 'admin' ? 'admin' : 'operator'
+      request.actNote = `commit ${body.commit}`
+      const status = await repositories().approve(params.name, toCamelCase(body), { by: principalLabel(caller), rank })
+      return reply.code(202).send(toSnakeCase(status))
+    },
+  })
+
+  app.route({
     method: 'GET',
     url: '/api/repos/:name/log',
     schema: {
@@ -113,7 +137,7 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
         operationId: 'notifyRepository',
         summary: 'Make the leader check a repository now',
         description:
-          'Needs `X-Hub-Signature-256`, `X-Gitea-Signature` or `X-Gitlab-Token`. The content of the body is ignored.',
+          'Needs `X-Hub-Signature-256`, `X-Hub-Signature`, `X-Gitea-Signature` or `X-Gitlab-Token`. The content of the body is ignored.',
         tags,
         params,
         response: noContent('Accepted'),

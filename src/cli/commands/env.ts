@@ -10,6 +10,7 @@ import { styler } from '../output/style.ts'
 import { connect } from '../session/connect.ts'
 import { PREPARATION_MS_MAX } from '../session/deployment-path.ts'
 import { reportRollout } from '../session/follow/report-rollout.ts'
+import { warnOfNextPush } from '../session/push-note.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   listCommand(command).action(wrap(list))
@@ -93,5 +94,6 @@ async function change(
     return 1
   }
   if (!changesAnything(plan)) return 0
+  await warnOfNextPush(cli, session, service, 'env')
   return reportRollout(cli, session, await session.call('PUT /api/deployments/{service}', request), flags)
 }

@@ -37,7 +37,7 @@ async function removeProject(
   // An earlier release has no repositories, and the removal itself reports any other error.
   const { repositories } = await session.call('GET /api/repos').catch(() => ({ repositories: [] }))
   const returns = repositories.some((repository) => repository.name === name)
-    ? `. The next push deploys it again, unless you also run: p2p repos remove ${name}`
+    ? `. The next push deploys it again if it changes the project, unless you also run: p2p repos remove ${name}`
     : ''
   const stays = `Its volumes and secrets are kept for the next deploy${returns}`
   if (!yes) await confirm(cli, `The project ${name} will be removed: ${parts}. ${stays}. Continue?`, '--yes')

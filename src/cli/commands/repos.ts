@@ -2,6 +2,7 @@ import type { Command } from '@commander-js/extra-typings'
 import type { ApiResult } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
 import { relativeTime } from '../../base/relative-time.ts'
+import { APPROVER_TEXTS, pushWord } from '../../deploy/contract/push-text.ts'
 import { commitText } from '../../deploy/contract/source.ts'
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
@@ -13,8 +14,10 @@ import { askSecret } from '../prompt.ts'
 import { readSecretFrom } from '../read-secret.ts'
 import { connect, type Session } from '../session/connect.ts'
 import { INTERRUPTED } from '../session/follow/follow-rollout.ts'
+import { commandLine } from '../system-service/run-tool.ts'
 
 type Repository = ApiResult<'GET /api/repos'>['repositories'][number]
+type Push = Repository['preview_pushes'][number]
 
 /** The coordinator asks the forge several questions before it responds. */
 const FORGE_MS_MAX = 90_000
@@ -24,6 +27,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
   listCommand(command).action(wrap(list))
   addCommand(command).action(wrap(add))
   deployCommand(command).action(wrap(deploy))
+  approveCommand(command).action(wrap(approve))
   logCommand(command).action(wrap(log))
   removeCommand(command).action(wrap(remove))
   command.addHelpText(
@@ -33,6 +37,7 @@ Examples:
   p2p repos add git@github.com:team/shop.git --project shop --branch main
   p2p repos add https://github.com/team/shop.git --project shop --branch main --token < token.txt
   p2p repos log shop --follow
+  p2p repos approve shop
 `,
   )
 }
@@ -61,7 +66,7 @@ async function list(cli: CliContext, flags: FlagsOf<typeof listCommand>): Promis
       {
         title: 'LAST PUSH',
         value: ({ last_push: push }) =>
-          push && `${commitText(push)} ${push.state}, ${relativeTime(push.at_ms, cli.wallMs())}`,
+          push && `${commitText(push)} ${pushWord(push)}, ${relativeTime(push.at_ms, cli.wallMs())}`,
       },
     ],
     'No repositories. Connect one with "p2p repos add URL --project NAME --branch main"',
@@ -78,8 +83,24 @@ function problemLines(repository: Repository): string[] {
     error && key && `its deploy key is ${key}`,
     repository.replaced_by,
     statusError && `cannot set a commit status: ${statusError}`,
-    ...pushes.map((push) => push.message && `${push.branch} at ${commitText(push)} (${push.state}): ${push.message}`),
+    ...pushes.flatMap((push) => [
+      push.message && `${push.branch} at ${commitText(push)} (${pushWord(push)}): ${push.message}`,
+      nextStep(name, push),
+    ]),
+    ...(last?.warnings ?? []).map((text) => `warning: ${text}`),
   ].flatMap((line) => (line ? `${name}: ${line}` : []))
+}
+
+/** Says how to finish a push that needs no further commit. */
+function nextStep(
+  name: string,
+  { project, branch, state, approval, missing_secrets: secrets }: Push,
+): string | undefined {
+  const command = (verb: string): string =>
+    commandLine(['p2p', 'repos', verb, name, ...(project === name ? [] : ['--branch', branch])])
+  if (state !== 'failed') return undefined
+  if (approval) return `To go ahead, ${APPROVER_TEXTS[approval.approver]} runs: ${command('approve')}`
+  return secrets && `After setting ${secrets.join(', ')}, run: ${command('deploy')}`
 }
 
 const addCommand = (command: Command) =>
@@ -151,7 +172,7 @@ const deployCommand = (command: Command) =>
   withConnection(
     command
       .command('deploy <project>')
-      .description("Deploy the branch's head now, even if it has failed or was rolled back")
+      .description("Deploy the branch's head now, even if it has failed, or was skipped or rolled back")
       .option('--branch <name>', BRANCH_HELP)
       .option('--detach', 'do not wait for the result'),
   )
@@ -161,6 +182,46 @@ async function deploy(cli: CliContext, name: string, flags: FlagsOf<typeof deplo
   const session = await connect(cli, flags)
   const body = { branch: flags.branch }
   await session.call('POST /api/repos/{name}/deploy', { params: { name }, body, timeoutMs: FORGE_MS_MAX })
+  return followQueued(cli, session, name, flags)
+}
+
+const approveCommand = (command: Command) =>
+  withConnection(
+    command
+      .command('approve <project>')
+      .description('Show the plan of a push that needs approval, and deploy it')
+      .option('--branch <name>', BRANCH_HELP)
+      .option('--commit <hash>', 'approve only this commit')
+      .option('-y, --yes', 'skip the confirmation prompt of a terminal')
+      .option('--detach', 'do not wait for the result'),
+  )
+
+/** `p2p repos approve PROJECT` */
+async function approve(cli: CliContext, name: string, flags: FlagsOf<typeof approveCommand>): Promise<number> {
+  const session = await connect(cli, flags)
+  const { branch } = flags
+  const { push, log } = await session.call('GET /api/repos/{name}/log', { params: { name }, query: { branch } })
+  const { commit = push.commit } = flags
+  // The coordinator explains why anything else cannot be approved.
+  if (push.approval && push.commit.startsWith(commit)) {
+    const reasons = push.approval.reasons.map((reason) => `  ${plain(reason)}\n`).join('')
+    cli.stderr.write(
+      `${buildLogText(log, 0)}\n${plain(push.branch)} at ${commitText(push)} needs approval for:\n${reasons}`,
+    )
+    if (!flags.yes && cli.input.isTTY) await confirm(cli, 'Approve and deploy it?', '--yes')
+  }
+  const body = { branch, commit, at_ms: push.at_ms }
+  await session.call('POST /api/repos/{name}/approve', { params: { name }, body, timeoutMs: FORGE_MS_MAX })
+  return followQueued(cli, session, name, flags)
+}
+
+/** @returns the exit code */
+async function followQueued(
+  cli: CliContext,
+  session: Session,
+  name: string,
+  flags: { branch?: string; detach?: true },
+): Promise<number> {
   if (!flags.detach) return printLog(cli, session, name, { ...flags, follow: true })
   cli.stderr.write(`The deploy is queued. Follow it with: p2p repos log ${plain(name)} --follow\n`)
   return 0
@@ -172,7 +233,7 @@ const logCommand = (command: Command) =>
       .command('log <project>')
       .description('Show the log of the latest push')
       .option('--branch <name>', BRANCH_HELP)
-      .option('-f, --follow', 'wait for the result, and exit with 1 if the deploy fails'),
+      .option('-f, --follow', 'wait for the result, and exit with 1 if it fails or needs approval'),
   )
 
 /** `p2p repos log PROJECT` */
@@ -200,8 +261,8 @@ async function printLog(
       })
       cli.output.write(buildLogText(log, log.total < printed ? 0 : printed))
       printed = log.total
-      const line = [`${push.branch} at ${commitText(push)}`, push.state, push.message].filter(Boolean).join(': ')
-      if (line !== shown) cli.stderr.write(`${plain(line)}\n`)
+      const line = [`${push.branch} at ${commitText(push)}`, pushWord(push), push.message].filter(Boolean).join(': ')
+      if (line !== shown) cli.stderr.write(`${plain([line, nextStep(name, push)].filter(Boolean).join('. '))}\n`)
       shown = line
       if (!follow || push.state === 'succeeded') return 0
       if (push.state === 'failed') return 1

@@ -5,6 +5,7 @@ import type { CliContext } from '../context.ts'
 import { type ActionWrapper, type FlagsOf, instanceCount, withChange } from '../options.ts'
 import { connect } from '../session/connect.ts'
 import { reportRollout } from '../session/follow/report-rollout.ts'
+import { warnOfNextPush } from '../session/push-note.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   scaleCommand(command).action(wrap(scale))
@@ -29,5 +30,6 @@ async function scale(
   const session = await connect(cli, flags)
   if (!flags.yes) await confirmPlans(cli, session, [await requestPlan(session, service, { count })], flags)
   const rollout = await session.call('POST /api/deployments/{service}/scale', { params: { service }, body: { count } })
+  await warnOfNextPush(cli, session, service, 'count')
   return reportRollout(cli, session, rollout, flags)
 }

@@ -68,6 +68,7 @@ function clusterFacts(cli: CliContext, all: Status): string {
     ['Cluster', all.cluster],
     ['Status', statusText(all)],
     ...attentionLines(all),
+    ...noticeLines(all),
     ['Applications', applicationsText(all)],
     ['Service data', withoutBackupText(all)],
     ['Service data', besideBackupText(all)],
@@ -129,12 +130,28 @@ const PROBLEMS_SHOWN = 5
 
 /** Lists the cluster's problems, each with the command that explains it. */
 function attentionLines({ attention = [] }: NodeStatus): [string, string][] {
-  const lines = attention.slice(0, PROBLEMS_SHOWN).map(({ title, host, service, node_id: nodeId }) => {
-    const subject = host ?? service ?? nodeId
+  const lines = attention.slice(0, PROBLEMS_SHOWN).map(({ id, cause, title, host, service, node_id: nodeId }) => {
+    const subject = cause === 'repository' ? id.split('/')[1] : (host ?? service ?? nodeId)
     return plain(subject === undefined ? title : `${title}: p2p why ${subject}`)
   })
   const more = attention.length - lines.length
   return [...lines, ...(more > 0 ? [`and ${more} more: p2p alerts`] : [])].map((line) => ['Attention', line])
+}
+
+function noticeLines({ notices = [] }: NodeStatus): [string, string][] {
+  const groups = Map.groupBy(notices, ({ cause }) => (cause === 'repository' ? 'Push' : 'Preview'))
+  return [...groups].flatMap(([label, all]) => {
+    const lines = all
+      .slice(0, PROBLEMS_SHOWN)
+      .map(({ id, title, detail, subject }) =>
+        label === 'Push' ? `${id.split('/')[1]}: ${detail}` : `${title}: p2p why ${subject.name}`,
+      )
+    const more = all.length - lines.length
+    return [...lines, ...(more > 0 ? [`and ${more} more: p2p status -o json`] : [])].map((line): [string, string] => [
+      label,
+      plain(line),
+    ])
+  })
 }
 
 function withoutBackupText({ data_without_backup: names }: NodeStatus): string | undefined {

@@ -3,12 +3,13 @@ import type { Project, WhyAnswer } from '../../api/types.ts'
 import { CliError, messageOf, P2PError } from '../../base/errors.ts'
 import { isServiceName } from '../../base/service-name.ts'
 import type { CliContext } from '../context.ts'
+import { unlessMissing } from '../older-coordinators/unless-missing.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
 import { eventText } from '../output/event-text.ts'
 import { relativeTime } from '../../base/relative-time.ts'
 import { show } from '../output/show.ts'
 import { plain, styler } from '../output/style.ts'
-import { connect } from '../session/connect.ts'
+import { connect, type Session } from '../session/connect.ts'
 import { findProject } from '../session/find-project.ts'
 
 type Kind = WhyAnswer['kind']
@@ -49,10 +50,35 @@ async function why(cli: CliContext, name: string, flags: FlagsOf<typeof whyComma
     const answers: WhyAnswer[] = []
     for (const service of project.services)
       answers.push(await session.call('GET /api/why/{kind}/{name}', { params: { kind: 'service', name: service } }))
-    return show(cli, flags.output, answers, () => changeText(project) + projectText(cli, answers))
+    const pushed = await pushText(session, name)
+    return show(cli, flags.output, answers, () => pushed + changeText(project) + projectText(cli, answers))
   }
-  const answer = flags.kind ? await ask(flags.kind) : await firstOf(kindsOf(name), ask)
-  await show(cli, flags.output, answer, () => answerText(cli, answer))
+  try {
+    const answer = flags.kind ? await ask(flags.kind) : await firstOf(kindsOf(name), ask)
+    const pushed = answer.kind === 'node' ? '' : await pushText(session, name)
+    await show(cli, flags.output, answer, () => pushed + answerText(cli, answer))
+  } catch (error) {
+    // A project does not exist until its first push has been accepted.
+    const pushed = flags.kind || !(error instanceof CliError) ? '' : await pushText(session, name)
+    if (pushed === '') throw error
+    await show(cli, flags.output, [], () => pushed)
+  }
+}
+
+/** Says why a project differs from its branch, and what its last push warned of. @param name of the project, or one of its services or hosts */
+async function pushText(session: Session, name: string): Promise<string> {
+  const { attention = [], notices = [] } = (await session.call('GET /api/status').catch(unlessMissing)) ?? {}
+  const problems = [...attention, ...notices].filter(({ cause }) => cause === 'repository')
+  if (problems.length === 0) return ''
+  const { projects } = await session.call('GET /api/projects')
+  const project = projects.find(({ services, hosts }) => [...services, ...hosts].includes(name))?.name ?? name
+  const own = problems.filter(({ id }) => id.split('/')[1] === project)
+  return [...Map.groupBy(own, ({ title }) => title)]
+    .map(([title, group]) => {
+      const lines = group.flatMap(({ severity, detail, remedy }) => (severity === 'info' ? detail : [detail, remedy]))
+      return `${plain(title)}\n${lines.map((line) => `  ${plain(line)}\n`).join('')}\n`
+    })
+    .join('')
 }
 
 /** Returns the kinds to try, in order. Service names never contain a dot, and node IDs rarely do. */

@@ -5,21 +5,32 @@
 import { statSync } from 'node:fs'
 import { basename, resolve } from 'node:path'
 import { json } from 'node:stream/consumers'
+import { forPush } from '../../deploy/contract/push-text.ts'
 import type { PushClientInput } from '../../deploy/contract/repository.ts'
 import { processContext } from '../process-context.ts'
 import { runCli } from '../run-cli.ts'
 import { projectFileOf, readProject } from './project/read-project.ts'
 
 const input = (await json(process.stdin)) as PushClientInput
-const { token, variables, project, path = '.', preview, isFirst } = input
+const { token, variables, project, path = '.', preview } = input
 
 async function deploy(): Promise<number> {
   const found = statSync(path, { throwIfNoEntry: false })
   if (!found) return refuse(`The commit has no ${path}. Add it, or run p2p repos add with another --path`)
   const target = found.isDirectory() ? undefined : `./${path}`
-  const cli = { ...processContext(), token, pushVariables: variables, workingDirectory: resolve(target ? '.' : path) }
+  const stderr = {
+    write: (text: string | Uint8Array) => process.stderr.write(typeof text === 'string' ? forPush(text) : text),
+  }
+  const cli = {
+    ...processContext(),
+    stderr,
+    token,
+    pushVariables: variables,
+    workingDirectory: resolve(target ? '.' : path),
+  }
+  // The coordinator refuses a push whose questions nobody has approved.
   const run = (...flags: string[]): Promise<number> =>
-    runCli({ ...cli, argv: ['deploy', ...(target ? [target] : []), ...flags] })
+    runCli({ ...cli, argv: ['deploy', ...(target ? [target] : []), '--prune', '--yes', ...flags] })
   // An environment of a Compose file is a copy under another name, with its own variables.
   const environment = projectFileOf(cli, target) === undefined ? undefined : input.environment
   const flags = preview ? ['--preview', preview] : environment ? ['--environment', environment] : []
@@ -38,8 +49,7 @@ async function deploy(): Promise<number> {
     return refuse(
       `${basename(file.file)} is for the project ${file.name}, but the repository deploys ${project}. Change "name" in the file, or connect the repository to ${file.name}`,
     )
-  // A Compose file cannot grant the network. Later deploys keep the grants that the project has.
-  return run(...flags, ...(file.isComplete ? [] : ['--name', project, ...(isFirst ? ['--grant', 'net'] : [])]))
+  return run(...flags, ...(file.isComplete ? [] : ['--name', project]))
 }
 
 function refuse(message: string): number {

@@ -21,6 +21,7 @@ type ClusterProblems = Pick<
   NodeStatus,
   | 'attention'
   | 'problems'
+  | 'notices'
   | 'cluster_status'
   | 'data_without_backup'
   | 'data_beside_backup'
@@ -54,7 +55,7 @@ export async function readApplications(
     const own = summaries.filter(({ service }) => services.includes(service))
     const running = own.filter(({ status }) => status !== 'job' && status !== 'stopped')
     const hosts = (routed?.hosts ?? []).flatMap(({ host, service = '' }) => (services.includes(service) ? host : []))
-    const related = (leader.attention ?? []).filter(
+    const related = [...(leader.attention ?? []), ...(leader.notices ?? [])].filter(
       ({ service = '', host = '' }) => services.includes(service) || hosts.includes(host),
     )
     return {
@@ -85,6 +86,7 @@ export async function readApplications(
     problems,
     cluster_status,
     data_without_backup,
+    notices: leader.notices,
     data_beside_backup: leader.data_beside_backup,
     nodes_without_sandbox,
     nodes_needing_reboot: leader.nodes_needing_reboot,

@@ -437,6 +437,9 @@ export const DEPLOYMENT_STATUS = z
   .register(SCHEMA_DOCS, { id: 'DeploymentStatus' })
 
 /** A preview of a deployment, like a diff. Computing it has no side effects. */
+/** Who may approve a push, in ascending order: any operator of its project, an operator of the whole cluster, or an admin. */
+export const APPROVERS = ['member', 'operator', 'admin'] as const
+
 export const DEPLOY_PLAN = z
   .object({
     service: z.string(),
@@ -457,6 +460,8 @@ export const DEPLOY_PLAN = z
           key: z.string().optional().describe('The invalid key in `config`'),
           problem: z.string().optional().describe('With `grant`: the message without its advice'),
           grant: z.array(z.string()).optional().describe('Permissions that would have to be granted'),
+          secret: z.string().optional().describe('Only for a push: the secret that is not set'),
+          approver: z.enum(APPROVERS).optional().describe('Only for a push: who may approve it nevertheless'),
         }),
       ),
       'Reasons why the deployment would be rejected; empty if it would be accepted',

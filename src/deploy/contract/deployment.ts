@@ -67,6 +67,8 @@ export interface DeployRequest extends Internal<typeof schemas.DEPLOY_REQUEST> {
   rights?: DeployRights
   /** Set for a service of a preview: the original project, and the preview's services. */
   preview?: { project: string; services: readonly string[] }
+  /** Set for a push, whose version may be older: the messages of the refusals that a user has approved. */
+  approved?: readonly string[]
   /** Runs the release command even if nothing has changed. */
   repeatsRelease?: boolean
   /** Whether omitted fields get their defaults instead of keeping their values. */

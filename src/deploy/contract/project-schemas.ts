@@ -92,6 +92,7 @@ export const PROJECT_PLAN = z
       z.array(z.object({ name: z.string(), settings: BACKUP_SETTINGS.optional() })).optional(),
       'The backup schedules that change, by data directory. Without `settings`, the schedule ends',
     ),
+    is_skipped: describe(z.boolean().optional(), 'Only for a push: it changes nothing of the project'),
     restored: describe(
       z.array(z.string()).optional(),
       'Only for a rollback: a sentence for each replaced secret value, withdrawn secret and withdrawn access that would come back',

@@ -19,6 +19,8 @@ export interface ProjectRequest extends Internal<typeof schemas.PROJECT_REQUEST>
   rights: DeployRights
   /** What `Previews.confine` has found out about a preview's request. */
   confinement?: Pick<ProjectPlan, 'warnings' | 'refusals'> & { sharedSecrets: readonly string[] }
+  /** Set if the job of a push sent the request: what users have approved. */
+  push?: { approved: readonly { service: string; message: string }[]; setsBackups: boolean }
   /** Set if the request was made from an earlier revision. */
   rollback?: {
     to: number

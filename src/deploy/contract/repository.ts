@@ -2,15 +2,19 @@
 import { z } from 'zod'
 import type { Internal } from '../../base/field-names.ts'
 import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
-import { PROJECT_NAME } from './deployment-schemas.ts'
+import { APPROVERS, PROJECT_NAME } from './deployment-schemas.ts'
+import type { ProjectPlan, ProjectRequest } from './project.ts'
 
 export const BRANCH_CHARACTERS_MAX = 255
-export const FORGES = ['github', 'gitlab', 'gitea'] as const
+export const FORGES = ['github', 'gitlab', 'gitea', 'bitbucket'] as const
 
 const BRANCH = z.string().min(1).max(BRANCH_CHARACTERS_MAX)
 
 const SETTINGS = z.strictObject({
-  url: describe(z.string().max(500), 'An SSH or HTTPS URL without credentials'),
+  url: describe(
+    z.string().max(500),
+    'An SSH or HTTPS URL without a password. An HTTPS URL may have the user name of `token`',
+  ),
   project: describe(PROJECT_NAME, 'The `name` in p2p.yaml'),
   branch: BRANCH.regex(/^[^\p{Cc} ~^:?*[\\]+$/u, 'is not the name of a branch'),
   environment: describe(PROJECT_NAME.optional(), 'The environment of p2p.yaml to deploy'),
@@ -50,7 +54,15 @@ export const PUSH = z
     subject: describe(z.string().optional(), 'Known once the commit has been checked out'),
     project: describe(z.string(), "The project that the branch deploys: the repository's, or a preview's"),
     state: z.enum(['waiting', 'running', 'succeeded', 'failed']),
-    message: describe(z.string().optional(), 'Why it failed, or why it waits'),
+    message: describe(z.string().optional(), 'Why it failed, waits or was skipped'),
+    is_skipped: describe(z.boolean().optional(), 'Set with `succeeded` if it was not deployed'),
+    warnings: describe(z.array(z.string()).optional(), "The deploy's warnings, and the services that left the file"),
+    approval: describe(
+      z.object({ approver: z.enum(APPROVERS), reasons: z.array(z.string()) }).optional(),
+      'What needs approval. With `failed`, nothing was deployed. With `succeeded`, everything else was. `member` is any operator of the project, and `operator` one of the whole cluster',
+    ),
+    approved_by: z.string().optional(),
+    missing_secrets: describe(z.array(z.string()).optional(), 'The secrets to set before a retry'),
     revision: describe(z.int().optional(), 'The revision of the project that it created'),
     at_ms: describe(z.number(), 'When the state last changed'),
   })
@@ -91,6 +103,14 @@ export const BRANCH_CHOICE = z.strictObject({
   branch: describe(BRANCH.optional(), "A branch that has a preview. Defaults to the repository's `branch`"),
 })
 
+export const APPROVE_PUSH = BRANCH_CHOICE.extend({
+  commit: describe(
+    z.string().regex(/^[\da-f]{7,64}$/, 'must be at least 7 hexadecimal digits of a commit'),
+    'The commit whose plan the user has seen',
+  ),
+  at_ms: describe(z.number().optional(), 'From the push. Refuses the approval if the commit was planned again since'),
+})
+
 export const PUSH_LOG_QUERY = BRANCH_CHOICE.extend({
   poll: describe(z.enum(['true', 'false']).optional(), 'Check the repository for a new commit first'),
 })
@@ -105,6 +125,8 @@ export type RepositoryRequest = Internal<typeof REPOSITORY_REQUEST>
 export type RepositoryStatus = Internal<typeof REPOSITORY>
 export type ConnectedRepository = Internal<typeof CONNECTED_REPOSITORY>
 export type PushStatus = Internal<typeof PUSH>
+export type ApprovePush = Internal<typeof APPROVE_PUSH>
+export type Approver = (typeof APPROVERS)[number]
 export type PushLog = Internal<typeof PUSH_LOG>
 
 /** The secrets that replace the `.env` of a pushed Compose file. */
@@ -121,8 +143,15 @@ export interface PushClientInput extends Pick<RepositorySettings, 'path' | 'envi
   /** The project that the file must describe. For a preview, that is the original. */
   project: string
   preview?: string
-  /** Whether the project has no services yet. */
-  isFirst: boolean
+}
+
+/** Applies the rules for pushes to the requests of one job. */
+export interface PushPlanner {
+  /** @returns the last result of `planned`, with its plan as it applies to a push */
+  plan<Result extends { plan: ProjectPlan }>(
+    request: ProjectRequest,
+    planned: (request: ProjectRequest) => Promise<Result>,
+  ): Promise<Result>
 }
 
 export interface Webhook {
@@ -139,6 +168,10 @@ export interface Repositories {
   remove(name: string): Promise<void>
   /** Deploys the head of a branch, even if it was deployed before. @throws {DeployError} P2P_DEPLOY_REFUSED */
   deploy(name: string, branch: string | undefined): Promise<RepositoryStatus>
+  /** Deploys a push with what it needs approval for. @throws {P2PError} P2P_DEPLOY_REFUSED, P2P_RPC_ACCESS_DENIED */
+  approve(name: string, choice: ApprovePush, user: { by: string; rank: Approver }): Promise<RepositoryStatus>
+  /** Returns undefined unless the caller is the job of a push. */
+  plannerOf(by: string): PushPlanner | undefined
   /** @param pollsFirst checks the repository for a new commit first */
   log(name: string, branch: string | undefined, pollsFirst: boolean): Promise<PushLog>
   /** Checks the repository now. @throws {RpcError} P2P_AUTH_CREDENTIAL_INVALID, also for an unknown name; P2P_TRANSPORT_TOO_LARGE */

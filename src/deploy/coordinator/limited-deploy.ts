@@ -11,6 +11,8 @@ import { type DeployRights, limitsOf } from '../contract/rights.ts'
 export interface LimitContext {
   rights: DeployRights | undefined
   preview?: DeployRequest['preview']
+  /** Set for a push, whose approver must see every refusal at once. */
+  isPush?: boolean
   /** The service's plan before the change. */
   plan: ServicePlan | undefined
   manifestOf: (deployment: Deployment) => Manifest | undefined
@@ -31,20 +33,25 @@ export function limitRefusals(next: Deployment, context: LimitContext): DeployPl
   const gained = new Set(
     [next, ...(fallback ? [fallback] : [])].flatMap(({ granted }) => missingPrivileges(granted, held)),
   )
+  const refusals: DeployPlan['refusals'][number][] = []
   if (gained.size > 0 && rights !== 'admin') {
     const message = `only an admin can grant ${[...gained].join(', ')}, which gives power over the node: ask an admin to make this change once`
-    return [{ code: 'P2P_RPC_ACCESS_DENIED', message }]
+    if (!context.isPush) return [{ code: 'P2P_RPC_ACCESS_DENIED', message }]
+    refusals.push({ code: 'P2P_RPC_ACCESS_DENIED', message, approver: 'admin' })
   }
   const limits = limitsOf(rights)
-  if (!limits) return []
+  if (!limits) return refusals
   const scope = limits.project === undefined ? limits.services.join(', ') : `the project ${limits.project}`
   const actions = new Set([next, ...(fallback ? [fallback] : [])].flatMap((result) => gainedAccess(result, context)))
-  return [...actions].map((action) => ({
-    code: 'P2P_RPC_ACCESS_DENIED',
-    message: limits.isMember
-      ? `a member of ${scope} cannot ${action}: ask an admin to make this change once`
-      : `a token that is limited to ${scope} cannot ${action}: ask an operator to make this change once`,
-  }))
+  for (const action of actions)
+    refusals.push({
+      code: 'P2P_RPC_ACCESS_DENIED',
+      message: limits.isMember
+        ? `a member of ${scope} cannot ${action}: ask an admin to make this change once`
+        : `a token that is limited to ${scope} cannot ${action}: ask an operator to make this change once`,
+      ...(context.isPush && { approver: 'operator' }),
+    })
+  return refusals
 }
 
 function previewRefusals(next: Deployment, context: LimitContext): DeployPlan['refusals'] {

@@ -128,12 +128,13 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
   const refusesData = unreadable !== undefined && !force && !base?.isStopped
   const broken = [...brokenUses(deployment, input), ...(refusesData ? [] : unused)]
   const contradiction = singletonRefusal(deployment)
-  const refusals = [
+  const found = [
     ...(contradiction === undefined ? [] : [{ code: 'P2P_DEPLOY_INVALID', message: contradiction }]),
     ...(input.artifact
       ? limitRefusals(deployment, {
           rights: request.rights,
           preview: request.preview,
+          isPush: request.approved !== undefined,
           plan,
           manifestOf: input.manifestOf,
           isBackupSecret: input.isBackupSecret,
@@ -163,6 +164,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
     ...(force ? [] : busyRefusal(plan)),
     ...preview.refusals.filter(({ code }) => !request.rollback || !EXPECTED_IN_ROLLBACK.includes(code)),
   ]
+  const refusals = request.approved ? refusalsOfPush(found, request.approved) : found
   const release = releaseRemarks(request, plan, next)
   const shared = sharedDataRemarks({ ...input, before, next, placed: preview.nodes })
   const warnings = [
@@ -201,6 +203,15 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
     deployment,
     preview: { ...preview, changes, refusals, confirmations, warnings, ...(notes.length > 0 && { notes }) },
   }
+}
+
+/** A push may lower the version, as a revert does. Where a refusal offers `--force` for a breaking change, an approval takes its place. */
+function refusalsOfPush(refusals: readonly Refusal[], approved: readonly string[]): Refusal[] {
+  return refusals
+    .filter(({ code, message }) => code !== 'VERSION_BACKWARDS' && !approved.includes(message))
+    .map((each) =>
+      each.code === 'INCOMPATIBLE' && each.message.endsWith('--force') ? { ...each, approver: 'member' } : each,
+    )
 }
 
 /** Returns the plan that a service would have after its rollout. */
@@ -330,7 +341,8 @@ function ownRefusals(
   }
   for (const name of new Set(Object.values(secrets))) {
     if (secretVersion(name) !== undefined) continue
-    refuse('P2P_DEPLOY_SECRET_UNKNOWN', `secret ${name} is not set: run p2p secrets set ${name}`)
+    const message = `secret ${name} is not set: run p2p secrets set ${name}`
+    found.push({ code: 'P2P_DEPLOY_SECRET_UNKNOWN', message, ...(request.approved && { secret: name }) })
   }
   const requested = facts?.manifest.permissions ?? NO_PERMISSIONS
   const missing = missingGrants(requested, granted)

@@ -34,6 +34,15 @@ export { diffDeployments } from './diff-deployments.ts'
 export { planDeployment, type PlanDeploymentInput, type RefusalCode } from './plan-deployment.ts'
 export { versionGoesBackwards } from './version.ts'
 export { healthyCount } from './instance-health.ts'
-export { afterAttempt, type AttemptResult, type Heads, planPushes, type Push, type PushAction } from './pushes.ts'
+export {
+  afterAttempt,
+  type AttemptResult,
+  type Heads,
+  planPushes,
+  type Push,
+  type PushAction,
+  type PushQuestion,
+  queued,
+} from './pushes.ts'
 export { placesOf, writerOf } from './writer.ts'
 export { type BackedUpData, backupCover, type BackupStore, storeNode } from './backup-cover.ts'

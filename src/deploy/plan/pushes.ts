@@ -1,10 +1,17 @@
-import type { PushStatus, RepositorySettings } from '../contract/repository.ts'
+import type { Approver, PushStatus, RepositorySettings } from '../contract/repository.ts'
 
 /** Limit for a commit whose deploy keeps being interrupted, or whose checkout keeps failing. */
 const ATTEMPTS_MAX = 5
 /** The delay before a retry grows by this much with each attempt. */
 const RETRY_MS = 20_000
 const PREVIEW_BRANCHES_MAX = 100
+
+/** Something that a push does only once a user has approved it. */
+export interface PushQuestion {
+  service: string
+  message: string
+  approver: Approver
+}
 
 /** The latest commit of a branch that has been seen. It is deployed once, so a rollback or an expiry lasts until the next push. */
 export interface Push extends PushStatus {
@@ -15,6 +22,17 @@ export interface Push extends PushStatus {
   blockedAtMs?: number | undefined
   /** Whether the forge shows its state. */
   isReported?: boolean
+  /** Set if a user asked for the deploy, so that it is never skipped. */
+  isRequested?: boolean
+  /** Identifies what the commit asks of the project. Known once it has been planned. */
+  digest?: string | undefined
+  /** What `approval` is about, and what users have approved for this commit. */
+  questions?: readonly PushQuestion[] | undefined
+  approved?: readonly PushQuestion[] | undefined
+  /** The branch's latest push that was deployed, or that failed while it was. It may be this one. */
+  deployed?:
+    | Pick<Push, 'commit' | 'digest' | 'state' | 'message' | 'atMs' | 'warnings' | 'approval' | 'questions'>
+    | undefined
 }
 
 /** The commit of each branch, as the repository listed them at `atMs`. */
@@ -88,10 +106,47 @@ export interface AttemptResult {
   message?: string | undefined
   subject?: string | undefined
   revision?: number | undefined
+  /** Why nothing was deployed: the commit's message has a marker such as `[skip ci]`, or the project is unchanged. */
+  skip?: 'marker' | 'unchanged' | undefined
 }
 
-export function afterAttempt(push: Push, { state, message, subject, revision }: AttemptResult, atMs: number): Push {
-  const retried = push.attempts < ATTEMPTS_MAX ? 'waiting' : 'failed'
-  const next = state === 'interrupted' ? retried : state
-  return { ...push, state: next, message, subject: subject ?? push.subject, revision, atMs, isReported: false }
+export function afterAttempt(
+  push: Push,
+  { state, message, subject, revision, skip }: AttemptResult,
+  atMs: number,
+): Push {
+  const ended = { ...push, message, subject: subject ?? push.subject, revision, atMs, isReported: false }
+  const unasked = { approval: undefined, questions: undefined }
+  if (state === 'interrupted')
+    return { ...ended, ...unasked, state: push.attempts < ATTEMPTS_MAX ? 'waiting' : 'failed' }
+  if (skip === 'marker') return { ...ended, state, isSkipped: true, message: "The commit's message says to skip it" }
+  if (skip === 'unchanged' && push.deployed) {
+    const { commit, atMs: _atMs, ...result } = push.deployed
+    const unchanged = `The project is unchanged since ${commit.slice(0, 7)}`
+    return result.state === 'failed'
+      ? { ...ended, ...result, message: `${unchanged}, which failed: ${result.message}` }
+      : { ...ended, ...result, isSkipped: true, message: unchanged }
+  }
+  if (state === 'failed' && revision === undefined) return { ...ended, state }
+  const next = { ...ended, state, ...(state === 'failed' && unasked) }
+  const { commit, digest, warnings, approval, questions } = next
+  return { ...next, deployed: { commit, digest, state, message, atMs, warnings, approval, questions } }
+}
+
+/** Returns the push that replaces a branch's earlier one. An approval lasts only for its commit. */
+export function queued(target: Pick<Push, 'branch' | 'commit' | 'project' | 'atMs'>, earlier: Push | undefined): Push {
+  const { branch, commit, project, atMs } = target
+  const { subject, approved, approvedBy } = earlier?.commit === commit && earlier.state === 'failed' ? earlier : {}
+  return {
+    branch,
+    commit,
+    project,
+    atMs,
+    subject,
+    approved,
+    approvedBy,
+    state: 'waiting',
+    attempts: 0,
+    deployed: earlier?.deployed,
+  }
 }

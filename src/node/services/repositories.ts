@@ -1,4 +1,3 @@
-import { MINUTE_MS } from '../../base/time.ts'
 import {
   ClusterRepositories,
   findForge,
@@ -6,7 +5,6 @@ import {
   runPushJob,
   sendCommitStatus,
 } from '../../deploy/coordinator/index.ts'
-import { commitText } from '../../deploy/contract/source.ts'
 import type { GatewayAdmin } from '../../gateway/contract/gateway-admin.ts'
 import { dashboardOrigin, httpsPortOf } from '../../gateway/index.ts'
 import { diskFacts, systemClock as clock, systemRandom as random } from '../../platform/index.ts'
@@ -17,9 +15,7 @@ import type { ControlPlaneNeeds } from '../control/coordinator-parts.ts'
 import type { NodeOptions } from '../options.ts'
 import { pushClient } from '../release-files.ts'
 import type { Orchestration } from './orchestration.ts'
-
-/** A forge that misses a poll or two raises no alert. */
-const OUTAGE_MS = MINUTE_MS
+import { repositoryProblems } from './repository-problems.ts'
 
 /** Creates the component that deploys pushes, and the detector of its problems. Leader only. */
 export function createRepositories(
@@ -57,25 +53,5 @@ export function createRepositories(
     },
     hasSandbox: async () => (await systemTools()).bwrap !== undefined,
   })
-  const findings = (): Finding[] =>
-    repositories.failures().flatMap(({ name, failure, push }) => {
-      const found: Finding[] = []
-      const common = { cause: 'repository', severity: 'error' } as const
-      if (failure && clock.wallMs() - failure.sinceMs >= OUTAGE_MS) {
-        const title = `The repository of ${name} is unreachable`
-        found.push({ ...common, id: `repository/${name}`, title, detail: failure.message, sinceMs: failure.sinceMs })
-      }
-      if (push) {
-        found.push({
-          ...common,
-          id: `repository/${name}/push`,
-          title: `The push of ${commitText(push)} to ${name} failed`,
-          detail: push.message ?? '',
-          remedy: `Read the log: p2p repos log ${name}. Push a fix, or try again: p2p repos deploy ${name}`,
-          sinceMs: push.atMs,
-        })
-      }
-      return found
-    })
-  return { repositories, findings }
+  return { repositories, findings: () => repositoryProblems(repositories, clock.wallMs()) }
 }

@@ -204,7 +204,7 @@ class ClusterAlerts implements AlertsApi, Component {
     const nowMs = this.#needs.clock.wallMs()
     const hasNewAbsences = this.#problems.trackAbsences()
     // Previews run unfinished code, so their failures raise no alerts.
-    const all = this.#problems.list().all.filter((each) => !this.#problems.isOfPreview(each))
+    const all = this.#problems.list().all.filter((each) => !each.is_of_preview)
     const members = this.#needs.membership.members()
     const firing = new Set(this.#machine.alerts.flatMap(({ id, state }) => (state === 'firing' ? id : [])))
     const problems = this.#lost

@@ -71,6 +71,7 @@ export const PROBLEM = z
     node_id: z.string().optional(),
     service: z.string().optional(),
     host: describe(z.string().optional(), 'The host that clients cannot reach'),
+    is_of_preview: describe(z.boolean().optional(), 'Such a problem raises no alert, and leaves the cluster healthy'),
     remedy: z.string(),
     since: z.iso.datetime(),
     caused_by: describe(z.string().optional(), 'ID of the problem that explains this one'),

@@ -352,6 +352,11 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   }),
   'DELETE /api/repos/{name}': () => ({ path: '/api/repos/shop', init: { method: 'DELETE' }, status: 204 }),
   'POST /api/repos/{name}/deploy': () => ({ path: '/api/repos/shop/deploy', init: { method: 'POST' }, status: 202 }),
+  'POST /api/repos/{name}/approve': () => ({
+    path: '/api/repos/shop/approve',
+    init: jsonBody({ commit: 'aaaaaaa' }),
+    status: 202,
+  }),
   'GET /api/repos/{name}/log': () => ({ path: '/api/repos/shop/log' }),
   'POST /api/repos/{name}/webhook': () => ({ path: '/api/repos/shop/webhook', init: jsonBody({}), status: 204 }),
   'GET /api/projects/{project}': () => ({ path: '/api/projects/shop' }),

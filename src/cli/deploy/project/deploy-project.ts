@@ -71,6 +71,10 @@ export async function deployProject(
   if (!prepared) return INTERRUPTED
   const { body } = prepared
   let plan = await requestPlan(session, project, prepared)
+  if (plan.is_skipped) {
+    cli.stderr.write('The commit changes nothing of the project, so it is not deployed\n')
+    return 0
+  }
   if (!project.isComplete && (await addGrants(cli, body, plan))) plan = await requestPlan(session, project, prepared)
   if (await wantsEmptyVolumes(cli, plan.services, flags, true)) {
     body.empty_volumes = true
@@ -80,7 +84,8 @@ export async function deployProject(
   cli.stderr.write(projectText(cli, cli.stderr, plan, prepared, isBrief ? briefPlanText : planText))
   const refusals = refusalsOf(plan)
   if (refusals.length > 0) {
-    cli.stderr.write(`Nothing was changed${refusals.every(isForceable) ? '. Use --force to deploy anyway' : ''}\n`)
+    const mayForce = !cli.pushVariables && refusals.every(isForceable)
+    cli.stderr.write(`Nothing was changed${mayForce ? '. Use --force to deploy anyway' : ''}\n`)
     return 1
   }
   await confirmPlans(cli, session, plan.services, flags)

@@ -16,7 +16,7 @@ import { generationRefusals, missingSecrets } from './generated-secrets.ts'
 import { lostDirectories, type RecoveryNeeds, recoverySteps, withRecovery } from './plan-recovery.ts'
 import { planSchedules, type ScheduleChange } from './plan-schedules.ts'
 import { rightsFor, pruneDenials, serviceDenials } from './project-rights.ts'
-import { indexesOf } from './project-steps.ts'
+import { indexesOf, withJobHandover } from './project-steps.ts'
 import { type PlannedBuild, planBuild } from '../builds/plan-build.ts'
 import type { Reconciler } from '../reconciler.ts'
 import { onceOnly, withEmptyStart } from '../volume-checks.ts'
@@ -190,7 +190,7 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
   }))
   return {
     plan: { project, services: previews, unlisted, warnings, refusals, backups, ...(rollback && { restored }) },
-    rollouts,
+    rollouts: withJobHandover(rollouts, request.prune ? unlisted.filter((name) => isScheduled(state.plan(name))) : []),
     builds,
     recovery: recoverySteps(needs, request, lost, remaining),
     schedules,
@@ -205,6 +205,10 @@ function isWatchedWith(dependency: Deployment, { job, healthyMs }: Deployment): 
   return (
     !dependency.job && dependency.update.kind !== 'canary' && job?.kind !== 'cron' && dependency.healthyMs <= healthyMs
   )
+}
+
+function isScheduled(plan: ServicePlan | undefined): boolean {
+  return plan !== undefined && deploymentOf(plan).job?.kind === 'cron' && !deploymentOf(plan).isStopped
 }
 
 const NO_CHANGE = { toVersion: '0.0.0', changes: [], nodes: [], incompatible: [], warnings: [] }
@@ -239,6 +243,9 @@ function requestOf(request: ProjectRequest, wanted: WantedService): DeployReques
     ...(reason !== undefined && { reason }),
     ...(source && { source }),
     ...(restored && { rollback: restored }),
+    ...(request.push && {
+      approved: request.push.approved.flatMap(({ service, message }) => (service === wanted.service ? message : [])),
+    }),
     ...rightsFor(request, wanted),
   }
 }

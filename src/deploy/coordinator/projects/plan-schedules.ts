@@ -18,12 +18,13 @@ export interface ScheduleChange extends Omit<Extract<Action, { action: 'schedule
  * @param before the services whose directories need not wait for a rollout
  */
 export function planSchedules(
-  { project, services, rights }: ProjectRequest,
+  { project, services, rights, push }: ProjectRequest,
   plans: readonly ServicePlan[],
   before: readonly ServicePlan[],
   recordOf: (directory: string) => BackupRecord | undefined,
 ): { changes: ScheduleChange[]; warnings: string[] } {
   const [changes, denied] = [[] as ScheduleChange[], [] as string[]]
+  const isAllowed = rights === 'admin' || push?.setsBackups
   const existing = dataDirectories(before)
   for (const { name: directory, services: users } of dataDirectories(plans).values()) {
     const listed = services.filter(({ service }) => users.includes(service))
@@ -38,10 +39,10 @@ export function planSchedules(
       : isDeclined || (isDescribed && current?.isFromFile)
     // After a disaster, the rollouts wait for a restore, which needs the new destination.
     const waitsFor = existing.has(directory) ? [] : users
-    if (differs && rights === 'admin') changes.push({ directory, waitsFor, settings: wanted ?? 'none' })
+    if (differs && isAllowed) changes.push({ directory, waitsFor, settings: wanted ?? 'none' })
     else if (isPaused) changes.push({ directory, waitsFor, settings: 'resumed' })
-    if (differs && rights !== 'admin') denied.push(directory)
+    if (differs && !isAllowed) denied.push(directory)
   }
-  const warning = `the backup settings of ${denied.join(', ')} are NOT applied, because only an admin may change them. Deploy this file once as an admin`
+  const warning = `the backup settings of ${denied.join(', ')} are NOT applied, because only an admin may change them. ${push ? `Ask one to run: p2p repos approve ${project}` : 'Deploy this file once as an admin'}`
   return { changes, warnings: denied.length > 0 ? [warning] : [] }
 }

@@ -38,6 +38,26 @@ export function deploySteps({ rollouts, schedules, hosts, owners, pruned }: Depl
   return steps
 }
 
+/**
+ * A new scheduled job may be a renamed one, and the two must never both run. So it starts last, once the old jobs have stopped.
+ * @param leaving the scheduled jobs that the deploy removes
+ */
+export function withJobHandover(rollouts: PlannedStep[], leaving: readonly string[]): PlannedStep[] {
+  if (leaving.length === 0) return rollouts
+  const awaited = rollouts.flatMap(({ needs = [], after = [] }) => [...needs, ...after])
+  const isNewJob = (step: PlannedStep, index: number): boolean =>
+    step.action === 'deploy' &&
+    step.from === undefined &&
+    step.request?.job?.kind === 'cron' &&
+    !awaited.includes(index)
+  const others = rollouts.flatMap((step, index) => (isNewJob(step, index) ? [] : index))
+  return rollouts.map((step, index) =>
+    step.action === 'deploy' && isNewJob(step, index)
+      ? { ...step, needs: others, replaces: [...new Set([...step.replaces, ...leaving])] }
+      : step,
+  )
+}
+
 /** Puts the builds first, one after another, and then a restore of lost data. Nothing else happens unless all of them succeed. */
 export function afterBuilds(builds: readonly PlannedStep[], steps: readonly PlannedStep[]): PlannedStep[] {
   if (builds.length === 0) return [...steps]

@@ -9,20 +9,24 @@ import { SerialQueue } from '../../../base/serial-queue.ts'
 import { isServiceName } from '../../../base/service-name.ts'
 import type { RevisionStatus } from '../../contract/project.ts'
 import type {
+  ApprovePush,
+  Approver,
   ConnectedRepository,
   PushLog,
+  PushPlanner,
   PushStatus,
   Repositories,
   RepositoryRequest,
   RepositoryStatus,
   Webhook,
 } from '../../contract/repository.ts'
+import type { Push } from '../../plan/index.ts'
 import { fingerprintOf, type Remote, scanHostKeys } from './git-remote.ts'
 import { generateDeployKey, publicKeyLine } from './deploy-key.ts'
-import { type findForge, isAuthentic } from './forge.ts'
+import { type findForge, isAuthentic, siteOf } from './forge.ts'
 import { branchKey, REPOSITORIES_PREFIX, type RepositoryRecord } from './repository-record.ts'
-import { parseRepositoryUrl } from './repository-url.ts'
-import { POLL_MS, RepositoryWatcher, type Turns, type WatcherNeeds } from './repository-watcher.ts'
+import { parseRepositoryUrl, withoutUser } from './repository-url.ts'
+import { POLL_MS, RepositoryWatcher, statusOfPush, type Turns, type WatcherNeeds } from './repository-watcher.ts'
 
 const REPOSITORIES_MAX = 200
 /** A new leader spreads its first polls by this much per repository. */
@@ -63,11 +67,21 @@ export class ClusterRepositories implements Repositories, Component {
     return [...this.#watchers.keys()].sort().map((name) => this.#statusOf(this.#require(name)))
   }
 
-  /** Returns why each repository cannot be read, and its push if that has failed and no deploy has succeeded since. */
-  failures(): { name: string; failure: RepositoryWatcher['failure']; push: PushStatus | undefined }[] {
+  /** Returns why each repository cannot be read, and its push, unless another deploy has succeeded since. */
+  conditions(): {
+    name: string
+    failure: RepositoryWatcher['failure']
+    push: PushStatus | undefined
+    replacedBy: string | undefined
+  }[] {
     return [...this.#watchers].map(([name, { record, failure, pushes }]) => {
       const push = pushes.get(record.branch)
-      return { name, failure, push: push?.state === 'failed' && !this.#revisionAfter(push) ? push : undefined }
+      return {
+        name,
+        failure,
+        push: push && this.#revisionAfter(push) ? undefined : push,
+        replacedBy: this.#replacementOf(push),
+      }
     })
   }
 
@@ -87,14 +101,14 @@ export class ClusterRepositories implements Repositories, Component {
     const allowsPreviews = this.#needs.previews.settings().some((settings) => settings.project === project)
     const notes = [
       `Whoever can push to ${branch} now has the rights of a deploy token for ${name}: to run its services with network access, use the secrets under ${name}/, and claim hosts that no other service has`,
-      'A push cannot grant access to files or power over a node, and never confirms a question about data. For those, deploy once by hand',
+      `A push removes the services that have left the file, and keeps their data. If it needs more rights or would start with empty data, it waits for: p2p repos approve ${name}`,
       previews !== undefined &&
         (allowsPreviews
           ? `Each branch that matches ${previews} gets a preview`
           : `warning: branches get no preview until you run: p2p previews allow ${project} --hosts PATTERN`),
       token !== undefined &&
         !forge &&
-        'warning: no commit statuses are sent, because no API of GitHub, GitLab or Gitea accepted the token. If the forge has another address, add --forge-url',
+        'warning: no commit statuses are sent, because no API of GitHub, GitLab, Gitea or Bitbucket Cloud accepted the token. That is normal for a deploy token. If the forge has another address, add --forge-url',
       !(await hasSandbox()) &&
         "warning: the leader has no sandbox, so a commit can read that node's files, including the cluster's keys. Run p2p doctor there",
     ]
@@ -118,6 +132,21 @@ export class ClusterRepositories implements Repositories, Component {
     const watcher = this.#require(name)
     await watcher.redeploy(branch ?? watcher.record.branch)
     return this.#statusOf(watcher)
+  }
+
+  async approve(name: string, choice: ApprovePush, user: { by: string; rank: Approver }): Promise<RepositoryStatus> {
+    requireConfirmed(this.#needs.recovery, 'No push can be approved')
+    const watcher = this.#require(name)
+    await watcher.approve(choice, user)
+    this.#needs.log.info('Push approved', { project: name, commit: choice.commit, by: user.by })
+    return this.#statusOf(watcher)
+  }
+
+  plannerOf(by: string): PushPlanner | undefined {
+    return this.#watchers
+      .values()
+      .map((watcher) => watcher.reviewOf(by))
+      .find(Boolean)
   }
 
   log(name: string, branch: string | undefined, pollsFirst: boolean): Promise<PushLog> {
@@ -170,10 +199,10 @@ export class ClusterRepositories implements Repositories, Component {
     const { token: newToken, forgeUrl, hostKey, switchBranch, name: ownName, ...settings } = request
     const { project, environment, branch } = settings
     const name = ownName ?? (environment === undefined ? project : `${project}-${environment}`)
-    const url = parseRepositoryUrl(settings.url)
     const site = forgeUrl === undefined ? undefined : parseRepositoryUrl(forgeUrl)
     const known = this.#watchers.get(name)?.record
     const token = newToken ?? known?.token
+    const url = parseRepositoryUrl(settings.url, token)
     const previews = settings.previews === null ? undefined : (settings.previews ?? known?.previews)
     const isSsh = url.protocol === 'ssh:'
     const rival = [...this.#watchers.values()].find(
@@ -183,7 +212,7 @@ export class ClusterRepositories implements Repositories, Component {
       !isServiceName(name) && `The name ${name} is longer than 63 characters. Shorten it`,
       ownName !== undefined && environment === undefined && '--name requires --environment',
       known &&
-        (known.url !== settings.url || known.project !== project) &&
+        (withoutUser(known.url) !== withoutUser(settings.url) || known.project !== project) &&
         `${name} already follows ${known.url}. To change that, first run: p2p repos remove ${name}`,
       known &&
         known.branch !== branch &&
@@ -210,10 +239,12 @@ export class ClusterRepositories implements Repositories, Component {
     if (branches?.has(branch) === false)
       throw refused(`The repository has no branch ${branch}. Push it, or choose another with --branch`)
     const isChanged = token !== undefined && (newToken !== undefined || site !== undefined)
-    const forge = isChanged ? await findForge(url, site, token, signal) : known?.forge
+    const forge = isChanged
+      ? await findForge(url, site ?? (known?.forge && siteOf(known.forge)), token, signal)
+      : known?.forge
     if (isChanged && !forge && (site || !url.protocol.startsWith('http')))
       throw refused(
-        "No API of GitHub, GitLab or Gitea accepted the token. Check it, and give the forge's address with --forge-url",
+        "No API of GitHub, GitLab, Gitea or Bitbucket Cloud accepted the token. Check it, and give the forge's address with --forge-url",
       )
     // A removal may have been interrupted.
     if (!known) await this.#deletePushes(name)
@@ -229,18 +260,26 @@ export class ClusterRepositories implements Repositories, Component {
     }
   }
 
-  /** Returns the latest revision that has succeeded since a push ended. */
-  #revisionAfter({ project, atMs: endedAtMs }: PushStatus): RevisionStatus | undefined {
+  /** Returns the latest revision that has succeeded since a push ended, or for a skipped one, since the push that it repeats. */
+  #revisionAfter({ project, isSkipped, deployed, ...push }: Push): RevisionStatus | undefined {
+    const endedAtMs = ((isSkipped && deployed) || push).atMs
     return this.#needs.projects.revisions(project).find(({ state, atMs }) => state === 'succeeded' && atMs > endedAtMs)
   }
 
-  #replacementOf(push: PushStatus | undefined): string | undefined {
-    if (push?.state !== 'succeeded') return undefined
+  #replacementOf(push: Push | undefined): string | undefined {
+    if (!push || push.state === 'waiting' || push.state === 'running') return undefined
+    if (push.state === 'failed' && !this.#revisionAfter(push)) return undefined
+    const { projects } = this.#needs
     const { project } = push
-    const fix = `until the next push, or until you run: p2p repos deploy ${project}`
-    if (this.#needs.projects.servicesOf(project).length === 0) return `The project stays removed ${fix}`
+    const fix = `until the next push that changes the project, or until you run: p2p repos deploy ${project}`
+    if (push.isSkipped && push.digest === undefined)
+      return `${push.commit.slice(0, 7)} was skipped, as its message asks. It is not deployed ${fix}`
+    if (projects.servicesOf(project).length === 0) return `The project stays removed ${fix}`
     const revision = this.#revisionAfter(push)
-    if (!revision) return undefined
+    if (!revision) {
+      const changed = projects.get(project)?.revision?.differingServices ?? []
+      return changed.length > 0 ? `The change of ${changed.join(', ')} by hand stays ${fix}` : undefined
+    }
     const { number, rollbackTo } = revision
     const kind = rollbackTo === undefined ? 'a deploy by hand' : `a rollback to revision ${rollbackTo}`
     return `Revision ${number}, ${kind}, has replaced the last push. It stays ${fix}`
@@ -254,6 +293,7 @@ export class ClusterRepositories implements Repositories, Component {
 
   #statusOf({ record, heads, failure, pushes, statusError }: RepositoryWatcher): RepositoryStatus {
     const { name, url, project, branch, environment, path, previews, deployKey, hostKeys, forge, by } = record
+    const all = [...pushes.values()].map(statusOfPush)
     return {
       name,
       url,
@@ -268,9 +308,9 @@ export class ClusterRepositories implements Repositories, Component {
       error: failure?.message,
       head: heads?.commits.get(branch),
       checkedAtMs: heads?.atMs,
-      lastPush: pushes.get(branch),
+      lastPush: all.find((push) => push.branch === branch),
       replacedBy: this.#replacementOf(pushes.get(branch)),
-      previewPushes: [...pushes.values()].filter((push) => push.branch !== branch),
+      previewPushes: all.filter((push) => push.branch !== branch),
       deployKey: deployKey && publicKeyLine(deployKey, `p2p-${name}`),
       hostKeys: hostKeys.map((key) => `${key.split(' ')[0]} ${fingerprintOf(key)}`),
       forge: forge?.kind,

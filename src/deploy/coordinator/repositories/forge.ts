@@ -16,11 +16,35 @@ export interface Forge {
 
 export interface CommitStatus {
   commit: string
-  state: 'pending' | 'success' | 'failure'
+  branch: string
+  /** `held` waits for approval. */
+  state: 'pending' | 'held' | 'success' | 'failure'
   /** A later status with the same name replaces this one. */
   name: string
   description: string
   link: string
+}
+
+const GITHUB_STATES = { pending: 'pending', held: 'pending', success: 'success', failure: 'failure' }
+const STATES: Record<Forge['kind'], Record<CommitStatus['state'], string>> = {
+  github: GITHUB_STATES,
+  gitea: GITHUB_STATES,
+  // A running status cannot become pending again.
+  gitlab: { pending: 'running', held: 'canceled', success: 'success', failure: 'failed' },
+  bitbucket: { pending: 'INPROGRESS', held: 'STOPPED', success: 'SUCCESSFUL', failure: 'FAILED' },
+}
+
+/** The forges whose API has another address than their site. */
+const HOSTED = [
+  { site: 'https://github.com', kind: 'github', api: 'https://api.github.com/repos/' },
+  { site: 'https://bitbucket.org', kind: 'bitbucket', api: 'https://api.bitbucket.org/2.0/repositories/' },
+] as const
+
+/** Returns the web address at which a forge was found. */
+export function siteOf({ api }: Forge): URL {
+  return new URL(
+    HOSTED.find((each) => api.startsWith(each.api))?.site ?? api.replace(/\/api\/v\d\/(repos|projects)\/.*/, ''),
+  )
 }
 
 /**
@@ -37,14 +61,14 @@ export async function findForge(
   const prefix = site?.pathname.replace(/\/$/, '') ?? ''
   const full = url.pathname.startsWith(`${prefix}/`) ? url.pathname.slice(prefix.length) : url.pathname
   const path = full.replace(/^\/+|(\.git)?\/*$/g, '')
-  const candidates: Forge[] =
-    origin === 'https://github.com'
-      ? [{ kind: 'github', api: `https://api.github.com/repos/${path}` }]
-      : [
-          { kind: 'gitea', api: `${origin}${prefix}/api/v1/repos/${path}` },
-          { kind: 'gitlab', api: `${origin}${prefix}/api/v4/projects/${encodeURIComponent(path)}` },
-          { kind: 'github', api: `${origin}${prefix}/api/v3/repos/${path}` },
-        ]
+  const hosted = HOSTED.find((each) => each.site === origin)
+  const candidates: Forge[] = hosted
+    ? [{ kind: hosted.kind, api: hosted.api + path }]
+    : [
+        { kind: 'gitea', api: `${origin}${prefix}/api/v1/repos/${path}` },
+        { kind: 'gitlab', api: `${origin}${prefix}/api/v4/projects/${encodeURIComponent(path)}` },
+        { kind: 'github', api: `${origin}${prefix}/api/v3/repos/${path}` },
+      ]
   const responses = await Promise.all(candidates.map(({ api }) => request(api, token, signal).catch(() => undefined)))
   return candidates.find((_, index) => {
     const response = responses[index]
@@ -56,17 +80,22 @@ export async function findForge(
 export async function sendCommitStatus(
   { kind, api }: Forge,
   token: string,
-  { commit, state, name, description, link }: CommitStatus,
+  { commit, branch, name, link, ...shown }: CommitStatus,
   signal: AbortSignal,
 ): Promise<string | undefined> {
-  const { ok, status } = await request(`${api}/statuses/${commit}`, token, signal, {
-    state: kind === 'gitlab' ? { pending: 'running', success: 'success', failure: 'failed' }[state] : state,
-    context: name,
-    description: cutText(description, DESCRIPTION_CHARACTERS_MAX - 1),
-    target_url: link,
-  })
+  const state = STATES[kind][shown.state]
+  const description = cutText(shown.description, DESCRIPTION_CHARACTERS_MAX - 1)
+  // Without the branch, GitLab picks one that has the commit. Bitbucket's key has at most 40 characters.
+  const [path, fields] =
+    kind === 'bitbucket'
+      ? [
+          `commit/${commit}/statuses/build`,
+          { key: hash('sha256', name).slice(0, 40), name, url: link, refname: branch },
+        ]
+      : [`statuses/${commit}`, { context: name, target_url: link, ...(kind === 'gitlab' && { ref: branch }) }]
+  const { ok, status } = await request(`${api}/${path}`, token, signal, { state, description, ...fields })
   // GitLab refuses to repeat the state that a commit has.
-  if (ok || (kind === 'gitlab' && status === 400 && state === 'pending')) return undefined
+  if (ok || (status === 400 && state === 'running')) return undefined
   if (status === 429 || status >= 500) throw new Error(`the forge responded with ${status}`)
   return `the forge responded with ${status}. Run p2p repos add with --token and a token that may write commit statuses`
 }
@@ -84,7 +113,7 @@ async function request(url: string, token: string, signal: AbortSignal, body?: o
 }
 
 /**
- * Whether a webhook proves the secret. GitHub and Gitea sign the body, and GitLab sends the secret itself. The body is not stored or parsed.
+ * Whether a webhook proves the secret. GitHub, Gitea and Bitbucket sign the body, and GitLab sends the secret itself. The body is not stored or parsed.
  * @throws {RpcError} P2P_TRANSPORT_TOO_LARGE
  */
 export async function isAuthentic({ headers, body }: Webhook, secret: string): Promise<boolean> {
@@ -101,6 +130,7 @@ export async function isAuthentic({ headers, body }: Webhook, secret: string): P
   const signature = hmac.digest('hex')
   const proofs = {
     'x-hub-signature-256': `sha256=${signature}`,
+    'x-hub-signature': `sha256=${signature}`,
     'x-gitea-signature': signature,
     'x-gitlab-token': secret,
   }

@@ -9,7 +9,7 @@ import { SecretMask } from '../../../base/secret-mask.ts'
 import { BRANCH_CHARACTERS_MAX } from '../../contract/repository.ts'
 import { serveDeployKey } from './deploy-key.ts'
 import { listOverHttp } from './list-over-http.ts'
-import { parseRepositoryUrl } from './repository-url.ts'
+import { parseRepositoryUrl, userOf } from './repository-url.ts'
 
 const TIMEOUT_MS = 20_000
 const OUTPUT_BYTES_MAX = 512 * 1_024
@@ -35,7 +35,7 @@ const FAILURES: readonly [pattern: RegExp, reason: string, fix: string][] = [
   [
     /Authentication failed|could not read (Username|Password)|returned error: 40[13]/,
     'access',
-    'Check the URL, and run p2p repos add with --token and a token that can read the repository. Submodules and LFS files on other servers must be public',
+    'Check the URL, and run p2p repos add with --token and a token that can read the repository. If the token has its own user name, write the URL as https://NAME@HOST/PATH. Submodules and LFS files on other servers must be public',
   ],
   [
     /resolve host|connection (refused|reset|closed)|(failed|unable) to connect|unreachable|timed out|timeout|too slow|early EOF|hung up|error: (429|5\d\d)/i,
@@ -59,7 +59,7 @@ const FAILURES: readonly [pattern: RegExp, reason: string, fix: string][] = [
 ]
 
 const SUBMODULE_FIX =
-  "Give it a relative URL and access for the repository's deploy key or token, or a public HTTPS URL"
+  "Give it a relative URL and access for the repository's token or deploy key (GitHub allows a key for only one repository), or a public HTTPS URL"
 
 /** Turns the error output of git into an error with the cause and the fix. */
 export function gitError(lines: readonly string[]): DeployError {
@@ -84,7 +84,7 @@ export async function withGitAccess<T>(
   { url: text, token, deployKey, hostKeys }: Remote,
   use: (env: Record<string, string>, directory: string) => Promise<T>,
 ): Promise<T> {
-  const url = parseRepositoryUrl(text)
+  const url = parseRepositoryUrl(text, token)
   const directory = await realpath(await mkdtemp(join(tmpdir(), 'p2p-git-')))
   const env: Record<string, string> = {
     HOME: directory,
@@ -108,8 +108,9 @@ export async function withGitAccess<T>(
       env['SSH_AUTH_SOCK'] = join(directory, 'agent')
       stopAgent = await serveDeployKey(deployKey, env['SSH_AUTH_SOCK'])
     } else if (token !== undefined) {
-      const helper = '!f() { echo username=x-token-auth; printf password=%s \\"$FORGE_TOKEN\\"; echo; }; f'
+      const helper = '!f() { echo username=$FORGE_USER; printf password=%s \\"$FORGE_TOKEN\\"; echo; }; f'
       await writeFile(join(directory, '.gitconfig'), `[credential "${url.origin}"]\nhelper = "${helper}"\n`)
+      env['FORGE_USER'] = userOf(text)
       env['FORGE_TOKEN'] = token
     }
     return await use(env, directory)

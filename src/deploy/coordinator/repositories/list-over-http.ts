@@ -2,6 +2,7 @@
  * Asks a server for its branches with one request of git's protocol version 2 (gitprotocol-v2, command `ls-refs`). Starting git and a TLS
  * connection for every poll would cost the leader many times as much. Anything unusual is left to git, which also explains the failures.
  */
+import { userOf, withoutUser } from './repository-url.ts'
 
 const FLUSH = '0000'
 const LENGTH_DIGITS = 4
@@ -15,11 +16,11 @@ export async function listOverHttp(
   if (!/^https?:/.test(url)) return undefined
   const prefixes = patterns.map((pattern) => packet(`ref-prefix refs/heads/${pattern.replace(/\*.*/s, '')}\n`))
   try {
-    const response = await fetch(`${url.replace(/\/+$/, '')}/git-upload-pack`, {
+    const response = await fetch(`${withoutUser(url).replace(/\/+$/, '')}/git-upload-pack`, {
       method: 'POST',
       body: `${packet('command=ls-refs\n')}0001${prefixes.join('')}${FLUSH}`,
       headers: {
-        ...(token !== undefined && { authorization: `Basic ${btoa(`x-token-auth:${token}`)}` }),
+        ...(token !== undefined && { authorization: `Basic ${btoa(`${userOf(url)}:${token}`)}` }),
         'content-type': 'application/x-git-upload-pack-request',
         'git-protocol': 'version=2',
         'user-agent': 'git/p2p-core',

@@ -21,7 +21,11 @@ const RESERVED_BYTES = 1_024 ** 3
 /** The client's exit code for an error that may pass. */
 const TEMPORARY_FAILURE = 75
 
-/** Takes the URL and the commit. Its last line is the commit's subject. */
+/** The checkout's exit code for a commit that asks to be skipped. */
+const HAS_SKIP_MARKER = 42
+const SKIP_MARKER = String.raw`\[(skip[ -](ci|cd|deploy)|(ci|cd|deploy)[ -]skip|no ci)\]`
+
+/** Takes the URL, the commit and a pattern for its message. Its last line is the commit's subject. */
 const CHECKOUT = `set -e
 exec 2>&1
 git init --quiet
@@ -29,7 +33,8 @@ git remote add origin "$1"
 git fetch --quiet --depth 1 --no-tags origin "$2"
 git checkout --quiet --detach "$2"
 git submodule --quiet update --init --recursive --depth 1
-git log -1 --format='Checked out %h %s'`
+git log -1 --format='Checked out %h %s'
+if git log -1 --format=%B | grep -Eiq "$3"; then exit ${HAS_SKIP_MARKER}; fi`
 
 /** `required` makes a checkout fail without git-lfs, instead of deploying pointer files. */
 const LFS_FILTER = '[filter "lfs"]\nprocess = git-lfs filter-process\nrequired = true\n'
@@ -52,6 +57,7 @@ export interface PushJob {
   commit: string
   input: PushClientInput
   log: OutputTail
+  maySkip: boolean
   signal: AbortSignal
 }
 
@@ -79,7 +85,7 @@ export async function runPushJob(needs: PushJobNeeds, job: PushJob): Promise<Att
 
 async function checkOutAndDeploy(
   { clock, nodeId, host, client, connection }: PushJobNeeds,
-  { remote, commit, input, log, signal }: PushJob,
+  { remote, commit, input, log, maySkip, signal }: PushJob,
   work: string,
 ): Promise<AttemptResult> {
   // Compose names a project after its folder.
@@ -108,17 +114,18 @@ async function checkOutAndDeploy(
     const fetched = await withGitAccess(remote, async (access, directory) => {
       await writeFile(join(directory, '.gitconfig'), LFS_FILTER, { flag: 'a' })
       return run(`The checkout took more than ${CHECKOUT_MINUTES_MAX} minutes`, CHECKOUT_MINUTES_MAX * MINUTE_MS, {
-        command: ['/bin/sh', '-c', CHECKOUT, 'sh', remote.url, commit],
+        command: ['/bin/sh', '-c', CHECKOUT, 'sh', remote.url, commit, SKIP_MARKER],
         env: { ...access, TMPDIR: home, GIT_DEFAULT_HASH: commit.length === 40 ? 'sha1' : 'sha256' },
         readable: [directory],
       })
     })
-    if (fetched !== 0) {
+    if (fetched !== 0 && fetched !== HAS_SKIP_MARKER) {
       const { message, details } = gitError(log.lines.slice(1))
       const state = fetched === null || details['reason'] === 'network' ? 'interrupted' : 'failed'
       return { state, message: `The checkout failed: ${message}` }
     }
     subject = cutText(log.lines.at(-1)?.replace(/^Checked out \w+ ?/, '') ?? '', 100)
+    if (fetched === HAS_SKIP_MARKER && maySkip) return { state: 'succeeded', subject, skip: 'marker' }
     await writeFile(join(home, '.gitconfig'), LFS_FILTER, { flag: 'wx' })
     const before = log.total
     const code = await run(`The deploy took more than ${CLIENT_HOURS_MAX} hours`, CLIENT_HOURS_MAX * HOUR_MS, {

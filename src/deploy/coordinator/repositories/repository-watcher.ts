@@ -1,16 +1,18 @@
 import { type ControlStore, getJson, jsonValue, parseJsonValue, type StoreWrite } from '../../../base/control-store.ts'
 import { cutText } from '../../../base/cut-text.ts'
-import { codeOf, DeployError, messageOf } from '../../../base/errors.ts'
+import { codeOf, DeployError, messageOf, RpcError } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/log.ts'
 import type { Recovery } from '../../../base/recovery.ts'
 import type { Semaphore } from '../../../base/semaphore.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { type Clock, delay, type Timer } from '../../../base/time.ts'
 import { OutputTail } from '../../agent/output-tail.ts'
+import { APPROVERS } from '../../contract/deployment-schemas.ts'
 import type { Operations } from '../../contract/operation.ts'
 import { previewNameOf, previewProjectOf, type Previews } from '../../contract/previews.ts'
 import type { Projects } from '../../contract/project.ts'
-import type { PushLog, PushStatus, PushVariables } from '../../contract/repository.ts'
+import { APPROVER_TEXTS, forPush } from '../../contract/push-text.ts'
+import type { ApprovePush, Approver, PushLog, PushStatus, PushVariables } from '../../contract/repository.ts'
 import {
   afterAttempt,
   type AttemptResult,
@@ -18,11 +20,14 @@ import {
   planPushes,
   type Push,
   type PushAction,
+  queued,
 } from '../../plan/index.ts'
 import { firstFailure } from '../operations/operation-text.ts'
+import { commitStatusOf } from './commit-status.ts'
 import type { sendCommitStatus } from './forge.ts'
 import type { listBranches } from './git-remote.ts'
 import type { PushJob } from './push-job.ts'
+import { PushReview } from './push-review.ts'
 import { branchKey, type RepositoryRecord } from './repository-record.ts'
 
 export const POLL_MS = 30_000
@@ -36,7 +41,7 @@ export interface WatcherNeeds {
   log: Logger
   store: ControlStore
   recovery: Pick<Recovery, 'pendingSinceMs'>
-  projects: Pick<Projects, 'revisions' | 'servicesOf'>
+  projects: Pick<Projects, 'get' | 'revisions' | 'servicesOf'>
   operations: Pick<Operations, 'list'>
   previews: Pick<Previews, 'list' | 'reserve' | 'remove' | 'settings'>
   listBranches: typeof listBranches
@@ -66,6 +71,9 @@ export class RepositoryWatcher {
   readonly #otherBranches: (record: RepositoryRecord) => string[]
   readonly #pushes = new Map<string, Push>()
   readonly #logs = new Map<string, OutputTail>()
+  readonly #reviews = new Map<string, PushReview>()
+  /** The commit of each branch whose deploy a user has asked for. Its job may already have begun. */
+  readonly #requested = new Map<string, string>()
   readonly #active = new Map<string, Promise<void>>()
   readonly #polls = new SerialQueue()
   readonly #writes = new SerialQueue()
@@ -125,20 +133,55 @@ export class RepositoryWatcher {
     }))
   }
 
-  /** Queues the head of a branch, even if it was deployed before. @throws {DeployError} */
+  /** Queues the head of a branch, even if it was deployed before or would be skipped. @throws {DeployError} */
   async redeploy(branch: string): Promise<void> {
-    const earlier = this.#pushes.get(branch)?.commit
+    const commit = await this.#headOf(branch)
+    this.#requested.set(branch, commit)
+    // A running deploy is not repeated.
+    if (!this.#active.has(branch)) this.#begin({ kind: 'queue', branch, commit })
+    await this.#writes.settled
+  }
+
+  /** @throws {P2PError} unless the push that the user has seen is still the branch's head, and they may approve it */
+  async approve(seen: ApprovePush, { by, rank }: { by: string; rank: Approver }): Promise<void> {
+    const { branch = this.record.branch } = seen
+    const head = await this.#headOf(branch)
+    const push = this.#pushes.get(branch)
+    const refused = (cause: string): DeployError =>
+      new DeployError('P2P_DEPLOY_REFUSED', `Nothing was approved: ${cause}`)
+    if (!head.startsWith(seen.commit))
+      throw refused(
+        `the newest commit of ${branch} is ${head.slice(0, 7)}, not ${seen.commit.slice(0, 7)}. Review that push instead`,
+      )
+    if (push?.commit !== head || !push.approval || this.#active.has(branch))
+      throw refused(`${head.slice(0, 7)} is not waiting for approval. See its state with: p2p repos`)
+    if ((seen.atMs ?? push.atMs) !== push.atMs) throw refused('the push was planned again. Review its new plan')
+    const { approver } = push.approval
+    if (APPROVERS.indexOf(rank) < APPROVERS.indexOf(approver))
+      throw new RpcError(
+        'P2P_RPC_ACCESS_DENIED',
+        `Only ${APPROVER_TEXTS[approver]} may approve this push. Ask one, or push a commit without that change`,
+      )
+    const approved = [...(push.approved ?? []), ...(push.questions ?? [])]
+    const next = queued({ ...push, atMs: this.#needs.clock.wallMs() }, push)
+    const saved = this.#save(branch, { ...next, approved, approvedBy: by, isRequested: true }, null)
+    this.#track(branch, saved)
+    await saved
+  }
+
+  /** Returns the review of the job that signs in as this caller. */
+  reviewOf(by: string): PushReview | undefined {
+    return this.#reviews.get(by)
+  }
+
+  /** Asks the repository for the commit of a branch that is deployed. @throws {DeployError} */
+  async #headOf(branch: string): Promise<string> {
     await this.poll()
-    const commit = this.heads?.commits.get(branch)
     if (branch !== this.record.branch && !this.#pushes.has(branch) && !this.#active.has(branch))
       throw this.#unknown(branch)
-    if (commit === undefined) {
-      const message = this.failure?.message ?? `The repository has no branch ${branch}`
-      throw new DeployError('P2P_DEPLOY_REFUSED', message)
-    }
-    // A new commit is deployed anyway, and a running deploy is not repeated.
-    if (commit === earlier && !this.#active.has(branch)) this.#begin({ kind: 'queue', branch, commit })
-    await this.#writes.settled
+    const commit = this.heads?.commits.get(branch)
+    if (commit !== undefined) return commit
+    throw new DeployError('P2P_DEPLOY_REFUSED', this.failure?.message ?? `The repository has no branch ${branch}`)
   }
 
   /** @param pollsFirst makes sure that a commit that was just pushed is known */
@@ -152,7 +195,7 @@ export class RepositoryWatcher {
     const key = branchKey('push-log', this.record.name, branch)
     const { lines = [], total = 0 } =
       this.#logs.get(branch) ?? (await getJson<PushLog['log']>(this.#needs.store, key)) ?? {}
-    return { push, log: { lines: [...lines], total } }
+    return { push: statusOfPush(push), log: { lines: [...lines], total } }
   }
 
   #unknown(branch: string): DeployError {
@@ -210,10 +253,13 @@ export class RepositoryWatcher {
     this.#reportSoon()
   }
 
-  /** An action that fails is planned again after the next poll. */
   #begin(action: PushAction): void {
-    const { branch } = action
-    const done = this.#perform(action).then(
+    this.#track(action.branch, this.#perform(action))
+  }
+
+  /** Work that fails is planned again after the next poll. */
+  #track(branch: string, work: Promise<void>): void {
+    const done = work.then(
       () => {
         this.#active.delete(branch)
         this.#advance()
@@ -234,15 +280,22 @@ export class RepositoryWatcher {
     const { branch } = action
     if (action.kind === 'queue') {
       const target = branch === main ? name : previewProjectOf(project, previewNameOf(branch))
-      const queued = { branch, commit: action.commit, project: target, attempts: 0, atMs: clock.wallMs() }
-      return this.#save(branch, { ...queued, state: 'waiting' }, null)
+      const [{ commit }, earlier] = [action, this.#pushes.get(branch)]
+      // Connecting a repository asks for its first deploy.
+      const isRequested = this.#requested.get(branch) === commit || (branch === main && !earlier)
+      return this.#save(
+        branch,
+        { ...queued({ branch, commit, project: target, atMs: clock.wallMs() }, earlier), isRequested },
+        null,
+      )
     }
     const push = this.#pushes.get(branch) as Push
     if (action.kind === 'deploy') return this.#deploy(push)
     if (action.kind === 'resume')
-      return this.#finish(push, { state: 'interrupted', message: 'The leader stopped during the deploy' })
+      return this.#finish(branch, { state: 'interrupted', message: 'The leader stopped during the deploy' })
     const preview = previews.list().find((each) => each.runsAs === push.project && each.branch === branch)
     if (preview && preview.state !== 'removing') await previews.remove(preview.project, preview.name, actorOf(push))
+    this.#requested.delete(branch)
     await this.#save(branch, undefined, null)
   }
 
@@ -276,7 +329,7 @@ export class RepositoryWatcher {
       try {
         await this.#save(branch, push)
         this.#reportSoon()
-        await this.#finish(push, await this.#runJob(push, isPreview, log))
+        await this.#finish(branch, await this.#runJob(push, isPreview, log))
       } finally {
         log.stop()
         this.#logs.delete(branch)
@@ -285,7 +338,7 @@ export class RepositoryWatcher {
   }
 
   async #runJob(push: Push, isPreview: boolean, log: OutputTail): Promise<AttemptResult> {
-    const { projects, lendToken, pushVariables, runJob } = this.#needs
+    const { projects, previews, lendToken, pushVariables, runJob } = this.#needs
     const { record } = this
     const { branch, commit, project } = push
     const { token, revoke } = isPreview
@@ -294,22 +347,42 @@ export class RepositoryWatcher {
     const choice = isPreview
       ? { project: record.project, preview: previewNameOf(branch) }
       : { project, environment: record.environment }
-    const isFirst = projects.servicesOf(project).length === 0
-    const input = { token, variables: pushVariables(choice.project, isPreview), path: record.path, isFirst, ...choice }
+    const maySkip = !push.isRequested
+    // A preview that has expired, or could not be seeded, gets another attempt with any push.
+    const isMissing =
+      isPreview &&
+      (projects.servicesOf(project).length === 0 ||
+        previews.list().some(({ runsAs, state }) => runsAs === project && state === 'failed'))
+    const review: PushReview = new PushReview(
+      {
+        lines: () => log.lines,
+        save: async (findings) => {
+          if (this.#reviews.get(actorOf(push)) !== review)
+            throw new DeployError('P2P_DEPLOY_REFUSED', 'The job has ended')
+          await this.#writes.run(() => this.#write(branch, { ...(this.#pushes.get(branch) as Push), ...findings }))
+        },
+      },
+      { push, maySkip: maySkip && !isMissing },
+    )
+    this.#reviews.set(actorOf(push), review)
+    const input = { token, variables: pushVariables(choice.project, isPreview), path: record.path, ...choice }
     const lastId = this.#operationsOn(project)[0]?.id
-    const result = await runJob({ remote: record, commit, input, log, signal: this.#stopped.signal })
+    const result = await runJob({ remote: record, commit, input, log, maySkip, signal: this.#stopped.signal })
       .catch((error: unknown): AttemptResult => ({ state: 'interrupted', message: messageOf(error) }))
       .finally(revoke)
+    this.#reviews.delete(actorOf(push))
+    await this.#writes.settled
     // The deploy may have been refused only because someone else was changing the project.
     const hasRival = this.#operationsOn(project)[0]?.id !== lastId
-    return result.state === 'failed' && hasRival ? { ...result, state: 'interrupted' } : result
+    return result.state === 'failed' && hasRival ? { ...result, state: 'interrupted' } : { ...result, ...review.result }
   }
 
   /** If the attempt created a revision, that decides the result, whatever became of the job. */
-  async #finish(push: Push, ofJob: AttemptResult): Promise<void> {
+  async #finish(branch: string, ofJob: AttemptResult): Promise<void> {
     const { clock, projects, previews, log } = this.#needs
     const { signal } = this.#stopped
-    const { branch, commit, project, afterRevision = 0 } = push
+    const push = this.#pushes.get(branch) as Push
+    const { commit, project, afterRevision = 0 } = push
     const find = () =>
       projects.revisions(project).find(({ number, by }) => number > afterRevision && by === actorOf(push))
     while (find()?.state === 'running') await delay(clock, WAIT_MS, signal)
@@ -332,11 +405,16 @@ export class RepositoryWatcher {
         ...(state === 'failed' && { message: preview?.problem ?? message }),
       }
     }
-    // A preview whose first deploy was refused must not count towards the limit.
+    // A preview whose first deploy was refused or skipped must not count towards the limit.
     const empty = previews.list().find(({ runsAs, state }) => runsAs === project && state === 'waiting')
-    if (empty && result.state === 'failed') await previews.remove(empty.project, empty.name, actorOf(push))
-    const message = result.message && cutText(result.message, 1_000)
-    const next = afterAttempt(push, { ...result, message }, clock.wallMs())
+    if (empty && (result.state === 'failed' || result.skip))
+      await previews.remove(empty.project, empty.name, actorOf(push))
+    const message = result.message && cutText(forPush(result.message), 1_000)
+    const next =
+      result.skip && this.#requested.get(branch) === commit
+        ? { ...queued(push, push), isRequested: true }
+        : afterAttempt(push, { ...result, message }, clock.wallMs())
+    if (next.state !== 'waiting' && this.#requested.get(branch) === commit) this.#requested.delete(branch)
     const tail = this.#logs.get(branch)
     await this.#save(branch, next, tail && { lines: tail.lines, total: tail.total })
     log.info('Push ended', { project, branch, commit, state: next.state, reason: message })
@@ -386,27 +464,30 @@ export class RepositoryWatcher {
   async #report(push: Push): Promise<void> {
     const { previews, sendCommitStatus, publicUrl, hostUrl } = this.#needs
     const { name, forge, token } = this.record
-    const { branch, commit, project, state } = push
+    const { branch, project, state } = push
     if (!forge || token === undefined) return
     const preview = previews.list().find(({ runsAs, state: now }) => runsAs === project && now !== 'removing')
     const [host] = state === 'succeeded' ? (preview?.hosts ?? []) : []
-    // Readers paste the command into a shell.
-    const word = /^\w[\w./-]{0,50}$/.test(branch) ? branch : 'BRANCH'
-    const command = `p2p repos log ${name}${project === name ? '' : ` --branch ${word}`}`
-    // The cause stays in the cluster, because a repository may be public.
-    const [shown, description] =
-      state === 'running'
-        ? (['pending', `Deploying ${project}`] as const)
-        : state === 'succeeded'
-          ? (['success', `Deployed ${project}`] as const)
-          : (['failure', `Failed. For the cause, run: ${command}`] as const)
     const link = host === undefined ? `${publicUrl()}/dashboard/projects/${preview ? project : name}` : hostUrl(host)
-    const status = { commit, state: shown, name: `p2p/${project}`, description, link }
+    const status = commitStatusOf(name, push, link)
     this.statusError = await sendCommitStatus(forge, token, status, this.#stopped.signal)
     await this.#writes.run(async () => {
-      if (this.#pushes.get(branch) === push) await this.#write(branch, { ...push, isReported: true })
+      const now = this.#pushes.get(branch)
+      if (now?.commit === push.commit && now.state === state && now.atMs === push.atMs)
+        await this.#write(branch, { ...now, isReported: true })
     })
   }
+}
+
+/** Omits what only the leader needs. A question is shown once the job has ended. */
+export function statusOfPush({
+  digest: _digest,
+  questions: _questions,
+  approved: _approved,
+  deployed: _deployed,
+  ...push
+}: Push): PushStatus {
+  return push.state === 'running' ? { ...push, approval: undefined } : push
 }
 
 /** No user can have a name with a colon. */

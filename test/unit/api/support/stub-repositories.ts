@@ -19,6 +19,8 @@ export const stubRepositories: Repositories = {
   add: async () => ({ repository, webhookSecret: 'secret', notes: [] }),
   remove: async () => {},
   deploy: async () => repository,
+  approve: async () => repository,
+  plannerOf: () => undefined,
   log: async () => ({ push, log: { lines: [], total: 0 } }),
   notify: async () => {},
 }

@@ -55,6 +55,7 @@ async function simulate(previewsMax = 100) {
       random: new SimulatedRandom(1),
       recovery: { pendingSinceMs: undefined },
       projects: {
+        get: () => undefined,
         revisions: (project) => revisions.get(project) ?? [],
         servicesOf: (project) => (live.has(project) ? ['web'] : []),
       },
@@ -89,7 +90,7 @@ async function simulate(previewsMax = 100) {
         requireForge()
         return new Map(forge.branches)
       },
-      findForge: async () => ({ kind: 'gitea', api: '' }),
+      findForge: async () => ({ kind: 'gitea', api: 'https://forge.example/api/v1/repos/shop' }),
       async sendCommitStatus(_forge, _token, { commit, name, state }) {
         requireForge()
         if (!forge.mayReport) return 'the forge responded with 403'
@@ -186,8 +187,8 @@ test('after any history, production and the previews run the heads of their bran
       if (head.startsWith('good')) assert.equal(live.get(project), head)
       assert.equal(forge.statuses.get(`p2p/${project} ${head}`), head.startsWith('good') ? 'success' : 'failure')
     }
-    const [{ failure, push } = {}] = world.leader().failures()
-    assert.deepEqual([failure, push === undefined], [undefined, forge.branches.get(main)?.startsWith('good')])
+    const [{ failure, push } = {}] = world.leader().conditions()
+    assert.deepEqual([failure, push?.state !== 'failed'], [undefined, forge.branches.get(main)?.startsWith('good')])
     const count = world.jobs.length
     await clock.run(2 * MINUTE_MS)
     assert.deepEqual([world.jobs.length, world.tokens.size], [count, 0])
@@ -236,10 +237,10 @@ test('a failed commit is tried once, one that cannot be fetched five times, and 
   const world = await simulate()
   for (const commit of ['invalid', 'crashing', 'unfetchable']) await world.push('main', commit)
   assert.deepEqual(world.jobs, ['good-0', 'invalid', 'crashing', ...Array(5).fill('unfetchable')])
-  assert.equal(world.leader().failures()[0]?.push?.message, 'early EOF')
+  assert.equal(world.leader().conditions()[0]?.push?.message, 'early EOF')
   world.deploy('shop', 'manual', 'person:ada')
   await world.clock.run(MINUTE_MS)
-  assert.equal(world.leader().failures()[0]?.push, undefined)
+  assert.equal(world.leader().conditions()[0]?.push, undefined)
 })
 
 test('a removed preview returns only with a push, and one too many waits for a free place', async () => {

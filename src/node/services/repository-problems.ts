@@ -1,0 +1,50 @@
+import { MINUTE_MS } from '../../base/time.ts'
+import { APPROVER_TEXTS } from '../../deploy/contract/push-text.ts'
+import { commitText } from '../../deploy/contract/source.ts'
+import type { ClusterRepositories } from '../../deploy/coordinator/index.ts'
+import type { Finding } from '../../telemetry/contract/problem.ts'
+
+/** A forge that misses a poll or two raises no alert. */
+const OUTAGE_MS = MINUTE_MS
+
+/** Lists why a project does not run the head of its branch, and the warnings of its last push. IDs start with `repository/PROJECT`. */
+export function repositoryProblems(repositories: ClusterRepositories, nowMs: number): Finding[] {
+  return repositories.conditions().flatMap(({ name, failure, push, replacedBy }) => {
+    const found: Omit<Finding, 'cause'>[] = []
+    const id = `repository/${name}`
+    if (failure && nowMs - failure.sinceMs >= OUTAGE_MS) {
+      const title = `The repository of ${name} is unreachable`
+      found.push({ id, severity: 'error', title, detail: failure.message, sinceMs: failure.sinceMs })
+    }
+    if (replacedBy !== undefined) {
+      const remedy = `Push a change, or deploy the branch as it is: p2p repos deploy ${name}`
+      found.push({
+        id: `${id}/replaced`,
+        severity: 'info',
+        title: `${name} differs from its branch`,
+        detail: replacedBy,
+        remedy,
+      })
+    }
+    const subject = `The push of ${commitText(push)} to ${name}`
+    const log = `Read the log: p2p repos log ${name}`
+    if (push?.state === 'failed') {
+      const { approval, message: detail = '', atMs: sinceMs } = push
+      const remedy = approval
+        ? `Push a fix, or have ${APPROVER_TEXTS[approval.approver]} run: p2p repos approve ${name}`
+        : `${log}. Push a fix, or try again: p2p repos deploy ${name}`
+      const title = `${subject} ${approval ? 'needs approval' : 'failed'}`
+      found.push({ id: `${id}/push`, severity: approval ? 'warning' : 'error', title, detail, remedy, sinceMs })
+    }
+    for (const [index, detail] of (push?.warnings ?? []).entries())
+      found.push({
+        id: `${id}/warning/${index}`,
+        severity: 'info',
+        title: `${subject} has a warning`,
+        detail,
+        remedy: log,
+        sinceMs: push?.atMs,
+      })
+    return found.map((finding): Finding => ({ ...finding, cause: 'repository' }))
+  })
+}

@@ -22,7 +22,9 @@ export interface HealthNeeds {
 export function healthOf({ clock, services, nodeId }: HealthNeeds): Health {
   const all = services.list()
   const healthy = all.filter(({ status, health }) => status === 'running' && health !== 'failing').length
-  const degraded = all.filter(({ status, health }) => status === 'error' || health === 'failing').length
+  const degraded = all.filter(
+    ({ status, health, isOfPreview }) => !isOfPreview && (status === 'error' || health === 'failing'),
+  ).length
   return {
     status: degraded > 0 ? 'degraded' : 'healthy',
     node_id: nodeId(),

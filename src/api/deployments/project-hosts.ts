@@ -13,7 +13,11 @@ export async function planHosts(
   request: ProjectRequest,
   found: ProjectPlan,
 ): Promise<{ plan: ProjectPlan; steps: HostSteps }> {
-  const existing = context.admin.hosts()
+  const yielding = yieldingServices(context, request)
+  const { existing = [], ofPreviews = [] } = Object.groupBy(context.admin.hosts(), ({ service = '' }) =>
+    yielding.includes(service) ? 'ofPreviews' : 'existing',
+  )
+  const withoutPreviews = { ...context, admin: { hosts: () => existing } }
   const table = new HostTable(existing)
   const own = [...request.services.map(({ service }) => service), ...found.unlisted]
   const remarks: ({ service: string } & Partial<Pick<DeployPlan, 'changes' | 'refusals' | 'warnings'>>)[] = []
@@ -29,11 +33,24 @@ export async function planHosts(
         listed.push({ host, service, login })
         const changes = changesOf(current, { host, service, login })
         if (changes.length === 0) continue
-        const change = await permittedChange(context, { host, service, ...(login !== undefined && { login }) })
-        await context.admin.setHost(change, { dryRun: true, move: own.includes(current?.service ?? '') })
+        const change = await permittedChange(withoutPreviews, { host, service, ...(login !== undefined && { login }) })
+        const displaces = ofPreviews.flatMap((each) => (each.name === place.name ? (each.service ?? []) : []))
+        await context.admin.setHost(change, {
+          dryRun: true,
+          move: (!current && displaces.length > 0) || own.includes(current?.service ?? ''),
+        })
         const served = table.find(place.name, place.path)
-        ;(served && served.service !== service ? last : first).push({ host, service, login })
-        remarks.push({ service, changes })
+        ;(served && served.service !== service ? last : first).push({
+          host,
+          service,
+          login,
+          ...(displaces.length > 0 && { displaces }),
+        })
+        remarks.push({
+          service,
+          changes,
+          warnings: displaces.map((other) => `it takes ${place.name} from the preview's service ${other}`),
+        })
       } catch (error) {
         if (!(error instanceof P2PError)) throw error
         remarks.push({ service, refusals: [{ code: error.code, message: error.message, key: 'hosts' }] })
@@ -74,6 +91,15 @@ export async function planHosts(
     }
   })
   return { plan: { ...found, services, warnings }, steps: { first, last, removed, owned: [...listed, ...kept] } }
+}
+
+/** Returns the services of the previews whose hosts a project may take. A limited caller cannot touch the previews of other projects. */
+function yieldingServices({ needs, account }: HostContext, { project, preview }: ProjectRequest): string[] {
+  if (preview) return []
+  const original = needs.repositories?.list().find(({ name }) => name === project)?.project ?? project
+  return (needs.previews?.list() ?? []).flatMap((each) =>
+    !account || each.project === original ? (needs.projects?.servicesOf(each.runsAs) ?? []) : [],
+  )
 }
 
 /**

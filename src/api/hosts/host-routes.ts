@@ -143,7 +143,7 @@ export interface HostContext {
 
 /** Converts a request to a change of a host. @throws {RpcError} P2P_RPC_ACCESS_DENIED if the caller may not make the change */
 export async function permittedChange(
-  { needs, admin, caller, account }: HostContext,
+  { needs, admin, caller, account }: Omit<HostContext, 'admin'> & { admin: Pick<GatewayAdmin, 'hosts'> },
   { host, service, redirect, ...settings }: Omit<z.infer<typeof SET_HOST_BODY>, 'move'>,
 ): Promise<HostChange> {
   const place = parseHost(host)

@@ -67,10 +67,15 @@ function settingsText({
   max,
   expire_ms: expireMs,
   seed,
+  instances,
+  memory_mb: memoryMb,
 }: PreviewSettings): string {
   const parts = [
     `up to ${max}`,
     hosts.length === 0 ? 'without hosts' : `at ${hosts.join(' and ')} ${isPublic ? 'for everyone' : 'behind a login'}`,
+    ...(instances
+      ? [`with at most ${instances} ${instances === 1 ? 'instance' : 'instances'} of ${memoryMb} MB per service`]
+      : []),
     `removed ${spanText(expireMs)} after their last deploy`,
     ...(seed === undefined ? [] : [`seeded from the latest backup of ${seed}`]),
   ]
@@ -90,6 +95,8 @@ const allowCommand = (command: Command) =>
     .option('--hosts <patterns>', "hostnames that they may have, such as '*.shop.example' (repeatable)", collectList)
     .option('--public', 'let visitors in without a login')
     .option('--max <count>', 'maximum number of previews (default: 10)', wholeNumber(1, 100))
+    .option('--instances <count>', 'maximum instances of each service (default: 1)', wholeNumber(1, 100))
+    .option('--memory <MB>', 'maximum memory of each instance (default: 1024)', wholeNumber(16, 1_048_576))
     .option('--expire <duration>', 'remove a preview this long after its last deploy (default: 7d)', lifetime)
     .option('--seed <project>', "fill a new preview with the data of this project's latest backup")
 
@@ -97,8 +104,8 @@ const allowCommand = (command: Command) =>
 async function allow(cli: CliContext, project: string, flags: FlagsOf<typeof allowCommand>): Promise<void> {
   const session = await connect(cli, flags)
   const before = await requirePreviews(session)
-  const { hosts = [], max, expire, seed } = flags
-  const body = { hosts, is_public: flags.public, max, expire_ms: expire, seed }
+  const { hosts = [], max, expire, seed, instances, memory } = flags
+  const body = { hosts, is_public: flags.public, max, expire_ms: expire, seed, instances, memory_mb: memory }
   const settings = await session.call('PUT /api/previews/{project}', { params: { project }, body })
   const exposed = [`the secrets under ${previewPrefixOf(project)}/`, ...(seed ? [`the data of ${seed}`] : [])]
   cli.stderr.write(`${plain(settingsText(settings))}\n`)
@@ -135,7 +142,7 @@ async function remove(
   text: string,
   flags: FlagsOf<typeof removeCommand>,
 ): Promise<number> {
-  const name = previewNameFrom(cli, text)
+  const name = await previewNameFrom(cli, project, text, flags)
   const session = await connect(cli, flags)
   const { previews } = await requirePreviews(session)
   if (flags.ifExists && !previews.some((each) => each.project === project && each.name === name)) {

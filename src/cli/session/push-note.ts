@@ -21,7 +21,7 @@ export async function warnOfNextPush(
     .flatMap((each) => [each.last_push ?? [], each.preview_pushes].flat())
     .find(({ project }) => project === name)
   // A Compose file sets the count, but keeps the variables that were set by hand.
-  const isCompose = !/p2p.*\.ya?ml$/.test(file)
+  const isCompose = !/^p2p\./i.test(file)
   if (!push || (isCompose && key === 'env')) return
   const fix = `To keep it, change "${isCompose ? 'deploy.replicas' : key}" in ${file}`
   cli.stderr.write(`warning: ${plain(`The next push to ${push.branch} that changes ${name} will undo this. ${fix}`)}\n`)

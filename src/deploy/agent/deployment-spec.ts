@@ -71,7 +71,7 @@ export async function specOf(
     kind,
     ...(image && { image }),
     instances,
-    manifest: withCurrentLibrary(manifest),
+    manifest: withPreviewLimit(withCurrentLibrary(manifest), deployment),
     permissions: effectivePermissions(requestedPermissions(manifest, folder), granted),
     granted,
     config: { ...manifest.config, ...deployment.config },
@@ -83,6 +83,14 @@ export async function specOf(
     ...(callsOnly && { callsOnly }),
     generation: deployment.processGeneration,
   }
+}
+
+function withPreviewLimit(manifest: ServiceSpec['manifest'], { previewLimits }: Deployment): ServiceSpec['manifest'] {
+  if (!previewLimits) return manifest
+  const memoryMb = Math.min(manifest.limits?.memoryMb ?? Infinity, previewLimits.memoryMb)
+  // An engine refuses a reservation above the limit.
+  const { memoryReservationMb: _reserved, memorySwapMb: _swap, ...container } = manifest.container ?? {}
+  return { ...manifest, limits: { ...manifest.limits, memoryMb }, ...(manifest.container && { container }) }
 }
 
 export function requiredSecrets({ secrets, secretVersions = {} }: Deployment): SecretVersion[] {

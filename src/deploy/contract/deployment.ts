@@ -44,6 +44,8 @@ export interface Deployment extends Omit<Internal<typeof schemas.DEPLOYMENT>, 'e
   usesDataDirectory?: true
   /** Set for a service of a preview: the only services that it may call. It has no events. */
   callsOnly?: readonly string[]
+  /** Only for a preview: the most instances that it may have, and the memory limit of each. */
+  previewLimits?: { instances: number; memoryMb: number }
   /** Features that a node's release must support to run this deployment. */
   requires?: readonly NodeFeature[]
 }
@@ -66,7 +68,7 @@ export interface DeployRequest extends Internal<typeof schemas.DEPLOY_REQUEST> {
   /** Defaults to `operator`. */
   rights?: DeployRights
   /** Set for a service of a preview: the original project, and the preview's services. */
-  preview?: { project: string; services: readonly string[] }
+  preview?: { project: string; services: readonly string[]; limits?: Deployment['previewLimits'] }
   /** Set for a push, whose version may be older: the messages of the refusals that a user has approved. */
   approved?: readonly string[]
   /** Runs the release command even if nothing has changed. */

@@ -4,6 +4,8 @@ export interface HostRoute {
   host: string
   service: string
   login?: UserRole | null | undefined
+  /** The services of previews that lose their hosts with this hostname. */
+  displaces?: readonly string[]
 }
 
 /** What a deploy does with hosts. The caller has been authorised for all of it. */

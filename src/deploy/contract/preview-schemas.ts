@@ -14,6 +14,8 @@ const HOST_PATTERN = z
     'must be in lower case with one "*" before the first dot, such as *.shop.example',
   )
 
+export const PREVIEW_LIMITS = { instances: 1, memoryMb: 1_024 }
+
 export const ALLOW_PREVIEWS = z.strictObject({
   hosts: describe(z.array(HOST_PATTERN).max(16), 'Patterns such as `*.shop.example`'),
   is_public: describe(z.boolean().default(false), 'Whether visitors need no login'),
@@ -26,6 +28,11 @@ export const ALLOW_PREVIEWS = z.strictObject({
       .default(7 * DAY_MS),
     'A preview is removed this long after its last deploy',
   ),
+  instances: describe(z.int().min(1).max(100).default(PREVIEW_LIMITS.instances), 'Maximum instances of each service'),
+  memory_mb: describe(
+    z.int().min(16).max(1_048_576).default(PREVIEW_LIMITS.memoryMb),
+    'Maximum memory of each instance',
+  ),
   seed: describe(PROJECT_NAME.optional(), 'The project whose latest backup fills a new preview'),
 })
 
@@ -36,6 +43,8 @@ export const PREVIEW_SETTINGS = z
     is_public: z.boolean(),
     max: z.int(),
     expire_ms: z.number(),
+    instances: describe(z.int().optional(), 'Absent before 3.11, like `memory_mb`'),
+    memory_mb: z.int().optional(),
     seed: z.string().optional(),
   })
   .register(SCHEMA_DOCS, { id: 'PreviewSettings' })

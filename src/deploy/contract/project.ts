@@ -18,7 +18,10 @@ export interface ProjectRequest extends Internal<typeof schemas.PROJECT_REQUEST>
   project: string
   rights: DeployRights
   /** What `Previews.confine` has found out about a preview's request. */
-  confinement?: Pick<ProjectPlan, 'warnings' | 'refusals'> & { sharedSecrets: readonly string[] }
+  confinement?: Pick<ProjectPlan, 'warnings' | 'refusals'> & {
+    sharedSecrets: readonly string[]
+    limits: { instances: number; memoryMb: number }
+  }
   /** Set if the job of a push sent the request: what users have approved. */
   push?: { approved: readonly { service: string; message: string }[]; setsBackups: boolean }
   /** Set if the request was made from an earlier revision. */

@@ -34,6 +34,7 @@ const FLAG_ADVICE: readonly [RegExp, string][] = [
   [/Choose one with --platform/g, 'Choose one with "platform"'],
   [/(Deploy with|use) --platform ([\w/]+)/g, '$1 "platform: $2"'],
   [/; use `--label` to choose the node/g, ''],
+  [/Add --login (\w+), or/g, 'Set "login: $1", or'],
   [/use --host, or/g, 'set "x-p2p-hosts", or'],
   [/choose a project name with --name/g, 'shorten its key'],
   [/To apply it, add --merge \S+/g, 'To apply it, connect the folder instead of the file'],

@@ -1,3 +1,4 @@
+import { DeployError } from '../../base/errors.ts'
 import { isLoopback } from '../../base/is-loopback.ts'
 import { ownValue } from '../../base/own-value.ts'
 import { parseUse } from '../../base/uses.ts'
@@ -52,6 +53,13 @@ export function limitRefusals(next: Deployment, context: LimitContext): DeployPl
       ...(context.isPush && { approver: 'operator' }),
     })
   return refusals
+}
+
+/** A preview's own deploy lowers the count, but a change of one service would not. @throws {DeployError} P2P_DEPLOY_REFUSED */
+export function requirePreviewLimit({ service, count, previewLimits }: Deployment): void {
+  if (!previewLimits || (count !== 'every' && count <= previewLimits.instances)) return
+  const message = `${service} belongs to a preview, whose limit of instances is ${previewLimits.instances}. An admin can raise it with p2p previews allow --instances, before the preview's next deploy`
+  throw new DeployError('P2P_DEPLOY_REFUSED', message, { service })
 }
 
 function previewRefusals(next: Deployment, context: LimitContext): DeployPlan['refusals'] {

@@ -31,6 +31,7 @@ export function nextDeployment(next: NextDeployment): Deployment {
   const job = request.job === undefined ? kept?.job : request.job
   const project = request.project ?? base?.project
   const callsOnly = request.preview?.services ?? base?.callsOnly
+  const previewLimits = request.preview?.limits ?? base?.previewLimits
   const source = request.source ?? retainedSource(base, artifact)
   const current = kept ?? DEPLOYMENT_DEFAULTS
   const growsBatches = request.growsBatches ?? (!request.update && (!kept || kept.growsBatches))
@@ -57,6 +58,7 @@ export function nextDeployment(next: NextDeployment): Deployment {
     ...(Object.keys(uses).length > 0 && { uses, usesOverrides }),
     ...(next.volumes && { volumes: next.volumes }),
     ...(callsOnly && { callsOnly }),
+    ...(previewLimits && { previewLimits }),
     granted: request.granted ?? current.granted,
     dependsOn: request.dependsOn ?? current.dependsOn,
     reserve: request.reserve ?? current.reserve,
@@ -123,5 +125,6 @@ const PROCESS_FIELDS = [
   'volumes',
   'granted',
   'callsOnly',
+  'previewLimits',
   'job',
 ] as const

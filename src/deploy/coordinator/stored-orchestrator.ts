@@ -491,6 +491,7 @@ export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData
 
   async #change(deployment: Deployment, options?: ChangeOptions): Promise<RolloutStatus> {
     const { service, generation, version, by, reason } = deployment
+    requirePreviewLimit(deployment)
     const plan = this.#changedPlan(deployment, options)
     this.#needs.log.info('A deployment was changed', { service, generation, version, by, reason })
     return this.#save(plan)

@@ -70,6 +70,7 @@ function fieldsOf(deployment: Deployment): Map<string, string> {
   add('deadline', seconds(deployment.deadlineMs))
   add('reserve.memoryMb', reserve.memoryMb)
   add('reserve.cpus', reserve.cpus)
+  for (const [name, limit] of sorted(deployment.previewLimits ?? {})) add(`previewLimits.${name}`, limit)
   if (deployment.ports && deployment.ports.length > 0) add('ports', deployment.ports.join(', '))
   if (release) add('release', `${release.command}${release.isFromManifest ? ' (from the folder)' : ''}`)
   if (releaseTimeoutMs !== undefined) add('releaseTimeout', seconds(releaseTimeoutMs))

@@ -22,7 +22,10 @@ export function projectRouter(admin: ReturnType<typeof createGatewayAdmin>, cloc
         .flatMap(({ nodeId }) => (['starting', 'running'].includes(admin.gatewayState(nodeId).state) ? nodeId : [])),
     onChange: (listener) => admin.onHostsChange(listener),
     find,
-    async route({ host, service, login }, owners, by, earlier) {
+    async route({ host, service, login, displaces = [] }, owners, by, earlier) {
+      // Moving the host would keep the preview's login.
+      for (const each of admin.hosts())
+        if (displaces.includes(each.service ?? '') && each.name === parseHost(host).name) await admin.removeHost(each)
       const current = find(host)
       const settings = { ...(!current && earlier), ...(login !== undefined && { login }) }
       await admin.setHost(

@@ -67,6 +67,7 @@ export interface ServiceDescription {
   /** Human-readable reason why the health is `failing`. */
   healthReason?: string
   isBuiltin: boolean
+  isOfPreview?: boolean
   methods: MethodDescriptor[]
   startedAtMs: number | undefined
 }

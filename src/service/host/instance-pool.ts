@@ -378,6 +378,7 @@ export class InstancePool implements InstanceOwner {
       ...(failure !== undefined && { failure }),
       ...(status === 'running' && { health: failing === undefined ? ('healthy' as const) : ('failing' as const) }),
       ...(status === 'running' && failing !== undefined && { healthReason: failing }),
+      ...(this.#spec.callsOnly && { isOfPreview: true }),
       isBuiltin: false,
       methods: this.#methods.descriptors(),
       startedAtMs: this.#startedAtMs,

@@ -99,6 +99,8 @@ export interface Finding extends Omit<Problem, 'subject' | 'impact' | 'remedy' |
   sinceMs?: number | undefined
   /** IDs of the problems that would explain this one. */
   causedBy?: readonly string[]
+  /** For the certificate of a host: the service behind it. */
+  servedBy?: string | undefined
   /** All nodes on which the problem occurs, if there may be several. */
   nodes?: readonly string[]
   /** Marks a problem that usually clears within seconds. It is informational until it has lasted longer. */

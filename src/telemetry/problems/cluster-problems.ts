@@ -4,7 +4,7 @@ import type { Member, Membership } from '../../base/member.ts'
 import type { Clock } from '../../base/time.ts'
 import type { ServiceBackups } from '../../data/contract/service-backups.ts'
 import type { LogLine } from '../contract/log-line.ts'
-import type { Finding, Problem, ProblemList, ProblemSource } from '../contract/problem.ts'
+import type { Finding, ProblemList, ProblemSource } from '../contract/problem.ts'
 import type { DeployedService } from '../timeline/deployment-events.ts'
 import { serviceExitOf } from '../timeline/log-events.ts'
 import { AbsentNodes } from './absent-nodes.ts'
@@ -45,6 +45,8 @@ export class ClusterProblems implements ProblemSource {
   readonly #errors = new ErrorSpikes()
   readonly #crashLoops = new CrashLoops()
   readonly #shortages = new MemoryShortages()
+  /** The IDs of the previews' problems, which may outlast their service. */
+  #ofPreviews = new Set<string>()
   #absent = new AbsentNodes({})
 
   constructor(needs: ClusterProblemsNeeds) {
@@ -80,11 +82,15 @@ export class ClusterProblems implements ProblemSource {
     const exit = serviceExitOf(line)
     if (exit?.hasEnded) this.#crashLoops.add(exit.service, timeMs, exit)
     else if (exit?.isMemoryShortage) this.#shortages.add(nodeId, exit.service, timeMs)
-    else if (level === 'ERROR' || level === 'CRITICAL') this.#errors.add(nodeId, timeMs)
+    else if (
+      (level === 'ERROR' || level === 'CRITICAL') &&
+      !this.#isOfPreview(exit?.service ?? /^Service\.([^.]+)/.exec(line.logger)?.[1])
+    )
+      this.#errors.add(nodeId, timeMs)
   }
 
-  /** Whether the problem concerns a service of a preview. Only those have `callsOnly`. */
-  isOfPreview({ service }: Problem): boolean {
+  /** Only the services of previews have `callsOnly`. */
+  #isOfPreview(service: string | undefined): boolean {
     return service !== undefined && this.#needs.deployments.list([service])[0]?.deployment.callsOnly !== undefined
   }
 
@@ -148,10 +154,16 @@ export class ClusterProblems implements ProblemSource {
         ({ cause, service = '' }) => cause !== 'no-service-backup' || !deployed.get(service)?.deployment.callsOnly,
       )
     const ofNodes = [...this.#absent.findings(nowMs), ...this.#shortages.findings(nowMs)]
-    return this.#tracker.update(
-      [...reported, ...ofDeployments, ...ofBackups, ...crashLoops, ...ofNodes, ...spikes],
-      nowMs,
+    const all = [...reported, ...ofDeployments, ...ofBackups, ...crashLoops, ...ofNodes, ...spikes].map(
+      ({ servedBy, ...finding }): Finding => {
+        const status = deployed.get(finding.service ?? servedBy ?? '')
+        return (status ? status.deployment.callsOnly : this.#ofPreviews.has(finding.id))
+          ? { ...finding, is_of_preview: true }
+          : finding
+      },
     )
+    this.#ofPreviews = new Set(all.flatMap((finding) => (finding.is_of_preview ? finding.id : [])))
+    return this.#tracker.update(all, nowMs)
   }
 }
 

@@ -178,9 +178,9 @@ function hostProblem(facts: HostFacts, gateways: readonly GatewayFacts[]): Findi
 }
 
 /** Hosts with the same hostname share a certificate, and therefore this problem's ID. */
-function certificateProblem({ host, name, certificate = {} }: HostFacts, nowMs: number): Finding | undefined {
+function certificateProblem({ host, name, service, certificate = {} }: HostFacts, nowMs: number): Finding | undefined {
   const { beganMs: notBeforeMs, endsMs: notAfterMs, problem, isPublic } = certificate
-  const about = { id: `certificate/host/${name}`, cause: 'host-certificate', host } as const
+  const about = { id: `certificate/host/${name}`, cause: 'host-certificate', host, servedBy: service } as const
   if (notBeforeMs !== undefined && notAfterMs !== undefined && isRenewalOverdue({ notBeforeMs, notAfterMs }, nowMs)) {
     return {
       ...about,

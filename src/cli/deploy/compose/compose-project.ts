@@ -34,7 +34,9 @@ export async function readComposeProject(
   const found = await readComposeFile(cli, file, ...others)
   const original = flags.name ?? found.name
   const preview =
-    flags.preview === undefined ? undefined : { project: original, name: previewNameFrom(cli, flags.preview) }
+    flags.preview === undefined
+      ? undefined
+      : { project: original, name: await previewNameFrom(cli, original, flags.preview, flags) }
   const project = { ...found, name: preview ? previewProjectOf(original, preview.name) : original }
   const folder = dirname(resolve(cli.workingDirectory, file))
   const {
@@ -46,6 +48,7 @@ export async function readComposeProject(
   } = composeExtensions(project.name, project.yaml, preview !== undefined)
   project.problems.push(...problems)
   if (preview) unpublishPorts(cli, project)
+  if (preview) warnOfEnvFiles(cli, project)
   const { services, notes } = projectServices(file, { project, oldKeys, folder, environment: cli.environment })
   for (const note of notes) cli.stderr.write(`${plain(note)}\n`)
   const other = services.find(
@@ -108,6 +111,16 @@ function unpublishPorts(cli: CliContext, { services }: ComposeProject): void {
     if (!service.ports.some(({ published, host_ip: address }) => published ?? address)) continue
     cli.stderr.write(`warning: Left out of the preview: the node's ports and addresses in ${plain(key)}.ports\n`)
     service.ports = service.ports.map(({ target, protocol }) => ({ target, protocol }))
+  }
+}
+
+/** A Compose file has no section for previews, so its files cannot be left out. A push fills `.env` with the previews' own secrets. */
+function warnOfEnvFiles(cli: CliContext, { envFiles }: ComposeProject): void {
+  for (const path of envFiles?.() ?? []) {
+    if (path.includes('$') || (cli.pushVariables && /^(\.\/)?\.env$/.test(path))) continue
+    cli.stderr.write(
+      `warning: The preview reads the env_file ${plain(path)}, as production does. To give it another, write the path as a variable\n`,
+    )
   }
 }
 

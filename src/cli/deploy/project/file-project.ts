@@ -68,7 +68,9 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
   const parsed = parseProjectFile(await readText(absolute, path), path, flags.environment)
   const original = flags.name ?? (parsed.variants[0] ?? parsed).name
   const preview =
-    flags.preview === undefined ? undefined : { project: original, name: previewNameFrom(cli, flags.preview) }
+    flags.preview === undefined
+      ? undefined
+      : { project: original, name: await previewNameFrom(cli, original, flags.preview, flags) }
   const { file: written, unrouted } = preview
     ? previewFile(cli, parsed, preview)
     : { file: { ...parsed, name: flags.name ?? parsed.name }, unrouted: [] }

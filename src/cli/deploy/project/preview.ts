@@ -3,6 +3,8 @@ import { isPreviewName } from '../../../deploy/contract/preview-name.ts'
 import { previewNameOf, previewProjectOf } from '../../../deploy/contract/previews.ts'
 import type { CliContext } from '../../context.ts'
 import { plain } from '../../output/style.ts'
+import { connect } from '../../session/connect.ts'
+import { requirePreviews } from '../../session/follow/follow-preview.ts'
 import type { ParsedFile } from './project-file.ts'
 
 const PLACEHOLDER = '{preview}'
@@ -14,10 +16,21 @@ export interface PreviewChoice {
 }
 
 /** Accepts a branch as well as a name, so that a CI job can pass its branch. @throws {CliError} P2P_CLI_USAGE */
-export function previewNameFrom(cli: CliContext, text: string): string {
+export async function previewNameFrom(
+  cli: CliContext,
+  project: string,
+  text: string,
+  flags: Parameters<typeof connect>[1],
+): Promise<string> {
   if (text === '') throw new CliError('P2P_CLI_USAGE', "The preview's name is empty. Give it one, such as pr-12")
-  if (isPreviewName(text)) return text
   const name = previewNameOf(text)
+  if (name === text) return name
+  if (isPreviewName(text)) {
+    // A text such as release-20260101 looks like a name with a hash, and only the cluster knows whether it is a branch.
+    const { previews } = await requirePreviews(await connect(cli, flags))
+    const has = (wanted: string): boolean => previews.some((each) => each.project === project && each.name === wanted)
+    if (has(text) || !has(name)) return text
+  }
   cli.stderr.write(`The preview of ${plain(text)} is named ${name}\n`)
   return name
 }
@@ -44,6 +57,13 @@ export function previewFile(
     if (hosts.length > 0 && file.inherits(['services', key, 'hosts'])) {
       unrouted.push(key)
       leaveOut(`${hosts.join(', ')}. To give it a host, set "hosts" under environments.preview.services.${key}`)
+    }
+    const files = [keys['env-file'] ?? []].flat()
+    if (files.length > 0 && file.inherits(['services', key, 'env-file'])) {
+      delete keys['env-file']
+      leaveOut(
+        `the env-file ${files.join(', ')}. To use it or another, set "env-file" under environments.preview.services.${key}`,
+      )
     }
     return [key, withPreviewName(keys, preview.name)] as const
   })

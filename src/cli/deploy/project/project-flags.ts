@@ -2,7 +2,13 @@ import { CliError } from '../../../base/errors.ts'
 import type { UserRole } from '../../../base/identity.ts'
 import type { PackFlags } from '../check-options.ts'
 
-export type ProjectFlags = PackFlags & { yes?: boolean; merge?: string[]; login?: UserRole | 'none' }
+export type ProjectFlags = PackFlags & {
+  url?: string
+  profile?: string
+  yes?: boolean
+  merge?: string[]
+  login?: UserRole | 'none'
+}
 
 /** The flags that mean something for every kind of project. The others describe a single service. */
 const COMMON_FLAGS =

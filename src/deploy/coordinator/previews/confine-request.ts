@@ -1,3 +1,4 @@
+import { PREVIEW_LIMITS } from '../../contract/preview-schemas.ts'
 import { type PreviewSettings, previewPrefixOf } from '../../contract/previews.ts'
 import type { ProjectRequest } from '../../contract/project.ts'
 import { limitsOf } from '../../contract/rights.ts'
@@ -18,6 +19,8 @@ export interface ConfinementFacts {
  */
 export function confineRequest(request: ProjectRequest, name: string, facts: ConfinementFacts): ProjectRequest {
   const { settings } = facts
+  const { instances = PREVIEW_LIMITS.instances, memoryMb = PREVIEW_LIMITS.memoryMb } = settings
+  const lowered: string[] = []
   const shared = `${previewPrefixOf(settings.project)}/`
   const own = `${request.project}/`
   const generated = request.services.flatMap(({ generatedSecrets = [] }) =>
@@ -32,10 +35,19 @@ export function confineRequest(request: ProjectRequest, name: string, facts: Con
   const services = request.services
     .filter((wanted) => !isScheduled(wanted))
     .map((wanted): WantedService => {
-      const { secrets } = wanted.request
+      const limited = { ...wanted.request }
+      const { secrets, count = 1, reserve } = limited
+      if (count === 'every' || count > instances) {
+        limited.count = instances
+        lowered.push(`the count of ${wanted.service} to ${instances}`)
+      }
+      if (reserve && reserve.memoryMb > memoryMb) {
+        limited.reserve = { ...reserve, memoryMb }
+        lowered.push(`the memory of ${wanted.service} to ${memoryMb} MB`)
+      }
       return {
         ...wanted,
-        request: { ...wanted.request, ...(secrets && { secrets: renamed(secrets, resolve) }) },
+        request: { ...limited, ...(secrets && { secrets: renamed(secrets, resolve) }) },
         build: wanted.build && { ...wanted.build, secrets: renamed(wanted.build.secrets ?? {}, resolve) },
         hosts: wanted.hosts?.map((host) => (settings.isPublic ? host : { ...host, login: host.login ?? 'viewer' })),
         backup: false,
@@ -66,7 +78,11 @@ export function confineRequest(request: ProjectRequest, name: string, facts: Con
     preview: { project: settings.project, name },
     confinement: {
       sharedSecrets: secrets.filter((secret) => secret.startsWith(shared) && !facts.isForeignSecret(secret)),
-      warnings: leftOut.map((text) => `Left out of the preview: ${text}`),
+      limits: { instances, memoryMb },
+      warnings: [
+        ...leftOut.map((text) => `Left out of the preview: ${text}`),
+        ...lowered.map((text) => `The limits of previews lower ${text}`),
+      ],
       refusals: problems.map((message) => ({ code: 'P2P_RPC_ACCESS_DENIED', message })),
     },
   }

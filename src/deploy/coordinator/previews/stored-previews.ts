@@ -3,6 +3,7 @@ import { SerialQueue } from '../../../base/serial-queue.ts'
 import { isServiceName } from '../../../base/service-name.ts'
 import type { Timer } from '../../../base/time.ts'
 import type { OperationTarget } from '../../contract/operation.ts'
+import { PREVIEW_LIMITS } from '../../contract/preview-schemas.ts'
 import {
   type Previews,
   type PreviewSettings,
@@ -63,7 +64,7 @@ export class StoredPreviews implements Previews {
   }
 
   settings(): PreviewSettings[] {
-    return this.#store.settings.all()
+    return this.#store.settings.all().map((settings) => ({ ...PREVIEW_LIMITS, ...settings }))
   }
 
   allow(settings: PreviewSettings, by: string): Promise<void> {
@@ -321,10 +322,15 @@ export class StoredPreviews implements Previews {
 
   #statusOf({ seed, problem, removal, ...record }: PreviewRecord): PreviewStatus {
     const { hosts = [], source, deploy } = this.#needs.projects.get(record.runsAs) ?? {}
-    const status = { ...record, hosts, source }
+    const lost = hosts.filter(
+      (host) => this.#needs.router().find(host)?.service.startsWith(`${record.runsAs}-`) === false,
+    )
+    const status = { ...record, hosts: hosts.filter((host) => !lost.includes(host)), source }
     if (removal) return { ...status, state: 'removing', problem: this.#removals.get(record.runsAs)?.problem }
     if (!deploy) return { ...status, state: 'waiting' }
     if (deploy.state === 'running') return { ...status, state: 'deploying' }
+    if (lost.length > 0)
+      problem ??= `Another project has taken ${lost.join(', ')}. Give the preview another name or host`
     if (deploy.state === 'succeeded' && problem === undefined) return { ...status, state: seed ? 'seeding' : 'ready' }
     const reason = deploy.reason || deploy.steps.find((step) => step.state === 'failed')?.reason
     return { ...status, state: 'failed', problem: problem ?? reason }

@@ -37,7 +37,7 @@ export function rightsFor(
       services: [...new Set([...limits.services, ...names])],
       secrets: [...stored, ...(confinement?.sharedSecrets ?? [])],
     },
-    ...(preview && { preview: { project: preview.project, services: names.toSorted() } }),
+    ...(preview && { preview: { project: preview.project, services: names.toSorted(), limits: confinement?.limits } }),
   }
 }
 

@@ -279,6 +279,7 @@ export interface RouteSchemas {
   'PUT /api/hosts': { body: typeof hostsIn.SET_HOST_BODY; response: typeof hosts.HOST }
   'POST /api/hosts/{host}/plan': { body: typeof hostsIn.PLAN_HOST_BODY }
   'DELETE /api/hosts/{host}': object
+  'GET /api/hosts/{host}/routes': { query: typeof hosts.HOST_ROUTES_QUERY; response: typeof hosts.HOST_ROUTES }
   'GET /api/hosts/{host}/check': { response: typeof hosts.HOST_FINDINGS }
   'GET /api/certificates': { response: typeof hosts.CUSTOM_CERTIFICATES }
   'POST /api/certificates': { body: typeof hostsIn.ADD_CERTIFICATE_BODY; response: typeof hosts.CUSTOM_CERTIFICATE }

@@ -97,6 +97,16 @@ class GatewayAgent implements Component {
             }
           },
         }),
+        get_routes: method({
+          description: "Returns a host's recent requests by route. Used by coordinators",
+          public: true,
+          requiredRole: 'admin',
+          params: z.strictObject({ host: z.string(), range_ms: z.number().min(0) }),
+          handler: ({ host, range_ms: rangeMs }, { caller }) => {
+            requireLeader(caller, 'gateway/get_routes', 'front_door', needs.membership)
+            return needs.process.routes.of(host, rangeMs)
+          },
+        }),
         dial_gateway: method({
           description: 'Makes this node dial a gateway when that gateway cannot reach the node. Used by gateways',
           public: true,

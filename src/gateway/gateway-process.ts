@@ -17,6 +17,7 @@ import type {
   SignInFacts,
 } from './contract/gateway-settings.ts'
 import { type GatewayChild, type GatewayLaunchCommand, type GatewayStarter, ownStarter } from './gateway-child.ts'
+import { RouteHistory } from './route-history.ts'
 import { shimStarter } from './shim-starter.ts'
 import { SHUTDOWN_MS_MAX } from './shutdown.ts'
 import { formatHost } from './host-name.ts'
@@ -56,6 +57,7 @@ interface RunningProcess {
  * gossip or calls.
  */
 export class GatewayProcess {
+  readonly routes: RouteHistory
   readonly #needs: GatewayProcessNeeds
   readonly #starter: GatewayStarter
   #settings: GatewaySettings | undefined
@@ -82,6 +84,7 @@ export class GatewayProcess {
 
   constructor(needs: GatewayProcessNeeds, program: GatewayLaunchCommand) {
     this.#needs = needs
+    this.routes = new RouteHistory(needs.clock)
     this.#starter = needs.shim ? shimStarter(needs.shim, program) : ownStarter(program)
   }
 
@@ -102,7 +105,10 @@ export class GatewayProcess {
   /** Runs the process with these settings. Passing undefined stops it after its in-flight requests finish. */
   applySettings(settings: GatewaySettings | undefined): void {
     this.#settings = settings
-    this.#traffic.retainOnly(new Set(settings && hostsOf(settings.plan).map(formatHost)))
+    const hosts = new Set(settings && hostsOf(settings.plan).map(formatHost))
+    this.#traffic.retainOnly(hosts)
+    // A drained gateway keeps what it has counted.
+    if (settings) this.routes.setHosts(hosts)
     if (!this.#hasAdopted) this.#adopt()
     if (this.#outdated && !hasPorts(this.#outdated, settings)) this.#retireOutdated()
     if (this.#running && !hasPorts(this.#running, settings)) this.#stopProcess(this.#running, {})
@@ -226,8 +232,10 @@ export class GatewayProcess {
         if (this.#running === running) this.#retireOutdated()
         log.info('Gateway is accepting external requests', { http: ports[0], https: ports[1] })
       } else if (report.type === 'closed') free()
-      else if (report.type === 'traffic') this.#traffic.add(report, this.#running === running)
-      else log.child(report.logger)[LEVELS[report.level]](report.message, report.fields)
+      else if (report.type === 'traffic') {
+        this.#traffic.add(report, this.#running === running)
+        this.routes.add(report.routes ?? [])
+      } else log.child(report.logger)[LEVELS[report.level]](report.message, report.fields)
     })
     return running
   }

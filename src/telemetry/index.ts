@@ -10,3 +10,4 @@ export type { ClusterMetrics, ClusterMetricsNeeds } from './metrics/cluster-metr
 export { createMachineSampler, type MachineSource } from './metrics/measuring/machine-sampler.ts'
 export { createMetricsReporter } from './metrics/measuring/metrics-reporter.ts'
 export { OtlpExporter } from './otlp/otlp-exporter.ts'
+export { quantileMs } from './metrics/call-stats.ts'

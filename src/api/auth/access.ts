@@ -252,6 +252,7 @@ export const ACCESS = {
   'PUT /api/hosts': OPERATORS,
   'POST /api/hosts/{host}/plan': OPERATORS,
   'DELETE /api/hosts/{host}': OPERATORS,
+  'GET /api/hosts/{host}/routes': VIEWERS,
   'GET /api/hosts/{host}/check': OPERATORS, // contacts other machines
   'GET /api/certificates': VIEWERS, // without keys
   'POST /api/certificates': OPERATORS,

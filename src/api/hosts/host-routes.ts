@@ -19,6 +19,9 @@ import {
   olderGatewayWarning,
   parseHost,
 } from '../../gateway/index.ts'
+import { RESPONSE_BOUNDS_MS } from '../../gateway/contract/host-traffic.ts'
+import { ROUTE_RANGES_MS } from '../../gateway/contract/route-traffic.ts'
+import { quantileMs } from '../../telemetry/index.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
@@ -26,7 +29,17 @@ import { responses } from '../server/response-schemas.ts'
 import { type LimitedAccount, limitsOf, requireOwnHost, viewLimitsOf } from '../users/service-limits.ts'
 import { DASHBOARD_NAME, loosensLogin, requireMayRoute, requireSameProtection } from './host-rights.ts'
 import { inheritedRules, requireKnownPort, settingsOf } from './host-settings.ts'
-import { GATEWAY, GATEWAYS, CUSTOM_CERTIFICATE, CUSTOM_CERTIFICATES, HOST, HOST_FINDINGS, HOSTS } from './schemas.ts'
+import {
+  GATEWAY,
+  GATEWAYS,
+  CUSTOM_CERTIFICATE,
+  CUSTOM_CERTIFICATES,
+  HOST,
+  HOST_FINDINGS,
+  HOST_ROUTES,
+  HOST_ROUTES_QUERY,
+  HOSTS,
+} from './schemas.ts'
 import { ADD_CERTIFICATE_BODY, HOST_TEXT, PLAN_HOST_BODY, setGatewayBody, SET_HOST_BODY } from './requests.ts'
 
 const DELETED = z.undefined().register(SCHEMA_DOCS, { description: 'Deleted' })
@@ -56,6 +69,36 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
       const own = viewLimitsOf(caller, needs)?.services
       const shown = hosts.filter(({ service = '' }) => own?.includes(service) ?? true)
       return { hosts: shown.map((host) => ({ ...hostView(admin, host, table), ...stats.get(formatHost(host)) })) }
+    },
+  })
+
+  app.route({
+    method: 'GET',
+    url: '/api/hosts/:host/routes',
+    schema: {
+      operationId: 'listHostRoutes',
+      summary: "List a host's recent requests by method and path pattern, busiest first",
+      tags,
+      params: z.object({ host: HOST_TEXT.register(SCHEMA_DOCS, { description: 'With `/` as `%2F`' }) }),
+      querystring: HOST_ROUTES_QUERY,
+      response: responses({ 200: HOST_ROUTES }),
+    },
+    handler: async ({ params, query }) => {
+      const [admin, host] = [gatewayAdmin(), formatHost(parseHost(params.host))]
+      if (!admin.hosts().some((each) => formatHost(each) === host)) throw unknown(`Host ${host} not found`, host, [])
+      const { routes, spanMs, missing } = await admin.routes(host, ROUTE_RANGES_MS[query.range])
+      const rows = routes.map(([route, { requests, failures, durations }]) => ({
+        route,
+        requests,
+        requests_per_s: requests / Math.max(1, spanMs / 1_000),
+        errors: failures,
+        p95_ms: quantileMs(new Map(RESPONSE_BOUNDS_MS.map((bound, at) => [bound, durations[at] ?? 0])), 0.95),
+      }))
+      return {
+        routes: rows.sort((a, b) => b.requests - a.requests),
+        span_ms: Math.round(spanMs),
+        missing_gateways: missing,
+      }
     },
   })
 

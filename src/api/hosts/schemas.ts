@@ -131,3 +131,22 @@ export const HOST_SIGN_IN = z.object({
 })
 
 export const HOSTS = z.object({ hosts: z.array(HOST) })
+
+export const HOST_ROUTES_QUERY = z.strictObject({ range: z.enum(['15m', '1h', '6h', '1d']).default('1h') })
+
+export const HOST_ROUTES = z.object({
+  routes: z.array(
+    z.object({
+      route: z.string().register(SCHEMA_DOCS, { description: 'Such as `GET /orders/:id`, `(not found)` or `(other)`' }),
+      requests: z.number(),
+      requests_per_s: z.number(),
+      errors: z.number(),
+      p95_ms: z
+        .number()
+        .nullable()
+        .register(SCHEMA_DOCS, { description: 'Time to first byte, estimated from a histogram' }),
+    }),
+  ),
+  span_ms: z.number().register(SCHEMA_DOCS, { description: 'The period that was counted' }),
+  missing_gateways: z.array(z.string()).register(SCHEMA_DOCS, { description: 'Offline or older than 3.11' }),
+})

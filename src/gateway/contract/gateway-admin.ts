@@ -1,5 +1,6 @@
 import type { TlsMaterial } from '../../base/credentials.ts'
 import type { NodeId, UserRole } from '../../base/identity.ts'
+import type { HostRoutes } from './route-traffic.ts'
 
 /** Maximum number of hosts and gateways in a cluster. */
 export const HOSTS_MAX = 1_000
@@ -206,6 +207,8 @@ export interface GatewayAdmin {
   renewCertificate(name: string): boolean
   /** Checks each step of a client's route to a hostname and path. @returns undefined if no host serves them */
   check(host: Pick<Host, 'name' | 'path'>, signal: AbortSignal): Promise<HostFinding[] | undefined>
+  /** Asks the gateways for a host's recent requests. @returns also the gateways that did not respond */
+  routes(host: string, rangeMs: number): Promise<HostRoutes & { missing: NodeId[] }>
   /** @returns false if the host did not exist */
   removeHost(host: Pick<Host, 'name' | 'path'>): Promise<boolean>
 }

@@ -2,6 +2,7 @@ import type { NodeId } from '../../base/identity.ts'
 import type { LogFields, LogLevel } from '../../base/log.ts'
 import type { GatewayPlan } from './gateway-admin.ts'
 import type { CurrentTraffic } from './host-traffic.ts'
+import type { RouteCounts } from './route-traffic.ts'
 
 /** Settings of the gateway process. The node sends the full set on every change. */
 export interface GatewaySettings {
@@ -75,5 +76,10 @@ export type GatewayReport =
   | { type: 'closed' }
   | { type: 'question'; id: number; method: keyof GatewayCalls; params: object; coordinator: NodeId }
   | { type: 'log'; logger: string; level: LogLevel; message: string; fields: LogFields }
-  /** Traffic since the last report, by host. */
-  | { type: 'traffic'; connections: number; hosts: [host: string, traffic: CurrentTraffic][] }
+  /** Traffic since the last report, by host. A process of a release before 3.11 sends no `routes`. */
+  | {
+      type: 'traffic'
+      connections: number
+      hosts: [host: string, traffic: CurrentTraffic][]
+      routes?: [host: string, routes: RouteCounts][]
+    }

@@ -23,9 +23,11 @@ import type {
 import type { HostRecovery } from '../contract/host-recovery.ts'
 import { isDashboard } from '../dashboard-host.ts'
 import { Listeners } from '../../base/listeners.ts'
+import { contextOfNode } from '../../service/index.ts'
 import { formatHost, isAddress } from '../host-name.ts'
 import { encodePath, HostTable } from '../host-table.ts'
 import { validityOf } from './certificate-validity.ts'
+import { collectRoutes } from './collect-routes.ts'
 import { planOfGateway } from './gateway-plan.ts'
 import { CustomCertificates } from './custom-certificates.ts'
 import { checkHost, type HostProbes } from './host-check.ts'
@@ -37,6 +39,7 @@ import { FORMER_GATEWAYS, GATEWAYS, StoredGateways, type StoredGatewaysNeeds } f
 import { HOSTS, StoredHosts } from './stored-hosts.ts'
 
 const THUMBPRINT = 'gateway/thumbprint'
+const ROUTES_MS_MAX = 5_000
 const RENEWAL_CHECK_MS = 3_600_000
 
 export interface GatewayAdminNeeds
@@ -219,6 +222,20 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
 
   renewCertificate(name: string): boolean {
     return this.#public?.renew(name) ?? false
+  }
+
+  routes(host: string, rangeMs: number): ReturnType<GatewayAdmin['routes']> {
+    const context = contextOfNode(
+      this.#needs,
+      this.#identity,
+      'front_door',
+      ROUTES_MS_MAX,
+      AbortSignal.timeout(ROUTES_MS_MAX),
+    )
+    return collectRoutes(
+      this.gateways().map(({ nodeId }) => nodeId),
+      (nodeId) => this.#needs.calls.call('gateway/get_routes', { host, range_ms: rangeMs }, context, nodeId),
+    )
   }
 
   async check(requested: Pick<Host, 'name' | 'path'>, signal: AbortSignal): Promise<HostFinding[] | undefined> {

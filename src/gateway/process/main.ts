@@ -68,7 +68,7 @@ export function runGateway(
   async function report(): Promise<void> {
     requests.reportUnlogged()
     const connections = await listeners.connections()
-    link.send({ type: 'traffic', connections, hosts: [...traffic.take()] })
+    link.send({ type: 'traffic', connections, hosts: [...traffic.take()], routes: traffic.routes.take() })
   }
 
   async function end({ isNodeStopping = false, isReplaced = false }): Promise<void> {

@@ -8,6 +8,7 @@ import { formatHost } from '../host-name.ts'
 import type { Request } from './host-headers.ts'
 import { closeEmitter, isGone, type Response } from './response-page.ts'
 import type { RequestLog } from './request-log.ts'
+import { RouteCounter } from './route-counter.ts'
 
 /**
  * Status codes used for logging. The first means that the client disconnected before the response (as in nginx), and the second that the
@@ -47,6 +48,7 @@ type ResponseTarget = Response | Duplex
 
 /** Counts and logs the requests of each host. */
 export class Traffic {
+  readonly routes = new RouteCounter()
   readonly #clock: Clock
   readonly #log: RequestLog
   readonly #requests = new WeakMap<ResponseTarget, TrackedRequest>()
@@ -159,15 +161,18 @@ export class Traffic {
     const hasFailed = this.#isHanging(visit, request, durationMs) || isError
     traffic.open--
     add(traffic.requests, Math.min(4, Math.max(0, Math.floor(status / 100) - 1)))
-    add(
-      traffic.durations,
-      RESPONSE_BOUNDS_MS.findIndex((upToMs) => durationMs <= upToMs),
-    )
+    const bucket = RESPONSE_BOUNDS_MS.findIndex((upToMs) => durationMs <= upToMs)
+    add(traffic.durations, bucket)
     if (hasFailed) traffic.failures++
     traffic.durationMsTotal += durationMs
     traffic.receivedBytes += receivedBytes
     traffic.sentBytes += sentBytes
     const { method = 'GET', url = '/' } = request
+    const route = this.routes.of(host, method, url, status)
+    route.requests++
+    if (hasFailed) route.failures++
+    route.durationMsTotal += durationMs
+    add(route.durations, bucket)
     const common = { host, client, service, nodeId, traceId, reason: visit.cut ?? failure }
     if (!this.#log.write({ ...common, method, url, status, durationMs, hasFailed })) traffic.unlogged++
   }

@@ -177,6 +177,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
         'operations/{id}',
       ].map((path) => `GET /api/${path}`),
       ...['', '/history', '/rollout', '/rollout/events'].map((path) => `GET /api/deployments/{service}${path}`),
+      'GET /api/hosts/{host}/routes',
       ...['metrics', 'full-data', 'history/{node}', 'services/{service}/history', 'hosts/{host}/history', 'stats'].map(
         (path) => `GET /api/dashboard/${path}`,
       ),
@@ -484,6 +485,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       ['deploy_agent/use_repository', { name: 'x', request: { op: 'check' } }],
       ['gateway/dial_gateway', { token: 'x', addresses: [] }],
       ['gateway/get_plan', {}],
+      ['gateway/get_routes', { host: 'a.example', range_ms: 0 }],
       ['gateway/take_plan', { plan: null }],
       ['orchestrator/read_secrets', { secrets: [] }],
       ['orchestrator/report', { report: { nodeId: 'worker-1', revision: 1, assignments: [] }, started_at_ms: 1 }],

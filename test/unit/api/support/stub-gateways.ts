@@ -21,6 +21,10 @@ export class StubGatewayAdmin implements GatewayAdmin {
   addCertificate = async (): Promise<CustomCertificate> => ({ names: [], issuer: '', endsMs: 0, by: '', atMs: 0 })
   removeCertificate = async (): Promise<boolean> => true
   renewCertificate = (): boolean => true
+  async routes() {
+    return { routes: [], spanMs: 0, missing: [] }
+  }
+
   check = async (): Promise<HostFinding[]> => []
   removeHost = async (): Promise<boolean> => true
 }

@@ -1,0 +1,28 @@
+import { RESPONSE_BOUNDS_MS } from './host-traffic.ts'
+
+/** Counters of the requests with one method and path pattern, such as `GET /orders/:id`. */
+export interface RouteTraffic {
+  requests: number
+  failures: number
+  durationMsTotal: number
+  /** Histogram of the time to first byte. The buckets are defined by {@link RESPONSE_BOUNDS_MS}. */
+  durations: number[]
+}
+
+export type RouteCounts = [route: string, traffic: RouteTraffic][]
+
+/** Stands for the routes that exceed a limit. */
+export const OTHER_ROUTES = '(other)'
+
+export const ROUTE_RANGES_MS = { '15m': 900_000, '1h': 3_600_000, '6h': 21_600_000, '1d': 86_400_000 } as const
+
+/** The recent requests to a host. */
+export interface HostRoutes {
+  routes: RouteCounts
+  /** How long they were counted for. */
+  spanMs: number
+}
+
+export function noRouteTraffic(): RouteTraffic {
+  return { requests: 0, failures: 0, durationMsTotal: 0, durations: RESPONSE_BOUNDS_MS.map(() => 0) }
+}

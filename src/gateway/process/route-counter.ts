@@ -1,0 +1,74 @@
+import { noRouteTraffic, OTHER_ROUTES, type RouteCounts, type RouteTraffic } from '../contract/route-traffic.ts'
+
+/** Limits on the routes of one report. The first keeps the pages of `/blog/` from crowding out `/cart`. */
+const ROUTES_MAX = { folder: 60, host: 200, all: 600 }
+const SEGMENTS_MAX = 6
+const SEGMENT_CHARACTERS_MAX = 32
+/** Scanners try countless paths. */
+const NOT_FOUND = '(not found)'
+
+const END_OF_PATH = /[?#;]/
+/** A number, a UUID, a hash, a token or an email address, but not `v2` or `oauth2`. */
+const IDENTIFIER = /^\d+(\.|$)|\d\D*\d\D*\d|[@=&%]|[A-Z].*[A-Z].*[A-Z].*[A-Z].*[A-Z]/
+const ASSET = /\.(m?js|css|map|png|jpe?g|gif|svg|webp|avif|ico|woff2?|ttf|mp[34]|webm|pdf)$/
+
+/** Returns the path of a URL without its query, and with placeholders for what identifies a record or a file. */
+export function pathPattern(url: string): string {
+  const end = url.search(END_OF_PATH)
+  const path = end === -1 ? url : url.slice(0, end)
+  let pattern = ''
+  for (let at = 0, count = 0; at < path.length - 1; count++) {
+    if (count === SEGMENTS_MAX) return `${pattern}/**`
+    const next = path.indexOf('/', at + 1)
+    const segment = path.slice(at + 1, (at = next === -1 ? path.length : next))
+    const asset = next === -1 && ASSET.exec(segment)
+    if (asset) pattern += `/*${asset[0]}`
+    else pattern += segment.length > SEGMENT_CHARACTERS_MAX || IDENTIFIER.test(segment) ? '/:id' : `/${segment}`
+  }
+  return pattern || '/'
+}
+
+interface HostCounts {
+  routes: Map<string, RouteTraffic>
+  /** The number of routes with each method and first segment. */
+  folders: Map<string, number>
+}
+
+/** Counts requests by route between two reports. It runs for every request, so the node does the costly grouping. */
+export class RouteCounter {
+  readonly #hosts = new Map<string, HostCounts>()
+  #size = 0
+
+  /** Returns the counters to which a request belongs. */
+  of(host: string, method: string, url: string, status: number): RouteTraffic {
+    let counts = this.#hosts.get(host)
+    if (!counts) this.#hosts.set(host, (counts = { routes: new Map(), folders: new Map() }))
+    const route = status === 404 ? NOT_FOUND : `${method.slice(0, 16)} ${pathPattern(url)}`
+    return counts.routes.get(route) ?? this.#add(counts, route)
+  }
+
+  /** Returns and resets the counters. */
+  take(): [host: string, routes: RouteCounts][] {
+    const taken = [...this.#hosts].map(([host, { routes }]): [string, RouteCounts] => [host, [...routes]])
+    this.#hosts.clear()
+    this.#size = 0
+    return taken
+  }
+
+  #add({ routes, folders }: HostCounts, route: string): RouteTraffic {
+    let name = OTHER_ROUTES
+    if (routes.size < ROUTES_MAX.host && this.#size < ROUTES_MAX.all) {
+      const root = route.indexOf('/')
+      const folder = route.slice(0, Math.max(root, route.indexOf('/', root + 1)) + 1)
+      const count = folders.get(folder) ?? 0
+      folders.set(folder, count + 1)
+      name = count < ROUTES_MAX.folder ? route : `${folder}${route.includes('/', folder.length) ? '**' : '*'}`
+    }
+    let traffic = routes.get(name)
+    if (!traffic) {
+      routes.set(name, (traffic = noRouteTraffic()))
+      this.#size++
+    }
+    return traffic
+  }
+}

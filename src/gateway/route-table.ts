@@ -1,0 +1,82 @@
+import { noRouteTraffic, OTHER_ROUTES, type RouteCounts, type RouteTraffic } from './contract/route-traffic.ts'
+
+export const ROUTES_MAX = 100
+/** If this many routes differ in only one segment, that segment is taken for a name, as in `/blog/*`. */
+const SIBLINGS_MIN = 20
+/** A route with this share of its siblings' requests, failures or time keeps its own row. */
+const SHARE_MIN = 0.1
+
+/** Adds up the routes of one host. Every request stays counted, in its own route or a wider one. */
+export class RouteTable {
+  readonly #routes = new Map<string, RouteTraffic>()
+
+  get size(): number {
+    return this.#routes.size
+  }
+
+  entries(): RouteCounts {
+    return [...this.#routes]
+  }
+
+  add(counts: RouteCounts): void {
+    for (const [route, traffic] of counts) this.#add(route, traffic)
+  }
+
+  /** Groups similar routes, and then keeps those with the largest share of the requests, the failures or the time. */
+  shrink(sizeMax: number): void {
+    for (const [pattern, routes] of this.#siblings()) {
+      const left = routes.filter(([route]) => this.#routes.has(route))
+      if (left.length < SIBLINGS_MIN && !this.#routes.has(pattern)) continue
+      const total = sumOf([...left, [pattern, this.#routes.get(pattern) ?? noRouteTraffic()]])
+      for (const [route, traffic] of left) if (shareOf(traffic, total) < SHARE_MIN) this.#move(route, pattern)
+    }
+    if (this.size <= sizeMax) return
+    const total = sumOf(this.entries())
+    const ranked = this.entries().sort(([, a], [, b]) => shareOf(b, total) - shareOf(a, total))
+    for (const [route] of ranked.slice(Math.max(0, sizeMax - 1))) this.#move(route, OTHER_ROUTES)
+  }
+
+  /** Returns the routes by each pattern that has `*` for one of their segments. */
+  #siblings(): Map<string, RouteCounts> {
+    const siblings = new Map<string, RouteCounts>()
+    for (const entry of this.#routes) {
+      const parts = entry[0].split('/')
+      for (const [index, part] of parts.entries()) {
+        if (index === 0 || part === '' || part.startsWith('*')) continue
+        const pattern = parts.with(index, '*').join('/')
+        if (!siblings.get(pattern)?.push(entry)) siblings.set(pattern, [entry])
+      }
+    }
+    return siblings
+  }
+
+  #move(from: string, to: string): void {
+    const traffic = this.#routes.get(from) as RouteTraffic
+    this.#routes.delete(from)
+    this.#add(to, traffic)
+  }
+
+  #add(route: string, traffic: RouteTraffic): void {
+    this.#routes.set(route, addTo(this.#routes.get(route) ?? noRouteTraffic(), traffic))
+  }
+}
+
+function addTo(sum: RouteTraffic, { requests, failures, durationMsTotal, durations }: RouteTraffic): RouteTraffic {
+  sum.requests += requests
+  sum.failures += failures
+  sum.durationMsTotal += durationMsTotal
+  sum.durations.forEach((count, at) => (sum.durations[at] = count + (durations[at] ?? 0)))
+  return sum
+}
+
+function sumOf(counts: RouteCounts): RouteTraffic {
+  return counts.reduce((sum, [, traffic]) => addTo(sum, traffic), noRouteTraffic())
+}
+
+function shareOf(part: RouteTraffic, total: RouteTraffic): number {
+  return Math.max(
+    part.requests / total.requests,
+    part.failures / (total.failures || 1),
+    part.durationMsTotal / (total.durationMsTotal || 1),
+  )
+}

@@ -453,7 +453,7 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
     status: 204,
   }),
   'DELETE /api/hosts/{host}': () => ({ path: '/api/hosts/a.example', init: { method: 'DELETE' }, status: 204 }),
-  'GET /api/hosts/{host}/routes': () => ({ path: '/api/hosts/a.example/routes' }),
+  'GET /api/hosts/{host}/routes': () => ({ path: '/api/hosts/a.example/routes', status: 404 }),
   'GET /api/hosts/{host}/check': () => ({ path: '/api/hosts/a.example/check' }),
   'GET /api/certificates': () => ({ path: '/api/certificates' }),
   'POST /api/certificates': () => ({ path: '/api/certificates', init: jsonBody({ certificate: '', key: '' }) }),

@@ -51,6 +51,7 @@ export function ConfirmButton(props: {
   dismiss?: string
   appearance?: ButtonStyle
   isDangerous?: boolean
+  isWide?: boolean
   isDisabled?: boolean
   /** Disables the confirmation button while the dialog lacks a required choice. */
   isIncomplete?: boolean
@@ -78,7 +79,7 @@ export function ConfirmButton(props: {
       >
         {props.text}
       </StyledButton>
-      <Dialog title={props.title} isOpen={isOpen} onClose={() => setOpen(false)}>
+      <Dialog title={props.title} isWide={props.isWide ?? false} isOpen={isOpen} onClose={() => setOpen(false)}>
         <div className="form">
           <div>{props.children}</div>
           {mutation.error && <ErrorMessage>{messageOf(mutation.error)}</ErrorMessage>}

@@ -17,7 +17,8 @@ import { ProjectServices } from '../components/projects/project-services.tsx'
 import { RestorePoints } from '../components/projects/restore-points.tsx'
 import { LatestFailure, Revisions } from '../components/projects/revisions.tsx'
 import { ProjectRepository } from '../components/repositories/project-repository.tsx'
-import { PushLogButton, PushState } from '../components/repositories/push.tsx'
+import { PushActions } from '../components/repositories/push-actions.tsx'
+import { PushState } from '../components/repositories/push.tsx'
 import { Facts, Section } from '../components/section.tsx'
 import { Ago } from '../components/time.tsx'
 import { DatabaseFacts } from '../components/services/databases.tsx'
@@ -121,7 +122,7 @@ function Summary({ project, environments }: { project: ShownProject; environment
       'Last push',
       preview && pushed && (
         <PushState push={pushed.push}>
-          <PushLogButton {...pushed} />
+          <PushActions {...pushed} />
         </PushState>
       ),
     ],

@@ -1,17 +1,23 @@
 import { useQueryClient } from '@tanstack/react-query'
 import { Link, useNavigate } from '@tanstack/react-router'
 import type { Host, ServicePoint } from '../../../../src/api/types.ts'
+import { versionText } from '../../../../src/deploy/contract/deployment.ts'
+import { commitText } from '../../../../src/deploy/contract/source.ts'
 import { call } from '../../api/http.ts'
 import { hasRole } from '../../api/session.ts'
 import { addressOf, hostState, useGateways } from '../../live/use-hosts.ts'
 import { useLive } from '../../live/use-live.ts'
+import { useServices } from '../../live/use-services.ts'
 import { useWhy } from '../../live/use-why.ts'
+import { versionsOf } from '../../live/version-history.ts'
+import { useHistory } from '../deploy/roll-back.tsx'
 import { PageHeader } from '../page-header.tsx'
 import { ConfirmButton } from '../confirm-button.tsx'
 import { formatAmount, milliseconds } from '../format.ts'
 import { type GraphGroup, GraphLanes, useMetricsHistory } from '../graphs/graph-lanes.tsx'
 import { HostButton } from './host-form.tsx'
 import { SiteLink } from './host-links.tsx'
+import { HostRoutes } from './host-routes.tsx'
 import { HostChangeNote } from '../projects/project-note.tsx'
 import { Facts, Section } from '../section.tsx'
 import { Ago } from '../time.tsx'
@@ -59,14 +65,20 @@ export function HostView({ host }: { host: Host }) {
         apart={<RemoveButton host={host} />}
       />
       <div className="page">
-        <Requests host={host.host} />
+        <Requests host={host} />
+        <HostRoutes key={host.host} host={host.host} />
         <Settings host={host} />
       </div>
     </>
   )
 }
 
-function Requests({ host }: { host: string }) {
+function Requests({ host: { host, service = '' } }: { host: Host }) {
+  const isDeployed = useServices().some(({ name, status }) => name === service && status)
+  const marks = versionsOf(useHistory(service, isDeployed).data ?? []).map(({ entry: { deployment }, fromMs }) => ({
+    atMs: fromMs,
+    text: commitText(deployment.source) ?? versionText(deployment.version),
+  }))
   const { data, error } = useMetricsHistory('host', host)
   const requests: GraphGroup<ServicePoint> = {
     points: data?.history ?? [],
@@ -90,7 +102,13 @@ function Requests({ host }: { host: string }) {
     ],
   }
   return (
-    <GraphLanes groups={[requests]} log={{ host }} error={error} empty="Gateways report metrics every few seconds." />
+    <GraphLanes
+      groups={[requests]}
+      log={{ host }}
+      marks={marks}
+      error={error}
+      empty="Gateways report metrics every few seconds."
+    />
   )
 }
 

@@ -10,7 +10,7 @@ import { ConfirmButton } from '../confirm-button.tsx'
 import { type Column, DataTable } from '../data-table.tsx'
 import { Empty } from '../empty.tsx'
 import { HostLinks } from '../hosts/host-links.tsx'
-import { DeployHeadButton, PushLogButton } from '../repositories/push.tsx'
+import { PushActions } from '../repositories/push-actions.tsx'
 import { Section } from '../section.tsx'
 import { State, type Tone } from '../state.tsx'
 import { Ago } from '../time.tsx'
@@ -29,7 +29,12 @@ interface Row {
   message: string | undefined
 }
 
-const TONES: Partial<Record<string, Tone>> = { ready: 'ok', failed: 'bad', 'not deployed': 'warn' }
+const TONES: Partial<Record<string, Tone>> = {
+  ready: 'ok',
+  failed: 'bad',
+  'not deployed': 'warn',
+  'needs approval': 'warn',
+}
 
 const COLUMNS: Column<Row>[] = [
   {
@@ -133,6 +138,7 @@ function rowOf(title: string, preview: Preview | undefined, pushed: Row['pushed'
   const isPushNewer = isInProgress(push) || (push?.state === 'failed' && push.at_ms >= (preview?.deployed_at_ms ?? 0))
   if (preview && (!isPushNewer || preview.state === 'removing' || preview.state === 'seeding'))
     return row(preview.state, preview.source, preview.problem)
+  if (push?.approval) return row('needs approval', push, push.message)
   return row(isInProgress(push) ? 'deploying' : preview ? 'failed' : 'not deployed', push, push?.message)
 }
 
@@ -147,10 +153,7 @@ function Links({ preview }: Pick<Row, 'preview'>) {
 function Buttons({ preview, pushed }: Row) {
   return (
     <span className="buttons">
-      {pushed?.push.state === 'failed' && (
-        <DeployHeadButton text="Retry…" name={pushed.name} branch={pushed.push.branch} />
-      )}
-      {pushed && <PushLogButton {...pushed} />}
+      {pushed && <PushActions {...pushed} />}
       {preview && <RemoveButton preview={preview} />}
     </span>
   )

@@ -13,7 +13,8 @@ import { Ago } from '../time.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 import { ConnectButton } from './connect-button.tsx'
 import { SshKeys } from './forge-settings.tsx'
-import { DeployHeadButton, PushLogButton, PushState } from './push.tsx'
+import { PushActions } from './push-actions.tsx'
+import { DeployHeadButton, PushState } from './push.tsx'
 
 const TONES: Record<Repository['state'], Tone> = { unknown: 'off', connected: 'ok', unreachable: 'bad' }
 
@@ -38,7 +39,8 @@ export function ProjectRepository({ project, environments }: { project: ShownPro
       title="Repository"
       actions={
         <span className="addresses">
-          {repository && hasRole(me, 'admin') && <Actions repository={repository} />}
+          {repository && <DeployHeadButton text="Deploy now…" name={name} branch={repository.branch} />}
+          {repository && hasRole(me, 'admin') && <DisconnectButton repository={repository} />}
           {query.data && <ConnectButton repository={repository} suggested={suggested} appearance="link" />}
         </span>
       }
@@ -74,7 +76,7 @@ function RepositoryState({ repository }: { repository: Repository }) {
       'Last push',
       last ? (
         <PushState push={last}>
-          <PushLogButton name={name} push={last} />
+          <PushActions name={name} push={last} />
         </PushState>
       ) : (
         'none'
@@ -84,7 +86,11 @@ function RepositoryState({ repository }: { repository: Repository }) {
   return (
     <div className="form">
       <Facts facts={facts} />
-      {replacedBy !== undefined && <p className="note note-warn">{escapeInvisible(replacedBy)}</p>}
+      {replacedBy !== undefined && (
+        <p className="note note-warn">
+          {escapeInvisible(replacedBy.replace(/you run: .*/, 'you choose "Deploy now"'))}
+        </p>
+      )}
       {statusError !== undefined && (
         <p className="note note-warn">Failed to set a commit status: {escapeInvisible(statusError)}</p>
       )}
@@ -98,22 +104,19 @@ function RepositoryState({ repository }: { repository: Repository }) {
   )
 }
 
-function Actions({ repository: { name, branch } }: { repository: Repository }) {
+function DisconnectButton({ repository: { name } }: { repository: Repository }) {
   const queries = useQueryClient()
   return (
-    <>
-      <DeployHeadButton text="Deploy now…" name={name} branch={branch} />
-      <ConfirmButton
-        text="Disconnect…"
-        title={`Disconnect the repository of ${escapeInvisible(name)}`}
-        appearance="link"
-        isDangerous
-        perform={() => call('DELETE /api/repos/{name}', { params: { name } })}
-        onDone={() => void queries.invalidateQueries({ queryKey: ['repositories'] })}
-      >
-        Pushes are no longer deployed, and the cluster deletes its deploy key, token and webhook secret. The project and
-        its previews keep running.
-      </ConfirmButton>
-    </>
+    <ConfirmButton
+      text="Disconnect…"
+      title={`Disconnect the repository of ${escapeInvisible(name)}`}
+      appearance="link"
+      isDangerous
+      perform={() => call('DELETE /api/repos/{name}', { params: { name } })}
+      onDone={() => void queries.invalidateQueries({ queryKey: ['repositories'] })}
+    >
+      Pushes are no longer deployed, and the cluster deletes its deploy key, token and webhook secret. The project and
+      its previews keep running.
+    </ConfirmButton>
   )
 }

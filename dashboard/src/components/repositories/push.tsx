@@ -1,5 +1,6 @@
 import { keepPreviousData, useQuery, useQueryClient } from '@tanstack/react-query'
 import { type ReactNode, useState } from 'react'
+import { pushWord } from '../../../../src/deploy/contract/push-text.ts'
 import { call } from '../../api/http.ts'
 import { pollEvery } from '../../api/polling.ts'
 import { hasRole } from '../../api/session.ts'
@@ -12,24 +13,34 @@ import { BuildLines } from '../projects/build-log.tsx'
 import { Commit } from '../projects/commit.tsx'
 import { State, toneOf } from '../state.tsx'
 import { Ago } from '../time.tsx'
-import { escapeInvisible } from '../visible-text.ts'
+import { actorName, escapeInvisible } from '../visible-text.ts'
 
 const LOG_EVERY_MS = 2_000
 
 /** A push's commit and result. The children are its buttons. */
 export function PushState({ push, children }: { push: Push; children?: ReactNode }) {
-  const { state, message = '' } = push
+  const { state, message = '', approval, warnings = [], missing_secrets: secrets, approved_by: approver } = push
+  const isHeld = state === 'failed' && approval !== undefined
+  const tone = isInProgress(push) ? 'busy' : isHeld ? 'warn' : push.is_skipped ? 'off' : toneOf(state)
   return (
     <div className="wrap">
       <Commit source={push} />
       <div className="addresses">
-        <State word={state === 'running' ? 'deploying' : state} tone={isInProgress(push) ? 'busy' : toneOf(state)} />
+        <State word={state === 'running' ? 'deploying' : pushWord(push)} tone={tone} />
         <span className="muted">
           <Ago at={push.at_ms} />
+          {approver !== undefined && `, approved by ${actorName(approver)}`}
         </span>
         {children}
       </div>
-      <p className={state === 'failed' ? 'bad' : 'muted'}>{escapeInvisible(message)}</p>
+      <p className={state === 'failed' ? tone : 'muted'}>
+        {escapeInvisible(secrets ? `Secrets that are not set: ${secrets.join(', ')}` : message)}
+      </p>
+      {warnings.map((text) => (
+        <p key={text} className="muted">
+          Warning: {escapeInvisible(text)}
+        </p>
+      ))}
     </div>
   )
 }
@@ -43,13 +54,16 @@ export function PushLogButton({ name, push }: RepositoryPush) {
         Log…
       </StyledButton>
       <Dialog title={title} isWide isOpen={isOpen} onClose={() => setOpen(false)}>
-        <PushLog name={name} push={push} />
+        <div className="form">
+          <PushState push={push} />
+          <PushLog name={name} push={push} />
+        </div>
       </Dialog>
     </>
   )
 }
 
-function PushLog({ name, push }: RepositoryPush) {
+export function PushLog({ name, push }: RepositoryPush) {
   const { data, error } = useQuery({
     queryKey: ['push-log', name, push.branch, push.at_ms],
     queryFn: ({ signal }) =>
@@ -57,22 +71,17 @@ function PushLog({ name, push }: RepositoryPush) {
     placeholderData: keepPreviousData,
     ...(isInProgress(push) && { refetchInterval: pollEvery(LOG_EVERY_MS) }),
   })
-  return (
-    <div className="form">
-      <PushState push={data?.push ?? push} />
-      {data?.log.total ? (
-        <BuildLines log={data.log} />
-      ) : (
-        <Empty title="No output" query={{ isPending: !data, error }} />
-      )}
-    </div>
+  return data?.log.total ? (
+    <BuildLines log={data.log} />
+  ) : (
+    <Empty title="No output" query={{ isPending: !data, error }} />
   )
 }
 
-/** Deploys the head of a repository's branch. Renders nothing unless the user is an admin. */
+/** Deploys the head of a repository's branch. Renders nothing unless the user is an operator. */
 export function DeployHeadButton({ text, name, branch }: { text: string; name: string; branch: string }) {
   const queries = useQueryClient()
-  if (!hasRole(useLive().session.me, 'admin')) return null
+  if (!hasRole(useLive().session.me, 'operator')) return null
   return (
     <ConfirmButton
       text={text}
@@ -81,7 +90,7 @@ export function DeployHeadButton({ text, name, branch }: { text: string; name: s
       perform={() => call('POST /api/repos/{name}/deploy', { params: { name }, body: { branch } })}
       onDone={() => void queries.invalidateQueries({ queryKey: ['repositories'] })}
     >
-      The branch's newest commit is deployed, even if it has failed before or was rolled back.
+      The branch's newest commit is deployed, even if it has failed before, or was skipped or rolled back.
     </ConfirmButton>
   )
 }

@@ -1,0 +1,91 @@
+import { Textarea } from '@mantine/core'
+import { useQueryClient } from '@tanstack/react-query'
+import { useRef } from 'react'
+import { APPROVER_TEXTS } from '../../../../src/deploy/contract/push-text.ts'
+import { commitText } from '../../../../src/deploy/contract/source.ts'
+import { call } from '../../api/http.ts'
+import type { RepositoryPush } from '../../live/use-repositories.ts'
+import { ConfirmButton } from '../confirm-button.tsx'
+import { escapeInvisible } from '../visible-text.ts'
+import { DeployHeadButton, PushLog, PushLogButton } from './push.tsx'
+
+/** The buttons that finish a push, and the one for its log. Only operators can read a push. */
+export function PushActions(pushed: RepositoryPush) {
+  const { name, push } = pushed
+  return (
+    <>
+      {/* The key closes the dialog when another push replaces the one that it shows. */}
+      <ApproveButton key={push.at_ms} {...pushed} />
+      {push.state === 'failed' && push.missing_secrets && <SetSecretsButton {...pushed} />}
+      {push.state === 'failed' && <DeployHeadButton text="Retry…" name={name} branch={push.branch} />}
+      <PushLogButton {...pushed} />
+    </>
+  )
+}
+
+function ApproveButton({ name, push }: RepositoryPush) {
+  const queries = useQueryClient()
+  const { approval, branch, commit } = push
+  if (!approval) return null
+  return (
+    <ConfirmButton
+      text="Approve…"
+      title={`Approve ${commitText(push)} on ${escapeInvisible(branch)}`}
+      confirm="Approve and deploy"
+      appearance="link"
+      isWide
+      perform={() =>
+        call('POST /api/repos/{name}/approve', { params: { name }, body: { branch, commit, at_ms: push.at_ms } })
+      }
+      onDone={() => void queries.invalidateQueries({ queryKey: ['repositories'] })}
+    >
+      <div className="form">
+        <p>This needs the approval of {APPROVER_TEXTS[approval.approver]}:</p>
+        {approval.reasons.map((reason) => (
+          <p key={reason} className="note note-warn wrap">
+            {escapeInvisible(reason)}
+          </p>
+        ))}
+        <b>Plan</b>
+        <PushLog name={name} push={push} />
+      </div>
+    </ConfirmButton>
+  )
+}
+
+/** The values exist only in the fields, so they are gone once the dialog closes. */
+function SetSecretsButton({ name, push: { branch, missing_secrets: secrets = [] } }: RepositoryPush) {
+  const queries = useQueryClient()
+  const form = useRef<HTMLDivElement>(null)
+  const save = async (): Promise<void> => {
+    const fields = [...(form.current?.querySelectorAll('textarea') ?? [])]
+    const empty = fields.find(({ value }) => value === '')
+    if (empty) throw new Error(`Enter the value of ${empty.name}.`)
+    for (const field of fields)
+      await call('PUT /api/secrets/{name}', { params: { name: field.name }, body: { value: field.value } })
+    await call('POST /api/repos/{name}/deploy', { params: { name }, body: { branch } })
+  }
+  return (
+    <ConfirmButton
+      text="Set secrets…"
+      title="Set the missing secrets"
+      confirm="Save and retry"
+      appearance="link"
+      perform={save}
+      onDone={() => void queries.invalidateQueries()}
+    >
+      <div className="form" ref={form}>
+        {secrets.map((secret) => (
+          <Textarea
+            key={secret}
+            name={secret}
+            label={escapeInvisible(secret)}
+            spellCheck={false}
+            autoComplete="off"
+            data-autofocus
+          />
+        ))}
+      </div>
+    </ConfirmButton>
+  )
+}

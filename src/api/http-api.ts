@@ -17,6 +17,7 @@ import { createRpcRoute } from './services/rpc-route.ts'
 import { traceIdOf } from './server/trace.ts'
 import { createWatcherSlots } from './server/watcher-slots.ts'
 import type { DashboardHub } from './dashboard/dashboard-hub.ts'
+import { Rights } from './server/rights.ts'
 
 /** A node's HTTP API. */
 export interface HttpApi extends Component {
@@ -71,7 +72,11 @@ class LazyHttpApi implements HttpApi {
     const { transport, membership } = this.#needs
     this.#startFeeds()
     const nodeId = (): string => membership.self().record.nodeId
-    transport.route('POST', '/rpc', createRpcRoute(this.#needs))
+    transport.route(
+      'POST',
+      '/rpc',
+      createRpcRoute({ ...this.#needs, rightsOf: (caller) => new Rights(this.#needs, caller) }),
+    )
     const health = createHealthRoute({ ...this.#needs, nodeId })
     transport.route('GET', '/health', health)
     transport.route('HEAD', '/health', health)

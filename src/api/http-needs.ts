@@ -145,6 +145,8 @@ export interface HttpApiNeeds {
   repositories?: Repositories
   artifacts?: ArtifactUploads
   secrets?: Secrets
+  /** Whether the cluster itself uses a secret, for example for backups or single sign-on. */
+  isClusterSecret?: (name: string) => boolean
   nodeCheck?: NodeCheck
   databases?: Databases
   serviceBackups?: ServiceBackups

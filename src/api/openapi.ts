@@ -97,10 +97,11 @@ const describe: SwaggerTransform = (context) => {
 
 function accessOf(rule: AccessRule): object {
   if (rule === 'open') return { security: [] }
-  const isForNodes = rule.includes('node') || rule.includes('coordinator')
-  const isForUsers = rule.includes('viewer') || rule.includes('operator') || rule.includes('admin')
+  const { roles } = rule
+  const isForNodes = roles.includes('node') || roles.includes('coordinator')
+  const isForUsers = roles.includes('viewer') || roles.includes('operator') || roles.includes('admin')
   const security = [...(isForNodes ? [{ mutualTLS: [] }] : []), ...(isForUsers ? [{ bearer: [] }] : [])]
-  return { security, 'x-roles': rule }
+  return { security, 'x-roles': roles }
 }
 
 const isDescribedOnly = async (): Promise<never> => {

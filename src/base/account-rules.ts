@@ -36,3 +36,6 @@ export function checkNewPassword(password: string, name: string): void {
   if (new Set(characters).size < DIFFERENT_MIN) throw weak(`has fewer than ${DIFFERENT_MIN} different characters`)
   if (name.length >= 4 && password.toLowerCase().includes(name)) throw weak('contains the user name')
 }
+
+/** A member's projects travel in the session cookie, which browsers limit to 4 KB. */
+export const MEMBER_PROJECTS_MAX = 32

@@ -72,12 +72,37 @@ export function includesRole(role: UserRole, other: UserRole): boolean {
 export const SERVICE_ACCOUNT_RIGHTS = ['metrics', 'viewer', 'deploy', 'previews', 'operator'] as const
 export type ServiceAccountRights = (typeof SERVICE_ACCOUNT_RIGHTS)[number]
 
+/** A user's role, and where it applies. */
+export interface Grant {
+  role: UserRole
+  /** Set for a *member*, whose role applies only to these projects. An admin is never a member. */
+  projects?: string[] | undefined
+  /** Further projects that a member may only view. `*` stands for the whole cluster. */
+  views?: string[] | undefined
+}
+
+/** Copies the grant out of a user, a session or a caller. */
+export function grantOf({ role, projects, views }: Grant): Grant {
+  return { role, ...(projects && { projects }), ...(views && { views }) }
+}
+
+/** Returns text such as `operator of shop-staging; viewer of shop`. */
+export function grantText({ role, projects, views }: { [Key in keyof Grant]: Readonly<Grant[Key]> }): string {
+  const viewed = views?.includes('*') ? 'all projects' : views?.join(', ')
+  return projects ? `${role} of ${projects.join(', ')}${viewed ? `; viewer of ${viewed}` : ''}` : role
+}
+
+/** Whether a user may view nothing outside their own projects. */
+export function seesOnlyProjects({ projects, views }: Grant): boolean {
+  return projects !== undefined && !views?.includes('*')
+}
+
 /** The verified caller of a request: a node (by certificate), or a user or service account (by token). */
 export type Principal =
   | { kind: 'anonymous' }
   | { kind: 'node'; nodeId: NodeId; role: NodeRole; service?: string }
   /** `rights` is set for a service account whose permissions do not correspond to a user role. Services see such an account as a viewer. */
-  | { kind: 'person'; name: string; role: UserRole; rights?: 'metrics' | 'deploy' | 'previews' }
+  | ({ kind: 'person'; name: string; rights?: 'metrics' | 'deploy' | 'previews' } & Grant)
 
 export const ANONYMOUS: Principal = { kind: 'anonymous' }
 

@@ -1,6 +1,6 @@
 import type { S3Address } from './backup.ts'
 import type { LogLevel } from '../base/log.ts'
-import type { NodeId, NodeRole, UserRole } from '../base/identity.ts'
+import type { Grant, NodeId, NodeRole, UserRole } from '../base/identity.ts'
 import type { InterfaceKind } from '../base/interface-fact.ts'
 
 /** A backup destination. `name` is the value as written in the config file. */
@@ -99,7 +99,7 @@ export interface NodeConfig {
         readonly clientSecretName: string | undefined
         readonly nameClaim: string
         readonly roleClaim: string
-        readonly roles: Readonly<Record<string, UserRole>>
+        readonly roles: Readonly<Record<string, UserRole | Grant>>
         readonly scopes: readonly string[]
         /** Absolute path. */
         readonly caFile: string | undefined

@@ -2,8 +2,15 @@ import { z } from 'zod'
 import { USER_ROLES } from '../base/identity.ts'
 import { HTTPS_URL } from './https-url.ts'
 import { PATH } from './path.ts'
+import { isServiceName } from '../base/service-name.ts'
+import { MEMBER_PROJECTS_MAX } from '../base/account-rules.ts'
 
 const CLAIM = z.string().min(1).max(128)
+
+const MEMBER = z.strictObject({
+  role: z.enum(['viewer', 'operator']),
+  projects: z.array(z.string().refine(isServiceName)).min(1).max(MEMBER_PROJECTS_MAX),
+})
 
 /** The `oidc` key: the OpenID Connect provider for signing in at a coordinator. */
 export const OIDC_SCHEMA = z
@@ -18,7 +25,7 @@ export const OIDC_SCHEMA = z
       .default(['openid', 'profile', 'email'])
       // The provider returns an ID token only for the `openid` scope.
       .transform((scopes) => [...new Set(['openid', ...scopes])]),
-    roles: z.record(z.string().min(1).max(256), z.enum(USER_ROLES)),
+    roles: z.record(z.string().min(1).max(256), z.union([z.enum(USER_ROLES), MEMBER])),
     client_secret_name: z.string().min(1).max(128).optional(),
     ca_file: PATH.optional(),
   })

@@ -407,7 +407,7 @@ export const CONFIG_SCHEMA = z.strictObject({
 
   oidc: key(OIDC_SCHEMA, {
     expects:
-      'a map of `issuer` (https://…), `client_id`, `roles` (a map from claim values to viewer, operator or admin), and optionally `name_claim` (default preferred_username), `role_claim` (default groups), `scopes` (a list, such as [openid, profile, groups]), `client_secret_name` and `ca_file` (a path)',
+      'a map of `issuer` (https://…), `client_id`, `roles` (a map from claim values to viewer, operator or admin, or to a viewer or operator of some projects, such as `{ role: operator, projects: [shop] }`), and optionally `name_claim` (default preferred_username), `role_claim` (default groups), `scopes` (a list, such as [openid, profile, groups]), `client_secret_name` and `ca_file` (a path)',
     fallback: 'none: users sign in with a name and password',
     description:
       'OpenID Connect provider with which users can sign in at a coordinator. The client secret comes from the cluster secret named by `client_secret_name`, or from the P2P_OIDC_CLIENT_SECRET environment variable. See users.md.',

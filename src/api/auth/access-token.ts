@@ -12,3 +12,6 @@ export const TOKEN_TTL_S_DEFAULT = 600
 
 /** Maximum lifetime of an access token, in seconds. It is long enough to use the CLI or curl for a working day. */
 export const TOKEN_TTL_S_MAX = 12 * 3600
+
+/** The `role` claim of a member, whose grant is in the claim `member`. A node of 3.10 rejects it, rather than giving the role for the cluster. */
+export const MEMBER_ROLE = 'member'

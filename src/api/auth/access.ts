@@ -1,13 +1,26 @@
-import type { AccessRole, Principal } from '../../base/identity.ts'
+import { type AccessRole, type Principal, seesOnlyProjects } from '../../base/identity.ts'
 
-/** Who may call a route: anyone (`open`), or callers with one of the listed roles. */
-export type AccessRule = 'open' | readonly AccessRole[]
+/** Who may call a route that needs a credential. */
+export interface RouteRule {
+  roles: readonly AccessRole[]
+  /** The service accounts that may call it whatever their role. Those for metrics and previews may call no other route. */
+  tokens?: readonly ('metrics' | 'deploy' | 'previews')[]
+  /**
+   * How a caller who has only some projects is kept to them. **A route without a scope is denied to members.**
+   * - `service`, `project`, `host`, `data`: the path's first parameter must name one of the caller's. `Rights.requireTarget` checks that.
+   * - `handler`: the handler filters its response and checks its changes with `request.rights`.
+   * - `shared`: it neither shows nor changes anything of a project.
+   */
+  scope?: 'service' | 'project' | 'host' | 'data' | 'handler' | 'shared'
+}
 
-const NODES = ['node', 'coordinator'] as const
-const VIEWERS = ['viewer', 'operator', 'admin'] as const
-const OPERATORS = ['operator', 'admin'] as const
-const ADMINS = ['admin'] as const
-const AUTHENTICATED = [...VIEWERS, ...NODES] as const
+export type AccessRule = 'open' | RouteRule
+
+const NODES: RouteRule = { roles: ['node', 'coordinator'] }
+const VIEWERS: RouteRule = { roles: ['viewer', 'operator', 'admin'] }
+const OPERATORS: RouteRule = { roles: ['operator', 'admin'] }
+const ADMINS: RouteRule = { roles: ['admin'] }
+const AUTHENTICATED: RouteRule = { roles: [...VIEWERS.roles, ...NODES.roles] }
 
 /**
  * Access rules for all routes, keyed by `METHOD /path` with parameters in braces as in OpenAPI.
@@ -17,18 +30,18 @@ const AUTHENTICATED = [...VIEWERS, ...NODES] as const
 export const ACCESS = {
   'GET /health': 'open',
   'GET /health/leader': 'open',
-  'GET /cluster/nodes': AUTHENTICATED,
+  'GET /cluster/nodes': { ...AUTHENTICATED, scope: 'handler', tokens: ['previews'] },
   'GET /cluster/events': AUTHENTICATED,
-  'GET /services': AUTHENTICATED,
-  'GET /services/{name}': AUTHENTICATED,
-  'POST /services/{name}/restart': OPERATORS,
-  'POST /services/{name}/exec': OPERATORS,
-  'PUT /services/{name}/exec/{run}': OPERATORS,
-  'GET /services/{name}/forward/{port}': OPERATORS, // rechecked while the connection is open
-  'GET /metrics': AUTHENTICATED,
-  'GET /metrics/targets': AUTHENTICATED,
+  'GET /services': { ...AUTHENTICATED, scope: 'handler' },
+  'GET /services/{name}': { ...AUTHENTICATED, scope: 'service' },
+  'POST /services/{name}/restart': { ...OPERATORS, scope: 'service' },
+  'POST /services/{name}/exec': { ...OPERATORS, scope: 'service' },
+  'PUT /services/{name}/exec/{run}': { ...OPERATORS, scope: 'service' },
+  'GET /services/{name}/forward/{port}': { ...OPERATORS, scope: 'service' }, // rechecked while the connection is open
+  'GET /metrics': { ...AUTHENTICATED, tokens: ['metrics'] },
+  'GET /metrics/targets': { ...AUTHENTICATED, tokens: ['metrics'] },
   'GET /openapi.json': AUTHENTICATED,
-  'POST /rpc': AUTHENTICATED,
+  'POST /rpc': { ...AUTHENTICATED, scope: 'handler' },
   'POST /p2p/v1/channel': NODES, // the transport checks the certificate
 
   // The documentation pages contain no cluster data. They load /openapi.json, which requires a credential.
@@ -53,20 +66,20 @@ export const ACCESS = {
   'POST /auth/link': 'open', // the credential is in the body
   'POST /auth/session': 'open', // the credential or link secret is in the body
   'POST /auth/passkeys/sign-in': 'open', // returns the challenge to sign
-  'GET /auth/session': VIEWERS,
-  'DELETE /auth/session': VIEWERS,
-  'POST /auth/hosts': VIEWERS,
+  'GET /auth/session': { ...VIEWERS, scope: 'shared', tokens: ['previews'] },
+  'DELETE /auth/session': { ...VIEWERS, scope: 'shared' },
+  'POST /auth/hosts': { ...VIEWERS, scope: 'handler' },
 
   // These routes manage the caller's own account. Those that could make the account less secure also require the password.
-  'GET /auth/account': VIEWERS,
-  'PUT /auth/password': VIEWERS,
-  'DELETE /auth/sessions/{id}': VIEWERS,
-  'POST /auth/totp': VIEWERS,
-  'PUT /auth/totp': VIEWERS,
-  'POST /auth/totp/remove': VIEWERS,
-  'POST /auth/passkeys/begin': VIEWERS,
-  'POST /auth/passkeys': VIEWERS,
-  'DELETE /auth/passkeys/{id}': VIEWERS,
+  'GET /auth/account': { ...VIEWERS, scope: 'shared' },
+  'PUT /auth/password': { ...VIEWERS, scope: 'shared' },
+  'DELETE /auth/sessions/{id}': { ...VIEWERS, scope: 'shared' },
+  'POST /auth/totp': { ...VIEWERS, scope: 'shared' },
+  'PUT /auth/totp': { ...VIEWERS, scope: 'shared' },
+  'POST /auth/totp/remove': { ...VIEWERS, scope: 'shared' },
+  'POST /auth/passkeys/begin': { ...VIEWERS, scope: 'shared' },
+  'POST /auth/passkeys': { ...VIEWERS, scope: 'shared' },
+  'DELETE /auth/passkeys/{id}': { ...VIEWERS, scope: 'shared' },
   'GET /api/users': ADMINS,
   'POST /api/users': ADMINS,
   'PUT /api/users/{name}/role': ADMINS,
@@ -83,7 +96,7 @@ export const ACCESS = {
   // Installation on a new machine (docs/internals/install.md).
   'GET /install': 'open',
   'POST /install/program': 'open', // the credential is in the body
-  'GET /install/cli': OPERATORS,
+  'GET /install/cli': { ...OPERATORS, scope: 'shared', tokens: ['deploy', 'previews'] },
 
   // ACME: each request is signed by its account, and creating an account requires a credential (docs/reference/acme.md).
   'GET /acme/directory': 'open',
@@ -103,23 +116,23 @@ export const ACCESS = {
   'POST /acme/certificate/{serial}': 'open',
   'POST /acme/revoke-cert': 'open',
 
-  'GET /api/status': AUTHENTICATED,
+  'GET /api/status': { ...AUTHENTICATED, scope: 'handler', tokens: ['previews'] },
   'GET /api/audit': ADMINS,
   'POST /api/audit/verify': ADMINS,
   'GET /api/acme/credentials': ADMINS,
   'POST /api/acme/credentials': ADMINS,
   'DELETE /api/acme/credentials/{kid}': ADMINS,
-  'GET /api/logs': VIEWERS,
-  'GET /api/logs/events': VIEWERS,
-  'GET /api/logs/sources': VIEWERS,
+  'GET /api/logs': { ...VIEWERS, scope: 'handler' },
+  'GET /api/logs/events': { ...VIEWERS, scope: 'handler' },
+  'GET /api/logs/sources': { ...VIEWERS, scope: 'handler' },
   'DELETE /api/logs': ADMINS,
-  'GET /api/events': VIEWERS,
-  'GET /api/events/follow': VIEWERS,
-  'GET /api/why/{kind}/{name}': VIEWERS,
-  'GET /api/alerts': VIEWERS,
-  'POST /api/alerts/acknowledge': OPERATORS,
-  'POST /api/alerts/silences': OPERATORS,
-  'DELETE /api/alerts/silences/{id}': OPERATORS,
+  'GET /api/events': { ...VIEWERS, scope: 'handler' },
+  'GET /api/events/follow': { ...VIEWERS, scope: 'handler' },
+  'GET /api/why/{kind}/{name}': { ...VIEWERS, scope: 'handler' },
+  'GET /api/alerts': { ...VIEWERS, scope: 'handler' },
+  'POST /api/alerts/acknowledge': { ...OPERATORS, scope: 'handler' },
+  'POST /api/alerts/silences': { ...OPERATORS, scope: 'handler' },
+  'DELETE /api/alerts/silences/{id}': { ...OPERATORS, scope: 'handler' },
   'POST /api/alerts/test': OPERATORS,
   'POST /api/alerts/targets': ADMINS, // the coordinator sends requests to the URL
   'DELETE /api/alerts/targets/{name}': ADMINS,
@@ -135,7 +148,7 @@ export const ACCESS = {
   'GET /api/nodes/banned': OPERATORS,
   'POST /api/nodes/{id}/ban': ADMINS,
   'DELETE /api/nodes/{id}/ban': ADMINS,
-  'GET /api/coordinators': VIEWERS,
+  'GET /api/coordinators': { ...VIEWERS, scope: 'shared' },
   'POST /api/coordinators/add': ADMINS,
   'POST /api/coordinators/remove': ADMINS,
   'GET /api/tokens': ADMINS,
@@ -143,176 +156,122 @@ export const ACCESS = {
   'DELETE /api/tokens/{id}': ADMINS,
 
   // Deployments control what runs on every machine and which secrets it receives.
-  'GET /api/deployments': VIEWERS,
-  'GET /api/deployments/{service}': VIEWERS,
-  'GET /api/deployments/{service}/history': VIEWERS,
-  'GET /api/deployments/{service}/env': OPERATORS, // values may be confidential
-  'GET /api/deployments/{service}/rollout': VIEWERS,
-  'GET /api/deployments/{service}/rollout/events': VIEWERS,
-  'POST /api/deployments/{service}/plan': OPERATORS,
-  'PUT /api/deployments/{service}': OPERATORS,
-  'POST /api/deployments/{service}/hosts': OPERATORS,
-  'POST /api/deployments/{service}/scale': OPERATORS,
-  'POST /api/deployments/{service}/move': OPERATORS,
+  'GET /api/deployments': { ...VIEWERS, scope: 'handler', tokens: ['previews'] },
+  'GET /api/deployments/{service}': { ...VIEWERS, scope: 'service', tokens: ['previews'] },
+  'GET /api/deployments/{service}/history': { ...VIEWERS, scope: 'service' },
+  'GET /api/deployments/{service}/env': { ...OPERATORS, scope: 'service' }, // values may be confidential
+  'GET /api/deployments/{service}/rollout': { ...VIEWERS, scope: 'service' },
+  'GET /api/deployments/{service}/rollout/events': { ...VIEWERS, scope: 'service' },
+  'POST /api/deployments/{service}/plan': { ...OPERATORS, scope: 'service', tokens: ['deploy'] },
+  'PUT /api/deployments/{service}': { ...OPERATORS, scope: 'service', tokens: ['deploy'] },
+  'POST /api/deployments/{service}/hosts': { ...OPERATORS, scope: 'service', tokens: ['deploy'] },
+  'POST /api/deployments/{service}/scale': { ...OPERATORS, scope: 'service' },
+  'POST /api/deployments/{service}/move': { ...OPERATORS, scope: 'service' },
   'POST /api/deployments/{service}/data/export': ADMINS,
   'POST /api/deployments/{service}/data/import': ADMINS,
-  'GET /api/default-backups': VIEWERS,
+  'GET /api/default-backups': { ...VIEWERS, scope: 'handler' },
   'PUT /api/default-backups': ADMINS,
   'DELETE /api/default-backups': ADMINS,
-  'GET /api/backups': VIEWERS,
+  'GET /api/backups': { ...VIEWERS, scope: 'handler' },
   'PUT /api/backups': ADMINS,
-  'POST /api/backups': OPERATORS,
+  'POST /api/backups': { ...OPERATORS, scope: 'handler' },
   'POST /api/data/upgrades': ADMINS,
   'POST /api/restores': ADMINS,
   'POST /api/restores/plan': ADMINS,
-  'GET /api/backups/{name}': VIEWERS,
-  'GET /api/backups/{name}/restore-points': VIEWERS,
+  'GET /api/backups/{name}': { ...VIEWERS, scope: 'data' },
+  'GET /api/backups/{name}/restore-points': { ...VIEWERS, scope: 'data' },
   'PUT /api/backups/{name}': ADMINS, // sends data and a secret to any destination
   'DELETE /api/backups/{name}': ADMINS,
-  'POST /api/backups/{name}/run': OPERATORS,
-  'POST /api/backups/{name}/verify': OPERATORS,
+  'POST /api/backups/{name}/run': { ...OPERATORS, scope: 'data' },
+  'POST /api/backups/{name}/verify': { ...OPERATORS, scope: 'data' },
   'POST /api/backups/{name}/scan': ADMINS, // sends the key to any node
   'POST /api/backups/{name}/restore': ADMINS,
   'POST /api/backups/{name}/key': ADMINS,
-  'GET /api/volumes': OPERATORS, // reads the disks of all nodes
-  'GET /api/data': OPERATORS, // reads the disks of all nodes
+  'GET /api/volumes': { ...OPERATORS, scope: 'handler', tokens: ['deploy'] }, // reads the disks of all nodes
+  'GET /api/data': { ...OPERATORS, scope: 'handler' }, // reads the disks of all nodes
   'POST /api/data/{service}/{id}/restore': ADMINS,
   'DELETE /api/data/{service}/{id}': ADMINS,
-  'GET /api/deployments/{service}/rollback': OPERATORS, // shows the values of variables
-  'POST /api/deployments/{service}/rollback': OPERATORS,
-  'POST /api/deployments/{service}/start': OPERATORS,
-  'POST /api/deployments/{service}/stop': OPERATORS,
-  'POST /api/deployments/{service}/restart': OPERATORS,
+  'GET /api/deployments/{service}/rollback': { ...OPERATORS, scope: 'service', tokens: ['deploy'] }, // shows the values of variables
+  'POST /api/deployments/{service}/rollback': { ...OPERATORS, scope: 'service', tokens: ['deploy'] },
+  'POST /api/deployments/{service}/start': { ...OPERATORS, scope: 'service' },
+  'POST /api/deployments/{service}/stop': { ...OPERATORS, scope: 'service' },
+  'POST /api/deployments/{service}/restart': { ...OPERATORS, scope: 'service' },
   'DELETE /api/deployments/{service}': ADMINS,
-  'GET /api/projects': VIEWERS,
-  'GET /api/projects/{project}': VIEWERS,
-  'GET /api/projects/{project}/definitions': OPERATORS, // may contain variables
-  'POST /api/projects/{project}/plan': OPERATORS,
-  'PUT /api/projects/{project}': OPERATORS,
+  'GET /api/projects': { ...VIEWERS, scope: 'handler', tokens: ['previews'] },
+  'GET /api/projects/{project}': { ...VIEWERS, scope: 'project' },
+  'GET /api/projects/{project}/definitions': { ...OPERATORS, scope: 'project' }, // may contain variables
+  'POST /api/projects/{project}/plan': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
+  'PUT /api/projects/{project}': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
   'DELETE /api/projects/{project}': ADMINS,
-  'GET /api/projects/{project}/revisions': VIEWERS,
-  'GET /api/projects/{project}/revisions/{revision}/builds': VIEWERS,
-  'GET /api/projects/{project}/rollback': OPERATORS, // shows the values of variables
-  'POST /api/projects/{project}/rollback': OPERATORS,
-  'POST /api/projects/{project}/stop': OPERATORS,
-  'POST /api/projects/{project}/start': OPERATORS,
-  'POST /api/projects/{project}/restart': OPERATORS,
-  'POST /api/projects/{project}/move': OPERATORS,
-  'POST /api/projects/{project}/database-form': OPERATORS,
-  'GET /api/databases/{service}': VIEWERS,
-  'POST /api/databases/{service}/url': OPERATORS, // shows the password, as a command could
-  'POST /api/databases/{service}/shell': OPERATORS,
-  'POST /api/databases/{service}/rotate': OPERATORS,
+  'GET /api/projects/{project}/revisions': { ...VIEWERS, scope: 'project' },
+  'GET /api/projects/{project}/revisions/{revision}/builds': { ...VIEWERS, scope: 'project' },
+  'GET /api/projects/{project}/rollback': { ...OPERATORS, scope: 'handler', tokens: ['deploy'] }, // shows the values of variables
+  'POST /api/projects/{project}/rollback': { ...OPERATORS, scope: 'handler', tokens: ['deploy'] },
+  'POST /api/projects/{project}/stop': { ...OPERATORS, scope: 'project' },
+  'POST /api/projects/{project}/start': { ...OPERATORS, scope: 'project' },
+  'POST /api/projects/{project}/restart': { ...OPERATORS, scope: 'project' },
+  'POST /api/projects/{project}/move': { ...OPERATORS, scope: 'project' },
+  'POST /api/projects/{project}/database-form': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
+  'GET /api/databases/{service}': { ...VIEWERS, scope: 'service' },
+  'POST /api/databases/{service}/url': { ...OPERATORS, scope: 'service' }, // shows the password, as a command could
+  'POST /api/databases/{service}/shell': { ...OPERATORS, scope: 'service' },
+  'POST /api/databases/{service}/rotate': { ...OPERATORS, scope: 'service' },
   'POST /api/databases/{service}/export': ADMINS,
   'POST /api/databases/{service}/import': ADMINS,
-  'GET /api/previews': VIEWERS,
+  'GET /api/previews': { ...VIEWERS, scope: 'handler', tokens: ['previews'] },
   'PUT /api/previews/{project}': ADMINS, // may hand out another project's data
   'DELETE /api/previews/{project}': ADMINS,
-  'DELETE /api/previews/{project}/{name}': OPERATORS,
-  'GET /api/repos': OPERATORS,
+  'DELETE /api/previews/{project}/{name}': { ...OPERATORS, scope: 'handler', tokens: ['previews'] },
+  'GET /api/repos': { ...OPERATORS, scope: 'handler' },
   'POST /api/repos': ADMINS,
   'DELETE /api/repos/{name}': ADMINS,
-  'POST /api/repos/{name}/deploy': OPERATORS,
-  'POST /api/repos/{name}/approve': OPERATORS,
-  'GET /api/repos/{name}/log': OPERATORS, // shows the values of variables
+  'POST /api/repos/{name}/deploy': { ...OPERATORS, scope: 'project' },
+  'POST /api/repos/{name}/approve': { ...OPERATORS, scope: 'project' },
+  'GET /api/repos/{name}/log': { ...OPERATORS, scope: 'project' }, // shows the values of variables
   'POST /api/repos/{name}/webhook': 'open', // the signature is in a header
   'GET /api/node-check': VIEWERS,
-  'GET /api/operations': VIEWERS,
-  'GET /api/operations/{id}': VIEWERS,
-  'POST /api/operations/{id}/cancel': OPERATORS, // some kinds only for admins
+  'GET /api/operations': { ...VIEWERS, scope: 'handler', tokens: ['previews'] },
+  'GET /api/operations/{id}': { ...VIEWERS, scope: 'handler', tokens: ['previews'] },
+  'POST /api/operations/{id}/cancel': { ...OPERATORS, scope: 'handler', tokens: ['deploy'] }, // some kinds only for admins
   'POST /api/nodes/{id}/drain': OPERATORS,
   'POST /api/nodes/{id}/undrain': OPERATORS,
-  'POST /api/dashboard/control-service': OPERATORS,
-  'GET /api/dashboard/metrics': VIEWERS,
-  'GET /api/dashboard/full-data': VIEWERS,
-  'GET /api/dashboard/history/{node}': VIEWERS,
-  'GET /api/dashboard/services/{service}/history': VIEWERS,
-  'GET /api/dashboard/hosts/{host}/history': VIEWERS,
-  'GET /api/dashboard/stats': VIEWERS,
-  'GET /ws/dashboard': VIEWERS, // rechecked while the socket is open
+  'POST /api/dashboard/control-service': { ...OPERATORS, scope: 'handler' },
+  'GET /api/dashboard/metrics': { ...VIEWERS, scope: 'handler' },
+  'GET /api/dashboard/full-data': { ...VIEWERS, scope: 'handler' },
+  'GET /api/dashboard/history/{node}': { ...VIEWERS, scope: 'shared' },
+  'GET /api/dashboard/services/{service}/history': { ...VIEWERS, scope: 'service' },
+  'GET /api/dashboard/hosts/{host}/history': { ...VIEWERS, scope: 'host' },
+  'GET /api/dashboard/stats': { ...VIEWERS, scope: 'handler' },
+  'GET /ws/dashboard': { ...VIEWERS, scope: 'handler' }, // rechecked while the socket is open
   'GET /api/recovery': ADMINS,
   'POST /api/recovery/confirm': ADMINS,
-  'GET /api/artifacts': VIEWERS,
-  'GET /api/artifacts/{digest}': VIEWERS,
-  'GET /api/images': OPERATORS,
-  'GET /api/layers': OPERATORS,
-  'GET /api/segments': OPERATORS,
-  'POST /api/artifacts': OPERATORS,
-  'PUT /api/artifacts/{digest}': OPERATORS,
-  'GET /api/secrets': OPERATORS, // names, never values
-  'PUT /api/secrets': OPERATORS, // operators: only secrets that a service uses
-  'PUT /api/secrets/{name}': OPERATORS, // operators: only secrets that a service uses
+  'GET /api/artifacts': { ...VIEWERS, scope: 'handler', tokens: ['previews'] },
+  'GET /api/artifacts/{digest}': { ...VIEWERS, scope: 'handler', tokens: ['previews'] },
+  'GET /api/images': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
+  'GET /api/layers': { ...OPERATORS, scope: 'shared', tokens: ['deploy', 'previews'] },
+  'GET /api/segments': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
+  'POST /api/artifacts': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
+  'PUT /api/artifacts/{digest}': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
+  'GET /api/secrets': { ...OPERATORS, scope: 'handler' }, // names, never values
+  'PUT /api/secrets': { ...OPERATORS, scope: 'handler' },
+  'PUT /api/secrets/{name}': { ...OPERATORS, scope: 'handler' },
   'DELETE /api/secrets/{name}': ADMINS,
 
   // Admins decide which machines accept external requests. Operators decide which service each host routes to.
-  'GET /api/gateways': VIEWERS,
+  'GET /api/gateways': { ...VIEWERS, scope: 'handler', tokens: ['previews'] },
   'PUT /api/gateways/{id}': ADMINS,
   'DELETE /api/gateways/{id}': ADMINS,
-  'GET /api/hosts': VIEWERS,
-  'PUT /api/hosts': OPERATORS,
-  'POST /api/hosts/{host}/plan': OPERATORS,
-  'DELETE /api/hosts/{host}': OPERATORS,
-  'GET /api/hosts/{host}/routes': VIEWERS,
-  'GET /api/hosts/{host}/check': OPERATORS, // contacts other machines
+  'GET /api/hosts': { ...VIEWERS, scope: 'handler', tokens: ['previews'] },
+  'PUT /api/hosts': { ...OPERATORS, scope: 'handler', tokens: ['deploy'] },
+  'POST /api/hosts/{host}/plan': { ...OPERATORS, scope: 'handler', tokens: ['deploy'] },
+  'DELETE /api/hosts/{host}': { ...OPERATORS, scope: 'host' },
+  'GET /api/hosts/{host}/routes': { ...VIEWERS, scope: 'host' },
+  'GET /api/hosts/{host}/check': { ...OPERATORS, scope: 'host' }, // contacts other machines
   'GET /api/certificates': VIEWERS, // without keys
   'POST /api/certificates': OPERATORS,
   'DELETE /api/certificates/{name}': OPERATORS,
   'POST /api/certificates/{name}/renew': OPERATORS,
 } as const satisfies Record<string, AccessRule>
-
-/**
- * Routes that a service account with `deploy` rights may call in addition to the viewer routes. They cover everything that `p2p deploy` and a
- * rollback need, and the list of the data that they affect.
- */
-const DEPLOY_ROUTES: ReadonlySet<RouteKey> = new Set<RouteKey>([
-  'GET /install/cli',
-  'GET /api/images',
-  'GET /api/layers',
-  'GET /api/segments',
-  'GET /api/volumes',
-  'POST /api/artifacts',
-  'PUT /api/artifacts/{digest}',
-  'POST /api/deployments/{service}/plan',
-  'PUT /api/deployments/{service}',
-  'GET /api/deployments/{service}/rollback',
-  'POST /api/deployments/{service}/rollback',
-  'POST /api/projects/{project}/plan',
-  'POST /api/projects/{project}/database-form',
-  'PUT /api/projects/{project}',
-  'GET /api/projects/{project}/rollback',
-  'POST /api/projects/{project}/rollback',
-  'POST /api/operations/{id}/cancel',
-  'POST /api/deployments/{service}/hosts',
-  'PUT /api/hosts',
-  'POST /api/hosts/{host}/plan',
-])
-
-/** The only routes that a service account with `previews` rights may call. Those that list applications show it only its previews. */
-const PREVIEW_ROUTES: ReadonlySet<RouteKey> = new Set<RouteKey>([
-  'GET /install/cli',
-  'GET /auth/session',
-  'GET /api/status',
-  'GET /cluster/nodes',
-  'GET /api/gateways',
-  'GET /api/hosts',
-  'GET /api/images',
-  'GET /api/layers',
-  'GET /api/segments',
-  'GET /api/artifacts',
-  'GET /api/artifacts/{digest}',
-  'POST /api/artifacts',
-  'PUT /api/artifacts/{digest}',
-  'GET /api/deployments',
-  'GET /api/deployments/{service}',
-  'GET /api/projects',
-  'POST /api/projects/{project}/database-form',
-  'POST /api/projects/{project}/plan',
-  'PUT /api/projects/{project}',
-  'GET /api/operations',
-  'GET /api/operations/{id}',
-  'GET /api/previews',
-  'DELETE /api/previews/{project}/{name}',
-])
 
 /** A key of the access table, such as `GET /services/{name}`. */
 export type RouteKey = keyof typeof ACCESS
@@ -324,14 +283,16 @@ export function accessRoleOf(principal: Principal): AccessRole | undefined {
   return principal.role === 'coordinator' ? 'coordinator' : 'node'
 }
 
-/** Whether the caller may use the route. */
+/** Whether the caller may use the route, for at least one project. */
 export function isAllowed(key: RouteKey, principal: Principal): boolean {
   const rule: AccessRule = ACCESS[key]
   if (rule === 'open') return true
-  const rights = principal.kind === 'person' ? principal.rights : undefined
-  if (rights === 'metrics') return key === 'GET /metrics' || key === 'GET /metrics/targets'
-  if (rights === 'previews') return PREVIEW_ROUTES.has(key)
-  if (rights === 'deploy' && DEPLOY_ROUTES.has(key)) return true
+  if (principal.kind === 'person') {
+    const { rights, projects } = principal
+    if (rights && rule.tokens?.includes(rights)) return true
+    if (rights === 'metrics' || rights === 'previews') return false
+    if (projects && !rule.scope) return !seesOnlyProjects(principal) && rule.roles.includes('viewer')
+  }
   const role = accessRoleOf(principal)
-  return role !== undefined && rule.includes(role)
+  return role !== undefined && rule.roles.includes(role)
 }

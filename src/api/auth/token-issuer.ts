@@ -3,7 +3,7 @@ import { toBase64Url } from '../../base/bytes.ts'
 import type { Component } from '../../base/component.ts'
 import { type ControlStore, jsonValue, parseJsonValue } from '../../base/control-store.ts'
 import { RpcError } from '../../base/errors.ts'
-import { type NodeId, includesRole, type UserRole, principalLabel } from '../../base/identity.ts'
+import { type Grant, grantOf, includesRole, type NodeId, principalLabel, type UserRole } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { Recovery } from '../../base/recovery.ts'
@@ -13,6 +13,7 @@ import { type Assertion, ASSERTION_TYPE } from '../../gateway/contract/assertion
 import {
   ACCESS_TOKEN_AUDIENCE,
   ACCESS_TOKEN_TYPE,
+  MEMBER_ROLE,
   TOKEN_ALGORITHM,
   TOKEN_TTL_S_DEFAULT,
   TOKEN_TTL_S_MAX,
@@ -26,18 +27,16 @@ import { loadSigningKey, replaceSigningKey, type SigningKey } from './signing-ke
 import type { TokenVerifier, VerifiedToken } from './token-verifier.ts'
 
 /** Response of `POST /auth/token` (RFC 6749 section 5.1, plus the role). */
-export interface AccessToken {
+export interface AccessToken extends Grant {
   access_token: string
   token_type: 'bearer'
   /** Lifetime in seconds. */
   expires_in: number
-  role: UserRole
 }
 
 /** The user that a token is issued to. */
-export interface SignedInUser {
+export interface SignedInUser extends Grant {
   name: string
-  role: UserRole
   /** ID of the session that the token belongs to. Omitted for a standalone token. */
   sid?: string
   /** When the user signed in, in Unix seconds. Defaults to now. */
@@ -241,10 +240,9 @@ export class TokenIssuer implements Component {
     const nowS = Math.floor(this.#needs.clock.wallMs() / 1000)
     const endS = Math.min(nowS + ttlS, signedInMs / 1000 + TOKEN_TTL_S_MAX)
     if (endS * 1000 <= expiresAtMs) return undefined
-    const { name, role } = principal
     // If the token has no session, its ID becomes the session ID of every token renewed from it. Revoking the original token then revokes the
     // renewed tokens too.
-    return this.sign({ name, role, signedInS: signedInMs / 1000, sid }, endS - nowS)
+    return this.sign({ ...principal, signedInS: signedInMs / 1000, sid }, endS - nowS)
   }
 
   /** Verifies a token. @throws {RpcError} the same codes as `renew` */
@@ -263,13 +261,14 @@ export class TokenIssuer implements Component {
   }
 
   /** Issues a token for a user whom the caller has already authenticated. */
-  async sign({ name, role, sid, signedInS }: SignedInUser, ttlS: number): Promise<AccessToken> {
+  async sign(user: SignedInUser, ttlS: number): Promise<AccessToken> {
+    const { name, role, sid, signedInS } = user
     const { SignJWT, importJWK } = await import('jose')
     const { kid, privateJwk } = this.#signingKey()
     const issuedAtS = Math.floor(this.#needs.clock.wallMs() / 1000)
     const jti = toBase64Url(this.#needs.random.bytes(16))
     const token = await new SignJWT({
-      role,
+      ...(user.projects ? { role: MEMBER_ROLE, member: grantOf(user) } : { role }),
       ...(sid !== undefined && { sid }),
       ...(signedInS !== undefined && { auth_time: signedInS }),
     })
@@ -282,7 +281,7 @@ export class TokenIssuer implements Component {
       .setExpirationTime(issuedAtS + ttlS)
       .sign(await importJWK(privateJwk, TOKEN_ALGORITHM))
     this.#log.info('Access token issued', { name, role, jti, ttl_s: ttlS })
-    return { access_token: token, token_type: 'bearer', expires_in: ttlS, role }
+    return { access_token: token, token_type: 'bearer', expires_in: ttlS, ...grantOf(user) }
   }
 
   /** Signs a statement that proves a user's identity to a host. Nodes do not accept this statement as an access token. */

@@ -1,9 +1,15 @@
 import { errors, importJWK, type JWK, type JWTVerifyGetKey, jwtVerify } from 'jose'
 import { LRUCache } from 'lru-cache'
 import { RpcError } from '../../base/errors.ts'
-import { isUserRole, type Principal } from '../../base/identity.ts'
+import { type Grant, grantOf, isUserRole, type Principal } from '../../base/identity.ts'
 import type { Clock } from '../../base/time.ts'
-import { ACCESS_TOKEN_AUDIENCE, ACCESS_TOKEN_TYPE, TOKEN_ALGORITHM, TOKEN_TTL_S_MAX } from './access-token.ts'
+import {
+  ACCESS_TOKEN_AUDIENCE,
+  ACCESS_TOKEN_TYPE,
+  MEMBER_ROLE,
+  TOKEN_ALGORITHM,
+  TOKEN_TTL_S_MAX,
+} from './access-token.ts'
 import { expiredSessionIds } from './expired-sessions.ts'
 import { parseKeySet } from './key-set.ts'
 
@@ -105,11 +111,12 @@ export class TokenVerifier {
         clockTolerance: ignoresExpiry ? Number.MAX_SAFE_INTEGER : 0,
       })
       const { sub, jti, exp, role, sid, iat = exp, auth_time: signedInS = iat } = payload
-      if (!sub || !jti || !exp || !isUserRole(role) || typeof signedInS !== 'number')
+      const grant = (role === MEMBER_ROLE ? payload['member'] : { role }) as Grant
+      if (!sub || !jti || !exp || !isUserRole(grant.role) || typeof signedInS !== 'number')
         throw new errors.JWTInvalid('a claim has the wrong type')
       if (sid !== undefined && typeof sid !== 'string') throw new errors.JWTInvalid('the session ID has the wrong type')
       return {
-        principal: { kind: 'person', name: sub, role },
+        principal: { kind: 'person', name: sub, ...grantOf(grant) },
         jti,
         sid,
         expiresAtMs: exp * 1000,

@@ -8,6 +8,7 @@ import { clusterNodes, memberCounts } from './node-view.ts'
 import { addJitter, waitForChange } from '../server/long-poll.ts'
 import { INDEX_HEADER, WATCH_QUERY } from '../server/watch-query.ts'
 import { responses } from '../server/response-schemas.ts'
+import { sourcesFor } from '../server/scoped-sources.ts'
 
 /** Routes for the cluster's nodes and this node's status. */
 export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
@@ -40,13 +41,13 @@ export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
       querystring: WATCH_QUERY,
       response: responses({ 200: CLUSTER_NODES }),
     },
-    handler: async ({ query: { index, wait: waitMs }, caller }, reply) => {
+    handler: async ({ query: { index, wait: waitMs }, caller, rights }, reply) => {
       if (index === feed.index) {
         using _slot = watchers.take(caller)
         await waitForChange({ feed, clock }, { index, waitMs: addJitter(waitMs, random), response: reply.raw })
       }
       void reply.header(INDEX_HEADER, feed.index)
-      return clusterNodes(needs, clock.wallMs())
+      return clusterNodes({ ...needs, ...sourcesFor(needs, rights) }, clock.wallMs())
     },
   })
 
@@ -59,11 +60,16 @@ export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
       tags: ['cluster'],
       response: responses({ 200: NODE_STATUS }),
     },
-    handler: async ({ caller }) => {
+    handler: async ({ rights }) => {
       const { record } = membership.self()
-      const health = healthOf({ clock, services, nodeId: () => record.nodeId })
+      const { hasService } = rights.visible()
+      const health = healthOf({
+        clock,
+        services: { list: () => services.list().filter(({ name }) => hasService(name)) },
+        nodeId: () => record.nodeId,
+      })
       // Problems quote the output of services.
-      const problems = caller.kind === 'person' && caller.rights === 'previews' ? undefined : needs.problems?.list()
+      const problems = rights.seesAll || rights.isMember ? sourcesFor(needs, rights).problems?.list() : undefined
       const attention = problems?.all.filter((each) => each.severity !== 'info' && !each.is_of_preview)
       const notices =
         problems?.all.filter((each) => (each.severity === 'info' ? each.cause === 'repository' : each.is_of_preview)) ??
@@ -80,7 +86,7 @@ export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
         problems?.all.flatMap(({ cause, node_id: id = '' }) => (cause === 'needs-reboot' ? id : [])) ?? []
       const hasProblem = attention?.some(({ node_id: subject }) => subject === record.nodeId) === true
       const { certificateNotAfterMs, refusal, memoryRssBytes, storageBytes, sharedCache, backup, recoverySinceMs } =
-        nodeFacts()
+        rights.seesAll ? nodeFacts() : {}
       return {
         node_id: record.nodeId,
         role: record.role,
@@ -102,7 +108,7 @@ export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
           problems: problems?.groups.filter((group) => !group.is_of_preview),
           cluster_status: attention.length > 0 ? ('degraded' as const) : ('healthy' as const),
         }),
-        ...(trustAdmin && { waiting_nodes: trustAdmin.pending().map((node) => node.node_id) }),
+        ...(trustAdmin && rights.seesAll && { waiting_nodes: trustAdmin.pending().map((node) => node.node_id) }),
         ...(memoryRssBytes !== undefined && { memory_rss_bytes: memoryRssBytes }),
         ...(storageBytes !== undefined && { storage_bytes: storageBytes }),
         ...(sharedCache && { shared_cache: toSnakeCase(sharedCache) }),

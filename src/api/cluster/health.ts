@@ -15,7 +15,7 @@ export type Health = z.infer<typeof HEALTH>
 
 export interface HealthNeeds {
   clock: Clock
-  services: ServiceDirectory
+  services: Pick<ServiceDirectory, 'list'>
   nodeId: () => string
 }
 

@@ -10,14 +10,18 @@ import { HISTORY_POINTS_DEFAULT, type HistoryPoint } from '../../telemetry/contr
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses } from '../server/response-schemas.ts'
 import { GRAPH } from './requests.ts'
+import { sourcesFor } from '../server/scoped-sources.ts'
+import type { Rights } from '../server/rights.ts'
 
 const RESOLUTION =
   'Resolution is four seconds for the last 15 minutes, one minute for the last day and one hour for the last 30 days. If there are more points than requested, adjacent points are merged.'
 
 /** Routes for machine and service metrics. Coordinator only. `/ws/dashboard` streams the same data. */
-export function registerDashboardRoutes(app: App, { dashboard, membership }: RouteNeeds): void {
+export function registerDashboardRoutes(app: App, needs: RouteNeeds): void {
+  const { dashboard, membership } = needs
   const tags = ['dashboard']
   const source = coordinatorPart(dashboard, membership, 'store cluster metrics')
+  const figures = (rights: Rights) => sourcesFor(needs, rights).dashboard ?? source()
   /** As in P2P Core 2, `coordinator` refers to the node that receives the request. */
   const idOf = (node: string): NodeId => (node === 'coordinator' ? membership.self().record.nodeId : node)
 
@@ -30,7 +34,7 @@ export function registerDashboardRoutes(app: App, { dashboard, membership }: Rou
       tags,
       response: responses({ 200: DASHBOARD_METRICS }),
     },
-    handler: async () => source().metrics(),
+    handler: async ({ rights }) => figures(rights).metrics(),
   })
 
   app.route({
@@ -44,8 +48,8 @@ export function registerDashboardRoutes(app: App, { dashboard, membership }: Rou
         200: DASHBOARD_DATA,
       }),
     },
-    handler: async (_request, reply) => {
-      const metrics = source().metrics()
+    handler: async ({ rights }, reply) => {
+      const metrics = figures(rights).metrics()
       const nodeIds = source()
         .machines()
         .map(({ nodeId }) => nodeId)
@@ -140,7 +144,7 @@ export function registerDashboardRoutes(app: App, { dashboard, membership }: Rou
       tags,
       response: responses({ 200: DASHBOARD_STATS }),
     },
-    handler: async () => source().stats(),
+    handler: async ({ rights }) => figures(rights).stats(),
   })
 
   app.route({

@@ -3,7 +3,7 @@ import type { NodeId } from '../../base/identity.ts'
 import type { Member, Membership } from '../../base/member.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { Clock } from '../../base/time.ts'
-import type { DashboardSource } from '../../telemetry/contract/dashboard-source.ts'
+import type { ClusterFigures } from '../../telemetry/contract/dashboard-source.ts'
 import type { ProblemSource } from '../../telemetry/contract/problem.ts'
 import type { HistoryPoint } from '../../telemetry/contract/machine-metrics.ts'
 import { clusterNode, nodeRemarks } from '../cluster/node-view.ts'
@@ -12,7 +12,7 @@ import { pointsPerNode } from './dashboard-routes.ts'
 export interface DashboardStateNeeds {
   clock: Clock
   membership: Membership
-  dashboard: DashboardSource
+  dashboard: ClusterFigures
   problems?: ProblemSource
   deployments?: Pick<Orchestrator, 'drains'>
 }

@@ -3,7 +3,6 @@ import { Readable } from 'node:stream'
 import type { ZodTypeProvider } from 'fastify-type-provider-zod'
 import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
-import type { Principal } from '../../base/identity.ts'
 import type { UploadStatus } from '../../bundles/contract/artifact-uploads.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import { DIGEST } from '../../deploy/contract/deployment-schemas.ts'
@@ -11,8 +10,9 @@ import type { App } from '../server/fastify-app.ts'
 import { toSnakeCase } from '../../base/field-names.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses } from '../server/response-schemas.ts'
-import { limitsOf, requireOwnBundle, viewLimitsOf } from '../users/service-limits.ts'
 import { BEGIN_UPLOAD_BODY, IMAGES_QUERY, LAYERS_QUERY, SEGMENTS_QUERY, UPLOAD_PART_QUERY } from './requests.ts'
+import type { Scope } from '../auth/scope.ts'
+import type { Rights } from '../server/rights.ts'
 
 const BUNDLE_TYPE = 'application/octet-stream'
 
@@ -25,8 +25,12 @@ const PARAMS = z.object({ digest: DIGEST })
 /** Routes for service bundles. Coordinator only. Uploads are resumable and sent in consecutive parts. */
 export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
   const uploads = coordinatorPart(needs.artifacts, needs.membership, 'store service bundles')
-  const requireOwn = (caller: Principal, service: string): void =>
-    requireOwnBundle(limitsOf(caller, needs), service, (needs.deployments?.list([service]).length ?? 0) > 0)
+  const requireOwn = (scope: Scope, service: string): void =>
+    scope.requireBundle(service, (needs.deployments?.list([service]).length ?? 0) > 0)
+  const shown = (status: UploadStatus, rights: Rights) => {
+    if (status.artifact) requireOwn(rights.visible(), status.artifact.service)
+    return toSnakeCase(status)
+  }
   /** @throws {RpcError} P2P_ARTIFACT_UNKNOWN */
   const known = async (digest: string): Promise<UploadStatus> => {
     const status = await uploads().status(digest)
@@ -47,10 +51,10 @@ export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
       tags,
       response: responses({ 200: ARTIFACTS }),
     },
-    handler: async ({ caller }) => {
-      const shown = viewLimitsOf(caller, needs)?.services
+    handler: async ({ rights }) => {
+      const { hasService } = rights.visible()
       const artifacts = await uploads().list()
-      return { artifacts: toSnakeCase(artifacts.filter(({ service }) => shown?.includes(service) ?? true)) }
+      return { artifacts: toSnakeCase(artifacts.filter(({ service }) => hasService(service))) }
     },
   })
 
@@ -65,10 +69,10 @@ export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
       params: PARAMS,
       response: responses({ 200: UPLOAD }),
     },
-    handler: async ({ params: { digest } }, reply) => {
+    handler: async ({ params: { digest }, rights }, reply) => {
       const status = await known(digest)
       void reply.header(OFFSET_HEADER, status.offset)
-      return toSnakeCase(status)
+      return shown(status, rights)
     },
   })
 
@@ -98,8 +102,8 @@ export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
       querystring: IMAGES_QUERY,
       response: responses({ 200: DEPLOYED_IMAGES }),
     },
-    handler: async ({ query, caller }) => {
-      const [store, allowed] = [uploads(), limitsOf(caller, needs)?.services]
+    handler: async ({ query, rights }) => {
+      const [store, { hasService }] = [uploads(), rights.own()]
       const ofProject = query.project === undefined ? [] : (needs.projects?.get(query.project)?.services ?? [])
       const services = [...ofProject, ...(query.service === undefined ? [] : [query.service])]
       const sources = query.project === undefined ? [] : (needs.projects?.sources(query.project) ?? [])
@@ -108,7 +112,7 @@ export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
         ...sources.map(({ service, source }) => ({ service, artifact: source })),
       ]
       const images = []
-      for (const { service, artifact } of bundles.filter((each) => allowed?.includes(each.service) !== false))
+      for (const { service, artifact } of bundles.filter((each) => hasService(each.service)))
         for (const image of await store.findImages(artifact)) images.push({ service, ...image })
       return { images }
     },
@@ -125,8 +129,8 @@ export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
       querystring: SEGMENTS_QUERY,
       response: responses({ 200: SEGMENTS }),
     },
-    handler: async ({ query, caller }) => {
-      requireOwn(caller, query.service)
+    handler: async ({ query, rights }) => {
+      requireOwn(rights.own(), query.service)
       const base = await uploads().findBase(query.service)
       return base ? { base: toSnakeCase(base) } : {}
     },
@@ -144,10 +148,10 @@ export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
       body: BEGIN_UPLOAD_BODY,
       response: responses({ 200: UPLOAD, 201: UPLOAD }),
     },
-    handler: async ({ body: { digest, size_bytes: sizeBytes, diff_id: diffId } }, reply) => {
+    handler: async ({ body: { digest, size_bytes: sizeBytes, diff_id: diffId }, rights }, reply) => {
       const status = await uploads().begin({ digest, sizeBytes, ...(diffId && { diffId }) })
       void reply.header(OFFSET_HEADER, status.offset)
-      return reply.code(status.artifact || status.layer ? 200 : 201).send(toSnakeCase(status))
+      return reply.code(status.artifact || status.layer ? 200 : 201).send(shown(status, rights))
     },
   })
 
@@ -176,10 +180,10 @@ export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
         const source = body instanceof Readable ? body : Readable.from([])
         let status = await uploads().append(digest, request.query.offset, source)
         if (status.offset === status.sizeBytes && !status.artifact) {
-          status = await uploads().commit(digest, (service) => requireOwn(request.caller, service))
+          status = await uploads().commit(digest, (service) => requireOwn(request.rights.own(), service))
         }
         void reply.header(OFFSET_HEADER, status.offset)
-        return toSnakeCase(status)
+        return shown(status, request.rights)
       },
     })
   })

@@ -16,7 +16,6 @@ import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
 import { streamTransfer } from '../services/data-routes.ts'
 import { recordedCommand, streamCommand } from '../services/exec-route.ts'
-import { limitsOf, requireOwnBundle } from '../users/service-limits.ts'
 import { DATABASE_EXPORT_BODY, DATABASE_IMPORT_BODY, DATABASE_SHELL_BODY, DATABASE_URL_BODY } from './requests.ts'
 
 const AS_EXEC = 'The response has the format of `POST /services/{name}/exec`'
@@ -37,8 +36,8 @@ export function registerDatabaseRoutes(app: App, needs: RouteNeeds): void {
       body: DATABASE_FORM_REQUEST,
       response: responses({ 200: DATABASE_FORM }),
     },
-    handler: async ({ body, caller }) => {
-      requireOwnBundle(limitsOf(caller, needs), body.service, (needs.deployments?.list([body.service]).length ?? 0) > 0)
+    handler: async ({ body, rights }) => {
+      rights.own().requireBundle(body.service, (needs.deployments?.list([body.service]).length ?? 0) > 0)
       return databases().formOf(toCamelCase(body))
     },
   })

@@ -8,7 +8,7 @@ import {
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
-import { type Principal, principalLabel } from '../../base/identity.ts'
+import { principalLabel } from '../../base/identity.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import { planServiceHosts } from './project-hosts.ts'
 import { OPERATION } from '../../deploy/contract/operation-schemas.ts'
@@ -23,11 +23,9 @@ import {
   SERVICE_NAME,
 } from '../../deploy/contract/deployment-schemas.ts'
 import { ROLLBACK_PREVIEW } from '../../deploy/contract/rollback.ts'
-import { isAllowed } from '../auth/access.ts'
 import type { App } from '../server/fastify-app.ts'
 import { toCamelCase, toSnakeCase } from '../../base/field-names.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { limitsOf, requireOwnService, viewLimitsOf } from '../users/service-limits.ts'
 import { rolloutEvents } from './rollout-stream.ts'
 import { watchDeployments, WATCHED } from './watch-deployments.ts'
 import { WATCH_QUERY } from '../server/watch-query.ts'
@@ -39,6 +37,8 @@ import {
   SCALE_DEPLOYMENT_BODY,
   START_QUERY,
 } from './requests.ts'
+import type { Rights } from '../server/rights.ts'
+import { hostScope } from '../hosts/host-rights.ts'
 
 const SERVICE = z.object({ service: SERVICE_NAME })
 const tags = ['deployments']
@@ -89,10 +89,10 @@ function registerReadRoutes(app: App, needs: RouteNeeds, { api, apiFor }: Access
       querystring: WATCH_QUERY,
       response: responses({ 200: DEPLOYMENTS }),
     },
-    handler: async ({ query, caller }, reply) => {
+    handler: async ({ query, caller, rights }, reply) => {
       const deployments = api()
       await watchDeployments(needs, query, caller, reply)
-      return { deployments: toSnakeCase(deployments.list(viewLimitsOf(caller, needs)?.services)) }
+      return { deployments: toSnakeCase(deployments.list(rights.visible().limits?.services.toSorted())) }
     },
   })
 
@@ -109,7 +109,6 @@ function registerReadRoutes(app: App, needs: RouteNeeds, { api, apiFor }: Access
       response: responses({ 200: DEPLOYMENT_STATUS }),
     },
     handler: async ({ params: { service }, query, caller }, reply) => {
-      requireOwnService(viewLimitsOf(caller, needs), service)
       apiFor(service)
       await watchDeployments(needs, query, caller, reply)
       return toSnakeCase(apiFor(service).get(service))
@@ -126,8 +125,8 @@ function registerReadRoutes(app: App, needs: RouteNeeds, { api, apiFor }: Access
       params: SERVICE,
       response: responses({ 200: DEPLOYMENT_HISTORY }),
     },
-    handler: async ({ params: { service }, caller }) => {
-      const showsValues = isAllowed('GET /api/deployments/{service}/env', caller)
+    handler: async ({ params: { service }, rights }) => {
+      const showsValues = rights.may('GET /api/deployments/{service}/env', service)
       const history = (await apiFor(service).history(service)).map(({ deployment, ...entry }) => ({
         ...entry,
         deployment: { ...visibleDeployment(deployment), ...(showsValues && deployment.env && { env: deployment.env }) },
@@ -185,29 +184,29 @@ function registerReadRoutes(app: App, needs: RouteNeeds, { api, apiFor }: Access
       params: SERVICE,
       response: responses({ 200: bodyOf('text/event-stream', 'Event stream, open until the rollout finishes') }),
     },
-    handler: async ({ params: { service }, caller }, reply) => {
+    handler: async ({ params: { service }, caller, rights }, reply) => {
       const deployments = apiFor(service)
       const slot = watchers.take(caller)
-      const events = rolloutEvents({ ...needs, deployments }, service)
+      const events = rolloutEvents({ ...needs, deployments, rights }, service)
       events.once('close', () => slot[Symbol.dispose]())
       return reply.type('text/event-stream; charset=utf-8').send(events)
     },
   })
 }
 
-/** @throws {RpcError} P2P_RPC_ACCESS_DENIED if the caller is limited to other services */
-function rightsOver(service: string, caller: Principal, needs: RouteNeeds): Pick<DeployRequest, 'rights'> {
-  const account = limitsOf(caller, needs)
-  requireOwnService(account, service)
-  const project = account?.projects.find((name) => needs.projects?.get(name)?.services.includes(service))
-  if (account) return { rights: { services: account.services, ...(project !== undefined && { project }) } }
-  return caller.kind === 'person' && caller.role === 'admin' ? { rights: 'admin' } : {}
+/** @throws {RpcError} P2P_RPC_ACCESS_DENIED if a member would create a service outside a project */
+function rightsOver(service: string, caller: Rights, needs: RouteNeeds): Pick<DeployRequest, 'rights'> {
+  const project = needs.deployments?.list([service])[0]?.deployment.project
+  if (caller.isMember && project === undefined)
+    throw caller.own().denial(`can add ${service} only by deploying its project`)
+  const rights = caller.toDeploy(project)
+  return rights === 'operator' ? {} : { rights }
 }
 
 function registerDeployRoutes(app: App, needs: RouteNeeds, api: () => Orchestrator): void {
-  const requestOf = (service: string, body: z.output<typeof DEPLOY_REQUEST>, caller: Principal): DeployRequest => {
+  const requestOf = (service: string, body: z.output<typeof DEPLOY_REQUEST>, rights: Rights): DeployRequest => {
     requireArtifactOrDeployed(api(), service, body)
-    return { ...toCamelCase(body), service, ...rightsOver(service, caller, needs) }
+    return { ...toCamelCase(body), service, ...rightsOver(service, rights, needs) }
   }
 
   app.route({
@@ -222,8 +221,8 @@ function registerDeployRoutes(app: App, needs: RouteNeeds, api: () => Orchestrat
       body: DEPLOY_REQUEST,
       response: responses({ 200: DEPLOY_PLAN }),
     },
-    handler: async ({ params: { service }, body, caller }) =>
-      toSnakeCase(await api().plan(requestOf(service, body, caller))),
+    handler: async ({ params: { service }, body, rights }) =>
+      toSnakeCase(await api().plan(requestOf(service, body, rights))),
   })
 
   app.route({
@@ -239,8 +238,8 @@ function registerDeployRoutes(app: App, needs: RouteNeeds, api: () => Orchestrat
       body: DEPLOY_REQUEST,
       response: responses({ 202: ROLLOUT }),
     },
-    handler: async ({ params: { service }, body, caller }, reply) => {
-      const request = requestOf(service, body, caller)
+    handler: async ({ params: { service }, body, caller, rights }, reply) => {
+      const request = requestOf(service, body, rights)
       return reply.code(202).send(toSnakeCase(await api().deploy(request, principalLabel(caller))))
     },
   })
@@ -309,11 +308,11 @@ function registerChangeRoutes(app: App, needs: RouteNeeds, apiFor: (service: str
       querystring: ROLLBACK_PREVIEW_QUERY,
       response: responses({ 200: ROLLBACK_PREVIEW }),
     },
-    handler: async ({ params: { service }, query: { generation, force }, caller }) =>
+    handler: async ({ params: { service }, query: { generation, force }, rights }) =>
       apiFor(service).previewRollback(service, {
         generation,
         force: force === 'true',
-        ...rightsOver(service, caller, needs),
+        ...rightsOver(service, rights, needs),
       }),
   })
 
@@ -328,11 +327,11 @@ function registerChangeRoutes(app: App, needs: RouteNeeds, apiFor: (service: str
       body: ROLLBACK_DEPLOYMENT_BODY,
       response: responses({ 202: ROLLOUT }),
     },
-    handler: async ({ params: { service }, body, caller }, reply) => {
+    handler: async ({ params: { service }, body, caller, rights }, reply) => {
       const deployments = apiFor(service)
       const rollout = await deployments.rollback(service, principalLabel(caller), {
         ...body,
-        ...rightsOver(service, caller, needs),
+        ...rightsOver(service, rights, needs),
       })
       return reply.code(202).send(toSnakeCase(rollout))
     },
@@ -354,13 +353,12 @@ function registerChangeRoutes(app: App, needs: RouteNeeds, apiFor: (service: str
         params: { service },
         body: { hosts, generation },
         caller,
+        rights,
       } = request
-      const account = limitsOf(caller, needs)
-      requireOwnService(account, service)
       const { rollout } = apiFor(service).get(service)
       const admin = coordinatorPart(needs.gatewayAdmin, needs.membership, 'manage gateways and hosts')()
       const operations = coordinatorPart(needs.operations, needs.membership, 'manage deployments')()
-      const context = { needs, admin, caller, account }
+      const context = { needs, admin, rights, scope: hostScope(needs, rights) }
       const routes = hosts.map((each) => ({ ...each, service }))
       const steps = await planServiceHosts(context, routes, rollout?.fromVersion === undefined)
       request.actNote = hosts.map(({ host }) => host).join(', ')

@@ -1,18 +1,18 @@
 import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
 import { toSnakeCase } from '../../base/field-names.ts'
-import { type Principal, principalLabel } from '../../base/identity.ts'
+import { principalLabel } from '../../base/identity.ts'
 import { OPERATION, OPERATIONS } from '../../deploy/contract/operation-schemas.ts'
 import type { OperationKind, OperationStatus } from '../../deploy/contract/operation.ts'
-import { accessRoleOf } from '../auth/access.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
 import { WATCH_QUERY } from '../server/watch-query.ts'
 import { CANCEL_OPERATION_BODY, NUMBER_TEXT, OPERATIONS_QUERY } from './requests.ts'
-import { viewLimitsOf } from '../users/service-limits.ts'
 import { watchDeployments, WATCHED } from './watch-deployments.ts'
+import type { Scope } from '../auth/scope.ts'
+import type { Rights } from '../server/rights.ts'
 
 const tags = ['deployments']
 
@@ -23,16 +23,16 @@ const ADMIN_KINDS: readonly OperationKind[] = ['restore', 'upgrade', 'import', '
 export function registerOperationRoutes(app: App, needs: RouteNeeds): void {
   const operations = coordinatorPart(needs.operations, needs.membership, 'manage operations')
 
-  function known(id: number, caller: Principal): OperationStatus {
+  function known(id: number, rights: Rights): OperationStatus {
     const found = operations().get(id)
-    if (found && visibleTo(caller)(found)) return found
+    if (found && within(rights.visible())(found)) return found
     const message = `Operation ${id} is unknown, or too old. List the recent ones with: p2p operations`
     throw new RpcError('P2P_DEPLOY_UNKNOWN_OPERATION', message, { operation: id })
   }
 
-  function visibleTo(caller: Principal): (operation: OperationStatus) => boolean {
-    const shown = viewLimitsOf(caller, needs)?.projects
-    return ({ scope, subject }) => !shown || (scope === 'project' && shown.includes(subject))
+  function within({ limits, hasProject, hasService }: Scope): (operation: OperationStatus) => boolean {
+    return ({ scope, subject }) =>
+      scope === 'project' ? hasProject(subject) : scope === 'service' ? hasService(subject) : !limits
   }
 
   app.route({
@@ -46,11 +46,11 @@ export function registerOperationRoutes(app: App, needs: RouteNeeds): void {
       querystring: OPERATIONS_QUERY,
       response: responses({ 200: OPERATIONS }),
     },
-    handler: async ({ query, caller }, reply) => {
+    handler: async ({ query, caller, rights }, reply) => {
       operations()
       await watchDeployments(needs, query, caller, reply)
       const isAsked = ({ subject }: OperationStatus): boolean => (query.subject ?? subject) === subject
-      return { operations: toSnakeCase(operations().list().filter(isAsked).filter(visibleTo(caller))) }
+      return { operations: toSnakeCase(operations().list().filter(isAsked).filter(within(rights.visible()))) }
     },
   })
 
@@ -66,10 +66,10 @@ export function registerOperationRoutes(app: App, needs: RouteNeeds): void {
       querystring: WATCH_QUERY,
       response: responses({ 200: OPERATION }),
     },
-    handler: async ({ params: { id }, query, caller }, reply) => {
-      known(id, caller)
+    handler: async ({ params: { id }, query, caller, rights }, reply) => {
+      known(id, rights)
       await watchDeployments(needs, query, caller, reply)
-      return toSnakeCase(known(id, caller))
+      return toSnakeCase(known(id, rights))
     },
   })
 
@@ -87,12 +87,14 @@ export function registerOperationRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 202: OPERATION }),
     },
     handler: async (request, reply) => {
-      const { params, body, caller } = request
-      const { id, kind, subject, service = subject, by: owner } = known(params.id, caller)
-      const [by, role] = [principalLabel(caller), accessRoleOf(caller)]
+      const { params, body, caller, rights } = request
+      const operation = known(params.id, rights)
+      const { id, kind, subject, service = subject, by: owner } = operation
+      if (rights.isMember && !within(rights.own())(operation)) throw rights.own().denial(`cannot change ${subject}`)
+      const by = principalLabel(caller)
       const isToken = caller.kind === 'person' && caller.rights === 'deploy'
       const denial =
-        role !== 'admin' && ADMIN_KINDS.includes(kind)
+        !rights.isAdmin && ADMIN_KINDS.includes(kind)
           ? `Only an admin may cancel operation ${id} (${kind} ${service})`
           : isToken && owner !== by
             ? `A deploy token may cancel only its own operations. Ask an operator to cancel operation ${id}`
@@ -102,7 +104,7 @@ export function registerOperationRoutes(app: App, needs: RouteNeeds): void {
       // A deploy has already checked that its own author may return to the previous version.
       const cancellation = {
         by,
-        mayRestorePrivileges: role === 'admin' || owner === by,
+        mayRestorePrivileges: rights.isAdmin || owner === by,
         isForced: body?.force === true,
       }
       return reply.code(202).send(toSnakeCase(await operations().cancel(id, cancellation)))

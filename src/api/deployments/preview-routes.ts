@@ -14,7 +14,7 @@ import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
-import { limitsOf, requireOwnPreviews } from '../users/service-limits.ts'
+import { HIDDEN } from '../auth/hide-names.ts'
 
 const PARAMS = z.object({ project: PROJECT_NAME })
 const tags = ['deployments']
@@ -32,12 +32,18 @@ export function registerPreviewRoutes(app: App, needs: RouteNeeds): void {
       tags,
       response: responses({ 200: PREVIEWS }),
     },
-    handler: async ({ caller }) => {
-      const own = limitsOf(caller, needs)?.previewsOf
-      const isShown = ({ project }: { project: string }): boolean => own?.includes(project) ?? true
+    handler: async ({ rights }) => {
+      const scope = rights.visible()
+      const settings = previews()
+        .settings()
+        .filter(({ project }) => scope.hasPreviewsOf(project))
       return toSnakeCase({
-        previews: previews().list().filter(isShown),
-        settings: previews().settings().filter(isShown),
+        previews: previews()
+          .list()
+          .filter(({ runsAs }) => scope.hasProject(runsAs)),
+        settings: settings.map((each) =>
+          each.seed === undefined || !rights.isMember || scope.hasProject(each.seed) ? each : { ...each, seed: HIDDEN },
+        ),
       })
     },
   })
@@ -91,8 +97,8 @@ export function registerPreviewRoutes(app: App, needs: RouteNeeds): void {
       params: PARAMS.extend({ name: PREVIEW_NAME }),
       response: responses({ 202: PREVIEW }),
     },
-    handler: async ({ params: { project, name }, caller }, reply) => {
-      requireOwnPreviews(limitsOf(caller, needs), project)
+    handler: async ({ params: { project, name }, caller, rights }, reply) => {
+      rights.own().requirePreviews(project)
       return reply.code(202).send(toSnakeCase(await previews().remove(project, name, principalLabel(caller))))
     },
   })

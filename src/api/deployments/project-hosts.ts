@@ -4,8 +4,8 @@ import type { HostRoute, HostSteps } from '../../deploy/contract/host-steps.ts'
 import type { ProjectPlan, ProjectRequest } from '../../deploy/contract/project.ts'
 import type { Host } from '../../gateway/contract/gateway-admin.ts'
 import { formatHost, HostTable, isDashboard, parseHost } from '../../gateway/index.ts'
-import { accessRoleOf, isAllowed } from '../auth/access.ts'
 import { type HostContext, permittedChange } from '../hosts/host-routes.ts'
+import { foreignHost } from '../hosts/host-rights.ts'
 
 /** Adds the changes of hosts to a project's plan, and the reasons why the caller may not make them. */
 export async function planHosts(
@@ -94,11 +94,11 @@ export async function planHosts(
 }
 
 /** Returns the services of the previews whose hosts a project may take. A limited caller cannot touch the previews of other projects. */
-function yieldingServices({ needs, account }: HostContext, { project, preview }: ProjectRequest): string[] {
+function yieldingServices({ needs, scope }: HostContext, { project, preview }: ProjectRequest): string[] {
   if (preview) return []
   const original = needs.repositories?.list().find(({ name }) => name === project)?.project ?? project
   return (needs.previews?.list() ?? []).flatMap((each) =>
-    !account || each.project === original ? (needs.projects?.servicesOf(each.runsAs) ?? []) : [],
+    !scope.limits || each.project === original ? (needs.projects?.servicesOf(each.runsAs) ?? []) : [],
   )
 }
 
@@ -127,15 +127,15 @@ export async function planServiceHosts(
 
 /** A token that could remove a protected host could add it again without its rules. */
 function removalObstacle(
-  { caller }: HostContext,
+  { rights, scope }: HostContext,
   table: HostTable,
   hosts: readonly Host[],
   name: string,
 ): string | undefined {
-  if (accessRoleOf(caller) !== 'admin' && hosts.some((host) => host.name === name && isDashboard(host)))
+  if (!rights.isAdmin && hosts.some((host) => host.name === name && isDashboard(host)))
     return `${name} serves the dashboard. Ask an admin to run`
-  if (!isAllowed('DELETE /api/hosts/{host}', caller) && table.guardsOf(name).length > 0)
-    return `${name} has access rules. Ask an operator to run`
+  const mayRemove = rights.may('DELETE /api/hosts/{host}') && !(rights.isMember && foreignHost(scope, hosts, name))
+  if (!mayRemove && table.guardsOf(name).length > 0) return `${name} has access rules. Ask an operator to run`
   return undefined
 }
 

@@ -3,7 +3,7 @@ import { assert } from '../../base/assert.ts'
 import { didYouMean } from '../../base/did-you-mean.ts'
 import { DeployError, RpcError } from '../../base/errors.ts'
 import { toCamelCase, toSnakeCase } from '../../base/field-names.ts'
-import { type Principal, principalLabel } from '../../base/identity.ts'
+import { principalLabel } from '../../base/identity.ts'
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { OPERATION } from '../../deploy/contract/operation-schemas.ts'
 import { MOVE_REQUEST, PROJECT_NAME } from '../../deploy/contract/deployment-schemas.ts'
@@ -22,17 +22,18 @@ import {
   requireAccepted,
   type RollbackChoice,
 } from '../../deploy/contract/project.ts'
-import { accessRoleOf } from '../auth/access.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
 import { WATCH_QUERY } from '../server/watch-query.ts'
-import { limitsOf, requireOwnPreviews, requireOwnProject, viewLimitsOf } from '../users/service-limits.ts'
 import { planHosts } from './project-hosts.ts'
 import { NUMBER_TEXT, ROLLBACK_PROJECT_BODY, ROLLBACK_PROJECT_QUERY } from './requests.ts'
 import { watchDeployments, WATCHED } from './watch-deployments.ts'
 import { REVISION_BUILDS } from '../../deploy/contract/build.ts'
+import { Scope } from '../auth/scope.ts'
+import { expectedProjects, type Rights } from '../server/rights.ts'
+import { limitsOf } from '../../deploy/contract/rights.ts'
 
 const PARAMS = z.object({ project: PROJECT_NAME })
 const tags = ['deployments']
@@ -51,12 +52,13 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
   const gatewayAdmin = coordinatorPart(needs.gatewayAdmin, needs.membership, 'manage gateways and hosts')
 
   /** @throws {RpcError} P2P_DEPLOY_UNKNOWN_SERVICE */
-  function known(project: string): ProjectStatus {
-    const found = projects().get(project)
-    if (found) return found
+  function known(project: string, rights: Rights): ProjectStatus {
+    const [found, { hasProject }] = [projects().get(project), rights.visible()]
+    if (found && hasProject(project)) return found
     const names = projects()
       .list()
       .map(({ name }) => name)
+      .filter(hasProject)
     const meant = didYouMean(project, names)
     const hint = meant === undefined ? `Projects: ${names.join(', ') || 'none'}` : `Did you mean ${meant}?`
     throw new RpcError('P2P_DEPLOY_UNKNOWN_SERVICE', `Project ${project} is not deployed. ${hint}`, { project })
@@ -65,58 +67,59 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
   /** @throws {RpcError} P2P_RPC_ACCESS_DENIED if the caller is limited to other projects */
   function rightsOf(
     project: string,
-    caller: Principal,
+    rights: Rights,
     preview?: ProjectRequest['preview'],
-  ): Omit<RollbackChoice, 'revision' | 'force'> {
-    const limits = limitsOf(caller, needs)
-    if (preview) requireOwnPreviews(limits, preview.project)
-    else requireOwnProject(limits, project, projects().servicesOf(project))
-    const expected = (): string[] => [
-      ...(needs.people?.admin?.list().flatMap((user) => user.projects ?? []) ?? []),
-      ...(needs.repositories?.list().map(({ name }) => name) ?? []),
-    ]
-    if (!limits && !preview) return { project, rights: accessRoleOf(caller) === 'admin' ? 'admin' : 'operator' }
-    const own = limits?.projects.find((name) => name === project)
-    return { project, rights: { services: limits?.services ?? [], project: own, expectedProjects: expected() } }
+  ): Pick<ProjectRequest, 'project' | 'rights'> {
+    if (!preview) {
+      rights.own().requireProject(project, projects().servicesOf(project))
+      return { project, rights: rights.toDeploy(project) }
+    }
+    rights.own().requirePreviews(preview.project)
+    // A preview has the same limits whoever deploys it. `confine` completes them.
+    return { project, rights: { services: [], expectedProjects: expectedProjects(needs) } }
   }
 
-  function requestOf(project: string, body: z.output<typeof PROJECT_REQUEST>, caller: Principal): ProjectRequest {
-    return previews().confine({ ...toCamelCase(body), ...rightsOf(project, caller, body.preview) })
+  function requestOf(project: string, body: z.output<typeof PROJECT_REQUEST>, rights: Rights): ProjectRequest {
+    return previews().confine({ ...toCamelCase(body), ...rightsOf(project, rights, body.preview) })
   }
 
-  async function planned(request: ProjectRequest, caller: Principal) {
-    // A preview has the same limits whoever deploys it.
-    const ofPreview = request.preview && { name: principalLabel(caller), previewsOf: [request.preview.project] }
-    const limits =
-      ofPreview && typeof request.rights === 'object'
-        ? { ...ofPreview, services: request.rights.services, projects: [request.project] }
-        : limitsOf(caller, needs)
-    // The project's plan refuses the services that the caller may not add.
-    const names = request.services.map(({ service }) => service)
-    const account = limits && { ...limits, services: [...limits.services, ...names] }
-    const context = { needs, admin: gatewayAdmin(), caller, account }
+  async function planned(request: ProjectRequest, rights: Rights) {
+    const limits = limitsOf(request.rights)
+    const scope = new Scope(
+      limits && {
+        text: rights.own().limits?.text ?? 'A preview is limited to its services',
+        isMember: rights.isMember,
+        // The project's plan refuses the services that the caller may not add.
+        services: [...limits.services, ...request.services.map(({ service }) => service)],
+        projects: [request.project],
+        previewsOf: request.preview ? [request.preview.project] : [],
+      },
+    )
+    const context = { needs, admin: gatewayAdmin(), rights, scope }
     const plan = async (each: ProjectRequest) => ({
       ...(await planHosts(context, each, await projects().plan(each))),
       request: each,
     })
-    return needs.repositories?.plannerOf(principalLabel(caller))?.plan(request, plan) ?? plan(request)
+    return needs.repositories?.plannerOf(principalLabel(rights.caller))?.plan(request, plan) ?? plan(request)
   }
 
-  function rollbackOf(project: string, choice: Pick<RollbackChoice, 'revision' | 'force'>, caller: Principal) {
-    return previews().confine(projects().rollbackRequest({ ...choice, ...rightsOf(known(project).name, caller) }))
+  function rollbackOf(project: string, choice: Pick<RollbackChoice, 'revision' | 'force'>, rights: Rights) {
+    return previews().confine(
+      projects().rollbackRequest({ ...choice, ...rightsOf(known(project, rights).name, rights) }),
+    )
   }
 
   app.route({
     method: 'GET',
     url: '/api/projects',
     schema: { operationId: 'listProjects', summary: 'List projects', tags, response: responses({ 200: PROJECTS }) },
-    handler: async ({ caller }) => {
-      const shown = viewLimitsOf(caller, needs)?.projects
+    handler: async ({ rights }) => {
+      const { hasProject } = rights.visible()
       return {
         projects: toSnakeCase(
           projects()
             .list()
-            .filter(({ name }) => shown?.includes(name) ?? true),
+            .filter(({ name }) => hasProject(name)),
         ),
       }
     },
@@ -134,10 +137,10 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
       querystring: WATCH_QUERY,
       response: responses({ 200: PROJECT }),
     },
-    handler: async ({ params: { project }, query, caller }, reply) => {
-      known(project)
+    handler: async ({ params: { project }, query, caller, rights }, reply) => {
+      known(project, rights)
       await watchDeployments(needs, query, caller, reply)
-      return toSnakeCase(known(project))
+      return toSnakeCase(known(project, rights))
     },
   })
 
@@ -151,8 +154,8 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
       params: PARAMS,
       response: responses({ 200: PROJECT_DEFINITIONS }),
     },
-    handler: async ({ params: { project } }) => ({
-      definitions: toSnakeCase(projects().definitions(known(project).name)),
+    handler: async ({ params: { project }, rights }) => ({
+      definitions: toSnakeCase(projects().definitions(known(project, rights).name)),
     }),
   })
 
@@ -167,8 +170,8 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
       body: PROJECT_REQUEST,
       response: responses({ 200: PROJECT_PLAN }),
     },
-    handler: async ({ params: { project }, body, caller }) =>
-      toSnakeCase((await planned(requestOf(project, body, caller), caller)).plan),
+    handler: async ({ params: { project }, body, rights }) =>
+      toSnakeCase((await planned(requestOf(project, body, rights), rights)).plan),
   })
 
   app.route({
@@ -185,8 +188,8 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 202: PROJECT }),
     },
     handler: async (incoming, reply) => {
-      const { params, body, caller } = incoming
-      const { plan, steps, request } = await planned(requestOf(params.project, body, caller), caller)
+      const { params, body, caller, rights } = incoming
+      const { plan, steps, request } = await planned(requestOf(params.project, body, rights), rights)
       requireAccepted(plan)
       const status = await projects().deploy(request, steps, principalLabel(caller))
       if (body.prune && plan.unlisted.length > 0) incoming.actNote = `prunes ${plan.unlisted.join(', ')}`
@@ -204,7 +207,9 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
       params: PARAMS,
       response: responses({ 200: REVISIONS }),
     },
-    handler: async ({ params: { project } }) => ({ revisions: toSnakeCase(projects().revisions(known(project).name)) }),
+    handler: async ({ params: { project }, rights }) => ({
+      revisions: toSnakeCase(projects().revisions(known(project, rights).name)),
+    }),
   })
 
   app.route({
@@ -217,8 +222,8 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
       params: PARAMS.extend({ revision: NUMBER_TEXT }),
       response: responses({ 200: REVISION_BUILDS }),
     },
-    handler: async ({ params: { project, revision } }) => ({
-      builds: toSnakeCase(projects().builds(known(project).name, revision)),
+    handler: async ({ params: { project, revision }, rights }) => ({
+      builds: toSnakeCase(projects().builds(known(project, rights).name, revision)),
     }),
   })
 
@@ -233,8 +238,8 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
       querystring: ROLLBACK_PROJECT_QUERY,
       response: responses({ 200: PROJECT_ROLLBACK }),
     },
-    handler: async ({ params: { project }, query, caller }) => {
-      const request = rollbackOf(project, { revision: query.revision, force: query.force === 'true' }, caller)
+    handler: async ({ params: { project }, query, rights }) => {
+      const request = rollbackOf(project, { revision: query.revision, force: query.force === 'true' }, rights)
       const revisions = projects().revisions(project)
       const revision = revisions.find(({ number }) => number === request.rollback?.to)
       assert(revision, 'a rollback names a revision')
@@ -242,7 +247,7 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
       return toSnakeCase({
         revision,
         withdrawnRelease,
-        plan: (await planned(request, caller)).plan,
+        plan: (await planned(request, rights)).plan,
         prunes: request.prune === true,
       })
     },
@@ -260,10 +265,10 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 202: PROJECT }),
     },
     handler: async (incoming, reply) => {
-      const { params, body, caller } = incoming
-      const request = rollbackOf(params.project, body ?? {}, caller)
+      const { params, body, caller, rights } = incoming
+      const request = rollbackOf(params.project, body ?? {}, rights)
       incoming.actNote = `to revision ${request.rollback?.to}`
-      const { plan, steps } = await planned(request, caller)
+      const { plan, steps } = await planned(request, rights)
       requireAccepted(plan, 'rolled back')
       return reply.code(202).send(toSnakeCase(await projects().deploy(request, steps, principalLabel(caller))))
     },
@@ -274,8 +279,10 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
       method: 'POST',
       url: `/api/projects/:project/${kind}`,
       schema: { ...STARTS, operationId: `${kind}Project`, summary },
-      handler: async ({ params: { project }, caller }, reply) =>
-        reply.code(202).send(toSnakeCase(await projects().control(known(project).name, kind, principalLabel(caller)))),
+      handler: async ({ params: { project }, caller, rights }, reply) =>
+        reply
+          .code(202)
+          .send(toSnakeCase(await projects().control(known(project, rights).name, kind, principalLabel(caller)))),
     })
   }
 
@@ -289,8 +296,8 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
       description: 'The groups move one after another. If one fails, those before it move back.',
       body: MOVE_REQUEST,
     },
-    handler: async ({ params: { project }, body, caller }, reply) => {
-      const operation = await projects().move(known(project).name, toCamelCase(body), principalLabel(caller))
+    handler: async ({ params: { project }, body, caller, rights }, reply) => {
+      const operation = await projects().move(known(project, rights).name, toCamelCase(body), principalLabel(caller))
       return reply.code(202).send(toSnakeCase(operation))
     },
   })
@@ -305,8 +312,8 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
       params: PARAMS,
       response: responses({ 204: z.undefined().register(SCHEMA_DOCS, { description: 'Removed' }) }),
     },
-    handler: async ({ params: { project }, caller }, reply) => {
-      const { id } = await projects().remove(known(project).name, principalLabel(caller))
+    handler: async ({ params: { project }, caller, rights }, reply) => {
+      const { id } = await projects().remove(known(project, rights).name, principalLabel(caller))
       const { state, message = '' } = await operations().ended(id)
       if (state === 'failed') throw new DeployError('P2P_DEPLOY_REFUSED', message, { project })
       return reply.code(204).send(undefined)

@@ -12,13 +12,13 @@ import {
   REPOSITORIES,
   REPOSITORY,
   REPOSITORY_REQUEST,
+  type RepositoryStatus,
 } from '../../deploy/contract/repository.ts'
-import { accessRoleOf } from '../auth/access.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
-import { limitsOf } from '../users/service-limits.ts'
+import type { Scope } from '../auth/scope.ts'
 
 const tags = ['deployments']
 const params = z.object({ name: PROJECT_NAME })
@@ -27,6 +27,18 @@ const noContent = (description: string) => responses({ 204: z.undefined().regist
 /** Routes for the repositories whose pushes are deployed. Coordinator only. */
 export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
   const repositories = coordinatorPart(needs.repositories, needs.membership, 'watch repositories')
+
+  /** An environment's repository may deploy the previews of the original project, which its members do not have. */
+  function shown(repository: RepositoryStatus, scope: Scope) {
+    return toSnakeCase(scope.hasPreviewsOf(repository.project) ? repository : { ...repository, previewPushes: [] })
+  }
+
+  function requireBranch(scope: Scope, name: string, branch: string | undefined): void {
+    const repository = repositories()
+      .list()
+      .find((each) => each.name === name)
+    if (repository && branch !== undefined && branch !== repository.branch) scope.requirePreviews(repository.project)
+  }
 
   app.route({
     method: 'GET',
@@ -37,7 +49,13 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
       tags,
       response: responses({ 200: REPOSITORIES }),
     },
-    handler: async () => ({ repositories: toSnakeCase(repositories().list()) }),
+    handler: async ({ rights }) => {
+      const scope = rights.own()
+      const own = repositories()
+        .list()
+        .filter(({ name }) => scope.hasProject(name))
+      return { repositories: own.map((repository) => shown(repository, scope)) }
+    },
   })
 
   app.route({
@@ -86,8 +104,10 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
       body: BRANCH_CHOICE.nullish(),
       response: responses({ 202: REPOSITORY }),
     },
-    handler: async ({ params: { name }, body }, reply) =>
-      reply.code(202).send(toSnakeCase(await repositories().deploy(name, body?.branch))),
+    handler: async ({ params: { name }, body, rights }, reply) => {
+      requireBranch(rights.own(), name, body?.branch)
+      return reply.code(202).send(shown(await repositories().deploy(name, body?.branch), rights.own()))
+    },
   })
 
   app.route({
@@ -103,11 +123,12 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 202: REPOSITORY }),
     },
     handler: async (request, reply) => {
-      const { params, body, caller } = request
-      const rank = limitsOf(caller, needs) ? 'member' : accessRoleOf(caller) === 'admin' ? 'admin' : 'operator'
+      const { params, body, caller, rights } = request
+      requireBranch(rights.own(), params.name, body.branch)
+      const rank = rights.isMember ? 'member' : rights.isAdmin ? 'admin' : 'operator'
       request.actNote = `commit ${body.commit}`
       const status = await repositories().approve(params.name, toCamelCase(body), { by: principalLabel(caller), rank })
-      return reply.code(202).send(toSnakeCase(status))
+      return reply.code(202).send(shown(status, rights.own()))
     },
   })
 
@@ -122,8 +143,13 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
       querystring: PUSH_LOG_QUERY,
       response: responses({ 200: PUSH_LOG }),
     },
-    handler: async ({ params: { name }, query }) =>
-      toSnakeCase(await repositories().log(name, query.branch, query.poll === 'true')),
+    handler: async ({ params: { name }, query, rights }) => {
+      requireBranch(rights.own(), name, query.branch)
+      const { push, log } = await repositories().log(name, query.branch, query.poll === 'true')
+      // The log quotes the plan as the project's token saw it.
+      const { text: lines } = rights.withoutForeignNames({ text: log.lines })
+      return toSnakeCase({ push, log: { ...log, lines } })
+    },
   })
 
   // The signature covers the bytes of the body, so this route reads them itself.

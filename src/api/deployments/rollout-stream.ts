@@ -4,9 +4,11 @@ import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { RolloutStatus } from '../../deploy/contract/deployment.ts'
 import { toSnakeCase } from '../../base/field-names.ts'
 import { COMMENT, RETRY_FIELD, StreamLifetime, type StreamLifetimeNeeds } from '../server/stream-lifetime.ts'
+import type { Rights } from '../server/rights.ts'
 
 export interface RolloutEventsNeeds extends StreamLifetimeNeeds {
   log: Logger
+  rights: Pick<Rights, 'withoutForeignNames'>
   deployments: Pick<Orchestrator, 'get' | 'follow'>
 }
 
@@ -64,7 +66,7 @@ class RolloutEvents extends Readable {
   }
 
   #publish(status: RolloutStatus): void {
-    this.#newest = status
+    this.#newest = this.#needs.rights.withoutForeignNames(status)
     this.#flush()
   }
 

@@ -1,15 +1,14 @@
 import { SECRET, SECRETS } from '../../deploy/contract/api-schemas.ts'
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { z } from 'zod'
-import { RpcError } from '../../base/errors.ts'
-import { accessRoleOf } from '../auth/access.ts'
-import { type Principal, principalLabel } from '../../base/identity.ts'
+import { principalLabel } from '../../base/identity.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { toSnakeCase } from '../../base/field-names.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses } from '../server/response-schemas.ts'
 import { SET_SECRET_BODY, SET_SECRETS_BODY } from './requests.ts'
+import { requireSettable, visibleSecrets } from './secret-rights.ts'
 
 const PARAMS = z.object({
   name: z.string().min(1).max(128).register(SCHEMA_DOCS, {
@@ -22,18 +21,6 @@ export function registerSecretRoutes(app: App, needs: RouteNeeds): void {
   const secrets = coordinatorPart(needs.secrets, needs.membership, 'store secrets')
   const tags = ['secrets']
 
-  /** An operator already controls everything that a service receives. The other secrets may be the cluster's own, such as backup credentials. */
-  function requireSettable(names: readonly string[], caller: Principal): void {
-    const used = secrets()
-      .list()
-      .flatMap(({ name, usedBy }) => (usedBy.length > 0 ? name : []))
-    const secret = names.find((name) => !used.includes(name))
-    if (secret === undefined || accessRoleOf(caller) === 'admin') return
-    throw new RpcError('P2P_RPC_ACCESS_DENIED', `No service uses the secret ${secret}, so only an admin may set it`, {
-      secret,
-    })
-  }
-
   app.route({
     method: 'GET',
     url: '/api/secrets',
@@ -43,7 +30,7 @@ export function registerSecretRoutes(app: App, needs: RouteNeeds): void {
       tags,
       response: responses({ 200: SECRETS }),
     },
-    handler: async () => ({ secrets: toSnakeCase(secrets().list()) }),
+    handler: async ({ rights }) => ({ secrets: toSnakeCase(visibleSecrets(needs, rights, secrets().list())) }),
   })
 
   app.route({
@@ -53,14 +40,14 @@ export function registerSecretRoutes(app: App, needs: RouteNeeds): void {
       operationId: 'setSecret',
       summary: 'Set a secret; the services that use it are updated one at a time',
       description:
-        'The value is sent only in the body, so it never appears in request logs. An operator may set only a secret that a service uses.',
+        'The value is sent only in the body, so it never appears in request logs. An operator may set only a secret that a service uses, or that is named after a project or a service.',
       tags,
       params: PARAMS,
       body: SET_SECRET_BODY,
       response: responses({ 200: SECRET }),
     },
-    handler: async ({ params: { name }, body: { value, mode }, caller }) => {
-      requireSettable([name], caller)
+    handler: async ({ params: { name }, body: { value, mode }, caller, rights }) => {
+      requireSettable(needs, rights, secrets().list(), [name])
       return toSnakeCase(await secrets().set(name, value, principalLabel(caller), mode))
     },
   })
@@ -71,7 +58,7 @@ export function registerSecretRoutes(app: App, needs: RouteNeeds): void {
     schema: {
       operationId: 'setSecrets',
       summary: 'Set several secrets, all or none; each service that uses them is updated once',
-      description: 'An operator may set only secrets that a service uses.',
+      description: 'The limits of `PUT /api/secrets/{name}` apply to each.',
       tags,
       body: SET_SECRETS_BODY,
       response: responses({ 200: SECRETS }),
@@ -80,7 +67,7 @@ export function registerSecretRoutes(app: App, needs: RouteNeeds): void {
       const { body, caller } = request
       const names = body.secrets.map(({ name }) => name)
       request.actNote = names.join(', ')
-      requireSettable(names, caller)
+      requireSettable(needs, request.rights, secrets().list(), names)
       return { secrets: toSnakeCase(await secrets().setAll(body.secrets, principalLabel(caller))) }
     },
   })

@@ -2,6 +2,9 @@ import { RpcError } from '../../base/errors.ts'
 import { includesRole, type UserRole, type Principal, principalLabel } from '../../base/identity.ts'
 import type { GatewayAdmin, Host, HostChange } from '../../gateway/contract/gateway-admin.ts'
 import { formatHost, HostTable, isDashboard } from '../../gateway/index.ts'
+import { Scope } from '../auth/scope.ts'
+import type { Rights } from '../server/rights.ts'
+import type { RouteNeeds } from '../http-needs.ts'
 
 /** The service name that refers to the dashboard. A deployed service with this name takes precedence. */
 export const DASHBOARD_NAME = 'dashboard'
@@ -81,4 +84,63 @@ export function requireSameProtection(caller: Principal, hosts: readonly Host[],
 function isMatchedLogin({ login, passwordHash, allow, pause }: Host, rules: readonly Host[]): boolean {
   if (login === undefined || (passwordHash ?? allow ?? pause) !== undefined) return false
   return rules.some((rule) => rule.login !== undefined && includesRole(rule.login, login))
+}
+
+/** Returns the services whose hosts the caller may change. A member's previews get hosts only from their deploys, which apply the admin's rules. */
+export function hostScope({ projects }: Pick<RouteNeeds, 'projects'>, rights: Rights): Scope {
+  const scope = rights.own()
+  const { limits } = scope
+  if (!limits || !rights.isMember) return scope
+  const services = limits.previewsOf.flatMap((project) => projects?.get(project)?.services ?? [])
+  return new Scope({ ...limits, services, previewsOf: [] })
+}
+
+/** Returns a host outside the scope that shares requests or access rules with a hostname. */
+export function foreignHost(scope: Scope, hosts: readonly Host[], name: string): Host | undefined {
+  return hosts.find((host) => (covers(host.name, name) || covers(name, host.name)) && !scope.hasService(host.service))
+}
+
+/** Other paths and subdomains inherit a host's rules, so all of them must be within the scope. @throws {RpcError} P2P_RPC_ACCESS_DENIED */
+export function requireWholeName(scope: Scope, hosts: readonly Host[], name: string): void {
+  if (foreignHost(scope, hosts, name))
+    throw scope.denial(`cannot change the rules of ${name}, because other services depend on them. Ask an admin`)
+}
+
+/** Returns the services that a sign-in at a hostname opens. */
+export function servicesAt(hosts: readonly Host[], name: string): string[] {
+  const hasRoot = hosts.some((host) => host.name === name && host.path === '/')
+  const served = hosts.filter((host) => (hasRoot ? host.name === name : covers(host.name, name)))
+  return served.flatMap((host) => (isDashboard(host) ? [] : (host.service ?? [])))
+}
+
+/**
+ * Checks that a limited caller routes a host to one of its services and takes no requests from any other service. A new path or subdomain
+ * could do that, so every host that overlaps the name must already belong to the caller's services.
+ * @param service undefined for a redirect, or if the target is unchanged
+ * @throws {RpcError} P2P_RPC_ACCESS_DENIED
+ */
+export function requireOwnHost(
+  scope: Scope,
+  hosts: readonly Host[],
+  { name, path, service }: Pick<Host, 'name' | 'path'> & { service: string | undefined },
+): void {
+  if (!scope.limits) return
+  if (service === undefined) throw scope.denial('can only route a host to one of those services')
+  scope.requireService(service)
+  const current = hosts.find((host) => host.name === name && host.path === path)
+  const foreign = foreignHost(scope, current ? [current] : hosts, name)
+  if (foreign && scope.limits.previewsOf.length > 0)
+    throw new RpcError(
+      'P2P_RPC_ACCESS_DENIED',
+      `a preview cannot take requests from ${foreign.name}: give it another name or host`,
+    )
+  if (foreign) throw scope.denial(`cannot take requests from ${foreign.name}. Ask an operator to add the host`)
+  // A service that has lost its protected host could then be given an open one.
+  if (current && current.service !== service && new HostTable(hosts).guardsOf(name).length > 0) {
+    throw scope.denial(`cannot move ${formatHost(current)}, which has access rules. Ask an operator to move it`)
+  }
+}
+
+function covers(pattern: string, name: string): boolean {
+  return pattern === name || (pattern.startsWith('*.') && name.endsWith(pattern.slice(1)))
 }

@@ -26,8 +26,15 @@ import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
-import { type LimitedAccount, limitsOf, requireOwnHost, viewLimitsOf } from '../users/service-limits.ts'
-import { DASHBOARD_NAME, loosensLogin, requireMayRoute, requireSameProtection } from './host-rights.ts'
+import {
+  DASHBOARD_NAME,
+  hostScope,
+  loosensLogin,
+  requireMayRoute,
+  requireOwnHost,
+  requireSameProtection,
+  requireWholeName,
+} from './host-rights.ts'
 import { inheritedRules, requireKnownPort, settingsOf } from './host-settings.ts'
 import {
   GATEWAY,
@@ -41,6 +48,8 @@ import {
   HOSTS,
 } from './schemas.ts'
 import { ADD_CERTIFICATE_BODY, HOST_TEXT, PLAN_HOST_BODY, setGatewayBody, SET_HOST_BODY } from './requests.ts'
+import type { Scope } from '../auth/scope.ts'
+import type { Rights } from '../server/rights.ts'
 
 const DELETED = z.undefined().register(SCHEMA_DOCS, { description: 'Deleted' })
 const CHECK_MS_MAX = 25_000
@@ -61,13 +70,13 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
       tags,
       response: responses({ 200: HOSTS }),
     },
-    handler: async ({ caller }) => {
+    handler: async ({ rights }) => {
       const admin = gatewayAdmin()
       const stats = new Map(needs.dashboard?.hosts().map((each) => [each.host, each]))
       const hosts = admin.hosts()
       const table = new HostTable(hosts)
-      const own = viewLimitsOf(caller, needs)?.services
-      const shown = hosts.filter(({ service = '' }) => own?.includes(service) ?? true)
+      const { hasService } = rights.visible()
+      const shown = hosts.filter(({ service }) => hasService(service))
       return { hosts: shown.map((host) => ({ ...hostView(admin, host, table), ...stats.get(formatHost(host)) })) }
     },
   })
@@ -112,11 +121,12 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
       body: SET_HOST_BODY,
       response: responses({ 200: HOST }),
     },
-    handler: async ({ body: { service: named, move, ...request }, caller }) => {
+    handler: async ({ body: { service: named, move, ...request }, rights }) => {
+      if (named !== undefined && rights.isMember) rights.own().requireService(named)
       const service = named === undefined ? undefined : knownService(named, needs)
       const admin = gatewayAdmin()
       const change = await permittedChange(
-        { needs, admin, caller, account: limitsOf(caller, needs) },
+        { needs, admin, rights, scope: hostScope(needs, rights) },
         { ...request, service },
       )
       if (request.redirect === undefined && (service !== undefined || request.port !== undefined)) {
@@ -144,10 +154,10 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
         204: z.undefined().register(SCHEMA_DOCS, { description: 'The change would be accepted' }),
       }),
     },
-    handler: async ({ params: { host }, body, caller }, reply) => {
+    handler: async ({ params: { host }, body, rights }, reply) => {
       const admin = gatewayAdmin()
       await admin.setHost(
-        await permittedChange({ needs, admin, caller, account: limitsOf(caller, needs) }, { host, ...body }),
+        await permittedChange({ needs, admin, rights, scope: hostScope(needs, rights) }, { host, ...body }),
         { dryRun: true },
       )
       return reply.code(204).send(undefined)
@@ -166,9 +176,10 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
       }),
       response: responses({ 204: DELETED }),
     },
-    handler: async ({ params: { host }, caller }, reply) => {
+    handler: async ({ params: { host }, caller, rights }, reply) => {
       const admin = gatewayAdmin()
       requireMayRoute(caller, admin, parseHost(host))
+      requireWholeName(hostScope(needs, rights), admin.hosts(), parseHost(host).name)
       if (!(await admin.removeHost(parseHost(host)))) {
         throw unknown(`Host ${host} not found`, host, admin.hosts().map(formatHost))
       }
@@ -180,20 +191,25 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
 export interface HostContext {
   needs: RouteNeeds
   admin: GatewayAdmin
-  caller: Principal
-  account: LimitedAccount | undefined
+  rights: Rights
+  /** The services whose hosts may change. */
+  scope: Scope
 }
 
 /** Converts a request to a change of a host. @throws {RpcError} P2P_RPC_ACCESS_DENIED if the caller may not make the change */
 export async function permittedChange(
-  { needs, admin, caller, account }: Omit<HostContext, 'admin'> & { admin: Pick<GatewayAdmin, 'hosts'> },
+  { needs, admin, rights, scope }: Omit<HostContext, 'admin'> & { admin: Pick<GatewayAdmin, 'hosts'> },
   { host, service, redirect, ...settings }: Omit<z.infer<typeof SET_HOST_BODY>, 'move'>,
 ): Promise<HostChange> {
   const place = parseHost(host)
+  const { caller } = rights
   const { login, ...others } = settings
+  const current = admin.hosts().find((each) => formatHost(each) === formatHost(place))
   if (Object.keys(others).length > 0 || loosensLogin(admin, place, login)) requireUser(caller, host)
   requireMayRoute(caller, admin, place, { service })
-  requireOwnHost(account, admin.hosts(), { ...place, service })
+  const keepsTarget = rights.isMember && service === undefined && redirect === undefined
+  requireOwnHost(scope, admin.hosts(), { ...place, service: keepsTarget ? current?.service : service })
+  if (rights.isMember && Object.keys(settings).length > 0) requireWholeName(scope, admin.hosts(), place.name)
   const change = {
     ...place,
     ...(service !== undefined && { service }),

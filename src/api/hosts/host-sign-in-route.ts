@@ -8,9 +8,14 @@ import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
 import { HOST_SIGN_IN } from './schemas.ts'
 import { SIGN_IN_AT_HOST_BODY } from './requests.ts'
+import { servicesAt } from './host-rights.ts'
+import { requestedName } from '../../gateway/index.ts'
 
 /** Route for hosts that require sign-in. After a user signs in at the dashboard, this route sends the user back to the host. Coordinator only. */
-export function registerHostSignInRoute(app: App, { hostSignIns, tokenIssuer, membership }: RouteNeeds): void {
+export function registerHostSignInRoute(
+  app: App,
+  { hostSignIns, tokenIssuer, membership, gatewayAdmin }: RouteNeeds,
+): void {
   app.route({
     method: 'POST',
     url: '/auth/hosts',
@@ -35,7 +40,9 @@ export function registerHostSignInRoute(app: App, { hostSignIns, tokenIssuer, me
       }
       request.actNote = body.host
       const { sid, jti, signedInMs, expiresAtMs } = await tokenIssuer.read(token)
-      const { name, role } = caller
+      const user = request.rights.actingOn(servicesAt(gatewayAdmin?.hosts() ?? [], requestedName(body.host) ?? ''))
+      if (user?.kind !== 'person') throw request.rights.visible().denial(`cannot sign in to ${body.host}`)
+      const { name, role } = user
       // If the token does not belong to a session, the user stays signed in to the host only until the token expires.
       const session =
         sid === undefined ? { sid: jti, endsMs: expiresAtMs } : { sid, endsMs: signedInMs + TOKEN_TTL_S_MAX * 1_000 }

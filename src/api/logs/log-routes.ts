@@ -7,7 +7,7 @@ import type { FastifyRequest } from 'fastify'
 import type { z } from 'zod'
 import { NetworkError, RpcError } from '../../base/errors.ts'
 import { leaderOf } from '../../base/leader.ts'
-import type { LogFilter, LogLine, LogReader } from '../../telemetry/contract/log-line.ts'
+import { type LogFilter, type LogLine, type LogReader, serviceOfLogger } from '../../telemetry/contract/log-line.ts'
 import { coordinatorOnly } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
@@ -22,6 +22,7 @@ import {
 } from '../../telemetry/contract/log-schemas.ts'
 import { responses, bodyOf } from '../server/response-schemas.ts'
 import { FOLLOW_LOGS_QUERY } from './requests.ts'
+import { sourcesFor } from '../server/scoped-sources.ts'
 
 /** Timeouts for calls to a log collector. Deleting many lines takes longer. */
 const RESPONSE_MS_MAX = 10_000
@@ -36,7 +37,7 @@ interface LogEventsNeeds extends StreamLifetimeNeeds {
  * any other lines.
  */
 export function registerLogRoutes(app: App, needs: RouteNeeds): void {
-  const { clock, random, membership, services, logs, feed } = needs
+  const { clock, random, membership, services, feed } = needs
   const tags = ['logs']
   const self = (): string => membership.self().record.nodeId
 
@@ -51,7 +52,7 @@ export function registerLogRoutes(app: App, needs: RouteNeeds): void {
       node,
     }: { request: FastifyRequest; answer: S; waitMs?: number; node?: string },
   ): Promise<z.infer<S>> {
-    const isHere = logs !== undefined || params.node_id === undefined || params.node_id === self()
+    const isHere = needs.logs !== undefined || params.node_id === undefined || params.node_id === self()
     const leader = leaderOf(membership)?.record
     const target = node ?? (isHere ? 'local' : leader?.term ? leader.nodeId : 'coordinator')
     const context = {
@@ -86,6 +87,7 @@ export function registerLogRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: LOGS }),
     },
     handler: async (request, reply) => {
+      const { logs } = sourcesFor(needs, request.rights)
       if (!logs) {
         const page = await callCollector('get_logs', request.query, { request, answer: LOG_PAGE })
         return { ...page, nodes: nodes([]) }
@@ -110,6 +112,7 @@ export function registerLogRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: bodyOf('text/event-stream', 'Event stream, open until either side closes it') }),
     },
     handler: async (request, reply) => {
+      const { logs } = sourcesFor(needs, request.rights)
       if (!logs) throw coordinatorOnly(membership, 'store the cluster log')
       const { after, ...choice } = request.query
       const slot = needs.watchers.take(request.caller)
@@ -132,7 +135,9 @@ export function registerLogRoutes(app: App, needs: RouteNeeds): void {
     },
     handler: async (request) => {
       const sources = await callCollector('get_log_sources', request.query, { request, answer: LOG_SOURCES })
-      return { ...sources, nodes: nodes(sources.nodes) }
+      const { hasService } = request.rights.visible()
+      const loggers = sources.loggers.filter((logger) => hasService(serviceOfLogger(logger)))
+      return { ...sources, loggers, nodes: nodes(sources.nodes) }
     },
   })
 
@@ -151,7 +156,9 @@ export function registerLogRoutes(app: App, needs: RouteNeeds): void {
       // Each of several coordinators has its own copy of the lines, which would reappear after a failover.
       const others = membership
         .members()
-        .flatMap(({ record }) => (logs && record.term !== undefined && record.nodeId !== self() ? record.nodeId : []))
+        .flatMap(({ record }) =>
+          needs.logs && record.term !== undefined && record.nodeId !== self() ? record.nodeId : [],
+        )
       const cleared = await callCollector('clear_logs', request.query, options)
       const results = await Promise.allSettled(
         others.map((node) => callCollector('clear_logs', request.query, { ...options, node })),

@@ -28,11 +28,14 @@ import { type Problem, problemHeaders } from './problem.ts'
 import { coordinatorHeaders } from './coordinator-headers.ts'
 import { SECURITY_HEADERS, VERSION_HEADERS } from './security-headers.ts'
 import { traceIdOf } from './trace.ts'
+import { Rights } from './rights.ts'
 
 declare module 'fastify' {
   interface FastifyRequest {
     /** The authenticated caller. Set before the route handler runs. */
     caller: Principal
+    /** What the caller may view and change. Set with `caller`. */
+    rights: Rights
     /** Records the action's outcome in the audit log. Undefined for routes that are not audited. */
     endAct: ((outcome: AuditOutcome, detail: string) => void) | undefined
     /** Audits an action on a public route. Call it once the user is known and before the action takes effect. */
@@ -140,6 +143,7 @@ export function createApp(needs: RouteNeeds): App {
     },
   }).withTypeProvider<ZodTypeProvider>()
   app.decorateRequest('caller')
+  app.decorateRequest('rights')
   app.decorateRequest('endAct')
   app.decorateRequest('actNote')
   app.decorateRequest('recordAct', async () => {})
@@ -162,6 +166,9 @@ export function createApp(needs: RouteNeeds): App {
     try {
       request.caller = await gate.admit(key, { headers: request.headers, connection })
       if (request.caller.kind !== 'anonymous') void reply.headers(VERSION_HEADERS)
+      request.rights = new Rights(needs, request.caller)
+      if (key !== undefined && !request.is404)
+        request.rights.requireTarget(key, Object.values(request.params as Record<string, string>)[0] ?? '')
     } catch (error) {
       if (isRecorded) audit?.refused({ ...action(), ...callerRefused(error) }, codeOf(error) ?? messageOf(error))
       else
@@ -186,6 +193,7 @@ export function createApp(needs: RouteNeeds): App {
       request.endAct = (outcome, detail) => open.end(outcome === 'succeeded', detail)
     } else request.endAct = await audit.begin(action())
   })
+  app.addHook('preSerialization', async (request, _reply, payload) => forCaller(request, payload))
   app.addHook('onSend', async (request, reply, payload) => {
     // Computed last, because the request itself may have changed the coordinators.
     if (isSignedIn(request, reply)) void reply.headers(coordinatorHeaders(needs.membership, request.host))
@@ -207,7 +215,7 @@ export function createApp(needs: RouteNeeds): App {
     request.endAct?.(reply.statusCode < 400 && actFailure === undefined ? 'succeeded' : 'failed', detail)
   })
   app.setErrorHandler(async (error, request, reply) => {
-    const problem = toProblem(error, request, log)
+    const problem = forCaller(request, toProblem(error, request, log))
     await addLeaderlessDetails(needs, problem, request)
     return reply.code(problem.status).headers(problemHeaders(problem)).send(problemBytes(problem))
   })
@@ -215,6 +223,12 @@ export function createApp(needs: RouteNeeds): App {
     throw notFound(request.method, pathOf(request))
   })
   return app
+}
+
+function forCaller<Body>({ rights, params, query, body }: FastifyRequest, response: Body): Body {
+  // `rights` is unset if the request was not admitted.
+  const sent = [params, query, body instanceof Readable ? undefined : body]
+  return (rights as Rights | undefined)?.withoutForeignNames(response, sent) ?? response
 }
 
 /** Whether the request waits for the next change (`WATCH_QUERY`). */

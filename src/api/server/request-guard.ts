@@ -2,8 +2,9 @@ import { RpcError } from '../../base/errors.ts'
 import { ANONYMOUS, type Principal, principalLabel } from '../../base/identity.ts'
 import type { Clock } from '../../base/time.ts'
 import { addressPrefix, type ConnectionFacts, RateLimiter } from '../../transport/index.ts'
-import { ACCESS, accessRoleOf, isAllowed, type RouteKey } from '../auth/access.ts'
+import { ACCESS, accessRoleOf, isAllowed, type RouteKey, type RouteRule } from '../auth/access.ts'
 import type { Authenticator, Credentialed } from '../auth/authenticator.ts'
+import { projectsText } from '../auth/scope.ts'
 
 /** The classes of request whose rate limits can be configured. Each class is limited separately. */
 export type LimitClass = 'rpc' | 'health' | 'default'
@@ -139,15 +140,11 @@ function accessDenied(key: RouteKey, principal: Principal): RpcError {
     const message = `${principal.name} is a service account that can only ${may}`
     return new RpcError('P2P_RPC_ACCESS_DENIED', message, { caller: principalLabel(principal) })
   }
-  const roles = ACCESS[key] as readonly string[]
-  const role = accessRoleOf(principal)
-  return new RpcError(
-    'P2P_RPC_ACCESS_DENIED',
-    `${key} requires the ${roles.join(' or ')} role, but ${principalLabel(principal)} has the ${role} role`,
-    {
-      roles,
-      role,
-      caller: principalLabel(principal),
-    },
-  )
+  const { roles } = ACCESS[key] as RouteRule
+  const [role, caller] = [accessRoleOf(principal), principalLabel(principal)]
+  const message =
+    principal.kind === 'person' && principal.projects && roles.includes(principal.role)
+      ? `${key} concerns the whole cluster, but ${principal.name} is limited to ${projectsText(principal.projects)}. Ask an admin`
+      : `${key} requires the ${roles.join(' or ')} role, but ${caller} has the ${role} role`
+  return new RpcError('P2P_RPC_ACCESS_DENIED', message, { roles, role, caller })
 }

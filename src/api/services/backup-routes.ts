@@ -23,6 +23,7 @@ import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
+import type { Scope } from '../auth/scope.ts'
 
 const ONE = { tags: ['deployments'], params: z.object({ name: SERVICE_NAME }) }
 const DEFAULT = { tags: ONE.tags, response: responses({ 200: DEFAULT_BACKUPS }) }
@@ -36,6 +37,11 @@ const STARTS = {
 export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
   const api = coordinatorPart(needs.serviceBackups, needs.membership, 'manage service backups')
   const restores = coordinatorPart(needs.operations, needs.membership, 'restore service backups')
+  const listed = (scope: Scope) =>
+    api()
+      .list()
+      .filter((directory) => scope.hasDirectory(directory))
+
   app.route({
     method: 'GET',
     url: '/api/backups',
@@ -45,13 +51,22 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
       tags: ONE.tags,
       response: responses({ 200: SERVICE_BACKUP_LIST }),
     },
-    handler: async () => ({ directories: api().list() }),
+    handler: async ({ rights }) => ({ directories: listed(rights.visible()) }),
   })
   app.route({
     method: 'GET',
     url: '/api/default-backups',
     schema: { ...DEFAULT, operationId: 'getDefaultBackups', summary: 'Get how new databases are backed up' },
-    handler: async () => api().getDefault(),
+    handler: async ({ rights }) => {
+      const all = api().getDefault()
+      if (rights.seesAll) return all
+      const own = listed(rights.visible()).map(({ name }) => name)
+      return {
+        ...all,
+        unscheduled: all.unscheduled.filter(({ name }) => own.includes(name)),
+        unscheduled_volumes: all.unscheduled_volumes?.filter((name) => own.includes(name)),
+      }
+    },
   })
   app.route({
     method: 'PUT',
@@ -174,6 +189,7 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
     },
     handler: async (request, reply) => {
       request.actNote = `${request.body.action} ${request.body.names.join(', ')}`
+      for (const name of request.body.names) request.rights.requireTarget('POST /api/backups/{name}/run', name)
       return reply.code(202).send(api().startAll(request.body, principalLabel(request.caller)))
     },
   })

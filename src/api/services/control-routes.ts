@@ -50,6 +50,7 @@ function registerServiceControl(app: App, { clock, membership, nodeControl }: Ro
     },
     handler: async (request) => {
       const { worker_id: requested, service_name: service, action } = request.body
+      request.rights.own().requireService(service)
       const { role, nodeId: self } = membership.self().record
       const nodeId = requested === 'coordinator' && role === 'coordinator' ? self : requested
       requireMember(membership, nodeId)

@@ -19,7 +19,6 @@ import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
-import { limitsOf } from '../users/service-limits.ts'
 import { linesOf } from './exec-route.ts'
 import { DATA_COPIES_QUERY, RESTORE_COPY_BODY, TRANSFER_DATA_BODY } from './requests.ts'
 import type { DumpOptions } from '../../deploy/contract/database-schemas.ts'
@@ -125,19 +124,13 @@ function registerCopyRoutes(app: App, needs: RouteNeeds): void {
     schema: {
       operationId: 'listVolumes',
       summary: 'List all data of services, whether it is in use or not',
-      description: 'A limited token sees only the data of its own projects and services.',
+      description: 'A member or a limited token sees only the data of its own projects and services.',
       tags,
       response: responses({ 200: VOLUMES }),
     },
-    handler: async ({ caller }) => {
-      const listed = await api().copies.listAll()
-      const limits = limitsOf(caller, needs)
-      if (!limits) return listed
-      const directories = listed.directories.filter(
-        ({ project, directory, services }) =>
-          (project !== undefined && limits.projects.includes(project)) ||
-          [directory, ...services].some((name) => limits.services.includes(name)),
-      )
+    handler: async ({ rights }) => {
+      const [listed, scope] = [await api().copies.listAll(), rights.own()]
+      const directories = listed.directories.filter((each) => scope.hasDirectory({ ...each, name: each.directory }))
       return { ...listed, directories }
     },
   })
@@ -151,7 +144,14 @@ function registerCopyRoutes(app: App, needs: RouteNeeds): void {
       querystring: DATA_COPIES_QUERY,
       response: responses({ 200: DATA_COPIES }),
     },
-    handler: ({ query }) => api().copies.list(query.service),
+    handler: async ({ query, rights }) => {
+      const scope = rights.own()
+      const isOwn = (name: string): boolean => rights.has(scope, 'data', name)
+      if (query.service !== undefined && !isOwn(query.service))
+        throw scope.denial(`cannot list the data of ${query.service}`)
+      const listed = await api().copies.list(query.service)
+      return { ...listed, copies: listed.copies.filter(({ service }) => isOwn(service)) }
+    },
   })
   app.route({
     method: 'POST',

@@ -11,6 +11,7 @@ import { problemOf } from '../server/problem.ts'
 import { refuseUpgrade } from '../server/refuse-upgrade.ts'
 import { recordRejectedToken } from '../server/rejected-tokens.ts'
 import { traceIdOf } from '../server/trace.ts'
+import { Rights } from '../server/rights.ts'
 
 const ROUTE = 'GET /services/{name}/forward/{port}'
 const PATH = /^\/services\/([\w-]{1,63})\/forward\/([\w.-]{1,63})$/
@@ -26,10 +27,12 @@ export async function acceptForward(needs: RouteNeeds, request: IncomingMessage,
   const action = { act: ROUTE, from: connection.remoteAddress, traceId, target: `${service}:${written}` }
   socket.on('error', () => {})
   const cleanups = new DisposableStack()
+  let who: string | undefined
   try {
     if (service === undefined) throw new RpcError('P2P_HTTP_NOT_FOUND', 'Expected /services/NAME/forward/PORT')
     const caller = await gate.admit(ROUTE, { headers, connection })
-    const who = principalLabel(caller)
+    who = principalLabel(caller)
+    new Rights(needs, caller).requireTarget(ROUTE, service)
     if (!deployments || !connectToPort) throw coordinatorOnly(membership, 'forward ports')
     const port = portOf(deployments.get(service), written)
     cleanups.use(watchers.take(caller))
@@ -52,7 +55,7 @@ export async function acceptForward(needs: RouteNeeds, request: IncomingMessage,
   } catch (error) {
     cleanups.dispose()
     if (error instanceof RpcError && error.code === 'P2P_RPC_ACCESS_DENIED')
-      audit?.refused({ ...action, who: String(error.details['caller']) }, error.code)
+      audit?.refused({ ...action, who: who ?? String(error.details['caller']) }, error.code)
     else recordRejectedToken(audit, error, action)
     const problem = problemOf(error, { path, traceId })
     counts.add(service === undefined ? undefined : ROUTE, problem.status)

@@ -19,6 +19,8 @@ import type { RequestCounts } from '../server/request-counts.ts'
 import { VERSION_HEADERS } from '../server/security-headers.ts'
 import { Cancellation, newSpanId } from '../../rpc/index.ts'
 import { isSampledBy, parentSpanIdOf, traceIdOf } from '../server/trace.ts'
+import type { Rights } from '../server/rights.ts'
+import { recordOf } from '../../base/parse-json.ts'
 
 export interface RpcRouteNeeds {
   clock: Clock
@@ -28,6 +30,7 @@ export interface RpcRouteNeeds {
   membership: Membership
   authenticator: Authenticator
   services: RpcEndpoint
+  rightsOf: (caller: Principal) => Rights
   counts: RequestCounts
   /** If undefined, forged tokens are not audited. */
   audit?: AuditTrail
@@ -92,6 +95,7 @@ async function respond(
   requireJson(request.headers['content-type'])
   const bytes = await request.body()
   const call = new CallByHttp(request, caller, traceId, clock.nowMs())
+  if (caller.kind === 'person' && caller.projects) call.callerOf = memberCalls(needs.rightsOf(caller))
   const { status, body, lines } = await services.handleRpc(bytes, call)
   // A single coordinator omits the list, which would add to the cost of every call.
   const listed = caller.kind !== 'anonymous' && hasElections(needs.membership) && coordinatorHeaders(needs.membership)
@@ -112,6 +116,17 @@ async function respond(
   return body === undefined ? { status, headers: withList(HEADERS) } : { status, headers: withList(JSON_HEADERS), body }
 }
 
+/** Keeps a member to the methods of their own services. Built-in methods show or change the whole cluster. */
+function memberCalls(rights: Rights): NonNullable<RpcRequest['callerOf']> {
+  rights.requireTarget('POST /rpc', '')
+  return (method, params) => {
+    const service = method === 'system/describe_service' ? recordOf(params).name : method.split('/')[0]
+    const caller = typeof service === 'string' && rights.actingOn([service])
+    if (caller) return caller
+    throw rights.own().denial(`cannot call ${method}`)
+  }
+}
+
 class CallByHttp implements RpcRequest {
   readonly caller: Principal
   readonly traceId: string
@@ -120,6 +135,7 @@ class CallByHttp implements RpcRequest {
   readonly acceptsStream: boolean
   readonly deadlineMs: number
   readonly target: CallTarget
+  callerOf: RpcRequest['callerOf']
   readonly #request: RouteRequest
   #cancellation: Cancellation | undefined
 

@@ -21,10 +21,13 @@ export function registerServiceRoutes(app: App, { services, serviceHost }: Route
       tags: ['services'],
       response: responses({ 200: SERVICES }),
     },
-    handler: async () => {
-      const known = states()
+    handler: async ({ rights }) => {
+      const [known, { hasService }] = [states(), rights.visible()]
       return Object.fromEntries(
-        services.list().map((service) => [service.name, serviceView(service, known.get(service.name))]),
+        services
+          .list()
+          .filter(({ name }) => hasService(name))
+          .map((service) => [service.name, serviceView(service, known.get(service.name))]),
       )
     },
   })
@@ -43,7 +46,10 @@ export function registerServiceRoutes(app: App, { services, serviceHost }: Route
       const { name } = request.params
       const service = services.get(name)
       if (service) return serviceDetails(service, states().get(name))
-      const known = services.list().map((other) => other.name)
+      const known = services
+        .list()
+        .map((other) => other.name)
+        .filter(request.rights.visible().hasService)
       throw new RpcError(
         'P2P_SERVICE_NOT_FOUND',
         `Service ${name} not found on this node. Services here: ${known.join(', ') || 'none'}. GET /cluster/nodes lists the services of other nodes`,

@@ -8,6 +8,7 @@ import {
   ALERTS,
   SILENCE,
   SILENCE_REQUEST,
+  type SilenceWire,
   TARGET_REQUEST,
 } from '../../telemetry/contract/alert-schemas.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
@@ -15,12 +16,27 @@ import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses } from '../server/response-schemas.ts'
 import { ACKNOWLEDGE_ALERT_BODY, TEST_ALERTS_BODY } from './requests.ts'
+import { concerns, sourcesFor } from '../server/scoped-sources.ts'
+import type { Rights } from '../server/rights.ts'
 
 const TAGS = ['alerts']
 
 /** Routes for alerts, acknowledgements, silences and notification targets. Coordinator only. */
 export function registerAlertRoutes(app: App, needs: RouteNeeds): void {
   const alerts = coordinatorPart(needs.alerts, needs.membership, 'manage alerts')
+
+  /** @throws {RpcError} P2P_RPC_ACCESS_DENIED if a member's choice could match an alert of another project */
+  function requireOwn(rights: Rights, { service, alert_id: id }: Pick<SilenceWire, 'service' | 'alert_id'> = {}): void {
+    const scope = rights.own()
+    if (
+      scope.hasService(service) ||
+      alerts()
+        .list()
+        .alerts.some((alert) => alert.id === id && concerns(rights, scope, alert))
+    )
+      return
+    throw scope.denial('can handle only the alerts there. Name one of those alerts or services')
+  }
 
   app.route({
     method: 'GET',
@@ -31,7 +47,7 @@ export function registerAlertRoutes(app: App, needs: RouteNeeds): void {
       tags: TAGS,
       response: responses({ 200: ALERTS }),
     },
-    handler: async () => alerts().list(),
+    handler: async ({ rights }) => (sourcesFor(needs, rights).alerts ?? alerts()).list(),
   })
 
   app.route({
@@ -44,7 +60,8 @@ export function registerAlertRoutes(app: App, needs: RouteNeeds): void {
       body: ACKNOWLEDGE_ALERT_BODY,
       response: responses({ 200: DONE }),
     },
-    handler: async ({ body: { id, note }, caller }) => {
+    handler: async ({ body: { id, note }, caller, rights }) => {
+      requireOwn(rights, { alert_id: id })
       if (await alerts().acknowledge(id, principalLabel(caller), note)) return { success: true as const }
       throw new RpcError('P2P_HTTP_NOT_FOUND', `Alert ${id} is not firing`)
     },
@@ -60,8 +77,10 @@ export function registerAlertRoutes(app: App, needs: RouteNeeds): void {
       body: SILENCE_REQUEST,
       response: responses({ 201: SILENCE }),
     },
-    handler: async ({ body, caller }, reply) =>
-      reply.code(201).send(await alerts().silence(body, principalLabel(caller))),
+    handler: async ({ body, caller, rights }, reply) => {
+      requireOwn(rights, body)
+      return reply.code(201).send(await alerts().silence(body, principalLabel(caller)))
+    },
   })
 
   app.route({
@@ -74,7 +93,13 @@ export function registerAlertRoutes(app: App, needs: RouteNeeds): void {
       params: z.strictObject({ id: z.string().min(1).max(64) }),
       response: responses({ 200: DONE }),
     },
-    handler: async ({ params: { id } }) => {
+    handler: async ({ params: { id }, rights }) => {
+      requireOwn(
+        rights,
+        alerts()
+          .list()
+          .silences.find((silence) => silence.id === id),
+      )
       if (await alerts().endSilence(id)) return { success: true as const }
       throw new RpcError('P2P_HTTP_NOT_FOUND', `Silence ${id} not found`)
     },

@@ -3,7 +3,6 @@ import { z } from 'zod'
 import { NetworkError, RpcError } from '../../base/errors.ts'
 import type { TimelineEvent } from '../../telemetry/contract/timeline.ts'
 import { encodePath, formatHost, HostTable, parseHost } from '../../gateway/index.ts'
-import { isAllowed } from '../auth/access.ts'
 import { coordinatorOnly, coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { sseStream } from '../server/sse-stream.ts'
@@ -19,13 +18,17 @@ import {
 import { WHY_ANSWER, WHY_KINDS } from '../../telemetry/contract/why-schemas.ts'
 import { responses, bodyOf } from '../server/response-schemas.ts'
 import { FOLLOW_EVENTS_QUERY } from './requests.ts'
+import { sourcesFor } from '../server/scoped-sources.ts'
+import type { Scope } from '../auth/scope.ts'
+import type { Rights } from '../server/rights.ts'
 
 const TAGS = ['events']
 
 /** Routes for the cluster timeline and for `why` explanations. Coordinator only. */
 export function registerTimelineRoutes(app: App, needs: RouteNeeds): void {
   const { membership, services } = needs
-  const timeline = coordinatorPart(needs.timeline, membership, 'store the cluster timeline')
+  const timeline = (rights: Rights) =>
+    coordinatorPart(sourcesFor(needs, rights).timeline, membership, 'store the cluster timeline')()
 
   app.route({
     method: 'GET',
@@ -39,8 +42,8 @@ export function registerTimelineRoutes(app: App, needs: RouteNeeds): void {
       querystring: EVENT_FILTER,
       response: responses({ 200: EVENT_PAGE }),
     },
-    handler: async ({ query: { limit, cursor, ...choice } }) => {
-      const page = await timeline().query(eventFilterOf(choice), { limit, before: positionOf(cursor) })
+    handler: async ({ query: { limit, cursor, ...choice }, rights }) => {
+      const page = await timeline(rights).query(eventFilterOf(choice), { limit, before: positionOf(cursor) })
       return {
         events: page.events.map(timelineEventWire),
         cursor: cursorText(page.next),
@@ -64,7 +67,7 @@ export function registerTimelineRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: bodyOf('text/event-stream', 'Event stream, open until either side closes it') }),
     },
     handler: async (request, reply) => {
-      const source = timeline()
+      const source = timeline(request.rights)
       const { after, ...choice } = request.query
       const from = idOf(request.headers['last-event-id']) ?? after
       const slot = needs.watchers.take(request.caller)
@@ -89,19 +92,33 @@ export function registerTimelineRoutes(app: App, needs: RouteNeeds): void {
       params: z.strictObject({ kind: z.enum(WHY_KINDS), name: z.string().min(1).max(1_024) }),
       response: responses({ 200: WHY_ANSWER }),
     },
-    handler: async ({ params: { kind, name }, caller }) => {
+    handler: async ({ params: { kind, name }, rights }) => {
       if (!needs.why) throw coordinatorOnly(membership, 'explain the state of services, nodes and hosts')
-      const mayProbe = isAllowed('GET /api/hosts/{host}/check', caller)
+      const isWithin = (scope: Scope): boolean => kind === 'node' || rights.has(scope, kind, name)
+      const visible = rights.visible()
+      const mayProbe = rights.may('GET /api/hosts/{host}/check') && isWithin(rights.own())
       const requested = kind === 'host' ? parseHost(name) : undefined
       const hosts = requested && new HostTable(needs.gatewayAdmin?.hosts() ?? [])
       const host = requested && (hosts?.find(requested.name, encodePath(requested.path)) ?? requested)
-      const options = { mayProbe, ...(requested && { requested: formatHost(requested) }) }
-      const answer = await needs.why.why(kind, host ? formatHost(host) : name, options)
+      const options = {
+        mayProbe,
+        ...(!rights.seesAll && { sources: sourcesFor(needs, rights) }),
+        ...(requested && { requested: formatHost(requested) }),
+      }
+      const answer = isWithin(visible) && (await needs.why.why(kind, host ? formatHost(host) : name, options))
       if (answer) return answer
       const names = {
         node: () => membership.members().map(({ record }) => record.nodeId),
-        service: () => services.list().map((one) => one.name),
-        host: () => needs.gatewayAdmin?.hosts().map(formatHost) ?? [],
+        service: () =>
+          services
+            .list()
+            .map((one) => one.name)
+            .filter(visible.hasService),
+        host: () =>
+          needs.gatewayAdmin
+            ?.hosts()
+            .filter(({ service }) => visible.hasService(service))
+            .map(formatHost) ?? [],
       }
       const near = didYouMean(name, names[kind]())
       const hint = near === undefined ? '' : `. Did you mean ${near}?`

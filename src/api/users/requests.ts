@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import { USER_ROLES, SERVICE_ACCOUNT_RIGHTS } from '../../base/identity.ts'
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { TOKEN_TTL_S_DEFAULT, TOKEN_TTL_S_MAX } from '../auth/access-token.ts'
 import { PASSKEY_ASSERTION, PASSKEY_REGISTRATION } from './passkeys/passkey-schemas.ts'
 
@@ -92,13 +92,33 @@ const NEW_PASSWORD = z.string().min(1).max(1_024)
 
 const NAMES = z.array(SERVICE_NAME).min(1).max(64)
 
+const MEMBERSHIP = {
+  projects: describe(NAMES.optional(), 'Limits a viewer or an operator to these projects'),
+  views: describe(
+    z
+      .array(z.union([SERVICE_NAME, z.literal('*')]))
+      .min(1)
+      .max(64)
+      .optional(),
+    'Further projects that the member may only view, or `*` for the whole cluster',
+  ),
+  allow_new: describe(z.boolean().optional(), 'Accept projects that do not exist yet'),
+}
+
 export const ADD_USER_BODY = z.union([
-  z.strictObject({ name: NEW_NAME, role: z.enum(USER_ROLES), password: NEW_PASSWORD.optional() }),
+  z.strictObject({ name: NEW_NAME, role: z.enum(USER_ROLES), password: NEW_PASSWORD.optional(), ...MEMBERSHIP }),
   z.strictObject({ name: NEW_NAME, program: z.enum(SERVICE_ACCOUNT_RIGHTS) }),
   z.strictObject({ name: NEW_NAME, program: z.literal('deploy'), services: NAMES, projects: NAMES.optional() }),
   z.strictObject({ name: NEW_NAME, program: z.enum(['deploy', 'previews']), projects: NAMES }),
 ])
 
-export const SET_USER_ROLE_BODY = z.strictObject({ role: z.enum(USER_ROLES) })
+export const SET_USER_ROLE_BODY = z.strictObject({
+  role: z.enum(USER_ROLES),
+  ...MEMBERSHIP,
+  projects: describe(
+    NAMES.nullish(),
+    'Replaces the projects and views. If omitted, a member keeps them. Null gives the role for the whole cluster',
+  ),
+})
 
 export const RESET_USER_BODY = z.strictObject({ password: NEW_PASSWORD.optional() }).nullish()

@@ -1,6 +1,11 @@
 import { z } from 'zod'
 import { USER_ROLES, SERVICE_ACCOUNT_RIGHTS } from '../../base/identity.ts'
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
+
+const MEMBERSHIP = {
+  projects: describe(z.array(z.string()).optional(), 'Set for a member, whose role applies only to these projects'),
+  views: describe(z.array(z.string()).optional(), 'Further projects that a member may only view, or `*` for all'),
+}
 
 /** A passkey as shown to its owner. */
 export const PASSKEY = z
@@ -44,6 +49,7 @@ export const SESSION = z
   .object({
     name: z.string(),
     role: z.enum(USER_ROLES),
+    ...MEMBERSHIP,
     program: z.literal('deploy').optional().register(SCHEMA_DOCS, {
       description: 'Present for a deploy token, which can deploy in addition to what its role allows',
     }),
@@ -59,6 +65,7 @@ export const ACCESS_TOKEN = z.object({
   token_type: z.literal('bearer'),
   expires_in: z.int().register(SCHEMA_DOCS, { description: 'Seconds' }),
   role: z.enum(USER_ROLES),
+  ...MEMBERSHIP,
   refresh_token: z.string().optional().register(SCHEMA_DOCS, {
     description:
       'Issued only to users. The refresh token can be exchanged once for a new access token and a new refresh token',
@@ -89,8 +96,9 @@ export const USER = z
     }),
     projects: z.array(z.string()).optional().register(SCHEMA_DOCS, {
       description:
-        'The projects that a `deploy` account may deploy in addition to `services`, or whose previews a `previews` account may deploy',
+        'The projects of a member, those that a `deploy` account may deploy in addition to `services`, or whose previews a `previews` account may deploy',
     }),
+    views: MEMBERSHIP.views,
     services: z.array(z.string()).optional().register(SCHEMA_DOCS, {
       description: 'The only services that a `deploy` account may change. Absent if it may change all',
     }),
@@ -126,6 +134,7 @@ export const USERS = z.object({
       z.object({
         name: z.string(),
         role: z.enum(USER_ROLES),
+        ...MEMBERSHIP,
         sessions: z.int(),
         signed_in_at_ms: z.number().register(SCHEMA_DOCS, { description: 'Unix milliseconds' }),
       }),

@@ -1,11 +1,10 @@
-import type { UserRole } from '../../base/identity.ts'
+import type { Grant } from '../../base/identity.ts'
 import type { Internal } from '../../base/field-names.ts'
 import type { USER_SESSION } from './schemas.ts'
 
 /** A session groups all tokens that derive from one sign-in. */
-export interface StoredSession {
+export interface StoredSession extends Grant {
   name: string
-  role: UserRole
   kind: SessionKind
   from: string
   created_at_ms: number
@@ -19,9 +18,8 @@ export interface StoredSession {
 export type SessionKind = 'browser' | 'program'
 
 /** A signed-in user, with the role of their newest session. */
-export interface SignedInUser {
+export interface SignedInUser extends Grant {
   name: string
-  role: UserRole
   sessions: number
   /** When the newest session started, in Unix milliseconds. */
   signedInAtMs: number

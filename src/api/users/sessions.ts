@@ -1,4 +1,4 @@
-import type { UserRole } from '../../base/identity.ts'
+import { type Grant, grantOf } from '../../base/identity.ts'
 import { toBase64Url } from '../../base/bytes.ts'
 import { type ControlStore, jsonValue, type StoreWrite, parseJsonValue } from '../../base/control-store.ts'
 import { RpcError } from '../../base/errors.ts'
@@ -60,7 +60,8 @@ export class Sessions {
 
   async load(): Promise<void> {
     for (const { key, value } of await this.#needs.store.range(PREFIX)) {
-      this.#add(key.slice(PREFIX.length), parseJsonValue(value) as StoredSession)
+      const stored = parseJsonValue(value) as StoredSession & { member?: StoredSession }
+      this.#add(key.slice(PREFIX.length), stored.member ?? stored)
     }
   }
 
@@ -78,7 +79,7 @@ export class Sessions {
       const [first, ...others] = open
       if (!first) return []
       const newest = others.reduce((a, b) => (a.created_at_ms >= b.created_at_ms ? a : b), first)
-      return [{ name, role: newest.role, sessions: open.length, signedInAtMs: newest.created_at_ms }]
+      return [{ name, ...grantOf(newest), sessions: open.length, signedInAtMs: newest.created_at_ms }]
     })
   }
 
@@ -98,11 +99,12 @@ export class Sessions {
    * @throws {StorageError}
    */
   async open(
-    { name, role }: { name: string; role: UserRole },
+    user: Grant & { name: string },
     { kind, from, ttlS, record }: SessionOptions,
     extraOperations: readonly StoreWrite[] = [],
   ): Promise<SignedIn> {
     const { clock, random, log, recovery } = this.#needs
+    const { name, role } = user
     requireConfirmed(recovery, 'Only the operator can sign in')
     await record({ name, role })
     const id = toBase64Url(random.bytes(ID_BYTES))
@@ -110,7 +112,7 @@ export class Sessions {
     const nowMs = clock.wallMs()
     const session: StoredSession = {
       name,
-      role,
+      ...grantOf(user),
       kind,
       from,
       created_at_ms: nowMs,
@@ -186,13 +188,17 @@ export class Sessions {
 
   async #signedIn(
     sid: string,
-    { name, role, created_at_ms, ends_at_ms: endsAtMs }: StoredSession,
+    session: StoredSession,
     ttlS = TOKEN_TTL_S_DEFAULT,
     refreshToken: string | undefined,
   ): Promise<SignedIn> {
     const { clock, tokens } = this.#needs
+    const { name, created_at_ms, ends_at_ms: endsAtMs } = session
     const lifetimeS = Math.max(1, Math.min(ttlS, Math.floor((endsAtMs - clock.wallMs()) / 1_000)))
-    const token = await tokens.sign({ name, role, sid, signedInS: Math.floor(created_at_ms / 1_000) }, lifetimeS)
+    const token = await tokens.sign(
+      { name, ...grantOf(session), sid, signedInS: Math.floor(created_at_ms / 1_000) },
+      lifetimeS,
+    )
     return { name, token, endsAtMs, ...(refreshToken !== undefined && { refreshToken }) }
   }
 
@@ -250,5 +256,7 @@ export class Sessions {
 }
 
 function sessionPut(id: string, session: StoredSession): StoreWrite {
-  return { type: 'put', key: PREFIX + id, value: jsonValue(session) }
+  // A coordinator of 3.10 must not refresh a member's session, because its tokens would have no projects.
+  const stored = session.projects ? { ...session, refresh: undefined, spent: [], member: session } : session
+  return { type: 'put', key: PREFIX + id, value: jsonValue(stored) }
 }

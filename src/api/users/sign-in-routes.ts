@@ -30,6 +30,7 @@ import {
   REFRESH_ACCESS_TOKEN_BODY,
   REVOKE_ACCESS_TOKEN_BODY,
 } from './requests.ts'
+import { grantOf } from '../../base/identity.ts'
 
 /** Routes for access tokens and browser sessions. Only a coordinator issues them. */
 export function registerSignInRoutes(
@@ -124,9 +125,9 @@ export function registerSignInRoutes(
   })
 
   /** Returns the session cookie and the session details for the page. */
-  const sessionResponse = ({ access_token: token, expires_in: lifetimeS, role }: AccessToken, name: string) => ({
+  const sessionResponse = ({ access_token: token, expires_in: lifetimeS, ...grant }: AccessToken, name: string) => ({
     cookie: sessionCookie(token, lifetimeS),
-    session: { name, role, expires_at: isoTime(clock.wallMs() + lifetimeS * 1_000) },
+    session: { name, ...grantOf(grant), expires_at: isoTime(clock.wallMs() + lifetimeS * 1_000) },
   })
 
   app.route({
@@ -196,12 +197,12 @@ export function registerSignInRoutes(
           void reply.header('set-cookie', sessionCookie(token, SERVICE_ACCOUNT_COOKIE_TTL_S))
         return { name, role, ...(caller.rights === 'deploy' && { program: caller.rights }), expires_at: null }
       }
-      if (token === undefined || !tokenIssuer) return { name, role, expires_at: null }
+      if (token === undefined || !tokenIssuer) return { name, ...grantOf(caller), expires_at: null }
       const { expiresAtMs } = await tokenIssuer.read(token)
       const isCookie = sessionTokenOf(headers) === token
       const isOld = expiresAtMs - clock.wallMs() < (SESSION_TTL_S * 1_000) / 2
       const renewed = isCookie && isOld ? await tokenIssuer.renew(token, { ttlS: SESSION_TTL_S }) : undefined
-      if (!renewed) return { name, role, expires_at: isoTime(expiresAtMs) }
+      if (!renewed) return { name, ...grantOf(caller), expires_at: isoTime(expiresAtMs) }
       const { cookie, session } = sessionResponse(renewed, name)
       void reply.header('set-cookie', cookie)
       return session

@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts'
 import { RpcError } from '../../base/errors.ts'
 import { isUserName } from '../../base/account-rules.ts'
-import { includesRole, type UserRole } from '../../base/identity.ts'
+import { type Grant, includesRole, type UserRole } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import type { Clock } from '../../base/time.ts'
 import { addressPrefix } from '../../transport/index.ts'
@@ -77,9 +77,9 @@ export class SignIns {
           { role },
         )
       }
-      if (!user.code) return sessions.open({ name, role }, options)
+      if (!user.code) return sessions.open({ ...user, role }, options)
       const changed = { ...user, code: this.#useCode(name, user.code, code ?? '') }
-      return users.put(changed, (operation) => sessions.open({ name, role }, options, [operation]))
+      return users.put(changed, (operation) => sessions.open({ ...user, role }, options, [operation]))
     })
   }
 
@@ -134,12 +134,12 @@ export class SignIns {
    * Creates a session for a user authenticated by an identity provider. The name contains a colon, so it cannot collide with a local user.
    * Returning users keep their original name.
    */
-  byProvider(user: ProviderIdentity & { role: UserRole }, options: SessionOptions): Promise<SignedIn> {
+  byProvider(user: ProviderIdentity & Grant, options: SessionOptions): Promise<SignedIn> {
     const { users, providerPeople, sessions, clock } = this.#needs
     assert(!isUserName(user.name), `${user.name} could collide with a local user name`)
     return users.exclusive(() =>
       providerPeople.signIn(user, clock.wallMs(), (name, operations) =>
-        sessions.open({ name, role: user.role }, options, operations),
+        sessions.open({ ...user, name }, options, operations),
       ),
     )
   }

@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts'
 import { RpcError } from '../../base/errors.ts'
-import { isUserName } from '../../base/account-rules.ts'
-import type { UserRole, ServiceAccountRights } from '../../base/identity.ts'
+import { isUserName, MEMBER_PROJECTS_MAX } from '../../base/account-rules.ts'
+import { type Grant, grantOf, type ServiceAccountRights, type UserRole } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import { SERVICE_ACCOUNTS_MAX, type ServiceAccountRecord } from '../../base/member.ts'
 import type { Random } from '../../base/random.ts'
@@ -84,17 +84,18 @@ export class UserAdmin {
    * @throws {RpcError} P2P_AUTH_USER_EXISTS, P2P_AUTH_PASSWORD_WEAK, P2P_RPC_TOO_MANY_ITEMS, or P2P_RPC_INVALID_PARAMS if the name is invalid
    */
   async add(
-    { name, role, password }: { name: string; role: UserRole; password?: string | undefined },
+    { name, password, ...grant }: Grant & { name: string; password?: string | undefined },
     by: string,
   ): Promise<AddedUser> {
     const { users, clock, log } = this.#needs
     this.#requireFree(name)
+    requireValid(grant)
     const { invitation, stored } = await this.#firstCredential(name, password, by)
     return users.exclusive(async () => {
       this.#requireFree(name)
-      const user: StoredUser = { name, role, created_at_ms: clock.wallMs(), created_by: by, ...stored }
+      const user: StoredUser = { name, ...grantOf(grant), created_at_ms: clock.wallMs(), created_by: by, ...stored }
       await users.save(user)
-      log.info('User added', { name, role, by })
+      log.info('User added', { name, ...grantOf(grant), by })
       return { user: this.#view(user), ...(invitation && { invitation }) }
     })
   }
@@ -128,16 +129,20 @@ export class UserAdmin {
     })
   }
 
-  /** Changes the role and revokes the user's sessions, which carry the old role. @throws {RpcError} P2P_AUTH_USER_UNKNOWN, P2P_AUTH_LAST_ADMIN */
-  setRole(name: string, role: UserRole): Promise<User> {
+  /**
+   * Changes the role and revokes the user's sessions, which carry the old role.
+   * @param where replaces a member's projects, which they otherwise keep
+   * @throws {RpcError} P2P_AUTH_USER_UNKNOWN, P2P_AUTH_LAST_ADMIN, P2P_RPC_INVALID_PARAMS
+   */
+  setRole(name: string, role: UserRole, where?: Omit<Grant, 'role'>): Promise<User> {
     const { users, sessions, log } = this.#needs
     return users.exclusive(async () => {
       const user = users.require(name)
-      if (role === (user.program?.rights ?? user.role)) return this.#view(user)
+      if (!where && role === (user.program?.rights ?? user.role)) return this.#view(user)
       if (role !== 'admin') this.#requireOtherAdmin(user)
-      const changed = withRole(user, role)
+      const changed = withGrant(user, grantOf({ ...(where ?? (user.program ? {} : user)), role }))
       await users.save(changed, sessions.of(name))
-      log.info('User role changed', { name, role, was: user.role })
+      log.info('User role changed', { name, ...grantOf(changed), was: user.role })
       return this.#view(changed)
     })
   }
@@ -241,6 +246,7 @@ export class UserAdmin {
       ...(user.program && { program: user.program.rights }),
       ...(user.services && { services: user.services }),
       ...(user.projects && { projects: user.projects }),
+      ...(user.views && { views: user.views }),
     }
   }
 }
@@ -264,12 +270,31 @@ function roleOfServiceAccount(rights: ServiceAccountRights): UserRole {
 }
 
 /** Changes the role of a user or service account. @throws {RpcError} P2P_RPC_INVALID_PARAMS if a service account would become an admin */
-function withRole(user: StoredUser, role: UserRole): StoredUser {
+function withGrant(user: StoredUser, grant: Grant): StoredUser {
   const { name, program } = user
-  if (!program) return { ...user, role }
-  const { services: _services, projects: _projects, ...unlimited } = user
+  const { role } = grant
+  const { services: _services, projects: _projects, views: _views, ...unlimited } = user
+  requireValid(grant)
+  if (!program) return { ...unlimited, ...grant }
+  if (grant.projects) {
+    const message = `${name} is a service account, whose projects cannot change. Create another: p2p users add NAME --program deploy --project PROJECT`
+    throw new RpcError('P2P_RPC_INVALID_PARAMS', message, { name })
+  }
   if (role !== 'admin') return { ...unlimited, role, program: { ...program, rights: role } }
   throw new RpcError('P2P_RPC_INVALID_PARAMS', `${name} is a service account, and service accounts cannot be admins`, {
     name,
   })
+}
+
+/** @throws {RpcError} P2P_RPC_INVALID_PARAMS */
+function requireValid({ role, projects, views = [] }: Grant): void {
+  const invalid = (message: string): RpcError => new RpcError('P2P_RPC_INVALID_PARAMS', message)
+  if (!projects && views.length > 0) throw invalid('--view adds to the projects of a member. Name those with --project')
+  if (!projects) return
+  if (role === 'admin')
+    throw invalid('An admin cannot be limited to projects. Choose the operator role, or use --all-projects instead')
+  if (projects.length + views.length > MEMBER_PROJECTS_MAX)
+    throw invalid(`A member can have at most ${MEMBER_PROJECTS_MAX} projects. Name fewer, or use --all-projects`)
+  const both = views.find((name) => projects.includes(name))
+  if (both !== undefined) throw invalid(`${both} is named by both --project and --view. Keep one of them`)
 }

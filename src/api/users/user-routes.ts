@@ -1,7 +1,7 @@
 import { INVITED_USER, USER, USERS } from './schemas.ts'
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { z } from 'zod'
-import { principalLabel } from '../../base/identity.ts'
+import { grantText, principalLabel } from '../../base/identity.ts'
 import type { AddedUser } from './user-admin.ts'
 import type { App } from '../server/fastify-app.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
@@ -9,6 +9,9 @@ import { toSnakeCase } from '../../base/field-names.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses } from '../server/response-schemas.ts'
 import { ADD_USER_BODY, RESET_USER_BODY, SET_USER_ROLE_BODY } from './requests.ts'
+import { knownProjects } from '../server/rights.ts'
+import { didYouMean } from '../../base/did-you-mean.ts'
+import { RpcError } from '../../base/errors.ts'
 
 const NAME = z.object({ name: z.string().min(1).max(63) })
 
@@ -21,6 +24,25 @@ export function registerUserRoutes(app: App, needs: RouteNeeds): void {
     ...(invitation && { invitation: toSnakeCase(invitation) }),
     ...(token !== undefined && { token }),
   })
+
+  /** @throws {RpcError} P2P_RPC_INVALID_PARAMS */
+  function requireKnown({ projects, views = [], allow_new: allowsNew }: z.output<typeof SET_USER_ROLE_BODY>): void {
+    const known = [
+      ...knownProjects(needs),
+      ...admin()
+        .list()
+        .flatMap((user) => user.views ?? []),
+    ]
+    const project = [...(projects ?? []), ...views].find((name) => name !== '*' && !known.includes(name))
+    if (project === undefined || allowsNew) return
+    const meant = didYouMean(project, known)
+    const hint = meant === undefined ? 'List the projects with p2p projects.' : `Did you mean ${meant}?`
+    throw new RpcError(
+      'P2P_RPC_INVALID_PARAMS',
+      `Unknown project ${project}. ${hint} To grant it before its first deploy, add --allow-new`,
+      { project },
+    )
+  }
 
   app.route({
     method: 'GET',
@@ -52,14 +74,15 @@ export function registerUserRoutes(app: App, needs: RouteNeeds): void {
       const by = principalLabel(caller)
       const services = 'services' in body ? body.services : undefined
       const projects = 'projects' in body ? body.projects : undefined
+      if ('role' in body) requireKnown(body)
       const created =
         'program' in body
           ? await admin().addServiceAccount({ name: body.name, rights: body.program, services, projects }, by)
           : await admin().add(body, by)
-      const { name, role, program } = created.user
+      const { name, program } = created.user
       request.actNote =
         program === undefined
-          ? `${name}, ${role}`
+          ? `${name}, ${grantText(created.user)}`
           : `${name}, service account for ${[program, ...(services ?? []), ...(projects ?? []).map((project) => `project ${project}`)].join(' ')}`
       return reply.code(201).send(invitationView(created))
     },
@@ -70,7 +93,7 @@ export function registerUserRoutes(app: App, needs: RouteNeeds): void {
     url: '/api/users/:name/role',
     schema: {
       operationId: 'setUserRole',
-      summary: "Change a user's role and sign them out of all sessions",
+      summary: "Change a user's role or projects, and sign them out of all sessions",
       tags,
       params: NAME,
       body: SET_USER_ROLE_BODY,
@@ -78,8 +101,11 @@ export function registerUserRoutes(app: App, needs: RouteNeeds): void {
     },
     handler: async (request) => {
       const { params, body } = request
-      request.actNote = body.role
-      return toSnakeCase(await admin().setRole(params.name, body.role))
+      const { role, projects, views } = body
+      requireKnown(body)
+      const where = projects === undefined && !views ? undefined : { projects: projects ?? undefined, views }
+      request.actNote = grantText({ role, ...where })
+      return toSnakeCase(await admin().setRole(params.name, role, where))
     },
   })
 

@@ -8,6 +8,8 @@ import type { StoredPasskey, StoredUser } from './user.ts'
 
 const PREFIX = 'auth/users/'
 
+type UserRecord = StoredUser & { member?: StoredUser }
+
 /** Stored users. They are loaded once and then cached in memory. */
 export class UserStore {
   readonly #needs: { store: Pick<ControlStore, 'range'>; sessions: Pick<Sessions, 'end' | 'endWithExpired'> }
@@ -22,7 +24,8 @@ export class UserStore {
 
   async load(): Promise<void> {
     for (const { key, value } of await this.#needs.store.range(PREFIX)) {
-      this.#users.set(key.slice(PREFIX.length), parseJsonValue(value) as StoredUser)
+      const stored = parseJsonValue(value) as UserRecord
+      this.#users.set(key.slice(PREFIX.length), stored.member ?? stored)
     }
   }
 
@@ -80,7 +83,7 @@ export class UserStore {
 
   /** @param commit durably commits the given operation together with the caller's own operations */
   async put<T>(user: StoredUser, commit: (operation: StoreWrite) => Promise<T>): Promise<T> {
-    const result = await commit({ type: 'put', key: PREFIX + user.name, value: jsonValue(user) })
+    const result = await commit({ type: 'put', key: PREFIX + user.name, value: jsonValue(recordOf(user)) })
     this.#users.set(user.name, user)
     this.#notifyIfServiceAccount(user)
     return result
@@ -97,4 +100,10 @@ export class UserStore {
   #notifyIfServiceAccount(changed: StoredUser | undefined): void {
     if (changed?.program) this.#serviceAccountListeners.emit()
   }
+}
+
+/** A coordinator of 3.10 would give a member their role for the whole cluster, so it finds only a user who cannot sign in. */
+function recordOf(user: StoredUser): UserRecord {
+  const { name, created_at_ms, created_by, projects, program } = user
+  return projects && !program ? { name, role: 'viewer', created_at_ms, created_by, member: user } : user
 }

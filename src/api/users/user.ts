@@ -1,4 +1,4 @@
-import type { UserRole, ServiceAccountRights } from '../../base/identity.ts'
+import type { Grant, ServiceAccountRights, UserRole } from '../../base/identity.ts'
 import type { PasswordHash } from '../../gateway/index.ts'
 import type { Internal } from '../../base/field-names.ts'
 import type { PASSKEY, USER } from './schemas.ts'
@@ -18,8 +18,9 @@ export interface StoredUser {
   program?: { rights: ServiceAccountRights; hash: string }
   /** The only services that an account with `deploy` rights may change. Absent if it may change all. */
   services?: string[] | undefined
-  /** The projects that it may deploy in addition to `services`. With the rights `previews`, only their previews. */
+  /** A member's projects, or those that a token may deploy in addition to `services`. With the rights `previews`, only their previews. */
   projects?: string[] | undefined
+  views?: Grant['views']
 }
 
 /** A TOTP second factor. */

@@ -1,6 +1,6 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import type { InvitedUser, User, Users } from '../../api/types.ts'
-import { USER_ROLES, type UserRole, SERVICE_ACCOUNT_RIGHTS } from '../../base/identity.ts'
+import { grantText, SERVICE_ACCOUNT_RIGHTS, USER_ROLES, type UserRole } from '../../base/identity.ts'
 import { CliError } from '../../base/errors.ts'
 import { confirm } from '../confirm.ts'
 import type { CliContext } from '../context.ts'
@@ -33,6 +33,27 @@ const withPassword = optionSet((command) =>
     ),
 )
 
+const withProjects = optionSet((command) =>
+  command
+    .option(
+      '--project <name>',
+      'limit the access to this project, or to an environment such as shop-staging (repeatable)',
+      collect,
+    )
+    .option(
+      '--view <project>',
+      'with --project: also let the user view this project, or "*" for all (repeatable)',
+      collect,
+    )
+    .option('--allow-new', 'accept a project that has not been deployed yet')
+    .addOption(
+      new Option(
+        '--all-projects',
+        'give the role for the whole cluster, which is the default for a new user',
+      ).conflicts(['project', 'view']),
+    ),
+)
+
 export function register(command: Command, wrap: ActionWrapper): void {
   listUsersCommand(command).action(wrap(listUsers))
   withOutput(withConnection(command.command('list').description('List users and service accounts'))).action(
@@ -47,6 +68,8 @@ export function register(command: Command, wrap: ActionWrapper): void {
     `
 Examples:
   p2p users add ada --role admin                  print an invitation link for Ada
+  p2p users add bo --role operator --project shop
+  p2p users add cy --role operator --project shop-staging --view shop
   p2p users add prometheus --program metrics > prometheus.token
   p2p users add build-server --program deploy > build-server.token
   p2p users add shop-ci --program deploy --service shop --service shop-staging
@@ -70,7 +93,7 @@ async function listUsers(cli: CliContext, flags: FlagsOf<typeof listUsersCommand
     [...users, ...signedIn],
     [
       { title: 'USER', value: (user) => user.name },
-      { title: 'ROLE', value: (user) => (isUser(user) ? rightsOf(user) : user.role) },
+      { title: 'ROLE', value: (user) => (isUser(user) ? rightsOf(user) : grantText(user)) },
       {
         title: 'SIGN-IN METHOD',
         value: (user) => (isUser(user) ? signInMethodsOf(user, cli.wallMs()) : 'OpenID Connect'),
@@ -87,9 +110,11 @@ function isUser(one: User | ProviderUser): one is User {
   return 'created_at_ms' in one
 }
 
-function rightsOf({ role, program, services, projects = [] }: User): string {
+function rightsOf(user: User): string {
+  const { program, services, projects = [] } = user
+  if (program === undefined) return grantText(user)
   const limits = services && [...projects.map((project) => `project ${project}`), ...services]
-  return `${program ?? role}${limits ? ` (${limits.join(', ')})` : ''}`
+  return `${program}${limits ? ` (${limits.join(', ')})` : ''}`
 }
 
 function signInMethodsOf(user: User, nowMs: number): string {
@@ -107,9 +132,11 @@ const addUserCommand = (command: Command) =>
   withPassword(
     withOutput(
       withConnection(
-        command
-          .command('add <name>')
-          .description('Add a user or service account and print its invitation link or token'),
+        withProjects(
+          command
+            .command('add <name>')
+            .description('Add a user or service account and print its invitation link or token'),
+        ),
       ),
     ),
   )
@@ -120,31 +147,22 @@ const addUserCommand = (command: Command) =>
         .conflicts(['role', 'password', 'passwordFd']),
     )
     .option('--service <name>', 'limit a deploy token to this service, its hosts and its secrets (repeatable)', collect)
-    .option(
-      '--project <name>',
-      'limit a deploy or previews token to this project, including its first deploy (repeatable)',
-      collect,
-    )
 
 /** `p2p users add NAME` */
 async function addUser(cli: CliContext, name: string, flags: FlagsOf<typeof addUserCommand>): Promise<void> {
   const { role, program, service: services, project: projects } = flags
   if (services && program !== 'deploy') throw new CliError('P2P_CLI_USAGE', '--service requires --program deploy')
-  if (projects && program !== 'deploy' && program !== 'previews')
-    throw new CliError('P2P_CLI_USAGE', '--project requires --program deploy or --program previews')
+  if (flags.view && program)
+    throw new CliError('P2P_CLI_USAGE', '--view is for users, so it cannot be used with --program')
+  if (projects && program && program !== 'deploy' && program !== 'previews')
+    throw new CliError('P2P_CLI_USAGE', '--project requires --role, --program deploy or --program previews')
   const session = await connect(cli, flags)
   const body =
     program === undefined
-      ? { name, role, ...(await passwordOf(cli, name, flags)) }
+      ? { name, role, ...membershipOf(flags), ...(await passwordOf(cli, name, flags)) }
       : { name, program, ...(services && { services }), ...(projects && { projects }) }
   const created = await session.call('POST /api/users', { body })
-  await showInvited(
-    cli,
-    session,
-    created,
-    flags.output,
-    `Added: ${plain(name)}, ${program === undefined ? created.user.role : plain(rightsOf({ ...created.user, program }))}`,
-  )
+  await showInvited(cli, session, created, flags.output, `Added: ${plain(name)}, ${plain(rightsOf(created.user))}`)
 }
 
 const resetUserCommand = (command: Command) =>
@@ -175,7 +193,9 @@ async function resetUser(cli: CliContext, name: string, flags: FlagsOf<typeof re
 
 const setUserRoleCommand = (command: Command) =>
   withConnection(
-    command.command('set-role <name>').description("Change a user's role and revoke their sessions"),
+    withProjects(
+      command.command('set-role <name>').description("Change a user's role or projects, and revoke their sessions"),
+    ),
   ).argument('<role>', USER_ROLES.join(', '))
 
 /** `p2p users set-role NAME ROLE` */
@@ -189,9 +209,9 @@ async function setUserRole(
   // The node validates the role.
   const user = await session.call('PUT /api/users/{name}/role', {
     params: { name },
-    body: { role: role as UserRole },
+    body: { role: role as UserRole, ...membershipOf(flags), ...(flags.allProjects && { projects: null }) },
   })
-  cli.stderr.write(`${plain(name)} now has the role ${user.role}. Their existing sessions were revoked\n`)
+  cli.stderr.write(`${plain(name)} now has the role ${plain(grantText(user))}. Their existing sessions were revoked\n`)
   await reportUnreachableGateways(cli, session)
 }
 
@@ -207,6 +227,16 @@ async function removeUser(cli: CliContext, name: string, flags: FlagsOf<typeof r
   await session.call('DELETE /api/users/{name}', { params: { name } })
   cli.stderr.write(`Removed: ${plain(name)}\n`)
   await reportUnreachableGateways(cli, session)
+}
+
+function membershipOf({ project: projects, view: views, allowNew }: FlagsOf<typeof withProjects>) {
+  if (!projects && (views ?? allowNew))
+    throw new CliError('P2P_CLI_USAGE', `${views ? '--view' : '--allow-new'} requires --project`)
+  return {
+    ...(projects && { projects: [...new Set(projects)] }),
+    ...(views && { views: [...new Set(views)] }),
+    ...(allowNew && { allow_new: true }),
+  }
 }
 
 async function passwordOf(

@@ -41,7 +41,9 @@ export async function findService(session: Session, name: string, target?: strin
     const url = `https://${formatAddress(owner.address, owner.port)}`
     return await session.at(url).call('GET /services/{name}', { params: { name } })
   } catch (error) {
-    if (codeOf(error) !== 'P2P_CLI_UNREACHABLE') throw error
+    // Only the leader answers a member, and it may not run the service.
+    const codes = ['P2P_CLI_UNREACHABLE', 'P2P_HTTP_COORDINATOR_ONLY', 'P2P_SERVICE_NOT_FOUND']
+    if (!codes.includes(codeOf(error) ?? '')) throw error
     return describeThrough(session, name, owner)
   }
 }

@@ -45,6 +45,8 @@ export interface Projects {
   get(project: string): ProjectStatus | undefined
   /** Returns its services, including those that its next deploy will adopt because 3.0 or 3.1 deployed them from its Compose file. */
   servicesOf(project: string): string[]
+  /** Returns the project, if any, of every service. Includes those that a project has yet to start, or was the last to run. */
+  owners(): ReadonlyMap<string, string | undefined>
   /** Returns how the bundles of its latest deploy were made. They may contain variables. */
   definitions(project: string): ServiceDefinitions
   /** Newest first. */

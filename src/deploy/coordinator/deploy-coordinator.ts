@@ -93,7 +93,7 @@ export interface DeployCoordinator extends Component {
   readonly nodeCheck: NodeCheck
   readonly secrets: Secrets
   readonly databases: Databases
-  readonly serviceBackups: ServiceBackups
+  readonly serviceBackups: ServiceBackups & Pick<ClusterBackups, 'usesSecret'>
   readonly recovery: ClusterRecovery
   /** Returns a secret's current value for the coordinator's own use, or undefined if it does not exist. */
   secretValue(name: string): string | undefined

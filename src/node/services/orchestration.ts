@@ -43,6 +43,7 @@ export interface Orchestration {
     operations: DeployCoordinator['operations']
     nodeCheck: DeployCoordinator['nodeCheck']
     secrets: Secrets
+    isClusterSecret: (name: string) => boolean
     databases: DeployCoordinator['databases']
     serviceBackups: ServiceBackups
     artifacts: ArtifactRepository
@@ -114,6 +115,9 @@ export function createOrchestration(
       operations: coordinator.operations,
       nodeCheck: coordinator.nodeCheck,
       secrets: coordinator.secrets,
+      isClusterSecret: (name) =>
+        coordinator.serviceBackups.usesSecret(name) ||
+        [config.oidc?.clientSecretName, config.backup?.credentials.secretName].includes(name),
       databases: coordinator.databases,
       serviceBackups: coordinator.serviceBackups,
       artifacts: repository,

@@ -92,7 +92,9 @@ async function handleCall(
 ): Promise<string | AsyncIterable<string> | undefined> {
   const { traceId, target } = request
   try {
-    const result = await needs.caller.callUnread(method, params, request, target)
+    const caller = request.callerOf?.(method, params)
+    const call = caller ? { ...request, cancellation: request.cancellation, caller } : request
+    const result = await needs.caller.callUnread(method, params, call, target)
     if (isStream(result)) {
       if (request.acceptsStream && id !== undefined) return linesOf(result, id, method, traceId)
       const text = await collectItems(result, method)

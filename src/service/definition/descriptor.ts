@@ -1,4 +1,4 @@
-import type { UserRole } from '../../base/identity.ts'
+import type { Principal, UserRole } from '../../base/identity.ts'
 import type { CallRequest, CallTarget } from '../../rpc/index.ts'
 
 /** A validation error in a service's configuration. */
@@ -119,6 +119,8 @@ export interface RpcRequest extends CallRequest {
   target?: CallTarget
   /** Whether a stream is returned item by item in `lines`. Otherwise its items are collected into one response. */
   acceptsStream?: boolean
+  /** Set if the caller's rights differ between services. Returns the caller of one call, or throws to refuse it. */
+  callerOf?: ((method: string, params: unknown) => Principal) | undefined
 }
 
 /** `body` is JSON, or undefined (status 204) if the request contained only notifications. */

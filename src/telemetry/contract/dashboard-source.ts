@@ -42,3 +42,9 @@ export interface DashboardSource {
   /** Returns the problems that the reports show. The cluster's complete list is `ProblemSource`. */
   findings(): Finding[]
 }
+
+/** The current figures of the whole cluster, as opposed to the details of one service or host. */
+export type ClusterFigures = Pick<
+  DashboardSource,
+  'metrics' | 'stats' | 'machines' | 'recent' | 'services' | 'hosts' | 'calls' | 'findings'
+>

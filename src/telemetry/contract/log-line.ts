@@ -24,6 +24,15 @@ export interface LogLine {
   traceId: string
 }
 
+export function serviceOfLogger(logger: string): string | undefined {
+  return /^Service\.([^.]+)/.exec(logger)?.[1]
+}
+
+/** Returns the service that wrote a line, or whose request a gateway has logged in it. */
+export function serviceOfLine({ logger, fieldsJson }: Pick<LogLine, 'logger' | 'fieldsJson'>): string | undefined {
+  return logger === 'Gateway' ? (JSON.parse(fieldsJson) as { service?: string }).service : serviceOfLogger(logger)
+}
+
 /** Selects log lines. Omitted fields match everything. */
 export interface LogFilter {
   nodeId?: NodeId | undefined
@@ -33,6 +42,8 @@ export interface LogFilter {
   logger?: string | undefined
   /** Exact name of the service that wrote the line, or several separated by commas. */
   service?: string | undefined
+  /** Only the lines of these services, as {@link serviceOfLine} assigns them. */
+  within?: readonly string[] | undefined
   /** Value of the line's `host` field, which is set on request logs and other lines about a host. */
   host?: string | undefined
   /** Search terms. Each term must match the start of a word in the message or the fields, ignoring case. */

@@ -73,6 +73,8 @@ export interface TimelineEvent extends NewTimelineEvent {
 export interface TimelineFilter {
   nodeId?: NodeId | undefined
   service?: string | undefined
+  /** Only the events of these services, and the arrivals and departures of nodes. */
+  within?: readonly string[] | undefined
   kinds?: readonly EventKind[] | undefined
   /** Inclusive bounds, in Unix milliseconds. */
   sinceMs?: number | undefined

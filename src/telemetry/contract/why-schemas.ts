@@ -1,7 +1,10 @@
 import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { z } from 'zod'
-import { PROBLEM, PROBLEM_CAUSE } from './problem.ts'
+import { PROBLEM, PROBLEM_CAUSE, type ProblemSource } from './problem.ts'
 import { TIMELINE_EVENT } from './timeline-schemas.ts'
+import type { ClusterFigures } from './dashboard-source.ts'
+import type { Timeline } from './timeline.ts'
+import type { LogReader } from './log-line.ts'
 
 export const WHY_KINDS = ['service', 'node', 'host'] as const
 export type WhyKind = (typeof WHY_KINDS)[number]
@@ -78,6 +81,8 @@ export interface WhyOptions {
   mayProbe?: boolean
   /** The hostname and path to probe, which may be one of many that the host serves. */
   requested?: string
+  /** Replaces the cluster's own sources, for a caller who may view only a part of them. */
+  sources?: { dashboard?: ClusterFigures; problems?: ProblemSource; timeline?: Timeline; logs?: LogReader }
 }
 
 /** Diagnoses problems from the coordinator's data. */

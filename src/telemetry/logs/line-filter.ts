@@ -1,4 +1,4 @@
-import type { LogFilter, LogLine } from '../contract/log-line.ts'
+import { type LogFilter, type LogLine, serviceOfLine } from '../contract/log-line.ts'
 import { LOG_LEVELS } from '../../base/log.ts'
 import { fieldOfHost, loggersOfServices, substringMatcher, wordsMatcher } from './search-words.ts'
 
@@ -19,6 +19,7 @@ export function lineMatcher(filter: LogFilter): (line: FilteredLine) => boolean 
     (traceId === undefined || line.traceId === traceId) &&
     isLogger(line.logger) &&
     (prefixes?.some((prefix) => `${line.logger}.`.startsWith(prefix)) ?? true) &&
+    (filter.within?.includes(serviceOfLine(line) ?? '') ?? true) &&
     (host === undefined || line.fieldsJson.includes(fieldOfHost(host))) &&
     hasWords(line.message, line.fieldsJson)
 }

@@ -289,7 +289,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     ],
   ],
   ['read the state and logs of repositories', OPERATORS, ['GET /api/repos', 'GET /api/repos/{name}/log']],
-  ['connect a repository, or deploy its head', ADMINS, ['POST /api/repos', 'DELETE /api/repos/{name}']],
+  ['connect a repository', ADMINS, ['POST /api/repos', 'DELETE /api/repos/{name}']],
   ['retry or approve a push', OPERATORS, ['POST /api/repos/{name}/deploy', 'POST /api/repos/{name}/approve']],
   ['announce a push with a signed request', CALLERS, ['POST /api/repos/{name}/webhook']],
   ['forward a port', OPERATORS, ['GET /services/{name}/forward/{port}']],

@@ -514,7 +514,7 @@ for (const role of ACCESS_ROLES) {
     for (const key of ASKED_KEYS) {
       const rule: AccessRule = ACCESS[key]
       const { answer, expected } = await askAs(node, role, key)
-      const isAllowed = rule === 'open' || rule.includes(role)
+      const isAllowed = rule === 'open' || rule.roles.includes(role)
       assert.equal(answer.status, isAllowed ? expected : 403, `${key}: ${answer.text}`)
       if (!isAllowed) assert.equal(answer.json().code, 'P2P_RPC_ACCESS_DENIED', key)
     }
@@ -561,10 +561,10 @@ test('the OpenAPI document has the same access rules as the access table', async
     const rule: AccessRule = ACCESS[key]
     if (rule === 'open') assert.deepEqual(operation.security, [], key)
     else {
-      assert.deepEqual(operation['x-roles'], rule, key)
+      assert.deepEqual(operation['x-roles'], rule.roles, key)
       const schemes = operation.security.flatMap((entry: object) => Object.keys(entry))
-      assert.equal(schemes.includes('mutualTLS'), rule.includes('node'), key)
-      assert.equal(schemes.includes('bearer'), rule.includes('admin'), key)
+      assert.equal(schemes.includes('mutualTLS'), rule.roles.includes('node'), key)
+      assert.equal(schemes.includes('bearer'), rule.roles.includes('admin'), key)
     }
   }
 })

@@ -1,13 +1,15 @@
 import { compactVerify, createRemoteJWKSet, customFetch as keysFetch } from 'jose'
 import { LRUCache } from 'lru-cache'
 import * as client from 'openid-client'
-import { USER_ROLES, type UserRole } from '../../../base/identity.ts'
+import type { Grant } from '../../../base/identity.ts'
 import { toBase64Url } from '../../../base/bytes.ts'
 import { messageOf, RpcError } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/log.ts'
 import { ownValue } from '../../../base/own-value.ts'
 import { isoSecond } from '../../../base/time.ts'
 import { type Oidc, OIDC_LOGIN_TTL_S, type OidcNeeds, type OidcOptions } from './oidc.ts'
+import { mergeGrants } from './merge-grants.ts'
+import { MEMBER_PROJECTS_MAX } from '../../../base/account-rules.ts'
 
 /** Maximum number of sign-ins in progress. The oldest is evicted first. */
 const PENDING_MAX = 1_000
@@ -97,7 +99,7 @@ export class CodeFlow implements Oidc {
       issuer: this.issuer,
       subject: verified.sub,
       name: this.#nameIn(claims),
-      role: this.#roleIn(claims),
+      ...this.#grantIn(claims),
     }
     this.#log.info('Signed in with OpenID Connect', user)
     return user
@@ -212,13 +214,16 @@ export class CodeFlow implements Oidc {
     throw refusalError(`neither the ${this.#options.nameClaim} claim nor sub is a valid user name`)
   }
 
-  /** Returns the highest role that any value of the claim maps to. */
-  #roleIn(claims: Claims): UserRole {
+  #grantIn(claims: Claims): Grant {
     const { roleClaim, roles } = this.#options
     const values = [claimAt(claims, roleClaim)].flat()
     const provided = values.map((value) => (typeof value === 'string' ? ownValue(roles, value) : undefined))
-    const role = USER_ROLES.findLast((candidate) => provided.includes(candidate))
-    if (role) return role
+    const grant = mergeGrants(provided.filter((each) => each !== undefined))
+    if ((grant?.projects?.length ?? 0) + (grant?.views?.length ?? 0) > MEMBER_PROJECTS_MAX)
+      throw refusalError(
+        `your groups give you more than ${MEMBER_PROJECTS_MAX} projects. Ask an admin for a role in the whole cluster`,
+      )
+    if (grant) return grant
     throw refusalError(
       `the ${roleClaim} claim does not map to a role in this cluster. Contact the provider's administrator`,
     )

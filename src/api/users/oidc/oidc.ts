@@ -1,4 +1,4 @@
-import type { UserRole } from '../../../base/identity.ts'
+import type { Grant, UserRole } from '../../../base/identity.ts'
 import type { Logger } from '../../../base/log.ts'
 import type { Random } from '../../../base/random.ts'
 import type { Clock } from '../../../base/time.ts'
@@ -18,7 +18,7 @@ export interface OidcOptions {
    * `realm_access.roles`.
    */
   roleClaim: string
-  roles: Readonly<Record<string, UserRole>>
+  roles: Readonly<Record<string, UserRole | Grant>>
   /** Scopes to request, including `openid`. */
   scopes: readonly string[]
 }
@@ -50,11 +50,7 @@ export interface Oidc {
    * Completes a sign-in. Each state can be used once, within ten minutes.
    * @throws {RpcError} P2P_AUTH_OIDC_REFUSED if the state, token or role is invalid; P2P_AUTH_OIDC_UNAVAILABLE
    */
-  finish(response: {
-    state: string
-    code: string
-    issuer?: string | undefined
-  }): Promise<ProviderIdentity & { role: UserRole }>
+  finish(response: { state: string; code: string; issuer?: string | undefined }): Promise<ProviderIdentity & Grant>
 }
 
 /** Time allowed for signing in at the provider, in seconds. */

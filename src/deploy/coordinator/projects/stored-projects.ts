@@ -91,6 +91,16 @@ export class StoredProjects implements Projects {
     return ownedServices(this.#needs, project)
   }
 
+  owners(): Map<string, string | undefined> {
+    const { records, state } = this.#needs
+    const owners = new Map<string, string | undefined>()
+    for (const { name, knownServices } of records.all())
+      for (const service of knownServices)
+        if (state.lastGeneration(service) === 0 || state.formerProjectOf(service) === name) owners.set(service, name)
+    for (const plan of state.plans()) owners.set(plan.service, deploymentOf(plan).project)
+    return owners
+  }
+
   definitions(project: string): ServiceDefinitions {
     return this.#needs.records.get(project).definitions ?? []
   }

@@ -26,6 +26,12 @@ const COLUMNS = [
   ),
 ].join()
 
+/** `serviceOfLine` in SQL. */
+const SERVICE_OF_LINE = `CASE
+  WHEN l.logger = 'Gateway' THEN l.fields ->> 'service'
+  WHEN l.logger GLOB 'Service.*' THEN substr(l.logger, 9, instr(substr(l.logger, 9) || '.', '.') - 1)
+END`
+
 /** SQL conditions on the `lines` table (aliased as `l`), with their parameter values. */
 interface Conditions {
   sql: string[]
@@ -276,6 +282,8 @@ export class LineReader {
       conditions.sql.push(`(${prefixes.map(() => "instr(l.logger || '.', ?) = 1").join(' OR ')})`)
       conditions.values.push(...prefixes)
     }
+    if (filter.within)
+      add(conditions, `${SERVICE_OF_LINE} IN (SELECT value FROM json_each(?))`, JSON.stringify(filter.within))
     if (host !== undefined) add(conditions, 'instr(l.fields, ?) > 0', fieldOfHost(host))
     if (traceId !== undefined) add(conditions, 'l.trace = ?', traceId)
     if (sinceMs !== undefined) {

@@ -145,7 +145,7 @@ function eventOf(row: EventRow): TimelineEvent {
   }
 }
 
-function conditionsOf({ nodeId, service, kinds, sinceMs, untilMs }: TimelineFilter): {
+function conditionsOf({ nodeId, service, within, kinds, sinceMs, untilMs }: TimelineFilter): {
   sql: string[]
   values: SQLInputValue[]
 } {
@@ -156,6 +156,7 @@ function conditionsOf({ nodeId, service, kinds, sinceMs, untilMs }: TimelineFilt
   }
   if (nodeId !== undefined) add('node = ?', nodeId)
   if (service !== undefined) add('service = ?', service)
+  if (within) add("(service IN (SELECT value FROM json_each(?)) OR type GLOB 'node-*')", JSON.stringify(within))
   if (kinds) add(`kind IN (${kinds.map(() => '?').join()})`, ...kinds)
   if (sinceMs !== undefined) add('time >= ?', sinceMs)
   if (untilMs !== undefined) add('time <= ?', untilMs)

@@ -53,7 +53,17 @@ const SINCE_MS = 7 * 86_400_000
 /** Creates the component behind `p2p why`. It gathers the coordinator's data about a service, node or host and diagnoses any problem. */
 export function createClusterWhy(needs: ClusterWhyNeeds): WhySource {
   const answers = { service: serviceAnswer, node: nodeAnswer, host: hostAnswer }
-  return { why: (kind, name, options = {}) => answers[kind](needs, name, options) }
+  return {
+    why(kind, name, options = {}) {
+      const {
+        dashboard: metrics = needs.metrics,
+        problems = needs.problems,
+        timeline = needs.timeline,
+        logs = needs.logs,
+      } = options.sources ?? {}
+      return answers[kind]({ ...needs, metrics, problems, timeline, logs }, name, options)
+    },
+  }
 }
 
 async function serviceAnswer(

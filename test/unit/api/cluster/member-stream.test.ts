@@ -176,7 +176,7 @@ test('serves an uncached event stream to every role in the access table', async 
     const headers: Record<string, string> = isMachine ? {} : { authorization: `Bearer ${await node.tokenFor(role)}` }
     const gone = new AbortController()
     const answer = await openStream(node, headers, gone.signal)
-    assert.equal(answer.status, ACCESS['GET /cluster/events'].includes(role) ? 200 : 403, role)
+    assert.equal(answer.status, ACCESS['GET /cluster/events'].roles.includes(role) ? 200 : 403, role)
     assert.equal(answer.headers.get('content-type'), 'text/event-stream; charset=utf-8')
     assert.equal(answer.headers.get('cache-control'), 'no-store')
     gone.abort()

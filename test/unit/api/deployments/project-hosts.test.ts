@@ -4,6 +4,8 @@ import { planHosts } from '../../../../src/api/deployments/project-hosts.ts'
 import type { HostContext } from '../../../../src/api/hosts/host-routes.ts'
 import { DASHBOARD } from '../../../../src/gateway/dashboard-host.ts'
 import { StubGatewayAdmin } from '../support/stub-gateways.ts'
+import { Scope } from '../../../../src/api/auth/scope.ts'
+import { Rights, type RightsNeeds } from '../../../../src/api/server/rights.ts'
 
 const HOSTS = [
   { name: 'open.example.com', path: '/', service: 'shop-web' },
@@ -14,7 +16,8 @@ const HOSTS = [
 
 function pruned(caller: object): ReturnType<typeof planHosts> {
   const admin = Object.assign(new StubGatewayAdmin(), { hosts: () => HOSTS })
-  const context = { needs: {}, admin, caller: { kind: 'person', name: 'ci', ...caller } } as unknown as HostContext
+  const rights = new Rights({} as RightsNeeds, { kind: 'person', name: 'ci', role: 'viewer', ...caller })
+  const context = { needs: {}, admin, rights, scope: Scope.CLUSTER } as unknown as HostContext
   const services = [{ service: 'shop-web', request: {} }]
   return planHosts(
     context,

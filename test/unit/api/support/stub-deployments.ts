@@ -416,6 +416,7 @@ export const stubPreviews: Previews = {
 export const stubProjects: Projects = {
   list: () => [PROJECT],
   get: () => PROJECT,
+  owners: () => new Map(),
   servicesOf: () => PROJECT.services,
   definitions: () => [],
   builds: () => [],

@@ -1,12 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ArtifactUploads } from '../../../../src/bundles/contract/artifact-uploads.ts'
-import { requireSameProtection } from '../../../../src/api/hosts/host-rights.ts'
+import { requireOwnHost, requireSameProtection } from '../../../../src/api/hosts/host-rights.ts'
 import { includesRole, type UserRole } from '../../../../src/base/identity.ts'
 import type { Host, HostSettings } from '../../../../src/gateway/contract/gateway-admin.ts'
 import { formatHost, HostTable } from '../../../../src/gateway/index.ts'
 import { fc } from '../../../support/fast-check.ts'
-import { requireOwnHost } from '../../../../src/api/users/service-limits.ts'
 import { SERVICE_ACCOUNTS_MAX } from '../../../../src/base/member.ts'
 import { StoredHosts } from '../../../../src/gateway/coordinator/stored-hosts.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'
@@ -15,6 +14,7 @@ import { DIGEST, StubDeployments, stubOperations, StubSecrets, StubUploads } fro
 import { startUserServices } from '../support/start-user-services.ts'
 import { StubAudit } from '../support/stub-audit.ts'
 import { type Answer, jsonBody, startStubNode, type StubNode } from '../support/stub-node.ts'
+import { Scope } from '../../../../src/api/auth/scope.ts'
 
 const YEAR_MS = 366 * 86_400_000
 
@@ -174,7 +174,11 @@ test('a limited deploy token cannot take requests from the host of another servi
     { name: 'drafts.example', path: '/', service: 'drafts', login: 'viewer' as const },
   ].map((host) => ({ ...host, by: 'ada', atMs: 0 }))
   const route = (name: string, path: string, service: string | undefined) => () =>
-    requireOwnHost({ name: 'ci', services: ['blog', 'drafts'], projects: [] }, hosts, { name, path, service })
+    requireOwnHost(new Scope({ text: 'ci', services: ['blog', 'drafts'], projects: [], previewsOf: [] }), hosts, {
+      name,
+      path,
+      service,
+    })
   route('shop.example', '/blog', 'blog')()
   route('blog.example', '/', 'blog')()
   for (const refused of [

@@ -1,0 +1,84 @@
+import { RpcError } from '../../base/errors.ts'
+import { previewPrefixOf } from '../../deploy/contract/previews.ts'
+
+/** The only parts of the cluster that a caller may view, or may change. */
+export interface Limits {
+  /** Begins every refusal, such as "ada is limited to the project shop". */
+  text: string
+  isMember?: boolean
+  /** Includes the previews that it has. */
+  projects: readonly string[]
+  /** Includes the services of its projects. */
+  services: readonly string[]
+  /** The projects whose previews it may deploy and remove. */
+  previewsOf: readonly string[]
+}
+
+/** Says which projects and services a caller has at one moment. */
+export class Scope {
+  static readonly CLUSTER = new Scope(undefined)
+  /** Undefined for the whole cluster. */
+  readonly limits: Limits | undefined
+
+  constructor(limits: Limits | undefined) {
+    this.limits = limits
+  }
+
+  readonly hasService = (service: string | undefined): boolean => this.limits?.services.includes(service ?? '') ?? true
+
+  readonly hasProject = (project: string | undefined): boolean => this.limits?.projects.includes(project ?? '') ?? true
+
+  hasPreviewsOf(project: string): boolean {
+    return this.limits?.previewsOf.includes(project) ?? true
+  }
+
+  hasDirectory({
+    name,
+    project,
+    services,
+  }: {
+    name: string
+    project?: string | undefined
+    services: readonly string[]
+  }): boolean {
+    return this.hasProject(project) || [name, ...services].some(this.hasService)
+  }
+
+  /** This method and those below throw P2P_RPC_ACCESS_DENIED. */
+  requireService(service: string): void {
+    if (!this.hasService(service)) throw this.denial(`cannot change ${service}`)
+  }
+
+  /** Also allows a service that one of its projects or previews may be about to add. */
+  requireBundle(service: string, isDeployed: boolean): void {
+    const { projects = [], previewsOf = [] } = this.limits ?? {}
+    const prefixes = [...projects, ...previewsOf.map(previewPrefixOf)]
+    if (isDeployed || !prefixes.some((prefix) => service.startsWith(`${prefix}-`))) this.requireService(service)
+  }
+
+  /**
+   * Having each of a project's services is enough to update them.
+   * @param current the project's services, including those of a Compose file that 3.0 or 3.1 deployed
+   */
+  requireProject(project: string, current: readonly string[]): void {
+    if (this.hasProject(project) || (current.length > 0 && current.every(this.hasService))) return
+    throw this.denial(`cannot deploy the project ${project}`)
+  }
+
+  requirePreviews(project: string): void {
+    if (this.hasPreviewsOf(project)) return
+    const fix = `Ask an admin for a token: p2p users add NAME --program previews --project ${project}`
+    throw this.denial(`cannot change the previews of ${project}. ${fix}`)
+  }
+
+  denial(consequence: string): RpcError {
+    return new RpcError(
+      'P2P_RPC_ACCESS_DENIED',
+      `${this.limits?.text}, so ${this.limits?.isMember ? 'they' : 'it'} ${consequence}`,
+    )
+  }
+}
+
+export function projectsText(projects: readonly string[]): string {
+  return `the ${projects.length === 1 ? 'project' : 'projects'} ${projects.join(', ')}`
+}

@@ -1,0 +1,185 @@
+import type { Member, Membership } from '../../base/member.ts'
+import type { AlertsApi } from '../../telemetry/contract/alert-schemas.ts'
+import type { DashboardStats } from '../../telemetry/contract/dashboard-schemas.ts'
+import type { ClusterFigures } from '../../telemetry/contract/dashboard-source.ts'
+import { type LogReader, serviceOfLine, serviceOfLogger } from '../../telemetry/contract/log-line.ts'
+import type { Problem, ProblemGroup, ProblemSource } from '../../telemetry/contract/problem.ts'
+import type { Timeline } from '../../telemetry/contract/timeline.ts'
+import type { HttpApiNeeds } from '../http-needs.ts'
+import type { Rights } from './rights.ts'
+import type { Scope } from '../auth/scope.ts'
+
+/** What routes, streams, the dashboard's socket and `p2p why` read about the whole cluster. */
+export type Sources = Pick<HttpApiNeeds, 'membership' | 'logs' | 'timeline' | 'problems'> & {
+  dashboard?: ClusterFigures
+  alerts?: Pick<AlertsApi, 'list' | 'onChange'>
+}
+
+/** Returns sources that contain the machines, but only the projects that the caller may view. */
+export function sourcesFor(all: Sources, rights: Rights): Sources {
+  if (rights.seesAll) return all
+  const { membership, dashboard, logs, timeline, problems, alerts } = all
+  return {
+    membership: scopedMembership(membership, rights),
+    ...(dashboard && { dashboard: scopedMetrics(dashboard, rights) }),
+    ...(logs && { logs: scopedLogs(logs, rights) }),
+    ...(timeline && { timeline: scopedTimeline(timeline, rights) }),
+    ...(problems && { problems: scopedProblems(problems, rights) }),
+    ...(alerts && { alerts: scopedAlerts(alerts, rights) }),
+  }
+}
+
+/** Whether a problem or an alert is about a service, host or repository within the scope. */
+export function concerns(
+  rights: Rights,
+  scope: Scope,
+  { id, service, host }: Pick<Problem, 'id' | 'service' | 'host'>,
+): boolean {
+  if (service !== undefined) return scope.hasService(service)
+  if (host !== undefined) return rights.has(scope, 'host', host)
+  return scope.hasProject(/^repository\/([^/]+)/.exec(id)?.[1])
+}
+
+function scopedMembership(all: Membership, rights: Rights): Membership {
+  const trim = ({ record, ...member }: Member, { hasService } = rights.visible()): Member => ({
+    ...member,
+    record: { ...record, services: record.services.filter(({ name }) => hasService(name)) },
+  })
+  return {
+    self: () => trim(all.self()),
+    members() {
+      const scope = rights.visible()
+      return all.members().map((member) => trim(member, scope))
+    },
+    get(nodeId) {
+      const member = all.get(nodeId)
+      return member && trim(member)
+    },
+    onChange: (listener) => all.onChange((event) => listener({ ...event, member: trim(event.member) })),
+  }
+}
+
+function scopedMetrics(all: ClusterFigures, rights: Rights): ClusterFigures {
+  const only = <Item>(items: Item[], serviceOf: (item: Item) => string | undefined): Item[] => {
+    const { hasService } = rights.visible()
+    return rights.withoutForeignNames(items.filter((item) => hasService(serviceOf(item))))
+  }
+  const services = () => only(all.services(), ({ name }) => name)
+  const stats = (): DashboardStats => {
+    const own = services()
+    return {
+      ...all.stats(),
+      total_services: own.length,
+      active_services: own.filter(({ running }) => running > 0).length,
+    }
+  }
+  return {
+    services,
+    stats,
+    metrics() {
+      const { timestamp, coordinator, workers } = all.metrics()
+      const { hasService } = rights.visible()
+      const trim = <Node extends { services: object }>(node: Node): Node => ({
+        ...node,
+        services: Object.fromEntries(Object.entries(node.services).filter(([name]) => hasService(name))),
+      })
+      return rights.withoutForeignNames({
+        timestamp,
+        coordinator: trim(coordinator),
+        workers: Object.fromEntries(Object.entries(workers).map(([nodeId, worker]) => [nodeId, trim(worker)])),
+        stats: stats(),
+      })
+    },
+    hosts: () => only(all.hosts(), ({ service }) => service),
+    findings: () => only(all.findings(), ({ service }) => service),
+    calls: () => [],
+    machines: () => all.machines(),
+    recent: (...request) => all.recent(...request),
+  }
+}
+
+function scopedLogs(all: LogReader, rights: Rights): LogReader {
+  return {
+    query: (filter, ...rest) => all.query({ ...filter, within: rights.visible().limits?.services }, ...rest),
+    async sources(nodeId) {
+      const { nodes, loggers } = await all.sources(nodeId)
+      const { hasService } = rights.visible()
+      return { nodes, loggers: loggers.filter((logger) => hasService(serviceOfLogger(logger))) }
+    },
+    subscribe: (filter, options) =>
+      filtered(all.subscribe(filter, options), (lines) => {
+        const { hasService } = rights.visible()
+        return lines.filter((line) => hasService(serviceOfLine(line)))
+      }),
+  }
+}
+
+function scopedTimeline(all: Timeline, rights: Rights): Timeline {
+  return {
+    query: async (filter, page) =>
+      rights.withoutForeignNames(await all.query({ ...filter, within: rights.visible().limits?.services }, page)),
+    subscribe: (filter, options) =>
+      filtered(all.subscribe(filter, options), (events) => {
+        const { hasService } = rights.visible()
+        return rights.withoutForeignNames(
+          events.filter(({ service, type }) => hasService(service) || type.startsWith('node-')),
+        )
+      }),
+  }
+}
+
+async function* filtered<Item>(
+  batches: AsyncIterable<readonly Item[]>,
+  select: (batch: readonly Item[]) => Item[],
+): AsyncGenerator<Item[]> {
+  for await (const batch of batches) {
+    const selected = select(batch)
+    if (selected.length > 0) yield selected
+  }
+}
+
+/** A node's problem is included while it explains one of the caller's. */
+function scopedProblems(source: ProblemSource, rights: Rights): ProblemSource {
+  return {
+    list() {
+      const [listed, scope] = [source.list(), rights.visible()]
+      const own = listed.all.filter((problem) => concerns(rights, scope, problem))
+      const causes = listed.all.filter(
+        ({ id, subject }) => subject.kind === 'node' && own.some(({ caused_by: cause }) => cause === id),
+      )
+      const shown = new Set([...own, ...causes].map(({ id }) => id))
+      const all = listed.all
+        .filter(({ id }) => shown.has(id))
+        .map((problem) => (shown.has(problem.caused_by ?? problem.id) ? problem : { ...problem, caused_by: undefined }))
+      const groups = listed.groups.flatMap((group): ProblemGroup | [] => {
+        const members = all.filter(({ id }) => group.ids.includes(id))
+        const [worst] = members
+        if (!worst) return []
+        return {
+          ...(shown.has(group.id)
+            ? group
+            : { ...worst, headline: worst.title, note: worst.brief ?? worst.title, is_restarting: false, nodes: [] }),
+          impact: worst.impact,
+          ids: members.map(({ id }) => id),
+          services: group.services.filter(scope.hasService),
+          hosts: group.hosts.filter((host) => members.some((member) => member.host === host)),
+        }
+      })
+      return rights.withoutForeignNames({ all, groups })
+    },
+  }
+}
+
+function scopedAlerts(all: NonNullable<Sources['alerts']>, rights: Rights): NonNullable<Sources['alerts']> {
+  return {
+    onChange: (listener) => all.onChange(listener),
+    list() {
+      const [listed, scope] = [all.list(), rights.visible()]
+      const alerts = listed.alerts.filter((alert) => concerns(rights, scope, alert))
+      const silences = listed.silences.filter(
+        ({ service, alert_id: id }) => scope.hasService(service) || alerts.some((alert) => alert.id === id),
+      )
+      return rights.withoutForeignNames({ alerts, silences, targets: [] })
+    },
+  }
+}

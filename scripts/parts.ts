@@ -90,6 +90,9 @@ export const MARIADB = join(PARTS_DIRECTORY, 'mariadb-server-core')
 /** Root of HAProxy's unpacked packages. */
 export const HAPROXY = join(PARTS_DIRECTORY, 'haproxy')
 
+/** Root of the unpacked packages of Knot DNS and BIND. */
+export const DNS_SERVERS = join(PARTS_DIRECTORY, 'knot')
+
 /** The baseline of the gateway's benchmark. */
 export const CADDY = join(PARTS_DIRECTORY, 'caddy/usr/bin/caddy')
 
@@ -384,6 +387,25 @@ export const PARTS: readonly Part[] = [
     usedBy: 'certificates by a stock ACME client',
     isThere: () => hasCommand('lego'),
     debianPackages: ['lego'],
+  },
+  {
+    name: 'knot, bind',
+    usedBy: 'DNS zones on real servers',
+    isThere: () => existsSync(join(DNS_SERVERS, 'usr/sbin/named')) && hasCommand('nsupdate'),
+    debianPackages: ['dnsutils'],
+    unpackedPackages: [
+      'knot',
+      'libknot13',
+      'libdnssec9',
+      'libzscanner4',
+      'liburcu8',
+      'libxdp1',
+      'libbpf1',
+      'libelf1',
+      'libcap-ng0',
+      'bind9',
+      'bind9-libs',
+    ],
   },
   {
     name: 'pebble',

@@ -21,6 +21,7 @@ import { type OpenApiSource, registerDocsRoutes } from './docs/docs-routes.ts'
 import { registerEnrolmentRoutes } from './certificates/enrolment-routes.ts'
 import { registerEventRoutes } from './cluster/event-routes.ts'
 import { registerHostRoutes } from './hosts/host-routes.ts'
+import { registerZoneRoutes } from './hosts/zone-routes.ts'
 import { registerHostSignInRoute } from './hosts/host-sign-in-route.ts'
 import { registerInstallRoutes } from './install/install-routes.ts'
 import { registerLogRoutes } from './logs/log-routes.ts'
@@ -75,5 +76,6 @@ export function registerRoutes(app: App, needs: RouteNeeds, openApi: OpenApiSour
   registerSecretRoutes(app, needs)
   registerRecoveryRoutes(app, needs)
   registerHostRoutes(app, needs)
+  registerZoneRoutes(app, needs)
   registerHostSignInRoute(app, needs)
 }

@@ -36,6 +36,7 @@ import type { Orchestrator } from '../deploy/contract/orchestrator.ts'
 import type { ClusterRecovery } from '../deploy/contract/recovery.ts'
 import type { GatewayAdmin } from '../gateway/contract/gateway-admin.ts'
 import type { GatewayTraffic } from '../gateway/contract/host-traffic.ts'
+import type { Zones } from '../gateway/contract/zones.ts'
 import type { HostRecovery } from '../gateway/contract/host-recovery.ts'
 import type { HostSignIns } from '../gateway/contract/host-sign-ins.ts'
 import type { Secrets } from '../deploy/contract/secrets.ts'
@@ -151,6 +152,7 @@ export interface HttpApiNeeds {
   databases?: Databases
   serviceBackups?: ServiceBackups
   recovery?: ClusterRecovery
+  zones?: Zones
   hostRecovery?: HostRecovery
   gatewayAdmin?: GatewayAdmin
   hostSignIns?: HostSignIns

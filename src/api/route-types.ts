@@ -44,6 +44,7 @@ import type * as databases from '../deploy/contract/database-schemas.ts'
 import type * as previews from '../deploy/contract/preview-schemas.ts'
 import type * as projects from '../deploy/contract/project-schemas.ts'
 import type * as repos from '../deploy/contract/repository.ts'
+import type * as zones from '../gateway/contract/zones.ts'
 import type * as hostsIn from './hosts/requests.ts'
 import type * as hosts from './hosts/schemas.ts'
 import type { FOLLOW_LOGS_QUERY } from './logs/requests.ts'
@@ -275,6 +276,14 @@ export interface RouteSchemas {
   'GET /api/gateways': { response: typeof hosts.GATEWAYS }
   'PUT /api/gateways/{id}': { body: ReturnType<typeof hostsIn.setGatewayBody>; response: typeof hosts.GATEWAY }
   'DELETE /api/gateways/{id}': object
+  'GET /api/zones': { response: typeof zones.ZONES }
+  'PUT /api/zones/{zone}': {
+    query: typeof zones.ZONE_QUERY
+    body: typeof zones.ZONE_SETTINGS
+    response: typeof zones.ZONE_PLAN
+  }
+  'DELETE /api/zones/{zone}': object
+  'POST /api/hosts/{host}/adopt': { query: typeof zones.ZONE_QUERY; response: typeof zones.ZONE_PLAN }
   'GET /api/hosts': { response: typeof hosts.HOSTS }
   'PUT /api/hosts': { body: typeof hostsIn.SET_HOST_BODY; response: typeof hosts.HOST }
   'POST /api/hosts/{host}/plan': { body: typeof hostsIn.PLAN_HOST_BODY }

@@ -163,6 +163,8 @@ export const ERROR_CODES = {
   P2P_GATEWAY_HOST_TAKEN: { rpc: -32099, http: 409, retryable: false },
   P2P_GATEWAY_LIMIT: { rpc: -32099, http: 409, retryable: false },
   P2P_GATEWAY_NO_INSTANCE: { rpc: -32099, http: 503, retryable: true, exit: 75 },
+  P2P_GATEWAY_ZONE_FAILED: { rpc: -32099, http: 424, retryable: false },
+  P2P_GATEWAY_ZONE_INVALID: { rpc: -32602, http: 400, retryable: false, exit: 2 },
 } as const satisfies Record<string, ErrorFacts>
 
 export type ErrorCode = keyof typeof ERROR_CODES

@@ -111,6 +111,8 @@ export interface NodeRecord {
   addresses: string[]
   /** The `addresses` that are not on the machine's interfaces, such as a cloud's public address. They are listed last in `addresses`. */
   publicAddresses?: string[] | undefined
+  /** The `publicAddresses` that the node knows only from other nodes' reports. They are never published in a DNS zone. */
+  reportedAddresses?: string[] | undefined
   /** Configured addresses at which this node has reached a coordinator, if they are not on that coordinator's interfaces. */
   seeds?: Seed[] | undefined
   /** The live peers that the node cannot dial, and how it reaches them instead. */

@@ -237,6 +237,12 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       summary: "Manage gateways (the cluster's reverse proxies)",
       load: () => import('./commands/gateways.ts'),
     },
+    {
+      name: 'zones',
+      usage: '[options]',
+      summary: 'Manage DNS records automatically',
+      load: () => import('./commands/zones.ts'),
+    },
   ],
   'Manage data:': [
     {

@@ -21,6 +21,7 @@ export type RecordPatch = Partial<
     | 'engineOutage'
     | 'addresses'
     | 'publicAddresses'
+    | 'reportedAddresses'
     | 'seeds'
     | 'paths'
     | 'services'

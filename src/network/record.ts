@@ -31,6 +31,7 @@ const nodeRecord = z.object({
   softwareVersion: z.string().max(64),
   features: z.array(z.string().max(32)).max(64).optional(),
   addresses: z.array(z.string().max(300)).max(ADDRESSES_MAX),
+  reportedAddresses: z.array(z.string().max(300)).max(ADDRESSES_MAX).optional(),
   publicAddresses: z.array(z.string().max(300)).max(ADDRESSES_MAX).optional(),
   seeds: z
     .array(z.object({ address: z.string().max(300), nodeId: z.string().refine(isNodeId) }))

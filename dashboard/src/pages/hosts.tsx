@@ -9,6 +9,7 @@ import { GatewayTable } from '../components/hosts/gateways.tsx'
 import { HostButton } from '../components/hosts/host-form.tsx'
 import { SiteLink } from '../components/hosts/host-links.tsx'
 import { CertificateText, HostTarget, HostView } from '../components/hosts/host-view.tsx'
+import { ZoneTable } from '../components/hosts/zones.tsx'
 import { PageLoading } from '../components/loading.tsx'
 import { State } from '../components/state.tsx'
 import { escapeInvisible } from '../components/visible-text.ts'
@@ -53,6 +54,7 @@ export function HostsPage() {
           }
         />
         <GatewayTable />
+        <ZoneTable />
       </div>
     </>
   )

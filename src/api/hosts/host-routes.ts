@@ -331,9 +331,10 @@ function registerGatewayRoutes(app: App, needs: RouteNeeds, gatewayAdmin: () => 
         .formerGateways()
         .map(({ nodeId, hasRejoined }) => ({ node_id: nodeId, has_rejoined: hasRejoined }))
       return {
-        gateways: admin
-          .gateways()
-          .map((gateway) => gatewayView(admin, gateway, needs.dashboard?.gatewayProblem(gateway.nodeId))),
+        gateways: admin.gateways().map((gateway) => ({
+          ...gatewayView(admin, gateway, needs.dashboard?.gatewayProblem(gateway.nodeId)),
+          withdrawal: needs.zones?.withdrawalOf(gateway.nodeId)?.text,
+        })),
         ...(former.length > 0 && { former }),
       }
     },

@@ -21,6 +21,10 @@ export const GATEWAY = z
     warning: z.string().optional().register(SCHEMA_DOCS, {
       description: 'Host features that this gateway does not support because it runs an older release',
     }),
+    withdrawal: z
+      .string()
+      .optional()
+      .register(SCHEMA_DOCS, { description: 'Why the gateway of a drained node still serves' }),
     plan_state: z.enum(PLAN_STATES).optional().register(SCHEMA_DOCS, {
       description:
         'Set if the gateway has not confirmed the current hosts (`pending`), or applies them but could not store them (`unsaved`)',

@@ -50,7 +50,8 @@ async function listGateways(cli: CliContext, flags: FlagsOf<typeof listGatewaysC
   }
 }
 
-function stateText({ state, problem, plan_state: plan }: Gateway): string | undefined {
+function stateText({ state, problem, plan_state: plan, withdrawal }: Gateway): string | undefined {
+  if (problem === undefined && withdrawal !== undefined) return 'leaving DNS'
   if (problem !== undefined || state !== 'running') return problem ?? state
   return `accepting requests${plan ? PLAN_STATES[plan] : ''}`
 }

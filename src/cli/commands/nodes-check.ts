@@ -39,11 +39,11 @@ function linesOf(loss: NodeLoss): Line[] {
   )
 }
 
-function explanation(cli: CliContext, { node_id: nodeId, causes, affected, fixes }: NodeLoss): string[] {
+function explanation(cli: CliContext, { node_id: nodeId, causes, affected, fixes, visitors = [] }: NodeLoss): string[] {
   const labelled = (label: string, texts: string[]) =>
     texts.map((text, index) => [(index === 0 ? `  ${label}` : '').padEnd(5), plain(text)] as const)
   const users =
     affected.length > 0 ? [`Still running, but without a service that they need: ${affected.join(', ')}`] : []
-  const pairs = [...labelled('Why', [...causes, ...users]), ...labelled('Fix', fixes)]
+  const pairs = [...labelled('Why', [...causes, ...users]), ...labelled('Fix', fixes), ...labelled('DNS', visitors)]
   return pairs.length > 0 ? [`Without ${plain(nodeId)}:\n${facts(cli, pairs)}`] : []
 }

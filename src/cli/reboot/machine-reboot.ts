@@ -103,6 +103,10 @@ export class MachineReboot {
           `${stuck} did not start on another node, so rebooting ${nodeId} would stop it. See: p2p why ${stuck}`,
         )
     }
+    await this.#waitFor(`${nodeId} has not left DNS`, {}, async () => {
+      const { gateways: now } = await session.call('GET /api/gateways')
+      return now.find(({ node_id: id }) => id === nodeId)?.withdrawal
+    })
     // Another machine may have failed meanwhile.
     const gateways = before.gateways.filter(({ node_id: id }) => id !== nodeId)
     await this.#waitFor(

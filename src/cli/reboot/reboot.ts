@@ -147,7 +147,9 @@ function planLines(targets: readonly RebootTarget[], state: ClusterState): strin
     'These machines are rebooted, one at a time:',
     ...lines,
     ...(gateways.length > 1 && targets.some(({ nodeId }) => gateways.includes(nodeId))
-      ? ['While a gateway reboots, clients have to use the others.']
+      ? [
+          'While a gateway reboots, clients have to use the others. It first leaves any connected DNS zone, and waits for its records to expire.',
+        ]
       : []),
     ...(unhealthy.length > 0 ? [plain(`Already unhealthy, and not waited for: ${unhealthy.join(', ')}`)] : []),
   ]

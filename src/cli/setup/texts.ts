@@ -189,6 +189,7 @@ export function summaryText(
     "DNS records to create for each of your sites' hostnames:",
     ...gateways.flatMap(({ nodeId, machine }) => recordsOf(machine).map((record) => `  ${record}  (${nodeId})`)),
     ...(otherGateways.length > 0 ? [`  and the addresses of ${otherGateways.join(', ')}`] : []),
+    'Or let the cluster manage them: p2p zones add --help',
     '',
     'TCP ports that a firewall must allow:',
     `  80, 443 on ${view.gateways.join(', ')}, from everywhere`,

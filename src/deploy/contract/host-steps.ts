@@ -30,6 +30,14 @@ export interface HostRouter {
   list(): HostRoute[]
   /** Lists the gateways that serve requests. */
   gateways(): NodeId[]
+  /** The DNS zones that follow the gateways. */
+  zones?: {
+    /** Returns a zone whose credential is in this secret. */
+    zoneUsing(secret: string): string | undefined
+    /** Returns why the gateway of a drained node still has to serve. */
+    withdrawalOf(nodeId: NodeId): { text: string; isStuck: boolean } | undefined
+    visitorsWithout(nodeId: NodeId, losesControl: boolean): string[]
+  }
   /** Calls the listener after every change of a host, for as long as this coordinator leads. */
   onChange(listener: () => void): void
   /** Returns undefined unless the host routes to a service. */

@@ -21,6 +21,10 @@ const NODE_LOSS = z
         text: z.string(),
       }),
     ),
+    visitors: describe(
+      z.array(z.string()).optional(),
+      'What visitors would see, if the node is one of several gateways',
+    ),
     causes: strings('Sentences that explain the other fields'),
     fixes: strings('What to change, so that the loss does less harm'),
   })

@@ -97,6 +97,10 @@ export interface DeployCoordinator extends Component {
   readonly recovery: ClusterRecovery
   /** Returns a secret's current value for the coordinator's own use, or undefined if it does not exist. */
   secretValue(name: string): string | undefined
+  /** The only access to the credentials of DNS zones. */
+  readonly zoneSecrets: { value(name: string): string | undefined; usersOf(name: string): string[] }
+  /** Also true before the service is deployed. */
+  readonly isPreviewService: (service: string) => boolean
   /** @param project for a preview, the original */
   pushVariables(project: string, isPreview: boolean): PushVariables
   /**
@@ -131,7 +135,7 @@ export function createDeployCoordinator(
   const log = needs.log.child('Orchestrator')
   const state = new DesiredState(store)
   const callers = new CallerLedger(store, clock)
-  const secretStore = new SecretStore({ store, clock, log })
+  const secretStore = new SecretStore({ store, clock, log, zoneUsing: (name) => hosts?.zones?.zoneUsing(name) })
   const records = new ProjectStore(store)
   const previewStore = new PreviewStore(store)
   const operationStore = new OperationStore(store)
@@ -287,6 +291,12 @@ export function createDeployCoordinator(
     }),
     databases,
     secretValue,
+    zoneSecrets: {
+      value: (name) => secretStore.zoneCredential(name),
+      usersOf: (name) => [...orchestrator.usersOf(name), ...(serviceBackups.usesSecret(name) ? ['backups'] : [])],
+    },
+    isPreviewService: (service) =>
+      [...service.matchAll(/-|$/g)].some(({ index }) => isPreview(service.slice(0, index))),
     pushVariables: (...target) => pushVariables({ secrets: secretStore, backups: serviceBackups, previews }, ...target),
     serviceBackups,
     services: [

@@ -100,6 +100,7 @@ export class DeploymentPreview {
         return secrets.version(name, login ?? ownValue(request.rollback?.secretVersions ?? {}, name))
       },
       isReserved,
+      zoneUsing: secrets.zoneUsing,
       isBackupSecret: this.#needs.isBackupSecret,
       homeWarnings: homeWarnings(reconciler.reports(), [request.service]),
       by,

@@ -84,6 +84,11 @@ export class ManagedSecrets implements Secrets {
         const message = `Secret ${name} is used by ${users.join(', ')}. Remove or update ${users.length > 1 ? 'those services' : 'that service'} first`
         throw new DeployError('P2P_DEPLOY_REFUSED', message, { name, used_by: users })
       }
+      const zone = this.#needs.store.zoneUsing(name)
+      if (zone !== undefined) {
+        const message = `Secret ${name} is the credential of a DNS zone. Disconnect it first: p2p zones remove ${zone}`
+        throw new DeployError('P2P_DEPLOY_REFUSED', message, { name })
+      }
       await this.#needs.store.delete(name, by)
     })
   }

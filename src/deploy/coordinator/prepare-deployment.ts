@@ -74,6 +74,7 @@ export interface PreparationInput {
   secretVersion: (name: string) => number | undefined
   isReserved: (service: string) => boolean
   isBackupSecret: (name: string) => boolean
+  zoneUsing: (secret: string) => string | undefined
   /** What to say if the service keeps using its present home folder. */
   homeWarnings?: readonly string[]
   by: string
@@ -317,7 +318,7 @@ function ownerRefusals({ request, artifact }: PreparationInput, base: Deployment
 
 /** Returns the refusals that `force` cannot override. */
 function ownRefusals(
-  { request, plans, artifact: facts, secretVersion, isReserved }: PreparationInput,
+  { request, plans, artifact: facts, secretVersion, isReserved, zoneUsing }: PreparationInput,
   plan: ServicePlan | undefined,
   { service, artifact, secrets, granted, config, job }: Deployment,
 ): Refusal[] {
@@ -340,6 +341,11 @@ function ownRefusals(
     refuse('P2P_DEPLOY_INVALID', 'a change would run this one-off job again: to do that, use p2p deploy with --env')
   }
   for (const name of new Set(Object.values(secrets))) {
+    if (zoneUsing(name) !== undefined)
+      refuse(
+        'P2P_DEPLOY_REFUSED',
+        `secret ${name} is the credential of the DNS zone ${zoneUsing(name)}: give the service its own secret`,
+      )
     if (secretVersion(name) !== undefined) continue
     const message = `secret ${name} is not set: run p2p secrets set ${name}`
     found.push({ code: 'P2P_DEPLOY_SECRET_UNKNOWN', message, ...(request.approved && { secret: name }) })

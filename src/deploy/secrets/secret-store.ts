@@ -37,12 +37,20 @@ const SECRET_NAME = /^[A-Za-z0-9][A-Za-z0-9._/-]{0,127}$/
 
 /** Stores secrets in the coordinator's encrypted vault and in memory. Changes are serialised, and are durable once their promise resolves. */
 export class SecretStore {
+  /** Returns a DNS zone whose credential is in this secret. */
+  readonly zoneUsing: (name: string) => string | undefined
   readonly #store: ControlStore
   readonly #clock: Clock
   readonly #log: Logger
   readonly #secrets = new Map<string, StoredSecret>()
 
-  constructor({ store, clock, log }: { store: ControlStore; clock: Clock; log: Logger }) {
+  constructor({
+    store,
+    clock,
+    log,
+    zoneUsing = () => undefined,
+  }: { store: ControlStore; clock: Clock; log: Logger; zoneUsing?: SecretStore['zoneUsing'] }) {
+    this.zoneUsing = zoneUsing
     this.#store = store
     this.#clock = clock
     this.#log = log
@@ -78,7 +86,13 @@ export class SecretStore {
     return (this.#secrets.get(name)?.lastVersion ?? 0) + 1
   }
 
+  zoneCredential(name: string): string | undefined {
+    return this.#secrets.get(name)?.versions[0]?.value
+  }
+
+  /** Withholds the credential of a DNS zone, so that it reaches no service, build or backup. */
   value(name: string, version: number): string | undefined {
+    if (this.zoneUsing(name) !== undefined) return undefined
     return this.#secrets.get(name)?.versions.find((candidate) => candidate.version === version)?.value
   }
 

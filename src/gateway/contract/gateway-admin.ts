@@ -128,6 +128,8 @@ export interface GatewayPlan {
   certificates: readonly HostCertificate[]
   /** Signed permits that let gateways reach services, keyed by `targetOf(host)`. See `signPermit`. */
   permits: Readonly<Record<string, string>>
+  /** The addresses of Cloudflare's proxy, and the hosts' names that are behind it. */
+  cloudflare?: { ranges: readonly string[]; names: readonly string[] } | undefined
   /** Set while the node is drained and accepts no requests. */
   isDrained?: boolean
   /** The ACME account key thumbprint. The gateway appends it to the token when responding to an HTTP-01 challenge. */

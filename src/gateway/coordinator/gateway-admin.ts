@@ -26,6 +26,7 @@ import { Listeners } from '../../base/listeners.ts'
 import { contextOfNode } from '../../service/index.ts'
 import { formatHost, isAddress } from '../host-name.ts'
 import { encodePath, HostTable } from '../host-table.ts'
+import { isBehindProxy } from '../https-port.ts'
 import { validityOf } from './certificate-validity.ts'
 import { collectRoutes } from './collect-routes.ts'
 import { planOfGateway } from './gateway-plan.ts'
@@ -37,6 +38,8 @@ import { PlanRevisions, type PlanRevisionsNeeds } from './plan-revisions.ts'
 import { type PublicAuthority, PublicCertificates } from './public-certificates.ts'
 import { FORMER_GATEWAYS, GATEWAYS, StoredGateways, type StoredGatewaysNeeds } from './stored-gateways.ts'
 import { HOSTS, StoredHosts } from './stored-hosts.ts'
+import { ClusterZones, type ZoneSecrets } from './zones/cluster-zones.ts'
+import type { GatewayFacts } from './zones/gateway-health.ts'
 
 const THUMBPRINT = 'gateway/thumbprint'
 const ROUTES_MS_MAX = 5_000
@@ -46,6 +49,10 @@ export interface GatewayAdminNeeds
   extends Omit<StoredGatewaysNeeds, 'ownCertificates' | 'planOf' | 'authority' | 'revisions' | 'recovery'>,
     PlanRevisionsNeeds {
   probes: HostProbes
+  secrets: ZoneSecrets
+  isPreview: (service: string) => boolean
+  /** Whether a gateway's node has reported a problem since the gateway started. */
+  hasFailed: (nodeId: NodeId) => boolean
   /** If absent, hosts get certificates from the cluster CA only. */
   publicAuthority?: PublicAuthority | undefined
   authority: OwnCertificatesNeeds['authority'] &
@@ -59,6 +66,7 @@ export function createGatewayAdmin(
 ): GatewayAdmin &
   Component & {
     readonly recovery: HostRecovery
+    readonly zones: ClusterZones
     onHostsChange(listener: () => void): void
     deleteIssuedCertificates(name: string): Promise<void>
   } {
@@ -68,6 +76,7 @@ export function createGatewayAdmin(
 class StoredGatewayAdmin implements GatewayAdmin, Component {
   readonly name = 'gateway admin'
   readonly recovery: HostRecovery
+  readonly zones: ClusterZones
   readonly #needs: GatewayAdminNeeds
   readonly #revisions: PlanRevisions
   readonly #identity: NodeIdentity
@@ -78,6 +87,10 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
   readonly #own: OwnCertificates
   readonly #hostListeners = new Listeners()
   #thumbprint = ''
+  #hostnames: readonly string[] = []
+  /** The wildcard whose certificate a hostname uses instead of its own. */
+  #wildcards = new Map<string, string>()
+  #writableZones = ''
   #renewal: Timer | undefined
   #unsubscribe: (() => void)[] = []
 
@@ -88,7 +101,13 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
     const onChange = (): void => this.#sendAll()
     this.#custom = new CustomCertificates(needs)
     this.#own = new OwnCertificates(needs, () => this.#sendAll())
-    this.#public = publicAuthority && new PublicCertificates({ ...needs, authority: publicAuthority, onChange })
+    this.zones = new ClusterZones(
+      { ...needs, onChange, hostnames: () => this.#hostnames, gateways: () => this.#gatewayFacts() },
+      identity.cluster,
+    )
+    const challengeFor = (name: string) => this.zones.challengeFor(name)
+    this.#public =
+      publicAuthority && new PublicCertificates({ ...needs, authority: publicAuthority, onChange, challengeFor })
     this.#hosts = new StoredHosts(needs, () => {
       this.#gateways.onHostsChange()
       this.#hostListeners.emit()
@@ -97,7 +116,8 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
     const revisions = new PlanRevisions(needs, identity)
     this.#revisions = revisions
     const planOf = async (gateway: Gateway): Promise<GatewayPlan> => revisions.sign(await this.#planOf(gateway))
-    this.#gateways = new StoredGateways({ ...needs, ownCertificates: this.#own, planOf, revisions }, identity)
+    const drains = { ...needs.drains, has: (nodeId: NodeId) => this.#isClosed(nodeId) }
+    this.#gateways = new StoredGateways({ ...needs, drains, ownCertificates: this.#own, planOf, revisions }, identity)
     this.recovery = new GatewayRecovery({
       membership: needs.membership,
       recovery: needs.recovery,
@@ -121,6 +141,7 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
     await this.#public?.start()
     await this.#custom.start()
     this.#thumbprint = publicAuthority?.thumbprint ?? (await this.#ownThumbprint())
+    await this.zones.start()
     this.#unsubscribe = [authority.onTrustChange(() => this.#sendAll()), recovery.onChange(() => this.#sendAll())]
     this.#renewal = clock.every(RENEWAL_CHECK_MS, () => this.#sendAll())
     this.#gateways.start()
@@ -130,6 +151,7 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
   async stop(): Promise<void> {
     for (const unsubscribe of this.#unsubscribe) unsubscribe()
     this.#renewal?.cancel()
+    await this.zones.stop()
     await this.#public?.stop()
     await this.#gateways.stop()
     this.#own.stop()
@@ -221,7 +243,7 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
   }
 
   renewCertificate(name: string): boolean {
-    return this.#public?.renew(name) ?? false
+    return this.#public?.renew(this.#orderedName(name)) ?? false
   }
 
   routes(host: string, rangeMs: number): ReturnType<GatewayAdmin['routes']> {
@@ -298,9 +320,10 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
       const problem = this.#custom.problem(name)
       return { ...validityOf(provided.chainPem), isPublic: true, ...(problem !== undefined && { problem }) }
     }
-    const isPublic = this.#public?.get(name) !== undefined
-    const chainPem = this.#public?.get(name)?.chainPem ?? this.#own.chainOf(name)
-    const problem = this.#public?.problem(name)
+    const ordered = this.#public?.get(this.#orderedName(name))
+    const isPublic = ordered !== undefined
+    const chainPem = ordered?.chainPem ?? this.#own.chainOf(name)
+    const problem = this.#public?.problem(this.#orderedName(name))
     return {
       ...(chainPem !== undefined && validityOf(chainPem)),
       isPublic,
@@ -308,27 +331,74 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
     }
   }
 
-  #sendAll(): void {
-    if (this.#needs.recovery.pendingSinceMs !== undefined) return this.#gateways.sendAll()
-    // HTTP-01 validates each name individually and cannot validate wildcards.
-    const names = this.hosts().map(({ name }) => name)
-    this.#custom.warn(names)
-    this.#public?.setNames(
-      names.filter((name) => !isAddress(name) && !name.startsWith('*') && this.#custom.for(name) === undefined),
+  #orderedName(name: string): string {
+    return this.#wildcards.get(name) ?? name
+  }
+
+  /** A drained gateway keeps serving while DNS still sends clients to it. */
+  #isClosed(nodeId: NodeId): boolean {
+    return this.#needs.drains.has(nodeId) && !this.zones.withdrawalOf(nodeId)
+  }
+
+  #gatewayFacts(): GatewayFacts[] {
+    const { membership, drains, hasFailed } = this.#needs
+    return this.gateways().map((gateway) => {
+      const { nodeId } = gateway
+      const isDrained = drains.has(nodeId)
+      const state = isDrained ? 'drained' : this.#gateways.state(nodeId).state
+      return {
+        nodeId,
+        isDrained,
+        member: membership.get(nodeId),
+        state: state === 'running' && hasFailed(nodeId) ? 'failed' : state,
+        isBehindProxy: isBehindProxy(gateway),
+      }
+    })
+  }
+
+  #orderCertificates(certificates: PublicCertificates): void {
+    const { writable } = this.zones
+    if (writable !== this.#writableZones) certificates.retryUnreachable()
+    this.#writableZones = writable
+    // Previews share a wildcard, because authorities limit the certificates per domain. One that already has its own keeps it.
+    this.#wildcards = new Map(
+      this.hosts().flatMap(({ name, service }) => {
+        const wildcard = name.replace(/^[^.]+/, '*')
+        const shares =
+          service !== undefined &&
+          this.zones.zoneOf(wildcard) !== undefined &&
+          this.#needs.isPreview(service) &&
+          !certificates.has(name)
+        return shares ? [[name, wildcard] as const] : []
+      }),
     )
+    const names = this.#hostnames
+      .filter((name) => this.#custom.for(name) === undefined)
+      .map((name) => this.#orderedName(name))
+    // Only DNS-01 can validate a wildcard.
+    certificates.setNames(names.filter((name) => !name.startsWith('*') || writable !== '' || certificates.has(name)))
+  }
+
+  #sendAll(): void {
+    const names = this.hosts().map(({ name }) => name)
+    this.#hostnames = [...new Set(names)].filter((name) => !isAddress(name))
+    if (this.#needs.recovery.pendingSinceMs !== undefined) return this.#gateways.sendAll()
+    this.#custom.warn(names)
+    if (this.#public) this.#orderCertificates(this.#public)
     this.#gateways.sendAll()
   }
 
   #planOf(gateway: Gateway): Promise<GatewayPlan> {
-    const { signer, drains, membership } = this.#needs
+    const { signer, membership } = this.#needs
     return planOfGateway(gateway, this.hosts(), {
       signer,
       identity: this.#identity,
       dashboardAddress: membership.self().record.addresses[0],
       ownCertificates: this.#own,
-      knownCertificate: (name) => this.#custom.for(name) ?? this.#public?.get(name),
+      knownCertificate: (name) => this.#custom.for(name) ?? this.#public?.get(this.#orderedName(name)),
       thumbprint: this.#thumbprint,
-      isDrained: drains.has(gateway.nodeId),
+      isDrained: this.#isClosed(gateway.nodeId),
+      cloudflare: this.zones.cloudflare(),
     })
   }
 }

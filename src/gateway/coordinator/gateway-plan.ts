@@ -20,6 +20,7 @@ export interface GatewayPlanNeeds {
   knownCertificate(name: string): Omit<HostCertificate, 'name'> | undefined
   thumbprint: string
   isDrained: boolean
+  cloudflare?: GatewayPlan['cloudflare']
 }
 
 /** Builds a gateway's plan: everything it needs to keep working without a coordinator. */
@@ -50,6 +51,7 @@ export async function planOfGateway(
     ...(guardedHosts.length > 0 && { guardedHosts, signIn: signInEndpoint(gateway, hosts, needs) }),
     certificates,
     permits: Object.fromEntries(permits) as Record<string, string>,
+    ...(needs.cloudflare && { cloudflare: needs.cloudflare }),
     ...(isDrained && { isDrained }),
     thumbprint,
   }

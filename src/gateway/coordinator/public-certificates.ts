@@ -19,6 +19,7 @@ import {
   retryDelayMs,
   suggestedRenewalMs,
 } from './renewal-schedule.ts'
+import type { PublishChallenge } from './zones/dns-challenge.ts'
 
 const PREFIX = 'gateway/public/'
 /** Pauses after refused orders. They outlast the leader, because authorities count refusals. */
@@ -47,9 +48,15 @@ export interface PublicAuthority {
   /**
    * Orders a certificate.
    * @param replacesPem the certificate from this CA that is being renewed
+   * @param publish selects the DNS-01 challenge
    * @throws {P2PError} with the CA's reason; P2P_PKI_BUSY for an outage. `details.retryAfterMs` is set if the CA specifies a delay
    */
-  order(name: string, signal: AbortSignal, replacesPem?: string): Promise<Pick<HostCertificate, 'chainPem' | 'keyPem'>>
+  order(
+    name: string,
+    signal: AbortSignal,
+    replacesPem?: string,
+    publish?: PublishChallenge,
+  ): Promise<Pick<HostCertificate, 'chainPem' | 'keyPem'>>
   /** @returns undefined if the CA offers no renewal information */
   renewalInfo?(chainPem: string, signal: AbortSignal): Promise<RenewalInfo | undefined>
   /** Whether this CA issued the certificate. Used for certificates that were stored without their ACME directory URL. */
@@ -63,6 +70,8 @@ export interface PublicCertificatesNeeds {
   log: Logger
   authority: PublicAuthority
   probes: HostProbes
+  /** Returns undefined if no connected zone can answer the name's DNS-01 challenge. Rejects while that zone is unavailable. */
+  challengeFor?: (name: string) => Promise<PublishChallenge | undefined>
   /** Called when the result of {@link PublicCertificates.get} or `problem` changes. */
   onChange: () => void
 }
@@ -90,6 +99,8 @@ interface RenewalState {
   /** Number of consecutive early renewals. */
   earlyRenewals: number
   issuedAtMs?: number
+  /** Set if the last order used DNS-01 and failed, as it does in a zone that the CA cannot see. */
+  hasDnsFailed?: boolean
   /** Since when only some addresses of the name respond. */
   partialSinceMs?: number | undefined
   problem?: string | undefined
@@ -98,7 +109,7 @@ interface RenewalState {
 /** `account` identifies the directory and the account key, because a refusal applies only to those. */
 type Pause = Pick<RenewalState, 'notBeforeMs' | 'failures' | 'problem'> & { account: string }
 
-/** Orders and renews certificates for the hostnames that resolve to the gateways. A certificate is served until its replacement is stored. */
+/** Orders and renews certificates for the hostnames that resolve to the gateways or are in a connected zone. A certificate is served until its replacement is stored. */
 export class PublicCertificates {
   readonly #needs: PublicCertificatesNeeds
   readonly #managed = new Map<string, RenewalState>()
@@ -174,6 +185,25 @@ export class PublicCertificates {
     desired.notBeforeMs = 0
     this.#schedule()
     return true
+  }
+
+  /** Retries the names that the CA has not been asked about, because a newly connected zone may validate them. */
+  retryUnreachable(): void {
+    for (const desired of this.#managed.values()) {
+      if (
+        Object.keys(desired.failures).some((kind) => kind === 'refusal' || kind === 'outage') ||
+        !desired.failures.probe
+      )
+        continue
+      desired.failures.probe = 0
+      desired.notBeforeMs = 0
+    }
+  }
+
+  /** Whether an unexpired certificate is stored for the name, even if it is not managed now. */
+  has(name: string): boolean {
+    const stored = this.#stored.get(name)
+    return stored !== undefined && validityOf(stored.chainPem).endsMs > this.#needs.clock.wallMs()
   }
 
   get(name: string): HostCertificate | undefined {
@@ -292,13 +322,20 @@ export class PublicCertificates {
     let isReachable = false
     let partial: string | undefined
     try {
-      partial = await this.#requireReachable(name)
+      const validation = await this.#chooseValidation(name, desired)
+      partial = validation.partial
       desired.partialSinceMs = partial === undefined ? undefined : (desired.partialSinceMs ?? clock.wallMs())
       const isWaiting = clock.wallMs() - (desired.partialSinceMs ?? -Infinity) < PARTIAL_MS_MAX
       if (isWaiting && !desired.isRequested) throw new Error(partial)
       isReachable = true
+      desired.hasDnsFailed = validation.publish !== undefined
       const replacesPem = current?.directory === directory ? current?.chainPem : undefined
-      const certificate = { name, isPublic: true, ...(await authority.order(name, signal, replacesPem)), directory }
+      const certificate = {
+        name,
+        isPublic: true,
+        ...(await authority.order(name, signal, replacesPem, validation.publish)),
+        directory,
+      }
       await this.#store(certificate)
       const nowMs = clock.wallMs()
       const { issuedAtMs = -Infinity, isRequested } = desired
@@ -312,6 +349,7 @@ export class PublicCertificates {
         failures: {},
       } satisfies Partial<RenewalState>)
       desired.isRequested = false
+      desired.hasDnsFailed = false
       desired.partialSinceMs = undefined
       desired.problem = undefined
       await this.#setPause(name, undefined)
@@ -366,6 +404,23 @@ export class PublicCertificates {
   async #store(certificate: Stored): Promise<void> {
     await put(this.#needs.store, PREFIX + certificate.name, jsonValue(certificate))
     this.#stored.set(certificate.name, certificate)
+  }
+
+  /** Prefers DNS-01, which needs no gateway, and falls back on HTTP-01. @throws {Error} if neither can succeed now */
+  async #chooseValidation(
+    name: string,
+    { hasDnsFailed }: RenewalState,
+  ): Promise<{ publish?: PublishChallenge; partial?: string | undefined }> {
+    let zoneFailure: unknown
+    const publish = await this.#needs.challengeFor?.(name).catch((error: unknown) => void (zoneFailure = error))
+    if (publish && !hasDnsFailed) return { publish }
+    try {
+      if (!name.startsWith('*')) return { partial: await this.#requireReachable(name) }
+      throw new Error(`a wildcard needs _acme-challenge${name.slice(1)} in a connected zone; see p2p zones add --help`)
+    } catch (error) {
+      if (publish) return { publish }
+      throw zoneFailure ?? error
+    }
   }
 
   /**

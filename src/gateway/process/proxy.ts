@@ -24,7 +24,7 @@ import type { Readiness } from './readiness.ts'
 import { failureOf, NO_SITE, PASSWORD_REQUIRED } from './refusals.ts'
 import { CHALLENGE_PATH } from '../tunnel/tunnel-protocol.ts'
 import { targetOf } from '../tunnel/tunnel-target.ts'
-import { type Client, clientOf, dashboardHeaders, instanceHeaders } from './request-headers.ts'
+import { behindCloudflare, type Client, clientOf, dashboardHeaders, instanceHeaders } from './request-headers.ts'
 import type { Traffic } from './traffic.ts'
 import type { Tunnels } from './tunnels.ts'
 
@@ -88,6 +88,7 @@ export class Proxy {
   #httpsSuffix = ''
   #thumbprint: string | undefined
   #trusted: Pick<AddressRanges, 'check'> = new AddressRanges([])
+  #cloudflare = { ranges: new AddressRanges([]), names: new Set<string>() }
   readonly #access: AccessCheck
   readonly #traceParents: TraceParents
   #isShuttingDown = false
@@ -104,6 +105,10 @@ export class Proxy {
     this.#isPublic = new Map(certificates.map(({ name, isPublic = false }) => [name, isPublic]))
     this.#httpsSuffix = httpsPortOf(gateway)
     this.#thumbprint = thumbprint
+    this.#cloudflare = {
+      ranges: new AddressRanges(plan.cloudflare?.ranges ?? []),
+      names: new Set(plan.cloudflare?.names),
+    }
     const [proxies, balancers] = [
       new AddressRanges(gateway.trustedProxies),
       new AddressRanges(gateway.proxyProtocol ?? []),
@@ -234,13 +239,15 @@ export class Proxy {
 
   /** Whether the address belongs to a trusted upstream proxy. */
   isTrusted(address: string): boolean {
-    return this.#trusted.check(address)
+    return this.#trusted.check(address) || this.#cloudflare.ranges.check(address)
   }
 
-  #clientOf(request: Request): Client {
+  #clientOf(request: Request, host: Host): Client {
     const { socket } = request
     const remoteAddress = plainAddress(socket.remoteAddress)
-    return clientOf({ remoteAddress, isEncrypted: 'encrypted' in socket }, request.headers, this.#trusted)
+    const client = clientOf({ remoteAddress, isEncrypted: 'encrypted' in socket }, request.headers, this.#trusted)
+    const { ranges, names } = this.#cloudflare
+    return ranges.check(client.address) ? behindCloudflare(client, request.headers, names.has(host.name)) : client
   }
 
   #route(request: Request): RoutedRequest | undefined {
@@ -254,7 +261,7 @@ export class Proxy {
     if (!host) return undefined
     // Joining the paths with `/../` makes the result ambiguous, so the access rules of every path apply.
     const paths = [path, ...pathOverrides(request)].join('/../')
-    return { host, rules: this.#hosts.rulesFor(name, host, paths), name, client: this.#clientOf(request) }
+    return { host, rules: this.#hosts.rulesFor(name, host, paths), name, client: this.#clientOf(request, host) }
   }
 
   /** Builds the request to send to the instance. */

@@ -1,5 +1,5 @@
 import type { IncomingHttpHeaders } from 'node:http'
-import { type IPVersion, isIPv6 } from 'node:net'
+import { type IPVersion, isIP, isIPv6 } from 'node:net'
 import { CLIENT_HEADER, plainAddress } from '../../transport/index.ts'
 
 /** Hop-by-hop headers, which a proxy does not forward (RFC 9110 section 7.6.1). */
@@ -54,6 +54,20 @@ export function clientOf(
   // Entries before the client's address were supplied by the client and cannot be trusted.
   const known = forwarded.slice(Math.max(0, forwarded.lastIndexOf(address)))
   return { address, protocol, forwardedFor: [...known, remoteAddress].join(', ') }
+}
+
+/**
+ * Identifies the visitor behind Cloudflare's proxy. `X-Forwarded-For` is not used, because any customer's Worker can write it.
+ * @param isProxied whether the host is known to be behind the proxy. The protocol counts anyway, or turning the proxy on would cause a
+ *   redirect loop until the leader has noticed
+ */
+export function behindCloudflare(proxy: Client, headers: IncomingHttpHeaders, isProxied: boolean): Client {
+  const sent = headers['x-forwarded-proto']
+  const protocol = sent === 'http' || sent === 'https' ? sent : proxy.protocol
+  const address = String(headers['cf-connecting-ip'])
+  if (!isProxied || isIP(address) === 0) return { ...proxy, protocol }
+  // Apps that trust one proxy take the last entry, so Cloudflare's address is not appended.
+  return { address, protocol, forwardedFor: address }
 }
 
 /** Strips the port and brackets that some proxies add to an `X-Forwarded-For` entry. */

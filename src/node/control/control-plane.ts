@@ -59,7 +59,7 @@ export async function buildControlPlane(
   )
   await stack.start(machineInstaller)
   const deployments = createOrchestration(needs, options)
-  const gateways = await createGatewayControl(needs, deployments.admin.deployments, options)
+  const gateways = await createGatewayControl(needs, deployments, options)
   const backups = await createBackups(needs, options, deployments)
   const pushes = createRepositories(needs, deployments, gateways.admin, options)
   const oidc = config.oidc && (await createOidcLogin(config.oidc, log, deployments.secretValue))
@@ -122,6 +122,7 @@ export async function buildControlPlane(
       ...(term.group && { isCoordinator: term.group.has }),
       dashboard: coordinator.metrics,
       gatewayAdmin: gateways.admin,
+      zones: gateways.admin.zones,
       hostRecovery: gateways.admin.recovery,
       hostSignIns: gateways.signIns,
     },

@@ -5,7 +5,6 @@ import type { ControlStore } from '../../base/control-store.ts'
 import { ConfigError } from '../../base/errors.ts'
 import { formatGatewayId } from '../../base/identity.ts'
 import type { NodeConfig } from '../../config/index.ts'
-import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { GatewayAdmin, HostFinding } from '../../gateway/contract/gateway-admin.ts'
 import type { HostSignIns } from '../../gateway/contract/host-sign-ins.ts'
 import {
@@ -26,8 +25,10 @@ import type { Finding } from '../../telemetry/contract/problem.ts'
 import type { ClusterMetricsNeeds } from '../../telemetry/index.ts'
 import type { ControlPlaneNeeds } from '../control/coordinator-parts.ts'
 import type { NodeOptions } from '../options.ts'
+import type { Orchestration } from '../services/orchestration.ts'
 import { deleteAccountKey, loadAccountKey } from './acme-account-key.ts'
 import { createHostProbes } from './host-probes.ts'
+import { zoneFindings } from './zone-findings.ts'
 
 /** Time limit for checking a host. Short, because a user is waiting. */
 const CHECK_MS_MAX = 15_000
@@ -38,7 +39,7 @@ export interface GatewayControl {
   admin: ReturnType<typeof createGatewayAdmin>
   /** Provides the gateways and hosts for which host metrics are calculated. */
   view: NonNullable<ClusterMetricsNeeds['gatewayAdmin']>
-  /** Reports the nodes that have rejoined without their gateway. */
+  /** Reports the nodes that have rejoined without their gateway, and the problems of DNS zones. */
   findings: () => Finding[]
   signIns: HostSignIns
   /** Methods that the leader adds to its `gateway` service. */
@@ -49,8 +50,8 @@ export interface GatewayControl {
 
 /** @throws {ConfigError} P2P_CONFIG_INVALID if `acme.ca_file` cannot be read */
 export async function createGatewayControl(
-  { node, authority: { ca, tokenIssuer, recovery }, term: { store } }: ControlPlaneNeeds,
-  deployments: Orchestrator,
+  { node, coordinator, authority: { ca, tokenIssuer, recovery }, term: { store } }: ControlPlaneNeeds,
+  { admin: { deployments }, zoneSecrets, isPreviewService }: Orchestration,
   { config: { acme }, log }: NodeOptions,
 ): Promise<GatewayControl> {
   const { identity, signer, verifier } = node
@@ -66,6 +67,9 @@ export async function createGatewayControl(
       verifier,
       calls: node.services,
       probes: createHostProbes(),
+      secrets: zoneSecrets,
+      isPreview: isPreviewService,
+      hasFailed: (nodeId) => coordinator.metrics.gatewayProblem(nodeId) !== undefined,
       publicAuthority: acme && (await publicAuthority(store, acme)),
       authority: gatewayAuthority(ca),
       drains: {
@@ -83,15 +87,18 @@ export async function createGatewayControl(
       admin
         .formerGateways()
         .filter(({ hasRejoined }) => hasRejoined)
-        .map(({ nodeId }) => ({
-          id: `gateway/${nodeId}`,
-          cause: 'gateway-down',
-          severity: 'warning',
-          title: `${nodeId} is no longer a gateway`,
-          detail: `Its gateway was removed when the node was revoked or removed. The node has rejoined, but clients that DNS sends there get no response.`,
-          remedy: `Make it a gateway again: p2p gateways add ${nodeId}. Otherwise, remove its address from DNS and run: p2p gateways remove ${nodeId}`,
-          node_id: nodeId,
-        })),
+        .map(
+          ({ nodeId }): Finding => ({
+            id: `gateway/${nodeId}`,
+            cause: 'gateway-down',
+            severity: 'warning',
+            title: `${nodeId} is no longer a gateway`,
+            detail: `Its gateway was removed when the node was revoked or removed. The node has rejoined, but clients that DNS sends there get no response.`,
+            remedy: `Make it a gateway again: p2p gateways add ${nodeId}. Otherwise, remove its address from DNS and run: p2p gateways remove ${nodeId}`,
+            node_id: nodeId,
+          }),
+        )
+        .concat(admin.zones.list().flatMap(zoneFindings)),
     view: {
       gateways: () =>
         admin.gateways().map(({ nodeId }) => ({

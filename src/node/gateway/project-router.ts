@@ -22,6 +22,7 @@ export function projectRouter(admin: ReturnType<typeof createGatewayAdmin>, cloc
         .flatMap(({ nodeId }) => (['starting', 'running'].includes(admin.gatewayState(nodeId).state) ? nodeId : [])),
     onChange: (listener) => admin.onHostsChange(listener),
     find,
+    zones: admin.zones,
     async route({ host, service, login, displaces = [] }, owners, by, earlier) {
       // Moving the host would keep the preview's login.
       for (const each of admin.hosts())

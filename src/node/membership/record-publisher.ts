@@ -6,6 +6,7 @@ import type { Gossip } from '../../network/index.ts'
 import type { RenewableCredentials } from '../../pki/index.ts'
 import type { ContainerEngine, ServiceManager } from '../../service/index.ts'
 import { interfaceFacts } from '../../platform/index.ts'
+import { formatHostPort } from '../../transport/index.ts'
 import { publicAddresses, seedsToReport } from './public-addresses.ts'
 
 export interface RecordPublisherNeeds {
@@ -77,14 +78,21 @@ function addressPublisher({
   let hasWarned = false
   return () => {
     const addresses = local()
+    const certified = credentials.certificate().ipAddresses
     const found = publicAddresses(gossip, {
       local: addresses,
       interfaces: interfaceFacts().map(({ address }) => address),
-      certified: credentials.certificate().ipAddresses,
+      certified,
       configured: publicAddress,
       port,
     }).slice(0, Math.max(0, ADDRESSES_MAX - addresses.length))
-    gossip.update({ addresses: [...addresses, ...found], publicAddresses: found.length > 0 ? found : undefined })
+    const own = [publicAddress ?? [], certified].flat().map((address) => formatHostPort(address, port))
+    const reported = found.filter((address) => !own.includes(address))
+    gossip.update({
+      addresses: [...addresses, ...found],
+      publicAddresses: found.length > 0 ? found : undefined,
+      reportedAddresses: reported.length > 0 ? reported : undefined,
+    })
     const left = addresses.slice(ADDRESSES_MAX)
     if (left.length === 0 || hasWarned) return
     hasWarned = true

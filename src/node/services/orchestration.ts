@@ -27,6 +27,8 @@ export interface Orchestration {
   /** Start these after services and gossip. */
   components: Component[]
   secretValue: (name: string) => string | undefined
+  zoneSecrets: DeployCoordinator['zoneSecrets']
+  isPreviewService: DeployCoordinator['isPreviewService']
   essentials: DeployCoordinator['essentials']
   pushVariables: DeployCoordinator['pushVariables']
   /** Returns the services whose bundle exists only on this coordinator. */
@@ -102,6 +104,8 @@ export function createOrchestration(
     definitions: [upgrades.service, ...coordinator.services],
     components: [coordinator, upgrades],
     secretValue: (name) => coordinator.secretValue(name),
+    zoneSecrets: coordinator.zoneSecrets,
+    isPreviewService: coordinator.isPreviewService,
     essentials: () => coordinator.essentials(),
     pushVariables: (...target) => coordinator.pushVariables(...target),
     servicesOnlyHere: () => coordinator.servicesOnlyHere(),

@@ -1,4 +1,4 @@
-import { createPrivateKey, createPublicKey, generateKeyPair, X509Certificate } from 'node:crypto'
+import { createPrivateKey, createPublicKey, generateKeyPair, hash, X509Certificate } from 'node:crypto'
 import { promisify } from 'node:util'
 import { backoffMs } from '../../base/backoff.ts'
 import { toBase64Url, toHex } from '../../base/bytes.ts'
@@ -42,7 +42,11 @@ interface OpenOrder {
   keyPem: string
 }
 
+/** Publishes the TXT value of a dns-01 challenge. @returns a function that removes it */
+type PublishText = (value: string, signal: AbortSignal) => Promise<() => void>
+
 interface Challenge {
+  token: string
   type: string
   url: string
   status: string
@@ -55,7 +59,7 @@ const AUTHORITY_KEY_IDENTIFIER = '551d23'
 const KEY_IDENTIFIER_TAG = 0x80
 
 /**
- * Orders certificates from an ACME CA (RFC 8555). Names are validated with http-01: the web server for each name must respond with the
+ * Orders certificates from an ACME CA (RFC 8555). Names are validated with dns-01 or http-01. For the latter, the web server for each name must respond with the
  * challenge token and the account's {@link thumbprint}. The thumbprint is not secret.
  */
 export class AcmeClient {
@@ -84,15 +88,21 @@ export class AcmeClient {
   /**
    * Orders a certificate for one name and waits until it is issued.
    * @param replacesPem the certificate being renewed, if this CA issued it
+   * @param publish selects dns-01, which a wildcard needs
    * @throws {PkiError} P2P_PKI_REJECTED with the CA's error message; P2P_PKI_BUSY if the caller should retry after `details.retryAfterMs`
    */
-  async order(name: string, signal: AbortSignal, replacesPem?: string): Promise<OrderedCertificate> {
+  async order(
+    name: string,
+    signal: AbortSignal,
+    replacesPem?: string,
+    publish?: PublishText,
+  ): Promise<OrderedCertificate> {
     const heldMs = (this.#hold?.untilMs ?? 0) - this.#clock.nowMs()
     if (this.#hold && heldMs > 0) throw new PkiError('P2P_PKI_BUSY', this.#hold.message, { retryAfterMs: heldMs })
     for (let attempt = 1, isAccountChecked = false; ; attempt++) {
       const wasOpen = this.#open.has(name)
       try {
-        const certificate = await this.#advance(name, replacesPem, signal)
+        const certificate = await this.#advance(name, replacesPem, signal, publish)
         this.#open.delete(name)
         return certificate
       } catch (error) {
@@ -153,7 +163,12 @@ export class AcmeClient {
    * Drives an order to completion. Each step is chosen from the order's current state, so a lost response does not cause a step to be
    * repeated.
    */
-  async #advance(name: string, replacesPem: string | undefined, signal: AbortSignal): Promise<OrderedCertificate> {
+  async #advance(
+    name: string,
+    replacesPem: string | undefined,
+    signal: AbortSignal,
+    publish?: PublishText,
+  ): Promise<OrderedCertificate> {
     const account = this.#account
     const { newOrder, renewalInfo } = await account.connect(signal)
     await account.register(signal)
@@ -169,7 +184,7 @@ export class AcmeClient {
     }
     // If the order is invalid, the reason is found in its authorization object.
     if (order.body.status === 'pending' || (order.body.status === 'invalid' && !order.body.error)) {
-      for (const url of (order.body.authorizations ?? []) as string[]) await this.#authorize(url, signal)
+      for (const url of (order.body.authorizations ?? []) as string[]) await this.#authorize(url, signal, publish)
       order = await this.#poll(open.url, 'pending', await account.post(open.url, undefined, signal), signal)
     }
     if (order.body.status === 'ready') {
@@ -195,18 +210,24 @@ export class AcmeClient {
   }
 
   /** Completes an authorization. Skips the challenge if the authorization is still valid from an earlier order. */
-  async #authorize(url: string, signal: AbortSignal): Promise<void> {
+  async #authorize(url: string, signal: AbortSignal, publish?: PublishText): Promise<void> {
     const challengesOf = ({ body }: AcmeResponse): Challenge[] => (body.challenges ?? []) as Challenge[]
     let authorization = await this.#account.post(url, undefined, signal)
     if (authorization.body.status === 'pending') {
-      const challenge = challengesOf(authorization).find(({ type }) => type === 'http-01')
-      if (!challenge) throw refusalError('it does not offer the http-01 challenge for this name')
-      if (challenge.status === 'pending') {
-        const { retryAfterMs } = await this.#account.post(challenge.url, {}, signal)
-        if (retryAfterMs !== undefined) await this.#wait(retryAfterMs, signal)
-        authorization = await this.#account.post(url, undefined, signal)
+      const wanted = publish ? 'dns-01' : 'http-01'
+      const challenge = challengesOf(authorization).find(({ type }) => type === wanted)
+      if (!challenge) throw refusalError(`it does not offer the ${wanted} challenge for this name`)
+      const remove = await publish?.(hash('sha256', `${challenge.token}.${this.thumbprint}`, 'base64url'), signal)
+      try {
+        if (challenge.status === 'pending') {
+          const { retryAfterMs } = await this.#account.post(challenge.url, {}, signal)
+          if (retryAfterMs !== undefined) await this.#wait(retryAfterMs, signal)
+          authorization = await this.#account.post(url, undefined, signal)
+        }
+        authorization = await this.#poll(url, 'pending', authorization, signal)
+      } finally {
+        remove?.()
       }
-      authorization = await this.#poll(url, 'pending', authorization, signal)
     }
     const { status } = authorization.body
     if (status === 'valid') return

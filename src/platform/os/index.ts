@@ -10,4 +10,5 @@ export {
   workloadOomScore,
 } from './oom-score.ts'
 export { canReplaceProcess, needsSupervisor, replaceProcess, supervise } from './replace-process.ts'
+export { runScript } from './run-script.ts'
 export { openWindowsGroup, type WindowsGroup } from './windows-group.ts'

@@ -199,6 +199,30 @@ const HARMLESS = {
   fixes: [],
 }
 
+const ADDRESSES = ['203.0.113.11', '203.0.113.12']
+
+export const ZONES: ApiResult<'GET /api/zones'> = {
+  zones: [
+    {
+      zone: 'shop.example',
+      provider: 'cloudflare',
+      problems: [],
+      notes: ['Gateway edge-3 is drained'],
+      names: [
+        { name: 'cdn.shop.example', state: 'ok', desired: ADDRESSES, actual: ADDRESSES, is_proxied: true },
+        {
+          name: 'blog.shop.example',
+          state: 'conflict',
+          desired: ADDRESSES,
+          actual: ['198.51.100.7'],
+          problem:
+            'blog.shop.example points to 198.51.100.7. The cluster did not create that, and leaves it unchanged. To replace it: p2p zones adopt blog.shop.example',
+        },
+      ],
+    },
+  ],
+}
+
 export const NODE_CHECK: ApiResult<'GET /api/node-check'> = {
   nodes: [
     { ...HARMLESS, node_id: 'worker-oslo-1' },

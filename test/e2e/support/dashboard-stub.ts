@@ -9,6 +9,7 @@ import { DASHBOARD_POLICY } from '../../../src/api/dashboard/dashboard-page-rout
 import {
   CONNECTED,
   NODE_CHECK,
+  ZONES,
   PROJECT,
   PROJECT_LINES,
   PROJECT_ROUTES,
@@ -937,6 +938,7 @@ function answersOf(options: StubOptions): Record<string, unknown> {
       ],
     },
     '/api/gateways': { gateways: GATEWAYS },
+    '/api/zones': ZONES,
     '/api/why/host/pay.harbour.example': WHY_HOST,
     '/api/nodes/pending': { pending: [PENDING] },
     '/api/tokens': { tokens: [{ token_id: 't-19ac', role: 'worker', uses_left: 3, expires_at_ms: NOW_MS + 540_000 }] },

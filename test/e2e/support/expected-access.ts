@@ -319,6 +319,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     VIEWERS,
     [
       'GET /api/node-check',
+      'GET /api/zones',
       'GET /api/backups',
       'GET /api/default-backups',
       'GET /api/backups/{name}',
@@ -449,6 +450,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     ['POST /api/coordinators/add', 'POST /api/coordinators/remove', 'GET /api/recovery', 'POST /api/recovery/confirm'],
   ],
   ['manage gateways', ADMINS, ['PUT /api/gateways/{id}', 'DELETE /api/gateways/{id}']],
+  ['manage DNS zones', ADMINS, ['PUT /api/zones/{zone}', 'DELETE /api/zones/{zone}', 'POST /api/hosts/{host}/adopt']],
   ['upgrade nodes', ADMINS, ['upgrades/plan', 'upgrades/begin']],
 
   ['queue a task', ['service'], ['system/keep_call']],

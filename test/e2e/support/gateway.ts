@@ -44,7 +44,7 @@ export interface Answer {
 export async function startTestGateway(
   t: Cleanup,
   programs: Record<string, RequestListener | number>,
-  options: Partial<Pick<GatewayAdminNeeds, 'publicAuthority' | 'probes'>> & {
+  options: Partial<Pick<GatewayAdminNeeds, 'publicAuthority' | 'probes' | 'secrets' | 'isPreview'>> & {
     isBehindNat?: boolean
     isOffline?: boolean
   } = {},
@@ -166,6 +166,9 @@ export async function startTestGateway(
         ask: (address, question, until) => createHostProbes().ask(address, question, until),
       },
       authority: gatewayAuthority(ca),
+      secrets: { value: () => undefined, usersOf: () => [] },
+      isPreview: () => false,
+      hasFailed: () => false,
       drains: { has: () => isDrained, onChange: (listener) => (onDrain = listener) && (() => {}) },
       ...options,
     },

@@ -26,11 +26,17 @@ export interface Pebble {
 
 /**
  * @param options.httpPort the port for HTTP challenges; all names resolve to 127.0.0.1
+ * @param options.dnsServer the name server that it asks instead
  * @param options.name its hostname for test machines, for which it listens on all addresses of the test's own network
  */
 export async function startPebble(
   t: Cleanup,
-  { httpPort, refused, name = 'localhost' }: { httpPort: number; refused: readonly string[]; name?: string },
+  {
+    httpPort,
+    refused,
+    name = 'localhost',
+    dnsServer,
+  }: { httpPort: number; refused: readonly string[]; name?: string; dnsServer?: string },
 ): Promise<Pebble> {
   const folder = temporaryDirectory(t, 'p2p-pebble-')
   const ca = createCertificateAuthority({ store: new MemoryStore(), clock, random, log: silentLogger })
@@ -53,8 +59,8 @@ export async function startPebble(
   writeFileSync(join(folder, 'config.json'), JSON.stringify({ pebble: config }))
   const dns = ['-dns01', `127.0.0.1:${dnsPort}`, '-management', `127.0.0.1:${dnsManagementPort}`, '-defaultIPv6', '']
   const unused = ['-http01', '', '-https01', '', '-tlsalpn01', '']
-  start(t, 'pebble-challtestsrv', [...dns, ...unused])
-  start(t, 'pebble', ['-config', join(folder, 'config.json'), '-dnsserver', `127.0.0.1:${dnsPort}`])
+  if (dnsServer === undefined) start(t, 'pebble-challtestsrv', [...dns, ...unused])
+  start(t, 'pebble', ['-config', join(folder, 'config.json'), '-dnsserver', dnsServer ?? `127.0.0.1:${dnsPort}`])
   const directory = `https://${name}:${port}/dir`
   const get = (at: number | undefined, path: string) => bodyOf(`https://127.0.0.1:${at}${path}`, name, trustPem)
   await eventually(

@@ -58,6 +58,13 @@ function startCoordinator(): Promise<StubNode> {
     recovery: new StubRecovery(),
     coordinators: { view: async () => ALONE, add: async () => ALONE, remove: async () => ALONE },
     gatewayAdmin: new StubGatewayAdmin(),
+    zones: {
+      list: () => [],
+      add: async (zone) => ({ zone, changes: [], warnings: [] }),
+      adopt: async (zone) => ({ zone, changes: [], warnings: [] }),
+      remove: async () => true,
+      withdrawalOf: () => undefined,
+    },
     hostSignIns: { begin: ({ name }, { host }) => `https://${host}/?${name}` },
   })
 }
@@ -439,6 +446,10 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
     init: { method: 'DELETE' },
     status: 204,
   }),
+  'GET /api/zones': () => ({ path: '/api/zones' }),
+  'PUT /api/zones/{zone}': () => ({ path: '/api/zones/shop.example', init: jsonBody({ provider: 'script' }, 'PUT') }),
+  'DELETE /api/zones/{zone}': () => ({ path: '/api/zones/shop.example', init: { method: 'DELETE' }, status: 204 }),
+  'POST /api/hosts/{host}/adopt': () => ({ path: '/api/hosts/shop.example/adopt', init: { method: 'POST' } }),
   'GET /api/gateways': () => ({ path: '/api/gateways' }),
   'PUT /api/gateways/{id}': () => ({ path: '/api/gateways/worker-1', init: jsonBody({}, 'PUT') }),
   'DELETE /api/gateways/{id}': () => ({ path: '/api/gateways/edge-1', init: { method: 'DELETE' }, status: 204 }),

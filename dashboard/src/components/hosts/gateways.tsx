@@ -76,7 +76,8 @@ export function GatewayTable() {
                   perform={() => call('DELETE /api/gateways/{id}', { params: { id: node } })}
                   onDone={onDone}
                 >
-                  The gateway finishes its in-flight requests and closes its ports. Remove its address from DNS as well.
+                  The gateway finishes its in-flight requests and closes its ports. Remove its address from any DNS zone
+                  that is not connected.
                 </ConfirmButton>
               ),
           },

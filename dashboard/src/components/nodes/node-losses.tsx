@@ -69,6 +69,7 @@ function Machine({ loss }: { loss: NodeLoss }) {
       <Services title="Missing a dependency" tone="warn" names={loss.affected} />
       <Services title="Pauses for 30 s" tone="muted" names={loss.pauses} />
       <Sentences title="Data at risk" texts={loss.data_at_risk.map(({ text }) => text)} />
+      <Sentences title="Visitors" texts={loss.visitors ?? []} />
       <Sentences title="Why" texts={causes} />
       <Sentences title="To fix it" texts={fixes} />
     </article>

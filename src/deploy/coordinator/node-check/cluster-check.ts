@@ -27,7 +27,7 @@ export interface ClusterCheckNeeds {
   reconciler: Pick<Reconciler, 'planNodes' | 'holdersOf' | 'hasHeardFromNodes'>
   artifacts: Pick<OrchestratorArtifacts, 'get'>
   backups: () => Pick<ClusterBackups, 'backedUpData'> & { defaults: Pick<DefaultBackups, 'settings'> }
-  router: () => Pick<HostRouter, 'list' | 'gateways'> | undefined
+  router: () => Pick<HostRouter, 'list' | 'gateways' | 'zones'> | undefined
   neededForControl: () => readonly NodeId[]
 }
 
@@ -65,7 +65,11 @@ export class ClusterCheck implements NodeCheck {
       defaultDestination: backups.defaults.settings?.to,
     }
     const predictor = new LossPredictor(input)
-    const rows = await this.#inSlices(input.nodes, ({ nodeId }) => describeLoss(predictor.predict(nodeId), facts))
+    const rows = await this.#inSlices(input.nodes, ({ nodeId }) => {
+      const row = describeLoss(predictor.predict(nodeId), facts)
+      const visitors = router()?.zones?.visitorsWithout(nodeId, row.loses_control) ?? []
+      return visitors.length > 0 ? { ...row, visitors } : row
+    })
     return rows.filter((row) => !row.is_offline || row.stays_down.length + row.data_at_risk.length > 0)
   }
 

@@ -2,6 +2,7 @@ import type { NodeId } from '../../../base/identity.ts'
 import { isOnline } from '../../../base/member.ts'
 import type { Clock } from '../../../base/time.ts'
 import type { DeploymentStatus } from '../../contract/deployment.ts'
+import type { HostRouter } from '../../contract/host-steps.ts'
 import { moveProgress, placesOf } from '../../contract/move-progress.ts'
 import { targetOf } from '../../contract/operation.ts'
 import { isJobRunning, type ServicePlan } from '../../plan/index.ts'
@@ -27,6 +28,7 @@ export interface MoveStepNeeds {
   state: DesiredState
   orchestrator: StoredOrchestrator
   reconciler: Reconciler
+  router: () => Pick<HostRouter, 'zones'>
 }
 
 /** The steps that take services off a node. */
@@ -118,8 +120,8 @@ function obstacleTo(
 
 /** Waits until only the services that cannot simply start elsewhere are left on a drained node. */
 async function evacuate(
-  { orchestrator }: MoveStepNeeds,
-  { nodeId, isLast, keepsData, warnings: notes }: Step<'evacuate'>,
+  { orchestrator, router }: MoveStepNeeds,
+  { nodeId, isLast, keepsData, warnings }: Step<'evacuate'>,
   context: StepContext<'evacuate'>,
 ): Promise<StepResult> {
   const left = await context.until(() => {
@@ -137,12 +139,29 @@ async function evacuate(
     if (names.length > 0) context.report(`Still running: ${names.join(', ')}`)
     return present.every(isSettled) && present.filter((status) => !isKept(status))
   }, JOB_WAIT_MS_MAX)
+  const stuck = isLast ? await leaveDns(router(), nodeId, context) : []
+  const notes = stuck.length > 0 ? [...(warnings ?? []), ...stuck] : warnings
   if (!isLast || left.length === 0) return { state: 'succeeded', notes }
   return {
     state: 'failed',
     notes,
     message: `Still running: ${left.map((each) => withProblems(each, nodeId, true)).join(', ')}`,
   }
+}
+
+/** Waits until DNS sends no more clients to the node's gateway. @returns a warning if that cannot be achieved now */
+function leaveDns(
+  { zones }: Pick<HostRouter, 'zones'>,
+  nodeId: NodeId,
+  context: StepContext<'evacuate'>,
+): Promise<string[]> {
+  return context.until(() => {
+    const withdrawal = zones?.withdrawalOf(nodeId)
+    if (!withdrawal) return []
+    if (withdrawal.isStuck) return [`The gateway keeps serving. ${withdrawal.text}`]
+    context.report(withdrawal.text)
+    return undefined
+  }, JOB_WAIT_MS_MAX)
 }
 
 /** Lists the services with an instance on a node. A job keeps its instance between runs, which counts only if its data is there. */

@@ -22,7 +22,8 @@ export function pushVariables(
     const variable = name.slice(prefix.length + 1)
     if (!name.startsWith(`${prefix}/`) || !VARIABLE_NAME.test(variable)) return []
     if (backups.usesSecret(name) || (isPreview && previews.isForeignSecret(project, name))) return []
-    return [[variable, secrets.value(name, version) as string] as const]
+    const value = secrets.value(name, version)
+    return value === undefined ? [] : [[variable, value] as const]
   })
   return { prefix, values: Object.fromEntries(entries) }
 }

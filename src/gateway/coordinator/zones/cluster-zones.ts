@@ -1,0 +1,380 @@
+import { type ControlStore, jsonValue, parseJsonValue, put } from '../../../base/control-store.ts'
+import { messageOf } from '../../../base/errors.ts'
+import type { NodeId } from '../../../base/identity.ts'
+import type { Logger } from '../../../base/log.ts'
+import { isOnline } from '../../../base/member.ts'
+import { nodeList } from '../../../base/peer-paths.ts'
+import type { Random } from '../../../base/random.ts'
+import { type Recovery, requireConfirmed } from '../../../base/recovery.ts'
+import { SerialQueue } from '../../../base/serial-queue.ts'
+import { type Clock, isoSecond, type Timer } from '../../../base/time.ts'
+import type { GatewayPlan } from '../../contract/gateway-admin.ts'
+import type { Zone, ZonePlan, Zones, ZoneSettings } from '../../contract/zones.ts'
+import { parseHost } from '../../host-name.ts'
+import { Cloudflare } from './cloudflare.ts'
+import { describeZone, listChanges } from './describe-zone.ts'
+import { findChallenge, type PublishChallenge } from './dns-challenge.ts'
+import { type GatewayFacts, GatewayHealth, isServing, type JudgedGateway } from './gateway-health.ts'
+import { GatewayScript } from './gateway-script.ts'
+import { looksPrivate, markerOf, planConnection, withAdopted } from './plan-connection.ts'
+import { type DnsProvider, isWithinZone } from './provider.ts'
+import { Rfc2136 } from './rfc2136.ts'
+import { ZoneScript } from './script.ts'
+import { checkSettings, parseZone, ttlOf, zoneError } from './zone-settings.ts'
+import { type Ledger, type StoredZone, ZoneSync } from './zone-sync.ts'
+
+const PREFIX = 'gateway/zones/'
+/** Written before a gateway script runs, because the store refuses a former leader. */
+const FENCE = 'gateway/zone-fence'
+/** Each zone is read ten times in five minutes, so this many use a quarter of Cloudflare's rate limit. */
+const ZONES_MAX = 32
+const TICK_MS = 500
+/** After this many consecutive failures, a drain stops waiting for the provider. */
+const STUCK_FAILURES = 3
+const EMPTY_LEDGER: Ledger = { names: [], addresses: [], challenges: [], proxied: [], proxyRanges: [] }
+const NO_PROVIDER: DnsProvider = { read: async () => [], apply: async () => {} }
+
+export interface ZoneSecrets {
+  value(name: string): string | undefined
+  /** Lists the services and backups that receive a secret. */
+  usersOf(name: string): string[]
+}
+
+export interface ClusterZonesNeeds {
+  clock: Clock
+  random: Random
+  log: Logger
+  store: ControlStore
+  recovery: Recovery
+  secrets: ZoneSecrets
+  /** Lists the hosts' names. Returns the same array until they change. */
+  hostnames: () => readonly string[]
+  gateways: () => GatewayFacts[]
+  /** Called when the zones, {@link ClusterZones.cloudflare} or the end of a withdrawal change a gateway's plan. */
+  onChange: () => void
+}
+
+/** The DNS zones that follow the cluster. Nothing else waits for a provider, except a drain. */
+export class ClusterZones implements Zones {
+  readonly #needs: ClusterZonesNeeds
+  readonly #cluster: string
+  readonly #zones = new Map<string, ZoneSync>()
+  readonly #scripts = new Map<string, GatewayScript>()
+  readonly #health = new GatewayHealth()
+  readonly #changes = new SerialQueue()
+  #names = new WeakMap<readonly string[], Map<string, string[]>>()
+  #announced = ''
+  #timer: Timer | undefined
+  #isStopped = false
+
+  constructor(needs: ClusterZonesNeeds, cluster: string) {
+    this.#needs = needs
+    this.#cluster = cluster
+  }
+
+  async start(): Promise<void> {
+    for (const { value } of await this.#needs.store.range(PREFIX))
+      this.#open(this.#syncOf(parseJsonValue(value) as StoredZone))
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true
+    this.#timer?.cancel()
+    await Promise.all([...this.#zones.keys()].map((zone) => this.#pause(zone)))
+  }
+
+  /** Does what is due. Resolves when the passes that it began have ended. */
+  async tick(): Promise<void> {
+    const { recovery, onChange } = this.#needs
+    // Restored hosts and gateways may be outdated.
+    if (recovery.pendingSinceMs !== undefined) return
+    const gateways = this.#gateways()
+    for (const script of this.#scripts.values()) script.update(gateways)
+    const leaving = gateways.flatMap(({ nodeId, isDrained }) => (isDrained && this.withdrawalOf(nodeId) ? nodeId : []))
+    const state = JSON.stringify([[...this.#zones.keys()], this.cloudflare(), leaving])
+    if (state !== this.#announced) onChange()
+    this.#announced = state
+    await Promise.all([...this.#zones.values()].map((sync) => sync.tick()))
+  }
+
+  list(): Zone[] {
+    return [...this.#zones.values()]
+      .sort((a, b) => (a.zone < b.zone ? -1 : 1))
+      .map((sync) => {
+        const view = describeZone(sync, this.#gateways())
+        const failure = this.#scripts.get(sync.zone)?.delivery.failure
+        if (failure !== undefined) view.problems.push(failure)
+        if (this.#needs.recovery.pendingSinceMs !== undefined)
+          view.notes = ["Nothing is changed until the cluster's state is confirmed: p2p recovery"]
+        return view
+      })
+  }
+
+  async add(text: string, requested: ZoneSettings, isDryRun: boolean): Promise<ZonePlan> {
+    const zone = parseZone(text)
+    const isGuessed = requested.is_private === undefined && looksPrivate(requested, this.#gateways())
+    const settings = isGuessed ? { ...requested, is_private: true } : requested
+    this.#requireAddable(zone, settings)
+    const stored = (): Ledger => this.#zones.get(zone)?.ledger ?? EMPTY_LEDGER
+    const sync = this.#syncOf({ zone, settings, ledger: stored() })
+    await sync.read()
+    const gateways = this.#gateways()
+    sync.ledger = withAdopted(stored(), sync, gateways)
+    const plan = planConnection(sync, { cluster: this.#cluster, gateways, managed: stored().names })
+    if (isGuessed)
+      plan.warnings.unshift(
+        'Assuming --private, because the DNS server and the gateways have only private addresses. The internet cannot reach them',
+      )
+    if (isDryRun) return plan
+    const marker = markerOf(zone, this.#cluster)
+    const existing = sync.findText(marker)
+    if (settings.provider !== 'none')
+      await sync.apply([{ ...sync.textAddition(marker), remove: existing ? [existing] : [] }])
+    await this.#replace(zone, async () => {
+      sync.ledger = withAdopted(stored(), sync, gateways)
+      await this.#save({ zone, settings, ledger: sync.ledger })
+      return sync
+    })
+    return plan
+  }
+
+  async adopt(text: string, isDryRun: boolean): Promise<ZonePlan> {
+    requireConfirmed(this.#needs.recovery, 'Zones cannot be changed yet')
+    const { name } = parseHost(text)
+    const sync = this.#syncFor(name)
+    if (!sync) throw zoneError(`${name} is not in a connected zone. See: p2p zones`)
+    if (!this.#needs.hostnames().includes(name))
+      throw zoneError(`${name} is not a host. Deploy it first; see: p2p hosts`)
+    if (!sync.targets().some(isServing))
+      throw zoneError(`No healthy gateway has an address for ${name}. See: p2p zones`)
+    const plan = await sync.adopt(name, isDryRun)
+    if (plan.conflict !== undefined) throw zoneError(plan.conflict)
+    return { zone: sync.zone, changes: listChanges(plan, true), warnings: [] }
+  }
+
+  async remove(text: string): Promise<boolean> {
+    const zone = parseZone(text)
+    const old = this.#zones.get(zone)
+    if (!old) return false
+    await this.#replace(
+      zone,
+      async () => void (await this.#needs.store.transact({ operations: [{ type: 'delete', key: PREFIX + zone }] })),
+    )
+    const leftovers = [markerOf(zone, this.#cluster), ...old.ledger.challenges].flatMap(
+      (each) => old.findText(each) ?? [],
+    )
+    if (leftovers.length === 0) return true
+    await this.#syncOf(old)
+      .apply(leftovers.map((record) => ({ name: record.name, add: [], remove: [record] })))
+      .catch((error: unknown) =>
+        this.#needs.log.warning("Failed to delete the cluster's TXT record", { zone, reason: messageOf(error) }),
+      )
+    return true
+  }
+
+  zoneOf(name: string): string | undefined {
+    return this.#syncFor(name)?.zone
+  }
+
+  /** Returns a zone whose credential is in this secret. */
+  zoneUsing(secret: string): string | undefined {
+    return this.#zones.values().find(({ settings }) => settings.secret === secret)?.zone
+  }
+
+  /** Identifies the zones that can answer DNS-01 challenges. Empty if there are none. */
+  get writable(): string {
+    return [...this.#zones.values()].flatMap(({ zone, settings }) => (settings.provider === 'none' ? [] : zone)).join()
+  }
+
+  async challengeFor(name: string): Promise<PublishChallenge | undefined> {
+    return this.writable ? findChallenge(this.#needs.clock, name, (each) => this.#syncFor(each)) : undefined
+  }
+
+  cloudflare(): GatewayPlan['cloudflare'] {
+    const ledgers = [...this.#zones.values()].map(({ ledger }) => ledger)
+    const ranges = [...new Set(ledgers.flatMap(({ proxyRanges }) => proxyRanges))]
+    return ranges.length > 0 ? { ranges, names: ledgers.flatMap(({ proxied }) => proxied) } : undefined
+  }
+
+  withdrawalOf(nodeId: NodeId): ReturnType<Zones['withdrawalOf']> {
+    if (this.#zones.size === 0) return undefined
+    const gateways = this.#gateways()
+    const gateway = gateways.find((each) => each.nodeId === nodeId)
+    if (!gateway?.isDrained || !isOnline(gateway.member)) return undefined
+    const hasSuccessor = (some: readonly Pick<JudgedGateway, 'health'>[]): boolean =>
+      some.some(({ health }) => health !== 'down')
+    const stuck = (reason: string | undefined, text: string) => ({
+      text: reason ? `${text}: ${reason}` : text,
+      isStuck: reason !== undefined,
+    })
+    for (const { announced, delivery } of this.#scripts.values())
+      if (announced.includes(nodeId) && hasSuccessor(gateways))
+        return stuck(delivery.failure, `The gateway script has not withdrawn ${nodeId} yet`)
+    let untilMs = 0
+    for (const sync of this.#zones.values()) {
+      const { zone, ledger, failure } = sync
+      const targets = sync.targets()
+      // The last address stays in DNS, and so does one that another gateway shares.
+      const leaves = ({ address }: { address: string }): boolean =>
+        hasSuccessor(targets) && !hasSuccessor(targets.filter((each) => each.address === address))
+      for (const { expiresMs } of ledger.addresses.filter((each) => each.nodeId === nodeId && leaves(each))) {
+        if (expiresMs === undefined)
+          return stuck(
+            failure && failure.count >= STUCK_FAILURES ? failure.reason : sync.obstacleTo(nodeId),
+            `${zone} still names ${nodeId}`,
+          )
+        untilMs = Math.max(untilMs, expiresMs)
+      }
+    }
+    if (untilMs <= this.#needs.clock.wallMs()) return undefined
+    return {
+      text: `${nodeId} has left DNS, and serves until cached records expire at ${isoSecond(untilMs)}`,
+      isStuck: false,
+    }
+  }
+
+  /** Says what visitors would see if a gateway died while others remain. */
+  visitorsWithout(nodeId: NodeId, losesControl: boolean): string[] {
+    const gateways = this.#gateways().filter(isServing)
+    const gateway = gateways.find((each) => each.nodeId === nodeId)
+    if (!gateway || gateways.length < 2) return []
+    const outcomeOf = (name: string): string => {
+      const sync = this.#syncFor(name)
+      const hasScript = this.#scripts.keys().some((zone) => isWithinZone(name, zone))
+      const stays = `would wait or fail until you take ${nodeId} out of`
+      if (hasScript)
+        return losesControl
+          ? `${stays} service, because only a leader runs the gateway script`
+          : 'would wait about 20 s, until your gateway script has run'
+      if (sync ? sync.settings.addresses : gateway.isBehindProxy)
+        return 'would wait until your load balancer or floating address has switched over'
+      if (!sync) return `${stays} DNS. To automate that: p2p zones add ZONE`
+      if (losesControl) return `${stays} DNS, because only a leader updates the zone`
+      if (sync.failure || sync.plans.get(name)?.conflict) return `${stays} DNS. For the cause, run: p2p zones`
+      const serving = sync.targets().filter(isServing)
+      if (!serving.some((target) => target.nodeId === nodeId)) return ''
+      if (serving.every((target) => target.nodeId === nodeId))
+        return 'would fail, because no other gateway is published. For the cause, run: p2p zones'
+      return `would wait for up to ${20 + ttlOf(sync.settings)} s, until ${nodeId} has left DNS and its caches`
+    }
+    return [...Map.groupBy(this.#needs.hostnames(), outcomeOf)].flatMap(([outcome, names]) =>
+      outcome ? `Some visitors of ${nodeList(names)} ${outcome}` : [],
+    )
+  }
+
+  #requireAddable(zone: string, settings: ZoneSettings): void {
+    requireConfirmed(this.#needs.recovery, 'Zones cannot be changed yet')
+    checkSettings(settings)
+    if (!this.#zones.has(zone) && this.#zones.size >= ZONES_MAX)
+      throw zoneError(`A cluster can have at most ${ZONES_MAX} zones. Remove one: p2p zones remove ZONE`)
+    const { secret } = settings
+    if (secret === undefined) return
+    // The name is not repeated, in case the user has passed the credential itself.
+    if (this.#needs.secrets.value(secret) === undefined)
+      throw zoneError(
+        '--secret does not name a secret. Store the credential with "p2p secrets set NAME", and pass that name',
+      )
+    const users = this.#needs.secrets.usersOf(secret)
+    if (users.length > 0)
+      throw zoneError(
+        `Secret ${secret} is used by ${users.join(', ')}. Only coordinators may hold a zone's credential, so give it its own secret`,
+      )
+  }
+
+  #gateways(): JudgedGateway[] {
+    const wasWithdrawn = (nodeId: NodeId): boolean =>
+      this.#zones
+        .values()
+        .some(
+          ({ ledger }) =>
+            ledger.names.length > 0 &&
+            ledger.addresses.some((each) => each.nodeId === nodeId && each.expiresMs !== undefined),
+        )
+    // Without a zone nothing is watched, so a history would have gaps.
+    const health = this.#zones.size > 0 ? this.#health : new GatewayHealth()
+    return health.judge(this.#needs.clock.nowMs(), this.#needs.gateways(), wasWithdrawn)
+  }
+
+  /** Returns the innermost zone that has a provider. */
+  #syncFor(name: string): ZoneSync | undefined {
+    const sync = this.#zones.get(name)
+    if (sync && sync.settings.provider !== 'none') return sync
+    return name.includes('.') ? this.#syncFor(name.slice(name.indexOf('.') + 1)) : undefined
+  }
+
+  #namesIn(zone: string): string[] {
+    const all = this.#needs.hostnames()
+    const known = this.#names.get(all) ?? new Map<string, string[]>()
+    const names =
+      known.get(zone) ??
+      all.filter((name) => isWithinZone(name, zone) && (this.zoneOf(name) ?? '').length <= zone.length)
+    this.#names.set(all, known.set(zone, names))
+    return names
+  }
+
+  #credentialOf({ secret }: ZoneSettings): string {
+    const value = secret === undefined ? '' : this.#needs.secrets.value(secret)
+    if (value === undefined) throw zoneError(`Secret ${secret} does not exist. Set it with: p2p secrets set ${secret}`)
+    return value
+  }
+
+  #syncOf(stored: StoredZone): ZoneSync {
+    const { zone, settings } = stored
+    const needs = { ...this.#needs, credential: () => this.#credentialOf(settings) }
+    const kinds = { cloudflare: Cloudflare, rfc2136: Rfc2136, script: ZoneScript }
+    const provider =
+      settings.provider === 'none'
+        ? NO_PROVIDER
+        : new kinds[settings.provider](needs, { zone, endpoint: settings.endpoint as string })
+    return new ZoneSync(
+      {
+        ...this.#needs,
+        provider,
+        names: () => (provider === NO_PROVIDER ? [] : this.#namesIn(zone)),
+        gateways: () => this.#gateways(),
+        save: (changed) => this.#save(changed),
+      },
+      stored,
+    )
+  }
+
+  async #save(stored: StoredZone): Promise<void> {
+    await put(this.#needs.store, PREFIX + stored.zone, jsonValue(stored))
+  }
+
+  /** Stops a zone's work while its entry is stored or deleted. If that fails, the old settings apply again. */
+  #replace(zone: string, write: () => Promise<ZoneSync | undefined>): Promise<void> {
+    return this.#changes.run(async () => {
+      await this.#pause(zone)
+      const old = this.#zones.get(zone)
+      let next = old && this.#syncOf(old)
+      try {
+        next = await write()
+      } finally {
+        this.#zones.delete(zone)
+        this.#scripts.delete(zone)
+        this.#names = new WeakMap()
+        if (next) this.#open(next)
+      }
+    })
+  }
+
+  #open(sync: ZoneSync): void {
+    if (this.#isStopped) return
+    const { zone, settings } = sync
+    const { clock, store } = this.#needs
+    this.#zones.set(zone, sync)
+    this.#timer ??= clock.every(TICK_MS, () => void this.tick())
+    if (settings.gateway_script === undefined) return
+    const script = new ZoneScript(
+      { credential: () => this.#credentialOf(settings) },
+      { zone, endpoint: settings.gateway_script },
+    )
+    const requireLeader = async (): Promise<void> => void (await put(store, FENCE, jsonValue(zone)))
+    this.#scripts.set(zone, new GatewayScript({ ...this.#needs, script, requireLeader }))
+  }
+
+  async #pause(zone: string): Promise<void> {
+    await Promise.all([this.#zones.get(zone)?.stop(), this.#scripts.get(zone)?.delivery.stop()])
+  }
+}

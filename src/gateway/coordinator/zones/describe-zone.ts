@@ -1,0 +1,73 @@
+import type { Zone, ZoneName, ZonePlan, ZoneSettings } from '../../contract/zones.ts'
+import { addressesIn, isServing, type JudgedGateway, ownAddresses } from './gateway-health.ts'
+import { type NamePlan, planName } from './plan-name.ts'
+import type { DnsRecord } from './provider.ts'
+import { ttlOf } from './zone-settings.ts'
+import { hasChanges, type ZoneSync } from './zone-sync.ts'
+
+export function describeZone(sync: ZoneSync, gateways: readonly JudgedGateway[]): Zone {
+  const { zone, settings, failure, readAtMs } = sync
+  const facts = sync.facts()
+  const names = [...facts.wanted.union(facts.owned)].sort().map((name) => describeName(planName(name, facts), sync))
+  return {
+    zone,
+    ...settings,
+    ttl_s: ttlOf(settings),
+    read_at_ms: readAtMs,
+    names,
+    problems: [...(failure ? [failure.reason] : []), ...addressProblems(settings, gateways)],
+    notes: gatewayNotes(gateways),
+  }
+}
+
+function describeName(plan: NamePlan, sync: ZoneSync): ZoneName {
+  const { name, desired, before = [], conflict } = plan
+  const refusal = hasChanges(plan) ? sync.sender.refusalOf(name) : undefined
+  const stateOf = (): ZoneName['state'] => {
+    if (sync.failure || sync.readAtMs === undefined) return 'unknown'
+    if (refusal !== undefined) return 'failed'
+    if (conflict !== undefined) return 'conflict'
+    return hasChanges(plan) || before.length === 0 ? 'pending' : 'ok'
+  }
+  return {
+    name,
+    state: stateOf(),
+    desired,
+    actual: before.map(({ value }) => value).sort(),
+    ...(before.some(({ isProxied }) => isProxied) && { is_proxied: true }),
+    problem: refusal ?? conflict,
+  }
+}
+
+function gatewayNotes(gateways: readonly JudgedGateway[]): string[] {
+  if (gateways.length === 0) return ['There is no gateway. Add one: p2p gateways add NODE']
+  if (!gateways.some(isServing)) return ['No gateway is healthy, so the last addresses stay']
+  return gateways.flatMap(({ nodeId, health, isDrained }) => {
+    if (health === 'returning') return `Gateway ${nodeId} is back, and is published once it has stayed healthy`
+    return health === 'down' ? `Gateway ${nodeId} is ${isDrained ? 'drained' : 'down'}` : []
+  })
+}
+
+/** Names the gateways that have no address for a zone. */
+export function addressProblems(settings: ZoneSettings, gateways: readonly JudgedGateway[]): string[] {
+  if (settings.addresses || settings.provider === 'none') return []
+  return gateways.flatMap((gateway) => {
+    const { nodeId, member } = gateway
+    if (!member || addressesIn(settings, gateway).length > 0) return []
+    const known = `Gateway ${nodeId} (${ownAddresses(member.record).join(', ')}) is not published`
+    return settings.is_private
+      ? `${known}, because it has no private address. To publish public addresses, add the zone again with --no-private`
+      : `${known}, because the internet cannot reach a private address. Set public_address to an IP address in its config file. If the zone is for your own network, add it with --private`
+  })
+}
+
+/** Lists a plan's changes for a user. A record that only gets a new lifetime is not listed. */
+export function listChanges({ ours, add, remove }: NamePlan, isAdopted: boolean): ZonePlan['changes'] {
+  const without = (records: DnsRecord[], others: DnsRecord[]): DnsRecord[] =>
+    records.filter(({ value }) => !others.some((other) => other.value === value))
+  const removed = without(remove, add)
+  const groups = { adopt: isAdopted ? without(ours, removed) : [], remove: removed, add: without(add, remove) }
+  return (['adopt', 'remove', 'add'] as const).flatMap((action) =>
+    groups[action].map(({ name, type, value }) => ({ action, name, type, value })),
+  )
+}

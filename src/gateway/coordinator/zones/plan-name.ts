@@ -1,0 +1,100 @@
+import { type Health, isServing } from './gateway-health.ts'
+import { type DnsRecord, isAddressRecord, type NameChange } from './provider.ts'
+
+/** An address that the cluster has published or could publish. That of a former gateway is `down`. */
+export interface Target {
+  address: string
+  health: Health
+  /** Absent for a fixed address. */
+  nodeId?: string | undefined
+}
+
+export interface ZoneFacts {
+  zone: string
+  records: ReadonlyMap<string, readonly DnsRecord[]>
+  /** The names of the hosts. */
+  wanted: ReadonlySet<string>
+  /** The names that the cluster has created or adopted. A record is the cluster's if it has such a name and a target's address. */
+  owned: ReadonlySet<string>
+  targets: readonly Target[]
+  ttl: number
+  /** Whether a name without records gets Cloudflare's proxy. */
+  isProxied(name: string): boolean
+}
+
+export interface NamePlan extends NameChange {
+  desired: string[]
+  /** The cluster's current records. */
+  ours: DnsRecord[]
+  /** Describes someone else's records at this name, and the fix. */
+  conflict?: string | undefined
+}
+
+/**
+ * Decides what to change at one name.
+ * @param isAdopting whether to replace someone else's records too
+ */
+export function planName(name: string, facts: ZoneFacts, isAdopting = false): NamePlan {
+  const { records, wanted, owned, targets, ttl } = facts
+  const before = (records.get(name) ?? []).filter((record) => isAddressRecord(record) || record.type === 'CNAME')
+  const ours = before.filter(
+    ({ value }) => isAdopting || (owned.has(name) && targets.some(({ address }) => address === value)),
+  )
+  const foreign = before.filter((record) => !ours.includes(record))
+  const unchanged = { name, before, ours, add: [], remove: [] }
+  if (!wanted.has(name)) return { ...unchanged, desired: [], remove: ours }
+  const [alias] = foreign.filter(({ type, value }) => type === 'CNAME' && wanted.has(value) && owned.has(value))
+  if (alias) return { ...unchanged, desired: [alias.value] }
+  const desired = desiredAddresses(ours, targets)
+  const child = delegationOf(name, facts)
+  if (child !== undefined) {
+    const conflict = `${name} belongs to the delegated zone ${child}. Connect that zone: p2p zones add ${child}`
+    return { ...unchanged, desired, conflict }
+  }
+  const conflict = foreign.length > 0 ? conflictText(name, foreign) : undefined
+  // Whoever replaced all of the cluster's records of a type has moved the site on purpose.
+  if (foreign.some(({ type }) => !ours.some((record) => record.type === type))) {
+    const remove = ours.filter(({ value }) => !desired.includes(value))
+    return { ...unchanged, desired, conflict, remove: remove.length < ours.length ? remove : [] }
+  }
+  const isProxied = before.length > 0 ? before.some((record) => record.isProxied) : facts.isProxied(name)
+  // The records of one type share their lifetime, so it stays as it is while some are someone else's.
+  const isCurrent = (record: DnsRecord): boolean => record.ttl === ttl || isProxied || foreign.length > 0
+  const kept = ours.filter((record) => desired.includes(record.value) && isCurrent(record))
+  const add = desired
+    .filter((address) => !kept.some(({ value }) => value === address))
+    .map((value): DnsRecord => {
+      const type = value.includes(':') ? 'AAAA' : 'A'
+      return {
+        name,
+        type,
+        value,
+        ttl: foreign.find((each) => each.type === type)?.ttl ?? ttl,
+        ...(isProxied && { isProxied }),
+      }
+    })
+  return { ...unchanged, desired, conflict, add, remove: ours.filter((record) => !kept.includes(record)) }
+}
+
+function desiredAddresses(ours: readonly DnsRecord[], targets: readonly Target[]): string[] {
+  const present = ours.map(({ value }) => value)
+  const chosen = targets.filter(
+    ({ address, health }) => health === 'steady' || (health !== 'down' && present.includes(address)),
+  )
+  if (!chosen.some(isServing)) chosen.push(...targets.filter(isServing))
+  // The last addresses stay: resolvers cache an empty answer for long, and it may be the leader that is cut off.
+  return [...new Set(chosen.length > 0 ? chosen.map(({ address }) => address) : present)].sort()
+}
+
+/** Returns the subdomain with its own name servers that contains a name. */
+export function delegationOf(name: string, { zone, records }: Pick<ZoneFacts, 'zone' | 'records'>): string | undefined {
+  for (let at = name; at.length > zone.length; at = at.slice(at.indexOf('.') + 1))
+    if (records.get(at)?.some(({ type }) => type === 'NS')) return at
+  return undefined
+}
+
+function conflictText(name: string, foreign: readonly DnsRecord[]): string {
+  const values = foreign.map(({ value }) => value).join(', ')
+  const fact = foreign[0]?.type === 'CNAME' ? `is a CNAME for ${values}` : `points to ${values}`
+  return `${name} ${fact}. The cluster did not create that, and leaves it unchanged. To replace it: p2p zones adopt ${name.startsWith('*') ? `'${name}'` : name}`
+}

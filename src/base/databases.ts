@@ -32,6 +32,9 @@ export const DATABASE_SECRETS = { admin: 'admin.password', user: 'app.user', pas
 /** Apps sign in as one of these. Where a login can have only one password, a rotation changes to the other. */
 export const DATABASE_LOGINS = ['app_1', 'app_2'] as const
 
+/** A primary and two standbys. With one standby, its loss would stop all writes until a leader had recorded that. */
+export const DATABASE_COPIES = 3
+
 /** Formats a kind and version: `PostgreSQL 17`. */
 export function databaseTitle({ kind, version }: DatabaseVersion): string {
   return `${DATABASE_TITLES[kind]} ${version}`

@@ -43,6 +43,7 @@ export const NODE_FEATURES = {
   builds: 'builds',
   containerOptions: 'the container options that Compose files use',
   containers: 'containers',
+  databaseCopies: 'the key "copies"',
   databases: 'the key "database"',
   env: 'environment variables',
   hostname: "a container's hostname or domainname",

@@ -17,6 +17,26 @@ export interface UsePermit {
   from: readonly NodeId[]
   /** Nodes of the target service. */
   to: readonly NodeId[]
+  /** Set for a database with copies. `to` names only its primary, and connections to any other node are closed. */
+  isExclusive?: true
+}
+
+/** Decides the connections of a database's copy on this node. */
+export interface ReplicaRoutes {
+  /** Returns where the copy's own connections lead, unless it must receive nothing. */
+  upstream(): { nodeId: NodeId; ticket: number } | undefined
+  admitsApps(): boolean
+  admitsStandby(nodeId: NodeId, ticket: number): boolean
+  /** Whether a standby's connection may stay open. */
+  hasTicket(nodeId: NodeId, ticket: number): boolean
+}
+
+/** No service has a name with a dot. */
+export const UPSTREAM = 'p2p.primary'
+
+/** Returns the target with which a copy reaches its primary. The node's name gives it a port of its own on a shared machine. */
+export function upstreamTarget(port: string, nodeId: NodeId): string {
+  return `${UPSTREAM}:${port}:${nodeId}`
 }
 
 export function parseUse(target: string): { service: string; port: string } {

@@ -31,6 +31,16 @@ export {
   unmountedDataPath,
   volumesBesideDatabase,
 } from './databases/recognition.ts'
+export {
+  conflictingSetting,
+  type ReplicaServer,
+  replicaSpec,
+  type ServerConnection,
+  ServerRefusal,
+  type ServerState,
+  standbyName,
+} from './databases/replication.ts'
+export { callLibrary } from './databases/session.ts'
 export type { MoveItem } from './directories/copy-ahead.ts'
 export type { DataPosition } from './directories/data-stream.ts'
 export { installationId } from './directories/installation.ts'

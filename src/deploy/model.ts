@@ -3,6 +3,7 @@ import type { DataMove, Deployment } from './contract/deployment.ts'
 import type { LeaseReport } from './contract/node-report.ts'
 import type { NodeId } from '../base/identity.ts'
 import type { UsePermit } from '../base/uses.ts'
+import type { Replication } from './contract/replication.ts'
 
 export type { AssignmentReport, LeaseReport, MoveProgress, PlanReport, UnusedData } from './contract/node-report.ts'
 
@@ -20,6 +21,8 @@ export interface Assignment {
    * missing, the service does not start automatically.
    */
   dataOf?: string
+  /** Set for a database with copies, on the primary and on the standbys. */
+  replication?: Replication | undefined
   /** The job run that the node should start. Each ID is started at most once. Absent if no run is due. */
   run?: { id: string }
   /** A release command to run, which belongs to a newer deployment than the one that is running. Each ID is started at most once. */

@@ -10,7 +10,6 @@ import {
   type ServiceDefinition,
   type ServiceManager,
   ShimListeners,
-  type UseListeners,
 } from '../service/index.ts'
 import {
   createMachineFacts,
@@ -63,7 +62,8 @@ export async function buildServices(
   const tunnels = new OpenTunnels()
   let permits: Deployments['permits'] = () => []
   let hostnamesOf: Deployments['hostnamesOf'] = () => []
-  const uses: UseListeners & Pick<BuiltNode, 'connectToPort'> = await stack.start(
+  let routesOf: Deployments['routesOf'] = () => undefined
+  const uses: ReturnType<typeof createUseTunnels> = await stack.start(
     createUseTunnels({
       clock,
       random,
@@ -76,6 +76,7 @@ export async function buildServices(
       // Another node may open a tunnel before the services exist. It is refused, because there are no permits yet.
       services: () => services.host,
       permits: () => permits(),
+      routesOf: (service) => routesOf(service),
       shim: shim && new ShimListeners(shim),
     }),
   )
@@ -121,10 +122,12 @@ export async function buildServices(
       services,
       program: options.program,
       engine: access.engine,
+      enforceRoutes: uses.enforceRoutes,
     },
     { identity, configuredRole: config.role, stateDirectory, artifactStoreBytesMax: config.artifactStoreBytesMax },
   )
   permits = deployments.permits
+  routesOf = deployments.routesOf
   hostnamesOf = deployments.hostnamesOf
   const gatewayParts = createGatewayParts(access, { services, tunnels, log, shim }, stateDirectory)
   const tasks = createTasks({ log, store: vault.store, calls: services }, { identity, stateDirectory })

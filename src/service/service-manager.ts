@@ -315,7 +315,9 @@ class NodeServiceManager implements ServiceManager, Component {
   records(): ServiceRecord[] {
     const known = this.#ordered().map((service) => this.#recordOf(service))
     const expected = this.#expected.names().filter((name) => !this.#isKnown(name))
-    return [...known, ...expected.map(expectedRecord)].sort((a, b) => (a.name < b.name ? -1 : 1))
+    return [...known, ...expected.map(expectedRecord)]
+      .filter(({ name }) => !this.#host.isHidden(name))
+      .sort((a, b) => (a.name < b.name ? -1 : 1))
   }
 
   paused(): string[] | undefined {

@@ -216,6 +216,9 @@ export const ACCESS = {
   'POST /api/databases/{service}/url': { ...OPERATORS, scope: 'service' }, // shows the password, as a command could
   'POST /api/databases/{service}/shell': { ...OPERATORS, scope: 'service' },
   'POST /api/databases/{service}/rotate': { ...OPERATORS, scope: 'service' },
+  'POST /api/databases/{service}/switchover': { ...OPERATORS, scope: 'service' },
+  'POST /api/databases/{service}/rebuild': { ...OPERATORS, scope: 'service' },
+  'POST /api/databases/{service}/failover': ADMINS, // may lose commits
   'POST /api/databases/{service}/export': ADMINS,
   'POST /api/databases/{service}/import': ADMINS,
   'GET /api/previews': { ...VIEWERS, scope: 'handler', tokens: ['previews'] },

@@ -16,8 +16,17 @@ import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
 import { streamTransfer } from '../services/data-routes.ts'
 import { recordedCommand, streamCommand } from '../services/exec-route.ts'
-import { DATABASE_EXPORT_BODY, DATABASE_IMPORT_BODY, DATABASE_SHELL_BODY, DATABASE_URL_BODY } from './requests.ts'
+import {
+  DATABASE_EXPORT_BODY,
+  DATABASE_IMPORT_BODY,
+  DATABASE_SHELL_BODY,
+  DATABASE_URL_BODY,
+  FAILOVER_BODY,
+  REBUILD_BODY,
+  SWITCHOVER_BODY,
+} from './requests.ts'
 
+const ONLY_STARTS = 'This starts the change. `replication` in `GET /api/deployments/{service}` shows its progress.'
 const AS_EXEC = 'The response has the format of `POST /services/{name}/exec`'
 
 /** Routes for the services with the key `database`. Coordinator only. */
@@ -137,6 +146,57 @@ export function registerDatabaseRoutes(app: App, needs: RouteNeeds): void {
       const { service } = request.params
       const transfer = { service, direction: 'export', dump: request.body } as const
       return streamTransfer(needs, { ...transfer, ...databases().transferPlace(service) }, request, reply)
+    },
+  })
+
+  app.route({
+    method: 'POST',
+    url: '/api/databases/:service/switchover',
+    schema: {
+      ...shared,
+      operationId: 'switchDatabaseOver',
+      summary: 'Make a standby of a database its primary',
+      description: ONLY_STARTS,
+      body: SWITCHOVER_BODY,
+      response: responses({ 202: z.object({}) }),
+    },
+    handler: async ({ params, body }, reply) => {
+      await databases().switchover(params.service, body.to)
+      return reply.code(202).send({})
+    },
+  })
+
+  app.route({
+    method: 'POST',
+    url: '/api/databases/:service/failover',
+    schema: {
+      ...shared,
+      operationId: 'failDatabaseOver',
+      summary: 'Promote a standby of a database whose primary is down',
+      description: ONLY_STARTS,
+      body: FAILOVER_BODY,
+      response: responses({ 202: z.object({}) }),
+    },
+    handler: async ({ params, body }, reply) => {
+      await databases().failover(params.service, body.accept_loss)
+      return reply.code(202).send({})
+    },
+  })
+
+  app.route({
+    method: 'POST',
+    url: '/api/databases/:service/rebuild',
+    schema: {
+      ...shared,
+      operationId: 'rebuildStandby',
+      summary: 'Set the data of a standby aside, and clone the primary again',
+      description: ONLY_STARTS,
+      body: REBUILD_BODY,
+      response: responses({ 202: z.object({}) }),
+    },
+    handler: async ({ params, body }, reply) => {
+      await databases().rebuild(params.service, body.node_id)
+      return reply.code(202).send({})
     },
   })
 }

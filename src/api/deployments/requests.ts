@@ -129,3 +129,7 @@ export const DATABASE_SHELL_BODY = z.strictObject({
 
 export const DATABASE_IMPORT_BODY = DUMP_OPTIONS.pick({ replace: true })
 export const DATABASE_EXPORT_BODY = DUMP_OPTIONS.pick({ database: true })
+
+export const SWITCHOVER_BODY = z.strictObject({ to: z.string().max(63).optional() })
+export const FAILOVER_BODY = z.strictObject({ accept_loss: z.boolean().default(false) })
+export const REBUILD_BODY = z.strictObject({ node_id: z.string().max(63) })

@@ -197,6 +197,11 @@ async function placeOf(
   deployments?.requireStableData(service)
   const found = nodesWith(membership, service).find((nodeId) => node === undefined || nodeId === node)
   const deployed = deployments?.list().find(({ deployment }) => deployment.service === service)
+  // Gossip lists no standby, and may still list a former primary.
+  const copy =
+    deployed?.deployment.database?.copies &&
+    deployed.replication?.copies.find(({ nodeId }) => nodeId === (node ?? nodeId))
+  if (copy && ['serving', 'streaming', 'connecting'].includes(copy.state)) return { nodeId: copy.nodeId }
   // Gossip still lists a service for a moment after it was stopped.
   if (deployments && deployed && (found === undefined || deployed.running === 0)) {
     return deployments.prepareCommand(service, node)

@@ -2,7 +2,6 @@ import { createReadStream } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
-import type { Deployment } from '../../api/types.ts'
 import { formatBytes } from '../../base/bytes.ts'
 import { CliError, messageOf } from '../../base/errors.ts'
 import { serverOf } from '../../data/index.ts'
@@ -12,14 +11,14 @@ import type { CliContext, Input } from '../context.ts'
 import { createArchiveFile } from '../deploy/archive-file.ts'
 import { type ActionWrapper, countOption, type FlagsOf, withConnection } from '../options.ts'
 import { plain } from '../output/style.ts'
-import { allDeployments } from '../session/all-services.ts'
-import { connect, type Session } from '../session/connect.ts'
+import { connect } from '../session/connect.ts'
+import { DATABASE_ARGUMENT, findDatabase } from '../session/find-database.ts'
 import { reportOperation } from '../session/follow/follow-operation.ts'
 import { attachment, followCommand } from './follow-command.ts'
+import { registerCopies } from './db-copies.ts'
 
 /** The usual port may belong to a server on the user's machine. */
 const LOCAL_PORT_OFFSET = 10_000
-const NAME = ['<name>', 'a database, or a project that has one'] as const
 
 export function register(command: Command, wrap: ActionWrapper): void {
   command.addHelpText(
@@ -34,6 +33,8 @@ Examples:
   p2p db export shop-db shop.sql.gz
   p2p db rotate shop-db
   p2p db url shop-db
+  p2p db status shop-db
+  p2p db switchover shop-db --to worker-2
 `,
   )
   shellCommand(command).action(wrap(shell))
@@ -41,13 +42,14 @@ Examples:
   exportCommand(command).action(wrap(exportDump))
   rotateCommand(command).action(wrap(rotate))
   urlCommand(command).action(wrap(url))
+  registerCopies(command, wrap)
 }
 
 const shellCommand = (command: Command) =>
   withConnection(
     command
       .command('shell')
-      .argument(...NAME)
+      .argument(...DATABASE_ARGUMENT)
       .argument('[arguments...]', 'for the client, after --')
       .description("Open the database's own client, signed in as the apps are"),
   ).option('--admin', "sign in as the server's admin")
@@ -56,7 +58,7 @@ const importCommand = (command: Command) =>
   withConnection(
     command
       .command('import')
-      .argument(...NAME)
+      .argument(...DATABASE_ARGUMENT)
       .argument('[file]', 'a dump, which may be gzipped, or - for standard input', '-')
       .description('Replace the contents of the database with a dump, and keep the previous ones'),
   ).option('-y, --yes', 'replace existing data without asking')
@@ -65,7 +67,7 @@ const exportCommand = (command: Command) =>
   withConnection(
     command
       .command('export')
-      .argument(...NAME)
+      .argument(...DATABASE_ARGUMENT)
       .argument('[file]', 'gzipped if it ends in .gz, or - for standard output', '-')
       .description('Save the database as plain SQL or as an RDB file, while it runs'),
   ).option('--database <name>', 'another database of the same server, such as one that an import has kept')
@@ -74,7 +76,7 @@ const rotateCommand = (command: Command) =>
   withConnection(
     command
       .command('rotate')
-      .argument(...NAME)
+      .argument(...DATABASE_ARGUMENT)
       .description('Change the password of the apps, and restart them'),
   ).option('-y, --yes', 'restart the apps without asking')
 
@@ -82,7 +84,7 @@ const urlCommand = (command: Command) =>
   withConnection(
     command
       .command('url')
-      .argument(...NAME)
+      .argument(...DATABASE_ARGUMENT)
       .description('Print the URL, with its password, to use with p2p forward'),
   ).addOption(countOption('--port <number>', 'the forwarded port (default: the usual port plus 10000)', 1, 65_535))
 
@@ -192,21 +194,4 @@ async function url(cli: CliContext, name: string, flags: FlagsOf<typeof urlComma
   const found = await session.call('POST /api/databases/{service}/url', { params: { service }, body: { port } })
   cli.output.write(`${plain(found.url)}\n`)
   cli.stderr.write(`It works while this runs: p2p forward ${plain(found.target)} --port ${port}\n`)
-}
-
-async function findDatabase(
-  session: Session,
-  name: string,
-): Promise<Required<Pick<Deployment, 'service'>> & { database: NonNullable<Deployment['database']> }> {
-  const all = (await allDeployments(session)).flatMap(({ deployment: { service, project, database } }) =>
-    database ? { service, project, database } : [],
-  )
-  const [found, other] =
-    [all.filter(({ service }) => service === name), all.filter(({ project }) => project === name)].find(
-      (some) => some.length > 0,
-    ) ?? []
-  if (found && !other) return found
-  const listed = all.filter(({ project }) => !found || project === name).map(({ service }) => service)
-  const problem = found ? 'has several databases. Name one' : 'is not a service with the key "database". Databases'
-  throw new CliError('P2P_CLI_USAGE', plain(`${name} ${problem}: ${listed.join(', ') || 'none'}`))
 }

@@ -32,7 +32,8 @@ export function obstaclesIn(now: ClusterState, before: ClusterState): string[] {
         : [],
     ),
     ...now.deployments.flatMap(
-      ({ deployment: { service, is_stopped: isStopped }, job, healthy, wanted, rollout, move }) => {
+      ({ deployment: { service, is_stopped: isStopped }, job, healthy, wanted, rollout, move, replication }) => {
+        if (replication?.problem) return `${service} tolerates no failure. See: p2p db status ${service}`
         if (move) return `${service} is being moved. Wait for that: p2p operations`
         if (rollout?.state === 'running') return `${service} is rolling out. Wait for that: p2p services ${service}`
         const needed = job || isStopped ? 0 : Math.min(wanted, healthyBefore.get(service) ?? 0)
@@ -51,6 +52,7 @@ export function runningGateways({ gateways }: ClusterState): string[] {
 /** Lists the services whose only healthy instances are on a node. */
 export function onlyOn({ deployments }: ClusterState, nodeId: string): string[] {
   return deployments.flatMap(({ deployment, job, instances }) => {
+    if (deployment.database?.copies) return []
     const healthy = instances.filter(({ state, health }) => state === 'running' && health === 'healthy')
     return !job && healthy.length > 0 && healthy.every(({ node_id: id }) => id === nodeId) ? deployment.service : []
   })

@@ -7,6 +7,7 @@ import type { TemporaryCopy } from '../backups/temporary-copy.ts'
 import type { BackupFormat, CopiedServer, Database } from '../contract/service-backups.ts'
 import type { DumpFile } from './dump-file.ts'
 import type { DatabaseSession } from './session.ts'
+import type { ServerReplication } from './replication.ts'
 
 /** Everything that differs between families of databases. Other code asks whether an engine has a part, never for its name. See ADR 51. */
 export interface DatabaseEngine {
@@ -171,6 +172,8 @@ export interface ManagedServer {
   library: string
   /** Absent if a dump is the server's own data file, which an import restores like a backup. */
   staging?: Staging
+  /** Absent if it cannot have copies. */
+  replication?: ServerReplication
   /** Says what to do about an error of an import. */
   importAdvice(error: string, service: string): string | undefined
 }

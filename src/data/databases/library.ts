@@ -44,3 +44,8 @@ export function withCurrentLibrary(manifest: Manifest): Manifest {
   const files = { ...program?.files, tools: `${tools}\n${current}` }
   return { ...manifest, [manifest.container ? 'container' : 'exec']: { ...program, files } }
 }
+
+/** Returns the arguments with which `sh` runs a line with the deployed library. */
+export function calling(line: string): string[] {
+  return ['-c', `. "$${TOOLS_VARIABLE}"; ${line}`, 'sh']
+}

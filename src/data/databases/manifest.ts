@@ -1,9 +1,14 @@
-import { DATABASE_SECRETS, type DatabaseForm, type DatabaseVersion } from '../../base/databases.ts'
+import {
+  type DATABASE_COPIES,
+  DATABASE_SECRETS,
+  type DatabaseForm,
+  type DatabaseVersion,
+} from '../../base/databases.ts'
 import { MINUTE_MS } from '../../base/time.ts'
 import { escapePlaceholders, type Manifest, programOf } from '../../service/index.ts'
 import type { SettingValue } from './engine.ts'
 import { serverOf } from './engines.ts'
-import { libraryOf, TOOLS_VARIABLE } from './library.ts'
+import { calling, libraryOf, TOOLS_VARIABLE } from './library.ts'
 
 /** A server may first have to create its files, or to replay its log. */
 export const DATABASE_START_MS = 5 * MINUTE_MS
@@ -17,6 +22,7 @@ interface DatabaseOptions extends DatabaseVersion {
   isAdopted: boolean
   hasOwnImage: boolean
   memoryMb: number
+  copies?: typeof DATABASE_COPIES | undefined
   settings: readonly { name: string; value: SettingValue }[]
 }
 
@@ -25,7 +31,7 @@ interface DatabaseOptions extends DatabaseVersion {
  * @param deployed the service's present manifest
  */
 export function databaseManifest(options: DatabaseOptions, deployed?: Manifest): Manifest {
-  const { kind, version, form, name, portName, memoryMb } = options
+  const { kind, version, form, name, portName, memoryMb, copies } = options
   const server = serverOf(kind)
   const { port } = server.url
   // MySQL accepts both spellings, and the later argument wins.
@@ -41,7 +47,7 @@ export function databaseManifest(options: DatabaseOptions, deployed?: Manifest):
     P2P_DATABASE_PORT: form === 'container' ? String(port) : '{port}',
   }
   const common: Manifest = {
-    managedDatabase: { kind, version, name, port: portName },
+    managedDatabase: { kind, version, name, port: portName, ...(copies && { copies }) },
     health: { kind: 'script', command: 'sh', args: calling('check'), ...HEALTH },
     reload: 'signal',
     update: { order: 'stop-first' },
@@ -67,10 +73,6 @@ export function databaseManifest(options: DatabaseOptions, deployed?: Manifest):
     ...server.container?.(memoryMb),
   }
   return { ...common, ports: { [portName]: 0 }, container }
-}
-
-function calling(line: string): string[] {
-  return ['-c', `. "$${TOOLS_VARIABLE}"; ${line}`, 'sh']
 }
 
 /** A deployed library stays for as long as its variables do, because a new bundle would restart the server. */

@@ -3,6 +3,7 @@ import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { JobExit } from '../contract/deployment.ts'
 import { transactSteps } from '../../base/transact-steps.ts'
 import type { SignedPlan } from '../signed-plan.ts'
+import type { ReplicaMark } from './replicas/replica.ts'
 
 /** One version of a secret. Services on the same node may use different versions during an update or after a rollback. */
 export interface SecretVersion {
@@ -27,6 +28,7 @@ const SECRETS = 'agent/secrets/'
 const ARTIFACTS = 'agent/artifacts/'
 const RUNS = 'agent/run/'
 const ARRIVED = 'agent/arrived/'
+const REPLICAS = 'agent/replica/'
 
 /**
  * The state a node needs to operate without a coordinator: its plan, its secrets and the artifacts that each service last used. The state is
@@ -40,6 +42,7 @@ export class AgentState {
   readonly #artifacts = new Map<string, ArtifactDigest[]>()
   readonly #runs = new Map<string, JobRun>()
   readonly #arrived = new Map<string, string>()
+  readonly #replicas = new Map<string, ReplicaMark>()
 
   constructor(store: ControlStore) {
     this.#store = store
@@ -55,6 +58,7 @@ export class AgentState {
     for (const [name, digests] of await this.#entries<ArtifactDigest[]>(ARTIFACTS)) this.#artifacts.set(name, digests)
     for (const [name, run] of await this.#entries<JobRun>(RUNS)) this.#runs.set(name, run)
     for (const [name, move] of await this.#entries<string>(ARRIVED)) this.#arrived.set(name, move)
+    for (const [name, mark] of await this.#entries<ReplicaMark>(REPLICAS)) this.#replicas.set(name, mark)
   }
 
   get plan(): SignedPlan | undefined {
@@ -120,7 +124,16 @@ export class AgentState {
     this.#arrived.set(service, move)
   }
 
-  /** Deletes all stored state for a service. */
+  replicaMark(service: string): ReplicaMark | undefined {
+    return this.#replicas.get(service)
+  }
+
+  async saveReplicaMark(service: string, mark: ReplicaMark): Promise<void> {
+    await this.#commit({ type: 'put', key: keyOf(REPLICAS, service), value: jsonValue(mark) })
+    this.#replicas.set(service, mark)
+  }
+
+  /** Deletes the stored state of a service, except for its mark, which stays with its data. */
   async forget(service: string): Promise<void> {
     await this.#commit(
       { type: 'delete', key: keyOf(ARTIFACTS, service) },

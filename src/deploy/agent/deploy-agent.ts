@@ -6,6 +6,7 @@ import type { NodeId, NodeIdentity } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { Timer } from '../../base/time.ts'
+import type { ReplicaRoutes } from '../../base/uses.ts'
 import type { HostCommand, ServiceDefinition, ServiceHost, ServiceSpec } from '../../service/index.ts'
 import { type BackupAgent, createBackupAgent, NodeDatabases, type ServiceData } from '../../data/index.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
@@ -27,6 +28,7 @@ import { NodeLeases } from './node-leases.ts'
 import { Prefetcher } from './prefetcher.ts'
 import { RecentCallers } from './recent-callers.ts'
 import { ReleaseRunner } from './release-runner.ts'
+import { NodeReplicas, type NodeReplicasNeeds, replicaDuty } from './replicas/node-replicas.ts'
 import { RunningCommands } from './running-command.ts'
 import { ServiceCommands } from './service-commands.ts'
 import { ServicePauses } from './service-pauses.ts'
@@ -50,6 +52,7 @@ export interface DeployAgentNeeds extends Omit<AgentClientNeeds, 'identity'> {
   /** A simulated node cannot build either. */
   buildMethods?: ServiceDefinition['methods']
   removeBuildCaches?: (project: string) => Promise<void>
+  enforceRoutes?: NodeReplicasNeeds['enforceRoutes']
   /** Returns the ID assigned to this node's disk at setup. @throws {Error} if the ID is unavailable */
   installation(): Promise<string>
   /** Returns the time since the machine booted, including any time spent suspended. */
@@ -73,6 +76,8 @@ export interface DeployAgent extends Component {
   vouchesFor(digest: ArtifactDigest): boolean
   report(): PlanReport
   rejected(): RejectedPlans
+  /** Returns undefined unless the service is a database with copies. */
+  routesOf(service: string): ReplicaRoutes | undefined
 }
 
 /**
@@ -100,6 +105,7 @@ class VaultDeployAgent implements DeployAgent {
   readonly #leases: NodeLeases
   readonly #transfers: DataTransfers
   readonly #copies: NodeCopies
+  readonly #replicas: NodeReplicas
   readonly #backups: BackupAgent | undefined
   /** The services and moves in the plan when the disk was last scanned for unused data, as JSON. */
   #scannedFor: string | undefined
@@ -127,6 +133,13 @@ class VaultDeployAgent implements DeployAgent {
       artifacts: needs.artifacts,
       secretsOf: (deployment, signal) => loadSecrets(this.#state, client, deployment, signal),
     }
+    this.#replicas = new NodeReplicas({
+      ...shared,
+      plan: this.#plan,
+      onChange: () => this.#reports.request(),
+      wake: (service) => this.#reconcilers.get(service)?.retryNow(),
+    })
+    shared.data = this.#replicas.watchedData()
     this.#prefetcher = new Prefetcher(shared)
     const users = new DataUsers({ ...needs, assignments: () => this.#plan.value?.assignments ?? [] })
     this.#pauses = new ServicePauses({
@@ -152,7 +165,7 @@ class VaultDeployAgent implements DeployAgent {
       reconcilers: this.#reconcilers,
       onChange: () => this.#reports.request(),
     })
-    this.#backups = this.#createBackups(users)
+    this.#backups = this.#createBackups(users, shared.data)
     const databases = new NodeDatabases({ ...needs, planned: this.#planned, restorer: this.#backups?.restorer })
     this.#transfers = new DataTransfers({
       ...shared,
@@ -230,6 +243,7 @@ class VaultDeployAgent implements DeployAgent {
     for (const unsubscribe of this.#unsubscribe.splice(0)) unsubscribe()
     this.#callerTimer?.cancel()
     this.#leases.stop()
+    this.#replicas.stop()
     await Promise.all([this.#transfers.stop(), this.#backups?.stop()])
     await Promise.all([this.#prefetcher, ...this.#reconcilers.values()].map((each) => each.stop()))
     await this.#copies.settled
@@ -257,13 +271,18 @@ class VaultDeployAgent implements DeployAgent {
       ...(unusedData.length > 0 && { unusedData }),
       assignments: [...this.#reconcilers.values()].map((reconciler) => {
         const release = this.#releases.get(reconciler.service)?.report()
-        return { ...reconciler.report(), ...(release && { release }) }
+        const replica = this.#replicas.report(reconciler.service)
+        return { ...reconciler.report(), ...(release && { release }), ...(replica && { replica }) }
       }),
     }
   }
 
   rejected(): RejectedPlans {
     return { ...this.#plan.rejected }
+  }
+
+  routesOf(service: string): ReplicaRoutes | undefined {
+    return this.#replicas.routesOf(service)
   }
 
   readonly #planned = async (
@@ -277,13 +296,14 @@ class VaultDeployAgent implements DeployAgent {
     return { isSelfContained, spec: await specOf(this.#specNeeds, assignment, signal) }
   }
 
-  #createBackups(users: DataUsers): BackupAgent | undefined {
+  #createBackups(users: DataUsers, data: ServiceData): BackupAgent | undefined {
     const { stateDirectory } = this.#needs
     if (stateDirectory === undefined) return undefined
     return createBackupAgent({
       ...this.#needs,
       log: this.#log,
       identity: this.#identity,
+      data,
       stateDirectory,
       planned: this.#planned,
       runCommand: (service, command) => this.#commands.run(service, command),
@@ -332,6 +352,7 @@ class VaultDeployAgent implements DeployAgent {
   #applyPlan(isFirst = false): void {
     // A report must never combine this plan's revision with an earlier plan's leases, even while the node is stopping.
     this.#leases.setPlanned(this.#plan.value?.leases ?? [])
+    this.#replicas.applyPlan()
     if (!this.#isRunning) return
     const desired = new Map(this.#plan.value?.assignments.map((assignment) => [assignment.service, assignment]))
     const { held = [] } = this.#plan.value ?? {}
@@ -342,7 +363,14 @@ class VaultDeployAgent implements DeployAgent {
     for (const service of new Set([...desired.keys(), ...this.#reconcilers.keys(), ...adopted])) {
       const assignment = desired.get(service)
       // The reconciler does not see the release command, so starting one does not disturb the running version.
-      this.#reconciler(service).setTarget(assignment && { ...assignment, release: undefined })
+      this.#reconciler(service).setTarget(
+        assignment && {
+          ...assignment,
+          release: undefined,
+          replication: undefined,
+          replicaDuty: replicaDuty(assignment, this.#identity.nodeId),
+        },
+      )
       if (!assignment && adopted.includes(service)) this.#reconciler(service).retryNow()
       const runner = assignment?.release ? this.#releaseRunner(service) : this.#releases.get(service)
       runner?.setTarget(assignment?.release)
@@ -370,6 +398,7 @@ class VaultDeployAgent implements DeployAgent {
       ...this.#specNeeds,
       onInUse: (name, digest) => this.#inUse(name, digest),
       moves: this.#moves,
+      replicas: this.#replicas,
       lease: () => this.#leases.of(service),
       lacksData: (target) => this.#lacksData(target),
       run: (name) => this.#state.run(name),
@@ -401,6 +430,7 @@ class VaultDeployAgent implements DeployAgent {
 
   #hostChanged(): void {
     for (const reconciler of this.#reconcilers.values()) reconciler.hostChanged()
+    this.#replicas.refresh()
     this.#reports.request()
   }
 

@@ -17,6 +17,7 @@ import { usedServices } from '../plan/uses.ts'
 import type { JobRun } from './agent-state.ts'
 import type { DataMoves } from './data-moves.ts'
 import { specOf, type SpecNeeds } from './deployment-spec.ts'
+import type { NodeReplicas } from './replicas/node-replicas.ts'
 
 /** Backoff after failed attempts. */
 const RETRY = { minMs: 1_000, maxMs: 60_000 }
@@ -29,6 +30,9 @@ const USED_START_MS_MAX = 20_000
 const PROGRESS_INTERVAL_MS = 30_000
 const UNPACK_PROGRESS_INTERVAL_MS = 1_000
 
+/** `replicaDuty` is set for a database with copies. */
+type Target = Assignment & { replicaDuty?: string | undefined }
+
 export interface ServiceReconcilerNeeds extends SpecNeeds {
   clock: Clock
   random: Random
@@ -40,6 +44,7 @@ export interface ServiceReconcilerNeeds extends SpecNeeds {
   run(service: string): JobRun | undefined
   saveRun(service: string, run: JobRun): Promise<void>
   moves: Pick<DataMoves, 'follow' | 'progress'>
+  replicas: Pick<NodeReplicas, 'prepare'>
   /** Returns this node's right to run the service as a singleton. */
   lease(): RunLease
   /** Whether the service's data on this node has been lost. */
@@ -58,7 +63,7 @@ export interface ServiceReconcilerNeeds extends SpecNeeds {
 export class ServiceReconciler {
   readonly service: string
   readonly #needs: ServiceReconcilerNeeds
-  #target: Assignment | undefined
+  #target: Target | undefined
   #isStale = false
   #hasStopped = false
   #attempt: AbortController | undefined
@@ -123,7 +128,7 @@ export class ServiceReconciler {
     return this.#target === undefined && !this.#running && !this.#retry && !this.#needs.commands(this.service)
   }
 
-  setTarget(target: Assignment | undefined): void {
+  setTarget(target: Target | undefined): void {
     const isSame = JSON.stringify(target) === JSON.stringify(this.#target)
     if (isSame && this.#failure === undefined) return
     if (!isSame) {
@@ -326,7 +331,7 @@ export class ServiceReconciler {
     return lease.isHeld()
   }
 
-  async #deploy(target: Assignment, signal: AbortSignal): Promise<void> {
+  async #deploy(target: Target, signal: AbortSignal): Promise<void> {
     const { host } = this.#needs
     const { deployment } = target
     // Dependencies only gate the first start. A running service is not stopped when a dependency disappears.
@@ -334,7 +339,9 @@ export class ServiceReconciler {
     if (this.#waitsFor !== undefined) return
     this.#lacksData = !this.#hostState() && (await this.#needs.lacksData(target))
     if (this.#lacksData) return
-    const spec = await this.#specOf(target, signal)
+    const plain = await this.#specOf(target, signal)
+    const spec = target.replicaDuty === undefined ? plain : await this.#needs.replicas.prepare(plain, signal)
+    if (!spec) return
     if (!this.#hostState()) await this.#waitForUsed(deployment, signal)
     if (!this.#mayStart(spec)) return
     await host.deploy(spec, { signal, readyTimeoutMs: deployment.deadlineMs })

@@ -1,5 +1,11 @@
 import { z } from 'zod'
-import { DATABASE_FORMS, DATABASE_KINDS, DATABASE_NAME, DATABASE_VERSION } from '../../base/databases.ts'
+import {
+  DATABASE_COPIES,
+  DATABASE_FORMS,
+  DATABASE_KINDS,
+  DATABASE_NAME,
+  DATABASE_VERSION,
+} from '../../base/databases.ts'
 import type { Internal } from '../../base/field-names.ts'
 import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
 
@@ -9,7 +15,45 @@ const KIND_AND_VERSION = { kind: z.enum(DATABASE_KINDS), version: z.string().reg
 export const DATABASE = z.object({
   ...KIND_AND_VERSION,
   form: describe(z.enum(DATABASE_FORMS), 'A `program` is the server that is installed on the node'),
+  copies: describe(z.literal(DATABASE_COPIES).optional(), 'Absent if it has one'),
 })
+
+const PRIMARY_CHANGE = describe(
+  z.enum(['switchover', 'failover', 'forced']),
+  '`forced` is a failover with `accept_loss`',
+)
+
+export const REPLICATION_STATUS = z
+  .object({
+    failures_tolerated: describe(z.int(), 'How many more machines may be lost without a user having to act'),
+    copies: describe(
+      z.array(
+        z.object({
+          node_id: z.string(),
+          role: z.enum(['primary', 'standby']),
+          state: z.enum(['serving', 'streaming', 'connecting', 'cloning', 'starting', 'stopped', 'failing', 'offline']),
+          lag_bytes: describe(z.number().optional(), 'The log that a streaming standby has not replayed yet'),
+          lag_ms: z.number().optional(),
+          problem: z.string().optional(),
+        }),
+      ),
+      'The primary comes first',
+    ),
+    problem: describe(
+      z
+        .object({
+          kind: z.enum(['changing', 'unprotected', 'no-standby', 'no-primary']),
+          text: z.string(),
+          remedy: z.string(),
+        })
+        .optional(),
+      'Why a running database with copies tolerates no failure. `changing` ends by itself',
+    ),
+    change: describe(PRIMARY_CHANGE.optional(), 'Set while the primary changes'),
+    last_change: z.object({ kind: PRIMARY_CHANGE, from: z.string(), to: z.string(), at_ms: z.number() }).optional(),
+    may_lose: describe(z.string().optional(), 'What a failover can lose, if anything'),
+  })
+  .register(SCHEMA_DOCS, { id: 'DatabaseCopies' })
 
 export const DATABASE_FACTS = z
   .object({
@@ -33,6 +77,7 @@ const DATABASE_OPTIONS = z.strictObject({
   has_own_image: z.boolean(),
   memory_mb: describe(z.number().min(0), '0 if the service reserves none'),
   settings: z.array(DATABASE_SETTING).max(256),
+  copies: DATABASE.shape.copies,
 })
 
 export const DATABASE_FORM_REQUEST = z.strictObject({
@@ -74,3 +119,8 @@ export type DatabaseCall = (typeof DATABASE_CALLS)[number]
 export type ServiceDatabase = Internal<typeof DATABASE>
 export type DatabaseFacts = Internal<typeof DATABASE_FACTS>
 export type DatabaseFormRequest = Internal<typeof DATABASE_FORM_REQUEST>
+export type ReplicationStatus = Internal<typeof REPLICATION_STATUS>
+
+export function hasRunningStandby(status: ReplicationStatus | undefined): boolean {
+  return status?.copies.some(({ state }) => state === 'streaming' || state === 'connecting') ?? false
+}

@@ -17,4 +17,8 @@ export interface Databases {
   transferPlace(service: string): { node: NodeId; isWithinServer: boolean }
   /** Starts the operation that changes the password of the apps. @throws {DeployError} P2P_DEPLOY_BUSY, P2P_DEPLOY_REFUSED */
   rotate(service: string, by: string): Promise<OperationStatus>
+  /** These three only start a change of the copies. The deployment's status shows its progress. @throws {DeployError} P2P_DEPLOY_REFUSED */
+  switchover(service: string, to: NodeId | undefined): Promise<void>
+  failover(service: string, acceptsLoss: boolean): Promise<void>
+  rebuild(service: string, nodeId: NodeId): Promise<void>
 }

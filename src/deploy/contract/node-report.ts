@@ -4,6 +4,7 @@ import { cutReason } from '../../base/cut-text.ts'
 import { FAILURE_CAUSES } from '../../base/failure-cause.ts'
 import type { Internal } from '../../base/field-names.ts'
 import { RELEASE_STATES } from './deployment-schemas.ts'
+import { REPLICA_REPORT } from './replication.ts'
 
 /** Maximum number of assignments per node. */
 const ASSIGNMENTS_MAX = 512
@@ -103,6 +104,8 @@ const ASSIGNMENT = z.object({
   /** Describes each use whose target this node cannot reach. */
   unreachableUses: optional(z.array(TEXT).max(64)),
   move: optional(MOVE),
+  /** Set for a database with copies. */
+  replica: optional(REPLICA_REPORT),
   /** Number of `p2p exec` commands that are running. */
   commands: optional(COUNT),
   /** Set if a user has stopped the service on this node only. */

@@ -16,6 +16,7 @@ import { listVolumes, type VolumeListNeeds } from './list-volumes.ts'
 import type { OperationStatus } from '../contract/operation.ts'
 import type { Replacement } from './operations/data-replacements.ts'
 import type { ServiceMover, ServiceMoverNeeds } from './service-mover.ts'
+import { standbyOn } from '../contract/replication.ts'
 
 const LISTED = z.object({ copies: z.array(DATA_COPY) })
 const MEASURED = z.object({ size_bytes: z.number(), has_data: z.boolean().optional() })
@@ -101,7 +102,9 @@ export class ClusterCopies implements DataCopies {
   }
 
   async #listOn(nodeId: NodeId, directory: string | undefined): Promise<DataCopy[]> {
-    const pinned = this.#needs.state.plans().flatMap((plan) => (usesDataOn(plan, nodeId) ? directoriesIn(plan) : []))
+    const pinned = this.#needs.state
+      .plans()
+      .flatMap((plan) => (usesDataOn(plan, nodeId) || standbyOn(plan.replication, nodeId) ? directoriesIn(plan) : []))
     const params = { ...(directory !== undefined && { service_name: directory }), pinned }
     const listed = LISTED.parse(await this.#call(nodeId, 'list_copies', params, COPY_LIST_MS_MAX))
     return listed.copies.filter(({ id, node_id: named }) => named === nodeId && nodeOf(id) === nodeId)
@@ -119,7 +122,7 @@ export class ClusterCopies implements DataCopies {
         const message = `${directory} is being moved. Try again when p2p services ${moving.service} shows no move`
         throw new DeployError('P2P_DEPLOY_BUSY', message, { service: directory })
       }
-      return users.some((plan) => usesDataOn(plan, nodeId))
+      return users.some((plan) => usesDataOn(plan, nodeId) || standbyOn(plan.replication, nodeId))
     })
     await this.#call(nodeId, 'delete_copy', { service_name: directory, id, is_pinned: isPinned }, COPY_CHANGE_MS_MAX)
     log.info('Data copy deleted', { service: directory, copy: id, by })

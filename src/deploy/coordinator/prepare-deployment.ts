@@ -48,6 +48,7 @@ import {
   volumesFor,
   withNetwork,
 } from './volume-checks.ts'
+import { copiesRemarks } from './databases/copies-checks.ts'
 
 export interface PreparationInput {
   request: DeployRequest
@@ -129,6 +130,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
   const refusesData = unreadable !== undefined && !force && !base?.isStopped
   const broken = [...brokenUses(deployment, input), ...(refusesData ? [] : unused)]
   const contradiction = singletonRefusal(deployment)
+  const copies = copiesRemarks(deployment, preview.nodes, input)
   const found = [
     ...(contradiction === undefined ? [] : [{ code: 'P2P_DEPLOY_INVALID', message: contradiction }]),
     ...(input.artifact
@@ -157,6 +159,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
       message,
     })),
     ...group.refusals,
+    ...copies.refusals,
     ...(refusesData
       ? [{ code: 'INCOMPATIBLE', message: unreadable, ...(deployment.database && { key: 'database' }) }]
       : []),
@@ -170,6 +173,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
   const shared = sharedDataRemarks({ ...input, before, next, placed: preview.nodes })
   const warnings = [
     ...group.warnings,
+    ...copies.warnings,
     ...shared.warnings,
     ...(keepsOwnHome(next.manifest, deployment.env) ? (input.homeWarnings ?? []) : []),
     ...droppedVolumeWarnings(before, deployment, plans),

@@ -9,7 +9,7 @@ import { type EngineOutage, isOnline, type Member, type Membership, type MemberS
 import type { Random } from '../../base/random.ts'
 import { type Recovery, requireConfirmed } from '../../base/recovery.ts'
 import type { Clock, Timer } from '../../base/time.ts'
-import type { UsePermit } from '../../base/uses.ts'
+import { parseUse, type UsePermit } from '../../base/uses.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { type Caller, contextOfNode } from '../../service/index.ts'
 import type { Assignment, AssignmentReport, PlanReport } from '../model.ts'
@@ -36,6 +36,7 @@ import type { DesiredState } from './desired-state.ts'
 import { heldPlan } from './held-plan.ts'
 import { PlanSender } from './plan-sender.ts'
 import type { siteHostnames } from './site-hostnames.ts'
+import { standbyOn } from '../contract/replication.ts'
 
 const CALL_TIMEOUT_MS = 10_000
 /** Delay before a reconciliation pass is retried if its result could not be stored, for example because the disk was full. */
@@ -238,9 +239,13 @@ export class Reconciler {
     return this.#mayReport(nodeId, (report) => report.service === service)
   }
 
-  /** Whether deployed services or their commands may still be running on a node. */
+  /** Whether deployed services or their commands may still be running on a node, apart from standbys, which may stop at any time. */
   mayRun(nodeId: NodeId): boolean {
-    return this.#mayReport(nodeId, ({ instances, commands = 0 }) => instances.length + commands > 0)
+    return this.#mayReport(
+      nodeId,
+      ({ service, instances, commands = 0 }) =>
+        instances.length + commands > 0 && !standbyOn(this.#needs.state.plan(service)?.replication, nodeId),
+    )
   }
 
   #mayReport(nodeId: NodeId, matches: (report: AssignmentReport) => boolean): boolean {
@@ -438,7 +443,7 @@ export class Reconciler {
     const drained = state.drained()
     const backups = this.#needs.backupNodes()
     const nodes = membership.members().map(({ record, status }): PlanNode => {
-      const { nodeId, role, capacity, features, addresses, paths } = record
+      const { nodeId, role, capacity, features, addresses, paths, platform } = record
       const labels = record.servers?.length ? { ...record.labels, ...serverLabels(record.servers) } : record.labels
       const awayForMs = this.#awayForMs(nodeId, status)
       const backupsOf = backups.get(nodeId)
@@ -450,6 +455,7 @@ export class Reconciler {
         ...listeningAt(addresses),
         ...(backupsOf && { backupsOf }),
         ...(paths && { paths }),
+        ...(platform !== undefined && { platform }),
         ...(record.isRestarting && { isRestarting: true }),
         ...(planFailure !== undefined && { planFailure }),
         ...(engineOutage && { engineOutage }),
@@ -562,7 +568,10 @@ export class Reconciler {
         places.set(service, [...(places.get(service) ?? []), nodeId])
     }
     this.#permitted = places
-    return usePermits(deployments, (service) => places.get(service) ?? [])
+    return usePermits(deployments, (service) => places.get(service) ?? []).map((permit) => {
+      const { primary, phase } = this.#needs.state.plan(parseUse(permit.target).service)?.replication ?? {}
+      return primary ? { ...permit, to: phase === 'electing' ? [] : [primary.nodeId], isExclusive: true } : permit
+    })
   }
 
   async #send(nodeId: NodeId, { plan, signature, chain }: SignedPlan, signal: AbortSignal): Promise<void> {

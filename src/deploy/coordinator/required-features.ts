@@ -11,6 +11,7 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     builds: isBuilt,
     containerOptions: usesContainerOptions(manifest),
     containers: manifest.kind === 'container',
+    databaseCopies: manifest.managedDatabase?.copies !== undefined,
     databases: manifest.managedDatabase !== undefined,
     env: Object.keys({ ...manifest.env, ...deployment.env }).length > 0,
     hostname: (manifest.container?.hostname ?? manifest.container?.domainname) !== undefined,

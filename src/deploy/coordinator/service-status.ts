@@ -8,6 +8,9 @@ import { deploymentOf, isKeptStopped, movePhase, type ServicePlan } from '../pla
 import { isPinnedToData } from '../plan/data-problem.ts'
 import { usesDataOn } from '../plan/move.ts'
 import type { Placement } from './reconciler.ts'
+import { standbyOn } from '../contract/replication.ts'
+import { replicationStatus } from './databases/replication-status.ts'
+import { hasRunningStandby } from '../contract/database-schemas.ts'
 
 export interface StatusInput {
   plan: ServicePlan
@@ -33,8 +36,21 @@ export function serviceStatus({
   leaseObstacle,
   leases = [],
 }: StatusInput): DeploymentStatus {
-  const { wanted, problems, dataProblem } = placement
-  const ownReports = reportsOn(plan.service, reports)
+  const allReports = reportsOn(plan.service, reports)
+  const ownReports = allReports.filter(
+    ({ nodeId, report }) => !report.replica || plan.data?.[0]?.nodeId === nodeId || plan.nodes[0]?.nodeId === nodeId,
+  )
+  const replication = replicationStatus(
+    plan,
+    (nodeId) => allReports.find((each) => each.nodeId === nodeId)?.report,
+    (nodeId) => reports.has(nodeId),
+  )
+  // As long as a standby has the data, the advice to move or restore it would be wrong.
+  const { wanted, problems, dataProblem }: Placement =
+    hasRunningStandby(replication) && placement.dataProblem ? { wanted: placement.wanted, problems: [] } : placement
+  const outage = replication?.problem?.kind.startsWith('no-')
+    ? [`${replication.problem.text}. ${replication.problem.remedy}`]
+    : []
   const instances = ownReports.flatMap(({ nodeId, report }) =>
     report.instances.map(({ id, generation = 0, state, health, restarts, reason, ports }) => ({
       nodeId,
@@ -65,7 +81,7 @@ export function serviceStatus({
   // A drain counts as stuck only if there is a problem. Otherwise the replacement instances are still starting. A job never blocks a drain,
   // because it exits on its own.
   const failsToStart = ownReports.some(({ report }) => report.hasArtifact && report.failure !== undefined)
-  const isStuck = !plan.job && (problems.length > 0 || failsToStart || instances.some(keepsCrashing))
+  const isStuck = !plan.job && (placement.problems.length > 0 || failsToStart || instances.some(keepsCrashing))
   const stays = isStuck ? plan.nodes.map(({ nodeId }) => nodeId).filter((nodeId) => drained.has(nodeId)) : []
   const unreachable = unreachableUses(plan, ownReports, reports)
   const unusedDataOn = manifest?.data === 'ephemeral' ? [] : nodesWithUnusedData(plan, reports)
@@ -73,6 +89,7 @@ export function serviceStatus({
     ...withCause('deploy', keptStopped(plan)),
     // With no instances to place, the planner's only other objection is a restore that has not been confirmed.
     ...withCause(dataProblem ? 'data' : wanted === 0 ? 'recovery' : 'placement', problems),
+    ...withCause('data', outage),
     ...withCause('lease', leaseProblems),
     ...ownReports.flatMap(({ nodeId, report }) => problemsOf(nodeId, report)),
     ...withCause('dependency', unreachable),
@@ -98,6 +115,7 @@ export function serviceStatus({
     ...(stays.length > 0 && { stays }),
     ...(group && { group }),
     ...(move && { move }),
+    ...(replication && { replication }),
     ...(plan.hold && { hold: plan.hold }),
     ...(plan.lastMove && { lastMove: plan.lastMove }),
     ...(plan.strays && { strays: [...plan.strays] }),
@@ -114,7 +132,7 @@ function nodesWithUnusedData(plan: ServicePlan, reports: StatusInput['reports'])
   if (!isPinnedToData(deploymentOf(plan)) || (plan.nodes.length === 0 && !plan.data)) return []
   const found: NodeId[] = []
   for (const [nodeId, { unusedData }] of reports) {
-    if (nodeId === plan.move?.from || nodeId === plan.move?.to) continue
+    if (nodeId === plan.move?.from || nodeId === plan.move?.to || standbyOn(plan.replication, nodeId)) continue
     const isUnused = unusedData?.some(
       ({ service, kind }) => service === plan.service && (kind === 'unfinished-move' || !usesDataOn(plan, nodeId)),
     )

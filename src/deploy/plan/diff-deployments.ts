@@ -61,6 +61,7 @@ function fieldsOf(deployment: Deployment): Map<string, string> {
   }
   add('project', deployment.project)
   if (database) add('database', `${database.kind}:${database.version} (${database.form})`)
+  if (database?.copies) add('copies', String(database.copies))
   for (const [name, value] of sorted(placement.labels))
     if (!name.startsWith(SERVER_LABEL_PREFIX)) add(`placement.labels.${name}`, value)
   add('placement.spreadBy', placement.spreadBy)

@@ -49,8 +49,9 @@ function relabel(deployment: Deployment, { from, to }: Route): Deployment {
   return { ...deployment, placement: { ...placement, labels: { ...placement.labels, node: to } } }
 }
 
+/** A database that continues with other data gets new standbys. */
 function withPlacesMoved(plan: ServicePlan, { from, to }: Route, move?: DataMove): ServicePlan {
-  const { data = [], lastMove: _, ...rest } = withoutMove(plan)
+  const { data = [], lastMove: _, replication: _replication, ...rest } = withoutMove(plan)
   const elsewhere = data.filter(({ nodeId }) => nodeId !== from)
   const moved = data.filter(({ nodeId }) => nodeId === from).map(({ instances }) => ({ nodeId: to, instances }))
   const nodes = plan.nodes.map((node) => (node.nodeId === from ? { ...node, nodeId: to } : node))

@@ -27,9 +27,16 @@ export interface PlacementInput {
   nodes: readonly PlanNode[]
   /**
    * Instances in the nodes' current plans. `data` is `there` if the node holds the service's persistent data, or `lost` if the data was lost
-   * when the node was reinstalled. `temporary` instances are in addition to `instances`.
+   * when the node was reinstalled. `temporary` instances are in addition to `instances`. A database's standby only uses up capacity.
    */
-  placed: readonly { service: string; nodeId: NodeId; instances: number; temporary?: number; data?: 'there' | 'lost' }[]
+  placed: readonly {
+    service: string
+    nodeId: NodeId
+    instances: number
+    temporary?: number
+    data?: 'there' | 'lost'
+    isStandby?: true
+  }[]
   /** Further services, which are known to stay where they are. They only use up capacity. */
   fixed?: readonly { deployment: Deployment; nodes: ReadonlyMap<NodeId, number> }[]
 }
@@ -69,7 +76,12 @@ export function place({ deployments, nodes, placed, fixed = [] }: PlacementInput
   for (const { deployment, nodes: counts } of fixed)
     for (const [nodeId, instances] of counts)
       for (let i = 0; i < instances; i++) capacities.get(nodeId)?.take(deployment)
-  const before = Map.groupBy(placed, ({ service }) => service)
+  for (const { service, nodeId } of placed.filter(({ isStandby }) => isStandby))
+    for (const deployment of deployments) if (deployment.service === service) capacities.get(nodeId)?.take(deployment)
+  const before = Map.groupBy(
+    placed.filter(({ isStandby }) => !isStandby),
+    ({ service }) => service,
+  )
   const used = new Set(deployments.flatMap(usedServices))
   const affinity = new DataAffinity()
   for (const deployment of deployments) {

@@ -3,7 +3,7 @@ import type { Deployment } from '../contract/deployment.ts'
 import type { Assignment } from '../model.ts'
 import { type Groups, groupsOf } from './groups.ts'
 import { isReleasing } from './release.ts'
-import { assignmentOf, deploymentOf, type PlannedNode, type ServicePlan } from './service-plan.ts'
+import { assignmentOf, deploymentOf, type PlannedNode, runningStandbys, type ServicePlan } from './service-plan.ts'
 
 /** What a reconciliation pass needs to know about all plans together. It depends only on their stored fields, not on measured durations. */
 export interface PlanIndex {
@@ -34,7 +34,7 @@ export function indexPlans(plans: readonly ServicePlan[]): PlanIndex {
       if (own.length === 0) assignments.set(nodeId, own)
       if (own.at(-1)?.service !== plan.service) own.push(assignmentOf(plan, nodeId, planned, jobs))
     }
-    for (const planned of plan.nodes) {
+    for (const planned of [...plan.nodes, ...runningStandbys(plan)]) {
       assign(planned.nodeId, planned)
       holders.add(planned.nodeId)
     }

@@ -15,6 +15,8 @@ export interface PlanNode {
   capacity: { cpus: number; memoryBytes: number }
   /** The features that the node's release supports. */
   features?: readonly string[] | undefined
+  /** Such as `linux-x64`. */
+  platform?: string | undefined
   status: MemberStatus
   /** Set if the node has left only to restart its process, so its services still run. */
   isRestarting?: true

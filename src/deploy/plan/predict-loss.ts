@@ -8,6 +8,7 @@ import { place, type PlacementInput, type ServicePlacement } from './place.ts'
 import { AWAY_GRACE_MS, isEligible, isPreview, type PlanNode, REPLACE_AFTER_MS } from './plan-node.ts'
 import { placeableDeployment, placedInstances, type ServicePlan } from './service-plan.ts'
 import { usedServices, withUseRequirement } from './uses.ts'
+import { followers } from './replication/copy-facts.ts'
 
 export interface LossInput {
   plans: readonly ServicePlan[]
@@ -25,7 +26,17 @@ export interface LossInput {
 
 /** Why a service would not recover automatically. */
 export type DownCause =
-  'data' | 'control' | 'labels' | 'capacity' | 'displaced' | 'code' | 'lease' | 'dependency' | 'gateway' | 'relay'
+  | 'data'
+  | 'copies'
+  | 'control'
+  | 'labels'
+  | 'capacity'
+  | 'displaced'
+  | 'code'
+  | 'lease'
+  | 'dependency'
+  | 'gateway'
+  | 'relay'
 
 export interface PredictedLoss {
   nodeId: NodeId
@@ -82,7 +93,7 @@ export class LossPredictor {
     const jobs = new Set(deployments.flatMap(({ service, job }) => (job ? service : [])))
     this.#running = deployments.flatMap((deployment) => {
       const { service, isStopped, count, job } = deployment
-      const all = places.get(service)?.map(({ nodeId }) => nodeId)
+      const all = places.get(service)?.flatMap(({ nodeId, isStandby }) => (isStandby ? [] : nodeId))
       if (!all || isStopped || count === 0 || job?.kind === 'once') return []
       const up = all.filter((nodeId) => online.has(nodeId))
       const needs = neededBy(deployment).filter((name) => !jobs.has(name))
@@ -129,6 +140,13 @@ export class LossPredictor {
     }
     for (const { deployment, nodeIds } of this.#running) {
       if (!stranded.has(deployment) && !nodeIds.some(isAlive)) continue
+      const copies = this.#survivingCopies(deployment, [...alive])
+      if (copies) {
+        if (copies.length === 0 || (losesControl && stranded.has(deployment)))
+          down.set(deployment.service, copies.length === 0 ? 'copies' : 'control')
+        else up.set(deployment.service, copies)
+        continue
+      }
       const placed = losesControl ? undefined : placements.get(deployment.service)?.nodes
       const after = (placed ? [...placed.keys()] : nodeIds).filter(isAlive)
       const cause = causeOf(deployment, nodeIds, after)
@@ -171,6 +189,19 @@ export class LossPredictor {
       affected: [...affected].filter((service) => up.has(service)),
       paused: [...stranded].flatMap(({ service, job }) => (up.has(service) && !job ? service : [])),
     }
+  }
+
+  /** Returns the nodes on which a database with copies could still take writes, or undefined for any other service. */
+  #survivingCopies({ service, database }: Deployment, alive: NodeId[]): NodeId[] | undefined {
+    if (!database?.copies) return undefined
+    const { replication } = this.#input.plans.find((plan) => plan.service === service) ?? {}
+    // A deploy that is being planned has no standbys yet.
+    if (!replication) return alive
+    const { primary, isSynchronous, isProtected } = replication
+    const all = followers(replication).map(({ nodeId }) => nodeId)
+    const left = all.filter((nodeId) => alive.includes(nodeId))
+    if (alive.includes(primary.nodeId)) return left.length > 0 || !isSynchronous ? [primary.nodeId] : []
+    return isProtected && left.length === all.length && left.length > 1 ? left : []
   }
 
   /** Returns the placements after the grace period. To save time, projects in which nothing can move are not placed again, and are omitted. */

@@ -23,6 +23,8 @@ import {
 } from './service-plan.ts'
 import { stepRollout } from './step-rollout.ts'
 import { withStrays } from './stray-copies.ts'
+import { replicationDueMs, stepReplicatedPlan, withReplication } from './replication/replicated-plan.ts'
+import { rolloutHold } from './replication/standby-updates.ts'
 
 export interface ReconcileInput {
   /**
@@ -59,19 +61,21 @@ export interface ReconcileResult {
 export function reconcile(input: ReconcileInput, cache: PlacementCache = new PlacementCache()): ReconcileResult {
   const facts = new NodeFacts(input)
   const known = stepMoves(
-    input.plans.map((plan) => withData(plan, facts)),
+    input.plans.map((plan) => stepReplicatedPlan(withData(plan, facts), facts)),
     facts,
     input.elapsedMs,
   )
   let round = pass(known, facts, cache, input.elapsedMs)
   // A rollout that has just finished or started rolling back needs a different placement.
   if (round.hasTurned) round = pass(round.plans, facts, cache, 0)
-  const changed = round.plans.filter((plan, i) => isChanged(input.plans[i] as ServicePlan, plan))
+  const plans = round.plans.map((plan) => withReplication(plan, input.wallMs))
+  const changed = plans.filter((plan, i) => isChanged(input.plans[i] as ServicePlan, plan))
+  const dueMs = [round.nextMs, ...plans.map(replicationDueMs)].filter((ms) => ms !== undefined)
   return {
-    plans: round.plans,
+    plans,
     changed: new Set(changed.map(({ service }) => service)),
     placements: round.placements,
-    nextMs: round.nextMs,
+    nextMs: dueMs.length > 0 ? Math.min(...dueMs) : undefined,
   }
 }
 
@@ -96,7 +100,9 @@ function pass(plans: readonly ServicePlan[], facts: NodeFacts, cache: PlacementC
     if (deployment.dependsOn.length > 0) services ??= withJobs(facts.input.services, plans)
     const isJobMoving = plan.job !== undefined && plan.move !== undefined && plan.move.state !== 'over'
     const heldBy =
-      plan.hold?.reason ?? (isJobMoving ? 'it is being moved' : services && unmetDependency(deployment, services))
+      plan.hold?.reason ??
+      rolloutHold(plan, facts.input.nodes) ??
+      (isJobMoving ? 'it is being moved' : services && unmetDependency(deployment, services))
     const at = { ...(placement.services[i] as ServicePlacement), heldBy }
     const step = plan.job ? jobPass(plan, at, facts, elapsedMs) : rolloutPass(plan, at, facts, elapsedMs)
     dueMs.push(...[step.nextMs, moveDueMs(plan)].filter((ms) => ms !== undefined))
@@ -367,10 +373,10 @@ function isChanged(before: ServicePlan, after: ServicePlan): boolean {
 }
 
 function persistentState(plan: ServicePlan): string {
-  const { generation, rollout, nodes, data, move, hasRunAfterMove, job, strays, deployments } = plan
+  const { generation, rollout, nodes, data, move, hasRunAfterMove, job, strays, replication, deployments } = plan
   const generations = deployments.map((deployment) => deployment.generation)
   return JSON.stringify(
-    { generation, generations, rollout, nodes, data, move, hasRunAfterMove, job, strays },
+    { generation, generations, rollout, nodes, data, move, hasRunAfterMove, job, strays, replication },
     (key, value: unknown) => (MEASURED.has(key) ? undefined : value),
   )
 }
@@ -413,6 +419,10 @@ class NodeFacts {
   /** Whether any online node reports that it has data of the service. */
   hasData(service: string): boolean {
     return this.#withData.has(service)
+  }
+
+  node(nodeId: NodeId): PlanNode | undefined {
+    return this.#nodes.get(nodeId)
   }
 
   isUp(nodeId: NodeId): boolean {

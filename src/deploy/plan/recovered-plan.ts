@@ -4,6 +4,8 @@ import type { Assignment } from '../model.ts'
 import { resumeJob } from './job.ts'
 import { beginRollout, immediateRollout } from './rollout.ts'
 import { changeTo, deploymentOf, type PlannedNode, type ServicePlan } from './service-plan.ts'
+import { standbyOn } from '../contract/replication.ts'
+import { afterRecovery } from './replication/step-replication.ts'
 
 /** A node's current plan, as signed by the coordinator. */
 export interface KnownPlan {
@@ -20,6 +22,32 @@ export interface KnownPlan {
  * @returns the same plan if the nodes have nothing newer
  */
 export function recoveredPlan(
+  service: string,
+  plan: ServicePlan | undefined,
+  known: readonly KnownPlan[],
+  wallMs: number,
+): ServicePlan | undefined {
+  const held = known.flatMap(({ assignments }) => assignments.filter((each) => each.service === service))
+  const newest = [...held, plan].flatMap((each) => each?.replication ?? []).sort((a, b) => b.revision - a.revision)[0]
+  if (!newest) return withKnownNodes(service, plan, known, wallMs)
+  const { nodeId } = newest.primary
+  const withoutStandbys = known.map((node) => ({
+    ...node,
+    assignments: node.assignments.filter((each) => !standbyOn(each.replication, node.nodeId)),
+  }))
+  const latest = held.filter((each) => each.instances > 0).sort((a, b) => b.generation - a.generation)[0]
+  const hasCopies = !latest || latest.replication !== undefined
+  // The primary may be offline, or may not have heard of its promotion.
+  const asPrimary = latest && hasCopies ? [{ nodeId, isNewer: true, assignments: [latest] }] : withoutStandbys
+  const found = withKnownNodes(service, plan && latest ? { ...plan, nodes: [] } : plan, asPrimary, wallMs)
+  if (!found) return undefined
+  const writer = found.nodes[0]?.nodeId ?? nodeId
+  const data = found.data?.[0]?.nodeId === writer ? found.data : [{ nodeId: writer, instances: 1 }]
+  const standbys = newest.standbys.map((standby) => ({ ...standby, generation: found.generation }))
+  return { ...found, data, replication: hasCopies ? afterRecovery({ ...newest, standbys }, wallMs) : undefined }
+}
+
+function withKnownNodes(
   service: string,
   plan: ServicePlan | undefined,
   known: readonly KnownPlan[],

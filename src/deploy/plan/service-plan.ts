@@ -9,6 +9,7 @@ import type { PlacementInput } from './place.ts'
 import { beginRelease, isReleasing, type ReleaseRun } from './release.ts'
 import { beginRollout, immediateRollout, isKeptStopped, type Rollout } from './rollout.ts'
 import { cancelRollout } from './step-rollout.ts'
+import type { Replication } from '../contract/replication.ts'
 
 /**
  * Everything the coordinator stores about one service, as plain JSON. It is stored before being acted on, so a coordinator that is killed at
@@ -47,6 +48,10 @@ export interface ServicePlan {
   strays?: readonly StrayCopy[]
   /** Progress of the job, if the deployment is a job. */
   job?: JobPlan
+  /** Set for a database with copies. `nodes` and `data` then name only its primary. */
+  replication?: Replication | undefined
+  /** How long the revision has lasted, and how long each copy that is down has been so. */
+  replicationTimers?: { revision: number; revisionMs: number; downMs: Readonly<Record<NodeId, number>> } | undefined
 }
 
 export interface PlacedInstances {
@@ -101,6 +106,7 @@ export function changeTo(
     ...(plan?.hasMovedLabel && { hasMovedLabel: true }),
     ...(plan?.lastMove && { lastMove: plan.lastMove }),
     ...(plan?.hold && { hold: plan.hold }),
+    ...(plan?.replication && { replication: plan.replication }),
     ...(strays.length > 0 && { strays }),
     ...(deployment.job && !deployment.isStopped && { job: beginJob(deployment, wallMs, plan?.job) }),
   }
@@ -171,8 +177,16 @@ export function placedInstances(plans: readonly ServicePlan[]): PlacementInput['
       if (place) all.push({ service, nodeId, instances, data: place.isLost ? 'lost' : 'there' })
       else all.push({ service, nodeId, instances: instances - (temporary ?? 0), ...(temporary && { temporary }) })
     }
+    for (const { nodeId, instances } of runningStandbys(plan)) all.push({ service, nodeId, instances, isStandby: true })
   }
   return all
+}
+
+/** Returns the standbys of a database that should be running now. */
+export function runningStandbys({ replication, nodes }: ServicePlan): PlannedNode[] {
+  if (!replication || nodes.length === 0 || replication.phase === 'adopting' || replication.phase === 'suspended')
+    return []
+  return replication.standbys.map(({ nodeId, generation }) => ({ nodeId, generation, instances: 1 }))
 }
 
 /**
@@ -198,6 +212,7 @@ export function assignmentOf(
     instances,
     deployment: withoutJobs(deploymentOf(plan, generation), jobs),
     ...(isMoving && { move }),
+    ...(plan.replication && { replication: plan.replication }),
     ...(dataOf !== undefined && { dataOf }),
     ...(runId !== undefined && { run: { id: runId } }),
     ...(releases && { release: { id: run.id, deployment: deploymentOf(plan) } }),
@@ -233,8 +248,12 @@ export function deploymentOf(plan: ServicePlan, generation: number = plan.genera
 }
 
 /** Returns the deployments that may still be needed. */
-export function deploymentsInUse({ deployments, generation, rollout, nodes }: ServicePlan): Deployment[] {
-  const inUse = new Set([generation, rollout.to, ...nodes.map((node) => node.generation)])
+export function deploymentsInUse({ deployments, generation, rollout, nodes, replication }: ServicePlan): Deployment[] {
+  const inUse = new Set([
+    generation,
+    rollout.to,
+    ...[...nodes, ...(replication?.standbys ?? [])].map((node) => node.generation),
+  ])
   if (rollout.state === 'running' && rollout.from !== undefined) inUse.add(rollout.from)
   return deployments.filter((deployment) => inUse.has(deployment.generation))
 }

@@ -7,15 +7,18 @@ export type LocalServices = Pick<ServiceHost, 'states' | 'openWeb'>
 /** Connects to the named ports of this node's instances. Healthy instances are used round-robin; a failing instance is used only if there is no other. */
 export class LocalTargets {
   readonly #services: () => LocalServices
+  readonly #isOpen: (service: string) => boolean
   #turn = 0
 
-  constructor(services: () => LocalServices) {
+  constructor(services: () => LocalServices, isOpen: (service: string) => boolean = () => true) {
+    this.#isOpen = isOpen
     this.#services = services
   }
 
   /** Returns the running instances that have the target's port. */
   instances(target: string): InstanceFacts[] {
     const { service, port } = parseUse(target)
+    if (!this.#isOpen(service)) return []
     const all = this.#services()
       .states()
       .find(({ name }) => name === service)?.instances

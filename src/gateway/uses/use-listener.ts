@@ -21,6 +21,8 @@ const BIND_ATTEMPTS_MAX = 64
 /** A connection waits this long for an instance, which covers a restart, and is then reset unless the target is paused. */
 export const WAIT_MS_MAX = 30_000
 const RETRY_MS = 250
+/** Writes pause for as long as a standby waits for a new primary. */
+const UPSTREAM_RETRY_MS = 50
 /** A target counts as unreachable once connections have failed for this long. It is then checked at the same interval. */
 const UNREACHABLE_MS = 5_000
 const CONNECTIONS_MAX = 4_096
@@ -38,6 +40,8 @@ export interface UseListenerNeeds {
    */
   connect(method: 'POST' | 'HEAD', join?: UseClient['join']): Promise<Socket | Http2Stream | 'joined'>
   isPaused(): boolean
+  /** Set for a database's route to its primary, which is often closed on purpose. */
+  isUpstream?: true
   /** Called when {@link UseListener.problem} has changed. */
   onChange(): void
 }
@@ -142,7 +146,7 @@ export class UseListener {
         if (connection !== 'joined') await this.#splice(client, connection)
         break
       }
-      await delay(clock, RETRY_MS)
+      await delay(clock, this.#needs.isUpstream ? UPSTREAM_RETRY_MS : RETRY_MS)
     }
     limit.cancel()
   }
@@ -166,7 +170,7 @@ export class UseListener {
   }
 
   #checkLater(): undefined {
-    if (this.#isClosed) return
+    if (this.#isClosed || this.#needs.isUpstream) return
     this.#check ??= this.#needs.clock.every(UNREACHABLE_MS, () => {
       this.#needs.connect('HEAD').then(
         (connection) => {

@@ -6,12 +6,14 @@ import type { Random } from '../../base/random.ts'
 import { parseUse, type UsePermit } from '../../base/uses.ts'
 import type { LocalTargets } from './local-target.ts'
 import type { UseConnections } from './use-connections.ts'
+import type { RevocableConnections } from './revocable-connections.ts'
 
 export interface UseRouterNeeds {
   random: Random
   membership: Pick<Membership, 'self' | 'get' | 'members'>
   local: LocalTargets
   remote: UseConnections
+  revocable: RevocableConnections
   permit(target: string): UsePermit | undefined
 }
 
@@ -39,11 +41,16 @@ export async function connectToTarget<Local>(
   }
   // A service in a local folder has no permit, and can use only the services on its own node.
   const ranked = (permit?.to ?? [self]).map((nodeId) => ({ nodeId, rank: rankOf(nodeId) }))
+  const openRemote = async (nodeId: NodeId): Promise<Http2Stream | undefined> => {
+    const stream = await remote.open(nodeId, target, method)
+    const isAllowed = (): boolean => needs.permit(target)?.to.includes(nodeId) ?? true
+    return !permit?.isExclusive || needs.revocable.add(stream, isAllowed) ? stream : undefined
+  }
   const reasons: string[] = []
   for (const { nodeId } of ranked.sort((a, b) => a.rank - b.rank)) {
     try {
       if (nodeId !== self && !isOnline(membership.get(nodeId))) throw new Error('the node is not responding')
-      const connection = await (nodeId === self ? local.connect(target) : remote.open(nodeId, target, method))
+      const connection = await (nodeId === self ? local.connect(target) : openRemote(nodeId))
       if (connection) return connection
       throw new Error('no instance accepts connections on that port')
     } catch (error) {

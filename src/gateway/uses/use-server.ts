@@ -1,21 +1,27 @@
 import type { IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 'node:http2'
+import type { Socket } from 'node:net'
 import type { NodeId, NodeIdentity } from '../../base/identity.ts'
 import { leaderOf } from '../../base/leader.ts'
 import { isOnline, type Membership } from '../../base/member.ts'
 import type { Clock } from '../../base/time.ts'
-import type { UsePermit } from '../../base/uses.ts'
+import { parseUse, type ReplicaRoutes, type UsePermit } from '../../base/uses.ts'
 import { closeGracefully, spliceTcp } from '../../service/index.ts'
 import type { Transport, UpgradeHandler } from '../../transport/index.ts'
 import { SERVICE_HEADER } from '../tunnel/tunnel-protocol.ts'
 import { acceptTunnels, serveTunnels } from '../tunnel/upgrade-to-tunnels.ts'
 import type { LocalTargets } from './local-target.ts'
 import { USE_STATUS, USES_PROTOCOL } from './use-protocol.ts'
+import type { RevocableConnections } from './revocable-connections.ts'
 
 export interface UseServerNeeds {
   clock: Clock
   transport: Pick<Transport, 'onUpgrade' | 'facts'>
   membership: Pick<Membership, 'get' | 'members'>
   local: LocalTargets
+  /** Also reaches a primary that is not open to apps yet. */
+  localCopies: LocalTargets
+  revocable: RevocableConnections
+  routesOf?: (service: string) => ReplicaRoutes | undefined
   permit(target: string): UsePermit | undefined
 }
 
@@ -73,10 +79,13 @@ export class UseServer {
     }
     const target = String(headers[SERVICE_HEADER] ?? '')
     if (from === undefined) return finish(USE_STATUS.expired)
+    const [, , ticket] = target.split(':')
     // A coordinator writes the permits, so it needs none. It connects for `p2p forward`.
-    if (from.role !== 'coordinator' && !this.#needs.permit(target)?.from.includes(from.nodeId))
+    if (ticket === undefined && from.role !== 'coordinator' && !this.#needs.permit(target)?.from.includes(from.nodeId))
       return finish(USE_STATUS.forbidden)
-    const socket = await this.#needs.local.connect(target)
+    const socket = await (ticket === undefined
+      ? this.#needs.local.connect(target)
+      : this.#connectStandby(target, from.nodeId, Number(ticket)))
     if (!socket) return finish(USE_STATUS.unavailable)
     if (stream.closed || stream.destroyed || headers[':method'] === 'HEAD') {
       closeGracefully(socket)
@@ -84,5 +93,12 @@ export class UseServer {
     }
     stream.respond({ ':status': USE_STATUS.open })
     spliceTcp(stream, socket)
+  }
+
+  async #connectStandby(target: string, nodeId: NodeId, ticket: number): Promise<Socket | undefined> {
+    const { localCopies, revocable, routesOf } = this.#needs
+    const routes = (): ReplicaRoutes | undefined => routesOf?.(parseUse(target).service)
+    const socket = routes()?.admitsStandby(nodeId, ticket) ? await localCopies.connect(target) : undefined
+    return socket && revocable.add(socket, () => routes()?.hasTicket(nodeId, ticket) === true) ? socket : undefined
   }
 }

@@ -4,20 +4,22 @@ import type { Component } from '../../base/component.ts'
 import type { NodeId } from '../../base/identity.ts'
 import { Listeners } from '../../base/listeners.ts'
 import type { Logger } from '../../base/log.ts'
+import { isOnline } from '../../base/member.ts'
 import { pausedOn } from '../../base/planned-stop.ts'
-import { parseUse, unreachableUse, type UsePermit, type Uses } from '../../base/uses.ts'
+import { parseUse, unreachableUse, UPSTREAM, type UsePermit, type Uses } from '../../base/uses.ts'
 import type { ListenerOptions, ShimListeners, UseListeners } from '../../service/index.ts'
 import { type LocalServices, LocalTargets } from './local-target.ts'
 import { UseConnections, type UseConnectionsNeeds } from './use-connections.ts'
 import { UseListener, type UseListenerNeeds } from './use-listener.ts'
 import { connectToTarget, type UseRouterNeeds } from './use-router.ts'
 import { UseServer, type UseServerNeeds } from './use-server.ts'
+import { RevocableConnections } from './revocable-connections.ts'
 
 const LOOPBACK = '127.0.0.1'
 
 export interface UseTunnelsNeeds
   extends UseConnectionsNeeds,
-    Pick<UseServerNeeds, 'transport'>,
+    Pick<UseServerNeeds, 'transport' | 'routesOf'>,
     Pick<UseRouterNeeds, 'random' | 'membership'> {
   log: Logger
   shim?: ShimListeners | undefined
@@ -31,13 +33,15 @@ export interface UseTunnelsNeeds
 export type PortConnector = (target: string, nodes: readonly NodeId[]) => Promise<Socket | Http2Stream>
 
 /** Carries the connections of `uses`, at both ends. Start it before the services, so that it stops after them. */
-export function createUseTunnels(needs: UseTunnelsNeeds): UseListeners & Component & { connectToPort: PortConnector } {
+export function createUseTunnels(
+  needs: UseTunnelsNeeds,
+): UseListeners & Component & { connectToPort: PortConnector; enforceRoutes: () => void } {
   return new UseTunnels(needs)
 }
 
 class UseTunnels implements UseListeners, Component {
   readonly name = 'uses'
-  readonly #needs: UseTunnelsNeeds & UseRouterNeeds
+  readonly #needs: UseTunnelsNeeds & UseRouterNeeds & UseServerNeeds
   readonly #server: UseServer
   readonly #listeners = new Map<string, UseListener>()
   readonly #changes = new Listeners()
@@ -46,7 +50,9 @@ class UseTunnels implements UseListeners, Component {
     this.#needs = {
       ...needs,
       log: needs.log.child('Uses'),
-      local: new LocalTargets(needs.services),
+      local: new LocalTargets(needs.services, (service) => needs.routesOf?.(service)?.admitsApps() ?? true),
+      localCopies: new LocalTargets(needs.services),
+      revocable: new RevocableConnections(),
       remote: new UseConnections(needs),
       permit: (target) => needs.permits().find((permit) => permit.target === target),
     }
@@ -97,6 +103,8 @@ class UseTunnels implements UseListeners, Component {
   readonly connectToPort: PortConnector = (target, to) =>
     connectToTarget({ ...this.#needs, permit: () => ({ target, from: [], to }) }, target, 'POST')
 
+  readonly enforceRoutes = (): void => this.#needs.revocable.enforce()
+
   problems(name: string): string[] {
     return [...this.#listeners.values()].flatMap(({ service, target, problem, holders }) =>
       service === name && problem !== undefined ? unreachableUse([...holders][0]?.name ?? '', target, problem) : [],
@@ -115,6 +123,7 @@ class UseTunnels implements UseListeners, Component {
   }
 
   #createListener(service: string, target: string): UseListener {
+    if (parseUse(target).service === UPSTREAM) return this.#createUpstreamListener(service, target)
     const { local } = this.#needs
     const connect: UseListenerNeeds['connect'] = (method, join) => {
       if (!join) return connectToTarget(this.#needs, target, method)
@@ -123,5 +132,22 @@ class UseTunnels implements UseListeners, Component {
     }
     const isPaused = () => this.#needs.membership.members().flatMap(pausedOn).includes(parseUse(target).service)
     return new UseListener({ ...this.#needs, connect, isPaused, onChange: () => this.#changes.emit() }, service, target)
+  }
+
+  /** The primary is always on another node, so the shim would only add a hop. */
+  #createUpstreamListener(service: string, target: string): UseListener {
+    const { clock, log, remote, revocable, routesOf, membership } = this.#needs
+    const connect = async (): Promise<Http2Stream> => {
+      const route = routesOf?.(service)?.upstream()
+      if (!route || !isOnline(membership.get(route.nodeId))) throw new Error('it has no primary to follow')
+      const stream = await remote.open(route.nodeId, `${service}:${parseUse(target).port}:${route.ticket}`, 'POST')
+      if (revocable.add(stream, () => routesOf?.(service)?.upstream()?.ticket === route.ticket)) return stream
+      throw new Error('its primary has changed')
+    }
+    return new UseListener(
+      { clock, log, connect, isUpstream: true, isPaused: () => false, onChange() {} },
+      service,
+      target,
+    )
   }
 }

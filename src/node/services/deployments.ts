@@ -6,7 +6,7 @@ import { leaderOf } from '../../base/leader.ts'
 import { type Logger, silentLogger } from '../../base/log.ts'
 import type { Membership } from '../../base/member.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
-import type { UsePermit } from '../../base/uses.ts'
+import type { ReplicaRoutes, UsePermit } from '../../base/uses.ts'
 import { VERSION } from '../../base/version.ts'
 import {
   ArtifactFetcher,
@@ -57,6 +57,8 @@ export interface DeploymentsNeeds {
   membership: Membership
   program: ReleaseControl
   engine: ContainerEngine | undefined
+  /** Closes the connections to and between the copies of databases that the plan no longer allows. */
+  enforceRoutes: () => void
   /** This node's service runtime, which runs the deployed services and makes calls to other nodes. */
   services: ServiceDirectory & Caller & { readonly host: ServiceHost }
 }
@@ -77,6 +79,7 @@ export interface Deployments {
   components: Component[]
   /** Returns the permits for `uses` in this node's plan. */
   permits: () => readonly UsePermit[]
+  routesOf: (service: string) => ReplicaRoutes | undefined
   /** Returns a service's hostnames in this node's plan. */
   hostnamesOf: (service: string) => readonly string[]
   /** Call this when the node is ready. */
@@ -93,7 +96,7 @@ export interface Deployments {
 /** Creates the deployment components. File stores are started here, because they must scan their directories before the first request. */
 export async function createDeployments(
   stack: ComponentStack,
-  { log, vault, control, verifier, membership, services, program, engine }: DeploymentsNeeds,
+  { log, vault, control, verifier, membership, services, program, engine, enforceRoutes }: DeploymentsNeeds,
   { identity, configuredRole, stateDirectory, artifactStoreBytesMax }: DeploymentsOptions,
 ): Promise<Deployments> {
   const { cluster } = identity
@@ -170,6 +173,7 @@ export async function createDeployments(
     {
       ...common,
       buildMethods: builds.methods,
+      enforceRoutes,
       removeBuildCaches: (project) => builds.removeCaches(project),
       store: vault.store,
       host: services.host,
@@ -238,6 +242,7 @@ export async function createDeployments(
     definitions: [agent.service, upgradeAgent.service, exchange.service],
     components: [agent, builds, upgradeAgent, mirror],
     permits: () => agent.plan()?.permits ?? [],
+    routesOf: (service) => agent.routesOf(service),
     hostnamesOf: (service) => agent.plan()?.sites?.find((site) => site.service === service)?.hostnames ?? [],
     ready: () => upgradeAgent.ready(),
     store,

@@ -1,4 +1,4 @@
-import { DATABASE_KINDS, DATABASE_NAME, DATABASE_VERSION } from '../../base/databases.ts'
+import { DATABASE_COPIES, DATABASE_KINDS, DATABASE_NAME, DATABASE_VERSION } from '../../base/databases.ts'
 import { didYouMean } from '../../base/did-you-mean.ts'
 import { PRIVILEGE, PRIVILEGE_RULE, PRIVILEGES_MAX } from '../../base/privileges.ts'
 import { USER_ROLES } from '../../base/identity.ts'
@@ -199,6 +199,7 @@ const MANIFEST = z
         version: z.string().regex(DATABASE_VERSION),
         name: z.string().regex(DATABASE_NAME),
         port: WORD,
+        copies: z.literal(DATABASE_COPIES).optional(),
       })
       .optional(),
     /** `ephemeral` marks the data directory as disposable, so the service may move to another node without it. */

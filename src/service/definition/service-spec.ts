@@ -220,6 +220,8 @@ export interface ServiceHost {
    * @returns a function that ends the pause
    */
   pause(name: string): () => void
+  /** Leaves a service out of the node's gossip record, because its instance serves nobody, as with a database's standby. */
+  setHidden(name: string, isHidden: boolean): void
   /** Whether HTTP requests for the service must wait, because a service that it needs is paused. */
   isBlocked(name: string): boolean
   /** Stops and removes a deployed service. If this node has a local service folder with the same name, the service in that folder runs again. */

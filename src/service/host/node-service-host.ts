@@ -116,6 +116,7 @@ export class NodeServiceHost implements ServiceHost {
   readonly #numbers = new Map<string, number>()
   /** For each directory that is not a valid service, the reason that was logged most recently. */
   readonly #loggedUnusable = new Map<string, string>()
+  readonly #hidden = new Set<string>()
   #stoppedNames = new Set<string>()
   #isStopping = false
   #isRestarting = false
@@ -131,7 +132,7 @@ export class NodeServiceHost implements ServiceHost {
       nodeId: needs.identity.nodeId,
       membership: needs.membership,
       visitors: needs.visitors,
-      pools: () => this.pools(),
+      pools: () => this.pools().filter(({ name }) => !this.isHidden(name)),
       isUsedRemotely: (name) => needs.uses?.isUsedRemotely(name) ?? false,
       onChange: () => this.#changed(),
       // A planned restart pauses every service, including those that will not become ready.
@@ -249,6 +250,17 @@ export class NodeServiceHost implements ServiceHost {
 
   pause(name: string): () => void {
     return this.#stops.begin(name)
+  }
+
+  setHidden(name: string, isHidden: boolean): void {
+    if (isHidden === this.isHidden(name)) return
+    if (isHidden) this.#hidden.add(name)
+    else this.#hidden.delete(name)
+    this.#changed()
+  }
+
+  isHidden(name: string): boolean {
+    return this.#hidden.has(name)
   }
 
   paused(): string[] {

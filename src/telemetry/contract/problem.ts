@@ -10,6 +10,7 @@ export const PROBLEM_CAUSE = z
     'calls-failing',
     'moving',
     'data-split',
+    'database-copies',
     'job-failed',
     'job-stuck',
     'node-down',

@@ -26,6 +26,7 @@ export type EventType =
   | 'service-stopped'
   | 'service-moved'
   | 'move-failed'
+  | 'primary-changed'
   | 'run-left-out'
   | 'service-ending'
   | 'service-ended'

@@ -3,6 +3,7 @@ import { destinationOf, type ServiceBackupStatus } from '../../data/contract/ser
 import type { Finding } from '../contract/problem.ts'
 import type { DeployedService } from '../timeline/deployment-events.ts'
 import { sentence, spanText } from './wording.ts'
+import { hasRunningStandby } from '../../deploy/contract/database-schemas.ts'
 
 /** Finds what is wrong with the backups of one data directory. */
 export function backupProblems(status: ServiceBackupStatus, nowMs: number): Finding[] {
@@ -129,7 +130,8 @@ export function withRestoreRemedy(
     const remedy = `deploy or push ${status.project} again, which restores its latest backups first`
     return { ...deployed, data: { ...deployed.data, problem: { ...deployed.data.problem, remedy } } }
   }
-  if (status?.latest_recoverable === undefined) return deployed
+  // A standby has newer data than any backup.
+  if (status?.latest_recoverable === undefined || hasRunningStandby(deployed.replication)) return deployed
   const { name, latest_recoverable: latest, restore_node: node, node_id: nodeId = '' } = status
   // The planner reports a problem only after a grace period.
   const isDead = !isStopped && dead.some(({ record }) => record.nodeId === nodeId)

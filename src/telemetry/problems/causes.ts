@@ -43,6 +43,7 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
     'data',
     'List the copies: p2p data {service}. To use one, run p2p data restore {service} ID. Delete the set that you do not need: p2p data delete {service} ID',
   ],
+  'database-copies': ['data', 'To see the state of each copy: p2p db status {service}'],
   'job-failed': [
     'exit',
     "Read the job's logs: p2p logs {service}. The problem ends when a run succeeds, or when you stop or remove the job.",

@@ -9,6 +9,7 @@ import type { DeployedService } from '../timeline/deployment-events.ts'
 import { serviceExitOf } from '../timeline/log-events.ts'
 import { AbsentNodes } from './absent-nodes.ts'
 import { backupProblems, withRestoreRemedy } from './backup-problems.ts'
+import { copyProblems } from './copy-problems.ts'
 import { CrashLoops } from './crash-loops.ts'
 import { ErrorSpikes } from './error-spikes.ts'
 import { isExpectedAtFirst, type OperationList } from './first-deploy.ts'
@@ -110,7 +111,10 @@ export class ClusterProblems implements ProblemSource {
         .list()
         .map((status) => [status.deployment.service, withLeaseRemedy(withRestoreRemedy(status, lost, dead, nowMs))]),
     )
-    const ofDeployments = [...deployed.values()].flatMap((status) => deploymentProblems(status, nowMs))
+    const ofDeployments = [...deployed.values()].flatMap((status) => [
+      ...copyProblems(status),
+      ...deploymentProblems(status, nowMs),
+    ])
     // A node reports a job's failed run as a failing instance. That is the same problem, and the job is not a service that is down.
     const failedJobs = new Set(
       ofDeployments.flatMap(({ cause, service }) => (cause === 'job-failed' ? `service/${service}` : [])),

@@ -17,6 +17,7 @@ export interface DeployedService
       DeploymentStatus,
       | 'move'
       | 'hold'
+      | 'replication'
       | 'lastMove'
       | 'problems'
       | 'strays'
@@ -96,6 +97,17 @@ export function recordDeploymentEvent(recorder: EventRecorder, deployed: Deploye
             detail: failure,
           },
     )
+  }
+  const { lastChange } = deployed.replication ?? {}
+  if (lastChange) {
+    const { kind, from, to, atMs } = lastChange
+    recorder.observe(`primary/${service}`, String(atMs), () => ({
+      ...common,
+      type: 'primary-changed',
+      severity: kind === 'switchover' ? 'info' : 'warning',
+      title: `${service} ${kind === 'switchover' ? 'switched' : 'failed'} over from ${from} to ${to}`,
+      ...(kind === 'forced' && { detail: 'A user accepted that confirmed commits may be lost.' }),
+    }))
   }
   const leftOut = deployed.job?.leftOut
   // Record only one event for each stuck run, no matter how many later runs it blocks.

@@ -385,6 +385,21 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   }),
   'GET /api/databases/{service}': () => ({ path: '/api/databases/db' }),
   'POST /api/databases/{service}/url': () => ({ path: '/api/databases/db/url', init: jsonBody({ port: 1 }) }),
+  'POST /api/databases/{service}/switchover': () => ({
+    path: '/api/databases/db/switchover',
+    init: jsonBody({}),
+    status: 202,
+  }),
+  'POST /api/databases/{service}/failover': () => ({
+    path: '/api/databases/db/failover',
+    init: jsonBody({}),
+    status: 202,
+  }),
+  'POST /api/databases/{service}/rebuild': () => ({
+    path: '/api/databases/db/rebuild',
+    init: jsonBody({ node_id: 'worker-1' }),
+    status: 202,
+  }),
   'POST /api/databases/{service}/rotate': () => ({
     path: '/api/databases/db/rotate',
     init: { method: 'POST' },

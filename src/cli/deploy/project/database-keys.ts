@@ -1,6 +1,12 @@
 import { z } from 'zod'
 import { didYouMean } from '../../../base/did-you-mean.ts'
-import { DATABASE_KINDS, DATABASE_VERSION, type DatabaseKind, type DatabaseVersion } from '../../../base/databases.ts'
+import {
+  DATABASE_COPIES,
+  DATABASE_KINDS,
+  DATABASE_VERSION,
+  type DatabaseKind,
+  type DatabaseVersion,
+} from '../../../base/databases.ts'
 import { serverOf } from '../../../data/index.ts'
 import { DATABASE_SETTING } from '../../../deploy/contract/database-schemas.ts'
 
@@ -8,6 +14,11 @@ export const DATABASE_KEY = z.string().superRefine((text, context) => {
   const message = databaseKeyProblem(text)
   if (message !== undefined) context.addIssue({ code: 'custom', message })
 })
+
+export const COPIES_KEY = z.literal(
+  [1, DATABASE_COPIES],
+  'must be 1 or 3. With two copies, the loss of either would stop all writes',
+)
 
 export const SETTINGS_KEY = z.record(DATABASE_SETTING.shape.name, DATABASE_SETTING.shape.value)
 

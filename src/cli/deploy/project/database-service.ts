@@ -1,4 +1,5 @@
 import {
+  DATABASE_COPIES,
   DATABASE_LOGINS,
   DATABASE_NAME,
   DATABASE_SECRETS,
@@ -7,7 +8,7 @@ import {
 } from '../../../base/databases.ts'
 import { CliError, codeOf, messageOf } from '../../../base/errors.ts'
 import { toSnakeCase } from '../../../base/field-names.ts'
-import { databaseManifest, serverOf } from '../../../data/index.ts'
+import { conflictingSetting, databaseManifest, serverOf } from '../../../data/index.ts'
 import type { Manifest } from '../../../service/index.ts'
 import type { Session } from '../../session/connect.ts'
 import { SpecError } from '../spec-keys.ts'
@@ -55,7 +56,9 @@ export function fileDatabase(key: string, keys: ResolvedKeys & { database: strin
 /** Returns the keys that a database cannot have, each with the fix. */
 export function databaseProblems(keys: ResolvedKeys, database: FileDatabase): [key: string, text: string][] {
   const { kind, name, adoptedWith } = database
-  const { reserved, passwordVariables } = serverOf(kind)
+  const { reserved, passwordVariables, replication } = serverOf(kind)
+  const hasCopies = keys.copies === DATABASE_COPIES
+  const conflict = hasCopies && replication && conflictingSetting(replication, keys.settings ?? {})
   const { variables: nameVariables, adopted } = serverOf(kind).database
   const refused = REFUSED_KEYS.filter((key) => keys[key] !== undefined)
   const setting = Object.keys(keys.settings ?? {}).find((each) => reserved.test(each.toLowerCase()))
@@ -66,7 +69,22 @@ export function databaseProblems(keys: ResolvedKeys, database: FileDatabase): [k
     [
       (keys.count ?? 1) !== 1 || keys.every,
       keys.every ? 'every' : 'count',
-      'a database runs once, because each instance would have separate data; remove this key',
+      'a database runs once, because each instance would have separate data; remove this key, or use "copies" for standbys',
+    ],
+    [
+      hasCopies && !replication,
+      'copies',
+      `${databaseTitle(database)} cannot have copies, only PostgreSQL, Redis and Valkey can; remove this key`,
+    ],
+    [
+      hasCopies && Number.parseInt(database.version, 10) < (replication?.oldestMajor ?? 0),
+      'copies',
+      `copies need version ${replication?.oldestMajor} or later; upgrade the database first`,
+    ],
+    [
+      conflict,
+      'settings',
+      `with this value of ${conflict}, the copies would not protect the data; remove that setting, or "copies"`,
     ],
     [setting, 'settings', `${setting} cannot be changed, because the node depends on it; remove it`],
     [plain, 'env', `${plain} must be a secret; store it with p2p secrets set, and list it under "secrets"`],
@@ -107,6 +125,7 @@ export async function manifestOf(
     hasOwnImage: image !== undefined,
     memoryMb: keys.memory || (keys.limits?.memoryMb ?? 0),
     settings: Object.entries(keys.settings ?? {}).map(([setting, value]) => ({ name: setting, value })),
+    ...(keys.copies === DATABASE_COPIES && { copies: keys.copies }),
   }
   const ask = (more: object) =>
     session.call('POST /api/projects/{project}/database-form', {
@@ -114,6 +133,9 @@ export async function manifestOf(
       body: { ...service, kind, version, form, ...more },
     })
   const chosen = await ask(toSnakeCase({ options }))
+    .catch((error: unknown) => {
+      throw options.copies && messageOf(error).includes('Unrecognized key') ? outdatedCoordinator('"copies"') : error
+    })
     // Before 3.9, a coordinator refuses `options`, and chooses only the form.
     .catch((error: unknown) =>
       messageOf(error).includes('Unrecognized key: "options"') ? ask({}) : Promise.reject(error),
@@ -140,7 +162,7 @@ export function expandedKeys(
   { container, ...manifest }: Manifest,
 ): ResolvedKeys {
   const { secrets, adoptedWith } = database
-  const { database: _database, settings: _settings, container: written, ports, ...own } = keys
+  const { database: _database, copies: _copies, settings: _settings, container: written, ports, ...own } = keys
   const { image, volumes, ...program } = container ?? {}
   const extra = (written || {}) as NonNullable<typeof container>
   const isMounted = [keys.volumes ?? []].flat().some((volume) => volumes?.[volume.split(':')[1] ?? ''])

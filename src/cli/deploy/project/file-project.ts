@@ -220,6 +220,7 @@ function keyProblems({ cli, file, flags }: FileContext, keys: ResolvedKeys): [ke
       'settings',
       '"settings" is for a service with "database"; use "env" or "config"',
     ],
+    [keys.copies && keys.database === undefined, 'copies', '"copies" is for a service with "database"; use "count"'],
     [path !== undefined && !isFolder(cli, path), 'path', `the folder ${path} does not exist; correct "path"`],
     [
       command !== undefined && (exec?.command ?? exec?.args),
@@ -475,13 +476,13 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
 
 /** Returns the keys that `p2p export` cannot read from a deployment. */
 function definitionOf(keys: ServiceKeys): object {
-  const { path, build, image, database, settings, command, port, pull, platform, volumes } = keys
+  const { path, build, image, database, copies, settings, command, port, pull, platform, volumes } = keys
   const manifest = Object.entries(keys).filter(([key]) => key in MANIFEST_KEYS && key !== 'dependsOn')
   const env = Object.entries(keys.env ?? {}).filter(([, value]) => hasPlaceholders(String(value)))
   const secrets = Object.entries(keys.secrets ?? {}).filter(
     ([, value]) => database !== undefined || typeof value !== 'string',
   )
-  const own = { path, build, image, database, settings, command, port, pull, platform, volumes }
+  const own = { path, build, image, database, copies, settings, command, port, pull, platform, volumes }
   return {
     ...own,
     ...Object.fromEntries(manifest),

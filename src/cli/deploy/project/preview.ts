@@ -51,9 +51,10 @@ export function previewFile(
 ): { file: ParsedFile; unrouted: string[] } {
   const leaveOut = (text: string): void => void cli.stderr.write(`warning: Left out of the preview: ${plain(text)}\n`)
   const unrouted: string[] = []
-  const services = Object.entries(file.services).map(([key, { name, ...keys }]) => {
+  const services = Object.entries(file.services).map(([key, { name, copies = 1, ...keys }]) => {
     const hosts = [keys.hosts ?? []].flat()
     if (name !== undefined) leaveOut(`the name ${name} of ${key}`)
+    if (copies > 1) leaveOut(`the standbys of ${key}`)
     if (hosts.length > 0 && file.inherits(['services', key, 'hosts'])) {
       unrouted.push(key)
       leaveOut(`${hosts.join(', ')}. To give it a host, set "hosts" under environments.preview.services.${key}`)

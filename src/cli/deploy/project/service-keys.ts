@@ -9,7 +9,7 @@ import { parseDuration } from '../../../config/duration.ts'
 import { COUNT } from '../../../deploy/contract/deployment-schemas.ts'
 import { GENERATED_LENGTH, PROJECT_SERVICES_MAX } from '../../../deploy/contract/project-schemas.ts'
 import { type Manifest, MANIFEST_FIELDS } from '../../../service/index.ts'
-import { DATABASE_KEY, SETTINGS_KEY } from './database-keys.ts'
+import { COPIES_KEY, DATABASE_KEY, SETTINGS_KEY } from './database-keys.ts'
 import { PROJECT_BACKUP, SERVICE_BACKUP_KEYS } from './project-backups.ts'
 import { BUILD_KEY } from './build-key.ts'
 
@@ -76,6 +76,7 @@ const OWN_KEYS = {
   database: DATABASE_KEY.describe(
     'Run a database: postgres, mysql, mariadb, redis or valkey, with its version, such as "postgres:17"',
   ),
+  copies: COPIES_KEY.describe('3 gives a database two standbys on other machines, one of which takes over if needed'),
   settings: SETTINGS_KEY.describe("Settings of a database's server"),
   path: TEXT.describe('Folder to deploy, relative to the file'),
   build: BUILD_KEY.describe('Install and build on a node: true, a build command, or settings'),

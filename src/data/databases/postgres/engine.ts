@@ -5,6 +5,7 @@ import { CONNECTION, DUMP_ALL, DUMP_SETTINGS, loadDump } from './dump.ts'
 import { POSTGRES_LOG } from './log.ts'
 import { POSTGRES_STAGING } from './staging.ts'
 import { POSTGRES_UPGRADE } from './upgrade.ts'
+import { POSTGRES_REPLICATION } from './replication.ts'
 
 /** Parallel queries need more shared memory than a container gets by default. */
 const SHARED_MEMORY_MB_MIN = 256
@@ -41,6 +42,7 @@ const SERVER: ManagedServer = {
   extensions: ['postgis', 'vector'],
   library: script('postgres/scripts/library.sh'),
   staging: POSTGRES_STAGING,
+  replication: POSTGRES_REPLICATION,
   importAdvice: (error, service) =>
     /unsupported version|compress\w* (?:archive|with)/.test(error)
       ? `A newer pg_dump wrote it. Convert it to plain SQL with the pg_restore of that version: pg_restore --file=- FILE | p2p db import ${service}`

@@ -1,5 +1,6 @@
 import type { DatabaseEngine, ManagedServer } from '../engine.ts'
 import { loadWith, script } from '../script.ts'
+import { REDIS_REPLICATION } from './replication.ts'
 
 const CONNECTION = script('redis/scripts/connection.sh')
 
@@ -25,6 +26,7 @@ const SERVER: Omit<ManagedServer, 'kind' | 'image' | 'program' | 'format'> = {
   // The current images of Redis declare no volume. This is the name that the volume of an earlier one has.
   container: () => ({ volumes: { '/data': 'data' } }),
   library: script('redis/scripts/library.sh'),
+  replication: REDIS_REPLICATION,
   importAdvice: (error) =>
     /temporary copy of the service did not|^Reading the dump/.test(error)
       ? 'The file is damaged, or has a newer format. For that, set "database" to the kind and version that wrote it'

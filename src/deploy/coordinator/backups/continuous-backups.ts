@@ -307,7 +307,11 @@ export class ContinuousBackups {
     if (clock.nowMs() - progress.savedMs > SAVE_EVERY_MS) await this.#save(name)
   }
 
-  async #store({ name, deployment: { service } }: DataDirectory, nodeId: NodeId, operation: BackupWork): Promise<void> {
+  async #store(
+    { name, plan, deployment: { service } }: DataDirectory,
+    nodeId: NodeId,
+    operation: BackupWork,
+  ): Promise<void> {
     const { clock, records, tasks } = this.#needs
     const { chain } = records.all.get(name)?.log ?? {}
     if (chain === undefined) return
@@ -330,7 +334,10 @@ export class ContinuousBackups {
     if (result.is_log_missing) progress.failure = this.#missingText(name)
     if (reason !== undefined && records.all.get(name)?.log?.chain === chain) {
       progress.attemptedMs = -Infinity
-      await this.#save(name, { chain: undefined, gap: this.#gap(reason) })
+      // A new primary never has the slot. The recoverable periods show that gap, which needs no alert.
+      const { atMs: changedMs = 0 } = plan.replication?.lastChange ?? {}
+      const isExpected = changedMs > Date.parse(before[chain]?.checked ?? records.all.get(name)?.backups[0]?.time ?? '')
+      await this.#save(name, { chain: undefined, ...(!isExpected && { gap: this.#gap(reason) }) })
     }
     if (!log) return
     const { time, is_changed: isChanged, ...cursor } = log

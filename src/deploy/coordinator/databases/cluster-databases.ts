@@ -1,6 +1,7 @@
 import { DATABASE_SECRETS, databaseTitle, SERVER_LABEL_PREFIX, serverLabel } from '../../../base/databases.ts'
 import { DeployError } from '../../../base/errors.ts'
 import { toCamelCase } from '../../../base/field-names.ts'
+import type { NodeId } from '../../../base/identity.ts'
 import { ENGINE_LABEL } from '../../../base/member.ts'
 import type { ArtifactStore } from '../../../bundles/index.ts'
 import type { Manifest } from '../../../service/index.ts'
@@ -17,6 +18,8 @@ import type { StoredOrchestrator } from '../stored-orchestrator.ts'
 import { callDatabase, runningWriter } from './database-calls.ts'
 import { databaseOfData, hasData } from './database-checks.ts'
 import { type RotationNeeds, rotationSteps } from './rotation.ts'
+import { busyError } from '../operations/operation-text.ts'
+import { RoleChanges } from './role-changes.ts'
 
 export interface ClusterDatabasesNeeds extends RotationNeeds {
   state: DesiredState
@@ -28,11 +31,13 @@ export interface ClusterDatabasesNeeds extends RotationNeeds {
 
 export class ClusterDatabases implements Databases {
   readonly #needs: ClusterDatabasesNeeds
+  readonly #roles: RoleChanges
   /** Viewers who ask at the same time share one query. */
   readonly #queries = new Map<string, Promise<DatabaseFacts>>()
 
   constructor(needs: ClusterDatabasesNeeds) {
     this.#needs = needs
+    this.#roles = new RoleChanges(needs)
   }
 
   formOf(request: DatabaseFormRequest): ReturnType<Databases['formOf']> {
@@ -135,6 +140,23 @@ export class ClusterDatabases implements Databases {
       const steps = rotationSteps(this.#known(service).deployment, (secret) => orchestrator.usersOf(secret))
       return operations.begin({ ...target, kind: 'rotate', by, steps })
     })
+  }
+
+  async switchover(service: string, to: NodeId | undefined): Promise<void> {
+    // It would interrupt an import or a migration.
+    const running = this.#needs.operations.workingOn(targetOf(this.#known(service).deployment))
+    if (running) throw busyError(running)
+    await this.#roles.switchover(service, to)
+  }
+
+  async failover(service: string, acceptsLoss: boolean): Promise<void> {
+    this.#known(service)
+    await this.#roles.failover(service, acceptsLoss)
+  }
+
+  async rebuild(service: string, nodeId: NodeId): Promise<void> {
+    this.#known(service)
+    await this.#roles.rebuild(service, nodeId)
   }
 
   #known(service: string): NonNullable<Manifest['managedDatabase']> & { deployment: Deployment; manifest: Manifest } {

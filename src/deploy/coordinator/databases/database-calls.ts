@@ -7,6 +7,7 @@ import { DATABASE_CALL_MS_MAX, type DatabaseCall } from '../../contract/database
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
 import { writerOf } from '../../plan/index.ts'
 import type { DesiredState } from '../desired-state.ts'
+import { serverOf } from '../../../data/index.ts'
 
 export interface DatabaseCallNeeds {
   clock: Clock
@@ -37,6 +38,14 @@ export async function callDatabase(
   const nodeId = runningWriter(needs, service)
   const context = contextOfNode(needs, needs.identity, 'orchestrator', DATABASE_CALL_MS_MAX, signal)
   const params = { service_name: service, call, ...login }
+  const {
+    deployment: { database },
+    replication,
+  } = needs.orchestrator.get(service)
+  if (call !== 'facts' && database && serverOf(database.kind).replication?.hasLocalAccounts)
+    for (const standby of replication?.copies.filter(({ state }) => state === 'streaming' || state === 'connecting') ??
+      [])
+      await needs.calls.call('deploy_agent/call_database', params, context, standby.nodeId)
   const { output } = (await needs.calls.call('deploy_agent/call_database', params, context, nodeId)) as {
     output: string
   }

@@ -18,8 +18,8 @@ import type { DirectoryRecord } from '../../plan/volume-directories.ts'
 
 export function databaseOfManifest(manifest: Manifest | undefined): ServiceDatabase | undefined {
   if (!manifest?.managedDatabase) return undefined
-  const { kind, version } = manifest.managedDatabase
-  return { kind, version, form: manifest.container ? 'container' : 'program' }
+  const { kind, version, copies } = manifest.managedDatabase
+  return { kind, version, form: manifest.container ? 'container' : 'program', ...(copies && { copies }) }
 }
 
 /** The state that says which data a service has. */

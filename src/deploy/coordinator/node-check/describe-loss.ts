@@ -11,6 +11,8 @@ import { type BackedUpData, backupCover, deploymentOf, storeNode } from '../../p
 import { beginGroupMove } from '../../plan/move-group.ts'
 import { isPreview } from '../../plan/plan-node.ts'
 import type { DownCause, LossInput, PredictedLoss } from '../../plan/predict-loss.ts'
+import { DATABASE_COPIES } from '../../../base/databases.ts'
+import { serverOf } from '../../../data/index.ts'
 
 export interface LossFacts extends Pick<LossInput, 'plans' | 'nodes' | 'routed'> {
   wallMs: number
@@ -24,6 +26,7 @@ const COORDINATORS_WANTED = 3
 
 const CAUSES: Record<DownCause, (names: string, nodeId: NodeId) => string> = {
   data: (names, nodeId) => `Only ${nodeId} has the data of ${names}`,
+  copies: (names) => `Too few copies of ${names} would be left for it to take writes`,
   control: (names) => `Without a leader, nothing can start ${names}`,
   labels: (names) => `No other node is eligible for ${names}`,
   capacity: (names) => `No other node has enough memory, CPU or free ports for ${names}`,
@@ -85,6 +88,9 @@ function dataRisks(
     const { state, latest } = backupCover(data, others)
     if (!nodes.includes(nodeId)) {
       if (state !== 'elsewhere' && backupCover(data, facts.nodes).state === 'elsewhere') uncovered.push(name)
+    } else if (facts.plans.some(({ service, replication }) => service === name && replication?.isProtected)) {
+      const { kind } = facts.deployments.get(name)?.database ?? {}
+      if (kind && serverOf(kind).replication?.mayLose) risks.push({ name, text: `the last seconds of ${name}` })
     } else if (nodes.length > 1) risks.push({ name, text: `this node's part of ${name}` })
     else if (state === 'elsewhere' && latest !== undefined) {
       const age = spanText(Math.max(0, facts.wallMs - Date.parse(latest)))
@@ -127,6 +133,8 @@ function fixFor(cause: DownCause, deployment: Deployment, nodeId: NodeId, facts:
   const { service, placement, database, volumes } = deployment
   switch (cause) {
     case 'data': {
+      if (database && serverOf(database.kind).replication && otherNodes(nodeId, facts).length + 1 >= DATABASE_COPIES)
+        return [`Add "copies: ${DATABASE_COPIES}" to ${service} in p2p.yaml, so that another machine takes over`]
       const names = Object.values(volumes ?? {}).map(({ name }) => name)
       const files = names.length > 0 ? `the volume ${names.join(', ')}` : service
       return [
@@ -136,6 +144,8 @@ function fixFor(cause: DownCause, deployment: Deployment, nodeId: NodeId, facts:
           : `If the app supports it, store the data of ${files} in S3 or an external database`,
       ]
     }
+    case 'copies':
+      return [`Bring back all copies of ${service}. See: p2p db status ${service}`]
     case 'labels': {
       const labels = Object.entries(placement.labels).map((pair) => pair.join('='))
       if (placement.labels['node'] !== undefined)
@@ -163,7 +173,9 @@ function fixFor(cause: DownCause, deployment: Deployment, nodeId: NodeId, facts:
 
 /** Suggests moving data to the node of the project's first database, or of its first service with data. */
 function gatherFix({ project, service }: Deployment, from: NodeId, { plans, nodes }: LossFacts): string[] {
-  const tied = plans.filter((plan) => plan.data?.length === 1 && !plan.job && deploymentOf(plan).project === project)
+  const tied = plans.filter(
+    (plan) => plan.data?.length === 1 && !plan.job && !plan.replication && deploymentOf(plan).project === project,
+  )
   const to = (tied.find((plan) => deploymentOf(plan).database) ?? tied[0])?.data?.[0]?.nodeId
   const target = nodes.find(({ nodeId }) => nodeId === to)
   if (project === undefined || !target || to === from) return []

@@ -25,6 +25,7 @@ import {
   WAIT_MS_MAX,
 } from './operation.ts'
 import { exitLimitMs, type ServiceStepNeeds } from './service-steps.ts'
+import { untilCopiesSettle } from '../databases/copy-steps.ts'
 
 /** Added to a service's own deadline, because its node may have to load an image first. */
 const START_MARGIN_MS = 60_000
@@ -73,7 +74,12 @@ export function dataSteps(
         return DONE
       },
     },
-    resume: { run: (step, context) => resume(needs, step, context) },
+    resume: {
+      async run(step, context) {
+        const result = await resume(needs, step, context)
+        return result === DONE && !step.isUnchecked ? untilCopiesSettle(needs, step.service, context) : result
+      },
+    },
     unswap: { run: (step, context) => unswap(needs, step, context) },
     discard: {
       async run({ directory, nodeId, copy }, context) {

@@ -7,7 +7,7 @@ import type { Reconciler } from '../reconciler.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
 import { servicesOn } from './move-steps.ts'
 import type { OperationRunner } from './operation-runner.ts'
-import type { OperationRules, PlannedStep, StoredOperation } from './operation.ts'
+import { allOf, type OperationRules, type PlannedStep, type StoredOperation } from './operation.ts'
 
 export function createDrains(
   { orchestrator, reconciler }: { orchestrator: StoredOrchestrator; reconciler: Reconciler },
@@ -22,7 +22,15 @@ export function createDrains(
         if (running) await operations.abandon(running.id, 'Another drain of the node replaced this one')
         const warnings = homesLeftOn(reconciler.reports(), nodeId)
         await orchestrator.drain(nodeId, by)
-        const steps = planDrain(nodeId, orchestrator.list(), { keepsData, warnings })
+        const { replicated = [], others = [] } = Object.groupBy(orchestrator.list(), ({ deployment }) =>
+          deployment.database?.copies ? 'replicated' : 'others',
+        )
+        const first = handOverSteps(nodeId, replicated, keepsData)
+        const rest = planDrain(nodeId, others, { keepsData, warnings })
+        const steps = [
+          ...first,
+          ...rest.map((step) => ({ ...step, after: step.after?.map((index) => index + first.length) ?? allOf(first) })),
+        ]
         return operations.begin({ ...target, kind: 'drain', by, steps })
       }
       return operations.enter(target, begin, () => true)
@@ -35,6 +43,18 @@ export function createDrains(
       return operations.enter({ scope: 'node', subject: nodeId }, end, () => true)
     },
   }
+}
+
+function handOverSteps(nodeId: NodeId, databases: readonly DeploymentStatus[], keepsData: boolean): PlannedStep[] {
+  return databases
+    .filter(({ replication }) => replication?.copies.some((copy) => copy.nodeId === nodeId))
+    .map(({ deployment: { service } }) => ({
+      action: 'hand-over',
+      title: `Hand ${service} over to its other copies`,
+      database: service,
+      nodeId,
+      keepsData,
+    }))
 }
 
 /** Services without data leave by themselves. Those with data move one group at a time, so that they do not compete for the disk and the link. */
@@ -71,11 +91,18 @@ export function drainRules(orchestrator: StoredOrchestrator): OperationRules {
     finish({ subject: nodeId, state, cancellation }) {
       if (cancellation)
         return `${nodeId} is ${orchestrator.drains().has(nodeId) ? 'still' : 'no longer'} drained. The services that have left it stay where they are`
+      const hasStandby = orchestrator
+        .list()
+        .some(({ replication }) =>
+          replication?.copies.some((copy) => copy.nodeId === nodeId && copy.role === 'standby'),
+        )
       const left = servicesOn(orchestrator, nodeId).map(({ deployment }) => deployment.service)
       if (left.length > 0 && state === 'succeeded') return `Kept on ${nodeId}, with their data: ${left.join(', ')}`
       if (left.length > 0)
         return `Not empty: ${left.join(', ')} ${left.length === 1 ? 'remains' : 'remain'} on ${nodeId}`
-      return state === 'succeeded' ? `${nodeId} runs no deployed service` : `Not empty: some data remains on ${nodeId}`
+      return state === 'succeeded'
+        ? `${nodeId} runs no deployed service${hasStandby ? ' other than standbys' : ''}`
+        : `Not empty: some data remains on ${nodeId}`
     },
   }
 }

@@ -23,6 +23,7 @@ import {
   WAIT_MS_MAX,
 } from './operation.ts'
 import { withBuiltBundle } from '../builds/build-results.ts'
+import { untilCopiesSettle } from '../databases/copy-steps.ts'
 
 export interface ServiceStepNeeds {
   state: DesiredState
@@ -173,7 +174,7 @@ async function deploy(
     await untilExited(needs, [service], context)
     await holds.release((_, held) => replaces.includes(held))
   }
-  return notes.length > 0 ? { ...result, notes } : result
+  return notes.length > 0 ? { ...result, notes: [...notes, ...(result.notes ?? [])] } : result
 }
 
 function mayRelease({ state, artifacts }: ServiceStepNeeds, service: string, request: DeployRequest): boolean {
@@ -263,12 +264,13 @@ async function watchRollout(
 }
 
 async function outcomeOf(
-  { state }: ServiceStepNeeds,
+  needs: ServiceStepNeeds,
   service: string,
   generation: number,
-  { until }: Pick<StepContext, 'until'>,
+  context: Pick<StepContext, 'until' | 'report'>,
 ): Promise<StepResult> {
-  await until(
+  const { state } = needs
+  await context.until(
     () => state.plan(service)?.rollout.to !== generation || state.plan(service)?.rollout.state !== 'running',
     OWN_LIMIT,
   )
@@ -278,7 +280,7 @@ async function outcomeOf(
     plan.rollout.to === generation
       ? plan.rollout
       : (await state.history(service)).find(({ deployment }) => deployment.generation === generation)
-  if (rollout?.state === 'succeeded') return { state: 'succeeded' }
+  if (rollout?.state === 'succeeded') return untilCopiesSettle(needs, service, context)
   return { state: 'failed', message: rollout?.reason ?? 'another change replaced it' }
 }
 

@@ -58,6 +58,8 @@ export class StubHost implements ServiceHost {
     return () => this.pauses.delete(pause)
   }
 
+  setHidden(): void {}
+
   isBlocked(): boolean {
     return false
   }

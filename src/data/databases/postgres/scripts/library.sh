@@ -15,8 +15,12 @@ dump() {
 facts() { as_admin sql "$@" <./facts.sql; }
 verify() { found=$(as_admin sql -d postgres -c 'SHOW server_version') && require_server postgres "${found%% *}"; }
 
+. ./replica.sh
+
 start() {
   set -e
+  # Only a container with copies is started from here.
+  [ "$form" = program ] || start_copy "$(command -v docker-entrypoint.sh || true) postgres" "$@"
   [ ! -L "$installed" ] || [ -x "$installed/bin/postgres" ] ||
     hidden="$installed is a link to $(readlink "$installed"), which the service cannot read. Install that version below /usr"
   require_server postgres "$(postgres --version 2>/dev/null | cut -d ' ' -f 3)" "$hidden"
@@ -36,6 +40,7 @@ start() {
     echo "$sum" >"$PGDATA/p2p-password"
   fi
   [ "$PGDATA" = "$data" ] || { mv "$PGDATA" "$data" && sync "$(dirname "$data")" && PGDATA=$data; } || exit
+  [ -z "$P2P_PRIMARY_PORT" ] || start_copy postgres -h 127.0.0.1 -p "$port" -k '' "$@"
   exec postgres -h 127.0.0.1 -p "$port" -k '' "$@"
 }
 
@@ -51,6 +56,12 @@ apply() (
 sign_in() { as_app sql -F ' ' -c "SELECT shobj_description(oid, 'pg_authid'), current_setting('server_version') FROM pg_roles WHERE rolname = session_user"; }
 check() {
   pg_isready -q -U "$admin" -d postgres || not_ready 'The server does not accept connections'
+  if [ -z "$P2P_PRIMARY_PORT" ]; then end_replication; else
+    ! is_standby || return 0
+    # No standby can connect before this check has passed, and it repeats whatever a failover loses.
+    export PGOPTIONS='-c synchronous_commit=local'
+    admit_standbys || not_ready 'The login of the standbys was not created'
+  fi
   said=$(sign_in 2>&1)
   case $said in
     "$(mark) "*) require_server postgres "${said#* }" ;;

@@ -1,5 +1,6 @@
 . ../../scripts/library.sh
 . ./dump.sh
+. ./replica.sh
 cli() { "$kind-cli" -h 127.0.0.1 -p "$port" --user "$user" "$@"; }
 as_user() ( user=$1; export REDISCLI_AUTH="$2"; shift 2; "$@" )
 as_admin() { as_user p2p "$(cat "$files/admin")" "$@"; }
@@ -43,13 +44,15 @@ start() {
     *' appendonly no '*) for log in appendonly.aof appendonlydir; do [ ! -e $log ] || { rm -rf $log.unused; mv $log $log.unused; }; done ;;
     *) [ ! -f dump.rdb ] || [ -f appendonly.aof ] || [ -f appendonlydir/appendonly.aof.manifest ] || { cp dump.rdb p2p.new; mv p2p.new appendonly.aof; } ;;
   esac
-  bind='bind 127.0.0.1' entry=''
+  bind='bind 127.0.0.1' entry='' replica=''
+  [ -z "$P2P_PRIMARY_PORT" ] || replica=$(replica_settings)
   [ "$form" = program ] || bind='' entry=$(command -v docker-entrypoint.sh || true)
   # An image's entry point changes to the server's user. That of Redis 8 corrects no owners if it finds a file that it does not know.
   if [ -n "$entry" ] && [ "$(id -u)" = 0 ] && id "$kind" >/dev/null 2>&1; then chown -Rh "$kind" . || true; fi
   # The settings go through standard input, because every user of the machine can read arguments.
   exec ${entry:+"$entry"} "$kind-server" - <<END
 $bind
+$replica
 port $port
 user default on $(rules | tr '\n' ' ') allkeys allchannels allcommands
 user p2p on $(rule <"$files/admin") allcommands

@@ -1,0 +1,87 @@
+import type { Client, ClientConfig } from 'pg'
+import { messageOf } from '../../../base/errors.ts'
+import {
+  type ServerAccess,
+  type ServerConnection,
+  ServerRefusal,
+  type ServerReplication,
+  type ServerState,
+} from '../replication.ts'
+import { script } from '../script.ts'
+
+const STATE = script('postgres/scripts/replica-state.sql')
+const SLOTS = script('postgres/scripts/replica-slots.sql')
+/** The startup process waits for more only after it has replayed everything on its disk. */
+const RECEIVED_WHEN_IDLE = `SELECT coalesce(pg_last_wal_receive_lsn() - '0/0', 0)::float8 FROM pg_stat_activity, pg_wal_replay_resume()
+  WHERE backend_type = 'startup' AND wait_event IN ('RecoveryWalStream', 'RecoveryRetrieveRetryInterval')
+  AND NOT EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming')`
+const OLDEST_OFFSET = `SELECT min(('x' || substr(name, 9, 8))::bit(32)::bigint * 4294967296 + ('x' || substr(name, 17))::bit(32)::bigint * size)::float8
+  FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$'`
+const OPTIONS =
+  '-c log_statement=none -c log_min_duration_statement=-1 -c statement_timeout=0 -c default_transaction_isolation=read\\ committed -c search_path=pg_catalog'
+/** A wrong password, a missing or closed database, and too many connections. */
+const REFUSALS = /^(28...|3D000|55000|53300)$/
+
+const RESERVED =
+  /^(synchronous_standby_names|primary_conninfo|primary_slot_name|hot_standby|restore_command|recovery_(target.*|min_apply_delay))$/
+const OFF = /^(off?|f(alse)?|no?|0)$/
+/** Two standbys, a clone, a backup and the node itself. */
+const SENDERS_MIN = 8
+
+export const POSTGRES_REPLICATION: ServerReplication = {
+  oldestMajor: 13,
+  conflicts(written, value) {
+    const name = written.replaceAll('-', '_')
+    if (name === 'synchronous_commit') return !/^(on|true|yes|1|remote_apply)$/.test(value)
+    if (name === 'fsync' || name === 'full_page_writes') return OFF.test(value)
+    if (name === 'max_wal_senders' || name === 'max_replication_slots') return Number(value) < SENDERS_MIN
+    if (name === 'max_slot_wal_keep_size') return value.startsWith('-')
+    return name === 'wal_level' ? value === 'minimal' : RESERVED.test(name)
+  },
+  async connect(access): Promise<ServerConnection> {
+    const client = await open(access)
+    const value = async <T>(text: string, ...values: unknown[]): Promise<T | undefined> =>
+      (await client.query<[T]>({ text, values, rowMode: 'array' })).rows[0]?.[0]
+    return {
+      inspect: async () => (await value<ServerState>(STATE)) as ServerState,
+      oldestOffset: async () => (await value<number>(OLDEST_OFFSET)) ?? 0,
+      promote: async () => void (await value('SELECT pg_promote()')),
+      setSynchronous: async (isOn) => void (await access.call('set_synchronous', isOn ? 'on' : 'off')),
+      keepLogFor: async (names) => void (await value(SLOTS, names)),
+      async finalPosition() {
+        const received = await value<number>(RECEIVED_WHEN_IDLE)
+        if (received === undefined) return undefined
+        // No SQL function gives a standby's timeline. This position is the greater of the replayed one and that received on the same timeline.
+        const sender = await open(access, { replication: 'database' })
+        const { rows } = await sender
+          .query<{ timeline: string; xlogpos: string }>('IDENTIFY_SYSTEM')
+          .finally(() => sender.end())
+        const [high = 0, low = 0] = rows[0]?.xlogpos.split('/').map((digits) => Number.parseInt(digits, 16)) ?? []
+        const offset = high * 2 ** 32 + low
+        return offset >= received ? { timeline: Number(rows[0]?.timeline), offset } : undefined
+      },
+    }
+  },
+}
+
+async function open(
+  { port, user, password, signal }: ServerAccess,
+  more: ClientConfig & { replication?: string } = {},
+): Promise<Client> {
+  const { Client, DatabaseError } = await import('pg')
+  signal.throwIfAborted()
+  const login = { host: '127.0.0.1', port, user, password, database: 'postgres', ssl: false }
+  const client = new Client({ ...login, application_name: 'p2p', options: OPTIONS, ...more })
+  const close = (): void => {
+    void client.end()
+    client.connection.stream.destroy()
+  }
+  signal.addEventListener('abort', close)
+  client.on('error', () => {}).once('end', () => signal.removeEventListener('abort', close))
+  await client.connect().catch((error: unknown) => {
+    throw error instanceof DatabaseError && REFUSALS.test(error.code ?? '')
+      ? new ServerRefusal(messageOf(error))
+      : error
+  })
+  return client
+}

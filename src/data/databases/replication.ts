@@ -1,0 +1,116 @@
+/* What a server must offer for `copies: 3`. Which copy has which role is decided in deploy/. See ADR 57. */
+import { hash } from 'node:crypto'
+import type { NodeId } from '../../base/identity.ts'
+import { upstreamTarget } from '../../base/uses.ts'
+import type { ServiceSpec } from '../../service/index.ts'
+import { assert } from '../../base/assert.ts'
+import type { SettingValue } from './engine.ts'
+import { calling } from './library.ts'
+
+/** The apps on a frozen primary's own machine keep their connections until it is killed. */
+const STOP_MS_MAX = 15_000
+
+/**
+ * The server's library must also define these functions, and its `start` must follow $P2P_PRIMARY_HOST and $P2P_PRIMARY_PORT:
+ *
+ *   clone                     replaces the files with the primary's
+ *   demote TIMELINE OFFSET    makes a stopped primary a standby, and prints `demoted`, unless its log goes beyond that position
+ *   before_switchover         prepares a quick shutdown
+ *   admin_user                prints the admin's login
+ */
+export interface ServerReplication {
+  oldestMajor: number
+  /** What a failover can lose, if anything. */
+  mayLose?: string
+  /** Set if each copy has to be told of a new password. */
+  hasLocalAccounts?: true
+  /** Whether a setting would break replication or its guarantee. @param value in lower case */
+  conflicts(name: string, value: string): boolean
+  connect(access: ServerAccess): Promise<ServerConnection>
+}
+
+export interface ServerAccess {
+  /** On this node's loopback interface. */
+  port: number
+  user: string
+  password: string
+  /** Calls a function of the library. */
+  call: (...words: string[]) => Promise<string>
+  /** Closes the connection. */
+  signal: AbortSignal
+}
+
+export interface ServerState {
+  /** Changes if the server has created its files anew. */
+  identity: string
+  isPrimary: boolean
+  /** Whether it is receiving from a primary. */
+  isStreaming: boolean
+  isSynchronous: boolean
+  /** Set if it runs with other settings than the user's, which it needed as a standby. */
+  needsRestart?: boolean
+  /** The end of a primary's log. */
+  offset: number
+  /** Those that a primary streams to. `offset` is how much of the log each has stored. */
+  standbys: readonly { name: string; offset: number; lagBytes: number; lagMs: number }[]
+  /** Describes commits that a setting leaves unprotected. */
+  caveat?: string | undefined
+}
+
+export interface ServerConnection {
+  inspect(): Promise<ServerState>
+  /** Returns how far a standby's log reaches, once it receives nothing and has replayed all that it has. */
+  finalPosition(): Promise<{ timeline: number; offset: number } | undefined>
+  /** Returns the earliest position from which a standby can catch up. */
+  oldestOffset(): Promise<number>
+  promote(): Promise<void>
+  setSynchronous(isOn: boolean): Promise<void>
+  /** Keeps the log that exactly these standbys still need, up to a limit. */
+  keepLogFor(names: readonly string[]): Promise<void>
+}
+
+export interface ReplicaServer extends ServerConnection {
+  restart(): Promise<void>
+}
+
+/** The server works, but refuses the node for a reason that another copy would share, such as a changed password. */
+export class ServerRefusal extends Error {}
+
+/** Returns the name under which a primary knows the standby on a node. */
+export function standbyName(nodeId: NodeId): string {
+  return `p2p_standby_${hash('sha256', nodeId).slice(0, 12)}`
+}
+
+/** Returns the spec of a copy. It is the same in both roles, so that a promotion needs no restart. */
+export function replicaSpec(spec: ServiceSpec, nodeId: NodeId): ServiceSpec {
+  const { name, manifest } = spec
+  const { container, managedDatabase } = manifest
+  assert(managedDatabase, `${name} has copies, so it is a database`)
+  const [command, ...args] = container?.args ?? []
+  const env = {
+    P2P_PRIMARY_HOST: '{uses:p2p-primary.host}',
+    P2P_PRIMARY_PORT: '{uses:p2p-primary.port}',
+    P2P_STANDBY_NAME: standbyName(nodeId),
+  }
+  return {
+    ...spec,
+    uses: { ...spec.uses, 'p2p-primary': upstreamTarget(managedDatabase.port, nodeId) },
+    manifest: {
+      ...manifest,
+      env: { ...manifest.env, ...env },
+      stopTimeoutMs: STOP_MS_MAX,
+      ...(container &&
+        command !== 'sh' && { container: { ...container, args: ['sh', ...calling('start "$@"'), ...args] } }),
+    },
+  }
+}
+
+/** Returns the first setting that a database with copies cannot have. */
+export function conflictingSetting(
+  replication: ServerReplication,
+  settings: Readonly<Record<string, SettingValue>>,
+): string | undefined {
+  return Object.keys(settings).find((name) =>
+    replication.conflicts(name.toLowerCase(), String(settings[name]).toLowerCase()),
+  )
+}

@@ -1,0 +1,126 @@
+import type { NodeId } from '../../../base/identity.ts'
+import type { Membership } from '../../../base/member.ts'
+import type { ReplicaRoutes } from '../../../base/uses.ts'
+import type { ServiceData } from '../../../data/index.ts'
+import type { ServiceSpec } from '../../../service/index.ts'
+import { type ReplicaReport, standbyOn } from '../../contract/replication.ts'
+import type { Assignment } from '../../model.ts'
+import type { AgentState } from '../agent-state.ts'
+import type { CurrentPlan } from '../current-plan.ts'
+import { ReplicaRunner, type ReplicaRunnerNeeds } from './replica-runner.ts'
+
+export interface NodeReplicasNeeds extends Pick<ReplicaRunnerNeeds, 'nodeId' | 'clock' | 'log' | 'host' | 'data'> {
+  membership: Pick<Membership, 'self'>
+  state: AgentState
+  plan: CurrentPlan
+  /** Closes the connections that the plan and the routes no longer allow, before it returns. */
+  enforceRoutes?: (() => void) | undefined
+  onChange(): void
+  wake(service: string): void
+}
+
+/** Runs this node's copies of databases. */
+export class NodeReplicas {
+  readonly #needs: NodeReplicasNeeds
+  readonly #runners = new Map<string, ReplicaRunner>()
+
+  constructor(needs: NodeReplicasNeeds) {
+    this.#needs = needs
+  }
+
+  /** Call this as soon as a plan is stored. A standby must be cut off before it is asked for its position. */
+  applyPlan(): void {
+    const { plan, host } = this.#needs
+    this.#needs.enforceRoutes?.()
+    for (const [service, runner] of this.#runners) {
+      if (plan.assignment(service)?.replication) continue
+      this.#runners.delete(service)
+      runner.stop()
+      host.setHidden(service, false)
+    }
+    for (const { service, replication } of plan.value?.assignments ?? [])
+      if (replication) this.#publish(service, this.#runnerOf(service))
+    this.refresh()
+  }
+
+  /** Call this when the instances may have changed. */
+  refresh(): void {
+    for (const runner of this.#runners.values()) runner.refresh()
+  }
+
+  stop(): void {
+    for (const runner of this.#runners.values()) runner.stop()
+  }
+
+  /** Returns undefined unless the service has copies. */
+  routesOf(service: string): ReplicaRoutes | undefined {
+    return this.#needs.plan.assignment(service)?.replication && this.#runnerOf(service).replica
+  }
+
+  report(service: string): ReplicaReport | undefined {
+    return this.#runners.get(service)?.report()
+  }
+
+  /** See {@link ReplicaRunner.prepare}. */
+  prepare(spec: ServiceSpec, signal: AbortSignal): Promise<ServiceSpec | undefined> {
+    return this.#runnerOf(spec.name).prepare(spec, signal)
+  }
+
+  /** Returns the node's data, such that every restore or import is recorded first. The standbys then no longer match the primary. */
+  watchedData(): ServiceData {
+    const { data, state } = this.#needs
+    const beginImport: ServiceData['beginImport'] = async (service, copy) => {
+      const incoming = await data.beginImport(service, copy)
+      const record = async (): Promise<void> => {
+        await state.saveReplicaMark(service, {
+          epoch: 0,
+          dataId: state.replicaMark(service)?.dataId ?? 0,
+          state: 'replaced',
+        })
+        this.#needs.onChange()
+      }
+      return {
+        ...incoming,
+        commit: () => record().then(() => incoming.commit()),
+        undo: () => record().then(() => incoming.undo()),
+        clear: () => record().then(() => incoming.clear()),
+      }
+    }
+    return { ...data, beginImport }
+  }
+
+  #runnerOf(service: string): ReplicaRunner {
+    const { plan, state, membership } = this.#needs
+    const runner: ReplicaRunner =
+      this.#runners.get(service) ??
+      new ReplicaRunner(service, {
+        ...this.#needs,
+        replication: () => plan.assignment(service)?.replication,
+        mark: () => state.replicaMark(service),
+        saveMark: (mark) => state.saveReplicaMark(service, mark),
+        isPaused: () => membership.self().record.paused?.includes(service) === true,
+        onChange: () => this.#publish(service, runner),
+        wake: () => this.#needs.wake(service),
+      })
+    this.#runners.set(service, runner)
+    return runner
+  }
+
+  #publish(service: string, runner: ReplicaRunner): void {
+    if (this.#runners.get(service) !== runner) return
+    this.#needs.enforceRoutes?.()
+    this.#needs.host.setHidden(service, !runner.replica.admitsApps())
+    this.#needs.onChange()
+  }
+}
+
+/** Sums up what decides a copy's data and whether it runs. Other changes of the roles must not interrupt a clone. */
+export function replicaDuty({ replication }: Assignment, nodeId: NodeId): string | undefined {
+  if (!replication) return undefined
+  const standby = standbyOn(replication, nodeId)
+  return [
+    replication.epoch,
+    (standby ?? replication.primary).dataId,
+    !standby && replication.change !== undefined,
+  ].join()
+}

@@ -1,0 +1,230 @@
+import { cutReason } from '../../../base/cut-text.ts'
+import { DATABASE_SECRETS } from '../../../base/databases.ts'
+import { assert } from '../../../base/assert.ts'
+import type { Logger } from '../../../base/log.ts'
+import { SerialQueue } from '../../../base/serial-queue.ts'
+import { abortAfter, type Clock, type Timer, withDeadline } from '../../../base/time.ts'
+import {
+  callLibrary,
+  type ReplicaServer,
+  replicaSpec,
+  type ServerConnection,
+  serverOf,
+  type ServiceData,
+} from '../../../data/index.ts'
+import type { InstanceFacts, ServiceHost, ServiceSpec } from '../../../service/index.ts'
+import type { ReplicaReport } from '../../contract/replication.ts'
+import { Replica, type ReplicaFiles, type ReplicaNeeds } from './replica.ts'
+
+/** After a change, the delay between two looks at the server grows with the time since. */
+const POLL = { minMs: 40, maxMs: 1_000, divisor: 10 }
+const QUERY_MS_MAX = 5_000
+/** For work that includes a checkpoint. */
+const CHANGE_MS_MAX = 120_000
+const LAST_CHECKPOINT_MS_MAX = 10_000
+/** A server may answer on an old connection although it accepts no new ones. */
+const RECONNECT_MS = 10_000
+/** Each report costs the leader a pass. */
+const LAG_REPORT_MS = 5_000
+
+export interface ReplicaRunnerNeeds extends Omit<ReplicaNeeds, 'nowMs' | 'runId'> {
+  clock: Clock
+  log: Logger
+  host: ServiceHost
+  data: ServiceData
+  /** Whether the node has stopped the server for a while, as for an export. */
+  isPaused(): boolean
+  /** Called when the report or a route may have changed. */
+  onChange(): void
+  /** Asks for another call of {@link ReplicaRunner.prepare}. */
+  wake(): void
+}
+
+/** Connects a {@link Replica} to the real server and the clock. */
+export class ReplicaRunner {
+  readonly replica: Replica
+  readonly #service: string
+  readonly #needs: ReplicaRunnerNeeds
+  readonly #queue = new SerialQueue()
+  readonly #server: ReplicaServer
+  #spec: ServiceSpec | undefined
+  #adminUser: string | undefined
+  #open:
+    | { connection: Promise<ServerConnection>; closing: AbortController; runId: string | undefined; atMs: number }
+    | undefined
+  #timer: Timer | undefined
+  #changed = { key: '', atMs: 0 }
+  #published: { key: string; atMs: number; report: ReplicaReport | undefined } | undefined
+  #endPause: (() => void) | undefined
+  #isLookDue = false
+  #isStopped = false
+
+  constructor(service: string, needs: ReplicaRunnerNeeds) {
+    this.#service = service
+    this.#needs = needs
+    this.replica = new Replica({ ...needs, nowMs: () => needs.clock.nowMs(), runId: () => this.#runId() })
+    this.#server = {
+      inspect: () => this.#ask(QUERY_MS_MAX, (server) => server.inspect()),
+      finalPosition: () => this.#ask(QUERY_MS_MAX, (server) => server.finalPosition()),
+      oldestOffset: () => this.#ask(QUERY_MS_MAX, (server) => server.oldestOffset()),
+      keepLogFor: (names) => this.#ask(QUERY_MS_MAX, (server) => server.keepLogFor(names)),
+      promote: () => this.#ask(CHANGE_MS_MAX, (server) => server.promote()),
+      setSynchronous: (isOn) => this.#ask(CHANGE_MS_MAX, (server) => server.setSynchronous(isOn)),
+      restart: () => needs.host.restart(service),
+    }
+  }
+
+  /** @returns the spec to run, unless the server must stay stopped */
+  async prepare(plain: ServiceSpec, signal: AbortSignal): Promise<ServiceSpec | undefined> {
+    const spec = replicaSpec(plain, this.#needs.nodeId)
+    if (spec.generation !== this.#spec?.generation) this.#adminUser = undefined
+    this.#spec = spec
+    const mayRun = await this.#queue
+      .run(() => this.replica.prepare(this.#files(spec, signal)))
+      .finally(() => this.#lookAfter(0))
+    signal.throwIfAborted()
+    return mayRun ? spec : undefined
+  }
+
+  /** Call this when the plan or the instances may have changed. */
+  refresh(): void {
+    const key = `${this.#needs.replication()?.revision} ${this.#runId()}`
+    if (key === this.#changed.key) return
+    this.#changed = { key, atMs: this.#needs.clock.nowMs() }
+    this.#lookAfter(0)
+  }
+
+  report(): ReplicaReport | undefined {
+    const found = this.replica.report()
+    const isPaused = found?.state === 'down' && !this.#endPause && this.#needs.isPaused()
+    const report = found && {
+      ...found,
+      problem: found.problem && cutReason(found.problem),
+      ...(isPaused && { state: 'paused' as const }),
+    }
+    const key = JSON.stringify(report, (name, value: unknown) => (name.startsWith('lag') ? 0 : value))
+    const atMs = this.#needs.clock.nowMs()
+    if (!this.#published || this.#published.key !== key || atMs - this.#published.atMs >= LAG_REPORT_MS)
+      this.#published = { key, atMs, report }
+    return this.#published.report
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#timer?.cancel()
+    this.#disconnect()
+    this.#resume()
+  }
+
+  #lookAfter(delayMs: number): void {
+    if (this.#isStopped || this.#isLookDue) return
+    this.#timer?.cancel()
+    this.#timer = this.#needs.clock.after(delayMs, () => {
+      this.#isLookDue = true
+      void this.#queue.run(() => this.#look())
+    })
+  }
+
+  async #look(): Promise<void> {
+    this.#isLookDue = false
+    if (this.#isStopped) return
+    const before = this.replica.report()?.state
+    if (this.#spec) await this.replica.observe(this.#server)
+    const state = this.replica.report()?.state
+    if (state === 'missing' && before !== state) this.#needs.wake()
+    if (state === 'streaming' || this.replica.admitsApps()) this.#resume()
+    this.#needs.onChange()
+    const sinceMs = this.#needs.clock.nowMs() - this.#changed.atMs
+    this.#lookAfter(Math.min(POLL.maxMs, Math.max(POLL.minMs, sinceMs / POLL.divisor)))
+  }
+
+  #resume(): void {
+    const end = this.#endPause
+    this.#endPause = undefined
+    end?.()
+  }
+
+  #files(spec: ServiceSpec, signal: AbortSignal): ReplicaFiles {
+    const { host, data, log, clock } = this.#needs
+    const service = this.#service
+    const offline = (...words: string[]): Promise<string> =>
+      callLibrary((command) => host.runCommand(service, command, spec), spec, words, signal)
+    return {
+      exist: () => data.has(service),
+      stop: async (isPlanned) => {
+        if (isPlanned && this.#instance()) {
+          // This only shortens the shutdown.
+          await abortAfter(clock, LAST_CHECKPOINT_MS_MAX, { signal, late }, (limited) =>
+            this.#call(['before_switchover'], limited),
+          ).catch(() => {})
+          this.#endPause ??= host.pause(service)
+        }
+        await host.remove(service)
+      },
+      async setAside() {
+        await (await data.beginImport(service)).clear()
+        log.warning(`Set the data aside to clone the primary. To delete it, see: p2p data ${service}`, { service })
+      },
+      clone: async () => {
+        this.#needs.onChange()
+        await offline('clone')
+      },
+      demote: async ({ timeline, offset }) =>
+        (await offline('demote', String(timeline), String(offset))).includes('demoted'),
+    }
+  }
+
+  #call(words: readonly string[], signal: AbortSignal): Promise<string> {
+    assert(this.#spec, 'prepare comes first')
+    return callLibrary((command) => this.#needs.host.runCommand(this.#service, command), this.#spec, words, signal)
+  }
+
+  async #ask<T>(limitMs: number, question: (server: ServerConnection) => Promise<T>): Promise<T> {
+    const { clock } = this.#needs
+    const [runId, atMs] = [this.#runId(), clock.nowMs()]
+    if (!this.#open || this.#open.runId !== runId || atMs - this.#open.atMs > RECONNECT_MS) {
+      this.#disconnect()
+      const closing = new AbortController()
+      this.#open = { connection: this.#connect(closing.signal), closing, runId, atMs }
+    }
+    const { connection, closing } = this.#open
+    try {
+      return await withDeadline(clock, limitMs, { signal: closing.signal, late }, () => connection.then(question))
+    } catch (error) {
+      this.#disconnect()
+      throw error
+    }
+  }
+
+  async #connect(signal: AbortSignal): Promise<ServerConnection> {
+    const { manifest, secrets = {} } = this.#spec ?? {}
+    const database = manifest?.managedDatabase
+    const replication = database && serverOf(database.kind).replication
+    const port = this.#instance()?.ports?.[database?.port ?? '']
+    if (!replication || port === undefined || this.#isStopped) throw new Error('it is not running')
+    const call = (...words: string[]): Promise<string> => this.#call(words, signal)
+    const user = (this.#adminUser ??= await call('admin_user'))
+    // The library reads the password as a shell does.
+    const password = secrets[DATABASE_SECRETS.admin]?.replace(/\n+$/, '') ?? ''
+    return replication.connect({ port, user, password, call, signal })
+  }
+
+  #disconnect(): void {
+    this.#open?.closing.abort(new Error('the connection was closed'))
+    this.#open = undefined
+  }
+
+  #instance(): InstanceFacts | undefined {
+    const own = this.#needs.host.states().find(({ name }) => name === this.#service)
+    return own?.instances.find(({ state, generation }) => state === 'running' && generation === this.#spec?.generation)
+  }
+
+  #runId(): string | undefined {
+    const instance = this.#instance()
+    return instance && `${instance.id} ${instance.startedAtMs} ${instance.pid}`
+  }
+}
+
+function late(): Error {
+  return new Error('it does not respond')
+}

@@ -1,0 +1,84 @@
+/* What the coordinator and the nodes tell each other about a database with several copies. See ADR 57. */
+import { z } from 'zod'
+import type { Internal } from '../../base/field-names.ts'
+import type { NodeId } from '../../base/identity.ts'
+
+const OFFSET = z.number().nonnegative()
+const POSITION = z.object({ timeline: OFFSET, offset: OFFSET })
+
+export type LogPosition = Internal<typeof POSITION>
+
+export interface DatabaseCopy {
+  nodeId: NodeId
+  /** Names the data that the node must have. A new ID makes a standby set its data aside and clone the primary. */
+  dataId: number
+}
+
+export interface Standby extends DatabaseCopy {
+  /** Only a `following` standby receives the log, so only it can confirm a commit. A `detached` one has data, and will catch up. */
+  state: 'cloning' | 'detached' | 'following'
+  /** The primary admits only connections with this ticket, so a new ticket locks out a standby that has an old plan. */
+  ticket: number
+  generation: number
+  /** Set for the former primary after a switchover. It needs no clone if its log ends before that position. */
+  reuse?: { dataId: number; upTo: LogPosition } | undefined
+  /** Set if two other copies have everything that the present data has, so that it need not be kept. */
+  discardsData?: boolean | undefined
+}
+
+export interface PrimaryChange {
+  /** `forced` is a failover for which a user has accepted the loss of commits. */
+  kind: 'switchover' | 'failover' | 'forced'
+  to?: NodeId | undefined
+}
+
+/** The roles of a database's copies. It is stored before any node learns of it, and every copy receives all of it. */
+export interface Replication {
+  /** Rises with every change. All IDs and tickets are revisions, which never fall behind the time, so a restored coordinator reuses none. */
+  revision: number
+  /** The revision at which the last election began, or the data was replaced. Nodes refuse an older one. */
+  epoch: number
+  /**
+   * `adopting`: whatever data the primary has becomes the database. `suspended`: an operation may be replacing that data. No standby runs
+   * in either. `stopping`: the primary shuts down for a switchover. `electing`: no standby receives anything, so nothing can be confirmed.
+   */
+  phase: 'adopting' | 'suspended' | 'serving' | 'stopping' | 'electing'
+  primary: DatabaseCopy
+  standbys: readonly Standby[]
+  /** Whether a commit waits for a standby. */
+  isSynchronous: boolean
+  /** Whether every confirmed commit is known to be on a `following` standby. Nothing is promoted automatically without this. */
+  isProtected: boolean
+  /** Set while apps wait for new data to be protected. */
+  awaitsStandby?: boolean | undefined
+  /** Drained nodes whose copies move to other nodes, if there are any. */
+  leaving?: readonly NodeId[] | undefined
+  change?: PrimaryChange | undefined
+  lastChange?: { kind: PrimaryChange['kind']; from: NodeId; to: NodeId; atMs: number } | undefined
+}
+
+export const REPLICA_REPORT = z.object({
+  /** The revision that the node had applied before it looked. */
+  revision: OFFSET,
+  /**
+   * `down`: the server does not respond. `paused`: it is unavailable for a reason that a failover would not fix. `missing`: the node lacks the
+   * data. `replaced`: a restore or an import has changed it. `waiting`: it is a standby, and receives nothing.
+   */
+  state: z.enum(['primary', 'streaming', 'waiting', 'cloning', 'stopped', 'paused', 'down', 'missing', 'replaced']),
+  /** Of a `waiting` standby that has replayed all that it has. */
+  position: POSITION.optional(),
+  /** The standbys that the primary is streaming to. `isCurrent` means that one has every commit from before this revision. */
+  standbys: z
+    .array(z.object({ nodeId: z.string().max(63), isCurrent: z.boolean(), lagBytes: OFFSET, lagMs: OFFSET }))
+    .max(16)
+    .optional(),
+  /** Where the primary's log begins. Set while a standby is not connected. */
+  oldestOffset: OFFSET.optional(),
+  problem: z.string().max(2_048).optional(),
+})
+
+export type ReplicaReport = Internal<typeof REPLICA_REPORT>
+
+export function standbyOn(replication: Replication | undefined, nodeId: NodeId | undefined): Standby | undefined {
+  return replication?.standbys.find((standby) => standby.nodeId === nodeId)
+}

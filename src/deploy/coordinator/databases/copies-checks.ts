@@ -1,0 +1,105 @@
+import { isOnline } from '../../../base/member.ts'
+import { serverOf } from '../../../data/index.ts'
+import type { Deployment, DeployPlan } from '../../contract/deployment.ts'
+import { groupsOf } from '../../plan/groups.ts'
+import { deploymentOf, lastGood, outdatedText, type PlanNode, type ServicePlan } from '../../plan/index.ts'
+import { NodeCapacity } from '../../plan/node-capacity.ts'
+import { isPreview } from '../../plan/plan-node.ts'
+import { copyNodes } from '../../plan/replication/replicated-plan.ts'
+import { onlyCoordinator, standbyNodes } from '../../plan/replication/standby-nodes.ts'
+import { databaseTitle, SERVER_LABEL_PREFIX } from '../../../base/databases.ts'
+
+const NODES_NAMED_MAX = 4
+
+interface Cluster {
+  plans: readonly ServicePlan[]
+  nodes: readonly PlanNode[]
+}
+
+/** Checks a deployment that gives a database copies, takes them away, or would share its volume. */
+export function copiesRemarks(
+  next: Deployment,
+  placed: DeployPlan['nodes'],
+  cluster: Cluster,
+): { refusals: DeployPlan['refusals']; warnings: string[] } {
+  const { service, database } = next
+  const plan = cluster.plans.find((each) => each.service === service)
+  const hadCopies = plan?.replication !== undefined || (plan && lastGood(plan)?.database?.copies) !== undefined
+  const message = sharingProblem(next, cluster) ?? (database?.copies && placementProblem(next, plan, placed, cluster))
+  const refusals = message ? [{ code: 'P2P_DEPLOY_REFUSED', message, ...(database?.copies && { key: 'copies' }) }] : []
+  if (!database?.copies) {
+    const kept = `${service} will no longer survive the loss of its machine. The standbys' data is kept: delete it with p2p data ${service}`
+    return { refusals, warnings: hadCopies ? [kept] : [] }
+  }
+  const only = onlyCoordinator(cluster.nodes)
+  const { mayLose } = serverOf(database.kind).replication ?? {}
+  const warnings = [
+    only &&
+      `${only} is the only coordinator, so there is no failover while it is down, and it keeps the primary only if no other node can. Run three coordinators: p2p coordinators add`,
+    mayLose && `In a failover, ${databaseTitle(database)} can lose ${mayLose}`,
+  ]
+  return { refusals, warnings: hadCopies ? [] : warnings.filter((text) => text !== undefined) }
+}
+
+/** Only the database's own files are replicated, and its primary changes nodes by itself. */
+function sharingProblem(next: Deployment, { plans }: Cluster): string | undefined {
+  const all = [next, ...plans.filter(({ service }) => service !== next.service).map((plan) => deploymentOf(plan))]
+  const replicated = all.filter(({ database }) => database?.copies)
+  const group = (replicated.length > 0 && groupsOf(all).get(next.service)) || []
+  const own = replicated.find(({ service }) => group.includes(service))
+  const volumes = Object.values(own?.volumes ?? {})
+  if (
+    !own ||
+    (group.length === 1 && volumes.length <= 1 && volumes.every(({ directory }) => directory === own.service))
+  )
+    return undefined
+  return `${own.service} has copies, so it can have only the volume that it created for its data, and cannot share that or a network. Remove "copies", or the other volume`
+}
+
+function placementProblem(
+  next: Deployment,
+  plan: ServicePlan | undefined,
+  placed: DeployPlan['nodes'],
+  cluster: Cluster,
+): string | undefined {
+  const { nodes } = cluster
+  const { copies = 1 } = next.database ?? {}
+  if (isPreview(next)) return 'a preview has one copy of a database. Upgrade the p2p command'
+  // Any coordinator may become the leader, and would then forget the standbys.
+  const [outdated] = nodes.flatMap(
+    (node) => (node.role === 'coordinator' && outdatedText(node, { requires: ['databaseCopies'] })) || [],
+  )
+  if (outdated !== undefined) return `${outdated}: run p2p upgrade`
+  const primary = nodes.find(({ nodeId }) => nodeId === (plan?.data?.[0] ?? placed.find(({ to }) => to > 0))?.nodeId)
+  if (!primary) return undefined
+  // A machine that is down or drained must not prevent a deploy.
+  if (plan?.replication && JSON.stringify(next.placement) === JSON.stringify(deploymentOf(plan).placement))
+    return undefined
+  const taken = plan?.replication ? copyNodes(plan.replication) : [primary.nodeId]
+  const kept = nodes.filter(
+    (node) =>
+      taken.includes(node.nodeId) && (!isOnline(node) || new NodeCapacity(node).hasLabels(next.placement.labels)),
+  )
+  const suitable = [...kept.map(({ nodeId }) => nodeId), ...standbyNodes(next, taken, cluster)]
+  if (suitable.length >= copies) return undefined
+  const reasons = nodes
+    .filter(({ nodeId }) => !suitable.includes(nodeId))
+    .map((node) => `. ${unsuitableText(node, next, primary)}`)
+  return `${copies} copies need ${copies} nodes, but ${suitable.length > 0 ? `only ${suitable.join(' and ')}` : 'none'} can run it${reasons.slice(0, NODES_NAMED_MAX).join('')}. Add a suitable node, or remove "copies"`
+}
+
+function unsuitableText(node: PlanNode, deployment: Deployment, primary: PlanNode): string {
+  const { nodeId, platform } = node
+  const { database, placement } = deployment
+  const [label] = new NodeCapacity(node).missingLabels(placement.labels)
+  const outdated = outdatedText(node, deployment)
+  if (node.status !== 'alive' || node.isDraining) return `${nodeId} is ${node.isDraining ? 'drained' : 'offline'}`
+  if (outdated !== undefined) return `${outdated}: run p2p upgrade`
+  if (platform !== primary.platform) return `${nodeId} is ${platform}, but the data is on ${primary.platform}`
+  if (database && label?.startsWith(SERVER_LABEL_PREFIX))
+    return `${nodeId} has no ${databaseTitle(database)}: install that, and restart the node`
+  if (label !== undefined) return `${nodeId} lacks the label ${label}`
+  return node.engineOutage
+    ? `The container engine of ${nodeId} is down`
+    : `${nodeId} has too little free memory or CPU, or its port is taken`
+}

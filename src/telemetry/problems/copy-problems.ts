@@ -1,0 +1,36 @@
+import type { Finding } from '../contract/problem.ts'
+import type { DeployedService } from '../timeline/deployment-events.ts'
+
+const BRIEFS = {
+  changing: 'tolerates no further failure',
+  unprotected: 'tolerates no further failure',
+  'no-standby': 'takes no writes, because it has no standby',
+  'no-primary': 'has no primary',
+}
+
+/** Finds the problems of a database's copies. */
+export function copyProblems({ deployment: { service }, replication }: DeployedService): Finding[] {
+  const { problem, copies = [] } = replication ?? {}
+  const about = { cause: 'database-copies', service, severity: 'warning' } as const
+  const caveats = copies.flatMap(({ state, problem: detail }): Finding | [] => {
+    const brief = 'can lose commits in a failover'
+    return state === 'serving' && detail
+      ? { ...about, id: `copies/${service}/settings`, title: `Database ${service} ${brief}`, brief, detail }
+      : []
+  })
+  if (!problem) return caveats
+  const { kind, text, remedy } = problem
+  const offline = copies.flatMap(({ state, nodeId }) => (state === 'offline' ? `node/${nodeId}` : []))
+  const finding = {
+    ...about,
+    id: `copies/${service}`,
+    title: `Database ${service} ${BRIEFS[kind]}`,
+    brief: BRIEFS[kind],
+    detail: `${text}.`,
+    remedy,
+  }
+  // An outage is listed by itself, because the remedy of a lost node would hide this one.
+  if (kind === 'no-primary' || kind === 'no-standby')
+    return [{ ...finding, severity: 'error', impact: 'service-down' }, ...caveats]
+  return [{ ...finding, causedBy: offline, isTransient: kind === 'changing' }, ...caveats]
+}

@@ -28,6 +28,13 @@ const WITH_DJANGO = [...ROUND_TRIP, 'django, psycopg2, tcpdump']
 
 const SERVER = ['server image', 'pebble', 'curl', 'docker-registry', 'nginx, mosquitto, gunicorn, postgres']
 
+const COPIES = [
+  ...ROUND_TRIP,
+  'bubblewrap',
+  'nginx, mosquitto, gunicorn, postgres',
+  'postgis, pgvector',
+  'redis-server',
+]
 const SHOP = ['restic 0.14', 'bubblewrap']
 const COMPOSE_SHOP = [...SHOP, 'container engines', 'current Docker', 'nginx, mosquitto, gunicorn, postgres']
 
@@ -89,6 +96,12 @@ const WHOLE = {
   'imports-redis': ['data', 'database-imports', 40, [...ROUND_TRIP, 'redis-server']],
   'managed-redis': ['data', 'managed-databases', 110, [...ROUND_TRIP, 'redis-server', 'python3-redis']],
   'managed-valkey': ['data', 'managed-databases', 110, [...ROUND_TRIP, 'valkey server', 'python3-redis']],
+  'copies-failover': ['data', 'database-copies', 150, COPIES],
+  'copies-faults-15': [1, 'database-copies', 300, COPIES],
+  'copies-faults-18': [7, 'database-copies', 300, COPIES],
+  'copies-postgres': [2, 'database-copies', 400, COPIES],
+  'copies-redis': [8, 'database-copies', 300, COPIES],
+  'copies-valkey': [6, 'database-copies', 300, [...COPIES, 'valkey server']],
 } satisfies Record<string, [shard: Shard, file: string, seconds: number, needs?: string | string[]]>
 
 export type ScenarioName = keyof typeof WHOLE | AppName | `${keyof typeof PART_COUNTS}-${number}`

@@ -6,12 +6,14 @@ import { useBackups } from '../../live/use-backups.ts'
 import { bytes, dateTime } from '../format.ts'
 import { Facts, Section } from '../section.tsx'
 import { escapeInvisible } from '../visible-text.ts'
+import { DatabaseCopies } from './database-copies.tsx'
 
 /** Each request signs in to the server. One that it refuses is repeated too, because the server may be starting. */
 const EVERY_MS = 30_000
 
 /** What a database's server reports, and how far it can be restored. Renders nothing for other services. */
-export function DatabaseFacts({ status: { deployment, running } }: { status: DeploymentStatus }) {
+export function DatabaseFacts({ status }: { status: DeploymentStatus }) {
+  const { deployment, running } = status
   const { service, database } = deployment
   const { data, error } = useQuery({
     queryKey: ['database', service],
@@ -30,12 +32,15 @@ export function DatabaseFacts({ status: { deployment, running } }: { status: Dep
     ['Can be restored to', <Recoverable service={service} />],
   ]
   return (
-    <Section title={`Database ${escapeInvisible(service)}`}>
-      <div className="form">
-        <Facts facts={facts} isRow />
-        {running > 0 && error && <p className="warn wrap">{escapeInvisible(messageOf(error))}</p>}
-      </div>
-    </Section>
+    <>
+      <Section title={`Database ${escapeInvisible(service)}`}>
+        <div className="form">
+          <Facts facts={facts} isRow />
+          {running > 0 && error && <p className="warn wrap">{escapeInvisible(messageOf(error))}</p>}
+        </div>
+      </Section>
+      <DatabaseCopies status={status} />
+    </>
   )
 }
 

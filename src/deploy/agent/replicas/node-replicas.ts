@@ -115,7 +115,7 @@ export class NodeReplicas {
 }
 
 /** Sums up what decides a copy's data and whether it runs. Other changes of the roles must not interrupt a clone. */
-export function replicaDuty({ replication }: Assignment, nodeId: NodeId): string | undefined {
+export function replicaDuty({ replication }: Pick<Assignment, 'replication'>, nodeId: NodeId): string | undefined {
   if (!replication) return undefined
   const standby = standbyOn(replication, nodeId)
   return [

@@ -77,7 +77,6 @@ export class ReplicaRunner {
   /** @returns the spec to run, unless the server must stay stopped */
   async prepare(plain: ServiceSpec, signal: AbortSignal): Promise<ServiceSpec | undefined> {
     const spec = replicaSpec(plain, this.#needs.nodeId)
-    if (spec.generation !== this.#spec?.generation) this.#adminUser = undefined
     this.#spec = spec
     const mayRun = await this.#queue
       .run(() => this.replica.prepare(this.#files(spec, signal)))
@@ -181,6 +180,8 @@ export class ReplicaRunner {
 
   async #ask<T>(limitMs: number, question: (server: ServerConnection) => Promise<T>): Promise<T> {
     const { clock } = this.#needs
+    // Starting a command on a busy machine takes longer than a query may.
+    this.#adminUser ??= await abortAfter(clock, CHANGE_MS_MAX, { late }, (signal) => this.#call(['admin_user'], signal))
     const [runId, atMs] = [this.#runId(), clock.nowMs()]
     if (!this.#open || this.#open.runId !== runId || atMs - this.#open.atMs > RECONNECT_MS) {
       this.#disconnect()
@@ -203,7 +204,7 @@ export class ReplicaRunner {
     const port = this.#instance()?.ports?.[database?.port ?? '']
     if (!replication || port === undefined || this.#isStopped) throw new Error('it is not running')
     const call = (...words: string[]): Promise<string> => this.#call(words, signal)
-    const user = (this.#adminUser ??= await call('admin_user'))
+    const user = this.#adminUser ?? ''
     // The library reads the password as a shell does.
     const password = secrets[DATABASE_SECRETS.admin]?.replace(/\n+$/, '') ?? ''
     return replication.connect({ port, user, password, call, signal })

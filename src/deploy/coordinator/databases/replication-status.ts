@@ -11,6 +11,9 @@ import { failoverObstacle } from '../../plan/replication/step-replication.ts'
 
 type Copy = ReplicationStatus['copies'][number]
 
+/** A busy or restarting server misses a query now and then. */
+const SILENCE_MS_MAX = 10_000
+
 const STATES: Readonly<Record<ReplicaReport['state'], Copy['state']>> = {
   primary: 'serving',
   streaming: 'connecting',
@@ -40,7 +43,7 @@ export function replicationStatus(
     const lag = replication && lagOf(replication, reports, nodeId)
     return lag
       ? { ...copy, state: 'streaming', lagBytes: lag.lagBytes, lagMs: lag.lagMs }
-      : { ...copy, ...stateOf(reportOf(nodeId), replication) }
+      : { ...copy, ...stateOf(reportOf(nodeId), replication, plan.replicationTimers?.downMs[nodeId]) }
   })
   if (!replication) return { copies, failuresTolerated: 0 }
   const problem = isRunning ? problemOf(plan.service, replication, copies, reports) : undefined
@@ -57,6 +60,7 @@ export function replicationStatus(
 function stateOf(
   report: AssignmentReport | undefined,
   replication: Replication | undefined,
+  downForMs = Infinity,
 ): Pick<Copy, 'state' | 'problem'> {
   const { state, problem } = report?.replica ?? {
     state: !replication && healthyCount(report, undefined) > 0 ? 'primary' : 'down',
@@ -64,7 +68,9 @@ function stateOf(
   if (state === 'missing' || report?.lacksData) return { state: 'failing', problem: 'its data is missing' }
   if (state !== 'down' && state !== 'paused') return { state: STATES[state], problem }
   const crashed = report?.instances.find((each) => each.state === 'backoff' || each.state === 'failed')
-  const failure = report?.isStoppedHere ? 'a user has stopped it' : (report?.failure ?? crashed?.reason ?? problem)
+  const failure = report?.isStoppedHere
+    ? 'a user has stopped it'
+    : (report?.failure ?? crashed?.reason ?? (downForMs < SILENCE_MS_MAX ? undefined : problem))
   return failure === undefined ? { state: 'starting' } : { state: 'failing', problem: failure }
 }
 

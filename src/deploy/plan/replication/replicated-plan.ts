@@ -100,7 +100,8 @@ function advanceTimers(
   const isDown = (nodeId: NodeId): boolean => {
     const node = cluster.node(nodeId)
     if (node?.isRestarting && !isOnline(node)) return isGone(node)
-    return (cluster.report(nodeId, service)?.replica?.state ?? 'down') === 'down'
+    const { replica, failure } = cluster.report(nodeId, service) ?? {}
+    return !replica || replica.state === 'down' || (replica.state === 'cloning' && failure !== undefined)
   }
   const earlier = new Map(Object.entries(before?.downMs ?? {}))
   const down = copyNodes(replication).filter(isDown)

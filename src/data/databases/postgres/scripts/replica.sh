@@ -61,7 +61,7 @@ end_replication() {
 clone() {
   set -e
   mkdir -p "$PGDATA"; chmod 700 "$PGDATA"
-  find "$PGDATA/" -mindepth 1 -delete
+  find "$PGDATA/" -mindepth 1 -maxdepth 1 -exec rm -rf {} +
   PGPASSWORD=$(replication_password) PGCONNECT_TIMEOUT=30 pg_basebackup --no-password --dbname="$upstream" --pgdata="$PGDATA" \
     --slot="$P2P_STANDBY_NAME" --checkpoint=fast --no-manifest
   make_standby

@@ -1,0 +1,195 @@
+/* A project whose database has copies, the clients that append numbers to it through every machine, and the numbers that it has confirmed. */
+import assert from 'node:assert/strict'
+import { request } from 'node:http'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { setTimeout as pause } from 'node:timers/promises'
+import { buildSync } from 'esbuild'
+import type { DeploymentStatus } from '../../../../src/api/types.ts'
+import type { DatabaseForm } from '../../../../src/base/databases.ts'
+import { eventually, p2pRunner } from '../../../e2e/support/node-process.ts'
+import type { Image } from '../round-trip/database.ts'
+import { foldersOf, loadImage, write } from '../round-trip/deployment.ts'
+import type { ManagedKind } from '../round-trip/managed-kinds.ts'
+import { type Machines, NODES } from './machines.ts'
+
+const APP = buildSync({
+  entryPoints: [join(import.meta.dirname, 'app.ts')],
+  bundle: true,
+  platform: 'node',
+  write: false,
+  external: ['pg-native', '@node-rs/xxhash', '@opentelemetry/api'],
+})
+
+export interface Append {
+  number: number
+  sentMs: number
+  endMs: number
+  response: string
+}
+
+export class Ledger {
+  readonly name: DatabaseForm
+  readonly database: string
+  readonly isRedis: boolean
+  /** The keys of the database in p2p.yaml. */
+  keys: object = {}
+  confirmed: Append[] = []
+  readonly #machines: Machines
+  readonly #kind: ManagedKind
+  #last = 0
+
+  constructor(machines: Machines, kind: ManagedKind, form: DatabaseForm) {
+    this.#machines = machines
+    this.#kind = kind
+    this.name = form
+    this.database = `${form}-db`
+    this.isRedis = kind.kind !== 'postgres'
+  }
+
+  async useVersion({ version, image }: { version: string; image: Image }): Promise<void> {
+    const { kind, repository } = this.#kind
+    const folders = foldersOf(image)
+    if (this.name === 'container') await loadImage(this.#machines.engine, image, `${repository}:${version}`, {})
+    const form =
+      this.name === 'program'
+        ? { container: false, env: { LD_LIBRARY_PATH: image.env['LD_LIBRARY_PATH'] } }
+        : {
+            container: { mounts: Object.fromEntries(folders.map((path) => [path, path])) },
+            grant: ['net', ...folders.map((path) => `read=${path}`)].join(),
+          }
+    this.keys = { ...this.keys, database: `${kind}:${version}`, ...form }
+  }
+
+  async create(keys: object): Promise<void> {
+    await this.useVersion(this.#kind)
+    await this.deploy(keys)
+    if (!this.isRedis) await this.sql('CREATE TABLE numbers (number int)')
+    for (const nodeId of NODES) await this.untilWritable(nodeId)
+  }
+
+  deploy(changes: object = {}): Promise<string> {
+    const { cli, run } = this.#machines
+    this.keys = { ...this.keys, ...changes }
+    const web = {
+      path: 'web',
+      command: 'node app.cjs',
+      count: 3,
+      'per-node': 1,
+      hosts: [`${this.name}.example`],
+      env: { DATABASE_URL: '{url:db}' },
+    }
+    const file = { name: this.name, services: { db: this.keys, web } }
+    write(join(cli.cwd, this.name), { 'p2p.yaml': JSON.stringify(file), 'web/app.cjs': APP.outputFiles[0]?.text ?? '' })
+    return run('deploy', this.name, '--healthy-for', '1s')
+  }
+
+  async sql(statement: string): Promise<string> {
+    return (
+      await p2pRunner(this.#machines.cli)(
+        'db',
+        'shell',
+        this.database,
+        '--admin',
+        '--',
+        '-qAt',
+        '-c',
+        'SET ROLE app',
+        '-c',
+        statement,
+      )
+    ).trim()
+  }
+
+  async status(): Promise<DeploymentStatus['replication']> {
+    return (await this.#machines.get<DeploymentStatus>(`/api/deployments/${this.database}`))?.replication
+  }
+
+  /** Waits until it tolerates a failure. @returns the primary's node */
+  async whole(): Promise<string> {
+    const status = await eventually(
+      () => this.status(),
+      (found) => found?.failures_tolerated === 1,
+    )
+    return status?.copies[0]?.node_id as string
+  }
+
+  /** @returns the body, or the error */
+  request(nodeId: string, method: string, path: string, timeoutMs = 60_000): Promise<string> {
+    const options = {
+      method,
+      headers: { host: `${this.name}.example` },
+      agent: false,
+      signal: AbortSignal.timeout(timeoutMs),
+    }
+    return new Promise<string>((resolve, reject) => {
+      const url = `http://${this.#machines.hostOf(nodeId).controlAddress}${path}`
+      request(url, options, (response) => resolve(text(response)))
+        .on('error', reject)
+        .end()
+    }).catch(String)
+  }
+
+  async append(nodeId: string, timeoutMs?: number): Promise<Append> {
+    const [number, sentMs] = [++this.#last, performance.now()]
+    const response = await this.request(nodeId, 'POST', `/${number}`, timeoutMs)
+    const append = { number, sentMs, endMs: performance.now(), response }
+    if (response === 'confirmed') this.confirmed.push(append)
+    return append
+  }
+
+  async untilWritable(nodeId: string): Promise<void> {
+    await eventually(
+      () => this.append(nodeId, 3_000),
+      ({ response }) => response === 'confirmed',
+    )
+  }
+
+  /** Keeps a client busy on each machine during the work. @returns the responses of the requests that failed */
+  async appendDuring(work: () => Promise<unknown>): Promise<string[]> {
+    const failures: string[] = []
+    const ended = new AbortController()
+    const clients = NODES.map(async (nodeId) => {
+      for (; !ended.signal.aborted; await pause(100)) {
+        const { response } = await this.append(nodeId)
+        if (response !== 'confirmed') failures.push(response)
+      }
+    })
+    await work().finally(() => ended.abort())
+    await Promise.all(clients)
+    return failures
+  }
+
+  /** Reads one copy directly. @returns nothing if that fails */
+  async numbersOn(nodeId: string): Promise<Set<number>> {
+    const read = this.isRedis ? 'as_app cli SMEMBERS numbers' : "as_admin sql -c 'TABLE numbers'"
+    const { stdout } = await this.#machines.attempt(
+      'exec',
+      this.database,
+      '--node',
+      nodeId,
+      '--',
+      'sh',
+      '-c',
+      `. "$P2P_DATABASE_TOOLS"; ${read}`,
+    )
+    return new Set(stdout.match(/^\d+$/gm)?.map(Number))
+  }
+
+  /** Checks that every confirmed number is on every copy. */
+  async check(): Promise<void> {
+    await this.untilWritable(await this.whole())
+    const last = this.confirmed.at(-1)?.number ?? 0
+    for (const nodeId of NODES) {
+      const stored = await eventually(
+        () => this.numbersOn(nodeId),
+        (numbers) => numbers.has(last),
+      )
+      assert.deepEqual(
+        this.confirmed.filter(({ number }) => !stored.has(number)),
+        [],
+        `${this.database} on ${nodeId} has lost numbers`,
+      )
+    }
+  }
+}

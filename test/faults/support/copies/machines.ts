@@ -1,0 +1,175 @@
+/* Three machines, each a coordinator and a gateway with its own network, disk and container engine, and the faults that they can have. */
+import { startEngine, startEngineOn } from '../../../e2e/support/engine.ts'
+import { execFile, execFileSync } from 'node:child_process'
+import { rmSync, statfsSync } from 'node:fs'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { RESTIC } from '../../../../scripts/parts.ts'
+import type { Coordinators } from '../../../../src/api/types.ts'
+import { startCluster } from '../../../e2e/support/cluster.ts'
+import { makeMachines, type TestMachine } from '../../../e2e/support/namespaces.ts'
+import { getJson, signIn } from '../../../e2e/support/node-api.ts'
+import { type Cleanup, eventually, makeHome, p2p, p2pRunner } from '../../../e2e/support/node-process.ts'
+import type { Image } from '../round-trip/database.ts'
+import { installServer } from '../round-trip/place.ts'
+import { mount } from '../scenario.ts'
+
+export const NODES = ['a', 'b', 'c']
+const DISK_SIZE = 'size=6g'
+const SLACK_BYTES = 64 * 2 ** 20
+
+export type Machines = Awaited<ReturnType<typeof startMachines>>
+type Repair = () => unknown
+
+/** @param options.hasSmallDisks whether the disks can be filled. Those are in memory, so a benchmark must not use them */
+export async function startMachines(
+  cleanup: Cleanup,
+  images: readonly Image[],
+  { hasEngines = true, hasSmallDisks = true } = {},
+) {
+  const engine = await startEngine('docker')
+  images.forEach(installServer)
+  const home = makeHome(cleanup)
+  const [laptop, ...hosts] = makeMachines(cleanup, NODES.length + 1) as [TestMachine, ...TestMachine[]]
+  const hostOf = (nodeId: string) => hosts[NODES.indexOf(nodeId)] as TestMachine
+  const diskOf = Object.fromEntries(
+    NODES.map((id) => [
+      id,
+      hasSmallDisks ? mount(cleanup, '-t', 'tmpfs', '-o', DISK_SIZE, 'tmpfs') : join(home.directory, id),
+    ]),
+  )
+  const [a, b, c] = await Promise.all(
+    NODES.map(async (nodeId) => {
+      const own =
+        hasEngines && (await startEngineOn(hostOf(nodeId).name, join(mount(cleanup, '-t', 'tmpfs', 'tmpfs'), 'engine')))
+      return {
+        state_directory: diskOf[nodeId],
+        rate_limit_enabled: false,
+        ...(own && { container_engine: `unix://${own.socketPath}` }),
+      }
+    }),
+  )
+  const { PATH = '', LD_LIBRARY_PATH } = images[0]?.env ?? {}
+  const env = {
+    PATH: [RESTIC.oldest, PATH, process.env['PATH']].join(':'),
+    ...(LD_LIBRARY_PATH && { LD_LIBRARY_PATH }),
+  }
+  const cluster = await startCluster(cleanup, home, {
+    coordinatorId: 'a',
+    config: { ...a },
+    workers: { b: { ...b }, c: { ...c } },
+    start: { env },
+    machines: Object.fromEntries(NODES.map((nodeId) => [nodeId, hostOf(nodeId)])),
+  })
+  cleanup.after(() => hosts.forEach((host) => signal(processesOn(host), 'SIGKILL')))
+  const cli = { cwd: home.directory, prefix: laptop.prefix, env: { DOCKER_HOST: `unix://${engine.socketPath}` } }
+  const run = p2pRunner({ ...cli, includesStderr: true })
+  await run('login', `https://${hostOf('a').address}:${cluster.port}`, '--credential-file', cluster.operatorFile)
+  await run('coordinators', 'add', 'b', 'c')
+  await run('gateways', 'add', ...NODES)
+
+  const urlOf = (nodeId: string): string => `https://${hostOf(nodeId).controlAddress}:${cluster.ports[nodeId]}`
+  const atAny = <T>(ask: (url: string) => Promise<T>): Promise<T | undefined> =>
+    Promise.race([
+      Promise.any(NODES.map((nodeId) => ask(urlOf(nodeId)))).catch(() => undefined),
+      new Promise<undefined>((resolve) => setTimeout(resolve, 5_000, undefined).unref()),
+    ])
+  let login = await signIn(urlOf('a'), cluster.operatorFile)
+  /** @returns undefined while there is no leader */
+  const get = async <Body>(path: string): Promise<Body | undefined> => {
+    const body = await atAny((url) => getJson<Body>({ ...login, url }, path))
+    if (body === undefined) login = (await atAny((url) => signIn(url, cluster.operatorFile))) ?? login
+    return body
+  }
+  const others = (nodeId: string): TestMachine[] => hosts.filter((host) => host !== hostOf(nodeId))
+  const heal = (): void => hosts.forEach((host) => host.filter())
+  const freeze = (pids: number[]): Repair => {
+    signal(pids, 'SIGSTOP')
+    return () => signal(pids, 'SIGCONT')
+  }
+  const cutPower = (nodeId: string, whileOff = (): void => {}): Repair => {
+    powerOff(hostOf(nodeId))
+    return async () => {
+      await cluster.nodes[nodeId]?.exited
+      whileOff()
+      hostOf(nodeId).setLink('eth0', 'up')
+      await cluster.launch(nodeId).ready()
+    }
+  }
+
+  /** Each starts a fault, and returns its repair. */
+  const faults = {
+    'power cut': (nodeId: string) => cutPower(nodeId),
+    'emptied disk': (nodeId: string) =>
+      cutPower(
+        nodeId,
+        () => void execFileSync('sh', ['-c', 'rm -rf "$0"/services/*-db/data', diskOf[nodeId] as string]),
+      ),
+    partition(nodeId: string): Repair {
+      hostOf(nodeId).filter('drop')
+      for (const host of others(nodeId)) host.filter(`ip saddr ${hostOf(nodeId).address} drop`)
+      return heal
+    },
+    'one-way partition'(nodeId: string): Repair {
+      hostOf(nodeId).filter('drop')
+      return heal
+    },
+    'frozen machine': (nodeId: string) => freeze(processesOn(hostOf(nodeId))),
+    'frozen server': (nodeId: string) => freeze(processesOn(hostOf(nodeId), /^(postgres|redis-server|valkey-server)$/)),
+    async 'full disk'(nodeId: string): Promise<Repair> {
+      const disk = diskOf[nodeId] as string
+      const { blocks, bfree, bsize } = statfsSync(disk)
+      execFileSync('mount', ['-o', `remount,size=${(blocks - bfree) * bsize + SLACK_BYTES}`, disk])
+      await promisify(execFile)('cp', ['--sparse=never', '/dev/zero', join(disk, 'filler')]).catch(() => {})
+      return () => {
+        rmSync(join(disk, 'filler'))
+        execFileSync('mount', ['-o', `remount,${DISK_SIZE}`, disk])
+      }
+    },
+  }
+
+  return {
+    engine,
+    cli,
+    run,
+    get,
+    faults,
+    hostOf,
+    /** Runs a command that may fail. */
+    attempt: (...args: string[]) => p2p(args, cli),
+    /** Waits until the coordinators tolerate a failure. */
+    async leader(): Promise<string> {
+      const view = await eventually(
+        () => get<Coordinators>('/api/coordinators'),
+        (found) =>
+          found?.failures_tolerated === 1 && found.coordinators.every(({ state }) => /leader|standby/.test(state)),
+      )
+      return view?.leader as string
+    },
+    logs: () => NODES.map((nodeId) => `# ${nodeId}\n${cluster.nodes[nodeId]?.output().slice(-30_000)}`).join('\n'),
+  }
+}
+
+/** Takes the link down first, so that no peer learns of it from a closed connection. */
+export function powerOff(host: TestMachine): void {
+  host.setLink('eth0', 'down')
+  for (const name of ['SIGSTOP', 'SIGKILL'] as const) signal(processesOn(host), name)
+}
+
+/** Lists the processes of a machine and of its containers, except for the engine itself. */
+function processesOn({ name }: TestMachine, command = /^(?!dockerd|containerd|docker-proxy|runc)/): number[] {
+  const pids = new Set(execFileSync('ip', ['netns', 'pids', name], { encoding: 'utf8' }).match(/\d+/g))
+  const all = [...execFileSync('ps', ['-eo', 'pid=,ppid=,comm='], { encoding: 'utf8' }).matchAll(/(\d+) +(\d+) (.*)/g)]
+  for (const pid of pids) for (const [, child = '', parent] of all) if (parent === pid) pids.add(child)
+  return all.flatMap(([, pid = '', , own = '']) => (pids.has(pid) && command.test(own) ? Number(pid) : []))
+}
+
+function signal(pids: readonly number[], name: NodeJS.Signals): void {
+  for (const pid of pids) {
+    try {
+      process.kill(pid, name)
+    } catch {
+      // It has exited.
+    }
+  }
+}

@@ -288,6 +288,13 @@ export const PARTS: readonly Part[] = [
     unpackedPackages: ['haproxy', 'liblua5.3-0', 'libopentracing-c-wrapper0', 'libopentracing1'],
   },
   {
+    name: 'patroni',
+    tier: 'scenarios',
+    usedBy: 'the benchmark of database copies',
+    isThere: () => hasCommand('patroni'),
+    debianPackages: ['patroni', 'python3-etcd'],
+  },
+  {
     name: 'caddy',
     tier: 'scenarios',
     usedBy: "the gateway's benchmark",

@@ -18,6 +18,7 @@ const ONLY_IN_FULL = [
   'test/cluster/{membership,membership-bench,two-years}.test.ts',
   'test/unit/bundles/{store/patches,archive/{redeploy,spare-folders}}.test.ts',
   'test/unit/{deploy/coordinator/{data-copies,generated-operations,machine-loss,moves},data/directories/{archive,read-archive}}.test.ts',
+  'test/unit/deploy/replication/simulation.test.ts',
   'test/unit/telemetry/{logs/log-store,metrics/metric-store}.test.ts',
   'test/unit/{api/users/sign-ins,transport/streams/relay}.test.ts',
   // These need programs that `npm test` does not install.

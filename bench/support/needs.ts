@@ -10,6 +10,7 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   commands: [],
   containers: ENGINE,
   'continuous-backups': [NAMESPACES, SERVERS, 'restic 0.14'],
+  'database-copies': [...ENGINE, NAMESPACES, ETCD, SERVERS, 'bubblewrap', 'patroni'],
   deploy: [],
   'deploy-growth': [],
   etcd: [ETCD],

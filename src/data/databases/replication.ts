@@ -15,8 +15,6 @@ const STOP_MS_MAX = 15_000
  *
  *   clone                     replaces the files with the primary's
  *   demote TIMELINE OFFSET    makes a stopped primary a standby, and prints `demoted`, unless its log goes beyond that position
- *   before_switchover         prepares a quick shutdown
- *   admin_user                prints the admin's login
  */
 export interface ServerReplication {
   oldestMajor: number
@@ -32,7 +30,8 @@ export interface ServerReplication {
 export interface ServerAccess {
   /** On this node's loopback interface. */
   port: number
-  user: string
+  /** The service's variables, which may name its admin. */
+  env: Readonly<Record<string, string>>
   password: string
   /** Calls a function of the library. */
   call: (...words: string[]) => Promise<string>
@@ -64,6 +63,8 @@ export interface ServerConnection {
   /** Returns the earliest position from which a standby can catch up. */
   oldestOffset(): Promise<number>
   promote(): Promise<void>
+  /** Writes out what a shutdown would have to. */
+  checkpoint?(): Promise<void>
   setSynchronous(isOn: boolean): Promise<void>
   /** Keeps the log that exactly these standbys still need, up to a limit. */
   keepLogFor(names: readonly string[]): Promise<void>

@@ -106,3 +106,19 @@ for (const [services, expected] of [
 ] as const) {
   test(`refuses ${JSON.stringify(services)}`, (t) => assert.rejects(read(t, services), expected))
 }
+
+test('copies that would not protect the data are refused with their line', async (t) => {
+  const refusals: [object, RegExp][] = [
+    [{ ...DB, copies: 2 }, /must be 1 or 3/],
+    [{ database: 'mysql:9', copies: 3 }, /MySQL 9 cannot have copies/],
+    [{ database: 'postgres:12', copies: 3 }, /version 13 or later/],
+    [{ ...DB, copies: 3, settings: { Synchronous_Commit: false } }, /value of Synchronous_Commit/],
+    [{ ...DB, copies: 3, settings: { synchronous_standby_names: '' } }, /value of synchronous_standby_names/],
+    [{ database: 'redis:8', copies: 3, settings: { appendonly: false } }, /value of appendonly/],
+    [{ path: '.', copies: 3 }, /use "count"/],
+  ]
+  for (const [db, message] of refusals)
+    await assert.rejects(read(t, { db }), new RegExp(`p2p.yaml\\D+\\d.*${message.source}`, 's'))
+  await read(t, { db: { ...DB, copies: 3, settings: { synchronous_commit: 'remote_apply', fsync: true } } })
+  assert.deepEqual((await expanded({ ...DB, copies: 1 })).managedDatabase, (await expanded(DB)).managedDatabase)
+})

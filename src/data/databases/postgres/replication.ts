@@ -46,6 +46,7 @@ export const POSTGRES_REPLICATION: ServerReplication = {
       inspect: async () => (await value<ServerState>(STATE)) as ServerState,
       oldestOffset: async () => (await value<number>(OLDEST_OFFSET)) ?? 0,
       promote: async () => void (await value('SELECT pg_promote()')),
+      checkpoint: async () => void (await value('CHECKPOINT')),
       setSynchronous: async (isOn) => void (await access.call('set_synchronous', isOn ? 'on' : 'off')),
       keepLogFor: async (names) => void (await value(SLOTS, names)),
       async finalPosition() {
@@ -65,12 +66,19 @@ export const POSTGRES_REPLICATION: ServerReplication = {
 }
 
 async function open(
-  { port, user, password, signal }: ServerAccess,
+  { port, env, password, signal }: ServerAccess,
   more: ClientConfig & { replication?: string } = {},
 ): Promise<Client> {
   const { Client, DatabaseError } = await import('pg')
   signal.throwIfAborted()
-  const login = { host: '127.0.0.1', port, user, password, database: 'postgres', ssl: false }
+  const login = {
+    host: '127.0.0.1',
+    port,
+    user: env['POSTGRES_USER'] || 'postgres',
+    password,
+    database: 'postgres',
+    ssl: false,
+  }
   const client = new Client({ ...login, application_name: 'p2p', options: OPTIONS, ...more })
   const close = (): void => {
     void client.end()

@@ -11,13 +11,13 @@ export const REDIS_REPLICATION: ServerReplication = {
   // A primary that restarts without its latest data would pass that loss on to its replicas.
   conflicts: (name, value) =>
     name === 'appendonly' || name === 'appendfsync' ? /^(no|false)$/.test(value) : RESERVED.test(name),
-  async connect({ port, user: username, password, signal }): Promise<ServerConnection> {
+  async connect({ port, password, signal }): Promise<ServerConnection> {
     const { createClient } = await import('redis')
     signal.throwIfAborted()
     const socket = { host: '127.0.0.1', port, reconnectStrategy: false } as const
     const client = createClient({
       socket,
-      username,
+      username: 'p2p',
       password,
       RESP: 2,
       disableClientInfo: true,

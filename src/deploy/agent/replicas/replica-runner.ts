@@ -3,7 +3,7 @@ import { DATABASE_SECRETS } from '../../../base/databases.ts'
 import { assert } from '../../../base/assert.ts'
 import type { Logger } from '../../../base/log.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
-import { abortAfter, type Clock, type Timer, withDeadline } from '../../../base/time.ts'
+import { type Clock, type Timer, withDeadline } from '../../../base/time.ts'
 import {
   callLibrary,
   type ReplicaServer,
@@ -48,7 +48,6 @@ export class ReplicaRunner {
   readonly #queue = new SerialQueue()
   readonly #server: ReplicaServer
   #spec: ServiceSpec | undefined
-  #adminUser: string | undefined
   #open:
     | { connection: Promise<ServerConnection>; closing: AbortController; runId: string | undefined; atMs: number }
     | undefined
@@ -144,7 +143,7 @@ export class ReplicaRunner {
   }
 
   #files(spec: ServiceSpec, signal: AbortSignal): ReplicaFiles {
-    const { host, data, log, clock } = this.#needs
+    const { host, data, log } = this.#needs
     const service = this.#service
     const offline = (...words: string[]): Promise<string> =>
       callLibrary((command) => host.runCommand(service, command, spec), spec, words, signal)
@@ -153,9 +152,7 @@ export class ReplicaRunner {
       stop: async (isPlanned) => {
         if (isPlanned && this.#instance()) {
           // This only shortens the shutdown.
-          await abortAfter(clock, LAST_CHECKPOINT_MS_MAX, { signal, late }, (limited) =>
-            this.#call(['before_switchover'], limited),
-          ).catch(() => {})
+          await this.#ask(LAST_CHECKPOINT_MS_MAX, async (server) => server.checkpoint?.()).catch(() => {})
           this.#endPause ??= host.pause(service)
         }
         await host.remove(service)
@@ -173,15 +170,8 @@ export class ReplicaRunner {
     }
   }
 
-  #call(words: readonly string[], signal: AbortSignal): Promise<string> {
-    assert(this.#spec, 'prepare comes first')
-    return callLibrary((command) => this.#needs.host.runCommand(this.#service, command), this.#spec, words, signal)
-  }
-
   async #ask<T>(limitMs: number, question: (server: ServerConnection) => Promise<T>): Promise<T> {
     const { clock } = this.#needs
-    // Starting a command on a busy machine takes longer than a query may.
-    this.#adminUser ??= await abortAfter(clock, CHANGE_MS_MAX, { late }, (signal) => this.#call(['admin_user'], signal))
     const [runId, atMs] = [this.#runId(), clock.nowMs()]
     if (!this.#open || this.#open.runId !== runId || atMs - this.#open.atMs > RECONNECT_MS) {
       this.#disconnect()
@@ -198,16 +188,19 @@ export class ReplicaRunner {
   }
 
   async #connect(signal: AbortSignal): Promise<ServerConnection> {
-    const { manifest, secrets = {} } = this.#spec ?? {}
-    const database = manifest?.managedDatabase
+    const spec = this.#spec
+    assert(spec, 'prepare comes first')
+    const { manifest, secrets, image } = spec
+    const database = manifest.managedDatabase
     const replication = database && serverOf(database.kind).replication
     const port = this.#instance()?.ports?.[database?.port ?? '']
     if (!replication || port === undefined || this.#isStopped) throw new Error('it is not running')
-    const call = (...words: string[]): Promise<string> => this.#call(words, signal)
-    const user = this.#adminUser ?? ''
+    const call = (...words: string[]): Promise<string> =>
+      callLibrary((command) => this.#needs.host.runCommand(this.#service, command), spec, words, signal)
+    const env = { ...image?.program?.env, ...manifest.container?.env, ...secrets, ...spec.env }
     // The library reads the password as a shell does.
     const password = secrets[DATABASE_SECRETS.admin]?.replace(/\n+$/, '') ?? ''
-    return replication.connect({ port, user, password, call, signal })
+    return replication.connect({ port, env, password, call, signal })
   }
 
   #disconnect(): void {

@@ -43,7 +43,7 @@ export function recoverStep(needs: DataStepNeeds): StepRunner<'recover'> {
         state.setPlans(
           state.plans().flatMap((plan) => {
             const data = plan.data?.map(({ isLost: _lost, installation: _old, ...place }) => place)
-            return data && users.includes(plan.service) ? { ...plan, data } : []
+            return data && users.includes(plan.service) ? { ...plan, data, replication: undefined } : []
           }),
         ),
       )

@@ -29,7 +29,7 @@ export interface Append {
 }
 
 export class Ledger {
-  readonly name: DatabaseForm
+  readonly name: string
   readonly database: string
   readonly isRedis: boolean
   /** The keys of the database in p2p.yaml. */
@@ -37,22 +37,24 @@ export class Ledger {
   confirmed: Append[] = []
   readonly #machines: Machines
   readonly #kind: ManagedKind
+  readonly #form: DatabaseForm
   #last = 0
 
-  constructor(machines: Machines, kind: ManagedKind, form: DatabaseForm) {
+  constructor(machines: Machines, kind: ManagedKind, form: DatabaseForm, name: string = form) {
     this.#machines = machines
     this.#kind = kind
-    this.name = form
-    this.database = `${form}-db`
+    this.#form = form
+    this.name = name
+    this.database = `${name}-db`
     this.isRedis = kind.kind !== 'postgres'
   }
 
   async useVersion({ version, image }: { version: string; image: Image }): Promise<void> {
     const { kind, repository } = this.#kind
     const folders = foldersOf(image)
-    if (this.name === 'container') await loadImage(this.#machines.engine, image, `${repository}:${version}`, {})
+    if (this.#form === 'container') await loadImage(this.#machines.engine, image, `${repository}:${version}`, {})
     const form =
-      this.name === 'program'
+      this.#form === 'program'
         ? { container: false, env: { LD_LIBRARY_PATH: image.env['LD_LIBRARY_PATH'] } }
         : {
             container: { mounts: Object.fromEntries(folders.map((path) => [path, path])) },

@@ -202,7 +202,9 @@ export class SimulatedCopy {
           identity: String(identity),
           isPrimary: !isStandby,
           isStreaming: isStreaming(),
-          isSynchronous: server.isSynchronous,
+          isSynchronous:
+            server.isSynchronous ||
+            (trap === 'the winner is promoted without synchronous commits' && log.at(-1)?.timeline !== 1),
           offset: log.length,
           standbys: all.flatMap(({ nodeId, stream }) =>
             stream?.server === server

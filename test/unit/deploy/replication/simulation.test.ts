@@ -4,7 +4,7 @@ import { seeds } from '../../../support/seed.ts'
 import { TRAPS } from './simulated-copy.ts'
 import { Simulation } from './simulation.ts'
 
-const SEEDS = Number(process.env['P2P_TEST_ROUNDS'] ?? 1_000)
+const SEEDS = Number(process.env['P2P_SIMULATION_SEEDS'] ?? 2_000)
 const TRAP_SEEDS_MAX = 20_000
 
 test('no confirmed commit is lost, and the copies become whole again', async (t) => {

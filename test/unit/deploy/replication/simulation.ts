@@ -9,6 +9,7 @@ import { pick } from '../../../support/generated-projects.ts'
 import { SimulatedCopy, type Trap, type World } from './simulated-copy.ts'
 
 const NODES = ['a', 'b', 'c', 'd']
+const CLIENTS = 4
 const FAULTY_STEPS = 6_000
 const CALM_STEPS_MAX = 12_000
 
@@ -33,14 +34,19 @@ export class Simulation implements World {
   readonly #emptied = new Set<string>()
   /** The last confirmed commit, and the length of the log that ends with it. A log that has it also has all earlier ones. */
   #confirmed = { commit: 0, length: 1 }
+  /** A standby may then hold more of an unfinished record than the next timeline has in all. */
+  readonly #hasLongRecords: boolean
   #wasProtected = false
   #suspected: string | undefined
+  /** Keeps a standby on the former timeline. */
+  #lastingCut: string | undefined
   #drained: string | undefined
   #ids = 0
 
   constructor(seed: number, trap?: Trap) {
     this.trap = trap
     this.#random = new SimulatedRandom(seed)
+    this.#hasLongRecords = this.#chance(0.3)
   }
 
   nextId(): number {
@@ -52,7 +58,7 @@ export class Simulation implements World {
   }
 
   reaches(from: string, to: string): boolean {
-    return !this.#cuts.has(`${from} ${to}`)
+    return !this.#cuts.has(`${from} ${to}`) && this.#lastingCut !== `${from} ${to}`
   }
 
   /** @throws if a confirmed commit is lost, or the database does not become whole after the faults */
@@ -63,6 +69,7 @@ export class Simulation implements World {
       if (this.#step(true)) await Promise.resolve()
     }
     this.#heal()
+    this.#lastingCut = undefined
     for (let step = 0; step < CALM_STEPS_MAX; step++) {
       if (this.#step(false)) await Promise.resolve()
       if (step % 100 === 99 && this.#isWhole()) return void this.events.add('whole again')
@@ -114,7 +121,7 @@ export class Simulation implements World {
     else if (roll < 0.3) this.#exchange(leader, node, isFaulty)
     else if (roll < 0.7) node.act(this.#nodes)
     else if (roll < 0.95) node.replicate(pick(this.#random, [1, 4, 30]))
-    else if (isFaulty) this.#write(node)
+    else if (isFaulty && (node.server?.waiting.size ?? 0) < CLIENTS) this.#write(node)
     for (const each of this.#nodes) each.enforceRoutes()
     for (const each of this.#nodes) this.#confirm(each)
     return roll >= 0.3 && roll < 0.7
@@ -177,6 +184,9 @@ export class Simulation implements World {
     ) {
       if (this.trap === 'no standby has to catch up first' && this.#wasProtected) next = { ...next, isProtected: true }
       this.#note(replication, next)
+      if (next.lastChange !== replication.lastChange)
+        this.#lastingCut =
+          isFaulty && this.#chance(0.4) ? `${next.primary.nodeId} ${next.standbys[0]?.nodeId}` : undefined
       this.#stored = next
       this.#planNumber++
       this.#wasProtected ||= next.isProtected
@@ -196,10 +206,16 @@ export class Simulation implements World {
   #write({ disk, server, mark }: SimulatedCopy): void {
     if (!this.#wasProtected || !server || disk?.isStandby !== false || mark?.identity !== String(disk.identity)) return
     const [{ timeline = 0 } = {}, commit] = [disk.log.at(-1), this.nextId()]
-    disk.log.push(...Array.from({ length: pick(this.#random, [0, 0, 1, 2, 60]) }, () => ({ timeline })), {
-      timeline,
-      commit,
-    })
+    disk.log.push(
+      ...Array.from(
+        { length: pick(this.#random, [0, 0, 1, 2, 5]) + (this.#hasLongRecords && timeline === 1 ? 300 : 0) },
+        () => ({ timeline }),
+      ),
+      {
+        timeline,
+        commit,
+      },
+    )
     server.waiting.set(disk.log.length, commit)
   }
 

@@ -1,5 +1,5 @@
 # The functions of a server with copies. Its settings are arguments, or in a file that only an argument names, so no backup carries them along.
-: "${form:?}" "${files:?}" "${admin:?}"
+: "${form:?}" "${files:?}"
 settings=$PGDATA/p2p-replication.conf
 # An image creates a database only in an empty directory.
 [ "$form" = program ] || settings=/dev/shm/p2p-replication.conf
@@ -73,5 +73,3 @@ demote() {
   [ $(((0x${last%/*} << 32) + 0x${last#*/} + 112)) -le "$2" ] || return 0
   rm -rf "$PGDATA"/pg_replslot/p2p_* && make_standby && echo demoted
 }
-before_switchover() { as_admin sql -d postgres -c CHECKPOINT; }
-admin_user() { printf %s "$admin"; }

@@ -18,5 +18,3 @@ clone() {
 }
 # A server waits for its replicas before it shuts down, and later fetches everything again by itself.
 demote() { echo demoted; }
-before_switchover() { :; }
-admin_user() { printf p2p; }

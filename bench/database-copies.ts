@@ -1,0 +1,227 @@
+import './support/prepare.ts'
+import { type Machines, NODES, startMachines } from '../test/faults/support/copies/machines.ts'
+import { execFile, spawn } from 'node:child_process'
+import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
+import { availableParallelism, loadavg } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
+import { promisify } from 'node:util'
+import { eventually } from '../test/e2e/support/node-process.ts'
+import { type Append, Ledger } from '../test/faults/support/copies/ledger.ts'
+import { POSTGRES } from '../test/faults/support/database-cluster.ts'
+import { managedPostgres } from '../test/faults/support/round-trip/managed-kinds.ts'
+import { withCleanup } from '../test/support/cleanup.ts'
+import { AS_POSTGRES, patroniFailovers } from './support/patroni.ts'
+
+/*
+ * PostgreSQL 15 with three copies, as the installed server. Writes go through a gateway and an app with a connection pool. Needs root.
+ *   node --conditions=source bench/database-copies.ts [pauses] [failover] [throughput] [saturation] [patroni]
+ */
+
+const CUTS = { own: 20, patroni: 3 }
+const ROUNDS = 5
+const WRITE_EVERY_MS = 50
+const SATURATION_MS = 10 * 60_000
+const PATRONI = { defaults: {}, 'shortest timeouts': { ttl: 20, loop_wait: 1, retry_timeout: 3 } }
+
+const isWanted = (part: string): boolean => process.argv.length === 2 || process.argv.includes(part)
+
+await withCleanup(async (cleanup) => {
+  const parts = [pauses, failover, throughput, saturation].filter(({ name }) => isWanted(name))
+  if (parts.length === 0) return
+  const machines = await startMachines(cleanup, [], { hasEngines: false, hasSmallDisks: false })
+  const ledger = new Ledger(machines, managedPostgres(), 'program')
+  await ledger.create({ copies: 3 })
+  for (const part of parts) await part(machines, ledger)
+  await ledger.check()
+  console.log(`All ${ledger.confirmed.length} confirmed writes are on all three copies`)
+})
+for (const [name, timeouts] of isWanted('patroni') ? Object.entries(PATRONI) : [])
+  report(
+    `Failover of Patroni with its ${name}, in seconds`,
+    await withCleanup((cleanup) => patroniFailovers(cleanup, timeouts, CUTS.patroni)),
+  )
+
+async function failover(machines: Machines, ledger: Ledger): Promise<void> {
+  const seconds: number[] = []
+  while (seconds.length < CUTS.own) {
+    const leader = await machines.leader()
+    if ((await ledger.whole()) !== leader) await machines.run('db', 'switchover', ledger.database, '--to', leader)
+    let repair = (): unknown => undefined
+    await writing(ledger, others(leader), 4 * WRITE_EVERY_MS, async () => {
+      await pause(2_000)
+      const cutMs = performance.now()
+      repair = machines.faults['power cut'](leader)
+      const offMs = performance.now()
+      const first = await eventually(async () => ledger.confirmed.find(({ sentMs }) => sentMs > offMs), Boolean)
+      seconds.push(((first as Append).endMs - cutMs) / 1_000)
+    })
+    await repair()
+  }
+  report('Power cut of the primary and leader until a confirmed write, in seconds', seconds)
+}
+
+async function pauses(machines: Machines, ledger: Ledger): Promise<void> {
+  const switchovers: Append[][] = []
+  const losses: Append[][] = []
+  while (switchovers.length < ROUNDS) {
+    await ledger.whole()
+    switchovers.push(
+      await writing(ledger, NODES, WRITE_EVERY_MS, () => machines.run('db', 'switchover', ledger.database)),
+    )
+  }
+  const all = switchovers.flat()
+  report(
+    `Pause in a switchover (${all.filter(({ response }) => response !== 'confirmed').length} of ${all.length} requests failed), in seconds`,
+    switchovers.map(longestPause),
+  )
+  while (losses.length < ROUNDS) {
+    await machines.leader()
+    const lost = others(await ledger.whole())[losses.length % 2] as string
+    let repair = (): unknown => undefined
+    const lose = async (): Promise<void> => {
+      repair = machines.faults['power cut'](lost)
+      await pause(10_000)
+    }
+    losses.push(await writing(ledger, others(lost), WRITE_EVERY_MS, () => pause(1_000).then(lose)))
+    await repair()
+  }
+  report('Pause when a standby loses power, in seconds', losses.map(longestPause))
+}
+
+/** The baseline is a second database on the primary's node, with one copy, and two standbys of its own that connect to it over TLS. */
+async function throughput(machines: Machines, ledger: Ledger): Promise<void> {
+  const primary = await ledger.whole()
+  const on = async (nodeId: string, ...words: string[]): Promise<string> =>
+    (await promisify(execFile)('ip', [...machines.hostOf(nodeId).prefix.slice(1), ...words], { cwd: '/' })).stdout
+  const direct = new Ledger(machines, managedPostgres(), 'program', 'direct')
+  await direct.create({ label: { node: primary } })
+  const asAdmin = (...statements: string[]) =>
+    machines.run('db', 'shell', direct.database, '--admin', '--', ...statements.flatMap((each) => ['-c', each]))
+  const certificate = 'openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=direct -keyout server.key -out server.crt'
+  await machines.run(
+    'exec',
+    direct.database,
+    '--',
+    'sh',
+    '-c',
+    `cd "$PGDATA" && ${certificate} && echo 'hostssl replication all all trust' >>pg_hba.conf`,
+  )
+  await asAdmin('ALTER SYSTEM SET ssl = on', 'SELECT pg_reload_conf()')
+  // The server listens only on loopback, so the kernel redirects the standbys.
+  const folder = join(machines.cli.cwd, 'standbys')
+  mkdirSync(folder)
+  for (const path of [machines.cli.cwd, folder]) chmodSync(path, 0o777)
+  writeFileSync(
+    join(folder, 'rules'),
+    `table ip direct { chain in { type nat hook prerouting priority 0; tcp dport 5432 dnat to 127.0.0.1:${await direct.sql('SHOW port')}; }; }\n`,
+  )
+  await on(primary, 'sysctl', '-qw', 'net.ipv4.conf.eth0.route_localnet=1')
+  await on(primary, 'nft', '-f', join(folder, 'rules'))
+  for (const nodeId of others(primary)) {
+    const [data, source] = [join(folder, nodeId), `host=${machines.hostOf(primary).address} sslmode=require`]
+    await on(
+      nodeId,
+      ...AS_POSTGRES,
+      'env',
+      '-i',
+      `${POSTGRES}/pg_basebackup`,
+      '-R',
+      '-c',
+      'fast',
+      '-D',
+      data,
+      '-d',
+      source,
+    )
+    await on(
+      nodeId,
+      ...AS_POSTGRES,
+      'env',
+      '-i',
+      `${POSTGRES}/pg_ctl`,
+      'start',
+      '-D',
+      data,
+      '-l',
+      `${data}.log`,
+      '-o',
+      "-k ''",
+    )
+  }
+  await asAdmin("ALTER SYSTEM SET synchronous_standby_names = 'ANY 1 (*)'", 'SELECT pg_reload_conf()')
+
+  const pgbench = async (subject: Ledger, nodeId: string, ...args: string[]): Promise<number> => {
+    const output = await on(
+      nodeId,
+      'env',
+      'PGSSLMODE=disable',
+      `${POSTGRES}/pgbench`,
+      ...args,
+      await subject.request(nodeId, 'GET', '/url'),
+    )
+    return Number(/tps = ([\d.]+)/.exec(output)?.[1])
+  }
+  for (const subject of [ledger, direct]) await pgbench(subject, primary, '-i', '-I', 'dtGvp', '-s', '16')
+  for (const nodeId of [primary, others(primary)[0] as string]) {
+    const rates: [own: number, direct: number][] = []
+    const rateOf = (subject: Ledger): Promise<number> => pgbench(subject, nodeId, '-c', '16', '-T', '8')
+    while (rates.length < ROUNDS) rates.push([await rateOf(ledger), await rateOf(direct)])
+    const place = nodeId === primary ? "the primary's machine" : 'another machine'
+    report(
+      `pgbench from ${place}, in transactions per second`,
+      rates.map(([own]) => own),
+    )
+    report(
+      '  as a share of the rate with direct replication',
+      rates.map(([own, baseline]) => own / baseline),
+    )
+  }
+}
+
+async function saturation(_: Machines, ledger: Ledger): Promise<void> {
+  await ledger.whole()
+  const lastChangeMs = async (): Promise<number | undefined> =>
+    (await eventually(() => ledger.status(), Boolean))?.last_change?.at_ms
+  const before = await lastChangeMs()
+  const burners = Array.from({ length: 2 * availableParallelism() }, () => spawn('sh', ['-c', 'while :; do :; done']))
+  const appends = await writing(ledger, NODES, 4 * WRITE_EVERY_MS, () => pause(SATURATION_MS)).finally(() =>
+    burners.forEach((burner) => burner.kill()),
+  )
+  report(
+    `Saturated CPUs caused ${before === (await lastChangeMs()) ? 'no' : 'a'} failover. Longest pause, in seconds`,
+    [longestPause(appends)],
+  )
+}
+
+/** Sends writes at a fixed rate, however long earlier ones take. */
+async function writing(
+  ledger: Ledger,
+  gateways: readonly string[],
+  everyMs: number,
+  work: () => Promise<unknown>,
+): Promise<Append[]> {
+  const appends: Promise<Append>[] = []
+  const timer = setInterval(
+    () => appends.push(ledger.append(gateways[appends.length % gateways.length] as string, 15_000)),
+    everyMs,
+  )
+  await work().finally(() => clearInterval(timer))
+  return Promise.all(appends)
+}
+
+function longestPause(appends: readonly Append[]): number {
+  const times = appends.flatMap(({ response, endMs }) => (response === 'confirmed' ? endMs : [])).sort((a, b) => a - b)
+  return Math.max(...times.map((time, index) => time - (times[index - 1] ?? time))) / 1_000
+}
+
+function others(nodeId: string): string[] {
+  return NODES.filter((other) => other !== nodeId)
+}
+
+function report(what: string, values: readonly number[]): void {
+  const sorted = values.toSorted((a, b) => a - b).map((value) => value.toFixed(2))
+  console.log(
+    `${what}: median ${sorted[sorted.length >> 1]}, from ${sorted[0]} to ${sorted.at(-1)} (${sorted.length} runs, load ${loadavg()[0]?.toFixed(1)})`,
+  )
+}

@@ -22,7 +22,7 @@ export { databaseUrl, engineOfFormat, engineOfKind, physicalCopiesOf, serverOf }
 export { installedServers } from './databases/installed-servers.ts'
 export { seriesOf, withCurrentLibrary, withLibrary } from './databases/library.ts'
 export { DATABASE_START_MS, databaseManifest } from './databases/manifest.ts'
-export { NodeDatabases } from './databases/node-databases.ts'
+export { callLibrary, NodeDatabases } from './databases/node-databases.ts'
 export {
   engineOf,
   holdsDatabase,
@@ -34,13 +34,12 @@ export {
 export {
   conflictingSetting,
   type ReplicaServer,
-  replicaSpec,
   type ServerConnection,
   ServerRefusal,
   type ServerState,
   standbyName,
 } from './databases/replication.ts'
-export { callLibrary } from './databases/session.ts'
+export { replicaSpec } from './databases/replica-spec.ts'
 export type { MoveItem } from './directories/copy-ahead.ts'
 export type { DataPosition } from './directories/data-stream.ts'
 export { installationId } from './directories/installation.ts'

@@ -4,13 +4,14 @@ import { abortAfter, HOUR_MS, isoTime } from '../../base/time.ts'
 import { type ServiceSpec, systemTools } from '../../service/index.ts'
 import { type BackupRestorer, restoreOfFile } from '../backups/backup-restorer.ts'
 import type { WriteChunk } from '../backups/repository.ts'
-import { runScript, type ScriptRunner } from '../backups/service-script.ts'
+import { outputOf, runScript, type ScriptRunner } from '../backups/service-script.ts'
 import type { TemporaryCopy, TemporaryCopyNeeds } from '../backups/temporary-copy.ts'
 import { type DumpFile, openDump, UnknownOutcome } from './dump-file.ts'
 import type { ManagedServer, Staging } from './engine.ts'
 import { engineOfKind, serverOf } from './engines.ts'
 import { withLibrary } from './library.ts'
 import { DatabaseSession } from './session.ts'
+import { quoteForShell } from '../../base/shell-words.ts'
 
 interface NodeDatabasesNeeds extends TemporaryCopyNeeds {
   /** A simulated node has none. */
@@ -167,4 +168,19 @@ export class NodeDatabases {
 async function requireConsent(session: DatabaseSession, { replaces }: DumpImport): Promise<void> {
   if (!replaces && (await session.facts())['is_empty'] !== 'true')
     throw new Error('The database has data. To replace it, use --yes')
+}
+
+/** Calls a function of a database's library, whether or not its server runs. @returns what it prints */
+export function callLibrary(
+  runCommand: Parameters<typeof runScript>[0],
+  spec: ServiceSpec,
+  words: readonly string[],
+  signal: AbortSignal,
+): Promise<string> {
+  const line = withLibrary(spec.manifest, words.map(quoteForShell).join(' '))
+  return outputOf((script) => runScript(runCommand, spec, { env: {}, ...script }), {
+    title: `The command ${words[0]}`,
+    line,
+    signal,
+  })
 }

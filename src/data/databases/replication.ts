@@ -1,14 +1,6 @@
 /* What a server must offer for `copies: 3`. Which copy has which role is decided in deploy/. See ADR 57. */
 import { hash } from 'node:crypto'
 import type { NodeId } from '../../base/identity.ts'
-import { upstreamTarget } from '../../base/uses.ts'
-import type { ServiceSpec } from '../../service/index.ts'
-import { assert } from '../../base/assert.ts'
-import type { SettingValue } from './engine.ts'
-import { calling } from './library.ts'
-
-/** The apps on a frozen primary's own machine keep their connections until it is killed. */
-const STOP_MS_MAX = 15_000
 
 /**
  * The server's library must also define these functions, and its `start` must follow $P2P_PRIMARY_HOST and $P2P_PRIMARY_PORT:
@@ -82,34 +74,10 @@ export function standbyName(nodeId: NodeId): string {
   return `p2p_standby_${hash('sha256', nodeId).slice(0, 12)}`
 }
 
-/** Returns the spec of a copy. It is the same in both roles, so that a promotion needs no restart. */
-export function replicaSpec(spec: ServiceSpec, nodeId: NodeId): ServiceSpec {
-  const { name, manifest } = spec
-  const { container, managedDatabase } = manifest
-  assert(managedDatabase, `${name} has copies, so it is a database`)
-  const [command, ...args] = container?.args ?? []
-  const env = {
-    P2P_PRIMARY_HOST: '{uses:p2p-primary.host}',
-    P2P_PRIMARY_PORT: '{uses:p2p-primary.port}',
-    P2P_STANDBY_NAME: standbyName(nodeId),
-  }
-  return {
-    ...spec,
-    uses: { ...spec.uses, 'p2p-primary': upstreamTarget(managedDatabase.port, nodeId) },
-    manifest: {
-      ...manifest,
-      env: { ...manifest.env, ...env },
-      stopTimeoutMs: STOP_MS_MAX,
-      ...(container &&
-        command !== 'sh' && { container: { ...container, args: ['sh', ...calling('start "$@"'), ...args] } }),
-    },
-  }
-}
-
 /** Returns the first setting that a database with copies cannot have. */
 export function conflictingSetting(
   replication: ServerReplication,
-  settings: Readonly<Record<string, SettingValue>>,
+  settings: Readonly<Record<string, string | number | boolean>>,
 ): string | undefined {
   return Object.keys(settings).find((name) =>
     replication.conflicts(name.toLowerCase(), String(settings[name]).toLowerCase()),

@@ -1,15 +1,7 @@
 import { DATABASE_SECRETS, type DatabaseKind } from '../../base/databases.ts'
 import { quoteForShell } from '../../base/shell-words.ts'
 import type { ServiceSpec } from '../../service/index.ts'
-import {
-  type Facts,
-  factsOf,
-  outputOf,
-  runScript,
-  type ScriptRunner,
-  type ServiceScript,
-} from '../backups/service-script.ts'
-import { withLibrary } from './library.ts'
+import { type Facts, factsOf, outputOf, type ScriptRunner, type ServiceScript } from '../backups/service-script.ts'
 
 /** Calls the library of a running service with the key `database`. */
 export class DatabaseSession {
@@ -55,19 +47,4 @@ export class DatabaseSession {
   #script(words: readonly string[]): Parameters<ScriptRunner>[0] {
     return { title: "The database's client", line: words.map(quoteForShell).join(' '), signal: this.signal }
   }
-}
-
-/** Calls a function of a database's library, whether or not its server runs. @returns what it prints */
-export function callLibrary(
-  runCommand: Parameters<typeof runScript>[0],
-  spec: ServiceSpec,
-  words: readonly string[],
-  signal: AbortSignal,
-): Promise<string> {
-  const line = withLibrary(spec.manifest, words.map(quoteForShell).join(' '))
-  return outputOf((script) => runScript(runCommand, spec, { env: {}, ...script }), {
-    title: `The command ${words[0]}`,
-    line,
-    signal,
-  })
 }

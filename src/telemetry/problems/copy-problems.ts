@@ -9,7 +9,7 @@ const BRIEFS = {
 }
 
 /** Finds the problems of a database's copies. */
-export function copyProblems({ deployment: { service }, replication }: DeployedService): Finding[] {
+export function copyProblems({ deployment: { service }, replication, rollout }: DeployedService): Finding[] {
   const { problem, copies = [] } = replication ?? {}
   const about = { cause: 'database-copies', service, severity: 'warning' } as const
   const caveats = copies.flatMap(({ state, problem: detail }): Finding | [] => {
@@ -18,7 +18,8 @@ export function copyProblems({ deployment: { service }, replication }: DeployedS
       ? { ...about, id: `copies/${service}/settings`, title: `Database ${service} ${brief}`, brief, detail }
       : []
   })
-  if (!problem) return caveats
+  // A rollout restarts the copies on purpose.
+  if (!problem || (problem.kind === 'changing' && rollout?.state === 'running')) return caveats
   const { kind, text, remedy } = problem
   const offline = copies.flatMap(({ state, nodeId }) => (state === 'offline' ? `node/${nodeId}` : []))
   const finding = {

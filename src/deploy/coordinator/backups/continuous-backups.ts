@@ -153,6 +153,9 @@ export class ContinuousBackups {
   needsCopy(directory: DataDirectory): boolean {
     const record = this.#needs.records.all.get(directory.name)
     if (!record || !isContinuous(record) || record.isPending || record.log?.chain !== undefined) return false
+    // A new primary may still restart, which would fail the copy.
+    const { change, isSynchronous, isProtected } = directory.plan.replication ?? {}
+    if (change || (isSynchronous && !isProtected)) return false
     return !awaitsRestore(record) && this.#needs.serverNode(directory) !== undefined
   }
 

@@ -64,7 +64,7 @@ function placementProblem(
 ): string | undefined {
   const { nodes } = cluster
   const { copies = 1 } = next.database ?? {}
-  if (isPreview(next)) return 'a preview has one copy of a database. Upgrade the p2p command'
+  if (isPreview(next)) return 'a preview has one copy of a database. Remove "copies"'
   // Any coordinator may become the leader, and would then forget the standbys.
   const [outdated] = nodes.flatMap(
     (node) => (node.role === 'coordinator' && outdatedText(node, { requires: ['databaseCopies'] })) || [],

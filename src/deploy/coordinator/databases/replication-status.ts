@@ -81,7 +81,7 @@ function problemOf(
   reports: Reports,
 ): ReplicationStatus['problem'] {
   const [primary, ...standbys] = copies as [Copy, ...Copy[]]
-  const wait = `Wait for that to finish: p2p db status ${service}`
+  const wait = `Wait for that to finish. If it does not, see: p2p logs ${service}`
   const { state: reported } = reports.report(primary.nodeId) ?? {}
   if (isBroken(primary) && reported !== 'paused') {
     const obstacle = replication.change?.kind === 'forced' ? undefined : failoverObstacle(replication, reports)

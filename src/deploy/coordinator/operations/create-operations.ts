@@ -24,6 +24,7 @@ import { recoverStep } from './recover-step.ts'
 import { ServiceChanges } from './service-changes.ts'
 import { serviceRules } from './service-rules.ts'
 import { type ServiceStepNeeds, serviceSteps } from './service-steps.ts'
+import { handOver } from '../databases/copy-steps.ts'
 
 export interface OperationsNeeds
   extends Omit<OperationRunnerNeeds, 'holds' | 'runners' | 'rulesOf' | 'describe' | 'restoreCommands'>,
@@ -67,6 +68,7 @@ export function createOperations(needs: OperationsNeeds): {
       recover: recoverStep({ ...needs, holds }),
       build: needs.build,
       accounts: needs.accounts,
+      'hand-over': { run: (step, context) => handOver(needs, step, context) },
       schedule: { run: (step, context) => backups.schedule(step, context) },
       import: { run: (step, context) => imports.run(step, context) },
     },

@@ -19,7 +19,6 @@ import {
   type StepRunners,
   WAIT_MS_MAX,
 } from './operation.ts'
-import { handOver } from '../databases/copy-steps.ts'
 
 /** Added to a service's own deadline, because its new node may have to load an image first. */
 const START_MARGIN_MS = 60_000
@@ -33,10 +32,9 @@ export interface MoveStepNeeds {
 }
 
 /** The steps that take services off a node. */
-export function moveSteps(needs: MoveStepNeeds): Pick<StepRunners, 'move' | 'hand-over' | 'evacuate' | 'undrain'> {
+export function moveSteps(needs: MoveStepNeeds): Pick<StepRunners, 'move' | 'evacuate' | 'undrain'> {
   return {
     move: { run: (step, context) => move(needs, step, context) },
-    'hand-over': { run: (step, context) => handOver(needs, step, context) },
     evacuate: { run: (step, context) => evacuate(needs, step, context) },
     undrain: {
       async run({ nodeId }, context) {

@@ -84,10 +84,14 @@ export function exclusiveOperations(machines: Machines, ledger: Ledger): Operati
       const [url = ''] = (await run('db', 'url', database, '--port', port)).split('\n')
       const [command = '', ...prefix] = cli.prefix
       const env = { ...process.env, XDG_CONFIG_HOME: join(cli.cwd, 'xdg') }
-      const forward = spawn(command, [...prefix, process.execPath, P2P, 'forward', database, '--port', port], {
-        env,
-        stdio: 'ignore',
-      })
+      const forward = spawn(
+        command,
+        [...prefix, process.execPath, P2P, 'forward', `${database}:${isRedis ? 'redis' : 'sql'}`, '--port', port],
+        {
+          env,
+          stdio: 'ignore',
+        },
+      )
       const client = isRedis
         ? ['redis-cli', '-u', url, 'ROLE']
         : ['/usr/lib/postgresql/15/bin/psql', url, '-Atc', 'SELECT pg_is_in_recovery()']

@@ -94,12 +94,13 @@ function problemLines(repository: Repository): string[] {
 /** Says how to finish a push that needs no further commit. */
 function nextStep(
   name: string,
-  { project, branch, state, approval, missing_secrets: secrets }: Push,
+  { project, branch, commit, state, approval, missing_secrets: secrets }: Push,
 ): string | undefined {
   const command = (verb: string): string =>
     commandLine(['p2p', 'repos', verb, name, ...(project === name ? [] : ['--branch', branch])])
   if (state !== 'failed') return undefined
-  if (approval) return `To go ahead, ${APPROVER_TEXTS[approval.approver]} runs: ${command('approve')}`
+  if (approval)
+    return `To go ahead, ${APPROVER_TEXTS[approval.approver]} runs: ${command('approve')} --commit ${commitText({ commit })}`
   return secrets && `After setting ${secrets.join(', ')}, run: ${command('deploy')}`
 }
 

@@ -147,7 +147,7 @@ export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData
         request,
       )
     const { preview, deployment } = prepared
-    if (preview.refusals.some(({ code }) => code === 'P2P_RPC_ACCESS_DENIED')) {
+    if (preview.refusals.some(({ code, approver }) => code === 'P2P_RPC_ACCESS_DENIED' && !approver)) {
       await this.#serialise(() => this.#discardUpload(request))
       return prepared
     }

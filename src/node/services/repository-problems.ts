@@ -31,7 +31,7 @@ export function repositoryProblems(repositories: ClusterRepositories, nowMs: num
     if (push?.state === 'failed') {
       const { approval, message: detail = '', atMs: sinceMs } = push
       const remedy = approval
-        ? `Push a fix, or have ${APPROVER_TEXTS[approval.approver]} run: p2p repos approve ${name}`
+        ? `Push a fix, or have ${APPROVER_TEXTS[approval.approver]} run: p2p repos approve ${name} --commit ${commitText(push)}`
         : `${log}. Push a fix, or try again: p2p repos deploy ${name}`
       const title = `${subject} ${approval ? 'needs approval' : 'failed'}`
       found.push({ id: `${id}/push`, severity: approval ? 'warning' : 'error', title, detail, remedy, sinceMs })

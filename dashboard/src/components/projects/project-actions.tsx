@@ -78,8 +78,8 @@ export function RemoveProjectButton({
         </p>
         {repository && (
           <p className="note note-warn">
-            The next push to {escapeInvisible(repository.branch)} brings the project back, unless you also disconnect
-            its repository.
+            The next push to {escapeInvisible(repository.branch)} brings the project back if it changes it, unless you
+            also disconnect its repository.
           </p>
         )}
       </div>

@@ -63,7 +63,9 @@ function RollBackForm(props: { project: Project; revision: number | undefined; o
     <div className="form">
       {preview ? <Plan preview={preview} running={running} /> : !error && <p className="muted">Computing changes…</p>}
       {preview && repository && (
-        <p className="wrap">The rollback lasts until the next push to {escapeInvisible(repository.branch)}.</p>
+        <p className="wrap">
+          The rollback lasts until the next push to {escapeInvisible(repository.branch)} that changes the project.
+        </p>
       )}
       {failure && <ErrorMessage>{messageOf(failure)}</ErrorMessage>}
       <div className="form-row">

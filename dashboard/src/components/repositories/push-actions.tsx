@@ -17,7 +17,7 @@ export function PushActions(pushed: RepositoryPush) {
       {/* The key closes the dialog when another push replaces the one that it shows. */}
       <ApproveButton key={push.at_ms} {...pushed} />
       {push.state === 'failed' && push.missing_secrets && <SetSecretsButton {...pushed} />}
-      {push.state === 'failed' && <DeployHeadButton text="Retry…" name={name} branch={push.branch} />}
+      {push.state === 'failed' && !push.approval && <DeployHeadButton text="Retry…" name={name} branch={push.branch} />}
       <PushLogButton {...pushed} />
     </>
   )

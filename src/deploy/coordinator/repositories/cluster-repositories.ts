@@ -269,7 +269,7 @@ export class ClusterRepositories implements Repositories, Component {
   #replacementOf(push: Push | undefined): string | undefined {
     if (!push || push.state === 'waiting' || push.state === 'running') return undefined
     if (push.state === 'failed' && !this.#revisionAfter(push)) return undefined
-    const { projects } = this.#needs
+    const { projects, operations } = this.#needs
     const { project } = push
     const fix = `until the next push that changes the project, or until you run: p2p repos deploy ${project}`
     if (push.isSkipped && push.digest === undefined)
@@ -277,7 +277,19 @@ export class ClusterRepositories implements Repositories, Component {
     if (projects.servicesOf(project).length === 0) return `The project stays removed ${fix}`
     const revision = this.#revisionAfter(push)
     if (!revision) {
-      const changed = projects.get(project)?.revision?.differingServices ?? []
+      // A revision ignores the count.
+      const scaled = operations
+        .list()
+        .filter(
+          ({ kind, subject, state, atMs }) =>
+            kind === 'scale' && subject === project && state === 'succeeded' && atMs > (push.deployed ?? push).atMs,
+        )
+      const changed = [
+        ...new Set([
+          ...(projects.get(project)?.revision?.differingServices ?? []),
+          ...scaled.flatMap(({ service }) => service ?? []),
+        ]),
+      ]
       return changed.length > 0 ? `The change of ${changed.join(', ')} by hand stays ${fix}` : undefined
     }
     const { number, rollbackTo } = revision

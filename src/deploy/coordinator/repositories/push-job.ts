@@ -145,7 +145,7 @@ async function checkOutAndDeploy(
 
 /** Picks the line of the client's output that best explains its failure. */
 function failureIn(lines: readonly string[]): string {
-  const label = /^\s*(error|refused): /
+  const label = /^\s*(error|refused|Failed): /
   const index = lines.findIndex((line) => label.test(line))
   const line = (lines.at(index) ?? 'The deploy was killed').replace(label, '')
   // A colon introduces a list of problems.

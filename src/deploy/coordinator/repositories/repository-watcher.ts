@@ -366,14 +366,15 @@ export class RepositoryWatcher {
     )
     this.#reviews.set(actorOf(push), review)
     const input = { token, variables: pushVariables(choice.project, isPreview), path: record.path, ...choice }
-    const lastId = this.#operationsOn(project)[0]?.id
+    const lastRival = () => this.#operationsOn(project).find(({ by }) => by !== actorOf(push))?.id
+    const lastId = lastRival()
     const result = await runJob({ remote: record, commit, input, log, maySkip, signal: this.#stopped.signal })
       .catch((error: unknown): AttemptResult => ({ state: 'interrupted', message: messageOf(error) }))
       .finally(revoke)
     this.#reviews.delete(actorOf(push))
     await this.#writes.settled
     // The deploy may have been refused only because someone else was changing the project.
-    const hasRival = this.#operationsOn(project)[0]?.id !== lastId
+    const hasRival = lastRival() !== lastId
     return result.state === 'failed' && hasRival ? { ...result, state: 'interrupted' } : { ...result, ...review.result }
   }
 

@@ -1,7 +1,9 @@
 /* Connects a repository, and follows its pushes and previews, from the dashboard, with a real node, Gitea and Chromium. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
+import { once } from 'node:events'
 import { existsSync } from 'node:fs'
+import { request } from 'node:http'
 import { delimiter, join } from 'node:path'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
@@ -135,6 +137,31 @@ test('the dashboard connects a repository, and shows its pushes and previews', {
   await page.getByRole('heading', { name: `Preview ${BRANCH}` }).waitFor()
   await page.getByRole('region', { name: 'Summary' }).getByRole('button', { name: 'Log…' }).waitFor()
   assert.equal(await page.getByRole('button', { name: /^(Stop|Remove project)…$/ }).count(), 1)
+  await page.goBack()
+
+  // A push that lacks a secret and an approval is finished without a command.
+  const worker =
+    '  worker: { path: site, command: sleep 3600, secrets: { KEY: pay }, grant: [read=/usr/share], healthy-for: 0s }\n'
+  await push('main', 'Add a worker', { 'p2p.yaml': PROJECT.replace('environments', `${worker}$&`) })
+  await click(repository, 'Set secrets…')
+  await fill('shop/pay', 'the-value-of-pay')
+  await click(dialog, 'Save and retry')
+  await click(repository, 'Approve…')
+  await dialog.getByText(/^shop-worker: a push cannot grant read/).waitFor()
+  await dialog.locator('pre').getByText('shop-worker, new').waitFor()
+  await click(dialog, 'Approve and deploy')
+  await repository.getByText('succeeded').waitFor()
+
+  // The host's page shows paths as text, and no query.
+  for (const path of ['/<img>/17?key=hidden', '/<img>/18']) {
+    const sent = request({ port: ports[1], method: 'POST', path, agent: false, headers: { host: 'shop.localhost' } })
+    await once(
+      sent.end().on('response', (response) => response.resume()),
+      'close',
+    )
+  }
+  await page.goto(new URL('/dashboard/hosts?host=shop.localhost', page.url()).href)
+  await page.getByRole('region', { name: 'Slowest routes' }).getByText('POST /<img>/:id', { exact: true }).waitFor()
   await page.goBack()
 
   await page.getByRole('button', { name: 'Remove project…' }).click()

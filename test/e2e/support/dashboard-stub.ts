@@ -988,6 +988,7 @@ function answersOf(options: StubOptions): Record<string, unknown> {
         { node_id: nodeId, history: historyOf(index, 240, 15) },
       ]),
     ),
+    ...Object.fromEntries(HOSTS.map(({ host }) => [`/api/hosts/${host}/routes`, HOST_ROUTES])),
     ...Object.fromEntries(
       HOSTS.map(({ host }, index) => [
         `/api/dashboard/hosts/${host}/history`,
@@ -1001,6 +1002,15 @@ function answersOf(options: StubOptions): Record<string, unknown> {
       ]),
     ),
   }
+}
+
+const HOST_ROUTES = {
+  routes: [
+    { route: 'GET /events/:id', requests: 43_200, requests_per_s: 12, errors: 0, p95_ms: 42 },
+    { route: 'POST /cart/pay', requests: 720, requests_per_s: 0.2, errors: 9, p95_ms: 870 },
+  ],
+  span_ms: 3_600_000,
+  missing_gateways: [],
 }
 
 function initialOf(options: StubOptions): object {

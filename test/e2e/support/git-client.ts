@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process'
 import { existsSync, mkdirSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { promisify } from 'node:util'
-import { GIT_LFS, GITEA, SANDBOX } from '../../../scripts/parts.ts'
+import { GIT_LFS, GITEA, RESTIC, SANDBOX } from '../../../scripts/parts.ts'
 import { writeFolder } from '../../unit/bundles/archive/support.ts'
 import type { startGitea } from './gitea.ts'
 
@@ -10,7 +10,7 @@ type Forge = Awaited<ReturnType<typeof startGitea>>
 
 export const NO_FORGE = ![join(GITEA, 'gitea'), join(GIT_LFS, 'git-lfs')].every(existsSync) && 'needs gitea and git-lfs'
 
-const PATH = [process.env['PATH'], GIT_LFS, SANDBOX].join(delimiter)
+const PATH = [process.env['PATH'], GIT_LFS, SANDBOX, RESTIC.oldest].join(delimiter)
 
 /** Returns the variables of a coordinator that deploys the forge's pushes. */
 export function variablesFor({ certificateFile }: Forge): Record<string, string> {

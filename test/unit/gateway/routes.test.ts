@@ -18,12 +18,12 @@ function gateway(hosts = ['shop']) {
   history.setHosts(new Set(hosts))
   return {
     history,
-    request(url: string, status = 200, host = 'shop'): void {
+    request: (url: string, status = 200, host = 'shop'): void => {
       const route = counter.of(host, 'GET', url, status)
       route.requests++
       if (status >= 500) route.failures++
     },
-    report(afterMs = 2_000): void {
+    report: (afterMs = 2_000): void => {
       const report = counter.take()
       assert.ok(report.flatMap(([, routes]) => routes).length <= 600 + hosts.length)
       history.add(report)

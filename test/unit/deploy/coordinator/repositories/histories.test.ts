@@ -47,6 +47,17 @@ async function simulate(previewsMax = 100) {
       if (revision.state === 'succeeded') live.set(project, commit)
     })
   }
+  const isApproved = async (token: string): Promise<boolean> => {
+    const request = { project: 'shop', services: [], rights: 'operator' } as const
+    const result = await leader.plannerOf(`person:${token}`)?.plan(request, async ({ push }) => {
+      const refusals = push?.approved.length
+        ? []
+        : [{ code: 'P2P_RPC_ACCESS_DENIED', message: 'privileged', approver: 'admin' } as const]
+      const web = { service: 'web', toVersion: '', changes: [], nodes: [], incompatible: [], warnings: [], refusals }
+      return { plan: { project: 'shop', services: [web], unlisted: [], warnings: [], refusals: [] } }
+    })
+    return result?.plan.refusals.length === 0
+  }
   const create = () =>
     new ClusterRepositories({
       clock,
@@ -106,11 +117,13 @@ async function simulate(previewsMax = 100) {
         tokens.add(name)
         return { token: name, revoke: () => tokens.delete(name) }
       },
-      async runJob({ commit, input: { preview, token }, signal }) {
+      async runJob({ commit, input: { preview, token }, maySkip, signal }) {
         const project = preview === undefined ? 'shop' : previewProjectOf('shop', preview)
         jobs.push(commit)
         await delay(clock, 2_000, signal)
         if (!forge.isUp || commit.startsWith('unfetchable')) return { state: 'interrupted', message: 'early EOF' }
+        if (commit.startsWith('skipped') && maySkip) return { state: 'succeeded', skip: 'marker' }
+        if (commit.startsWith('privileged') && !(await isApproved(token))) return { state: 'failed' }
         if (commit.startsWith('invalid') || isBusy(project)) return { state: 'failed', message: 'refused' }
         deploy(project, commit, `person:${token}`)
         await delay(clock, 10_500, signal)
@@ -311,4 +324,33 @@ test('adding a repository again keeps what the request omits, and changes its br
   await world.leader().add({ ...request, previews: null }, 'ada')
   await world.clock.run(1)
   assert.equal(world.previews.size, 0)
+})
+
+test('an approval needs the rank and the newest commit, and outlasts the leader', async () => {
+  const world = await simulate()
+  const approve = (commit: string, rank: 'operator' | 'admin', atMs?: number) =>
+    world.leader().approve('shop', { commit, atMs }, { by: 'ada', rank })
+  await world.push('main', 'privileged-1')
+  assert.equal(world.forge.statuses.get('p2p/shop privileged-1'), 'held')
+  await assert.rejects(approve('privileged-1', 'operator'), /Only an admin/)
+  await assert.rejects(approve('privileged-1', 'admin', 1), /planned again/)
+  world.forge.branches.set('main', 'privileged-2')
+  await assert.rejects(approve('privileged-1', 'admin'), /the newest commit/)
+  await world.clock.run(SETTLED_MS)
+  assert.equal(world.live.get('shop'), 'good-0')
+  await world.failOver()
+  await approve('privileged-2', 'admin')
+  await world.failOver()
+  await world.clock.run(SETTLED_MS)
+  assert.equal(world.live.get('shop'), 'privileged-2')
+})
+
+test('a skipped commit gets no preview, and is deployed on request, even if that request discovers it', async () => {
+  const world = await simulate()
+  for (const branch of ['main', 'try-a']) await world.push(branch, 'skipped-1')
+  assert.deepEqual([world.live.get('shop'), world.previews.size], ['good-0', 0])
+  world.forge.branches.set('main', 'skipped-2')
+  await world.leader().deploy('shop', undefined)
+  await world.clock.run(SETTLED_MS)
+  assert.equal(world.live.get('shop'), 'skipped-2')
 })

@@ -23,6 +23,8 @@ export interface StatusInput {
   /** Explains why a node cannot get the singleton's lease. */
   leaseObstacle?: (nodeId: NodeId) => string | undefined
   leases?: readonly Lease[]
+  /** Whether a node without a report will send one in a moment. */
+  isExpected?: (nodeId: NodeId) => boolean
 }
 
 /** Builds a service's user-facing status: the desired state, the reported state and the reasons for any difference. */
@@ -35,6 +37,7 @@ export function serviceStatus({
   manifest,
   leaseObstacle,
   leases = [],
+  isExpected = () => false,
 }: StatusInput): DeploymentStatus {
   const allReports = reportsOn(plan.service, reports)
   const ownReports = allReports.filter(
@@ -43,7 +46,7 @@ export function serviceStatus({
   const replication = replicationStatus(
     plan,
     (nodeId) => allReports.find((each) => each.nodeId === nodeId)?.report,
-    (nodeId) => reports.has(nodeId),
+    (nodeId) => reports.has(nodeId) || isExpected(nodeId),
   )
   // As long as a standby has the data, the advice to move or restore it would be wrong.
   const { wanted, problems, dataProblem }: Placement =

@@ -2,6 +2,7 @@ import { assert } from '../../base/assert.ts'
 import { DeployError, messageOf, NetworkError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Logger } from '../../base/log.ts'
+import { isOnline } from '../../base/member.ts'
 import type { DataCopies } from '../../data/contract/data-copies.ts'
 import type {
   Deployment,
@@ -605,6 +606,7 @@ export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData
       group: state.index().groups.get(plan.service),
       manifest: this.#needs.artifacts.get(deploymentOf(plan).artifact)?.manifest,
       leases: this.#needs.state.leases().leases,
+      isExpected: (nodeId) => isOnline(this.#needs.membership.get(nodeId)),
       leaseObstacle: (nodeId) => reconciler.leaseObstacle(plan.service, nodeId),
     })
   }

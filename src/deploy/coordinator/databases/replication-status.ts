@@ -46,7 +46,7 @@ export function replicationStatus(
       : { ...copy, ...stateOf(reportOf(nodeId), replication, plan.replicationTimers?.downMs[nodeId]) }
   })
   if (!replication) return { copies, failuresTolerated: 0 }
-  const problem = isRunning ? problemOf(plan.service, replication, copies, reports) : undefined
+  const problem = isRunning ? problemOf(plan, replication, copies, reports) : undefined
   return {
     copies,
     failuresTolerated: isRunning && !problem ? 1 : 0,
@@ -75,7 +75,7 @@ function stateOf(
 }
 
 function problemOf(
-  service: string,
+  { service, replicationTimers: timers }: ServicePlan,
   replication: Replication,
   copies: readonly Copy[],
   reports: Reports,
@@ -87,6 +87,9 @@ function problemOf(
     const obstacle = replication.change?.kind === 'forced' ? undefined : failoverObstacle(replication, reports)
     if (obstacle === undefined)
       return { kind: 'changing', text: `${copyText(primary)}. A standby is taking over`, remedy: wait }
+    // A new leader has not heard from the standbys yet.
+    if ((timers?.downMs[primary.nodeId] ?? Infinity) < SILENCE_MS_MAX)
+      return { kind: 'changing', text: copyText(primary), remedy: wait }
     const canForce = replication.standbys.some(
       ({ state }, index) => state !== 'cloning' && !isBroken(standbys[index] as Copy),
     )

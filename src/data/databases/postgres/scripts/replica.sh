@@ -6,13 +6,15 @@ settings=$PGDATA/p2p-replication.conf
 upstream="host=$P2P_PRIMARY_HOST port=$P2P_PRIMARY_PORT user=p2p_replication sslmode=disable gssencmode=disable"
 replication_password() { { echo replication; cat "$files/admin"; } | sha256sum | cut -c 1-64; }
 control() { LC_ALL=C pg_controldata | sed -n "s/^$1: *//p"; }
+# Before its first start, a container may not have the directory yet.
+free_mb() { df -Pk "$PGDATA/" 2>/dev/null | { read -r _ && read -r _ _ _ kilobytes _ || kilobytes=8388608; echo $((kilobytes / 1024)); }; }
 is_standby() { grep -qsx p2p "$PGDATA/standby.signal"; }
 make_standby() { echo p2p >"$PGDATA/standby.signal" && sync "$PGDATA/standby.signal" "$PGDATA"; }
 
 # write_settings on|off: whether commits wait for a standby. The user's own settings override those before the include.
 write_settings() {
   # A slot may keep a quarter of the free space. A standby has no slots, so it keeps some log for the other one, in case it is promoted.
-  limit=$(df -Pk "$PGDATA/" 2>/dev/null | { read -r _; read -r _ _ _ kilobytes _; echo $((${kilobytes:-8388608} / 4096)); } || true)
+  limit=$(($(free_mb) / 4))
   limit=$((limit < 128 ? 128 : limit > 16384 ? 16384 : limit))
   names=''; [ "$1" = off ] || names='ANY 1 (p2p_standby)'
   printf '%s\n' "max_slot_wal_keep_size = ${limit}MB" "wal_keep_size = $((limit > 4096 ? 1024 : limit / 4))MB" \
@@ -62,8 +64,11 @@ clone() {
   set -e
   mkdir -p "$PGDATA"; chmod 700 "$PGDATA"
   find "$PGDATA/" -mindepth 1 -maxdepth 1 -exec rm -rf {} +
-  PGPASSWORD=$(replication_password) PGCONNECT_TIMEOUT=30 pg_basebackup --no-password --dbname="$upstream" --pgdata="$PGDATA" \
-    --slot="$P2P_STANDBY_NAME" --checkpoint=fast --no-manifest
+  PGPASSWORD=$(replication_password) PGCONNECT_TIMEOUT=30; export PGPASSWORD PGCONNECT_TIMEOUT
+  # A clone that fills the disk would stop the node's other services, at every attempt.
+  size=$(sql -d "$upstream dbname=postgres" -c "SELECT ceil(sum(pg_database_size(oid)) * 1.1 / 2 ^ 20) + 64 FROM pg_database WHERE has_database_privilege(oid, 'CONNECT')" || true)
+  [ "${size:-0}" -le "$(free_mb)" ] || fail "the clone needs $size MB, but $(free_mb) MB are free. Free up disk space, such as the earlier data that p2p data lists"
+  pg_basebackup --no-password --dbname="$upstream" --pgdata="$PGDATA" --slot="$P2P_STANDBY_NAME" --checkpoint=fast --no-manifest
   make_standby
 }
 # The last record of a clean shutdown is a checkpoint, of at least 112 bytes.

@@ -4,10 +4,11 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Alerts, Coordinators } from '../src/api/types.ts'
-import { eventually, p2p, p2pRunner } from '../test/e2e/support/node-process.ts'
+import { eventually, p2pRunner } from '../test/e2e/support/node-process.ts'
 import { bootServers, type Laptop, reinstall, type Server } from '../test/e2e/support/ssh-servers.ts'
 import { withCleanup } from '../test/support/cleanup.ts'
 import { writeFolder } from '../test/unit/bundles/archive/support.ts'
+import { log, read, report, secondsSince } from './support/server-report.ts'
 
 /*
  * Cuts off each of three machines that `p2p setup` made by dropping its packets, replaces the last one, and reboots all. Visitors request an app
@@ -173,29 +174,10 @@ async function isReady(gateway: Server): Promise<boolean> {
   return (await request(gateway, gateway.host.address, '/.well-known/p2p/ready')) !== undefined
 }
 
-/** @returns undefined if the command fails, as it may during an election */
-async function read<T>(laptop: Laptop, ...args: string[]): Promise<T | undefined> {
-  const { code, stdout } = await p2p([...args, '-o', 'json'], laptop)
-  return code === 0 ? (JSON.parse(stdout) as T) : undefined
-}
-
 function durationMs({ startMs, endMs }: Visit): number {
   return endMs - startMs
 }
 
 function failuresOf(visits: readonly Visit[]): number {
   return visits.filter(({ isGood }) => !isGood).length
-}
-
-function secondsSince(startMs: number): number {
-  return (performance.now() - startMs) / 1_000
-}
-
-function report(what: string, value: number, target: number): void {
-  log(`${what}: ${Number(value.toFixed(1))} (target: ${target}${value > target ? ', missed' : ''})`)
-  if (value > target) process.exitCode = 1
-}
-
-function log(line: string): void {
-  console.log(`${secondsSince(0).toFixed(0).padStart(4)} s  ${line}`)
 }

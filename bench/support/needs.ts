@@ -13,6 +13,7 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   'database-copies': [...ENGINE, NAMESPACES, ETCD, SERVERS, 'bubblewrap', 'patroni'],
   deploy: [],
   'deploy-growth': [],
+  drill: [NAMESPACES, ETCD, SERVERS, 'systemd-nspawn', 'sshd, sudo', 'bubblewrap', 'restic 0.14', 'knot, bind'],
   etcd: [ETCD],
   failover: [ETCD],
   'far-link': [NAMESPACES, 'delay line'],
@@ -38,4 +39,5 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   'slow-link': [NAMESPACES, 'delay line'],
   tables: [],
   uses: [SERVERS],
+  'zone-requests': [],
 }

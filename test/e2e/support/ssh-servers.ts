@@ -21,6 +21,7 @@ export interface Laptop {
   prefix: string[]
   env: Record<string, string>
   knownHosts: string
+  host: TestMachine
 }
 
 /** The servers' only package source has these real programs, without their dependencies, which the servers have already. */
@@ -96,7 +97,7 @@ export async function bootServers(
     XDG_CACHE_HOME: join(cwd, 'cache'),
     USER: 'ada',
   }
-  return { servers, laptop: { cwd, prefix: own.prefix, env, knownHosts } }
+  return { servers, laptop: { cwd, prefix: own.prefix, env, knownHosts, host: own } }
 }
 
 /** Cuts a server's power, and boots it without P2P Core and its data. It keeps its address, packages and host key. */

@@ -149,7 +149,7 @@ test('a suspect gateway stays, and one that flaps stays out until it is steady, 
 
 test('a drained gateway serves until its records have expired, unless it is the last', async (t) => {
   const { world } = await connected(t)
-  assert.match(world.zones.visitorsWithout('a', false).join(), /www.shop.example would wait for up to 80 s/)
+  assert.match(world.zones.visitorsWithout('a', false).join(), /www.shop.example would wait or fail for up to 80 s/)
   assert.match(world.zones.visitorsWithout('a', true).join(), /only a leader/)
   world.fateOf = () => 'refuse'
   world.drained.add('a')
@@ -165,6 +165,30 @@ test('a drained gateway serves until its records have expired, unless it is the 
   world.drained.add('b').add('c')
   await world.run(5)
   assert.deepEqual([world.zones.withdrawalOf('b'), await world.resolve()], [undefined, [B, C]])
+})
+
+test("someone's AAAA record stays alone, and the A records still follow the gateways", async (t) => {
+  const { world } = await connected(t)
+  await world.provider.edit({ add: [`www.${ZONE} AAAA 2001:db8::99`] })
+  world.gateways.set('a', ['192.0.2.1', '2001:db8::1'])
+  world.setStatus('a', 'alive')
+  await world.run(5)
+  assert.deepEqual(await world.resolve(), ['192.0.2.1', '2001:db8::99', B, C])
+})
+
+test('a new leader deletes the TXT record of an interrupted order', async (t) => {
+  const { world, mock } = await connected(t)
+  const before = await mock.records()
+  const order = new AbortController()
+  const publish = (await world.zones.challengeFor(`*.${ZONE}`)) ?? assert.fail()
+  const published = publish('proof', order.signal)
+  await world.run(3)
+  assert.ok((await mock.records()).includes(`_acme-challenge.${ZONE} TXT proof`))
+  await world.elect()
+  order.abort()
+  await assert.rejects(published)
+  await world.run(3)
+  assert.deepEqual(await mock.records(), before)
 })
 
 test('a former leader changes nothing', async (t) => {

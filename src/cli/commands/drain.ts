@@ -111,7 +111,7 @@ async function gatewayEffect(session: Session, node: string): Promise<{ text: st
   const own = gateways.find(({ node_id: id }) => id === node)
   if (!own) return undefined
   const others = gateways.filter(({ node_id: id, state }) => id !== node && state === 'running')
-  const end = `${plain(node)} stops accepting external requests and finishes those in flight`
+  const end = `${plain(node)} will stop accepting external requests and finish those in flight`
   const text =
     others.length > 0
       ? `${end}; remaining gateways: ${others.map(({ node_id: id }) => plain(id)).join(', ')}`

@@ -64,6 +64,13 @@ export const ZONE_PLAN = z.object({
 })
 export type ZonePlan = z.infer<typeof ZONE_PLAN>
 
+/** Why the gateway of a drained node still has to serve. */
+export interface Withdrawal {
+  text: string
+  /** Set if a short wait will not end it. */
+  isStuck: boolean
+}
+
 /** Manages the DNS zones that follow the cluster. Leader only. Refusals have the code P2P_GATEWAY_ZONE_INVALID or P2P_GATEWAY_ZONE_FAILED. */
 export interface Zones {
   list(): Zone[]
@@ -73,6 +80,5 @@ export interface Zones {
   adopt(name: string, isDryRun: boolean): Promise<ZonePlan>
   /** Leaves the hosts' records as they are. @returns false if the zone is not connected */
   remove(zone: string): Promise<boolean>
-  /** Returns why the gateway of a drained node still has to serve. */
-  withdrawalOf(nodeId: string): { text: string; isStuck: boolean } | undefined
+  withdrawalOf(nodeId: string): Withdrawal | undefined
 }

@@ -48,6 +48,7 @@ async function start(
     /** The certificate to issue, or the error to throw. */
     result: LATER as string | Error,
     addresses: ['127.0.0.1'],
+    hasZone: false,
     /** The error of each address at which no gateway responds. */
     dead: {} as Record<string, string>,
     served: () => certificates.get(NAME)?.chainPem,
@@ -65,6 +66,7 @@ async function start(
       },
     },
     onChange() {},
+    challengeFor: async () => (scene.hasZone ? async () => () => {} : undefined),
     authority: {
       thumbprint: 'a',
       directory: PRODUCTION,
@@ -248,4 +250,18 @@ test('an address that this machine has no route to does not delay the order', as
   scene.dead = { '2001:db8::1': 'connect ENETUNREACH' }
   await scene.clock.run(1_000)
   assert.equal(scene.served(), LATER)
+})
+
+test('a name in a zone that the CA cannot see falls back on HTTP-01', async (t) => {
+  const challenges: string[] = []
+  const scene = await start(t, undefined, {
+    async order(_name, _signal, _replaces, publish) {
+      challenges.push(publish ? 'dns' : 'http')
+      if (publish) throw new PkiError('P2P_PKI_REJECTED', 'no TXT record')
+      return { chainPem: LATER, keyPem: '' }
+    },
+  })
+  scene.hasZone = true
+  await scene.clock.run(HOUR_MS)
+  assert.deepEqual([challenges, scene.served()], [['dns', 'http'], LATER])
 })

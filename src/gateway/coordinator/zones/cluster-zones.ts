@@ -3,13 +3,12 @@ import { messageOf } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import type { Logger } from '../../../base/log.ts'
 import { isOnline } from '../../../base/member.ts'
-import { nodeList } from '../../../base/peer-paths.ts'
 import type { Random } from '../../../base/random.ts'
 import { type Recovery, requireConfirmed } from '../../../base/recovery.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
-import { type Clock, isoSecond, type Timer } from '../../../base/time.ts'
+import { type Clock, type Timer } from '../../../base/time.ts'
 import type { GatewayPlan } from '../../contract/gateway-admin.ts'
-import type { Zone, ZonePlan, Zones, ZoneSettings } from '../../contract/zones.ts'
+import type { Withdrawal, Zone, ZonePlan, Zones, ZoneSettings } from '../../contract/zones.ts'
 import { parseHost } from '../../host-name.ts'
 import { Cloudflare } from './cloudflare.ts'
 import { describeZone, listChanges } from './describe-zone.ts'
@@ -17,10 +16,12 @@ import { findChallenge, type PublishChallenge } from './dns-challenge.ts'
 import { type GatewayFacts, GatewayHealth, isServing, type JudgedGateway } from './gateway-health.ts'
 import { GatewayScript } from './gateway-script.ts'
 import { looksPrivate, markerOf, planConnection, withAdopted } from './plan-connection.ts'
+import { predictVisitors } from './predict-visitors.ts'
 import { type DnsProvider, isWithinZone } from './provider.ts'
 import { Rfc2136 } from './rfc2136.ts'
 import { ZoneScript } from './script.ts'
-import { checkSettings, parseZone, ttlOf, zoneError } from './zone-settings.ts'
+import { hasSuccessor, withdrawal, withdrawalsFrom } from './withdrawal.ts'
+import { checkSettings, parseZone, zoneError } from './zone-settings.ts'
 import { type Ledger, type StoredZone, ZoneSync } from './zone-sync.ts'
 
 const PREFIX = 'gateway/zones/'
@@ -29,8 +30,6 @@ const FENCE = 'gateway/zone-fence'
 /** Each zone is read ten times in five minutes, so this many use a quarter of Cloudflare's rate limit. */
 const ZONES_MAX = 32
 const TICK_MS = 500
-/** After this many consecutive failures, a drain stops waiting for the provider. */
-const STUCK_FAILURES = 3
 const EMPTY_LEDGER: Ledger = { names: [], addresses: [], challenges: [], proxied: [], proxyRanges: [] }
 const NO_PROVIDER: DnsProvider = { read: async () => [], apply: async () => {} }
 
@@ -196,41 +195,15 @@ export class ClusterZones implements Zones {
     return ranges.length > 0 ? { ranges, names: ledgers.flatMap(({ proxied }) => proxied) } : undefined
   }
 
-  withdrawalOf(nodeId: NodeId): ReturnType<Zones['withdrawalOf']> {
+  withdrawalOf(nodeId: NodeId): Withdrawal | undefined {
     if (this.#zones.size === 0) return undefined
     const gateways = this.#gateways()
     const gateway = gateways.find((each) => each.nodeId === nodeId)
     if (!gateway?.isDrained || !isOnline(gateway.member)) return undefined
-    const hasSuccessor = (some: readonly Pick<JudgedGateway, 'health'>[]): boolean =>
-      some.some(({ health }) => health !== 'down')
-    const stuck = (reason: string | undefined, text: string) => ({
-      text: reason ? `${text}: ${reason}` : text,
-      isStuck: reason !== undefined,
-    })
-    for (const { announced, delivery } of this.#scripts.values())
-      if (announced.includes(nodeId) && hasSuccessor(gateways))
-        return stuck(delivery.failure, `The gateway script has not withdrawn ${nodeId} yet`)
-    let untilMs = 0
-    for (const sync of this.#zones.values()) {
-      const { zone, ledger, failure } = sync
-      const targets = sync.targets()
-      // The last address stays in DNS, and so does one that another gateway shares.
-      const leaves = ({ address }: { address: string }): boolean =>
-        hasSuccessor(targets) && !hasSuccessor(targets.filter((each) => each.address === address))
-      for (const { expiresMs } of ledger.addresses.filter((each) => each.nodeId === nodeId && leaves(each))) {
-        if (expiresMs === undefined)
-          return stuck(
-            failure && failure.count >= STUCK_FAILURES ? failure.reason : sync.obstacleTo(nodeId),
-            `${zone} still names ${nodeId}`,
-          )
-        untilMs = Math.max(untilMs, expiresMs)
-      }
-    }
-    if (untilMs <= this.#needs.clock.wallMs()) return undefined
-    return {
-      text: `${nodeId} has left DNS, and serves until cached records expire at ${isoSecond(untilMs)}`,
-      isStuck: false,
-    }
+    const script = this.#scripts.values().find(({ announced }) => announced.includes(nodeId))
+    if (script && hasSuccessor(gateways))
+      return withdrawal(`The gateway script has not withdrawn ${nodeId} yet`, script.delivery.failure)
+    return [...this.#zones.values()].flatMap((sync) => withdrawalsFrom(sync, nodeId, this.#needs.clock.wallMs()))[0]
   }
 
   /** Says what visitors would see if a gateway died while others remain. */
@@ -238,28 +211,12 @@ export class ClusterZones implements Zones {
     const gateways = this.#gateways().filter(isServing)
     const gateway = gateways.find((each) => each.nodeId === nodeId)
     if (!gateway || gateways.length < 2) return []
-    const outcomeOf = (name: string): string => {
-      const sync = this.#syncFor(name)
-      const hasScript = this.#scripts.keys().some((zone) => isWithinZone(name, zone))
-      const stays = `would wait or fail until you take ${nodeId} out of`
-      if (hasScript)
-        return losesControl
-          ? `${stays} service, because only a leader runs the gateway script`
-          : 'would wait about 20 s, until your gateway script has run'
-      if (sync ? sync.settings.addresses : gateway.isBehindProxy)
-        return 'would wait until your load balancer or floating address has switched over'
-      if (!sync) return `${stays} DNS. To automate that: p2p zones add ZONE`
-      if (losesControl) return `${stays} DNS, because only a leader updates the zone`
-      if (sync.failure || sync.plans.get(name)?.conflict) return `${stays} DNS. For the cause, run: p2p zones`
-      const serving = sync.targets().filter(isServing)
-      if (!serving.some((target) => target.nodeId === nodeId)) return ''
-      if (serving.every((target) => target.nodeId === nodeId))
-        return 'would fail, because no other gateway is published. For the cause, run: p2p zones'
-      return `would wait for up to ${20 + ttlOf(sync.settings)} s, until ${nodeId} has left DNS and its caches`
-    }
-    return [...Map.groupBy(this.#needs.hostnames(), outcomeOf)].flatMap(([outcome, names]) =>
-      outcome ? `Some visitors of ${nodeList(names)} ${outcome}` : [],
-    )
+    return predictVisitors(this.#needs.hostnames(), {
+      ...gateway,
+      losesControl,
+      zoneOf: (name) => this.#syncFor(name),
+      hasScript: (name) => this.#scripts.keys().some((zone) => isWithinZone(name, zone)),
+    })
   }
 
   #requireAddable(zone: string, settings: ZoneSettings): void {

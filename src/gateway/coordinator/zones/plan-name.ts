@@ -52,11 +52,10 @@ export function planName(name: string, facts: ZoneFacts, isAdopting = false): Na
     return { ...unchanged, desired, conflict }
   }
   const conflict = foreign.length > 0 ? conflictText(name, foreign) : undefined
-  // Whoever replaced all of the cluster's records of a type has moved the site on purpose.
-  if (foreign.some(({ type }) => !ours.some((record) => record.type === type))) {
-    const remove = ours.filter(({ value }) => !desired.includes(value))
-    return { ...unchanged, desired, conflict, remove: remove.length < ours.length ? remove : [] }
-  }
+  // Whoever replaced all of the cluster's records, or all of one type, has moved the site on purpose.
+  if (foreign.length > 0 && ours.length === 0) return { ...unchanged, desired, conflict }
+  const isGivenUp = ({ type }: DnsRecord): boolean =>
+    foreign.some((each) => each.type === type) && !ours.some((each) => each.type === type)
   const isProxied = before.length > 0 ? before.some((record) => record.isProxied) : facts.isProxied(name)
   // The records of one type share their lifetime, so it stays as it is while some are someone else's.
   const isCurrent = (record: DnsRecord): boolean => record.ttl === ttl || isProxied || foreign.length > 0
@@ -73,6 +72,7 @@ export function planName(name: string, facts: ZoneFacts, isAdopting = false): Na
         ...(isProxied && { isProxied }),
       }
     })
+    .filter((record) => !isGivenUp(record))
   return { ...unchanged, desired, conflict, add, remove: ours.filter((record) => !kept.includes(record)) }
 }
 

@@ -172,16 +172,6 @@ export class ZoneSync {
     }
   }
 
-  /** Returns why a name keeps a gateway's address although the provider responds. */
-  obstacleTo(nodeId: string): string | undefined {
-    const addresses = this.ledger.addresses.flatMap((each) => (each.nodeId === nodeId ? each.address : []))
-    return this.plans
-      .values()
-      .filter(({ ours, desired }) => ours.some(({ value }) => addresses.includes(value) && !desired.includes(value)))
-      .map((plan) => (hasChanges(plan) ? this.sender.refusalOf(plan.name) : plan.conflict))
-      .find((reason) => reason !== undefined)
-  }
-
   findText({ name, value }: TextRecord): DnsRecord | undefined {
     return this.records.get(name)?.find((record) => record.type === 'TXT' && record.value === value)
   }
@@ -238,11 +228,13 @@ export class ZoneSync {
     const { ledger } = this
     const wallMs = this.#needs.clock.wallMs()
     const ttl = ttlOf(this.settings)
+    const targets = this.targets()
     const cachedUntilMs = plans
       .flatMap(({ remove }) => remove.filter((record) => record.ttl > ttl && !record.isProxied))
+      .filter(({ value }) => targets.some(({ address }) => address === value))
       .reduce((latestMs, record) => Math.max(latestMs, wallMs + record.ttl * 1_000), ledger.cachedUntilMs ?? 0)
     const used = new Set(plans.flatMap(({ ours, add }) => [...ours, ...add].map(({ value }) => value)))
-    const addresses = this.targets().flatMap(({ address, nodeId }): Ledger['addresses'] => {
+    const addresses = targets.flatMap(({ address, nodeId }): Ledger['addresses'] => {
       if (used.has(address)) return [{ address, nodeId }]
       const known = ledger.addresses.find((each) => each.address === address)
       const expiresMs = known?.expiresMs ?? Math.max(wallMs + ttl * 1_000, cachedUntilMs)

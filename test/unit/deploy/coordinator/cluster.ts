@@ -58,6 +58,11 @@ const DEAD_AFTER_MS = 6_000
 
 /** A coordinator and workers on one simulated clock, each with its own vault. Calls between them are plain function calls. */
 export class Cluster {
+  readonly zones: NonNullable<HostRouter['zones']> = {
+    zoneUsing: () => undefined,
+    withdrawalOf: () => undefined,
+    visitorsWithout: () => [],
+  }
   readonly #otherProcesses = countOf(/^ProcessWrap/)
   readonly clock = new SimulatedClock()
   /** The coordinator's machine, with its own wall clock. */
@@ -126,7 +131,7 @@ export class Cluster {
     )
     for (const service of this.coordinator.services) await service.initialize?.({} as never)
     await this.coordinator.start(new AbortController().signal)
-    this.coordinator.startOperations(this.#router())
+    this.coordinator.startOperations({ ...this.#router(), zones: this.zones })
     this.members.set('c1', 'coordinator', { startedAtMs: ++this.#coordinatorStarts })
     await this.settled()
   }

@@ -186,6 +186,17 @@ test('a drain moves a service with its data although the leader restarts', async
   assert.equal(readFileSync(join(cluster.dataOf(to, 'shop-db'), 'rows'), 'utf8'), 'order 41')
 })
 
+test('a drain waits while its gateway leaves DNS, and warns if the provider fails', async (t) => {
+  const cluster = await started(t)
+  const withdrawal = { text: 'shop.example still names w1', isStuck: false }
+  cluster.zones.withdrawalOf = () => withdrawal
+  const { id } = await leaderOf(cluster).operations.drain('w1', 'ada')
+  await cluster.pass(30_000)
+  assert.equal(leaderOf(cluster).operations.get(id)?.state, 'running')
+  withdrawal.isStuck = true
+  assert.match(JSON.stringify(await ended(cluster)), /keeps serving. shop.example still names w1/)
+})
+
 test('a drain that keeps the data succeeds once the other services have left', async (t) => {
   const cluster = await started(t)
   await cluster.orchestrator.drain('w2', 'ada')

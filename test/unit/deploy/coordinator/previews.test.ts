@@ -307,3 +307,10 @@ test('no key of a container lets a preview reach its node or production, even if
   for (const [key, values] of Object.entries(REACHING))
     for (const value of values) assert.match((await denialsOf({ [key]: value })).join(), /^a preview cannot/, key)
 })
+
+test("only a preview's services count as such for the wildcard certificate", async (t) => {
+  const { leader, preview } = await start(t)
+  await preview('new-cart')
+  const services = ['shop-preview-new-cart-web', 'shop-preview-new-web', 'shop-web']
+  assert.deepEqual(services.map(leader().isPreviewService), [true, false, false])
+})

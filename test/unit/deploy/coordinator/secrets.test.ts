@@ -258,3 +258,16 @@ test('reports a secret that would break a URL, without its value', async () => {
   for (const [end, broken] of Object.entries(cases))
     assert.deepEqual(variablesIn((await secrets().set('password', CANARY + end, ADA, 'store')).warnings), broken, end)
 })
+
+test("a DNS zone's credential reaches no service, push or backup, and cannot be deleted", async () => {
+  await secrets().set('shop/DNS', CANARY, ADA)
+  cluster.zones.zoneUsing = (name) => (name === 'shop/DNS' ? 'shop.example' : undefined)
+  await assert.rejects(
+    deploy({ secrets: { password: 'shop/DNS' }, force: true }),
+    /credential of the DNS zone shop.example/,
+  )
+  await assert.rejects(secrets().delete('shop/DNS', ADA), /p2p zones remove shop.example/)
+  assert.deepEqual(cluster.coordinator?.pushVariables('shop', false).values, {})
+  assert.equal(cluster.coordinator?.secretValue('shop/DNS'), undefined)
+  assert.equal(cluster.coordinator?.zoneSecrets.value('shop/DNS'), CANARY)
+})

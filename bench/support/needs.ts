@@ -39,5 +39,5 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   'slow-link': [NAMESPACES, 'delay line'],
   tables: [],
   uses: [SERVERS],
-  'zone-requests': [],
+  'zone-requests': ['knot, bind'],
 }

@@ -199,6 +199,8 @@ const slowJobs = (env: NodeJS.ProcessEnv): Job[] =>
   longestFirst([...scenarioJobs(scenarios, env), ...fileJobs(tier === 'full' ? fullFiles(sample) : [], env)])
 if (values.list) {
   printEstimates([...slowJobs({}), ...platforms.map((each) => ({ ...each, label: `platform tests ${each.label}` }))])
+  // Exiting discards the lines that a slow reader has not taken yet.
+  await new Promise((flushed) => process.stdout.write('', flushed))
   process.exit(0)
 }
 

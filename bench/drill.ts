@@ -17,8 +17,9 @@ import { log, read, report, secondsSince } from './support/server-report.ts'
 
 /*
  * Follows docs/guides/machine-loss.md: `p2p setup` for three machines, a zone on Knot DNS, and a pushed app whose database has three copies. While
- * a visitor resolves the name and writes rows, each machine loses its power and is replaced. With `reboot`, all are rebooted instead. Needs root.
- *   node --conditions=source bench/drill.ts [reboot]
+ * a visitor resolves the name and writes rows, each machine, or each one named, loses its power and is replaced. With `reboot`, all are rebooted
+ * instead. Needs root.
+ *   node --conditions=source bench/drill.ts [reboot | a b c]
  */
 
 const TARGETS = { dnsS: 20, writeS: 30 }
@@ -106,7 +107,7 @@ await withCleanup(async (cleanup) => {
 
   await visitor.during(async () => {
     if (process.argv[2] === 'reboot') return log(await run('nodes', 'reboot', '--all', '--yes'))
-    for (const lost of servers) {
+    for (const lost of servers.filter(({ name }) => process.argv.length === 2 || process.argv.includes(name))) {
       await cutPower(lost, laptop, visitor)
       await reinstall(lost)
       const startMs = performance.now()

@@ -14,6 +14,7 @@ import { PageLoading } from '../components/loading.tsx'
 import { State } from '../components/state.tsx'
 import { escapeInvisible } from '../components/visible-text.ts'
 import { hostState, useHosts } from '../live/use-hosts.ts'
+import { useLive } from '../live/use-live.ts'
 
 const route = getRouteApi('/hosts')
 
@@ -21,6 +22,7 @@ const route = getRouteApi('/hosts')
 export function HostsPage() {
   const { host: chosen } = route.useSearch()
   const { data: hosts = [], error, isPending } = useHosts()
+  const isMember = 'projects' in useLive().session.me
   if (isPending) return <PageLoading />
   const shown = hosts.find(({ host }) => host === chosen)
   if (shown) return <HostView key={shown.host} host={shown} />
@@ -54,7 +56,7 @@ export function HostsPage() {
           }
         />
         <GatewayTable />
-        <ZoneTable />
+        {!isMember && <ZoneTable />}
       </div>
     </>
   )

@@ -76,8 +76,15 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
       const hosts = admin.hosts()
       const table = new HostTable(hosts)
       const { hasService } = rights.visible()
+      const dns = dnsViews(needs)
       const shown = hosts.filter(({ service }) => hasService(service))
-      return { hosts: shown.map((host) => ({ ...hostView(admin, host, table), ...stats.get(formatHost(host)) })) }
+      return {
+        hosts: shown.map((host) => ({
+          ...hostView(admin, host, table),
+          ...stats.get(formatHost(host)),
+          dns: dns.get(host.name),
+        })),
+      }
     },
   })
 
@@ -135,7 +142,7 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
         requireKnownPort(change, { service: service ?? current?.service, port }, needs)
       }
       const set = await admin.setHost(change, { move })
-      return hostView(admin, set, new HostTable(admin.hosts()))
+      return { ...hostView(admin, set, new HostTable(admin.hosts())), dns: dnsViews(needs).get(set.name) }
     },
   })
 
@@ -431,6 +438,16 @@ function certificateView({
 function requireUser(caller: Principal, host: string): void {
   if (caller.kind !== 'person' || caller.rights === undefined) return
   throw new RpcError('P2P_RPC_ACCESS_DENIED', `${caller.name} can deploy but cannot change the settings of ${host}`, {})
+}
+
+/** By hostname. A zone's own problems are not quoted, because they may name other projects' hosts. */
+function dnsViews({ zones }: RouteNeeds): Map<string, z.infer<typeof HOST>['dns']> {
+  return new Map(
+    zones?.list().flatMap(({ zone, names, problems }) => {
+      const general = problems.length > 0 ? `The DNS zone ${zone} has a problem. See: p2p zones` : undefined
+      return names.map(({ name, problem = general }) => [name, { zone, problem }] as const)
+    }),
+  )
 }
 
 function hostView(admin: GatewayAdmin, host: Host, table: HostTable): z.infer<typeof HOST> {

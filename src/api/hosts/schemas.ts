@@ -70,6 +70,10 @@ export const HOST = z
           .register(SCHEMA_DOCS, { description: 'Why there is no publicly trusted certificate yet' }),
       })
       .optional(),
+    dns: z
+      .object({ zone: z.string(), problem: z.string().optional() })
+      .optional()
+      .register(SCHEMA_DOCS, { description: 'Set if the name is in a connected DNS zone' }),
     timeout_ms: z
       .number()
       .optional()

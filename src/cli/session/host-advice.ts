@@ -40,20 +40,10 @@ export async function hostAdvice(cli: CliContext, session: Session, hosts: reado
   const named = hosts.filter(({ host }) => !known.flat().includes(host.split('/')[0] as string))
   if (named.length > 0 && address !== undefined) {
     const isBehindProxy = gateways.every((each) => each.trusted_proxies.length > 0 || each.proxy_protocol)
-    // Earlier releases have no zones, and some accounts may not list them.
-    const { zones = [] } = (await session.call('GET /api/zones').catch(() => undefined)) ?? {}
-    const managed = named.flatMap(({ host }) =>
-      zones.flatMap((zone) =>
-        zone.names.filter(({ name }) => name === host.split('/')[0]).map(({ problem }) => problem ?? zone.problems[0]),
-      ),
-    )
-    lines.push(
-      ...new Set(
-        managed.map((problem) =>
-          problem ? `warning: ${plain(problem)}` : 'DNS records are managed automatically. See: p2p zones',
-        ),
-      ),
-    )
+    const managed = named.flatMap(({ dns }) => dns ?? [])
+    const warnings = new Set(managed.flatMap(({ problem }) => (problem ? `warning: ${plain(problem)}` : [])))
+    lines.push(...warnings)
+    if (managed.length === named.length && warnings.size === 0) lines.push('DNS records are managed automatically')
     if (managed.length < named.length) lines.push(...dnsAdvice(addresses, isBehindProxy))
     const port = gateway?.http_port === 80 ? '' : `:${gateway?.http_port}`
     // Hosts that require sign-in only work in a browser.

@@ -98,7 +98,11 @@ export interface DeployCoordinator extends Component {
   /** Returns a secret's current value for the coordinator's own use, or undefined if it does not exist. */
   secretValue(name: string): string | undefined
   /** The only access to the credentials of DNS zones. */
-  readonly zoneSecrets: { value(name: string): string | undefined; usersOf(name: string): string[] }
+  readonly zoneSecrets: {
+    has(name: string): boolean
+    value(name: string): string | undefined
+    usersOf(name: string): string[]
+  }
   /** Also true before the service is deployed. */
   readonly isPreviewService: (service: string) => boolean
   /** @param project for a preview, the original */
@@ -292,6 +296,7 @@ export function createDeployCoordinator(
     databases,
     secretValue,
     zoneSecrets: {
+      has: (name) => secretStore.zoneUsing(name) !== undefined,
       value: (name) => secretStore.zoneCredential(name),
       usersOf: (name) => [...orchestrator.usersOf(name), ...(serviceBackups.usesSecret(name) ? ['backups'] : [])],
     },

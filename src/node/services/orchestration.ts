@@ -121,6 +121,7 @@ export function createOrchestration(
       secrets: coordinator.secrets,
       isClusterSecret: (name) =>
         coordinator.serviceBackups.usesSecret(name) ||
+        coordinator.zoneSecrets.has(name) ||
         [config.oidc?.clientSecretName, config.backup?.credentials.secretName].includes(name),
       databases: coordinator.databases,
       serviceBackups: coordinator.serviceBackups,

@@ -41,7 +41,7 @@ export function ZoneTable() {
       {[...problems, ...new Set(zones.flatMap(({ notes }) => notes))].map((text) => {
         const [sentence, command] = escapeInvisible(text).split(/(?<=: )(?=p2p )/)
         return (
-          <p key={text} className={problems.has(text) ? 'bad' : 'muted'}>
+          <p key={text} className={problems.has(text) ? 'dns-note bad' : 'dns-note muted'}>
             {sentence}
             {command && <code>{command}</code>}
           </p>
@@ -65,7 +65,13 @@ export function ZoneTable() {
 
 function Addresses({ values }: { values: string[] }) {
   if (values.length === 0) return <span className="muted">–</span>
-  return values.map((value) => <div key={value}>{escapeInvisible(value)}</div>)
+  return (
+    <div className="dns-addresses">
+      {values.map((value) => (
+        <div key={value}>{escapeInvisible(value)}</div>
+      ))}
+    </div>
+  )
 }
 
 const COLUMNS: Column<ZoneName>[] = [

@@ -1,12 +1,13 @@
-import type { Account, CallOptions, UserRole, SignInMethods } from '../../../src/api/types.ts'
+import type { CallOptions, SignInMethods, UserRole } from '../../../src/api/types.ts'
 import { ApiError, call, setBearer } from './http.ts'
+import { type Grant, grantOf } from '../../../src/base/identity.ts'
 
 /** Storage key of the access token, which the browser discards when the tab closes. Used only if the node does not issue session cookies. */
 const TOKEN_KEY = 'p2p-token'
 const TOKEN_TTL_S = 12 * 3600
 
 /** The signed-in user. */
-export type CurrentUser = Pick<Account, 'name' | 'role'>
+export type CurrentUser = Grant & { name: string }
 
 /** The session of this browser. A WebSocket can be authenticated by the cookie only. */
 export interface Session {
@@ -45,8 +46,8 @@ export async function resumeSession(): Promise<Session | undefined> {
 
 async function sessionByCookie(): Promise<Session | undefined> {
   try {
-    const { name, role } = await call('GET /auth/session', { isLogin: true })
-    return { me: { name, role }, hasCookie: true }
+    const user = await call('GET /auth/session', { isLogin: true })
+    return { me: { name: user.name, ...grantOf(user) }, hasCookie: true }
   } catch (error) {
     if (error instanceof ApiError && error.status > 0) return undefined
     throw error
@@ -177,8 +178,8 @@ function refuse(): never {
 function meOf(token: string): CurrentUser {
   try {
     const payload = (token.split('.')[1] ?? '').replaceAll('-', '+').replaceAll('_', '/')
-    const claims = JSON.parse(atob(payload)) as { sub?: string; role?: UserRole }
-    return { name: claims.sub ?? 'operator', role: claims.role ?? 'viewer' }
+    const claims = JSON.parse(atob(payload)) as { sub?: string; role?: UserRole; member?: Grant }
+    return { name: claims.sub ?? 'operator', role: claims.role ?? 'viewer', ...claims.member }
   } catch {
     return { name: 'operator', role: 'viewer' }
   }
@@ -186,7 +187,7 @@ function meOf(token: string): CurrentUser {
 
 const ROLES: readonly UserRole[] = ['viewer', 'operator', 'admin']
 
-/** Whether the user has at least the `needed` role. */
+/** Whether the user has at least the `needed` role, if only in some projects. */
 export function hasRole(currentUser: CurrentUser | undefined, needed: UserRole): boolean {
   return currentUser !== undefined && ROLES.indexOf(currentUser.role) >= ROLES.indexOf(needed)
 }

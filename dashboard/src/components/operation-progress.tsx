@@ -1,8 +1,6 @@
 import { useQueryClient } from '@tanstack/react-query'
 import type { Operation } from '../../../src/api/types.ts'
 import { call } from '../api/http.ts'
-import { hasRole } from '../api/session.ts'
-import { useLive } from '../live/use-live.ts'
 import { useLatestOperation } from '../live/use-operations.ts'
 import { ConfirmButton } from './confirm-button.tsx'
 import { type Column, DataTable } from './data-table.tsx'
@@ -13,6 +11,7 @@ import { State, toneOf } from './state.tsx'
 import { Ago, useNow } from './time.tsx'
 import { actorName, escapeInvisible } from './visible-text.ts'
 import { BuildLines } from './projects/build-log.tsx'
+import { useMayOperate } from '../live/use-rights.ts'
 
 /** How long the result of an operation stays on the page. */
 const SHOWN_MS = { succeeded: 600_000, failed: 86_400_000 }
@@ -106,11 +105,10 @@ export function LatestOperation({ scope, subject, service }: Pick<Operation, 'sc
 }
 
 function CancelButton({ operation }: { operation: Operation }) {
-  const { session } = useLive()
   const queries = useQueryClient()
   const { id, kind, subject, service = subject } = operation
   const force = operation.is_undoing === true || operation.cancelled_by !== undefined
-  if (!hasRole(session.me, 'operator')) return null
+  if (!useMayOperate(operation.scope === 'project' ? { project: subject } : {})) return null
   return (
     <ConfirmButton
       text={force ? 'End without undoing…' : 'Cancel operation…'}

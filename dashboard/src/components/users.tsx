@@ -1,4 +1,4 @@
-import { Button, NativeSelect, TextInput } from '@mantine/core'
+import { Button, TextInput } from '@mantine/core'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { type FormEvent, useState } from 'react'
 import type { InvitedUser, UserRole, User, Users as UserList } from '../../../src/api/types.ts'
@@ -10,6 +10,8 @@ import { Empty, ErrorMessage } from './empty.tsx'
 import { Section } from './section.tsx'
 import { Ago } from './time.tsx'
 import { escapeInvisible } from './visible-text.ts'
+import { type Grant, grantOf, grantText } from '../../../src/base/identity.ts'
+import { ProjectFields, RoleField } from './grant-fields.tsx'
 
 const ROLES: UserRole[] = ['viewer', 'operator', 'admin']
 
@@ -118,7 +120,7 @@ function SsoUsers({ people, onDone }: { people: SsoUser[]; onDone: () => void })
           cell: ({ name }) => <span className="name">{escapeInvisible(name)}</span>,
           sortBy: ({ name }) => name,
         },
-        { title: 'Role', cell: ({ role }) => role, sortBy: ({ role }) => ROLES.indexOf(role) },
+        { title: 'Role', cell: grantText, sortBy: ({ role }) => ROLES.indexOf(role) },
         { title: 'Sessions', kind: 'num wide', cell: ({ sessions }) => sessions, sortBy: ({ sessions }) => sessions },
         { title: 'Signed in', kind: 'wide', cell: (user) => <Ago at={user.signed_in_at_ms} /> },
         {
@@ -156,9 +158,9 @@ function SignInMethod({ user }: { user: User }) {
 
 function AddUser({ onAdded }: { onAdded: (created: InvitedUser) => void }) {
   const [name, setName] = useState('')
-  const [role, setRole] = useState<UserRole>('viewer')
+  const [grant, setGrant] = useState<Grant>({ role: 'viewer' })
   const adding = useMutation({
-    mutationFn: () => call('POST /api/users', { body: { name: name.trim().toLowerCase(), role } }),
+    mutationFn: () => call('POST /api/users', { body: { name: name.trim().toLowerCase(), ...grant } }),
     onSuccess: (created) => {
       setName('')
       onAdded(created)
@@ -179,16 +181,12 @@ function AddUser({ onAdded }: { onAdded: (created: InvitedUser) => void }) {
           autoCapitalize="none"
           spellCheck={false}
         />
-        <NativeSelect
-          label="Role"
-          data={ROLES}
-          value={role}
-          onChange={(event) => setRole(event.currentTarget.value as UserRole)}
-        />
-        <Button type="submit" loading={adding.isPending} disabled={name.trim() === ''}>
+        <RoleField grant={grant} onChange={setGrant} />
+        <Button type="submit" loading={adding.isPending} disabled={name.trim() === '' || grant.projects?.length === 0}>
           Invite
         </Button>
       </div>
+      <ProjectFields grant={grant} onChange={setGrant} />
       {adding.error && <ErrorMessage>{messageOf(adding.error)}</ErrorMessage>}
     </form>
   )
@@ -230,24 +228,27 @@ function InvitationLink({ invited: { user, invitation } }: { invited: InvitedUse
 }
 
 function RoleButton({ user, onDone }: { user: User; onDone: () => void }) {
-  const [role, setRole] = useState<UserRole>(user.role)
+  const [grant, setGrant] = useState<Grant>(user.program ? { role: user.role } : grantOf(user))
   return (
     <ConfirmButton
-      text={user.program ?? user.role}
+      text={user.program ?? grantText(user)}
+      isIncomplete={grant.projects?.length === 0}
       title={`Change the role of ${escapeInvisible(user.name)}`}
       confirm="Change"
       appearance="link"
-      perform={() => call('PUT /api/users/{name}/role', { params: { name: user.name }, body: { role } })}
+      perform={() =>
+        call('PUT /api/users/{name}/role', {
+          params: { name: user.name },
+          body: { ...grant, projects: grant.projects ?? null },
+        })
+      }
       onDone={onDone}
     >
-      <NativeSelect
-        label="Role"
-        data={ROLES}
-        value={role}
-        onChange={(event) => setRole(event.currentTarget.value as UserRole)}
-        mb={8}
-      />
-      Sessions with the previous role are revoked.
+      <div className="form">
+        <RoleField grant={grant} onChange={setGrant} />
+        {!user.program && <ProjectFields grant={grant} onChange={setGrant} />}
+        <p>Sessions with the previous role are revoked.</p>
+      </div>
     </ConfirmButton>
   )
 }

@@ -19,12 +19,14 @@ import { State } from '../components/state.tsx'
 import { Ago, useNow } from '../components/time.tsx'
 import { escapeInvisible } from '../components/visible-text.ts'
 import { useLive } from '../live/use-live.ts'
+import { useMayOperate } from '../live/use-rights.ts'
 
 const CA_EVERY_MS = 5_000
 
 /** Certificates page: the chain of trust, expiry dates and renewal. */
 export function CertificatesPage() {
   const { session } = useLive()
+  const isOperator = useMayOperate()
   const isAdmin = hasRole(session.me, 'admin')
   const ca = useQuery({
     queryKey: ['ca'],
@@ -42,7 +44,7 @@ export function CertificatesPage() {
         {ca.data && <Chain ca={ca.data} />}
         {ca.data && <Rotation isAdmin={isAdmin} />}
         {ca.data && <Issued ca={ca.data} isAdmin={isAdmin} />}
-        {hasRole(session.me, 'operator') && <Banned isAdmin={isAdmin} />}
+        {isOperator && <Banned isAdmin={isAdmin} />}
       </div>
     </>
   )

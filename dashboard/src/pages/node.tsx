@@ -28,6 +28,8 @@ import { useDeployments } from '../live/use-deployments.ts'
 import { useCluster, useLive } from '../live/use-live.ts'
 import { useProblems } from '../live/use-problems.ts'
 import { useWhy } from '../live/use-why.ts'
+import { useMayOperate, useSeesCluster } from '../live/use-rights.ts'
+import { FirstDeployHint } from '../components/deploy/first-deploy-hint.tsx'
 
 const route = getRouteApi('/nodes/$nodeId')
 const NODES = { to: '/nodes', text: 'Nodes' } as const
@@ -39,6 +41,7 @@ export function NodePage() {
   const isLoaded = useCluster((view) => view.isLoaded)
   const trouble = useProblems().find((one) => one.node === nodeId)
   const why = useWhy({ node: nodeId })
+  const seesCluster = useSeesCluster()
   if (!isLoaded) return <PageLoading />
   if (!node) {
     return (
@@ -89,7 +92,7 @@ export function NodePage() {
         <div className="split">
           <NodeServices node={node} />
           <div className="stack">
-            <DiskUseSection nodeId={nodeId} />
+            {seesCluster && <DiskUseSection nodeId={nodeId} />}
             <Section title="Details">
               <NodeFacts node={node} />
             </Section>
@@ -126,8 +129,7 @@ function RemoveButton({ node: { node_id: nodeId, status } }: { node: LiveNode })
 }
 
 function DrainButton({ node: { node_id: nodeId, drain } }: { node: LiveNode }) {
-  const { session } = useLive()
-  if (!hasRole(session.me, 'operator')) return null
+  if (!useMayOperate()) return null
   if (drain === undefined) {
     return (
       <ConfirmButton
@@ -230,7 +232,7 @@ function NodeServices({ node }: { node: LiveNode }) {
         keyOf={({ name }) => name}
         empty={
           <Empty title="No services on this node">
-            Deploy one with <code>p2p deploy ./my-service</code>.
+            <FirstDeployHint />
           </Empty>
         }
         columns={[
@@ -289,7 +291,11 @@ function stat(
 
 function NodeFacts({ node }: { node: LiveNode }) {
   const { metadata, node_id: nodeId, status, last_seen: seen } = node
-  const ca = useQuery({ queryKey: ['ca'], queryFn: ({ signal }) => call('GET /api/ca', { signal }) })
+  const ca = useQuery({
+    queryKey: ['ca'],
+    queryFn: ({ signal }) => call('GET /api/ca', { signal }),
+    enabled: useSeesCluster(),
+  })
   const newest = ca.data?.issued
     .filter((certificate) => certificate.node_id === nodeId && certificate.revoked_at_ms === undefined)
     .sort((a, b) => b.not_after_ms - a.not_after_ms)[0]

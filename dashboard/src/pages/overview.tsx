@@ -25,6 +25,7 @@ import { useCluster } from '../live/use-live.ts'
 import { useShownProjects } from '../live/use-projects.ts'
 import { useServices } from '../live/use-services.ts'
 import { useProblems } from '../live/use-problems.ts'
+import { FirstDeployHint } from '../components/deploy/first-deploy-hint.tsx'
 
 /** Maximum number of rows per table. The Projects, Services and Nodes pages have the full lists. */
 const ROWS_MAX = 12
@@ -89,8 +90,7 @@ export function OverviewPage() {
               columns={[SERVICE_NAME, RUNNING, VERSION, callsColumn(view.callRates), FAILED, LATENCY]}
               empty={
                 <Empty title="No services yet">
-                  Create one with <code>p2p init my-service</code> and deploy it with{' '}
-                  <code>p2p deploy ./my-service</code>.
+                  <FirstDeployHint />
                 </Empty>
               }
             />

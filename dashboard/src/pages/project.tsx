@@ -2,7 +2,6 @@ import { NativeSelect } from '@mantine/core'
 import { getRouteApi } from '@tanstack/react-router'
 import { Fragment, type ReactNode, useState } from 'react'
 import { messageOf } from '../api/http.ts'
-import { hasRole } from '../api/session.ts'
 import { BackupSummary } from '../components/backups/backup-summary.tsx'
 import { HostLinks } from '../components/hosts/host-links.tsx'
 import { PageLoading } from '../components/loading.tsx'
@@ -24,9 +23,11 @@ import { Ago } from '../components/time.tsx'
 import { DatabaseFacts } from '../components/services/databases.tsx'
 import { escapeInvisible } from '../components/visible-text.ts'
 import { environmentsOf, projectState } from '../live/project-state.ts'
-import { useCluster, useLive } from '../live/use-live.ts'
+import { useCluster } from '../live/use-live.ts'
 import { type ShownProject, useShownProjects } from '../live/use-projects.ts'
 import { useServices } from '../live/use-services.ts'
+import { useMayOperate } from '../live/use-rights.ts'
+import { ProjectSecrets } from '../components/projects/project-secrets.tsx'
 
 const route = getRouteApi('/projects/$project')
 const PROJECTS = { to: '/projects', text: 'Projects' } as const
@@ -35,7 +36,7 @@ const PROJECTS = { to: '/projects', text: 'Projects' } as const
 export function ProjectPage() {
   const { project: name } = route.useParams()
   const { projects, error, isPending } = useShownProjects()
-  const { session } = useLive()
+  const isOperator = useMayOperate({ project: name })
   const all = useServices()
   const isLoaded = useCluster((view) => view.isLoaded)
   const project = projects.find((each) => each.name === name)
@@ -54,7 +55,7 @@ export function ProjectPage() {
   const isDeployed = project.services.length > 0 || project.deploy !== undefined
   const { tone, word } = projectState(project, all)
   const { preview } = project
-  const hasActions = hasRole(session.me, 'operator') && project.services.length > 0
+  const hasActions = isOperator && project.services.length > 0
   return (
     <Fragment key={name}>
       <PageHeader
@@ -86,6 +87,7 @@ export function ProjectPage() {
             <RestorePoints project={name} />
           </>
         )}
+        {isOperator && <ProjectSecrets project={project} />}
       </div>
     </Fragment>
   )

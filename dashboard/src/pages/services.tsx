@@ -19,6 +19,7 @@ import { isUnhealthy, type ShownService } from '../live/shown-service.ts'
 import { useBackups } from '../live/use-backups.ts'
 import { useCluster } from '../live/use-live.ts'
 import { useServices } from '../live/use-services.ts'
+import { FirstDeployHint } from '../components/deploy/first-deploy-hint.tsx'
 
 const route = getRouteApi('/services')
 const DAY_MS = 86_400_000
@@ -119,8 +120,7 @@ export function ServicesPage() {
               >
                 {search === '' && show === '' ? (
                   <>
-                    Create one with <code>p2p init my-service</code> and deploy it with{' '}
-                    <code>p2p deploy ./my-service</code>.
+                    <FirstDeployHint />
                   </>
                 ) : (
                   <Link className="link" to="/services">

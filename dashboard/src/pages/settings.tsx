@@ -15,6 +15,7 @@ import { QrCode } from '../components/sign-in/qr-code.tsx'
 import { Section } from '../components/section.tsx'
 import { Ago } from '../components/time.tsx'
 import { useLive } from '../live/use-live.ts'
+import { grantText } from '../../../src/base/identity.ts'
 
 /** Account page: password, second factor, passkeys and sessions. */
 export function SettingsPage() {
@@ -28,7 +29,7 @@ export function SettingsPage() {
     <>
       <PageHeader
         title="Your account"
-        since={`${session.me.name}, ${session.me.role}`}
+        since={`${session.me.name}, ${grantText(session.me)}`}
         action={
           <Button variant="default" onClick={logout}>
             Sign out

@@ -1,7 +1,6 @@
 import { useQuery, useQueryClient } from '@tanstack/react-query'
 import type { LiveNode, TaskList } from '../../../src/api/types.ts'
 import { callMethod, messageOf } from '../api/http.ts'
-import { hasRole } from '../api/session.ts'
 import { ConfirmButton } from '../components/confirm-button.tsx'
 import { type Column, DataTable } from '../components/data-table.tsx'
 import { Empty } from '../components/empty.tsx'
@@ -11,7 +10,8 @@ import { PageHeader } from '../components/page-header.tsx'
 import { State } from '../components/state.tsx'
 import { Ago, useNow } from '../components/time.tsx'
 import { escapeInvisible } from '../components/visible-text.ts'
-import { useCluster, useLive } from '../live/use-live.ts'
+import { useCluster } from '../live/use-live.ts'
+import { useMayOperate } from '../live/use-rights.ts'
 
 type Task = TaskList['tasks'][number] & { node: string }
 type NodeTasks = { node: string } & (TaskList | { unknown: string })
@@ -25,7 +25,6 @@ const METHOD_NOT_FOUND = -32_601
 
 /** Lists the waiting and dead-lettered tasks of all nodes. Operators can retry or drop them. */
 export function TasksPage() {
-  const { session } = useLive()
   const now = useNow()
   const isLoaded = useCluster((view) => view.isLoaded)
   const nodes = useCluster((view) => view.nodes).filter(({ status }) => status !== 'left')
@@ -45,7 +44,7 @@ export function TasksPage() {
     .flatMap(({ node, tasks }) => tasks.map((task) => ({ ...task, node })))
     .sort((a, b) => Number(b.state === 'aside') - Number(a.state === 'aside') || b.added_at_ms - a.added_at_ms)
     .slice(0, ROWS_MAX)
-  const isOperator = hasRole(session.me, 'operator')
+  const isOperator = useMayOperate()
   const holders = known.filter(({ aside }) => aside > 0).map(({ node }) => node)
   return (
     <>

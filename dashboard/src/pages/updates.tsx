@@ -18,6 +18,7 @@ import { Ago } from '../components/time.tsx'
 import { actorName, escapeInvisible } from '../components/visible-text.ts'
 import { useDeployments } from '../live/use-deployments.ts'
 import { useCluster } from '../live/use-live.ts'
+import { FirstDeployHint } from '../components/deploy/first-deploy-hint.tsx'
 
 /** Updates page: rollouts and available versions of services and of P2P Core. */
 export function UpdatesPage() {
@@ -81,7 +82,7 @@ function Deployments() {
         keyOf={({ deployment }) => deployment.service}
         empty={
           <Empty title="No deployments yet" query={query}>
-            Deploy a service from its folder: <code>p2p deploy ./my-service</code>
+            <FirstDeployHint />
           </Empty>
         }
         columns={[

@@ -12,6 +12,7 @@ import { Targets } from './targets.tsx'
 import { Mark, toneOf } from '../state.tsx'
 import { Ago, For, useNow } from '../time.tsx'
 import { escapeInvisible } from '../visible-text.ts'
+import { useMayOperate, useSeesCluster } from '../../live/use-rights.ts'
 
 function AlertTitle({ alert: { title, service, node_id: nodeId } }: { alert: Alert }) {
   if (service !== undefined) {
@@ -58,6 +59,7 @@ export function AlertsPanel() {
   const alerts = useAlerts()
   const { session } = useLive()
   const mayChange = hasRole(session.me, 'operator')
+  const [seesCluster, mayTest] = [useSeesCluster(), useMayOperate()]
   if (!alerts) return null
   const firing = alerts.alerts.filter(({ state }) => state === 'firing')
   const resolved = alerts.alerts.filter(({ state }) => state === 'resolved')
@@ -70,7 +72,7 @@ export function AlertsPanel() {
           firing.map((alert) => <Firing key={alert.id} alert={alert} />)
         )}
       </Section>
-      <Targets targets={alerts.targets} mayTest={mayChange} mayChange={hasRole(session.me, 'admin')} />
+      {seesCluster && <Targets targets={alerts.targets} mayTest={mayTest} mayChange={hasRole(session.me, 'admin')} />}
       <Silences silences={alerts.silences} mayChange={mayChange} />
       {resolved.length > 0 && (
         <Section title="Resolved" note="last 24 hours">

@@ -2,9 +2,7 @@ import { UNVERSIONED } from '../../../../src/bundles/contract/artifact.ts'
 import { Link } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
 import type { DeploymentStatus } from '../../../../src/api/types.ts'
-import { hasRole } from '../../api/session.ts'
 import { isQuiet, type Problem } from '../../live/problems.ts'
-import { useLive } from '../../live/use-live.ts'
 import { useWhy } from '../../live/use-why.ts'
 import { versionsOf } from '../../live/version-history.ts'
 import { AlertButtons, alertNotes } from './alert-buttons.tsx'
@@ -17,6 +15,8 @@ import { RestartButton } from '../services/service-control.tsx'
 import { For, useNow } from '../time.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 import { WhyButton } from './why.tsx'
+import { useMayOperate } from '../../live/use-rights.ts'
+import { Advice } from './advice.tsx'
 
 /** If a problem starts within this time after a deployment, the deployment is the likely cause. */
 const AFTER_DEPLOY_MS = 3_600_000
@@ -40,7 +40,6 @@ export function ProblemHeader(props: {
 }) {
   const { trouble, others = [], status, crumb, actions, dangerousActions, more, hasWords = false } = props
   const { name, headline, service, node, project, since, tone, alert, subject, remedy } = trouble
-  const { session } = useLive()
   const now = useNow()
   const why = useWhy({ service, node, host: subject.kind === 'host' ? subject.name : undefined })
   const affected = [...trouble.hosts, ...trouble.services].filter((one) => one !== name && one !== service)
@@ -54,7 +53,7 @@ export function ProblemHeader(props: {
   const down = isDown(trouble) ? others.filter(isDown).length : 0
   const title = down > 0 ? `${name} and ${down} more are down` : escapeInvisible(headline)
   const alertButtons = alert && <AlertButtons alert={alert} />
-  const isOperator = hasRole(session.me, 'operator')
+  const isOperator = useMayOperate({ service })
   const hasMainButton = project !== undefined || ((isOperator || isBackup) && service !== undefined)
   // Skip the log lines in which the node reports the service's exit, because the header already shows that.
   const words = why?.logs.filter(({ logger_name: logger }) => logger !== SUPERVISION).slice(-RECENT_LINES) ?? []
@@ -77,8 +76,8 @@ export function ProblemHeader(props: {
               {deploy.version === UNVERSIONED ? 'the service' : `version ${escapeInvisible(deploy.version)}`} was
               deployed.
             </>
-          )}
-          {` ${escapeInvisible(remedy)}`}
+          )}{' '}
+          <Advice text={remedy} />
           {notes.length > 0 && <span className="muted"> {reasonSentence(notes.join(', '))}</span>}
         </>
       }

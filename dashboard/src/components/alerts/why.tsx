@@ -7,6 +7,7 @@ import { reasonSentence } from './reason.ts'
 import { TimelineRows } from './timeline.tsx'
 import { For } from '../time.tsx'
 import { escapeInvisible } from '../visible-text.ts'
+import { Advice } from './advice.tsx'
 
 /** Opens the full explanation: the cause, the preceding events, and recent warnings and errors. */
 export function WhyButton({ why }: { why: WhyAnswer | undefined }) {
@@ -37,7 +38,11 @@ function Explanation({ why }: { why: WhyAnswer }) {
             )}
           </h3>
           <p className="wrap">{escapeInvisible(reasonSentence(cause.text))}</p>
-          {remedy !== '' && <p className="wrap">{escapeInvisible(remedy)}</p>}
+          {remedy !== '' && (
+            <p className="wrap">
+              <Advice text={remedy} />
+            </p>
+          )}
         </div>
       )}
       {before.length > 0 && (

@@ -19,6 +19,7 @@ import { BackupProgress } from './backup-progress.tsx'
 import { BackupState, LastGood, LastVerified, ScheduleHint } from './backup-state.tsx'
 import { RestoreButton } from './restore-button.tsx'
 import { RestoreToTimeButton } from './restore-to-time-button.tsx'
+import { useMayOperate } from '../../live/use-rights.ts'
 
 /** The backups of each data directory that a service uses. */
 export function ServiceBackups({ service }: { service: string }) {
@@ -40,6 +41,7 @@ const COLUMNS: Column<ServiceBackup>[] = [
 function DirectoryBackups({ name }: { name: string }) {
   const { me } = useLive().session
   const { data: details, error } = useBackupDetails(name)
+  const isOperator = useMayOperate(details)
   if (!details) return error ? <ErrorMessage>{messageOf(error)}</ErrorMessage> : <PanelLoading />
   const restore: Column<ServiceBackup> = {
     title: '',
@@ -50,7 +52,7 @@ function DirectoryBackups({ name }: { name: string }) {
   return (
     <Section
       title={`Backups of ${escapeInvisible(name)}`}
-      actions={isDeployed && hasRole(me, 'operator') && <Actions status={details} />}
+      actions={isDeployed && isOperator && <Actions status={details} />}
     >
       <div className="form">
         {error && <ErrorMessage>This may be out of date. {messageOf(error)}</ErrorMessage>}

@@ -4,14 +4,13 @@ import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import type { DeploymentStatus, DeployPlan, DeployRequest } from '../../../../src/api/types.ts'
 import { call, messageOf } from '../../api/http.ts'
-import { hasRole } from '../../api/session.ts'
-import { useLive } from '../../live/use-live.ts'
 import { type ButtonStyle, StyledButton } from '../confirm-button.tsx'
 import { Dialog } from '../dialog.tsx'
 import { ErrorMessage } from '../empty.tsx'
 import { formatCount, dateTime } from '../format.ts'
 import { type InstanceCount, InstanceCountInput, instanceCountOf, desiredCount } from '../services/instance-count.tsx'
 import { escapeInvisible } from '../visible-text.ts'
+import { useMayOperate } from '../../live/use-rights.ts'
 
 /** Returns the bundles stored in the cluster, newest first. */
 export function useArtifacts() {
@@ -31,9 +30,8 @@ export function DeployButton(props: {
   artifact?: string
 }) {
   const { service, status, appearance, text = 'Deploy…', artifact } = props
-  const { session } = useLive()
   const [isOpen, setOpen] = useState(false)
-  if (!hasRole(session.me, 'operator') || status?.deployment.project !== undefined) return null
+  if (!useMayOperate() || status?.deployment.project !== undefined) return null
   return (
     <>
       <StyledButton appearance={appearance} onClick={() => setOpen(true)}>

@@ -1,21 +1,19 @@
 import { useState } from 'react'
 import { messageOf } from '../../api/http.ts'
-import { hasRole } from '../../api/session.ts'
 import { useLazyModule } from '../../live/use-lazy-module.ts'
-import { useLive } from '../../live/use-live.ts'
 import { type ButtonStyle, StyledButton } from '../confirm-button.tsx'
 import { Dialog } from '../dialog.tsx'
 import { ErrorMessage } from '../empty.tsx'
 import { PanelLoading } from '../loading.tsx'
+import { useMayOperate } from '../../live/use-rights.ts'
 
 const fetchForm = () => import('./new-deploy.tsx')
 
 /** Opens the form that deploys a folder. The form is loaded on first use. */
 export function NewDeployButton({ appearance = 'main' }: { appearance?: ButtonStyle }) {
-  const { session } = useLive()
   const [isOpen, setOpen] = useState(false)
   const { part, error } = useLazyModule(fetchForm, isOpen)
-  if (!hasRole(session.me, 'operator')) return null
+  if (!useMayOperate()) return null
   return (
     <>
       <StyledButton appearance={appearance} onClick={() => setOpen(true)}>

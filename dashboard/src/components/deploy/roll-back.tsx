@@ -1,13 +1,11 @@
 import { versionText } from '../../../../src/deploy/contract/deployment.ts'
 import { Button, NativeSelect } from '@mantine/core'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
-import { useState } from 'react'
+import { type ReactNode, useState } from 'react'
 import type { DeploymentHistoryEntry } from '../../../../src/api/types.ts'
 import type { RollbackPreview } from '../../../../src/deploy/contract/rollback.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { pollEvery } from '../../api/polling.ts'
-import { hasRole } from '../../api/session.ts'
-import { useLive } from '../../live/use-live.ts'
 import { type ButtonStyle, StyledButton } from '../confirm-button.tsx'
 import { Dialog } from '../dialog.tsx'
 import { ErrorMessage } from '../empty.tsx'
@@ -16,6 +14,7 @@ import { ServiceChangeNote } from '../projects/project-note.tsx'
 import { ShortTime, useNow } from '../time.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 import { type ChangeRow, changeRows, ChangeTable, commitRows } from './change-table.tsx'
+import { useMayOperate } from '../../live/use-rights.ts'
 
 const EVERY_MS = 10_000
 
@@ -32,7 +31,6 @@ export function useHistory(service: string, isNeeded = true) {
 
 /** Returns what the coordinator would do on a rollback. Only operators may ask. @param generation empty for the default target */
 export function useRollbackPreview(service: string, generation = '', isNeeded = true) {
-  const { session } = useLive()
   return useQuery({
     queryKey: ['deployment', service, 'rollback', generation],
     queryFn: ({ signal }) =>
@@ -41,17 +39,18 @@ export function useRollbackPreview(service: string, generation = '', isNeeded = 
         query: generation === '' ? {} : { generation },
         signal,
       }),
-    enabled: isNeeded && hasRole(session.me, 'operator'),
+    enabled: useMayOperate({ service }) && isNeeded,
     refetchInterval: pollEvery(EVERY_MS),
     staleTime: 0,
   })
 }
 
-/** Renders nothing if there is nothing to return to or the user lacks the operator role. */
-export function RollBackButton({ service, appearance }: { service: string; appearance?: ButtonStyle }) {
+/** Renders nothing if there is nothing to return to or the user lacks the operator role, except for a `fallback`. */
+export function RollBackButton(props: { service: string; appearance?: ButtonStyle; fallback?: ReactNode }) {
+  const { service, appearance, fallback } = props
   const [isOpen, setOpen] = useState(false)
   const { current, target } = useRollbackPreview(service).data ?? {}
-  if (!target) return null
+  if (!target) return fallback
   return (
     <>
       <StyledButton appearance={appearance} onClick={() => setOpen(true)}>

@@ -11,6 +11,7 @@ import { Dialog } from '../dialog.tsx'
 import { ErrorMessage } from '../empty.tsx'
 import { HostChangeNote } from '../projects/project-note.tsx'
 import { escapeInvisible } from '../visible-text.ts'
+import { useMayOperate } from '../../live/use-rights.ts'
 
 /** Value of the option that redirects to a URL instead of routing to a service. */
 const REDIRECT = ' '
@@ -20,7 +21,8 @@ const MB = 1_000_000
 export function HostButton({ host, appearance = 'plain' }: { host?: Host; appearance?: ButtonStyle }) {
   const { session } = useLive()
   const [isOpen, setOpen] = useState(false)
-  if (!hasRole(session.me, 'operator')) return null
+  const mayEdit = useMayOperate(host)
+  if (!(host ? mayEdit : hasRole(session.me, 'operator'))) return null
   return (
     <>
       <StyledButton appearance={appearance} onClick={() => setOpen(true)}>

@@ -4,9 +4,7 @@ import type { Host, ServicePoint } from '../../../../src/api/types.ts'
 import { versionText } from '../../../../src/deploy/contract/deployment.ts'
 import { commitText } from '../../../../src/deploy/contract/source.ts'
 import { call } from '../../api/http.ts'
-import { hasRole } from '../../api/session.ts'
 import { addressOf, hostState, useGateways } from '../../live/use-hosts.ts'
-import { useLive } from '../../live/use-live.ts'
 import { useServices } from '../../live/use-services.ts'
 import { useWhy } from '../../live/use-why.ts'
 import { versionsOf } from '../../live/version-history.ts'
@@ -23,6 +21,8 @@ import { Facts, Section } from '../section.tsx'
 import { Ago } from '../time.tsx'
 import { actorName, escapeInvisible } from '../visible-text.ts'
 import { WhyButton } from '../alerts/why.tsx'
+import { useMayOperate } from '../../live/use-rights.ts'
+import { Advice } from '../alerts/advice.tsx'
 
 /** Details of a host: its state, any problem, request graphs and settings. */
 export function HostView({ host }: { host: Host }) {
@@ -38,9 +38,13 @@ export function HostView({ host }: { host: Host }) {
         crumb={{ to: '/hosts', text: 'Hosts' }}
         {...(trouble && {
           lead:
-            trouble.what === 'instance'
-              ? escapeInvisible(trouble.text)
-              : escapeInvisible(`${trouble.text} ${trouble.remedy}`),
+            trouble.what === 'instance' ? (
+              escapeInvisible(trouble.text)
+            ) : (
+              <>
+                {escapeInvisible(trouble.text)} <Advice text={trouble.remedy} />
+              </>
+            ),
         })}
         actions={
           <>
@@ -209,9 +213,8 @@ export function CertificateText({ certificate, isShort = false }: Pick<Host, 'ce
 }
 
 function PauseButton({ host }: { host: Host }) {
-  const { session } = useLive()
   const queries = useQueryClient()
-  if (!hasRole(session.me, 'operator') || host.service === undefined) return null
+  if (!useMayOperate(host) || host.service === undefined) return null
   const isPaused = host.is_paused === true
   const name = escapeInvisible(host.host)
   return (
@@ -229,10 +232,9 @@ function PauseButton({ host }: { host: Host }) {
 }
 
 function RemoveButton({ host }: { host: Host }) {
-  const { session } = useLive()
   const queries = useQueryClient()
   const navigate = useNavigate()
-  if (!hasRole(session.me, 'operator')) return null
+  if (!useMayOperate(host)) return null
   return (
     <ConfirmButton
       text="Remove…"

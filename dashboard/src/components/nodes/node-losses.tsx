@@ -9,6 +9,7 @@ import { formatCount } from '../format.ts'
 import { Section } from '../section.tsx'
 import { Mark, type Tone } from '../state.tsx'
 import { escapeInvisible } from '../visible-text.ts'
+import { useSeesCluster } from '../../live/use-rights.ts'
 
 const EVERY_MS = 20_000
 const SHOWN_MAX = 12
@@ -20,6 +21,7 @@ export function NodeLosses() {
   const { data, isError } = useQuery({
     queryKey: ['node-check'],
     queryFn: ({ signal }) => call('GET /api/node-check', { signal }),
+    enabled: useSeesCluster(),
     refetchInterval: pollEvery(EVERY_MS),
   })
   if (!data && !isError) return null

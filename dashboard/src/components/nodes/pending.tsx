@@ -8,6 +8,7 @@ import { ConfirmButton } from '../confirm-button.tsx'
 import { groupHexDigits } from '../format.ts'
 import { Facts } from '../section.tsx'
 import { escapeInvisible } from '../visible-text.ts'
+import { useMayOperate } from '../../live/use-rights.ts'
 
 const EVERY_MS = 4_000
 /**
@@ -18,7 +19,6 @@ const EVERY_MS_WITH_EVENTS = 30_000
 
 /** Returns the nodes awaiting approval. Empty unless this node is a coordinator and the user is an operator or admin. */
 export function usePending(): PendingNode[] {
-  const { session } = useLive()
   const latest = useCluster(({ events }) => events?.find(({ kind }) => kind === 'member')?.id)
   const isPushed = useCluster(({ events }) => events !== undefined)
   const pending = useQuery({
@@ -29,7 +29,7 @@ export function usePending(): PendingNode[] {
       return isPushed && !error ? EVERY_MS_WITH_EVENTS : EVERY_MS
     },
     placeholderData: (before) => before,
-    enabled: hasRole(session.me, 'operator'),
+    enabled: useMayOperate(),
   })
   return pending.data?.pending ?? []
 }

@@ -2,8 +2,6 @@ import { useQueryClient } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
 import type { Preview } from '../../../../src/api/types.ts'
 import { call } from '../../api/http.ts'
-import { hasRole } from '../../api/session.ts'
-import { useLive } from '../../live/use-live.ts'
 import { type ShownProject, usePreviews } from '../../live/use-projects.ts'
 import { isInProgress, type RepositoryPush, useRepositories } from '../../live/use-repositories.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
@@ -17,6 +15,7 @@ import { Ago } from '../time.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 import { Commit } from './commit.tsx'
 import { PreviewSettingsButton } from './preview-settings-button.tsx'
+import { useMayOperate } from '../../live/use-rights.ts'
 
 /** A preview, or a branch whose push has yet to create one. */
 interface Row {
@@ -161,7 +160,7 @@ function Buttons({ preview, pushed }: Row) {
 
 function RemoveButton({ preview: { project, name, branch, state } }: { preview: Preview }) {
   const queries = useQueryClient()
-  if (!hasRole(useLive().session.me, 'operator') || state === 'removing') return null
+  if (!useMayOperate({ project }) || state === 'removing') return null
   return (
     <ConfirmButton
       text="Remove…"

@@ -2,8 +2,6 @@ import { useQuery } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
 import type { Project, Revision } from '../../../../src/api/types.ts'
 import { call } from '../../api/http.ts'
-import { hasRole } from '../../api/session.ts'
-import { useLive } from '../../live/use-live.ts'
 import { type Column, DataTable } from '../data-table.tsx'
 import { RolloutState } from '../deploy/rollout.tsx'
 import { Empty } from '../empty.tsx'
@@ -13,6 +11,7 @@ import { actorName, escapeInvisible } from '../visible-text.ts'
 import { BuildLogButton } from './build-log.tsx'
 import { Commit } from './commit.tsx'
 import { RollBackProjectButton } from './roll-back-project.tsx'
+import { useMayOperate } from '../../live/use-rights.ts'
 
 /** Fetches the revisions again whenever the project's status shows that they have changed. */
 function useRevisions({ name: project, deploy, revision }: Project) {
@@ -26,7 +25,7 @@ function useRevisions({ name: project, deploy, revision }: Project) {
 
 /** A project's revisions, newest first. Operators can roll back to each. */
 export function Revisions({ project }: { project: Project }) {
-  const isOperator = hasRole(useLive().session.me, 'operator')
+  const isOperator = useMayOperate({ project: project.name })
   const query = useRevisions(project)
   const columns: Column<Revision>[] = [
     {

@@ -15,6 +15,7 @@ import { ConnectButton } from './connect-button.tsx'
 import { SshKeys } from './forge-settings.tsx'
 import { PushActions } from './push-actions.tsx'
 import { DeployHeadButton, PushState } from './push.tsx'
+import { useMayOperate } from '../../live/use-rights.ts'
 
 const TONES: Record<Repository['state'], Tone> = { unknown: 'off', connected: 'ok', unreachable: 'bad' }
 
@@ -23,7 +24,7 @@ export function ProjectRepository({ project, environments }: { project: ShownPro
   const { name, repository, repositoryProblem: problem, source } = project
   const { me } = useLive().session
   const query = useRepositories()
-  if (!hasRole(me, 'operator')) {
+  if (!useMayOperate({ project: name })) {
     return (
       problem && (
         <Section title="Repository">

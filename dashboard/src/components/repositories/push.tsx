@@ -79,13 +79,13 @@ export function PushLog({ name, push }: RepositoryPush) {
 }
 
 /** Deploys the head of a repository's branch. Renders nothing unless the user is an operator. */
-export function DeployHeadButton({ text, name, branch }: { text: string; name: string; branch: string }) {
+export function DeployHeadButton({ text, name, branch }: { text: string; name: string; branch?: string }) {
   const queries = useQueryClient()
   if (!hasRole(useLive().session.me, 'operator')) return null
   return (
     <ConfirmButton
       text={text}
-      title={`Deploy ${escapeInvisible(branch)}`}
+      title={`Deploy ${escapeInvisible(branch ?? name)}`}
       appearance="link"
       perform={() => call('POST /api/repos/{name}/deploy', { params: { name }, body: { branch } })}
       onDone={() => void queries.invalidateQueries({ queryKey: ['repositories'] })}

@@ -3,25 +3,24 @@ import { useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import type { DeploymentStatus } from '../../../../src/api/types.ts'
 import { call } from '../../api/http.ts'
-import { hasRole } from '../../api/session.ts'
-import { useCluster, useLive } from '../../live/use-live.ts'
+import { useCluster } from '../../live/use-live.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
 import { bytes } from '../format.ts'
 import { escapeInvisible } from '../visible-text.ts'
+import { useMayOperate } from '../../live/use-rights.ts'
 
 /**
  * Moves a stateful service and its data to another node. Renders nothing if the user lacks the operator role, or if the service is stateless
  * (stateless services move automatically).
  */
 export function MoveButton({ status }: { status: DeploymentStatus }) {
-  const { session } = useLive()
   const queries = useQueryClient()
   const nodes = useCluster((view) => view.nodes)
   const places = status.data?.node_ids ?? []
   const [chosenFrom, setFrom] = useState('')
   const [chosenTo, setTo] = useState('')
   const [isWithoutData, setWithoutData] = useState(false)
-  if (places.length === 0 || !hasRole(session.me, 'operator')) return null
+  if (!useMayOperate(status.deployment) || places.length === 0) return null
   const { service } = status.deployment
   const from = places.includes(chosenFrom) ? chosenFrom : (places[0] as string)
   const isLost = status.data?.lost_on?.includes(from) ?? false

@@ -1,21 +1,19 @@
 import { useState } from 'react'
 import type { DeploymentStatus } from '../../../../src/api/types.ts'
 import { call } from '../../api/http.ts'
-import { hasRole } from '../../api/session.ts'
-import { useLive } from '../../live/use-live.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
 import { ServiceChangeNote } from '../projects/project-note.tsx'
 import { InstanceCountInput, instanceCountOf, desiredCount } from './instance-count.tsx'
 import { useServiceAction } from './service-control.tsx'
 import { escapeInvisible } from '../visible-text.ts'
+import { useMayOperate } from '../../live/use-rights.ts'
 
 /** Changes the instance count. Renders nothing if the user lacks the operator role. */
 export function ScaleButton({ deployment, data }: Pick<DeploymentStatus, 'deployment' | 'data'>) {
-  const { session } = useLive()
   const { service } = deployment
   const { onDone } = useServiceAction(service)
   const [count, setCount] = useState(instanceCountOf(deployment))
-  if (!hasRole(session.me, 'operator')) return null
+  if (!useMayOperate({ service })) return null
   const desired = desiredCount(count)
   // Instances do not share their data, so scaling a service with data needs confirmation, as it does in the CLI.
   const splits = data !== undefined && desired !== 0 && desired !== deployment.count

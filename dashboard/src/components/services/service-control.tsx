@@ -1,10 +1,9 @@
 import { useQueryClient } from '@tanstack/react-query'
 import type { DeploymentStatus } from '../../../../src/api/types.ts'
 import { call } from '../../api/http.ts'
-import { hasRole } from '../../api/session.ts'
-import { useLive } from '../../live/use-live.ts'
 import { ConfirmButton, type ButtonStyle } from '../confirm-button.tsx'
 import { ServiceChangeNote } from '../projects/project-note.tsx'
+import { useMayOperate } from '../../live/use-rights.ts'
 
 /** Returns helpers that run an action on a deployed service and then refresh the page's data. */
 export function useServiceAction(service: string): {
@@ -31,10 +30,9 @@ export function RestartButton({
   status: DeploymentStatus
   appearance?: ButtonStyle
 }) {
-  const { session } = useLive()
   const { service } = status.deployment
   const { perform, onDone } = useServiceAction(service)
-  if (!hasRole(session.me, 'operator')) return null
+  if (!useMayOperate({ service })) return null
   if (status.job) {
     return status.running > 0 ? (
       <ConfirmButton
@@ -72,9 +70,8 @@ export function RestartButton({
 }
 
 export function StartButton({ service, appearance = 'plain' }: ServiceButton) {
-  const { session } = useLive()
   const { perform, onDone } = useServiceAction(service)
-  if (!hasRole(session.me, 'operator')) return null
+  if (!useMayOperate({ service })) return null
   return (
     <ConfirmButton
       text="Start"
@@ -89,9 +86,8 @@ export function StartButton({ service, appearance = 'plain' }: ServiceButton) {
 }
 
 export function StopButton({ service }: ServiceButton) {
-  const { session } = useLive()
   const { perform, onDone } = useServiceAction(service)
-  if (!hasRole(session.me, 'operator')) return null
+  if (!useMayOperate({ service })) return null
   return (
     <ConfirmButton
       text="Stop…"
@@ -112,8 +108,7 @@ export function StopButton({ service }: ServiceButton) {
 /** Starts, stops or restarts a service on one node. */
 export function NodeServiceButtons(props: { nodeId: string; service: string; isRunning: boolean }) {
   const { nodeId, service, isRunning } = props
-  const { session } = useLive()
-  if (!hasRole(session.me, 'operator')) return null
+  if (!useMayOperate({ service })) return null
   const control = (action: 'start' | 'stop' | 'restart') => () =>
     call('POST /api/dashboard/control-service', { body: { worker_id: nodeId, service_name: service, action } })
   if (!isRunning) {

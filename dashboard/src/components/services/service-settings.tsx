@@ -1,6 +1,4 @@
 import type { DeploymentStatus } from '../../../../src/api/types.ts'
-import { hasRole } from '../../api/session.ts'
-import { useLive } from '../../live/use-live.ts'
 import { SetSecretButton } from './set-secret-button.tsx'
 import { Variables } from './variables.tsx'
 import { CopyButton } from '../copy-button.tsx'
@@ -8,6 +6,7 @@ import { DataTable } from '../data-table.tsx'
 import { Empty } from '../empty.tsx'
 import { Facts, Section } from '../section.tsx'
 import { escapeInvisible } from '../visible-text.ts'
+import { useMayOperate } from '../../live/use-rights.ts'
 
 /** The variables, configuration, secret names, permissions and placement of a deployed service. */
 export function ServiceSettings({ deployment }: Pick<DeploymentStatus, 'deployment'>) {
@@ -17,7 +16,7 @@ export function ServiceSettings({ deployment }: Pick<DeploymentStatus, 'deployme
   const labels = Object.entries(placement?.labels ?? {})
   const change = `p2p deploy ./${service} --config settings.yaml`
   const editFile = `edit the file of the project ${escapeInvisible(project ?? '')} and deploy it`
-  const isOperator = hasRole(useLive().session.me, 'operator')
+  const isOperator = useMayOperate({ service })
   return (
     <>
       <Variables deployment={deployment} />
@@ -64,7 +63,10 @@ export function ServiceSettings({ deployment }: Pick<DeploymentStatus, 'deployme
             {
               title: '',
               kind: 'num',
-              cell: ([, secret]) => isOperator && <SetSecretButton name={secret} deployment={deployment} />,
+              cell: ([, secret]) =>
+                isOperator && (
+                  <SetSecretButton name={secret} suppliedBy={secret.startsWith(`${service}/`) ? project : undefined} />
+                ),
             },
           ]}
         />

@@ -1,38 +1,65 @@
-import { Textarea } from '@mantine/core'
+import { Textarea, TextInput } from '@mantine/core'
 import { useQuery, useQueryClient } from '@tanstack/react-query'
-import { useRef } from 'react'
-import type { DeploymentStatus } from '../../../../src/api/types.ts'
+import { useRef, useState } from 'react'
 import { call } from '../../api/http.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 
-/** Replaces a secret's value. The value exists only in the input field, so it is gone once the dialog closes. */
-export function SetSecretButton({ name, deployment }: { name: string } & Pick<DeploymentStatus, 'deployment'>) {
+export function useSecrets() {
+  return useQuery({ queryKey: ['secrets'], queryFn: ({ signal }) => call('GET /api/secrets', { signal }) })
+}
+
+/**
+ * Sets a secret's value. The value exists only in the input field, so it is gone once the dialog closes.
+ * @param props.name with `isNew`, the start of the name, which the user completes
+ * @param props.suppliedBy the project whose file may supply the value
+ */
+export function SetSecretButton(props: { name: string; isNew?: boolean; suppliedBy?: string | undefined }) {
+  const { isNew = false, suppliedBy } = props
+  const [typed, setTyped] = useState(props.name)
+  const name = isNew ? typed.trim() : props.name
   const queries = useQueryClient()
   const field = useRef<HTMLTextAreaElement>(null)
-  const { data } = useQuery({ queryKey: ['secrets'], queryFn: ({ signal }) => call('GET /api/secrets', { signal }) })
-  const users = data?.secrets.find((secret) => secret.name === name)?.used_by.join(', ')
+  const current = useSecrets().data?.secrets.find((secret) => secret.name === name)
+  const users = current?.used_by.join(', ')
   const save = async (): Promise<void> => {
     const value = field.current?.value ?? ''
+    if (name === '' || name.endsWith('/')) throw new Error(`Enter the full name, such as ${props.name}api-key.`)
     if (value === '') throw new Error('Enter the new value.')
     await call('PUT /api/secrets/{name}', { params: { name }, body: { value } })
+    setTyped(props.name)
   }
   return (
     <ConfirmButton
-      text="Set…"
-      title={`Set secret ${escapeInvisible(name)}`}
-      confirm="Save and redeploy"
+      text={isNew ? 'Add secret…' : 'Set…'}
+      title={isNew ? 'Add a secret' : `Set secret ${escapeInvisible(name)}`}
+      confirm={users ? 'Save and redeploy' : 'Save'}
       appearance="link"
       perform={save}
       onDone={() => void queries.invalidateQueries()}
     >
       <div className="form">
+        {isNew && (
+          <TextInput
+            label="Name"
+            value={typed}
+            onChange={(event) => setTyped(event.currentTarget.value)}
+            autoCapitalize="none"
+            spellCheck={false}
+            data-autofocus
+          />
+        )}
         <Textarea label="New value" ref={field} spellCheck={false} autoComplete="off" data-autofocus />
-        <p>Every service that uses this secret is redeployed{users ? `: ${escapeInvisible(users)}` : ''}.</p>
-        {deployment.project !== undefined && name.startsWith(`${deployment.service}/`) && (
+        {isNew && current && <p className="note note-warn">This secret exists. Saving replaces its value.</p>}
+        <p>
+          {users
+            ? `Every service that uses this secret is redeployed: ${escapeInvisible(users)}.`
+            : 'A service receives the secret once its file lists it under "secrets".'}
+        </p>
+        {suppliedBy !== undefined && (
           <p className="note note-warn">
-            If the file of the project {escapeInvisible(deployment.project)} supplies this value, its next deploy undoes
-            this change.
+            If the file of the project {escapeInvisible(suppliedBy)} supplies this value, its next deploy undoes this
+            change.
           </p>
         )}
       </div>

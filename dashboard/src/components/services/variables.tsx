@@ -3,8 +3,6 @@ import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import type { DeploymentStatus } from '../../../../src/api/types.ts'
 import { call, messageOf } from '../../api/http.ts'
-import { hasRole } from '../../api/session.ts'
-import { useLive } from '../../live/use-live.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
 import { type Column, DataTable } from '../data-table.tsx'
 import { Empty, ErrorMessage } from '../empty.tsx'
@@ -12,6 +10,7 @@ import { ServiceChangeNote } from '../projects/project-note.tsx'
 import { Section } from '../section.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 import { useServiceAction } from './service-control.tsx'
+import { useMayOperate } from '../../live/use-rights.ts'
 
 const REDEPLOYS =
   'The service is redeployed with the change, and rolled back if it does not become healthy. A stopped service stays stopped.'
@@ -19,7 +18,7 @@ const REDEPLOYS =
 /** A deployment's environment variables. Operators see their values and can change them. */
 export function Variables({ deployment }: Pick<DeploymentStatus, 'deployment'>) {
   const { service, generation, env_names: names = [] } = deployment
-  const isOperator = hasRole(useLive().session.me, 'operator')
+  const isOperator = useMayOperate({ service })
   const { onDone } = useServiceAction(service)
   const { data, error } = useQuery({
     queryKey: ['variables', service, generation],

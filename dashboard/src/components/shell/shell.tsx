@@ -33,6 +33,9 @@ import {
 } from './icons.tsx'
 import { usePending } from '../nodes/pending.tsx'
 import { toneOf } from '../state.tsx'
+import { useSeesCluster } from '../../live/use-rights.ts'
+import { grantText } from '../../../../src/base/identity.ts'
+import { PageHeader } from '../page-header.tsx'
 
 /** Navigation links. Phones show the first five and put the rest under "More". */
 const LINKS = [
@@ -49,9 +52,11 @@ const LINKS = [
   { to: '/certificates', key: '8', text: 'Certificates', icon: <CertificatesIcon /> },
   { to: '/people', key: '9', text: 'Users', icon: <UsersIcon /> },
 ] as const
+/** The pages that show nothing of a single project. */
+const CLUSTER_PAGES = ['/tasks', '/updates', '/certificates']
 const ON_PHONE = 5
-/** Number of navigation links that are used daily. They come first, and a gap separates them from the other links. */
-const DAILY = 8
+/** The links that are used daily come first. A gap separates them from this link and the rest. */
+const FIRST_RARE = '/backups'
 
 /** Layout of every page: navigation, cluster status and connection status. */
 export function Shell() {
@@ -66,7 +71,9 @@ export function Shell() {
   usePageTitle(name, bad, !isKnown ? 'off' : bad > 0 ? 'bad' : urgent.length > 0 ? 'warn' : 'ok')
   useKeys(() => setHelpOpen(true))
   const needs = badgesOf(useServices(), urgent, usePending().length)
-  const links = LINKS.filter(({ to }) => to !== '/people' || hasRole(session.me, 'admin'))
+  const hidden = useSeesCluster() ? [] : CLUSTER_PAGES
+  const isHidden = useRouterState({ select: ({ matches }) => matches.some(({ routeId }) => hidden.includes(routeId)) })
+  const links = LINKS.filter(({ to }) => (to === '/people' ? hasRole(session.me, 'admin') : !hidden.includes(to)))
   return (
     <div className="shell">
       <a className="skip" href="#main">
@@ -83,7 +90,7 @@ export function Shell() {
             <Link
               key={to}
               to={to}
-              className={`nav-link ${index >= ON_PHONE ? 'nav-late' : ''} ${index === DAILY ? 'nav-gap' : ''}`}
+              className={`nav-link ${index >= ON_PHONE ? 'nav-late' : ''} ${to === FIRST_RARE ? 'nav-gap' : ''}`}
               style={{ '--from-below': links.length - index } as CSSProperties}
               activeOptions={{ exact: to === '/' }}
               title={`${text} (${key})`}
@@ -104,7 +111,14 @@ export function Shell() {
       </header>
       <ConnectionBanner />
       <main className="main" id="main" tabIndex={-1} onClick={() => setOpen(false)}>
-        <Outlet />
+        {isHidden ? (
+          <PageHeader
+            title="No access"
+            lead="This page is about the whole cluster, and your account is limited to projects."
+          />
+        ) : (
+          <Outlet />
+        )}
       </main>
       <Dialog title="Keyboard shortcuts" isOpen={isHelpOpen} onClose={() => setHelpOpen(false)}>
         <dl className="facts">
@@ -209,7 +223,7 @@ function Footer() {
   const scheme = useComputedColorScheme('light')
   return (
     <div className="nav-foot">
-      <Link to="/settings" className="who" title={`Your account: ${session.me.name}, ${session.me.role}`}>
+      <Link to="/settings" className="who" title={`Your account: ${session.me.name}, ${grantText(session.me)}`}>
         <b>{session.me.name}</b>
         <span className="hidden-text">, your account</span>
       </Link>

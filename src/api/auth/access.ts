@@ -264,7 +264,7 @@ export const ACCESS = {
   'GET /api/gateways': { ...VIEWERS, scope: 'handler', tokens: ['previews'] },
   'PUT /api/gateways/{id}': ADMINS,
   'DELETE /api/gateways/{id}': ADMINS,
-  'GET /api/zones': VIEWERS,
+  'GET /api/zones': { ...VIEWERS, scope: 'handler' },
   'PUT /api/zones/{zone}': ADMINS,
   'DELETE /api/zones/{zone}': ADMINS,
   'POST /api/hosts/{host}/adopt': ADMINS,

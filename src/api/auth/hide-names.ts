@@ -1,6 +1,6 @@
 /** The fields in which the cluster explains something. An explanation may name any service, such as the one that holds a port. */
 const EXPLANATIONS: ReadonlySet<string> = new Set(
-  'attention brief detail details headline message note notes plan_problem problem problems reason reasons remedy summary text title warning warnings'.split(
+  'attention brief detail details headline message note notes plan_problem problem problems reason reasons remedy summary text title warning warnings withdrawal'.split(
     ' ',
   ),
 )

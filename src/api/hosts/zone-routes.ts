@@ -24,7 +24,14 @@ export function registerZoneRoutes(app: App, needs: RouteNeeds): void {
       tags,
       response: responses({ 200: ZONES }),
     },
-    handler: async () => ({ zones: zones().list() }),
+    handler: async ({ rights }) => {
+      const all = zones().list()
+      if (rights.seesAll) return { zones: all }
+      const { hasService } = rights.visible()
+      const own = needs.gatewayAdmin?.hosts().flatMap(({ name, service }) => (hasService(service) ? name : [])) ?? []
+      const trimmed = all.map((zone) => ({ ...zone, names: zone.names.filter(({ name }) => own.includes(name)) }))
+      return { zones: trimmed.filter(({ names }) => names.length > 0) }
+    },
   })
 
   app.route({

@@ -179,7 +179,7 @@ function scopedAlerts(all: NonNullable<Sources['alerts']>, rights: Rights): NonN
       const silences = listed.silences.filter(
         ({ service, alert_id: id }) => scope.hasService(service) || alerts.some((alert) => alert.id === id),
       )
-      return rights.withoutForeignNames({ alerts, silences, targets: [] })
+      return rights.withoutForeignNames({ alerts, silences, targets: [], hides_targets: true })
     },
   }
 }

@@ -2,7 +2,7 @@ import { ACCOUNT, INVITEE, RECOVERY_CODES, TOTP_SECRET } from './schemas.ts'
 import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
-import type { Principal } from '../../base/identity.ts'
+import { grantOf, type Principal } from '../../base/identity.ts'
 import { tokenOf } from '../auth/authenticator.ts'
 import { isServiceAccountToken } from '../auth/service-account-token.ts'
 import type { Accounts } from './accounts.ts'
@@ -55,13 +55,13 @@ export function registerAccountRoutes(app: App, needs: RouteNeeds): void {
     },
     handler: async ({ caller, headers }) => {
       if (caller.kind !== 'person') throw new RpcError('P2P_RPC_ACCESS_DENIED', 'Only users have accounts')
-      const { name, role } = caller
+      const { name } = caller
       const account = accounts().get(name)
-      if (!account) return { name, role, is_user: false, has_code: false, passkeys: [], sessions: [] }
+      if (!account) return { name, ...grantOf(caller), is_user: false, has_code: false, passkeys: [], sessions: [] }
       const sid = await sessionIdOf(headers)
       return {
         name,
-        role,
+        ...grantOf(caller),
         is_user: true,
         has_code: account.hasCode,
         passkeys: account.passkeys.map(toSnakeCase),

@@ -35,6 +35,7 @@ export const ACCOUNT = z
   .object({
     name: z.string(),
     role: z.enum(USER_ROLES),
+    ...MEMBERSHIP,
     is_user: z.boolean().register(SCHEMA_DOCS, {
       description:
         'False when signed in with the operator credential, which has no second factor, passkeys or sessions',

@@ -9,6 +9,7 @@ import { plain, styler } from '../output/style.ts'
 import { askSecret } from '../prompt.ts'
 import { connect, type Session } from '../session/connect.ts'
 import { userPassword } from '../session/sign-in/new-password.ts'
+import { grantText } from '../../base/identity.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   showAccountCommand(command).action(wrap(showAccount))
@@ -22,7 +23,8 @@ async function showAccount(cli: CliContext, flags: FlagsOf<typeof showAccountCom
   const session = await connect(cli, flags)
   const account = await session.call('GET /auth/account')
   await show(cli, flags.output, account, () => {
-    const { name, role, is_user: isUser, has_code: hasCode, passkeys, sessions } = account
+    const { name, is_user: isUser, has_code: hasCode, passkeys, sessions } = account
+    const role = plain(grantText(account))
     if (!isUser) return facts(cli, [['Signed in as', `${plain(name)}, ${role} (not a user account)`]])
     const nowMs = cli.wallMs()
     const formatLastUse = (atMs: number | undefined): string =>

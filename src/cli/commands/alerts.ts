@@ -67,7 +67,7 @@ async function listAlerts(cli: CliContext, flags: FlagsOf<typeof listAlertsComma
           { title: 'ERROR', value: ({ failure }) => plain(failure ?? '') },
         ])}`,
       )
-    } else parts.push('\nNo notification targets. Add one with: p2p alerts add\n')
+    } else if (!response.hides_targets) parts.push('\nNo notification targets. Add one with: p2p alerts add\n')
     return parts.join('')
   })
 }

@@ -127,6 +127,7 @@ export const ALERTS = z.object({
   ),
   silences: z.array(SILENCE),
   targets: describe(z.array(ALERT_TARGET), 'Notification targets'),
+  hides_targets: describe(z.literal(true).optional(), 'Set for a member, whose `targets` is always empty'),
 })
 export type AlertsWire = z.infer<typeof ALERTS>
 

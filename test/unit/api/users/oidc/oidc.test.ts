@@ -14,6 +14,7 @@ import { ManualClock } from '../../../../support/manual-clock.ts'
 import { CLIENT, type StubProvider, startProvider } from '../../support/stub-provider.ts'
 import { StorageError } from '../../../../../src/base/errors.ts'
 import { StubAudit } from '../../support/stub-audit.ts'
+import { grantText } from '../../../../../src/base/identity.ts'
 
 const REDIRECT = 'https://node.example:8001/auth/oidc/callback'
 const isRefused = { code: 'P2P_AUTH_OIDC_REFUSED' }
@@ -60,6 +61,27 @@ test('a user gets a prefixed name and the highest mapped role', async () => {
   flow.provider.claims = { sub: '4711', realm_access: { roles: ['devs', 'bosses'] } }
   const { name, role } = await flow.signIn()
   assert.deepEqual([name, role], ['oidc:4711', 'admin'], 'falls back to the subject without the claim')
+})
+
+test('groups give roles in projects, and no group raises the role of another', async () => {
+  await using flow = await started({
+    roles: {
+      all: 'viewer',
+      ops: 'operator',
+      shop: { role: 'operator', projects: ['shop'] },
+      audit: { role: 'viewer', projects: ['payroll', 'shop'] },
+    },
+  })
+  for (const [groups, expected] of [
+    ['audit', 'viewer of payroll, shop'],
+    ['audit all', 'viewer'],
+    ['shop audit', 'operator of shop; viewer of payroll'],
+    ['shop audit all', 'operator of shop; viewer of all projects'],
+    ['shop ops', 'operator'],
+  ] as const) {
+    flow.provider.claims = { preferred_username: 'ada', realm_access: { roles: groups.split(' ') } }
+    assert.equal(grantText(await flow.signIn()), expected)
+  }
 })
 
 test('fetches name and role from UserInfo if the ID token lacks them, and requires the same subject', async () => {

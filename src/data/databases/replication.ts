@@ -40,6 +40,8 @@ export interface ServerState {
   isSynchronous: boolean
   /** Set if it runs with other settings than the user's, which it needed as a standby. */
   needsRestart?: boolean
+  /** Set if a standby replays nothing until it restarts, as after its primary has raised a limit. */
+  isStalled?: boolean
   /** The end of a primary's log. */
   offset: number
   /** Those that a primary streams to. `offset` is how much of the log each has stored. */

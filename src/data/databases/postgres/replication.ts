@@ -12,7 +12,7 @@ import { script } from '../script.ts'
 const STATE = script('postgres/scripts/replica-state.sql')
 const SLOTS = script('postgres/scripts/replica-slots.sql')
 /** The startup process waits for more only after it has replayed everything on its disk. */
-const RECEIVED_WHEN_IDLE = `SELECT coalesce(pg_last_wal_receive_lsn() - '0/0', 0)::float8 FROM pg_stat_activity, pg_wal_replay_resume()
+const RECEIVED_WHEN_IDLE = `SELECT coalesce(pg_last_wal_receive_lsn() - '0/0', 0)::float8 FROM pg_stat_activity
   WHERE backend_type = 'startup' AND wait_event IN ('RecoveryWalStream', 'RecoveryRetrieveRetryInterval')
   AND NOT EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming')`
 const OLDEST_OFFSET = `SELECT min(('x' || substr(name, 9, 8))::bit(32)::bigint * 4294967296 + ('x' || substr(name, 17))::bit(32)::bigint * size)::float8

@@ -59,6 +59,7 @@ export class Replica implements ReplicaRoutes {
   #barrier: { runId: string; revision: number; offset: number } | undefined
   /** The data that was not found. This is not stored, so a restart of the node finds a disk that has been mounted since. */
   #lostId: number | undefined
+  #restartedEpoch: number | undefined
   #activity: 'cloning' | 'stopped' | undefined
 
   constructor(needs: ReplicaNeeds) {
@@ -135,6 +136,7 @@ export class Replica implements ReplicaRoutes {
       if ((mark.identity ?? state.identity) !== state.identity || (state.isPrimary && !isPrimary))
         return void (this.#lostId = mark.dataId)
       if (mark.identity === undefined) await this.#amend(mark, { identity: state.identity })
+      if (state.isStalled) return await server.restart()
       const report = isPrimary ? await this.#lead(replication, runId, server, state) : await follow(server, state)
       this.#seen = { runId, report: { revision, ...report } }
     } catch (error) {
@@ -153,7 +155,10 @@ export class Replica implements ReplicaRoutes {
     const nodeIds = replication.standbys.map(({ nodeId }) => nodeId)
     let state = found
     if (state.isSynchronous !== isSynchronous) await server.setSynchronous(isSynchronous)
-    if (!state.isPrimary) await server.promote()
+    // It may no longer need its raised limits, which would stall the other standby.
+    const restartsFirst = state.needsRestart && this.#restartedEpoch !== replication.epoch
+    this.#restartedEpoch = replication.epoch
+    if (!state.isPrimary && !restartsFirst) await server.promote()
     if (state.needsRestart) return server.restart().then(() => ({ state: 'paused' }))
     await server.keepLogFor(nodeIds.map(standbyName))
     if (!state.isPrimary || state.isSynchronous !== isSynchronous) state = await server.inspect()

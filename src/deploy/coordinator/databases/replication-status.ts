@@ -7,7 +7,7 @@ import type { AssignmentReport } from '../../model.ts'
 import { deploymentOf, healthyCount, placesOf, type ServicePlan } from '../../plan/index.ts'
 import { currentReport, followers, lagOf, type Reports, streamingStandbys } from '../../plan/replication/copy-facts.ts'
 import { copyNodes } from '../../plan/replication/replicated-plan.ts'
-import { failoverObstacle } from '../../plan/replication/step-replication.ts'
+import { failoverObstacle, PHASE_MS_MAX } from '../../plan/replication/step-replication.ts'
 
 type Copy = ReplicationStatus['copies'][number]
 
@@ -84,7 +84,9 @@ function problemOf(
   const wait = `Wait for that to finish. If it does not, see: p2p logs ${service}`
   const { state: reported } = reports.report(primary.nodeId) ?? {}
   if (isBroken(primary) && reported !== 'paused') {
-    const obstacle = replication.change?.kind === 'forced' ? undefined : failoverObstacle(replication, reports)
+    const isSlow = replication.phase === 'electing' && (timers?.revisionMs ?? 0) > PHASE_MS_MAX
+    const unproven = replication.change?.kind === 'forced' ? undefined : failoverObstacle(replication, reports)
+    const obstacle = unproven ?? (isSlow ? 'a standby has not finished replaying its log' : undefined)
     if (obstacle === undefined)
       return { kind: 'changing', text: `${copyText(primary)}. A standby is taking over`, remedy: wait }
     // A new leader has not heard from the standbys yet.

@@ -48,7 +48,9 @@ export class RoleChanges {
       const { primary, standbys } = replication
       if (reports.report(primary.nodeId)?.state === 'primary')
         return `its primary on ${primary.nodeId} works. To change it without loss, run: p2p db switchover ${service}`
-      const obstacle = failoverObstacle(replication, reports)
+      const obstacle =
+        failoverObstacle(replication, reports) ??
+        (replication.phase === 'electing' ? 'it is already waiting for its standbys to replay their logs' : undefined)
       if (obstacle === undefined) return beginChange(replication, { kind: 'failover' }, this.#wallMs)
       const online = this.#needs.reconciler.reports()
       if (

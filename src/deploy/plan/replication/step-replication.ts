@@ -19,7 +19,7 @@ import { stepStandbys } from './step-standbys.ts'
 /** A server on a live node gets this long to restart, because a failover costs a clone. */
 const PRIMARY_DOWN_MS_MAX = 15_000
 /** After this, a switchover stops waiting for the shutdown, and an election returns to a primary that is still there. */
-const PHASE_MS_MAX = 30_000
+export const PHASE_MS_MAX = 30_000
 /** Writes would pause until a standby has replayed its lag. */
 const SWITCHOVER_LAG_BYTES_MAX = 64 * 2 ** 20
 
@@ -137,7 +137,7 @@ function elect(replication: Replication, facts: CopyFacts): Replication {
     state !== 'cloning' &&
     !facts.isLost(nodeId) &&
     facts.report(nodeId)?.state !== 'missing' &&
-    (!isLate || isRunningStandby(facts.report(nodeId)))
+    (!isLate || facts.report(nodeId)?.position !== undefined)
   const asked = isForced ? standbys.filter(mayAnswer) : followers(replication)
   const answers = asked.flatMap((standby) => {
     const { position } = currentReport(replication, facts, standby.nodeId) ?? {}

@@ -152,7 +152,7 @@ export class Ledger {
     const failures: string[] = []
     const ended = new AbortController()
     const clients = NODES.map(async (nodeId) => {
-      for (; !ended.signal.aborted; await pause(100)) {
+      for (; !ended.signal.aborted; await pause(200)) {
         const { response } = await this.append(nodeId)
         if (response !== 'confirmed') failures.push(response)
       }

@@ -5,6 +5,7 @@ SELECT json_strip_nulls(json_build_object(
   'isStreaming', EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming'),
   'isSynchronous', current_setting('synchronous_standby_names') = 'ANY 1 (p2p_standby)',
   'needsRestart', current_setting('p2p.has_raised_limits', true) = 'on',
+  'isStalled', CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() END,
   'offset', lsn - '0/0',
   'standbys', (
     SELECT coalesce(json_agg(json_build_object(

@@ -9,7 +9,7 @@ import { promisify } from 'node:util'
 import { eventually } from '../test/e2e/support/node-process.ts'
 import { type Append, Ledger } from '../test/faults/support/copies/ledger.ts'
 import { POSTGRES } from '../test/faults/support/database-cluster.ts'
-import { managedPostgres } from '../test/faults/support/round-trip/managed-kinds.ts'
+import { postgresImage } from '../test/faults/support/round-trip/postgres.ts'
 import { withCleanup } from '../test/support/cleanup.ts'
 import { AS_POSTGRES, patroniFailovers } from './support/patroni.ts'
 
@@ -18,6 +18,7 @@ import { AS_POSTGRES, patroniFailovers } from './support/patroni.ts'
  *   node --conditions=source bench/database-copies.ts [pauses] [failover] [throughput] [saturation] [patroni]
  */
 
+const SERVER = { kind: 'postgres', repository: 'postgres', version: '15', image: postgresImage(15, POSTGRES) } as const
 const CUTS = { own: 20, patroni: 3 }
 const ROUNDS = 5
 const WRITE_EVERY_MS = 50
@@ -30,7 +31,7 @@ await withCleanup(async (cleanup) => {
   const parts = [pauses, failover, throughput, saturation].filter(({ name }) => isWanted(name))
   if (parts.length === 0) return
   const machines = await startMachines(cleanup, [], { hasEngines: false, hasSmallDisks: false })
-  const ledger = new Ledger(machines, managedPostgres(), 'program')
+  const ledger = new Ledger(machines, SERVER, 'program')
   await ledger.create({ copies: 3 })
   for (const part of parts) await part(machines, ledger)
   await ledger.check()
@@ -94,7 +95,7 @@ async function throughput(machines: Machines, ledger: Ledger): Promise<void> {
   const primary = await ledger.whole()
   const on = async (nodeId: string, ...words: string[]): Promise<string> =>
     (await promisify(execFile)('ip', [...machines.hostOf(nodeId).prefix.slice(1), ...words], { cwd: '/' })).stdout
-  const direct = new Ledger(machines, managedPostgres(), 'program', 'direct')
+  const direct = new Ledger(machines, SERVER, 'program', 'direct')
   await direct.create({ label: { node: primary } })
   const asAdmin = (...statements: string[]) =>
     machines.run('db', 'shell', direct.database, '--admin', '--', ...statements.flatMap((each) => ['-c', each]))

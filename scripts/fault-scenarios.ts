@@ -5,7 +5,7 @@
 import { APPS, type AppName } from './gallery.ts'
 import { inSample, type Shard } from './sample.ts'
 
-const SHARDS = 12
+const SHARDS = 18
 
 /** Scenarios that are split into NAME-1, NAME-2 and so on. */
 export const PART_COUNTS = {
@@ -54,7 +54,7 @@ const WHOLE = {
   'recover-all-moved': [9, 'recovery', 55],
   'emptied-etcd': [10, 'software', 55],
   'etcd-snapshot': [3, 'software', 190],
-  'frozen-etcd': [1, 'software', 290],
+  'frozen-etcd': [17, 'software', 290],
   'old-etcd': [9, 'software', 70, 'old etcd'],
   'earlier-release': [3, 'software', 80],
   'earlier-release-elsewhere': [6, 'software', 90],
@@ -97,11 +97,11 @@ const WHOLE = {
   'managed-redis': ['data', 'managed-databases', 110, [...ROUND_TRIP, 'redis-server', 'python3-redis']],
   'managed-valkey': ['data', 'managed-databases', 110, [...ROUND_TRIP, 'valkey server', 'python3-redis']],
   'copies-failover': ['data', 'database-copies', 150, COPIES],
-  'copies-faults-15': [1, 'database-copies', 300, COPIES],
-  'copies-faults-18': [7, 'database-copies', 300, COPIES],
-  'copies-postgres': [2, 'database-copies', 400, COPIES],
-  'copies-redis': [8, 'database-copies', 300, COPIES],
-  'copies-valkey': [6, 'database-copies', 300, [...COPIES, 'valkey server']],
+  'copies-faults15': [13, 'database-copies', 300, COPIES],
+  'copies-faults18': [16, 'database-copies', 300, COPIES],
+  'copies-postgres': [14, 'database-copies', 500, COPIES],
+  'copies-redis': [15, 'database-copies', 300, COPIES],
+  'copies-valkey': [18, 'database-copies', 300, [...COPIES, 'valkey server']],
 } satisfies Record<string, [shard: Shard, file: string, seconds: number, needs?: string | string[]]>
 
 export type ScenarioName = keyof typeof WHOLE | AppName | `${keyof typeof PART_COUNTS}-${number}`

@@ -80,12 +80,12 @@ test('a benchmark lists the unpacked programs that it and its support files use'
 
 test('consecutive samples take every slow file and fault scenario in turn, and are about equally long', () => {
   for (const first of [1, 12]) {
-    const samples = Array.from({ length: 12 }, (_, index) => first + index)
+    const samples = Array.from({ length: 18 }, (_, index) => first + index)
     assert.deepEqual(new Set(samples.flatMap(chooseScenarios)), new Set(SCENARIOS))
     assert.deepEqual(new Set(samples.slice(0, 6).flatMap((each) => fullFiles(each))), new Set(filesOf(fullFiles())))
   }
   const minutes = (jobs: Job[]): number => jobs.reduce((sum, job) => sum + (job.estimatedSeconds ?? 0), 0) / 60
-  for (let sample = 1; sample <= 12; sample++) {
+  for (let sample = 1; sample <= 18; sample++) {
     const chosen = chooseScenarios(sample)
     assert.ok(chosen.some(({ file }) => file.includes('gallery')))
     assert.equal(chosen.filter(isOnServer).length, 1)
@@ -111,7 +111,7 @@ test('every sample runs the data tests, in a sandbox and without a retry', () =>
       all.some(({ label }) => label.includes(name)),
       name,
     )
-  for (let sample = 1; sample <= 12; sample++)
+  for (let sample = 1; sample <= 18; sample++)
     assert.deepEqual(dataJobs(chooseScenarios(sample), fullFiles(sample)), all)
 })
 

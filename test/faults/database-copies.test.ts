@@ -27,12 +27,17 @@ type Trial = (machines: Machines, ledgers: Ledger[], note: (text: string) => voi
 scenario('copies-failover', 'one lost machine needs nobody, and two need --accept-loss', (cleanup) =>
   withLedgers(cleanup, POSTGRES_15, lostMachines, ['program']),
 )
-scenario('copies-faults-15', 'generated faults', (cleanup) => withLedgers(cleanup, POSTGRES_15, generatedFaults))
-scenario('copies-faults-18', 'generated faults', (cleanup) => withLedgers(cleanup, POSTGRES_18, generatedFaults))
-for (const kind of [POSTGRES_15, managedRedis('redis'), managedRedis('valkey')])
-  scenario(`copies-${kind.kind as 'postgres'}`, 'every operation works after a failover', (cleanup) =>
-    withLedgers(cleanup, kind, everyOperation(kind)),
-  )
+scenario('copies-faults15', 'generated faults', (cleanup) => withLedgers(cleanup, POSTGRES_15, generatedFaults))
+scenario('copies-faults18', 'generated faults', (cleanup) => withLedgers(cleanup, POSTGRES_18, generatedFaults))
+scenario('copies-postgres', 'every operation works after a failover', (cleanup) =>
+  withLedgers(cleanup, POSTGRES_15, everyOperation(POSTGRES_15.next)),
+)
+scenario('copies-redis', 'every operation works after a failover', (cleanup) =>
+  withLedgers(cleanup, managedRedis('redis'), everyOperation()),
+)
+scenario('copies-valkey', 'every operation works after a failover', (cleanup) =>
+  withLedgers(cleanup, managedRedis('valkey'), everyOperation()),
+)
 
 async function withLedgers(
   cleanup: Cleanup,
@@ -143,7 +148,7 @@ async function generatedFaults(...[machines, ledgers, note]: Parameters<Trial>):
   }
 }
 
-function everyOperation({ next }: ManagedKind): Trial {
+function everyOperation(next?: ManagedKind['next']): Trial {
   return async (machines, ledgers, note) => {
     const { run, faults } = machines
     // The clients are idle, because Redis may lose its last writes.

@@ -21,6 +21,8 @@ const APP = buildSync({
   external: ['pg-native', '@node-rs/xxhash', '@opentelemetry/api'],
 })
 
+export type Server = Pick<ManagedKind, 'kind' | 'repository' | 'version' | 'image'>
+
 export interface Append {
   number: number
   sentMs: number
@@ -36,11 +38,11 @@ export class Ledger {
   keys: object = {}
   confirmed: Append[] = []
   readonly #machines: Machines
-  readonly #kind: ManagedKind
+  readonly #kind: Server
   readonly #form: DatabaseForm
   #last = 0
 
-  constructor(machines: Machines, kind: ManagedKind, form: DatabaseForm, name: string = form) {
+  constructor(machines: Machines, kind: Server, form: DatabaseForm, name: string = form) {
     this.#machines = machines
     this.#kind = kind
     this.#form = form

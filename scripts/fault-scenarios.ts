@@ -5,7 +5,8 @@
 import { APPS, type AppName } from './gallery.ts'
 import { inSample, type Shard } from './sample.ts'
 
-const SHARDS = 18
+/** The parts of a scenario wrap around within this many shards. */
+const SHARDS = 12
 
 /** Scenarios that are split into NAME-1, NAME-2 and so on. */
 export const PART_COUNTS = {

@@ -202,7 +202,12 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
     !input.artifact.image &&
     before && { ...before.manifest, env: next.manifest.env }
   const changes = changesWithManifest(before, known ? { deployment, manifest: known } : next)
-  const notes = [...retainedVariableNotes(request, base, next), ...release.notes, ...shared.notes]
+  const notes = [
+    ...retainedVariableNotes(request, base, next),
+    ...release.notes,
+    ...shared.notes,
+    ...(copies.notes ?? []),
+  ]
   const confirmations = [...(group.confirmations ?? []), ...shared.confirmations]
   return {
     deployment,

@@ -51,6 +51,8 @@ function splitData({ before, next, plans }: Change): string[] {
 function orderNotes({ before, next, placed, plans }: Change): string[] {
   const { service, job } = next.deployment
   if (job || !placed.some(({ replaces }) => replaces)) return []
+  if (before?.deployment.database?.copies && next.deployment.database?.copies)
+    return ['Update order: one standby at a time, and then a switchover. A continuous backup gets a short gap']
   const write = writablePaths(next)
   // A service with volumes has a place for its data even while its own data directory is empty.
   const places = plans.find((plan) => plan.service === service)?.data ?? []

@@ -50,8 +50,10 @@ export interface ServicePlan {
   job?: JobPlan
   /** Set for a database with copies. `nodes` and `data` then name only its primary. */
   replication?: Replication | undefined
-  /** How long the revision has lasted, and how long each copy that is down has been so. */
-  replicationTimers?: { revision: number; revisionMs: number; downMs: Readonly<Record<NodeId, number>> } | undefined
+  /** How long the revision has lasted, and how long each copy that is down has been so. `isIdle`: the last pass found nothing to do. */
+  replicationTimers?:
+    | { revision: number; revisionMs: number; isIdle?: boolean; downMs: Readonly<Record<NodeId, number>> }
+    | undefined
 }
 
 export interface PlacedInstances {

@@ -112,6 +112,7 @@ function lossOf(
   }
   const cannotMove = (name: string): boolean => {
     const status = deployed.get(name)
+    if (status?.replication?.problem?.kind === 'changing') return false
     return !status || status.cause === 'placement' || status.data?.nodeIds?.includes(nodeId) === true
   }
   // The dead node's record never changes, so later it also lists services that have been removed, or that are merely restarting.
@@ -171,7 +172,8 @@ function describe(
     detail: `${own.detail} ${outcome}${titles.length > 0 ? ` Related: ${sentence(listed(titles, '; '))}` : ''}`,
     remedy:
       restores[0] === undefined
-        ? own.remedy
+        ? (consequences.find(({ cause, severity }) => cause === 'database-copies' && severity === 'error') ?? own)
+            .remedy
         : `${restores[0]}${others}${isDead ? ` With an empty machine, p2p setup --replace ${own.node_id} restores all of it.` : ''}`,
   }
 }

@@ -33,13 +33,13 @@ export function DatabaseFacts({ status }: { status: DeploymentStatus }) {
   ]
   return (
     <>
+      <DatabaseCopies status={status} />
       <Section title={`Database ${escapeInvisible(service)}`}>
         <div className="form">
           <Facts facts={facts} isRow />
           {running > 0 && error && <p className="warn wrap">{escapeInvisible(messageOf(error))}</p>}
         </div>
       </Section>
-      <DatabaseCopies status={status} />
     </>
   )
 }

@@ -307,6 +307,8 @@ export class ContinuousBackups {
       Object.assign(progress, { unpruned: 0, lastPrunedFor: newest })
       await this.#prune(name, nodeId, operation)
     })
+    // The gap after a change of primary lasts until the next physical copy.
+    if (directory.plan.replication && this.needsCopy(directory)) return this.#advance(directory, nodeId, operation)
     if (clock.nowMs() - progress.savedMs > SAVE_EVERY_MS) await this.#save(name)
   }
 

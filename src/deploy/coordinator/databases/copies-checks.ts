@@ -21,7 +21,7 @@ export function copiesRemarks(
   next: Deployment,
   placed: DeployPlan['nodes'],
   cluster: Cluster,
-): { refusals: DeployPlan['refusals']; warnings: string[] } {
+): { refusals: DeployPlan['refusals']; warnings: string[]; notes?: string[] } {
   const { service, database } = next
   const plan = cluster.plans.find((each) => each.service === service)
   const hadCopies = plan?.replication !== undefined || (plan && lastGood(plan)?.database?.copies) !== undefined
@@ -38,7 +38,14 @@ export function copiesRemarks(
       `${only} is the only coordinator, so there is no failover while it is down, and it keeps the primary only if no other node can. Run three coordinators: p2p coordinators add`,
     mayLose && `In a failover, ${databaseTitle(database)} can lose ${mayLose}`,
   ]
-  return { refusals, warnings: hadCopies ? [] : warnings.filter((text) => text !== undefined) }
+  if (hadCopies || message) return { refusals, warnings: [] }
+  const primary = placed.flatMap(({ nodeId, to }) => (to > 0 ? nodeId : []))
+  const standbys = standbyNodes(next, primary, cluster).slice(0, database.copies - 1)
+  return {
+    refusals,
+    warnings: warnings.filter((text) => text !== undefined),
+    notes: [`Standbys: probably on ${standbys.join(' and ')}`],
+  }
 }
 
 /** Only the database's own files are replicated, and its primary changes nodes by itself. */

@@ -68,7 +68,7 @@ async function untilSettled(
   return context.until(
     () => {
       const status = read()
-      if (status?.problem?.kind === 'changing') return void context.report(status.problem.text)
+      if (status?.problem?.kind === 'changing') return void context.report(`${service}: ${status.problem.text}`)
       return status ? isDone(status) && status : {}
     },
     () => (read()?.copies.some(({ state }) => state === 'cloning') ? JOB_WAIT_MS_MAX : WAIT_MS_MAX),

@@ -5,7 +5,7 @@ import type { ReplicationStatus } from '../../contract/database-schemas.ts'
 import type { ReplicaReport, Replication } from '../../contract/replication.ts'
 import type { AssignmentReport } from '../../model.ts'
 import { deploymentOf, healthyCount, placesOf, type ServicePlan } from '../../plan/index.ts'
-import { currentReport, followers, lagOf, type Reports, streamingStandbys } from '../../plan/replication/copy-facts.ts'
+import { followers, lagOf, type Reports, streamingStandbys } from '../../plan/replication/copy-facts.ts'
 import { copyNodes } from '../../plan/replication/replicated-plan.ts'
 import { failoverObstacle, PHASE_MS_MAX } from '../../plan/replication/step-replication.ts'
 
@@ -111,12 +111,15 @@ function problemOf(
   const isWhole = streaming >= DATABASE_COPIES - 1 && streaming === followers(replication).length
   if (primary.state === 'serving' && isWhole && replication.isProtected) return undefined
   const pending = copies.filter(({ state }) => state !== 'serving' && state !== 'streaming')
-  const text = pending.map(copyText).join('. ') || 'Its standbys are catching up'
+  const { from, kind } = replication.lastChange ?? {}
+  const hasFailedOver =
+    kind !== 'switchover' && primary.state === 'serving' && pending.some(({ nodeId }) => nodeId === from)
+  const text =
+    [...(hasFailedOver ? [`It has failed over to ${primary.nodeId}`] : []), ...pending.map(copyText)].join('. ') ||
+    'Its standbys are catching up'
   const broken = pending.find(isBroken)
   if (!broken || (streaming === 0 && !pending.every(isBroken))) {
-    // The planner adds a standby as soon as the primary has answered, if there is a node for it.
-    const isSettled = pending.length === 0 && currentReport(replication, reports, primary.nodeId) !== undefined
-    const lacksNode = isSettled && copies.length < DATABASE_COPIES
+    const lacksNode = timers?.isIdle && pending.length === 0 && copies.length < DATABASE_COPIES
     if (!lacksNode) return { kind: 'changing', text, remedy: wait }
     return {
       kind: 'unprotected',

@@ -69,7 +69,11 @@ export function stepReplicatedPlan(before: ServicePlan, cluster: ClusterFacts): 
 
   const next = stepReplication(replication, facts)
   const leaving = next.leaving?.filter((each) => cluster.node(each)?.isDraining)
-  const stepped = { ...plan, replication: { ...next, leaving }, replicationTimers: timers }
+  const stepped = {
+    ...plan,
+    replication: { ...next, leaving },
+    replicationTimers: { ...timers, isIdle: isWorking && next === replication },
+  }
   const promoted = standbyOn(replication, next.primary.nodeId)
   if (promoted) return withPrimary(stepped, promoted, cluster)
   // A primary whose directory was emptied must not become free to start elsewhere.

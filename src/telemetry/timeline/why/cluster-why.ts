@@ -27,6 +27,7 @@ export interface WhyDeployments {
     problems: readonly string[]
     strays?: NonNullable<DeployedService['strays']>
     job?: DeployedService['job']
+    replication?: DeployedService['replication']
     hold?: NonNullable<ServiceWhyFacts['deployment']>['hold']
     instances: readonly { nodeId: string }[]
   }[]
@@ -125,6 +126,7 @@ async function serviceAnswer(
         problems: deployed.problems,
         strays: deployed.strays,
         job: deployed.job,
+        replication: deployed.replication,
         hold: deployed.hold,
         change: deployed.rollout?.state === 'running' ? { waitsBecause: waitReason(deployed.rollout) } : undefined,
       },

@@ -37,6 +37,7 @@ export interface ServiceWhyFacts extends WhyContext {
     problems: readonly string[]
     strays?: readonly StrayCopy[] | undefined
     job?: DeployedService['job']
+    replication?: DeployedService['replication']
     /** Set while an operation keeps the service stopped. */
     hold?: { operation: number; by: string; reason: string } | undefined
     /** The rollout in progress. `waitsBecause` is the reason why the rollout is waiting, if that is known. */

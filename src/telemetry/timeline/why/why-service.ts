@@ -120,6 +120,9 @@ function jobState({ name, deployment }: ServiceWhyFacts): string | undefined {
 function currentState({ name, wanted, running, healthy, nodes, deployment }: ServiceWhyFacts, main?: Problem): string {
   if (main?.id === `deploy/${name}`) return `${name} is not running: ${deployment?.problems[0] ?? main.detail}`
   if (main?.cause === 'service-missing' && !deployment && wanted === 0) return `${name} is not deployed`
+  const { copies = [] } = deployment?.replication ?? {}
+  if (copies.length > 1)
+    return `${name}: ${copies.map(({ role, nodeId, state }) => `the ${role} on ${nodeId} is ${state}`).join(', ')}`
   const counts =
     wanted === 0 && running === 0 ? 'no instances are desired' : `${healthy} of ${wanted} instances are healthy`
   const ill = running > healthy ? `, ${running - healthy} ${running - healthy === 1 ? 'is' : 'are'} not healthy` : ''

@@ -7,7 +7,7 @@ replica_settings() {
   [ -s p2p-identity ] || { od -An -N16 -tx1 /dev/urandom | tr -d ' \n' >p2p-identity && sync p2p-identity .; } || return
   printf '%s\n' "syslog-ident $(cat p2p-identity)" "replicaof $P2P_PRIMARY_HOST $P2P_PRIMARY_PORT" "replica-announce-ip $P2P_STANDBY_NAME" \
     'masteruser p2p' "masterauth \"$(od -An -v -tx1 "$files/admin" | tr -d '\n' | sed 's/ /\\x/g')\"" \
-    'min-replicas-to-write 1' 'min-replicas-max-lag 3' 'repl-diskless-sync-delay 0' 'repl-backlog-size 16mb'
+    'min-replicas-to-write 1' 'repl-diskless-sync-delay 0' 'repl-backlog-size 16mb'
 }
 clone() {
   set -e

@@ -1228,7 +1228,17 @@ export async function startDashboardStub(t: Cleanup, chosen: Partial<StubOptions
     }
     if (pathname.endsWith('/env')) return json(200, { env: { LOG_LEVEL: 'info' } })
     if (pathname === '/api/secrets')
-      return json(200, { secrets: [{ name: 'shop-card-key', used_by: ['shop', 'payments'] }] })
+      return json(200, {
+        secrets: [
+          {
+            name: 'shop-card-key',
+            version: 2,
+            updated_at_ms: NOW_MS - DAY_MS,
+            by: 'person:ada',
+            used_by: ['shop', 'payments'],
+          },
+        ],
+      })
     if (pathname === '/api/logs') return json(200, logPage(written, searchParams))
     if (pathname === '/api/events') {
       const kind = searchParams.get('kind')

@@ -127,12 +127,14 @@ export const SCENARIOS: readonly Scenario[] = [
       return { name, shard, file: 'changes', seconds: PART_SECONDS }
     }),
   ),
-  ...APPS.map(([name, { shard, seconds }]) => ({
+  ...APPS.map(([name, { shard, seconds, standIns }]) => ({
     name,
     shard,
-    file: name.startsWith('new-') ? 'new-projects' : 'gallery',
+    file: standIns ? 'languages' : name.startsWith('new-') ? 'new-projects' : 'gallery',
     seconds,
-    needs: [name, 'bubblewrap', 'restic 0.14', 'curl'],
+    needs: standIns
+      ? [name, ...standIns.map((each) => `${each} image`), 'container engines', 'current Docker', 'curl']
+      : [name, 'bubblewrap', 'restic 0.14', 'curl'],
   })),
 ].map((scenario) => ({ ...scenario, file: `test/faults/${scenario.file}.test.ts` }))
 
@@ -145,7 +147,7 @@ export function needsOf(name: string): string[] {
 export function chooseScenarios(sample: number): Scenario[] {
   // Each list has shards of its own.
   const lists = Map.groupBy(SCENARIOS, (each) =>
-    APPS.some(([app]) => app === each.name) ? 'apps' : isOnServer(each) ? 'server' : 'faults',
+    APPS.some(([app, { standIns }]) => app === each.name && !standIns) ? 'apps' : isOnServer(each) ? 'server' : 'faults',
   )
   return [...lists.values()].flatMap((list) => inSample(list, sample))
 }

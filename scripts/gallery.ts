@@ -1,14 +1,21 @@
 /* The applications in examples/gallery, and what their tests need. */
 import { resolve } from 'node:path'
 
+/** The stand-ins for official images that scripts/stand-ins makes. The first is the base of the others. */
+export const STAND_INS = ['debian', 'python', 'ruby', 'php', 'golang', 'maven', 'postgres'] as const
+
+export type StandIn = (typeof STAND_INS)[number]
+
 interface GalleryApp {
-  /** Decides which samples include its test (scripts/sample.ts). */
+  /** Decides which samples include its test (scripts/sample.ts). An app with `standIns` takes its turn among the fault scenarios. */
   shard: number
   /** The approximate duration of its test. */
   seconds: number
   /** What the example's fetch.sh and the nodes need. */
   debianPackages?: readonly string[]
   condaPackage?: string
+  /** The images that it needs, that of its language first. */
+  standIns?: readonly StandIn[]
 }
 
 const RAILS = ['ruby-rails', 'ruby-bundler', 'ruby-sqlite3', 'puma']
@@ -35,6 +42,7 @@ const GALLERY = {
     debianPackages: ['python3-django', 'python3-whitenoise', 'python3-gunicorn', 'python3-pip'],
   },
   'new-rails': { shard: 2, seconds: 60, debianPackages: RAILS },
+  'notes-django': { shard: 1, seconds: 240, standIns: ['python', 'postgres'] },
 } satisfies Record<string, GalleryApp>
 
 export type AppName = keyof typeof GALLERY

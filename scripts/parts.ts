@@ -1,7 +1,7 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, existsSync, globSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
-import { join, resolve } from 'node:path'
-import { APPS, type AppName, exampleOf } from './gallery.ts'
+import { dirname, join, resolve } from 'node:path'
+import { APPS, type AppName, exampleOf, STAND_INS, type StandIn } from './gallery.ts'
 
 /** An external program that the tests need, and how to install it. */
 export interface Part {
@@ -82,6 +82,11 @@ export const GIT_LFS = join(condaFolder('git-lfs'), 'bin')
 /** Returns the copy of an example that has its application's code. */
 export function fetchedApp(name: AppName): string {
   return join(PARTS_DIRECTORY, 'gallery', name)
+}
+
+/** Returns the archive with the files of a stand-in for an official image. */
+export function standInFile(name: StandIn): string {
+  return join(PARTS_DIRECTORY, 'stand-ins', `${name}.tar.gz`)
 }
 
 /** Root of MariaDB's unpacked packages. */
@@ -188,8 +193,9 @@ export const PARTS: readonly Part[] = [
     name: 'django, psycopg2, tcpdump',
     usedBy: 'the tutorial',
     isThere: () =>
-      ['django-admin', 'tcpdump'].every(hasCommand) && existsSync('/usr/lib/python3/dist-packages/psycopg2'),
-    debianPackages: ['python3-django', 'python3-psycopg2', 'tcpdump'],
+      ['django-admin', 'tcpdump'].every(hasCommand) &&
+      hasPackages(['python3-psycopg2', 'python3-dj-database-url', 'python3-pip']),
+    debianPackages: ['python3-django', 'python3-psycopg2', 'python3-dj-database-url', 'python3-pip', 'tcpdump'],
   },
   { name: 'php', usedBy: 'PHP sites', isThere: () => hasCommand('php'), debianPackages: ['php-cli'] },
   {
@@ -567,6 +573,16 @@ export const PARTS: readonly Part[] = [
     debianPackages: ['python3-pip'],
     condaPackage: 'uv',
   },
+  ...STAND_INS.map(
+    (name): Part => ({
+      name: `${name} image`,
+      tier: 'scenarios',
+      usedBy: 'generated Dockerfiles',
+      isThere: () => existsSync(standInFile(name)),
+      debianPackages: ['debootstrap', 'debian-archive-keyring'],
+      build: () => buildStandIn(name),
+    }),
+  ),
   ...APPS.map(([name, { debianPackages = [], condaPackage }]): Part => {
     const hasScript = existsSync(join(exampleOf(name), 'fetch.sh'))
     return {
@@ -696,7 +712,19 @@ function buildServerImage(): void {
   if (process.arch !== 'x64' || process.getuid?.() !== 0 || !hasCommand('debootstrap')) return
   rmSync(SERVER_IMAGE, { recursive: true, force: true })
   mkdirSync(SERVER_IMAGE, { recursive: true })
-  const script = ['sh', join(import.meta.dirname, 'build-server-image.sh'), SERVER_IMAGE, debianMirror()]
+  runImageScript('build-server-image.sh', SERVER_IMAGE)
+}
+
+function buildStandIn(name: StandIn): void {
+  if (process.getuid?.() !== 0 || !hasCommand('debootstrap')) return
+  const directory = dirname(standInFile(name))
+  mkdirSync(directory, { recursive: true })
+  for (const each of ['debian', name] as const)
+    if (!existsSync(standInFile(each))) runImageScript('stand-ins/build.sh', directory, each)
+}
+
+function runImageScript(file: string, ...args: string[]): void {
+  const script = ['sh', join(import.meta.dirname, file), ...args, debianMirror()]
   const { status, stdout, stderr } = spawnSync('unshare', ['--mount', '--pid', '--fork', '--mount-proc', ...script], {
     encoding: 'utf8',
   })

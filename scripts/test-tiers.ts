@@ -74,6 +74,7 @@ const SLOW_FILES: Record<string, { shard: number; seconds: number }> = {
   'test/e2e/compose-differential.test.ts': { shard: 4, seconds: 125 },
   'test/e2e/dashboard.test.ts': { shard: 1, seconds: 620 },
   'test/e2e/gateway-restart.test.ts': { shard: 2, seconds: 80 },
+  'test/e2e/image-builds.test.ts': { shard: 4, seconds: 110 },
   'test/e2e/link-differential.test.ts': { shard: 3, seconds: 110 },
   'test/e2e/machine-reboot.test.ts': { shard: 6, seconds: 240 },
   'test/e2e/machine-replace.test.ts': { shard: 3, seconds: 220 },

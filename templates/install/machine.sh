@@ -67,7 +67,8 @@ write_config() {
 # Prints the Debian packages of the programs that this machine lacks. A program counts as present however it was installed.
 missing_packages() {
   if [ -e "$unfinished" ]; then cat "$unfinished"; fi
-  for entry in docker:dockerd:docker.io restic:restic:restic bubblewrap:bwrap:bubblewrap git:git:git git:git-lfs:git-lfs; do
+  for entry in docker:dockerd:docker.io restic:restic:restic bubblewrap:bwrap:bubblewrap git:git:git git:git-lfs:git-lfs \
+    compilers:g++:g++ compilers:make:make compilers:python3:python3; do
     executable=${entry#*:}
     if is_wanted "${entry%%:*}" && ! PATH=$PATH:/usr/sbin:/snap/bin command -v "${executable%:*}" >/dev/null; then echo "${entry##*:}"; fi
   done

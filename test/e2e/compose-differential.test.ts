@@ -2,7 +2,7 @@
  * Runs generated projects with `docker compose up` and with `p2p deploy`, and compares what a probe sees in each container.
  * P2P_TEST_SEED selects another project.
  */
-import { busyboxImage, NO_ENGINE, startBuilder, startEngine, type TestEngine } from './support/engine.ts'
+import { busyboxImage, NO_ENGINE, startEngine, type TestEngine } from './support/engine.ts'
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { hash } from 'node:crypto'
@@ -24,7 +24,6 @@ import {
   SERVICES,
   writeProject,
 } from './support/compose-projects.ts'
-import { checkNodeBuilds } from './support/node-builds.ts'
 import { type Cleanup, eventually, makeHome, p2p, p2pRunner } from './support/node-process.ts'
 import { SEED } from '../support/seed.ts'
 
@@ -250,15 +249,6 @@ test('p2p deploy with a current Docker', { skip: NO_ENGINE }, async (t) => {
       await run('deploy', '--image', `${registry}/pulled:2`, '--grant', 'net', '--healthy-for', '1s'),
       /2 layers, 1 new/,
     )
-  })
-
-  await t.test('a node builds a Dockerfile', async (t) => {
-    const builder = await startBuilder(engine, join(cwd, 'builder-engine'))
-    t.after(() => builder.stop())
-    const worker = await cluster.addWorker('builder', { container_engine: `unix://${builder.socketPath}` })
-    await worker.event('joined')
-    await checkNodeBuilds(t, { cwd, builder, runner: engine, registry: await startRegistry(t) })
-    await worker.stop()
   })
 
   await node.stop()

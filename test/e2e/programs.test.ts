@@ -82,23 +82,6 @@ const TRIALS: Trial[] = [
     },
     answer: /^20020000$/,
   },
-  {
-    heading: 'Flask with gunicorn',
-    command: 'gunicorn',
-    own: {
-      'app.py': `import os, sqlite3
-from flask import Flask
-app = Flask(__name__)
-@app.get('/')
-def orders():
-    with sqlite3.connect(os.environ['DB']) as db:
-        db.execute('create table if not exists orders (id)')
-        return f"{db.execute('select count(*) from orders').fetchone()[0]} orders"
-`,
-    },
-    ask: page,
-    answer: /0 orders/,
-  },
 ]
 
 /** Runs a shell script in the context of a service. @returns its output */

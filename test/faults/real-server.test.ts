@@ -36,7 +36,7 @@ scenario('new-server', 'setup and deploy work on a rented server, through power 
     await site.run(...site.setup)
     await site.cutDuring(
       DEPLOY,
-      [/Uploading/, /\$ npm run build/, /Step 2/, /shop-db.*starting/, /shop-web.*starting/],
+      [/Uploading/, /\$ npm run build/, /RUN install/, /shop-db.*starting/, /shop-web.*starting/],
       () => patiently(async () => assert.doesNotMatch(await site.run('operations'), /running/)),
     )
     await site.run(...DEPLOY)

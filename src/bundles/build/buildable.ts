@@ -1,10 +1,10 @@
 import { join, posix } from 'node:path'
 import { dependenciesOf, readPackageJson } from '../archive/installed-packages.ts'
 import { has } from '../detect/project.ts'
+import { runtimesOf } from '../detect/runtime-pins.ts'
 import { findSource, isPackageOf } from './source-files.ts'
 import { runsBun } from './javascript-commands.ts'
 
-const PACKAGE_LISTS = ['requirements.txt', 'pyproject.toml', 'Pipfile', 'composer.json', 'Gemfile', 'go.mod']
 /** Signs of an app that needs no start script: Vite's page, and the settings of Nuxt, Astro and SvelteKit. Libraries may have them too. */
 const APP_FILES = ['index.html', 'nuxt.config.ts', 'astro.config.mjs', 'astro.config.ts', 'src/app.html']
 
@@ -13,7 +13,7 @@ export function hasBuildScript(folder: string): boolean {
   return 'build' in scripts || 'heroku-postbuild' in scripts
 }
 
-/** Whether a folder has packages to install, or something to build. */
+/** Whether a folder has packages to install, something to build, or a runtime that comes with a build. */
 export function needsBuild(folder: string): boolean {
   const hasPackages = dependenciesOf(readPackageJson(folder)).length > 0
   const isWorkspace = readPackageJson(folder).workspaces !== undefined || has(folder, 'pnpm-workspace.yaml')
@@ -22,7 +22,7 @@ export function needsBuild(folder: string): boolean {
     isWorkspace ||
     runsBun(folder) ||
     hasBuildScript(folder) ||
-    PACKAGE_LISTS.some((name) => has(folder, name))
+    runtimesOf(folder).some((runtime) => runtime !== 'node')
   )
 }
 

@@ -1,7 +1,8 @@
 /* The commands that install and build each kind of project. The package managers do the work. */
 import { basename, join, posix } from 'node:path'
-import type { BuildCommand } from '../contract/build.ts'
-import { has, names, text } from '../detect/project.ts'
+import { goModuleName } from '../detect/compiled-apps.ts'
+import { has, text } from '../detect/project.ts'
+import { runtimesOf } from '../detect/runtime-pins.ts'
 import { javascript } from './javascript-commands.ts'
 import { python } from './python-commands.ts'
 import type { Source } from './source-files.ts'
@@ -18,6 +19,13 @@ const bundler: Toolchain = ({ folder }, absolute) => {
   if (!has(absolute, 'Gemfile')) return undefined
   const mode = has(absolute, 'Gemfile.lock') ? 'deployment true' : 'path vendor/bundle'
   const line = `bundle config set --local ${mode} && bundle config set --local without development:test && bundle install`
+  return {
+    install: [locked(line, folder, 'Gemfile.lock', 'bundle install')],
+    build: railsAssets(absolute).map((each) => ({ line: each, folder })),
+  }
+}
+
+export function railsAssets(absolute: string): string[] {
   // Rails does not boot without a key, although assets need none. Versions before 7.1 ignore SECRET_KEY_BASE_DUMMY.
   const assets = `RAILS_ENV=production SECRET_KEY_BASE_DUMMY=1 SECRET_KEY_BASE=\${SECRET_KEY_BASE:-unused} ruby bin/rails assets:precompile`
   // Before version 7, Rails depends on Sprockets even if the app does not load it.
@@ -25,16 +33,13 @@ const bundler: Toolchain = ({ folder }, absolute) => {
     has(absolute, 'bin/rails') &&
     /\b(propshaft|sprockets)\b/.test(text(absolute, 'Gemfile') + text(absolute, 'Gemfile.lock')) &&
     !/^# *require .sprockets\/railtie/m.test(text(absolute, 'config/application.rb'))
-  return {
-    install: [locked(line, folder, 'Gemfile.lock', 'bundle install')],
-    build: hasAssets ? [{ line: assets, folder }] : [],
-  }
+  return hasAssets ? [assets] : []
 }
 
-const go: Toolchain = ({ folder, paths }, absolute) => {
-  const module = /^module\s+([\w./~-]+)/m.exec(text(absolute, 'go.mod'))?.[1]
-  if (module === undefined || names(absolute, '.').some((file) => file.startsWith('hugo.'))) return undefined
-  const name = basename(module.replace(/\/v\d+$/, ''))
+/** Lists a module's programs: its server, which is named after it, and the others in `cmd`. */
+export function goTargets({ folder, paths }: Source, absolute: string): { name: string; from: string }[] {
+  const name = goModuleName(absolute)
+  if (name === undefined) return []
   const isMain = (source: string): boolean => /^func main\(/m.test(source) && !/^\/\/go:build .*ignore/m.test(source)
   const programs = paths
     .map((path) => posix.relative(folder, path))
@@ -45,20 +50,40 @@ const go: Toolchain = ({ folder, paths }, absolute) => {
     ['.', ...usual].find((each) => programs.includes(each)) ?? (programs.length === 1 ? programs[0] : undefined)
   // The other programs in cmd may be workers or migrations.
   const others = programs.filter((each) => each !== main && each.startsWith('cmd/') && basename(each) !== name)
+  const server =
+    main === undefined && others.length > 0 ? [] : [{ name, from: main && main !== '.' ? `./${main}` : '.' }]
+  return [...server, ...others.map((each) => ({ name: basename(each), from: `./${each}` }))]
+}
+
+const go: Toolchain = (source, absolute) => {
   // This driver compiles without cgo, but then cannot open a database.
   const needsCgo = /mattn\/go-sqlite3 v\S+$|gorm\.io\/driver\/sqlite v\S+$/m.test(text(absolute, 'go.mod'))
   const cgo = needsCgo ? '$(command -v gcc >/dev/null && echo 1 || echo 0)' : '0'
-  const build = (output: string, from: string): BuildCommand => {
-    const line = `CGO_ENABLED=\${CGO_ENABLED:-${cgo}} go build -trimpath -o bin/${output} ${from === '.' ? '.' : `./${from}`}`
-    return locked(line, folder, 'go.sum', 'go mod tidy')
-  }
-  const server = main === undefined && others.length > 0 ? [] : [build(name, main ?? '.')]
-  const notes = needsCgo ? ['go-sqlite3 works only if the node that builds has gcc'] : []
-  return { notes, install: [], build: [...server, ...others.map((each) => build(basename(each), each))] }
+  const build = goTargets(source, absolute).map(({ name, from }) => {
+    const line = `CGO_ENABLED=\${CGO_ENABLED:-${cgo}} go build -trimpath -o bin/${name} ${from}`
+    return locked(line, source.folder, 'go.sum', 'go mod tidy')
+  })
+  return { notes: needsCgo ? ['go-sqlite3 works only if the node that builds has gcc'] : [], install: [], build }
 }
 
+/** A wrapper pins the version of its tool. It may have lost its mode in a checkout from Windows. */
+export function javaBuild(absolute: string): string[] {
+  if (!runtimesOf(absolute).includes('java')) return []
+  const tool = (wrapper: string, needed: string, installed: string): string =>
+    has(absolute, wrapper) && has(absolute, needed) ? `bash ./${wrapper}` : installed
+  return has(absolute, 'pom.xml')
+    ? [`${tool('mvnw', '.mvn/wrapper/maven-wrapper.properties', 'mvn')} --batch-mode -DskipTests package`]
+    : [`${tool('gradlew', 'gradle/wrapper/gradle-wrapper.jar', 'gradle')} --no-daemon assemble`]
+}
+
+/** A folder with a package.json may have a pom.xml only in order to be part of a larger project. */
+const java: Toolchain = ({ folder }, absolute) =>
+  has(absolute, 'package.json')
+    ? undefined
+    : { install: [], build: javaBuild(absolute).map((line) => ({ line, folder })) }
+
 /** Assets are built before the frameworks that collect or embed them. */
-const TOOLCHAINS = [composer, javascript, bundler, python, go]
+const TOOLCHAINS = [composer, javascript, bundler, python, go, java]
 
 /** Returns the commands that a service's files call for. */
 export function buildCommands(source: Source): Required<BuildCommands> {

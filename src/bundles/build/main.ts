@@ -5,11 +5,11 @@
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
-import { text } from 'node:stream/consumers'
+import { json, text } from 'node:stream/consumers'
 import { createGunzip } from 'node:zlib'
 import { messageOf } from '../../base/errors.ts'
 import { ByteReader } from '../archive/byte-reader.ts'
-import { BUILD_NOTE_PREFIX, type ContextRequest, KEPT_PACKAGES } from '../contract/build.ts'
+import { BUILD_NOTE_PREFIX, type BuiltImage, type ContextRequest, KEPT_PACKAGES } from '../contract/build.ts'
 import type { SourceSettings } from './pack-source.ts'
 
 const [task, directory = '', ...rest] = process.argv.slice(2)
@@ -30,9 +30,11 @@ try {
     const source = { content: process.stdin, digest: rest[0] ?? '', sizeBytes: Number(rest[1]) }
     // Build arguments may be confidential, and other users can see a command line.
     await prepareContext(directory, source, JSON.parse(process.env['P2P_CONTEXT'] ?? '') as ContextRequest)
-  } else if (task === 'image') {
-    const { packBuiltImage } = await import('../dockerfile/build-tasks.ts')
-    await packBuiltImage(directory, process.stdin, rest[0] ?? '')
+  } else if (task === 'image' || task === 'saved-image') {
+    const { extractLayers, packBuiltImage } = await import('../dockerfile/build-tasks.ts')
+    const [output = ''] = rest
+    const built = await (task === 'image' ? json(process.stdin) : extractLayers(directory, process.stdin, output))
+    await packBuiltImage(directory, built as BuiltImage, output)
   } else {
     const { unpackLayers } = await import('./layers.ts')
     const input = new ByteReader(process.stdin)

@@ -47,12 +47,12 @@ export async function packSource(
   folder: string,
   output: string,
   options: PackOptions & { name: string; project: ProjectSettings },
-  own: { install?: string | false | undefined; command?: string | false | undefined; env?: unknown; secrets?: unknown },
+  own: { install?: string | false | undefined; command?: string | false | undefined },
 ): Promise<PackedBundle> {
   const { name: service, project } = options
   const absolute = await realpath(folder)
   if (await isContainer(absolute, options)) {
-    const key = (['install', 'command', 'env', 'secrets'] as const).find((each) => own[each] !== undefined)
+    const key = (['install', 'command'] as const).find((each) => own[each] !== undefined)
     if (key === undefined) return packBundle(folder, output, options)
     const fix = 'Remove it, or set "container: false" to build without the Dockerfile'
     throw refusal(`build.${key}`, `does not apply to ${service}, which is a container. ${fix}`)
@@ -93,7 +93,10 @@ export async function packSource(
     line === undefined ? usual : line === false ? [] : [{ line, folder: source.folder }]
   const commands = [...chosen(own.install, detected.install), ...chosen(own.command, detected.build)]
   if (commands.length === 0) {
-    const files = 'package.json, requirements.txt, pyproject.toml, Pipfile, composer.json, Gemfile or go.mod'
+    // Plain PHP has "build" only in order to get an image.
+    if (runtimesOf(absolute).includes('php')) return packBundle(folder, output, options)
+    const files =
+      'package.json, requirements.txt, pyproject.toml, Pipfile, composer.json, Gemfile, go.mod, pom.xml or build.gradle'
     throw refusal(
       service,
       `has nothing to build: it has no ${files}. Add a Dockerfile, set "build" to a command, or remove it`,
@@ -118,7 +121,7 @@ export async function packSource(
   return { ...packed, notes, build: { folder: source.folder, commands } }
 }
 
-async function writtenManifest(folder: string, project: ProjectSettings): Promise<Manifest> {
+export async function writtenManifest(folder: string, project: ProjectSettings): Promise<Manifest> {
   const found = await readJsonFile(folder, 'manifest.json')
   return { ...(isWebAppManifest(found) ? {} : found), ...project.manifest } as Manifest
 }

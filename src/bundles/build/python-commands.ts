@@ -4,6 +4,7 @@ import type { BuildCommand } from '../contract/build.ts'
 import { has, isRunnable, text } from '../detect/project.ts'
 import { pythonApp } from '../detect/python-apps.ts'
 import { settingOf } from '../detect/settings-files.ts'
+import type { Source } from './source-files.ts'
 import { locked, type Toolchain, unusedLocks } from './toolchain.ts'
 
 const EXPORTED = '"$TMPDIR/requirements.txt"'
@@ -14,20 +15,27 @@ const EXPORTERS = [
     file: 'poetry.lock',
     tool: 'poetry',
     packages: "'poetry>=2,<3' poetry-plugin-export",
-    calls: [`export --without-hashes --with-credentials -o ${EXPORTED}`],
+    calls: (output: string) => [`export --without-hashes --with-credentials -o ${output}`],
   },
   {
     file: 'pdm.lock',
     tool: 'pdm',
     packages: "'pdm>=2,<3'",
-    calls: ['lock --check', `export --prod --without-hashes -o ${EXPORTED}`],
+    calls: (output: string) => ['lock --check', `export --prod --without-hashes -o ${output}`],
   },
-  { file: 'Pipfile.lock', tool: 'pipenv', packages: 'pipenv', calls: ['verify', `requirements >${EXPORTED}`] },
+  {
+    file: 'Pipfile.lock',
+    tool: 'pipenv',
+    packages: 'pipenv',
+    calls: (output: string) => ['verify', `requirements >${output}`],
+  },
 ]
 
 function exportCommands({ file, tool, packages, calls }: (typeof EXPORTERS)[number], folder: string): BuildCommand[] {
   const place = `"$HOME/${tool}-$(python3 -V | cut -c8-)"`
-  const line = `export PYTHONPATH=${place} PDM_USE_VENV=0; ${calls.map((call) => `python3 -m ${tool} ${call}`).join(' && ')}`
+  const line = `export PYTHONPATH=${place} PDM_USE_VENV=0; ${calls(EXPORTED)
+    .map((call) => `python3 -m ${tool} ${call}`)
+    .join(' && ')}`
   return [
     { line: `test -d ${place} || python3 -m pip install --quiet --target ${place} ${packages}`, folder },
     locked(line, folder, file, `${tool} lock`),
@@ -35,7 +43,7 @@ function exportCommands({ file, tool, packages, calls }: (typeof EXPORTERS)[numb
 }
 
 /** Whether the project itself has to be installed. Poetry declares a build system even for a folder of scripts, which it cannot build. */
-function hasOwnPackage(absolute: string): boolean {
+export function hasOwnPackage(absolute: string): boolean {
   const setting = (path: string): unknown => settingOf(absolute, 'pyproject.toml', path)
   const name = setting('project.name') ?? setting('tool.poetry.name')
   if (
@@ -62,8 +70,8 @@ function pipRequirements(absolute: string): string | undefined {
   return wanted.map((each) => `'${String(each).replaceAll("'", '"')}'`).join(' ') || '-r /dev/null'
 }
 
-/** A virtual environment cannot move, so the packages go into a plain folder. */
-export const python: Toolchain = ({ folder, paths }, absolute) => {
+/** Decides which of a project's files its installation follows. */
+export function pythonInstallation(absolute: string) {
   const hasUv = has(absolute, 'uv.lock')
   const wanted = pipRequirements(absolute)
   const preferred = ['uv.lock', 'requirements.txt'].find((file) => has(absolute, file))
@@ -74,6 +82,26 @@ export const python: Toolchain = ({ folder, paths }, absolute) => {
         ({ file, tool }) =>
           has(absolute, file) || (tool === 'pipenv' && wanted === undefined && has(absolute, 'Pipfile')),
       )
+  const notes = unusedLocks(
+    absolute,
+    [...EXPORTERS.map(({ file }) => file), 'pylock.toml'],
+    preferred ?? exporter?.file ?? 'pyproject.toml',
+  )
+  return { hasUv, exporter, wanted, notes }
+}
+
+export function collectsStatic({ folder, paths }: Source, absolute: string): boolean {
+  const own = paths.map((path) => posix.relative(folder, path))
+  return (
+    has(absolute, 'manage.py') &&
+    own.some((path) => /settings.*\.py$/.test(path) && /^\s*STATIC_ROOT\b/m.test(text(absolute, path)))
+  )
+}
+
+/** A virtual environment cannot move, so the packages go into a plain folder. */
+export const python: Toolchain = (source, absolute) => {
+  const { folder } = source
+  const { hasUv, exporter, wanted, notes } = pythonInstallation(absolute)
   if (!hasUv && !exporter && wanted === undefined) return undefined
   // The service runs with the node's Python, so uv must not choose or download another.
   const ofNode = '--python "$(command -v python3)"'
@@ -102,19 +130,12 @@ export const python: Toolchain = ({ folder, paths }, absolute) => {
     line: `python3 -m compileall -qq --invalidation-mode checked-hash ${PYTHON_PACKAGES} || true`,
     folder,
   })
-  const own = paths.map((path) => posix.relative(folder, path))
-  const collects =
-    has(absolute, 'manage.py') &&
-    own.some((path) => /settings.*\.py$/.test(path) && /^\s*STATIC_ROOT\b/m.test(text(absolute, path)))
   const advice = 'If the settings read a secret, list it in "build.secrets"'
-  const notes = unusedLocks(
-    absolute,
-    [...EXPORTERS.map(({ file }) => file), 'pylock.toml'],
-    preferred ?? exporter?.file ?? 'pyproject.toml',
-  )
   return {
     notes,
     install,
-    build: collects ? [{ line: 'python3 manage.py collectstatic --noinput', folder, advice }] : [],
+    build: collectsStatic(source, absolute)
+      ? [{ line: 'python3 manage.py collectstatic --noinput', folder, advice }]
+      : [],
   }
 }

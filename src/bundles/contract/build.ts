@@ -25,26 +25,41 @@ export const BUILD_COMMAND = z.strictObject({
 
 export type BuildCommand = z.infer<typeof BUILD_COMMAND>
 
+export const ARGUMENT_CHARACTERS_MAX = 8_192
+
 export const IMAGE_BUILD = z.strictObject({
-  args: describe(z.record(z.string().max(256), z.string().max(8_192)), 'Build arguments'),
+  args: describe(z.record(z.string().max(256), z.string().max(ARGUMENT_CHARACTERS_MAX)), 'Build arguments'),
   labels: describe(z.record(z.string().max(256), z.string().max(8_192)), 'Labels of the image'),
   cache: describe(z.boolean().optional(), 'Set to false to run every step again'),
 })
 
 export type ImageBuild = z.infer<typeof IMAGE_BUILD>
 
-/** What the build tool needs in order to write {@link CONTEXT_ARCHIVE}. */
+/** What the build tool needs in order to prepare the build of an image. */
 export interface ContextRequest {
   args: ImageBuild['args']
   /** The key of the label that marks the build's cache. */
   label: string
   /** The name that each of the source's base images has in the engine. */
   tags: string[]
+  /** Whether Docker is version 26 or later. */
+  isCurrent: boolean
 }
 
-/** The build context that a node sends to its engine, and the rewritten Dockerfile in it. */
-export const CONTEXT_ARCHIVE = 'context.tar'
-export const ENGINE_DOCKERFILE = '.p2p-dockerfile'
+/** The build tool writes the build context and the {@link PreparedDockerfiles} under these names. */
+export const CONTEXT_DIRECTORY = 'context'
+export const DOCKERFILES_NAME = 'dockerfiles.json'
+
+/** A Dockerfile as each builder takes it, or why that builder cannot. */
+export type PreparedDockerfiles = Record<'buildKit' | 'classic', { text: string } | { refusal: string }> & {
+  target: string
+}
+
+/** An image's configuration, and the layers that are not from its base images. */
+export interface BuiltImage {
+  config: string
+  layers: BundleOutput['layers']
+}
 
 /** A file that a build has produced: a layer if it has `diffId`, and otherwise the bundle. */
 export const BUILT_FILE = z.strictObject({

@@ -12,11 +12,12 @@ import { migrationOf } from './migrations.ts'
 import { startScriptName } from './node-apps.ts'
 import { expandScript, procfileOf } from './procfile.ts'
 import { has, names, shellScripts } from './project.ts'
-import { runtimesOf } from './runtime-pins.ts'
+import { type Runtime, runtimesOf } from './runtime-pins.ts'
 
 /** What an app's source says about its needs, whichever command starts it and whether or not it is a container. */
 export interface AppFacts {
   framework: Framework | undefined
+  runtimes: Runtime[]
   dependencies: string[]
   drivers: ReturnType<typeof databaseDrivers>
   variables: AppVariables
@@ -36,6 +37,7 @@ export async function appFacts(folder: string): Promise<AppFacts> {
   const { range = '*' } = wantedNode([folder, (await findSource(folder)).root]) ?? {}
   return {
     framework,
+    runtimes: runtimesOf(folder),
     dependencies: dependencyNames(folder),
     drivers: databaseDrivers(folder),
     variables: await appVariables(folder),

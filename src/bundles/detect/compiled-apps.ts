@@ -1,12 +1,17 @@
 import { basename } from 'node:path'
 import { type LookupResult, has, type KnownProgram, names, statsOf, text } from './project.ts'
 
+/** Returns the name that a build gives to a module's server. Hugo has a go.mod only for its themes. */
+export function goModuleName(folder: string): string | undefined {
+  const module = /^module\s+"?([\w./~-]+)/m.exec(text(folder, 'go.mod'))?.[1]
+  const isHugo = names(folder, '.').some((file) => /^hugo\.(toml|ya?ml|json)$/.test(file))
+  return module === undefined || isHugo ? undefined : basename(module.replace(/\/v\d+$/, ''))
+}
+
 export function goProgram(folder: string): LookupResult {
   const name = 'a Go program'
-  const module = /^module\s+(\S+)/m.exec(text(folder, 'go.mod'))?.[1]
-  const isHugo = names(folder, '.').some((file) => /^hugo\.(toml|ya?ml|json)$/.test(file))
-  if (module === undefined || isHugo) return undefined
-  const own = basename(module.replace(/\/v\d+$/, ''))
+  const own = goModuleName(folder)
+  if (own === undefined) return undefined
   const commands = names(folder, 'cmd')
   const only = commands.length === 1 ? commands : []
   const built = [own, basename(folder), ...only]

@@ -5,26 +5,30 @@ import { text } from './project.ts'
 
 type Store = DatabaseKind | 'sqlite'
 
-/** Packages of npm, PyPI, RubyGems, Packagist and Go, and Prisma's providers. */
+/** Packages of npm, PyPI, RubyGems, Packagist, Go and Maven, and Prisma's providers. */
 const SQL_DRIVERS: readonly [Store, RegExp][] = [
   [
     'postgres',
-    /^(pg|pgsql|gorm\.io\/driver\/postgres|pg-promise|postgres|postgresql|slonik|@prisma\/adapter-pg|psycopg2?(-binary)?|asyncpg|ext-(pdo_)?pgsql|github\.com\/(lib\/pq|jackc\/pgx.*))$/,
+    /^(pg|pgsql|gorm\.io\/driver\/postgres|pg-promise|postgres|(quarkus-jdbc-)?postgresql|slonik|@prisma\/adapter-pg|psycopg2?(-binary)?|asyncpg|ext-(pdo_)?pgsql|github\.com\/(lib\/pq|jackc\/pgx.*))$/,
   ],
   [
     'mysql',
-    /^(mysql2?|gorm\.io\/driver\/mysql|mysqlclient|pymysql|aiomysql|trilogy|ext-(mysqli|pdo_mysql)|github\.com\/go-sql-driver\/mysql)$/,
+    /^(mysql2?|gorm\.io\/driver\/mysql|mysqlclient|mysql-connector-(j|java|python)|quarkus-jdbc-mysql|pymysql|aiomysql|trilogy|ext-(mysqli|pdo_mysql)|github\.com\/go-sql-driver\/mysql)$/,
   ],
-  ['mariadb', /^mariadb$/],
+  ['mariadb', /^(mariadb(-java-client)?|quarkus-jdbc-mariadb)$/],
   [
     'sqlite',
-    /^((better-)?sqlite3?|aiosqlite|@libsql\/client|modernc\.org\/sqlite|gorm\.io\/driver\/sqlite|github\.com\/mattn\/go-sqlite3)$/,
+    /^((better-)?sqlite3?|aiosqlite|sqlite-jdbc|@libsql\/client|modernc\.org\/sqlite|gorm\.io\/driver\/sqlite|github\.com\/mattn\/go-sqlite3)$/,
   ],
 ]
 const KEY_VALUE_DRIVERS: typeof SQL_DRIVERS = [
   ['redis', /^((io|django-)?redis|bull(mq)?|rq|sidekiq|ext-redis|predis\/predis|github\.com\/redis\/go-redis.*)$/],
   ['valkey', /^((io)?valkey|@valkey\/valkey-glide)$/],
 ]
+
+export function sqlStoreOf(driver: string): Store | undefined {
+  return SQL_DRIVERS.find(([, pattern]) => pattern.test(driver))?.[0]
+}
 
 /** Returns the servers for which the app in a folder has a driver, each with the name of that dependency. */
 export function databaseDrivers(folder: string): Map<Store, string> {
@@ -39,7 +43,7 @@ export function databaseDrivers(folder: string): Map<Store, string> {
   // An app's settings choose among its SQL drivers.
   const framework = frameworkOf(folder)
   const provider = /^datasource[^}]*?^\s*provider\s*=\s*"(\w+)"/m.exec(text(folder, 'prisma/schema.prisma'))?.[1]
-  const [chosen] = SQL_DRIVERS.find(([, pattern]) => pattern.test(provider ?? framework?.driver ?? '')) ?? []
+  const chosen = sqlStoreOf(provider ?? framework?.driver ?? '')
   if (chosen === undefined) return new Map(among([...SQL_DRIVERS, ...KEY_VALUE_DRIVERS]))
   const name = provider === undefined ? `${framework?.name}'s ${framework?.driver}` : `Prisma's ${provider}`
   return new Map([[chosen, name], ...among(KEY_VALUE_DRIVERS)])

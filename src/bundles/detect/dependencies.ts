@@ -35,5 +35,14 @@ export function dependencyNames(folder: string): string[] {
     ...keysIn('composer.json', 'require'),
     ...matches(gems, /^[ \t]*gem ["']([\w-]+)(?!.*group.*(?:development|test))/gm),
     ...matches(text(folder, 'go.mod'), /^(?:require|\s)\s*(\S+) v\S+\s*$/gm),
+    ...(text(folder, 'pom.xml')
+      ? matches(
+          text(folder, 'pom.xml').replaceAll(/<!--.*?-->/gs, ''),
+          /<artifactId>([\w.-]+)<\/artifactId>(?!\s*(?:<version>[^<]*<\/version>\s*)?<scope>test)/g,
+        )
+      : matches(
+          text(folder, 'build.gradle') + text(folder, 'build.gradle.kts'),
+          /^[ \t]*(?!test)\w+[ (]+["'][\w.-]+:([\w.-]+)/gm,
+        )),
   ].map((name) => name.toLowerCase())
 }

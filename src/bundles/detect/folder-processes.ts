@@ -1,11 +1,14 @@
 import { DeployError } from '../../base/errors.ts'
 import { isWebAppManifest, isWholeSite, type Manifest } from '../../service/index.ts'
 import { readJsonFile } from '../archive/pack-bundle.ts'
-import { detectionNotes, detectService, dockerfileOf } from './detect-service.ts'
+import { detectionNotes, detectService, dockerfileOf, usesSdk } from './detect-service.ts'
 import { singleInstanceReason } from './local-state.ts'
 import { startScriptName, startsPreview } from './node-apps.ts'
 import { expandScript, procfileOf, withPython3 } from './procfile.ts'
 import { hasBuildScript, needsBuild, workspaceApps } from '../build/buildable.ts'
+import { languageOf } from '../languages/generate-dockerfile.ts'
+import { frameworkOf } from './frameworks.ts'
+import { RUNTIMES } from './runtime-pins.ts'
 import { has } from './project.ts'
 
 /** What a folder runs, according to detection and its Procfile. */
@@ -32,6 +35,12 @@ export async function folderProcesses(folder: string): Promise<FolderProcesses> 
   const lines = [...procfileOf(folder)].filter(([type]) => type !== 'web')
   const others = new Map(lines.map(([type, line]) => [type, withPython3(expandScript(folder, line))]))
   const singleReason = singleInstanceReason(folder, raw as Manifest)
+  const isDescribed = Object.keys(raw).length > 0 || dockerfileOf(folder) !== undefined || usesSdk(folder)
+  const language = isDescribed ? undefined : languageOf(folder)
+  if (language !== undefined) {
+    const name = frameworkOf(folder)?.name ?? RUNTIMES[language].title
+    return { main: { notes: [`web is a ${name} app`], needsNetwork: true }, singleReason, isBuilt: true, others }
+  }
   try {
     const detection = await detectService(folder, raw)
     const { kind } = detection

@@ -1,9 +1,10 @@
 /* What each framework needs, however it is started or packaged. See docs/adr/0056-frameworks.md. */
+import type { DatabaseKind } from '../../base/databases.ts'
 import { HOME_PATH } from '../../service/index.ts'
 import { readPackageJson } from '../archive/installed-packages.ts'
 import { dependencyNames } from './dependencies.ts'
 import { standalonePlace } from './node-apps.ts'
-import { has, text } from './project.ts'
+import { has, names, text } from './project.ts'
 import { djangoSettings } from './python-apps.ts'
 
 type Variables = Record<string, string>
@@ -22,10 +23,11 @@ export interface Framework {
   /** The database that its settings choose, in the words of a driver. */
   driver?: string | undefined
   /** Returns the variables for an SQL server whose URLs have this scheme. @param url returns the placeholder of its URL, or of a part such as `.host` */
-  connect?: (scheme: string, url: (part?: string) => string) => Variables
+  connect?: (scheme: string, url: (part?: string) => string, kind: DatabaseKind) => Variables
   /** Returns the variables that put SQLite in the first of `volumes`. */
   sqlite?: (directory: string) => Variables
   migration?: string | undefined
+  migratesAtStart?: boolean
   /** The command that runs background jobs. */
   worker?: string | undefined
   /** What the user has to check, as sentences without final full stops. */
@@ -125,7 +127,9 @@ const symfony: Description = ({ folder, hasAll, uses }) =>
     scratch: ['var/cache', 'var/log'],
     key: { variable: 'APP_SECRET' },
     env: { APP_ENV: 'prod' },
-    warnings: uses('symfony/asset-mapper') ? ['the assets need "php bin/console asset-map:compile" in the build'] : [],
+    warnings: uses('symfony/asset-mapper')
+      ? ['on nodes without Docker, the assets need "php bin/console asset-map:compile" in the build']
+      : [],
     driver: /^DATABASE_URL="?(\w+)/m.exec(text(folder, '.env'))?.[1],
     // Without a version, Doctrine connects during the build in order to ask for it.
     connect: (scheme, url) => ({
@@ -214,9 +218,101 @@ const dokuWiki: Description = ({ hasAll }) =>
 
 const svelteKit: Description = ({ uses }) => uses('@sveltejs/kit') && { name: 'SvelteKit', loadsInBuild: true }
 
+const tanStack: Description = ({ folder, uses }) =>
+  (uses('@tanstack/react-start') || uses('@tanstack/solid-start')) && {
+    name: 'TanStack Start',
+    warnings: /"start"|nitro/.test(text(folder, 'package.json'))
+      ? []
+      : ["its build has no server. Add Nitro's plugin for Vite, or a start script"],
+  }
+
 const rack: Description = ({ hasAll }) => hasAll('config.ru') && { name: 'Rack', env: { RACK_ENV: 'production' } }
 
-const FRAMEWORKS = [wordPress, dokuWiki, rails, laravel, symfony, nodeRed, next, adonis, django, svelteKit, rack]
+const spring: Description = ({ folder, uses }) => {
+  const dependencies = dependencyNames(folder)
+  if (!dependencies.some((name) => name.startsWith('spring-boot'))) return false
+  const settings = ['properties', 'yml', 'yaml']
+    .map((end) => text(folder, `src/main/resources/application.${end}`))
+    .join('\n')
+  const profiles = names(folder, 'src/main/resources').flatMap(
+    (name) => /^application-(?!test|dev|local)([\w-]+)\./.exec(name)?.[1] ?? [],
+  )
+  const driver = /^[^#\n]*jdbc:(\w+)/m.exec(settings)?.[1]
+  const profile =
+    driver === undefined || driver === 'h2'
+      ? ['postgres', 'postgresql', 'mysql'].find((name) => profiles.includes(name))
+      : undefined
+  return {
+    name: 'Spring Boot',
+    env: { SERVER_FORWARD_HEADERS_STRATEGY: 'framework', ...(profile && { SPRING_PROFILES_ACTIVE: profile }) },
+    driver: profile ?? driver,
+    connect: jdbcVariables('SPRING_DATASOURCE_', 'URL'),
+    migratesAtStart:
+      dependencies.some((name) => /flyway|liquibase/.test(name)) || /ddl-auto[ =:]+update/.test(settings),
+    warnings: [
+      ...(profiles.length > 0 && !profile
+        ? [`if the app needs one of its profiles (${profiles.join(', ')}), set SPRING_PROFILES_ACTIVE`]
+        : []),
+      ...(/^[^#\n]*ddl-auto[ =:]+create/m.test(settings)
+        ? ['"ddl-auto" in the settings empties the database at every start. Change it']
+        : []),
+      ...(uses('spring-boot-starter-data-redis')
+        ? ['add a service with "database: redis:8", and pass its URL as SPRING_DATA_REDIS_URL']
+        : []),
+    ],
+  }
+}
+
+const quarkus: Description = ({ folder, uses }) =>
+  dependencyNames(folder).some((name) => name.startsWith('quarkus-')) && {
+    name: 'Quarkus',
+    connect: jdbcVariables('QUARKUS_DATASOURCE_', 'JDBC_URL'),
+    ...(uses('quarkus-flyway') && { env: { QUARKUS_FLYWAY_MIGRATE_AT_START: 'true' }, migratesAtStart: true }),
+  }
+
+function jdbcVariables(prefix: string, name: string): NonNullable<Framework['connect']> {
+  return (_scheme, url, kind) => ({
+    [prefix + name]: jdbcUrl(kind, url),
+    [`${prefix}USERNAME`]: url('.user'),
+    [`${prefix}PASSWORD`]: url('.password'),
+  })
+}
+
+const JDBC_NAMES: Partial<Record<DatabaseKind, string>> = { postgres: 'postgresql' }
+
+export function jdbcUrl(kind: DatabaseKind, url: (part: string) => string): string {
+  return `jdbc:${JDBC_NAMES[kind] ?? kind}://${url('.host')}:${url('.port')}/${url('.name')}`
+}
+
+const cakePhp: Description = ({ folder, uses }) =>
+  uses('cakephp/cakephp') && {
+    name: 'CakePHP',
+    key: { variable: 'SECURITY_SALT' },
+    env: { DEBUG: 'false' },
+    driver: /'driver' => (\w+)::class/.exec(text(folder, 'config/app.php'))?.[1]?.toLowerCase(),
+    migration: uses('cakephp/migrations') ? 'php bin/cake.php migrations migrate' : undefined,
+  }
+
+const gin: Description = ({ uses }) => uses('github.com/gin-gonic/gin') && { name: 'Gin', env: { GIN_MODE: 'release' } }
+
+const FRAMEWORKS = [
+  wordPress,
+  dokuWiki,
+  rails,
+  laravel,
+  symfony,
+  nodeRed,
+  next,
+  adonis,
+  django,
+  svelteKit,
+  tanStack,
+  rack,
+  spring,
+  quarkus,
+  gin,
+  cakePhp,
+]
 
 /** @param folder an absolute path */
 export function frameworkOf(folder: string): Framework | undefined {

@@ -47,7 +47,7 @@ function withBuild(declared: KnownProgram, { exec, files, copies }: KnownProgram
   }
 }
 
-function rubyApp(folder: string): LookupResult {
+export function rubyApp(folder: string): LookupResult {
   if (!has(folder, 'config.ru')) return undefined
   if (has(folder, 'bin/rails') && has(folder, 'config/application.rb')) {
     const env = { ...RAILS_ENV }
@@ -56,7 +56,7 @@ function rubyApp(folder: string): LookupResult {
       'Rails needs the secret RAILS_MASTER_KEY or SECRET_KEY_BASE, because config/master.key is not packed. To migrate its database, set "release: ruby bin/rails db:prepare"'
     return { name: 'a Rails app', why: 'it has bin/rails', exec, hint }
   }
-  if (/^ {4}puma \(/m.test(text(folder, 'Gemfile.lock'))) {
+  if (/^ {4}puma \(|^gem ["']puma["']/m.test(text(folder, 'Gemfile.lock') || text(folder, 'Gemfile'))) {
     const args = ['exec', 'puma', '-b', 'tcp://127.0.0.1:{port}']
     return {
       name: 'a Rack app',

@@ -29,6 +29,15 @@ export function phpServer(root: string, why: string): KnownProgram {
   return { name: 'a PHP site', why, exec }
 }
 
+/** Patterns for the files below a document root that no visitor may fetch, as PHP and Apache read them. */
+export const PRIVATE_PATHS = [
+  String.raw`/\.(?!well-known/)`,
+  String.raw`/(p2p-bundle\.json|composer\.(json|lock)|auth\.json|package(-lock)?\.json|Procfile|Dockerfile|error_log)$`,
+  String.raw`/vendor/composer/|/(p2p|config|parameters|settings|secrets|database|(docker-)?compose)[^/]*\.(ya?ml|toml)$`,
+  String.raw`/(backup|dump)[^/]*\.(zip|tar|tgz|gz|bz2|xz|7z)$`,
+  String.raw`\.(inc|twig|phtml|php[\ds]|php\.(?!php$)\w+|ini|log|sql(\.gz)?|sqlite3?|db|bak|old|orig|swp)$|~$`,
+]
+
 const ROUTER_PATH = '.p2p/router.php'
 /** The path of the generated router script. It is passed as the last command-line argument to PHP's built-in web server. */
 const ROUTER_ARGUMENT = `{folder}/${ROUTER_PATH}`
@@ -53,7 +62,7 @@ function argumentsOf(call: string): string[] {
 }
 
 /** PHP's own limits are 2 MB and 8 MB. They do not protect its built-in server, which reads the whole request first. */
-const UPLOAD_LIMITS = { upload_max_filesize: '1G', post_max_size: '1G' }
+export const UPLOAD_LIMITS = { upload_max_filesize: '1G', post_max_size: '1G' }
 
 /** Returns the options that set the upload limits, unless the arguments do. The built-in server reads neither .user.ini nor .htaccess. */
 function uploadOptions(folder: string, args: readonly string[]): string[] {
@@ -146,11 +155,7 @@ if (!(static function () {
         if (stripos($file . DIRECTORY_SEPARATOR, $real . DIRECTORY_SEPARATOR) === 0) return true;
     }
     $path = strtr(substr($file, strlen($root)), '\\', '/');
-    $private = '#/\.(?!well-known/)'
-        . '|/(p2p-bundle\.json|composer\.(json|lock)|auth\.json|package(-lock)?\.json|Procfile|Dockerfile|error_log)$'
-        . '|/vendor/composer/|/(p2p|config|parameters|settings|secrets|database|(docker-)?compose)[^/]*\.(ya?ml|toml)$'
-        . '|/(backup|dump)[^/]*\.(zip|tar|tgz|gz|bz2|xz|7z)$'
-        . '|\.(inc|twig|phtml|php[\ds]|php\.(?!php$)\w+|ini|log|sql(\.gz)?|sqlite3?|db|bak|old|orig|swp)$|~$#i';
+    $private = '#${PRIVATE_PATHS.join("'\n        . '|")}#i';
     if (preg_match($private, $path)) return true;
     // Scripts of pages fetch such files too, so the content decides.
     $isSettings = preg_match('#/(config|parameters|settings|secrets|database|db)[^/]*\.json$#i', $path);

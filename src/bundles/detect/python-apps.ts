@@ -33,7 +33,7 @@ function djangoSite(folder: string): LookupResult {
 /** Files that usually define an application, in search order. */
 const USUAL_FILES = ['app.py', 'main.py', 'wsgi.py', 'asgi.py', 'application.py', 'server.py', 'streamlit_app.py']
 const NOT_AN_APP = /^(tests?|docs?|examples?|scripts|migrations|venv|env|node_modules)$|^(test_|conftest)|[^\w.-]/
-const INSTANCE = /^(\w+)[ \t]*(?::[^=\n]+)?=\s*(?:\w+\.)?(Flask|Bottle|FastAPI|Starlette|Quart|Litestar)\(/gm
+const INSTANCE = /^(\w+)[ \t]*(?::[^=\n]+)?=\s*(?:\w+\.)?(Flask|Bottle|FastAPI|Starlette|Quart|Litestar|FastHTML)\(/gm
 const FACTORY = /^def (create_app|make_app)\(([^)]*)\)/m
 /**
  * Matches a variable that refers to an application object created elsewhere. Examples are `app = create_app()`, Dash's `server = app.server`,
@@ -41,7 +41,7 @@ const FACTORY = /^def (create_app|make_app)\(([^)]*)\)/m
  */
 const REFERENCE =
   /^(server)(?= = \w+\.server$)|^(app|application)\b[^=\n.[(]*=\s*[\w.]*(?:app|App|API|Dash)\w*\(|^from [\w.]+ import (app|application)$|^def (app|application)\(environ/m
-const ASGI = /\b(fastapi|starlette|quart|litestar)\b/i
+const ASGI = /\b(fastapi|starlette|quart|litestar|fasthtml)\b/i
 
 function pythonModule(folder: string): LookupResult {
   const top = names(folder, '.').filter((name) => !NOT_AN_APP.test(name))
@@ -71,6 +71,8 @@ function appIn(folder: string, file: string): KnownProgram | undefined {
   const instances = [...source.matchAll(INSTANCE)]
   const [, variable, framework = ''] = instances.find(([, name]) => name === 'app') ?? instances[0] ?? []
   if (variable !== undefined) return servedApp(variable, ASGI.test(framework), framework)
+  const unpacked = /^(\w+) *,[\w, ()]+= *fast_app\(/m.exec(source)?.[1]
+  if (unpacked !== undefined) return servedApp(unpacked, true, 'FastHTML')
   if (/^(import|from) streamlit\b/m.test(source)) {
     const args = ['run', file, '--server.address', '127.0.0.1', '--server.port', '{port}', '--server.headless', 'true']
     return { name: 'a Streamlit app', why: `${file} imports streamlit`, exec: { command: 'streamlit', args } }

@@ -1,4 +1,6 @@
 import { intersects, validRange } from 'semver'
+import { tryParseJson } from '../../base/parse-json.ts'
+import { phpSite } from './php-site.ts'
 import { has, names, text } from './project.ts'
 import { settingOf } from './settings-files.ts'
 
@@ -9,9 +11,12 @@ export const RUNTIMES = {
   ruby: { title: 'Ruby', files: /^Gemfile$/, tools: ['ruby'] },
   php: { title: 'PHP', files: /^(composer\.json|index\.php)$/, tools: ['php'] },
   go: { title: 'Go', files: /^go\.mod$/, tools: ['go', 'golang'] },
+  java: { title: 'Java', files: /^(pom\.xml|(build|settings)\.gradle(\.kts)?)$/, tools: ['java'] },
 } as const
 
 export type Runtime = keyof typeof RUNTIMES
+/** The runtimes that come from an image. */
+export type Language = Exclude<Runtime, 'node'>
 
 export interface RuntimePin {
   file: string
@@ -25,9 +30,12 @@ export interface RuntimePin {
 /** The long-term releases of Node.js, from version 4 in steps of 2. */
 const LTS_NAMES = 'argon boron carbon dubnium erbium fermium gallium hydrogen iron jod krypton lithium'.split(' ')
 
+/** Only these versions of Java keep their images. */
+const JAVA_LTS = [8, 11, 17, 21, 25]
+
 /** Returns the runtimes that a folder's build needs. */
 export function runtimesOf(folder: string): Runtime[] {
-  const files = names(folder, '.')
+  const files = [...names(folder, '.'), ...(phpSite(folder) ? ['index.php'] : [])]
   // Hugo has a go.mod for its themes.
   const own = files.filter((name) => name !== 'go.mod' || !files.some((each) => each.startsWith('hugo.')))
   return (Object.keys(RUNTIMES) as Runtime[]).filter((runtime) =>
@@ -57,6 +65,11 @@ export function runtimePins(folder: string, runtime: Runtime): RuntimePin[] {
     php: [['composer.json', 'require.php'], ['.php-version']],
     // Go itself enforces go.mod.
     go: [['.go-version']],
+    java: [
+      ['.java-version'],
+      ['system.properties', /^java\.runtime\.version *= *(\S+)/m],
+      ['.sdkmanrc', /^java=(\S+)/m],
+    ],
   }
   const shared = RUNTIMES[runtime].tools.flatMap((tool): Source[] => [
     ['.tool-versions', new RegExp(String.raw`^${tool}[ \t]+(\S+)`, 'm')],
@@ -75,12 +88,46 @@ export function runtimePins(folder: string, runtime: Runtime): RuntimePin[] {
   })
 }
 
+/** Lists the versions that a project's lock and build files suit. Its own tools enforce those, and a pin takes precedence. */
+export function impliedPins(folder: string, runtime: Runtime): RuntimePin[] {
+  const found = (file: string, pattern: RegExp, prefix = ''): RuntimePin[] => {
+    const written = pattern.exec(text(folder, file))?.[1]
+    return written === undefined ? [] : [{ file, ...pinOf(runtime, prefix + written) }]
+  }
+  if (runtime === 'go') return found('go.mod', /^go +(\d+\.\d+)/m, '>=')
+  if (runtime === 'ruby') return found('Gemfile.lock', /^RUBY VERSION\n +ruby ([\d.]+)/m)
+  if (runtime === 'php')
+    return lockedPhpNeeds(folder).flatMap(([name, range]) =>
+      name === 'php' ? { file: 'composer.lock', ...pinOf(runtime, String(range)) } : [],
+    )
+  if (runtime !== 'java') return []
+  const ofMaven = /<(?:java\.version|(?:maven\.compiler\.)?(?:release|target|source))>\s*([\d.]+)/
+  const ofGradle =
+    /(?:JavaLanguageVersion\.of\(|jvmToolchain\(|Compatibility[ =]+(?:JavaVersion\.VERSION_|["']))([\d._]+)/
+  const gradleFiles = ['build.gradle', 'app/build.gradle'].flatMap((file) => [file, `${file}.kts`])
+  return [...found('pom.xml', ofMaven), ...gradleFiles.flatMap((file) => found(file, ofGradle))]
+    .slice(0, 1)
+    .map((pin) => ({ ...pin, range: String(JAVA_LTS.find((major) => major >= Number(pin.range)) ?? pin.range) }))
+}
+
+/** Returns what the packages in composer.lock require, as pairs of a name and a constraint. */
+export function lockedPhpNeeds(folder: string): [string, unknown][] {
+  const { packages } = (tryParseJson(text(folder, 'composer.lock')) ?? {}) as {
+    packages?: ({ require?: object } | null)[]
+  }
+  return Array.isArray(packages) ? packages.flatMap((each) => Object.entries(each?.require ?? {})) : []
+}
+
 function pinOf(runtime: Runtime, written: string): Omit<RuntimePin, 'file'> {
   if (/^(node|latest|stable|current|system)$/.test(written)) return { written, shown: written, range: '*' }
   const lts = /^lts([/-]\*)?$/.test(written)
     ? LTS_NAMES.length - 1
     : LTS_NAMES.indexOf(written.toLowerCase().replace(/^lts[/-]/, ''))
   if (runtime === 'node' && lts >= 0) return { written, shown: written, range: String(4 + 2 * lts) }
+  if (runtime === 'java') {
+    const major = /^(?:[a-z][a-z\d]*-)*(?:1[._])?(\d+)/.exec(written)?.[1]
+    return { written, shown: major ?? written, range: major }
+  }
   const single = runtime === 'node' ? /^v?(\d+)[\d.]*$/ : /^(?:ruby-|c?python[-@])?(\d+\.\d+)[\d.]*(?:-?p\d+)?$/
   const shown = single.exec(written)?.[1] ?? written
   return { written, shown, range: validRange(runtime === 'node' ? shown : asNpmRange(shown)) ?? undefined }

@@ -1,11 +1,10 @@
 /* The build tool's tasks before and after a node's engine builds an image. They share the directory `work`. */
-import { createWriteStream, lstatSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { lstatSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { dirname, join, posix } from 'node:path'
 import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
-import { pipeline } from 'node:stream/promises'
-import { pack } from 'tar-stream'
+import { messageOf } from '../../base/errors.ts'
 import type { BundleManifest } from '../archive/bundle-manifest.ts'
 import { fileOnDisk } from '../archive/packed-file.ts'
 import { type FileContent, readBundle } from '../archive/read-bundle.ts'
@@ -14,44 +13,42 @@ import { staysInside } from '../build/links.ts'
 import type { SourceBundle } from '../build/prepare-folder.ts'
 import {
   BUILT_LIST_NAME,
-  type BuiltFile,
-  CONTEXT_ARCHIVE,
+  type BuiltImage,
+  CONTEXT_DIRECTORY,
   type ContextRequest,
-  ENGINE_DOCKERFILE,
+  DOCKERFILES_NAME,
+  type PreparedDockerfiles,
 } from '../contract/build.ts'
 import { type ImageConfig, parseImageConfig } from '../image/bundle-image.ts'
 import { gzippedLayer, SavedArchive } from '../image/saved-image.ts'
 import { CONTEXT_FOLDER, CONTEXT_SETTINGS_PATH, type ContextSettings } from './image-source.ts'
-import { translateDockerfile } from './translate.ts'
+import { forBuildKit } from './for-buildkit.ts'
+import { forClassicBuilder } from './for-classic-builder.ts'
+import { planDockerfile } from './stages.ts'
 
 const MANIFEST_FILE = 'manifest.json'
 const MOUNTS_FOLDER = 'mounts'
 /** Stopping a task means killing its process. */
 const { signal } = new AbortController()
 
-/** Writes the archive that the engine builds, and keeps what {@link packBuiltImage} needs of the source. */
+/** Unpacks the build context, writes the Dockerfile for each builder, and keeps what {@link packBuiltImage} needs of the source. */
 export async function prepareContext(
   work: string,
   { content, ...bundle }: SourceBundle,
-  { args, label, tags }: ContextRequest,
+  { args, label, tags, isCurrent }: ContextRequest,
 ): Promise<void> {
-  const archive = pack()
-  const written = pipeline(archive, createWriteStream(join(work, CONTEXT_ARCHIVE)))
-  // The engine removes what this file lists, and must not apply the source's rules a second time.
-  archive.entry({ name: '.dockerignore' }, `.dockerignore\n${ENGINE_DOCKERFILE}\n`)
-  const isFree = (name: string): boolean => name !== '.dockerignore' && name.split('/')[0] !== ENGINE_DOCKERFILE
+  const context = join(work, CONTEXT_DIRECTORY)
+  mkdirSync(context)
   let settings = ''
   const source = await readBundle(content, {
     ...bundle,
     signal,
-    async onFile({ path, sizeBytes: size, isExecutable }, parts) {
-      const [name, mode] = [path.slice(CONTEXT_FOLDER.length), isExecutable ? 0o755 : 0o644]
+    async onFile({ path, isExecutable }, parts) {
+      const file = path.startsWith(CONTEXT_FOLDER)
+        ? join(context, path.slice(CONTEXT_FOLDER.length))
+        : join(work, MOUNTS_FOLDER, path)
       if (path === CONTEXT_SETTINGS_PATH) settings = await text(copied(parts))
-      else if (!path.startsWith(CONTEXT_FOLDER)) {
-        mkdirSync(dirname(join(work, MOUNTS_FOLDER, path)), { recursive: true })
-        await writeFile(join(work, MOUNTS_FOLDER, path), parts, { mode })
-      } else if (isFree(name)) await pipeline(copied(parts), archive.entry({ name, size, mode }))
-      else for await (const _ of parts);
+      else await writeFile(withFolder(file), parts, { mode: isExecutable ? 0o755 : 0o644 })
     },
   })
   const { dockerfile, links } = JSON.parse(settings) as ContextSettings
@@ -61,34 +58,55 @@ export async function prepareContext(
     if (!base || !tag) throw new Error(`The source lacks the base image ${name}. Deploy again`)
     return { tag, config: parseImageConfig(base.config) }
   }
-  archive.entry({ name: ENGINE_DOCKERFILE }, (await translateDockerfile(dockerfile, { args, label, baseOf })).text)
-  for (const [name, linkname] of Object.entries(links)) {
-    // No entry may lead through a link, or it could replace the Dockerfile.
+  const plan = await planDockerfile(dockerfile, { args, baseOf })
+  const prepared: PreparedDockerfiles = {
+    buildKit: textOrRefusal(() => forBuildKit(plan, isCurrent)),
+    classic: textOrRefusal(() => forClassicBuilder(plan, label)),
+    target: plan.stages.at(-1)?.tag ?? '',
+  }
+  writeFileSync(join(work, DOCKERFILES_NAME), JSON.stringify(prepared))
+  for (const [name, target] of Object.entries(links)) {
+    // No entry may lead through a link, or it could leave the context.
     const isPlain = name.split('/').every((part, index, all) => {
       return !/^\.{0,2}$/.test(part) && !Object.hasOwn(links, all.slice(0, index).join('/'))
     })
-    if (isPlain && isFree(name) && staysInside(name, linkname)) archive.entry({ name, linkname, type: 'symlink' })
+    if (isPlain && name.isWellFormed() && staysInside(name, target))
+      symlinkSync(target, withFolder(join(context, name)))
   }
-  archive.finalize()
-  await written
+  // A builder must not apply the source's rules a second time.
+  rmSync(join(context, '.dockerignore'), { recursive: true, force: true })
   const files = source.files.filter(({ path }) => path !== CONTEXT_SETTINGS_PATH && !path.startsWith(CONTEXT_FOLDER))
   writeFileSync(join(work, MANIFEST_FILE), JSON.stringify({ ...source, files }))
 }
 
-/** Packs the source's manifest and mounts with the image that was built. Layers of the base images are already stored. */
-export async function packBuiltImage(work: string, saved: Readable, directory: string): Promise<void> {
-  const source = JSON.parse(readFileSync(join(work, MANIFEST_FILE), 'utf8')) as BundleManifest
-  const { service, version, kind, manifest, image: planned, bases = [] } = source
+function withFolder(file: string): string {
+  mkdirSync(dirname(file), { recursive: true })
+  return file
+}
+
+function textOrRefusal(write: () => string): PreparedDockerfiles['classic'] {
+  try {
+    return { text: write() }
+  } catch (error) {
+    return { refusal: messageOf(error) }
+  }
+}
+
+function sourceOf(work: string): BundleManifest {
+  return JSON.parse(readFileSync(join(work, MANIFEST_FILE), 'utf8')) as BundleManifest
+}
+
+/** Stores the new layers from the output of `docker save` in the directory. */
+export async function extractLayers(work: string, saved: Readable, directory: string): Promise<BuiltImage> {
   // In a sandbox, `work` is another mount, so a layer could not be renamed from there.
   const spooled = join(directory, 'saved')
   mkdirSync(spooled)
   const archive = new SavedArchive(spooled)
   await archive.spool(saved)
   const [built] = await archive.images()
-  if (!built || !planned) throw new Error("The container engine exported no image. Check the engine's log")
-  requireDeclaredVolumes(built.facts, parseImageConfig(planned.config))
-  const known = new Map(bases.flatMap(({ layers }) => layers).map((layer) => [layer.diffId, layer]))
-  const added: BuiltFile[] = []
+  if (!built) throw new Error("The container engine exported no image. Check the engine's log")
+  const known = new Set(sourceOf(work).bases?.flatMap(({ layers }) => layers.map(({ diffId }) => diffId)))
+  const added: BuiltImage['layers'] = []
   for (const [index, diffId] of built.facts.diffIds.entries()) {
     if (known.has(diffId)) continue
     const original = built.layerFiles[index]
@@ -97,11 +115,25 @@ export async function packBuiltImage(work: string, saved: Readable, directory: s
     const { file, digest, sizeBytes } = await gzippedLayer(original, signal)
     renameSync(file, join(directory, digest))
     rmSync(original, { force: true })
-    known.set(diffId, { diffId, digest, sizeBytes })
+    known.add(diffId)
     added.push({ diffId, digest, sizeBytes })
   }
   rmSync(spooled, { recursive: true })
-  const image = { ...planned, config: built.config, layers: built.facts.diffIds.flatMap((id) => known.get(id) ?? []) }
+  return { config: built.config, layers: added }
+}
+
+/** Packs the source's manifest and mounts with the image that was built. Layers of the base images are already stored. */
+export async function packBuiltImage(
+  work: string,
+  { config, layers: added }: BuiltImage,
+  directory: string,
+): Promise<void> {
+  const source = sourceOf(work)
+  const { service, version, kind, manifest, image: planned, bases = [] } = source
+  const facts = parseImageConfig(config)
+  requireDeclaredVolumes(facts, parseImageConfig(planned?.config ?? ''))
+  const known = new Map([...bases.flatMap(({ layers }) => layers), ...added].map((layer) => [layer.diffId, layer]))
+  const image = { ...planned, config, layers: facts.diffIds.flatMap((id) => known.get(id) ?? []) }
   const mounted = source.files.map(({ path }) => {
     const absolute = join(work, MOUNTS_FOLDER, path)
     return fileOnDisk(path, absolute, lstatSync(absolute))

@@ -12,7 +12,8 @@ import type { ImageBuild } from '../contract/build.ts'
 import { DOCKERFILES } from '../detect/detect-service.ts'
 import { checkBuildContext, contextRules } from '../image/build-context.ts'
 import { type BaseImage, type ImageConfig, parseImageConfig } from '../image/bundle-image.ts'
-import { type Dockerfile, translateDockerfile } from './translate.ts'
+import { type Dockerfile, planDockerfile } from './stages.ts'
+import { WANTS_VARIABLES, wordsOf } from './syntax.ts'
 
 /** In the source bundle of an image, these hold the build context and the {@link ContextSettings}. The other files are the container's mounts. */
 export const CONTEXT_FOLDER = '.p2p/context/'
@@ -31,6 +32,8 @@ export interface ImageSource {
   files: PackedFile[]
   bases: BaseImage[]
   build: ImageBuild
+  /** The arguments that get the values of the service's variables. */
+  variables: string[] | undefined
   notes: string[]
 }
 
@@ -56,6 +59,11 @@ export async function imageSource(
     typeof value === 'object' ? Object.keys(value ?? {}).length > 0 : value !== undefined && value !== 'default'
   const elsewhere = 'or build the image on a machine with Docker or Podman'
   const [option] = Object.entries(build).find(([key, value]) => !SUPPORTED.includes(key) && isSet(value)) ?? []
+  if (option === 'secrets')
+    throw refusal(
+      option,
+      `are not sent to a node. List secrets of the cluster in "build.secrets" of p2p.yaml, ${elsewhere}`,
+    )
   if (option !== undefined)
     throw refusal(option, `is a build option that a node does not support. Remove it, ${elsewhere}`)
   const root = await realpath(resolve(folder, context)).catch(() => {
@@ -82,7 +90,15 @@ export async function imageSource(
     bases.set(image, base)
     return { tag: image, config: parseImageConfig(base.config) }
   }
-  const { declared, notes } = await translateDockerfile(dockerfile, { args, baseOf })
+  const { declared, stages } = await planDockerfile(dockerfile, { args, baseOf })
+  const declaredArguments = stages
+    .flatMap(({ steps }) => steps)
+    .filter(({ keyword }) => keyword === 'ARG')
+    .flatMap((step) => wordsOf(step.text))
+  const variables = text.includes(WANTS_VARIABLES)
+    ? [...new Set(declaredArguments.map((word) => word.replace(/=.*/s, '')))]
+    : undefined
+  const notes: string[] = []
   if (leftOut.length > 0)
     notes.push(`The build does not get ${leftOut.slice(0, 8).join(', ')}, which may hold credentials`)
   const [os, architecture] = platform.split('/')
@@ -92,6 +108,7 @@ export async function imageSource(
     files: [...files, generatedFile(CONTEXT_SETTINGS_PATH, utf8(JSON.stringify(settings)))],
     bases: [...bases.values()],
     build: { args, labels, ...(noCache && { cache: false }) },
+    variables,
     notes,
   }
 }

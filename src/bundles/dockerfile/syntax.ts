@@ -14,6 +14,9 @@ export interface Instruction {
 
 export type Variables = ReadonlyMap<string, string>
 
+/** With this comment, a Dockerfile asks for the service's variables. Others may declare the same names for another purpose. */
+export const WANTS_VARIABLES = '# p2p: fill ARG from env'
+
 const VALUE_CHARACTERS_MAX = 64 * 1_024
 const HAS_FLAGS = ['FROM', 'RUN', 'COPY', 'ADD', 'HEALTHCHECK']
 const FLAG = /^--([\w-]+)(?:=((?:"[^"]*"|'[^']*'|[^\s"'])*))?(?:\s+|$)/

@@ -77,7 +77,12 @@ export async function packContainer(
     options.signal,
     source && options,
   )
-  const build = source && { folder: '', commands: [], image: source.build }
+  const build = source && {
+    folder: '',
+    commands: [],
+    image: source.build,
+    ...(source.variables && { variables: source.variables }),
+  }
   return { ...packed, leftOut: [...selection.leftOut].sort(), notes, ...(build && { build }) }
 }
 

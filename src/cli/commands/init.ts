@@ -28,14 +28,21 @@ const initCommand = (command: Command) =>
         'web',
       ]),
     )
+    .addOption(
+      new Option('--dockerfile', "write the application's generated Dockerfile into its folder, for editing").conflicts(
+        ['directory', 'class', 'web'],
+      ),
+    )
     .addHelpText(
       'after',
-      '\nExamples:\n  p2p init shop\n  p2p init shop --web\n  p2p init shop --class --directory services/shop\n  p2p init --from .\n',
+      '\nExamples:\n  p2p init shop\n  p2p init shop --web\n  p2p init shop --class --directory services/shop\n  p2p init --from .\n  p2p init --dockerfile\n',
     )
 
 /** `p2p init NAME`: creates a working service with tests from the templates. */
 async function init(cli: CliContext, name: string | undefined, flags: FlagsOf<typeof initCommand>): Promise<void> {
   if (name !== undefined && !isServiceName(name)) throw badName(name)
+  if (flags.dockerfile)
+    return (await import('../deploy/init/write-dockerfile.ts')).writeDockerfile(cli, flags.from ?? '.', name)
   if (flags.from !== undefined)
     return (await import('../deploy/init/write-project-file.ts')).writeProjectFile(cli, flags.from, name)
   if (name === undefined) {

@@ -18,6 +18,10 @@ export const BUILD = z.strictObject({
     IMAGE_BUILD.optional(),
     "Set instead of `commands` if the source has a Dockerfile for the node's engine",
   ),
+  variables: describe(
+    z.array(z.string().max(256)).max(512).optional(),
+    "The arguments of the Dockerfile that get the values of the service's variables",
+  ),
   folder: describe(INNER_FOLDER, "The service's folder within the source"),
   env: describe(
     z

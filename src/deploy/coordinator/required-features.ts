@@ -8,6 +8,8 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
   const isUsed: Record<NodeFeature, boolean> = {
     // The leader checks this for each backup.
     backupResume: false,
+    // The leader checks this for each build.
+    buildKit: false,
     builds: isBuilt,
     containerOptions: usesContainerOptions(manifest),
     containers: manifest.kind === 'container',

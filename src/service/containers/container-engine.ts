@@ -13,7 +13,7 @@ import { filesOf, survivorsOf } from '../shim/run-record.ts'
 import type { ShimClient } from '../shim/shim-client.ts'
 import { AddressFile } from './address-file.ts'
 import { type GuardedContainer, guardContainers, STOP_LABEL, stopScript } from './container-guard.ts'
-import { EngineBuilds } from './engine-builds.ts'
+import { EngineBuilds } from './builds/engine-builds.ts'
 import { EngineClient, ignoreStatuses } from './engine-client.ts'
 import { EngineFirewall } from './engine-firewall.ts'
 import { EngineHealth } from './engine-health.ts'
@@ -86,7 +86,7 @@ export class ContainerEngine implements Component {
     const addresses = new AddressFile(this.#needs.log, join(stateDirectory, 'container-addresses.json'))
     this.networks = new EngineNetworks(this.client, installation, addresses)
     this.firewall = new EngineFirewall(needs.clock, this)
-    this.builds = new EngineBuilds(needs.clock, this.client, this.networks, installation)
+    this.builds = new EngineBuilds(needs.clock, this, installation)
     this.labels = { [INSTALLATION_LABEL]: installation, [PROCESS_LABEL]: toHex(needs.random.bytes(8)) }
     for (const { record } of survivorsOf(needs.shim)) {
       if (!record.container) continue

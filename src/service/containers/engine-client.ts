@@ -50,6 +50,7 @@ export interface EngineVersion {
 export interface EngineRequest {
   /** Objects are sent as JSON. */
   query?: Readonly<Record<string, unknown>>
+  headers?: Readonly<Record<string, string | string[]>>
   body?: object
   /** A tar archive to send instead of `body`. If it throws, the request fails with that error. */
   archive?: AsyncIterable<Uint8Array>
@@ -163,6 +164,7 @@ export class EngineClient {
     const headers = {
       ...((body ?? archive) && { 'content-type': archive ? 'application/x-tar' : 'application/json' }),
       ...(isUpgrade && { connection: 'Upgrade', upgrade: 'tcp' }),
+      ...options.headers,
     }
     const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>()
     const target = `${path}?${new URLSearchParams(pairs as [string, string][]).toString()}`

@@ -7,8 +7,8 @@ import type { EngineClient } from './engine-client.ts'
 import type { EngineImages } from './engine-images.ts'
 
 const EXIT_MS_MAX = 10_000
-/** Where the node's Node.js finds its shared libraries. */
-const LIBRARIES = ['/usr', '/lib', '/lib64', '/etc/ld.so.cache']
+/** Where the machine's programs find their shared libraries. */
+export const LIBRARIES = ['/usr', '/lib', '/lib64', '/etc/ld.so.cache']
 
 export interface NodeContainerNeeds {
   client: EngineClient

@@ -9,8 +9,11 @@ import { type SpawnNeeds, spawnProcess } from '../processes/spawn-process.ts'
 const PROCESSES_MAX = 4_096
 /** Interval between measurements, where no control group limits the memory. */
 const MEMORY_CHECK_MS = 250
-/** A build gives way to every service, and is the first victim of a memory shortage. Under autogrouping, only the session's niceness counts. */
-const IN_BACKGROUND = `{ echo 1000 >/proc/self/oom_score_adj; echo 19 >/proc/self/autogroup; ionice -c 2 -n 7 -p $$; } 2>/dev/null; exec nice -n 19 "$@"`
+/**
+ * A build gets a tenth of a busy service's CPU time, so that it still finishes, and is the first victim of a memory shortage. Under autogrouping,
+ * only the session's niceness counts.
+ */
+const IN_BACKGROUND = `{ echo 1000 >/proc/self/oom_score_adj; echo 10 >/proc/self/autogroup; ionice -c 2 -n 7 -p $$; } 2>/dev/null; exec nice -n 10 "$@"`
 const IN_FOREGROUND = `{ echo 1000 >/proc/self/oom_score_adj; } 2>/dev/null; exec "$@"`
 
 /** Runs one process of a build in the sandbox, with the network and the build's own directories. @throws the abort reason */

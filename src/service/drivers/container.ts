@@ -14,7 +14,7 @@ import type { ServiceSpec } from '../definition/service-spec.ts'
 import { ExecFiles } from '../processes/exec-files.ts'
 import { controlGroupsOf } from '../processes/linux-processes.ts'
 import type { ContainerRecord, KeptRun, RunRecord } from '../shim/run-record.ts'
-import { expandPlaceholders, expandUses, type Placeholders, portOf } from './placeholders.ts'
+import { expandPlaceholders, expandUses, expandVolumes, type Placeholders, portOf } from './placeholders.ts'
 import type { RunSpec } from './instance-run.ts'
 import { serviceVariables } from './service-variables.ts'
 import type { UseAddresses } from './use-addresses.ts'
@@ -99,6 +99,7 @@ export class Container {
         Object.keys(this.#program.files ?? {}).map((file) => [file, `${FILES_DIRECTORY}/${file}`]),
       ),
       uses: {},
+      volumes: Object.fromEntries(Object.entries(this.#program.volumes ?? {}).map(([path, volume]) => [volume, path])),
     }
   }
 
@@ -302,7 +303,9 @@ export class Container {
         OpenStdin: openStdin,
       }
     const { isRelease, hasInput, isTerminal } = oneOff
-    const words = oneOff.args.map((arg) => (isRelease ? expandUses(arg, this.#values.uses, 'release') : arg))
+    const words = oneOff.args.map((arg) =>
+      isRelease ? expandUses(expandVolumes(arg, this.#values), this.#values.uses, 'release') : arg,
+    )
     return {
       Entrypoint: [oneOff.command],
       Cmd: words,

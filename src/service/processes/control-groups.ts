@@ -17,7 +17,7 @@ export interface ResourceLimits {
   memoryMb?: number | undefined
   cpus?: number | undefined
   processes?: number | undefined
-  /** Gives way to all other groups. */
+  /** Gets a tenth of the CPU weight of other groups. */
   isBackground?: boolean
 }
 
@@ -90,7 +90,7 @@ export class ControlGroups {
       if (cpus !== undefined) {
         await writeFile(join(group, 'cpu.max'), `${Math.max(1_000, Math.round(cpus * PERIOD_US))} ${PERIOD_US}`)
       }
-      if (isBackground) await writeFile(join(group, 'cpu.weight'), '1')
+      if (isBackground) await writeFile(join(group, 'cpu.weight'), '10')
       if (processes !== undefined && this.#canCount) await writeFile(join(group, 'pids.max'), String(processes))
     } catch (error) {
       await controlGroupAt(group).remove()

@@ -5,7 +5,7 @@ import { promisify } from 'node:util'
 import { servicePath } from './service-path.ts'
 import { findCommand } from './system-tools.ts'
 
-const COMMANDS = { node: 'node', python: 'python3', php: 'php', ruby: 'ruby', go: 'go' }
+const COMMANDS = { node: 'node', python: 'python3', php: 'php', ruby: 'ruby', go: 'go', java: 'java' }
 const VERSION_TIMEOUT_MS = 2_000
 
 /**

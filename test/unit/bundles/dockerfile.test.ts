@@ -3,7 +3,9 @@ import { symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { imageSource } from '../../../src/bundles/dockerfile/image-source.ts'
-import { translateDockerfile } from '../../../src/bundles/dockerfile/translate.ts'
+import { forBuildKit } from '../../../src/bundles/dockerfile/for-buildkit.ts'
+import { forClassicBuilder } from '../../../src/bundles/dockerfile/for-classic-builder.ts'
+import { planDockerfile } from '../../../src/bundles/dockerfile/stages.ts'
 import { parseImageConfig } from '../../../src/bundles/index.ts'
 import { commitFolder } from '../../support/git-repository.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
@@ -19,13 +21,17 @@ function configOf(name: string): string {
   return JSON.stringify({ os: 'linux', architecture: 'arm64', rootfs: {}, config: BASES[name] })
 }
 
-function translate(text: string, args: Record<string, string> = {}, target?: string) {
+function plan(text: string, args: Record<string, string> = {}, target?: string) {
   const baseOf = async (name: string) => ({ tag: `<${name}>`, config: parseImageConfig(configOf(name)) })
-  return translateDockerfile({ name: 'Dockerfile', text, target, platform }, { args, baseOf, label: 'own' })
+  return planDockerfile({ name: 'Dockerfile', text, target, platform }, { args, baseOf })
+}
+
+async function translate(...args: Parameters<typeof plan>): Promise<string> {
+  return forClassicBuilder(await plan(...args), 'own')
 }
 
 async function linesOf(...args: Parameters<typeof translate>): Promise<string[]> {
-  return (await translate(...args)).text.trimEnd().split('\n').slice(1)
+  return (await translate(...args)).trimEnd().split('\n').slice(1)
 }
 
 test('names only its own stages and base images, and drops the stages that the target does not need', async () => {
@@ -75,10 +81,6 @@ ADD $SOURCE /`
     `RUN ["sh","-ec","cat <<'EOF' >file\\n$A\\nEOF"]`,
     'ADD ["./$SOURCE","/"]',
   ])
-  assert.match(
-    (await translate(text)).notes.join('\n'),
-    /^Dockerfile:6: .*no cache mounts.*\n.*no bind mounts, so lock stays/,
-  )
 })
 
 test("foresees the image's ports, volumes and health check", async () => {
@@ -91,24 +93,24 @@ ARG PORT UDP=1
 EXPOSE $PORT 7-8/UDP
 VOLUME ["$A", "\${C:-$B}", "\${UDP:+/set}", "$OLD"]
 HEALTHCHECK --interval=1m30s --start-interval=1s --retries=2 CMD true`
-  const { declared } = await translate(text)
+  const { declared } = await plan(text)
   assert.deepEqual(Object.keys(declared.ExposedPorts ?? {}), ['5432/tcp', '80/tcp', '7/udp', '8/udp'])
   assert.deepEqual(Object.keys(declared.Volumes ?? {}), ['/pg', '/a b', '/pg/b', '/set', '/old style'])
   assert.partialDeepStrictEqual(declared.Healthcheck, { Test: ['CMD-SHELL', 'true'], Interval: 9e10, Retries: 2 })
 })
 
-test('refuses what would need more power than a container has, and names the line', async () => {
+test('the classic builder refuses what would need more power than a container has, and names the line', async () => {
   const refused: [step: string, cause: RegExp][] = [
     ['RUN --network=host true', /RUN --network=host/],
     ['RUN --security=insecure true', /RUN --security=insecure/],
     ['RUN --mount=type=ssh true', /type=ssh/],
     ['RUN --mount=type=secret,id=a true', /type=secret/],
-    ['ADD https://example.test/file /', /ADD with a URL\. Download it in a RUN/],
+    ['ADD https://example.test/file /', /ADD with a URL needs BuildKit/],
     [`ADD \${A:-https}://example.test/file /`, /ADD with a URL/],
     ['ADD --from=other / /', /ADD --from/],
     ['COPY --chown="1 --from=other" / /', /COPY --chown/],
     ['COPY --from=$OTHER / /', /not the name of an image/],
-    ['COPY --chmod=755 a /', /Use RUN chmod/],
+    ['COPY --chmod=755 a /', /--chmod needs BuildKit/],
     ['ONBUILD RUN true', /ONBUILD/],
     ['FROM triggers', /triggers, which has ONBUILD/],
     ['FROM --platform=linux/amd64 base', /linux\/amd64 for linux\/arm64/],
@@ -119,6 +121,42 @@ test('refuses what would need more power than a container has, and names the lin
   await assert.rejects(translate('# syntax=other/frontend\nFROM base'), /the syntax other\/frontend/)
   await assert.rejects(translate('FROM base AS a\nCOPY --from=a / /'), /depends on itself/)
   await assert.rejects(translate('FROM base', {}, 'test'), /no stage test/)
+})
+
+test('BuildKit gets each instruction on its line, with the tags of its images, and no other syntax', async () => {
+  const text = `# syntax=docker/dockerfile:1
+FROM base@sha256:1 AS first
+RUN --mount=from=tools,target="/a b" one \\
+  two
+FROM unused
+FROM first
+COPY --link --chmod=755 <<EOF /file
+FROM other
+EOF`
+  assert.deepEqual(forBuildKit(await plan(text), true).split('\n'), [
+    '',
+    'FROM <base@sha256:1> AS p2p-stage-1',
+    'RUN --mount="from=<tools>,target=/a b" one   two',
+    '',
+    '',
+    'FROM p2p-stage-1 AS p2p-stage-3',
+    ...text.split('\n').slice(-3),
+    '',
+  ])
+  await assert.rejects(plan('FROM base', { BUILDKIT_SYNTAX: 'other' }), /BUILDKIT_SYNTAX/)
+})
+
+test('an earlier BuildKit mounts no subfolder of a cache', async () => {
+  const write = async (step: string): Promise<string> => forBuildKit(await plan(`FROM base\n${step}`), false)
+  const mounts = ['type=cache,source=a', 'SRC=a,TYPE="cache"', 'type=$T,source=a', 'type=ca\\che,source=a']
+  for (const step of [
+    ...mounts.map((each) => `RUN --mount=${each},target=/a true`),
+    'ONBUILD RUN true',
+    'FROM triggers',
+    'RUN <<A\nA',
+  ])
+    await assert.rejects(write(step), /Dockerfile:2: .* needs Docker 26/, step)
+  assert.match(await write('RUN --mount=type=cache,target=/a --mount=type=secret,id=b true'), /id=b true/)
 })
 
 test('the context has what neither git nor .dockerignore ignores, and no link that leaves it', async (t) => {

@@ -48,14 +48,18 @@ test('describes a site, an image, an unbuilt app and a folder with only a worker
       {
         web: {
           ...APP,
+          build: true,
           volumes: ['storage:storage/app'],
           env: { LOG_CHANNEL: 'stderr' },
           secrets: { APP_KEY: { generate: true, length: 32 } },
         },
       },
     ],
-    [{ 'pom.xml': '' }, { web: WEB }],
-    [{ 'index.php': '', 'wp-includes/version.php': '' }, { web: { ...APP, volumes: ['uploads:wp-content/uploads'] } }],
+    [{ 'pom.xml': '' }, { web: { ...WEB, build: true } }],
+    [
+      { 'index.php': '', 'wp-includes/version.php': '' },
+      { web: { ...APP, build: true, volumes: ['uploads:wp-content/uploads'] } },
+    ],
     [
       { 'package.json': '{"name":"my-app","dependencies":{"node-red":"5"}}', Procfile: 'web: node-red' },
       { web: { ...APP, build: true, volumes: ['home:~'] } },
@@ -336,4 +340,28 @@ test('names the variables, processes and folders that it leaves out', async (t) 
   const { services, stderr } = await servicesOf(t, files)
   assert.deepEqual(Object.keys(services), ['web'])
   assert.match(stderr, /web needs: MAIL_URL.*"css" line was skipped.*apps\/api has its own packages/s)
+})
+
+test('connects what the code or its profiles select, and warns of a database that has no declared driver', async (t) => {
+  const flask = (line: string, packages = 'flask') => ({
+    'app.py': `app = Flask(__name__)\n${line}`,
+    'requirements.txt': packages,
+  })
+  const gradle = ['spring-boot-starter-web', 'postgresql', 'mysql-connector-j'].map(
+    (name) => `implementation 'group:${name}'`,
+  )
+  const cases: [files: Record<string, string>, expected: RegExp][] = [
+    [flask('url = "sqlite:///app.db"'), /warning: app\.py opens a database/],
+    [flask('key = os.environ["MAIL_KEY"]'), /warning: the code has no default .*: MAIL_KEY/],
+    [flask('os.getenv("DB") == "postgres"', 'psycopg\npymysql'), /postgres:17.*DB: postgres/s],
+    [
+      { 'build.gradle': gradle.join('\n'), 'src/main/resources/application-postgres.properties': '' },
+      /PROFILES_ACTIVE: postgres.*DATASOURCE_URL: jdbc:postgresql:/s,
+    ],
+    [{ 'go.mod': 'module a' }, /warning: no code was found that reads PORT/],
+  ]
+  for (const [files, expected] of cases) {
+    const { text, stderr } = await init(t, files, 'blog')
+    assert.match(text + stderr, expected)
+  }
 })

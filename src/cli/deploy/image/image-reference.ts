@@ -41,13 +41,13 @@ export function parseImageReference(name: string): ImageReference {
 }
 
 /** @param problem the cause and the fix */
-export function pullFailed(name: string, problem: string): CliError {
-  return imageError(`Cannot pull ${name}: ${problem}`)
+export function pullFailed(name: string, problem: string, details: object = {}): CliError {
+  return imageError(`Cannot pull ${name}: ${problem}`, details)
 }
 
 /** Creates an error that a project reports at the line of the service's `image`. */
-export function imageError(message: string): CliError {
-  return new CliError('P2P_CLI_TOOL_FAILED', message, { key: 'image' })
+export function imageError(message: string, details: object = {}): CliError {
+  return new CliError('P2P_CLI_TOOL_FAILED', message, { ...details, key: 'image' })
 }
 
 export function isImageError(error: unknown): error is CliError {

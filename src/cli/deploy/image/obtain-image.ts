@@ -52,7 +52,10 @@ export async function obtainImage(cli: CliContext, request: ImageRequest): Promi
       })
     }
     if (!(await engine.isRunning()))
-      throw imageError(`${error.message}. If the image is in ${engine.name} on this machine, start its engine`)
+      throw imageError(
+        `${error.message}. If the image is in ${engine.name} on this machine, start its engine`,
+        error.details,
+      )
     // The engine may have a mirror, a proxy, a CA or a login that only it knows of.
     cli.stderr.write(`${plain(error.message.split('. ')[0] ?? '')}. Trying ${engine.name} pull\n`)
     return pulledImage(cli, engine, name, request, error)

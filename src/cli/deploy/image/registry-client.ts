@@ -338,7 +338,7 @@ export class RegistryClient {
   }
 
   #failure(problem: string): Error {
-    return pullFailed(this.#reference.name, plain(problem))
+    return pullFailed(this.#reference.name, plain(problem), { isUnreachable: !this.#hasResponded })
   }
 }
 

@@ -3,14 +3,18 @@ import { join, posix } from 'node:path'
 import {
   appFacts,
   type AppFacts,
+  generateDockerfile,
   imageLayout,
+  languageOf,
   MIGRATES,
   singleInstanceReason,
   sourceText,
+  sqlStoreOf,
 } from '../../../bundles/index.ts'
 import { HOME_PATH } from '../../../service/index.ts'
 import { addToBuild, addVariables, type Draft, isContainer, isSet, type Proposal } from './proposal.ts'
 import { connectServer, connectSqlite } from './propose-databases.ts'
+import { messageOf } from '../../../base/errors.ts'
 import { cutText } from '../../../base/cut-text.ts'
 
 /** Keys with which an app signs its own sessions, so that any random value works. */
@@ -20,9 +24,10 @@ const BUILD_SECRETS_MAX = 8
 /** Packages that need something which p2p init does not provide. */
 const OTHER_NEEDS: readonly [RegExp, advice: string][] = [
   [
-    /^(mongoose|mongodb|pymongo|mongoid|motor)$/,
+    /^(mongoose|mongodb|pymongo|mongoid|motor|.*-data-mongodb|go\.mongodb\.org.*)$/,
     'Add MongoDB as a service with "image", or pass the address of a hosted one',
   ],
+  [/^(h2|hsqldb)$/, 'If it uses that database in production, put its file in a volume'],
   [/^(puppeteer|playwright)$/, 'Its browser needs a Dockerfile'],
   [/^(multer|formidable|carrierwave)$/, 'If it saves uploads to a folder, add that to "volumes"'],
   [
@@ -59,6 +64,7 @@ export async function completeServices(proposal: Proposal): Promise<void> {
           migrates: draft === main && !drafts.some(({ keys }) => keys.release),
         })
       completeBuild(proposal, draft, app)
+      if (draft === main) await describeImage(proposal, draft, app, folder)
       if (draft.hosts) chooseCount(proposal, draft, folder)
     }
     nameGaps(proposal, main, app)
@@ -111,11 +117,20 @@ function completeService(
     else guesses.add(`${key} serves HTTP on port ${keys.port} in its container`)
   }
   if (!image && /collectstatic|assets:precompile|run build\b/.test(keys.command ?? app.startup))
-    warnings.add(`${key} builds files when it starts, but its folder is read-only. Set "command" without that step`)
+    warnings.add(
+      `${key} builds files when it starts, but outside a container its folder is read-only. Set "command" without that step`,
+    )
   const hasDatabase = connectServer(proposal, draft, app, 'sql') || connectSqlite(proposal, draft, app)
+  const { opensDatabase } = app.variables
+  if (!hasDatabase && opensDatabase !== undefined && ![...app.drivers.keys()].some(sqlStoreOf)) {
+    draft.singleReason ??= 'it may use SQLite'
+    warnings.add(
+      `${opensDatabase} opens a database. A file of SQLite is lost unless it is in one of "volumes". For a server, add a service with "database"`,
+    )
+  }
   connectServer(proposal, draft, app, 'keyValue')
   if (!hasDatabase || !migrates || /"release"\s*:/.test(sourceText(folder, 'manifest.json'))) return
-  if (MIGRATES.test(keys.command ?? image?.startup ?? app.startup))
+  if (framework?.migratesAtStart || MIGRATES.test(keys.command ?? image?.startup ?? app.startup))
     draft.singleReason ??= 'it migrates its database when it starts'
   else if (!migration || 'advice' in migration)
     warnings.add(
@@ -133,7 +148,7 @@ function completeService(
 function completeBuild(proposal: Proposal, draft: Draft, { scripts, framework, followsNewestNode }: AppFacts): void {
   const { build, secrets = {}, path = '.' } = draft.keys
   if (!build || isContainer(draft)) return
-  proposal.guesses.add('A node installs the packages and runs the build. p2p plan shows the commands')
+  proposal.guesses.add('A node installs the packages and runs the build')
   if (followsNewestNode) proposal.unpinned.add(path)
   if ('heroku-postbuild' in scripts && !framework?.migration) addToBuild(draft, { command: 'npm run heroku-postbuild' })
   if (MIGRATES.test(scripts['build'] ?? ''))
@@ -143,6 +158,31 @@ function completeBuild(proposal: Proposal, draft: Draft, { scripts, framework, f
   const generated = Object.keys(secrets).filter((name) => typeof secrets[name] === 'object')
   if (framework?.loadsInBuild && generated.length > 0)
     addToBuild(draft, { secrets: generated.slice(0, BUILD_SECRETS_MAX) })
+}
+
+async function describeImage(
+  { guesses, warnings }: Proposal,
+  draft: Draft,
+  app: AppFacts,
+  folder: string,
+): Promise<void> {
+  const { key, keys } = draft
+  const isGenerated = keys.build && !isContainer(draft) && !draft.isSite && keys.container === undefined
+  const language = isGenerated ? languageOf(folder, keys.command) : undefined
+  if (language === undefined) return
+  guesses.add(`On nodes with Docker, ${key} runs in a container with a generated Dockerfile`)
+  const settings = { variables: Object.keys(keys.env ?? {}), secrets: [], volumes: [], start: keys.command }
+  const { notes } = await generateDockerfile(folder, language, settings).catch((error: unknown) => ({
+    notes: [`Warning: ${messageOf(error)}`],
+  }))
+  for (const note of notes)
+    if (note.startsWith('Warning: ')) warnings.add(note.replace('Warning: ', ''))
+    else guesses.add(note)
+  const choosesPort = language === 'go' || (language === 'java' && !app.framework)
+  if (choosesPort && draft.hosts && !app.variables.read.has('PORT') && !(keys.command ?? app.startup).includes('PORT'))
+    warnings.add(
+      `no code was found that reads PORT. ${key} must listen on all addresses, on port 8080 unless you set "port"`,
+    )
 }
 
 function chooseCount({ guesses }: Proposal, { key, keys, singleReason }: Draft, folder: string): void {
@@ -159,13 +199,18 @@ function chooseCount({ guesses }: Proposal, { key, keys, singleReason }: Draft, 
 function nameGaps(
   { guesses, warnings }: Proposal,
   main: Draft,
-  { framework, dependencies, variables: { example, read } }: AppFacts,
+  { framework, dependencies, variables: { example, read, required } }: AppFacts,
 ): void {
   for (const warning of framework?.warnings ?? []) warnings.add(warning)
   for (const [pattern, advice] of OTHER_NEEDS) {
     const name = dependencies.find((each) => pattern.test(each))
     if (name !== undefined) warnings.add(`${main.key} depends on ${name}. ${advice}`)
   }
+  const missing = [...required].filter((name) => !isSet(main, name) && !/^(PORT|HOST|HOME|PATH)$/.test(name))
+  if (missing.length > 0)
+    warnings.add(
+      `the code has no default for these variables. Set those that it reads in production: ${cutText(missing.join(', '), NAMES_CHARACTERS_MAX)}`,
+    )
   const unset = (example?.names ?? [...read]).filter(
     (name) => !isSet(main, name) && !/^(PORT|HOST|NODE_ENV)$/.test(name),
   )

@@ -1,5 +1,5 @@
 import { DATABASE_TITLES, type DatabaseKind } from '../../../base/databases.ts'
-import { type AppFacts, urlWithScheme } from '../../../bundles/index.ts'
+import { type AppFacts, jdbcUrl, sqlStoreOf, urlWithScheme } from '../../../bundles/index.ts'
 import { serverOf } from '../../../data/index.ts'
 import { parseDatabaseKey, usualDatabaseKey } from '../project/database-keys.ts'
 import { addToBuild, addVariables, type Draft, isContainer, isSet, type Proposal } from './proposal.ts'
@@ -8,7 +8,11 @@ type Url = (part?: string) => string
 
 /** `prefix` matches the start of the variables in which apps expect such a database. */
 const USES = {
-  sql: { key: 'db', usual: 'DATABASE_URL', prefix: '(?:(?:SQLALCHEMY_)?DATABASE|DB|POSTGRES(?:QL)?|PG|MYSQL|SQL)_?' },
+  sql: {
+    key: 'db',
+    usual: 'DATABASE_URL',
+    prefix: '(?:(?:SQLALCHEMY_|JDBC_)?DATABASE|JDBC|DB|POSTGRES(?:QL)?|PG|MYSQL|SQL)_?',
+  },
   keyValue: { key: 'redis', usual: 'REDIS_URL', prefix: '(?:REDIS|VALKEY|(?:CELERY_)?BROKER)_' },
 }
 const PARTS = {
@@ -24,7 +28,8 @@ function useOf(store: DatabaseKind | 'sqlite'): keyof typeof USES {
 }
 
 /**
- * Gives a service the database server that its driver is for. An app with drivers for several SQL databases supports any, so the user chooses.
+ * Gives a service the database server that its driver is for. An app with drivers for several SQL databases supports any, so the user chooses,
+ * unless its code shows how to select PostgreSQL.
  * @returns whether the service has one
  */
 export function connectServer(proposal: Proposal, draft: Draft, app: AppFacts, use: keyof typeof USES): boolean {
@@ -41,7 +46,7 @@ export function connectServer(proposal: Proposal, draft: Draft, app: AppFacts, u
   const declared = servers.find(({ key }) => new RegExp(`\\{url:${key}[.}]`).test(JSON.stringify(env)))
   if (declared) {
     const url = urlOf(declared.key)
-    const ofFramework = connect?.(serverOf(declared.kind).url.scheme, url) ?? {}
+    const ofFramework = connect?.(serverOf(declared.kind).url.scheme, url, declared.kind) ?? {}
     for (const name of Object.keys(env))
       if (env[name] === url()) env[name] = ofFramework[name] ?? driverUrl(app, declared.kind, url)
     addVariables(draft, ofFramework)
@@ -53,7 +58,10 @@ export function connectServer(proposal: Proposal, draft: Draft, app: AppFacts, u
   const kind = stores.find((store): store is DatabaseKind => store !== 'sqlite')
   if (kind === undefined) return false
   const names = stores.map((store) => app.drivers.get(store)).join(' and ')
-  if (use === 'sql' && stores.length > 1) {
+  const selectors = [...app.variables.selectors].filter(
+    ([name, value]) => sqlStoreOf(value) === kind && app.variables.read.has(name),
+  )
+  if (use === 'sql' && stores.length > 1 && selectors.length === 0) {
     proposal.warnings.add(
       `the app depends on ${names}, so choose its database. Add a service such as db: { database: "${usualDatabaseKey(kind)}" }, and pass "{url:db}" under "env". SQLite needs a volume instead`,
     )
@@ -69,10 +77,10 @@ export function connectServer(proposal: Proposal, draft: Draft, app: AppFacts, u
   )
   const usesParts = !connect && whole.length === 0 && reads(PARTS.host).length > 0
   const variables =
-    connect?.(serverOf(kind).url.scheme, url) ??
+    connect?.(serverOf(kind).url.scheme, url, kind) ??
     Object.fromEntries(usesParts ? parts : whole.length > 0 ? whole : [[usual, driverUrl(app, kind, url)]])
   if (use === 'keyValue' && app.dependencies.includes('rq')) variables['RQ_REDIS_URL'] = url()
-  addVariables(draft, variables)
+  addVariables(draft, { ...variables, ...Object.fromEntries(selectors) })
   proposal.guesses.add(
     `${key} is a new ${DATABASE_TITLES[kind]} database, because the app depends on ${names}. The app gets its address as ${Object.keys(variables).join(', ')}`,
   )
@@ -92,8 +100,10 @@ export function connectServer(proposal: Proposal, draft: Draft, app: AppFacts, u
 }
 
 /** Returns the address in the form that the app's driver takes. */
-function driverUrl({ drivers, dependencies }: AppFacts, kind: DatabaseKind, url: Url): string {
+function driverUrl({ drivers, dependencies, runtimes }: AppFacts, kind: DatabaseKind, url: Url): string {
   const driver = drivers.get(kind)?.replace(/-binary$/, '') ?? ''
+  if (runtimes.includes('java') && useOf(kind) === 'sql')
+    return `${jdbcUrl(kind, url)}?user=${url('.user')}&password=${url('.password')}`
   if (driver === 'github.com/lib/pq') return `${url()}?sslmode=disable`
   if (/^(github\.com|gorm\.io)\/.*\/mysql$/.test(driver))
     return `${url('.user')}:${url('.password')}@tcp(${url('.host')}:${url('.port')})/${url('.name')}?parseTime=true`

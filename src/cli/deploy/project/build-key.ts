@@ -16,6 +16,10 @@ const SETTINGS = z
   .strictObject({
     install: z.union([COMMAND, z.literal(false)]).describe('Shell command that replaces the detected installation'),
     command: z.union([COMMAND, z.literal(false)]).describe('Shell command that replaces the detected build'),
+    packages: z
+      .array(z.string().regex(/^[a-z\d][a-z\d+.-]*[a-z\d+]$/, 'must be the name of a Debian package, such as ffmpeg'))
+      .max(64)
+      .describe('Debian packages for a generated Dockerfile'),
     env: z
       .record(VARIABLE, z.union([z.string().max(4_096), z.number(), z.boolean()]))
       .describe("Variables for the build alone, which override the service's"),
@@ -38,11 +42,15 @@ const SETTINGS = z
 
 export const BUILD_KEY = z.union([z.boolean(), COMMAND, SETTINGS])
 
-type BuildSettings = z.input<typeof SETTINGS>
+export type BuildSettings = z.input<typeof SETTINGS>
 
 /** @returns undefined if the service is not built on a node */
 export function buildSettings(key: z.input<typeof BUILD_KEY> | undefined): BuildSettings | undefined {
   return key === true ? {} : typeof key === 'string' ? { command: key } : key || undefined
+}
+
+export function buildSecretNames({ secrets = [] }: BuildSettings): string[] {
+  return typeof secrets === 'string' || Array.isArray(secrets) ? [secrets].flat() : Object.keys(secrets)
 }
 
 /** @param secrets `ofService` has the service's own, by variable. `inCluster` resolves a name in the file */

@@ -10,7 +10,6 @@ import {
   packBundle,
   packImage,
   packInstalled,
-  packSource,
   type ProjectSettings,
   type ReservedFile,
 } from '../../../bundles/index.ts'
@@ -30,6 +29,7 @@ import { SpecError } from '../spec-keys.ts'
 import { withoutListenAddress } from '../variable-flags.ts'
 import { databaseProblems, expandedKeys, type FileDatabase, manifestOf } from './database-service.ts'
 import { hintWording } from './hint-wording.ts'
+import { packForBuild } from './pack-for-build.ts'
 import { previewFile, previewNameFrom } from './preview.ts'
 import { resolveBackup } from './project-backups.ts'
 import { fileError, type ParsedFile, parseProjectFile } from './project-file.ts'
@@ -369,6 +369,13 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
   const folder = keys.path === undefined ? undefined : resolve(cli.workingDirectory, keys.path)
   const { image, port, pull, platform } = keys
   const build = buildSettings(keys.build)
+  const forBuild = {
+    variables: Object.keys({ ...body.env, ...keys.env }),
+    labels: spec.label ?? {},
+    siblings: Object.entries(file.services).flatMap(([other, { path, web }]) =>
+      path === keys.path && web?.files === undefined ? (names.get(other) ?? []) : [],
+    ),
+  }
   const isShared = (variable: string): boolean => Object.hasOwn(file.env ?? {}, variable)
   return {
     name,
@@ -403,7 +410,7 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
           }
           const packed = await (folder !== undefined
             ? build
-              ? packSource(folder, output, options, build)
+              ? packForBuild({ ...forBuild, session: uploads.session, folder, build }, output, options)
               : packBundle(folder, output, options)
             : image !== undefined
               ? packImage(image, output, options, cli.workingDirectory)

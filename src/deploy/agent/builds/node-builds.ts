@@ -20,6 +20,8 @@ const ABANDONED_MS = 120_000
 /** How long a request for progress waits for the build to end. */
 const FOLLOW_MS = 500
 const CALL_TIMEOUT_MS = 30_000
+/** BuildKit needs about 100 MB while it waits, and seconds to start again. */
+const IDLE_MS = 600_000
 const BUILDS_MAX = 256
 
 export interface NodeBuildsNeeds extends BuildNeeds {
@@ -47,6 +49,8 @@ export class NodeBuilds {
   readonly #root: string
   readonly #turn = new Semaphore(1)
   readonly #builds = new Map<string, RunningBuild>()
+  readonly #stopped = new AbortController()
+  #idle: Timer | undefined
   #pruning: Timer | undefined
   /** The project whose build has the turn. */
   #building: string | undefined
@@ -64,7 +68,9 @@ export class NodeBuilds {
     this.#pruning?.cancel()
     this.#pruning = undefined
     for (const id of this.#builds.keys()) this.#end(id)
-    await this.#turn.run(async () => {})
+    this.#stopped.abort()
+    await this.#stopBuildKit()
+    this.#idle?.cancel()
   }
 
   /** @throws {DeployError} P2P_DEPLOY_BUSY until its last build has ended */
@@ -159,7 +165,8 @@ export class NodeBuilds {
       // The next build may replace the files that the leader has yet to read.
       await released
       // A build that filled the disk has no directory any more.
-      const engineBytes = job.image && (await this.#needs.engine?.sizeOf(cache).catch(() => 0))
+      const engineBytes = job.image && (await this.#needs.engine?.prune(cache, this.#stopped.signal).catch(() => 0))
+      if (job.image) this.#stopBuildKitLater()
       await recordSize(directory, engineBytes).catch(() => {})
       this.#building = undefined
       await this.#prune()
@@ -167,6 +174,15 @@ export class NodeBuilds {
     // It rejects only if the build is ended while it waits.
     this.#turn.run(run, ended.signal).catch(() => {})
     return build
+  }
+
+  #stopBuildKitLater(): void {
+    this.#idle?.cancel()
+    this.#idle = this.#needs.clock.after(IDLE_MS, () => void this.#stopBuildKit())
+  }
+
+  #stopBuildKit(): Promise<void> {
+    return this.#turn.run(async () => this.#needs.engine?.stopBuildKit())
   }
 
   async #prune(): Promise<void> {

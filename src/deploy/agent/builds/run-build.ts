@@ -39,6 +39,7 @@ const DISK_CHECK_MS = 100
 const RESERVED_BYTES = 1_024 ** 3
 /** The shell's exit code for a missing program. */
 const NOT_FOUND = 127
+const NO_COMPILER = /gyp ERR!.*(not found: make|find any Python)|make: (g\+\+|cc): No such file/
 
 /** Returns where a build's bundle and layers are, each named after its digest. */
 export function outputDirectoryOf(directory: string): string {
@@ -136,7 +137,12 @@ async function build(
     if (!engine) throw new Error('it has no container engine. Choose another node with "build.label"')
     const read = (digest: string, reading: AbortSignal) => store.read(digest, 0, reading)
     const place = { cache: basename(directory), work, output, source: { digest: job.source, sizeBytes } }
-    await buildImage(engine, { ...place, read, runTool, memoryMb, log, signal }, job.image)
+    const { secrets, salt } = job
+    // BuildKit would reuse a step whose secret has changed.
+    const isStale = Object.keys(secrets).length > 0 && (await readFile(keyFile, 'utf8').catch(() => salt)) !== salt
+    if (isStale) await engine.removeVolume(place.cache)
+    await writeFile(keyFile, salt)
+    await buildImage(engine, { ...place, read, runTool, secrets, memoryMb, log, signal }, job.image)
     return builtFiles(output)
   }
   const source = (): AsyncIterable<Uint8Array> => store.read(job.source, 0, signal)
@@ -188,6 +194,8 @@ function failureText(
 ): string {
   const failure = `"${cutText(line, 200)}" ${typeof result === 'number' ? `exited with code ${result}` : `was killed by ${result}`}`
   const [, name = 'a program that it needs'] = /([^\s:]+): (?:command )?not found$/.exec(lines.at(-1) ?? '') ?? []
+  if (lines.some((each) => NO_COMPILER.test(each)))
+    return `${failure}, because a package needs a compiler. Run p2p setup for this node again, or install g++, make and python3 on it`
   const missing = lines.at(-1)?.endsWith('No module named pip') ? 'pip' : result === NOT_FOUND ? name : undefined
   if (missing === undefined) return [failure, advice].filter(Boolean).join('. ')
   return `${failure}, because ${missing} is not installed. Install it on the node or add it to the project's packages, choose another node with "build.label", or add a Dockerfile`

@@ -38,14 +38,15 @@ const LOG_CHARACTERS_MAX = 96 * 1_024
 
 /** The step that has a node build a service, and stores the result like an upload. See docs/adr/0045-builds.md. */
 export function buildStep(needs: BuildStepNeeds): StepRunner<'build'> {
-  const preferred = new Set<BuildFollower>()
-  return { run: async (step, context) => new BuildFollower(needs, preferred, step, context).run() }
+  const running = new Set<BuildFollower>()
+  return { run: async (step, context) => new BuildFollower(needs, running, step, context).run() }
 }
 
 class BuildFollower {
   readonly #needs: BuildStepNeeds
-  /** The current builds of all projects but previews. */
-  readonly #preferred: Set<BuildFollower>
+  /** The current builds of all projects. */
+  readonly #running: Set<BuildFollower>
+  readonly #isPreview: boolean
   readonly #step: Step<'build'>
   readonly #context: StepContext<'build'>
   readonly #job: BuildJob
@@ -53,15 +54,12 @@ class BuildFollower {
   #log: BuildLog = { lines: [], total: 0 }
   /** The number of lines that have arrived from the current attempt. */
   #known = 0
+  #isWaiting = false
 
-  constructor(
-    needs: BuildStepNeeds,
-    preferred: Set<BuildFollower>,
-    step: Step<'build'>,
-    context: StepContext<'build'>,
-  ) {
+  constructor(needs: BuildStepNeeds, running: Set<BuildFollower>, step: Step<'build'>, context: StepContext<'build'>) {
     this.#needs = needs
-    this.#preferred = preferred
+    this.#running = running
+    this.#isPreview = needs.isPreview(context.operation().subject)
     this.#step = step
     this.#context = context
     this.#nodeId = step.nodeId
@@ -89,7 +87,7 @@ class BuildFollower {
     const context = this.#context
     const startedAtMs = this.#step.startedAtMs ?? clock.wallMs()
     await context.save({ startedAtMs })
-    if (!this.#needs.isPreview(this.#job.project)) this.#preferred.add(this)
+    this.#running.add(this)
     try {
       const result = await this.#follow(startedAtMs)
       this.#release()
@@ -99,7 +97,7 @@ class BuildFollower {
       if (!context.signal.aborted || context.operation().cancellation) this.#release()
       throw error
     } finally {
-      this.#preferred.delete(this)
+      this.#running.delete(this)
     }
   }
 
@@ -120,6 +118,7 @@ class BuildFollower {
           await context.waitFor(this.#call('run_build', params)),
         )
         this.#addLines(log)
+        this.#isWaiting = state === 'waiting'
         const message =
           state === 'waiting' ? `Waiting for another build on ${nodeId}` : `Building ${service} on ${nodeId}`
         context.report(message, this.#log)
@@ -144,7 +143,9 @@ class BuildFollower {
 
   /** A node runs one build at a time, and no branch may delay production. */
   #mustGiveWay(): boolean {
-    return !this.#preferred.has(this) && this.#preferred.values().some((other) => other.#nodeId === this.#nodeId)
+    return (
+      this.#isPreview && this.#running.values().some((other) => !other.#isPreview && other.#nodeId === this.#nodeId)
+    )
   }
 
   /** Ends the attempt and waits a moment. The next attempt starts from the beginning, with the caches. */
@@ -154,21 +155,30 @@ class BuildFollower {
     if (this.#known > 0)
       this.#addLines({ lines: ['Interrupted for the build of another project'], total: this.#known + 1 })
     this.#known = 0
+    this.#isWaiting = true
     context.report(`Waiting for another build on ${this.#nodeId}`, this.#log)
     await context.waitFor(delay(this.#needs.clock, RETRY_MS, context.signal))
   }
 
-  /** Keeps the node until it counts as lost, and then starts again on another. */
+  /** Keeps the node until it counts as lost, or until another becomes idle while this build waits. */
   async #builder(): Promise<NodeId> {
     const { reconciler, state } = this.#needs
     const nodes = reconciler.planNodes()
-    if (nodes.some((node) => node.nodeId === this.#nodeId && !isGone(node))) return this.#nodeId as NodeId
-    const nodeId = chooseBuilder(nodes, state.plans(), this.#step)
+    const current = nodes.find((node) => node.nodeId === this.#nodeId && !isGone(node))?.nodeId
+    // A preview gives way, so nothing else waits for it.
+    const busy = [...this.#running]
+      .filter((other) => other !== this && (this.#isPreview || !other.#isPreview))
+      .map((other) => other.#nodeId)
+    if (current !== undefined && !(this.#isWaiting && busy.includes(current))) return current
+    const nodeId = chooseBuilder(nodes, state.plans(), this.#step, busy)
+    if (current !== undefined && (nodeId === undefined || busy.includes(nodeId))) return current
     if (nodeId === undefined)
       throw new DeployError('P2P_DEPLOY_REFUSED', builderProblem(nodes, this.#step.labels, this.#step.build) ?? '')
-    await this.#context.save({ nodeId })
+    this.#release()
     this.#known = 0
+    // Builds that start while this is saved must see that the node is taken.
     this.#nodeId = nodeId
+    await this.#context.save({ nodeId })
     return nodeId
   }
 

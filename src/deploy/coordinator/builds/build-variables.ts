@@ -1,4 +1,5 @@
 import { parseUse } from '../../../base/uses.ts'
+import { ARGUMENT_CHARACTERS_MAX } from '../../../bundles/contract/build.ts'
 import { escapePlaceholders, type Manifest } from '../../../service/index.ts'
 import type { Build } from '../../contract/build.ts'
 import type { DeployRequest } from '../../contract/deployment.ts'
@@ -21,7 +22,7 @@ export interface BuildVariables {
 export function buildVariables(
   own: Pick<DeployRequest, 'env' | 'secrets' | 'uses'>,
   manifest: Manifest,
-  build: Pick<Build, 'env' | 'secrets' | 'image'>,
+  build: Pick<Build, 'env' | 'secrets' | 'image' | 'variables'>,
   isDatabase: (service: string) => boolean,
 ): BuildVariables {
   const withStandIns = (value: string): string =>
@@ -42,17 +43,19 @@ export function buildVariables(
     // The folder's own manifest describes only the running program.
     const isForProgram =
       !Object.hasOwn(own.env ?? {}, name) && (value === written || escapePlaceholders(value) !== value)
-    if (build.image || isForProgram || /\{(uses|volume):/.test(value)) withheld.push(name)
+    const isUnwanted = build.image && (!build.variables?.includes(name) || value.length > ARGUMENT_CHARACTERS_MAX)
+    if (isUnwanted || isForProgram || /\{(uses|volume):/.test(value)) withheld.push(name)
     else {
       env.set(name, value)
       if (value !== written) standIns.push(name)
     }
   }
-  const keys = build.image ? 'pass it as a build argument' : 'add it to "build.env" or "build.secrets"'
   return {
     env: Object.fromEntries([...env].sort(([a], [b]) => (a < b ? -1 : 1))),
     differences: [
-      ...(withheld.length > 0 ? [`The build did not get ${listOf(withheld)}. If it needs one, ${keys}`] : []),
+      ...(withheld.length > 0
+        ? [`The build did not get ${listOf(withheld)}. If it needs one, add it to "build.env" or "build.secrets"`]
+        : []),
       ...(standIns.length > 0
         ? [`A build cannot reach a database, so it got a stand-in for ${listOf(standIns)}. Run migrations in "release"`]
         : []),

@@ -53,8 +53,8 @@ export async function planBuild(
     .find((each) => each.key === key && artifacts.get(each.artifact ?? ''))
   const record = { service, key, source }
   const refusals: DeployPlan['refusals'][number][] = []
-  if (image ? platform === undefined || commands.length + pinned.length > 0 : (platform ?? commands.length === 0)) {
-    const message = 'a program is built with commands, and an image without commands or secrets: correct "build"'
+  if (image ? platform === undefined || commands.length > 0 : (platform ?? commands.length === 0)) {
+    const message = 'a program is built with commands, and an image without: correct "build"'
     refusals.push({ code: 'P2P_DEPLOY_INVALID', message, key: 'build' })
   }
   if (pinned.length > 0) {
@@ -69,7 +69,9 @@ export async function planBuild(
   if (problem !== undefined) refusals.push({ code: 'P2P_DEPLOY_REFUSED', message: problem, key: 'build' })
   // A build can leave anything in its caches, and read what others have left there.
   const owner = typeof rights === 'object' && rights.project === undefined ? service : ''
-  const recipe = image ? service : commands.map(({ line }) => line)
+  // A server and its worker have the same generated Dockerfile.
+  const ofImage = build.variables ? artifacts.get(source)?.baseLayers?.map(({ diffId }) => diffId) : service
+  const recipe = image ? ofImage : commands.map(({ line }) => line)
   const cache = idOf([project, owner, Object.values(secrets).sort(), recipe, folder])
   // An app that already runs on another version than it asks for must stay deployable. One with its own PATH chooses its runtime.
   const isStrict = !image && !ofPreview && !('PATH' in env) && !assumed.plans.some((plan) => plan.service === service)
@@ -78,7 +80,7 @@ export async function planBuild(
     title: `Build ${service}`,
     built: service,
     source,
-    build,
+    build: image ? { ...build, image: { ...image, args: { ...env, ...image.args } } } : build,
     labels,
     env: isStrict ? { ...env, [STRICT_VERSIONS]: '1' } : env,
     differences,
@@ -98,10 +100,10 @@ function idOf(value: unknown): string {
   return hash('sha256', JSON.stringify(value))
 }
 
-type BuildKind = Pick<Build, 'image'>
+type BuildKind = Pick<Build, 'image' | 'secrets'>
 
-function featureOf({ image }: BuildKind): NodeFeature {
-  return image ? 'imageBuilds' : 'builds'
+function featureOf({ image, secrets = {} }: BuildKind): NodeFeature {
+  return !image ? 'builds' : Object.keys(secrets).length > 0 ? 'buildKit' : 'imageBuilds'
 }
 
 function labelled(nodes: readonly PlanNode[], labels: Record<string, string>): PlanNode[] {
@@ -126,16 +128,24 @@ export function builderProblem(
   return `no node is available for ${NODE_FEATURES[featureOf(build)]}${wanted.length > 0 ? ` with the labels ${wanted.join(', ')}: correct "build.label" or "label"` : ': see p2p nodes'}`
 }
 
-/** Prefers a node without data, then a worker, and otherwise always the same one, which has the caches. */
+/**
+ * Prefers the node with the fewest builds, then one without data, then a worker, and otherwise always the same one, which has the caches.
+ * @param busy the node of each build that this one would have to wait for
+ */
 export function chooseBuilder(
   nodes: readonly PlanNode[],
   plans: readonly ServicePlan[],
   { labels, cache, build = {} }: { labels: Record<string, string>; cache: string; build?: BuildKind },
+  busy: readonly (string | undefined)[] = [],
 ): string | undefined {
   const withData = new Set(plans.flatMap(({ data = [] }) => data.map(({ nodeId }) => nodeId)))
   const rank = ({ nodeId, role }: PlanNode): string =>
     `${Number(withData.has(nodeId))}${Number(role === 'coordinator')}${idOf([cache, nodeId])}`
+  const queueOf = ({ nodeId }: PlanNode): number => busy.filter((each) => each === nodeId).length
+  // An earlier release refuses many Dockerfiles.
+  const ageOf = (node: PlanNode): number =>
+    Number(Boolean(build.image && outdatedText(node, { requires: ['buildKit'] })))
   return labelled(nodes, labels)
     .filter((node) => outdatedText(node, { requires: [featureOf(build)] }) === undefined)
-    .sort((a, b) => (rank(a) < rank(b) ? -1 : 1))[0]?.nodeId
+    .sort((a, b) => ageOf(a) - ageOf(b) || queueOf(a) - queueOf(b) || (rank(a) < rank(b) ? -1 : 1))[0]?.nodeId
 }

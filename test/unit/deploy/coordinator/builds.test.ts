@@ -3,10 +3,12 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import { toCamelCase } from '../../../../src/base/field-names.ts'
 import { type BuildNeeds, runBuild } from '../../../../src/deploy/agent/builds/run-build.ts'
 import { OutputTail } from '../../../../src/deploy/agent/output-tail.ts'
 import { BUILD_OUTPUT, type BuildJob } from '../../../../src/deploy/contract/build.ts'
+import { buildStep, type BuildStepNeeds } from '../../../../src/deploy/coordinator/builds/build-step.ts'
 import { builderProblem, chooseBuilder } from '../../../../src/deploy/coordinator/builds/plan-build.ts'
 import type { PlanNode, ServicePlan } from '../../../../src/deploy/plan/index.ts'
 import { systemClock as clock } from '../../../../src/platform/index.ts'
@@ -45,6 +47,62 @@ test('a build goes to a current worker without data, unless its labels say other
   const image = { image: { args: {}, labels: {} } }
   assert.match(builderProblem(nodes, {}, image) ?? '', /^leader runs .* does not support building a Dockerfile/)
   assert.match(builderProblem([node('leader', { features: [] }), node('free')], {}) ?? '', /^leader runs an earlier/)
+})
+
+test('a build goes to an idle node before it queues, and then to the shortest queue', () => {
+  const nodes = [node('leader'), node('database'), node('free')]
+  const plans = [{ data: [{ nodeId: 'database' }] }] as unknown as ServicePlan[]
+  const busy: (string | undefined)[] = []
+  while (busy.length < 5) busy.push(chooseBuilder(nodes, plans, { labels: {}, cache: '' }, busy))
+  assert.deepEqual(busy, ['free', 'leader', 'database', 'free', 'leader'])
+})
+
+test('builds that start together take different nodes, and one that waits moves to the first that is free', async () => {
+  const queues: Record<string, Set<string>> = { a: new Set(), b: new Set() }
+  const ending = new Set<string>()
+  const call = async (
+    method: string,
+    { id, job }: { id: string; job: BuildJob },
+    _context: unknown,
+    nodeId: string,
+  ) => {
+    const queue = queues[nodeId] as Set<string>
+    if (method.endsWith('end_build')) return queue.delete(id)
+    const [first] = queue.add(job.id)
+    await setImmediate()
+    return {
+      state: ending.has(job.id) ? 'failed' : first === job.id ? 'running' : 'waiting',
+      log: { lines: [], total: 0 },
+    }
+  }
+  const runner = buildStep({
+    clock,
+    random: { bytes: (count: number) => new Uint8Array(count) },
+    identity: { nodeId: 'leader' },
+    calls: { call },
+    state: { plans: () => [] },
+    reconciler: { planNodes: () => [node('a'), node('b')] },
+    isPreview: () => false,
+  } as unknown as BuildStepNeeds)
+  const step = { built: 'web', cache: '', labels: {}, secrets: [], build: { commands: [] } }
+  const context = { signal: new AbortController().signal, save() {}, report() {}, waitFor: (work: unknown) => work }
+  const builds = [1, 2, 3].map((id) =>
+    runner.run(step as never, { ...context, operation: () => ({ id, atMs: 0 }) } as never),
+  )
+  const placed = async (): Promise<string[]> => {
+    for (let turn = 0; turn < 10; turn++) await setImmediate()
+    return Object.values(queues)
+      .map((queue) => [...queue].map((id) => id[0]).join())
+      .sort()
+  }
+  try {
+    assert.deepEqual(await placed(), ['1,3', '2'])
+    ending.add('2.0.web')
+    assert.deepEqual(await placed(), ['1', '3'])
+  } finally {
+    for (const id of [1, 2, 3]) ending.add(`${id}.0.web`)
+    await Promise.all(builds)
+  }
 })
 
 test("a build's arguments keep their names on the way through the API", () => {

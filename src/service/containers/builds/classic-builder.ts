@@ -1,22 +1,13 @@
-import { createInterface } from 'node:readline'
+import { createReadStream } from 'node:fs'
+import { join } from 'node:path'
 import type { Readable } from 'node:stream'
-import type { Clock } from '../../base/time.ts'
-import type { ContainerImage } from '../definition/container.ts'
-import { type EngineClient, EngineError, ignoreStatuses } from './engine-client.ts'
-import { EngineImages } from './engine-images.ts'
-import type { EngineNetworks } from './engine-networks.ts'
-
-export interface EngineBuild {
-  /** A tar archive. The engine trusts its Dockerfile with all of its images and with the node's network. */
-  context: AsyncIterable<Uint8Array>
-  dockerfile: string
-  args: Readonly<Record<string, string>>
-  labels: Readonly<Record<string, string>>
-  usesCache: boolean
-  memoryMb: number
-  onOutput(text: string): void
-  signal: AbortSignal
-}
+import { pipeline } from 'node:stream/promises'
+import type { Clock } from '../../../base/time.ts'
+import type { ContainerImage } from '../../definition/container.ts'
+import { type EngineClient, EngineError, ignoreStatuses } from '../engine-client.ts'
+import { EngineImages } from '../engine-images.ts'
+import type { EngineNetworks } from '../engine-networks.ts'
+import { BUILD_CPU_SHARES, BUILD_NETWORK, contextEntries, type EngineBuild, requestBuild } from './engine-build.ts'
 
 interface ListedImage {
   Id: string
@@ -26,21 +17,13 @@ interface ListedImage {
   Labels?: Record<string, string> | null
 }
 
-interface BuildMessage {
-  stream?: string
-  aux?: { ID?: string }
-  errorDetail?: { message: string; code?: number }
-}
-
-const CPU_SHARES_MIN = 2
-/** No service can have this name, so no service shares its network. */
-const NETWORK_OWNER = { name: '.build', instances: 1, manifest: {} }
+const DOCKERFILE = '.p2p-dockerfile'
 
 /**
- * Builds images with Docker's classic builder, whose steps are ordinary containers with limits and a network of their own. BuildKit offers
- * neither. A build creates no tag. What it leaves behind belongs to a cache, and is found by that cache's label or by the tags of its base images.
+ * Builds images in the node's own engine, where a current BuildKit cannot run. Each step is an ordinary container with limits and a network of
+ * its own. A build creates no tag. What it leaves behind belongs to a cache, and is found by that cache's label or by the tags of its base images.
  */
-export class EngineBuilds {
+export class ClassicBuilder {
   readonly #clock: Clock
   readonly #client: EngineClient
   readonly #networks: EngineNetworks
@@ -58,50 +41,28 @@ export class EngineBuilds {
     return `p2p.build.${this.#installation}.${cache}`
   }
 
-  /** Returns the engine's data directory. @throws {EngineError} also if the engine cannot build */
-  async directory(): Promise<string> {
-    if ((await this.#client.version()).isPodman)
-      throw new EngineError(
-        'its engine is Podman, and only Docker builds on a node. Choose another node with "build.label"',
-      )
-    return (await this.#client.call<{ DockerRootDir: string }>('GET', '/info')).DockerRootDir
+  repositoryOf(cache: string): string {
+    return `${this.#installation}/build-${cache}`
   }
 
-  /** Loads a base image. @returns its name in the engine, and whether it has instructions that would run in a build */
-  async loadBase(
-    cache: string,
-    image: ContainerImage,
-    signal: AbortSignal,
-  ): Promise<{ tag: string; hasTriggers: boolean }> {
-    const images = new EngineImages(this.#clock, this.#client, `${this.#installation}/build-${cache}`)
-    const tag = await images.ensure(image, signal)
+  /** Loads a base image. @returns whether it has instructions that would run in a build */
+  async loadBase(cache: string, image: ContainerImage, signal: AbortSignal): Promise<{ hasTriggers: boolean }> {
+    const tag = await new EngineImages(this.#clock, this.#client, this.repositoryOf(cache)).ensure(image, signal)
     const { Config } = await this.#client.call<{ Config?: { OnBuild?: string[] | null } }>('GET', `/images/${tag}/json`)
-    return { tag, hasTriggers: Boolean(Config?.OnBuild?.length) }
+    return { hasTriggers: Boolean(Config?.OnBuild?.length) }
   }
 
-  /** Closing the request makes the engine kill the current step. @returns the image ID of each stage, or the engine's reason for a failure */
-  async run(build: EngineBuild): Promise<{ stages: string[]; failure?: BuildMessage['errorDetail'] }> {
-    const { context: archive, dockerfile, args: buildargs, labels, signal } = build
-    const memory = build.memoryMb * 2 ** 20
+  /** The engine trusts the Dockerfile with all of its images and with the node's network. @returns the image ID of each stage */
+  async build(build: EngineBuild, memoryMb: number): Promise<string[]> {
+    const memory = memoryMb * 2 ** 20
     try {
-      const [network] = await this.#networks.join(NETWORK_OWNER.name, NETWORK_OWNER)
+      const [network] = await this.#networks.join(BUILD_NETWORK.name, BUILD_NETWORK)
       if (!network) throw new EngineError('The build has no network')
-      const limits = { memory, memswap: memory, cpushares: CPU_SHARES_MIN, networkmode: network.name }
-      const query = { version: 1, dockerfile, buildargs, labels, nocache: !build.usesCache, forcerm: true, ...limits }
-      const response = await this.#client.open('POST', '/build', { query, archive, signal })
-      const stages: string[] = []
-      for await (const line of createInterface({ input: response, crlfDelay: Infinity })) {
-        const { stream, aux, errorDetail } = JSON.parse(line || '{}') as BuildMessage
-        if (stream) build.onOutput(stream)
-        if (aux?.ID) stages.push(aux.ID)
-        if (errorDetail) return { stages, failure: errorDetail }
-      }
-      if (response.complete && stages.length > 0) return { stages }
-      throw new EngineError("The container engine stopped during the build. Check the engine's log")
-    } catch (error) {
-      throw signal.aborted ? signal.reason : error
+      const limits = { memory, memswap: memory, cpushares: BUILD_CPU_SHARES, networkmode: network.name }
+      const query = { version: 1, dockerfile: DOCKERFILE, forcerm: true, ...limits }
+      return await requestBuild(this.#client, build, { query, archive: archiveOf(build) })
     } finally {
-      this.#networks.leave(NETWORK_OWNER.name)
+      this.#networks.leave(BUILD_NETWORK.name)
     }
   }
 
@@ -162,6 +123,23 @@ export class EngineBuilds {
     const [, installation, cache = ''] = /^p2p\.local\/(.+)\/build-(\w+):/.exec(tag) ?? []
     return installation === this.#installation ? [cache] : []
   }
+}
+
+async function* archiveOf({ context, dockerfile }: EngineBuild): AsyncGenerator<Uint8Array> {
+  const archive = (await import('tar-stream')).pack()
+  const fill = async (): Promise<void> => {
+    // The engine removes what this file lists.
+    archive.entry({ name: '.dockerignore' }, `.dockerignore\n${DOCKERFILE}\n`)
+    archive.entry({ name: DOCKERFILE }, dockerfile)
+    for await (const entry of contextEntries(context)) {
+      if (entry.name.split('/')[0] === DOCKERFILE) continue
+      if (entry.type === 'file') await pipeline(createReadStream(join(context, entry.name)), archive.entry(entry))
+      else archive.entry(entry)
+    }
+    archive.finalize()
+  }
+  fill().catch((error: unknown) => archive.destroy(error as Error))
+  yield* archive as AsyncIterable<Uint8Array>
 }
 
 function tagsOf({ RepoTags }: ListedImage): string[] {

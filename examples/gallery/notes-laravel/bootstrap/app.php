@@ -1,0 +1,7 @@
+<?php
+require __DIR__ . '/../vendor/autoload.php';
+
+$app = new Illuminate\Foundation\Application(dirname(__DIR__));
+$app->singleton(Illuminate\Contracts\Debug\ExceptionHandler::class, Illuminate\Foundation\Exceptions\Handler::class);
+$app->booted(fn () => require __DIR__ . '/../routes/web.php');
+return $app;

@@ -1,0 +1,2 @@
+<?php
+return ['driver' => 'array', 'lifetime' => 0, 'cookie' => 'session'];

@@ -1,0 +1,60 @@
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
+import type { StandIn } from '../../../scripts/gallery.ts'
+import { standInFile } from '../../../scripts/parts.ts'
+import type { TestEngine } from './engine.ts'
+
+const PATH = '/usr/local/bin:/usr/sbin:/usr/bin'
+
+/** The official images that each stand-in replaces, and their settings. COMPOSER_HOME and GOPROXY lead to a stand-in's own packages. */
+const IMAGES: Record<StandIn, { tags: string[]; settings?: string[] }> = {
+  debian: { tags: ['debian:stable-slim'] },
+  python: { tags: ['python:3.13'] },
+  ruby: {
+    tags: ['ruby:3.3'],
+    settings: ['ENV GEM_HOME=/usr/local/bundle BUNDLE_APP_CONFIG=/usr/local/bundle LANG=C.UTF-8'],
+  },
+  php: {
+    tags: ['php:8.4-apache', 'composer:2'],
+    settings: [
+      'EXPOSE 80',
+      'STOPSIGNAL SIGWINCH',
+      'ENV PHP_INI_DIR=/usr/local/etc/php PHP_INI_SCAN_DIR=:/usr/local/etc/php/conf.d',
+      'ENV COMPOSER_HOME=/srv/composer',
+    ],
+  },
+  golang: { tags: ['golang:1.24'], settings: ['ENV GOTOOLCHAIN=local', 'ENV GOPROXY=file:///srv/modules GOSUMDB=off'] },
+  maven: {
+    tags: ['maven:3-eclipse-temurin-21', 'eclipse-temurin:21-jre'],
+    settings: ['ENV MAVEN_ARGS=--quiet JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1'],
+  },
+  postgres: {
+    tags: ['postgres:17'],
+    settings: [
+      `ENV PATH=/usr/lib/postgresql/17/bin:${PATH} PG_MAJOR=17 PGDATA=/var/lib/postgresql/data`,
+      'VOLUME /var/lib/postgresql/data',
+      'EXPOSE 5432',
+      'STOPSIGNAL SIGINT',
+      'ENTRYPOINT ["docker-entrypoint.sh"]',
+      'CMD ["postgres"]',
+    ],
+  },
+}
+
+/** Gives an engine a stand-in from scripts/stand-ins, so that a deploy finds the official names there. @returns its first name */
+export async function loadStandIn(engine: TestEngine, name: StandIn): Promise<string> {
+  const {
+    tags: [tag = '', ...others],
+    settings = [],
+  } = IMAGES[name]
+  const changes = [`ENV PATH=${PATH}`, ...settings].map((line) => `--change=${line}`)
+  await promisify(execFile)('/usr/bin/docker', [
+    `--host=unix://${engine.socketPath}`,
+    'import',
+    ...changes,
+    standInFile(name),
+    tag,
+  ])
+  for (const other of others) engine.docker('tag', tag, other)
+  return tag
+}

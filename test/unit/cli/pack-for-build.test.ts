@@ -1,0 +1,73 @@
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { test, type TestContext } from 'node:test'
+import { NO_PERMISSIONS } from '../../../src/bundles/index.ts'
+import { pullFailed } from '../../../src/cli/deploy/image/image-reference.ts'
+import { packForBuild } from '../../../src/cli/deploy/project/pack-for-build.ts'
+import type { Session } from '../../../src/cli/session/connect.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { writeFolder } from '../bundles/archive/support.ts'
+
+interface Situation {
+  node?: object
+  deployed?: { service: string; container?: object }
+  manifest?: Record<string, unknown>
+  build?: object
+  pullError?: Error
+}
+
+/** @returns the kind of a Flask app's bundle, and its notes */
+async function formIn(
+  t: TestContext,
+  { node, deployed, manifest = {}, build = {}, pullError }: Situation,
+): Promise<string> {
+  const folder = temporaryDirectory(t)
+  await writeFolder(folder, {
+    'app.py': 'app = Flask(__name__)',
+    'requirements.txt': 'flask',
+    '.python-version': '3.12',
+  })
+  const metadata = { version: '3.11.0', labels: { engine: 'linux/amd64' }, runtimes: { python: '3.12' }, ...node }
+  const lists = {
+    nodes: [{ node_id: 'w1', status: 'alive', metadata }],
+    deployments: deployed ? [{ deployment: { ...deployed, artifact: 'a' } }] : [],
+    artifacts: [{ ...deployed, digest: 'a' }],
+  }
+  const session = { call: async () => lists } as unknown as Session
+  const image = { config: '{"os":"linux","architecture":"amd64","rootfs":{}}', isJob: false, upload: async () => [] }
+  const packed = await packForBuild(
+    { session, folder, build, variables: [], labels: {}, siblings: ['worker'] },
+    join(temporaryDirectory(t), 'bundle'),
+    {
+      name: 'web',
+      project: { manifest, listens: true, hasHosts: true, permissions: NO_PERMISSIONS, volumes: [] },
+      imageOf: async () => (pullError ? Promise.reject(pullError) : image),
+    },
+  )
+  return `${packed.manifest.kind}: ${packed.notes?.join('. ')}`
+}
+
+test('a new service gets a generated Dockerfile where it can, and a deployed one keeps its form', async (t) => {
+  const pullError = pullFailed('python:3.12', 'no route', { isUnreachable: true })
+  const container = { service: 'web', container: {} }
+  const outcomes: [Situation, RegExp][] = [
+    [{}, /^container: .*Python 3\.12/],
+    [{ manifest: { container: false } }, /^exec/],
+    [{ manifest: { user: 'www-data' } }, /^exec: .*because it has "user"/],
+    [{ node: { labels: {} } }, /^exec: .*no container engine/],
+    [{ node: { version: '3.10.0' } }, /^exec: .*w1 runs an earlier release/],
+    [{ deployed: { service: 'web' } }, /^exec: .*set "container: \{\}"/],
+    [{ deployed: { service: 'worker' } }, /^exec/],
+    [{ deployed: { service: 'web' }, manifest: { container: {} } }, /^container/],
+    [{ deployed: container, manifest: { files: ['.'] } }, /Error: web is a container, so it cannot have "files"/],
+    [{ pullError }, /^exec: Warning: .*no route/],
+    [{ pullError, deployed: container }, /Error: Cannot pull/],
+    [{ pullError, node: { runtimes: {} } }, /Error: Cannot pull/],
+    [{ pullError: pullFailed('python:3.12', 'no such tag') }, /Error: .*no such tag.*\.python-version/],
+    [
+      { node: { labels: {} }, build: { packages: ['ffmpeg'] } },
+      /Error: "build\.packages" is for a generated Dockerfile/,
+    ],
+  ]
+  for (const [situation, expected] of outcomes) assert.match(await formIn(t, situation).catch(String), expected)
+})

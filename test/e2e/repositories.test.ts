@@ -229,6 +229,18 @@ test('pushes to a real Gitea are deployed', { skip }, async (t) => {
     await shows('store.example', `${PASSWORD} ${motto} green`, '/env')
     assert.doesNotMatch(await run('history', 'store'), /modified/)
 
+    await push('store', 'notes', {})
+    assert.match(await run('repos', 'log', 'store', '--follow'), /skipped: The project is unchanged/)
+    await push('store', 'capability', {
+      'compose.yaml': stringify({ name: 'store', services: { web: { ...web, cap_add: ['NET_ADMIN'] } } }),
+    })
+    assert.match(
+      (await p2p(['repos', 'log', 'store', '--follow'], { cwd })).stderr,
+      /needs approval: .*NET_ADMIN.* an admin runs/,
+    )
+    await run('repos', 'approve', 'store')
+    await git('store', 'reset', '--hard', 'HEAD~')
+
     const invalid = stringify({ services: { web: { build: '.', stop_signal: 'SIGKILL' } } })
     const bad = await push('store', 'bad', { 'compose.yaml': invalid })
     assert.match((await p2p(['repos', 'log', 'store', '--follow'], { cwd })).stderr, /failed: .*web\.stop_signal/)

@@ -191,6 +191,16 @@ test('a new leader deletes the TXT record of an interrupted order', async (t) =>
   assert.deepEqual(await mock.records(), before)
 })
 
+test("the plan warns of a wildcard that a host hides, and a name server's address is not replaced", async (t) => {
+  const world = await new ZoneWorld().start(t, 'cloudflare')
+  await world.provider.edit({
+    add: [`*.old.${ZONE} A 198.51.100.1`, `alias.${ZONE} CNAME www.${ZONE}`, `${ZONE} NS ns.${ZONE}`],
+  })
+  world.hostnames = named('a.b.old', 'alias', 'ns', 'www')
+  assert.match((await world.connect()).warnings.join('\n'), /^a.b.old.* to 198.51.100.1.* applies to b.old.*$/)
+  await assert.rejects(world.zones.adopt(`ns.${ZONE}`, true), /is a name server/)
+})
+
 test('a former leader changes nothing', async (t) => {
   const { world } = await connected(t)
   t.mock.method(world.store, 'transact', () => Promise.reject(new Error('not the leader')))

@@ -22,7 +22,7 @@ const route = getRouteApi('/hosts')
 export function HostsPage() {
   const { host: chosen } = route.useSearch()
   const { data: hosts = [], error, isPending } = useHosts()
-  const isMember = 'projects' in useLive().session.me
+  const isMember = useLive().session.me.projects !== undefined
   if (isPending) return <PageLoading />
   const shown = hosts.find(({ host }) => host === chosen)
   if (shown) return <HostView key={shown.host} host={shown} />

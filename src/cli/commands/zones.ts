@@ -50,14 +50,16 @@ function zoneText(cli: CliContext, zone: Zone): string {
     zone.is_private && 'private addresses',
     zone.gateway_script && `gateway script ${zone.gateway_script}`,
   ]
-  // One address per line, so that none is cut off.
-  const lines = names.flatMap(({ name, state, desired, actual, is_proxied: isProxied }) =>
-    Array.from({ length: Math.max(1, desired.length, actual.length) }, (_, index) =>
-      index === 0
-        ? [name, `${state}${isProxied ? ', proxied' : ''}`, desired[0], actual[0]]
-        : ['', '', desired[index] ?? '', actual[index] ?? ''],
-    ),
-  )
+  // One address per line, so that none is cut off. Problems come last, next to their warnings.
+  const lines = names
+    .toSorted((a, b) => Number(a.state !== 'ok') - Number(b.state !== 'ok'))
+    .flatMap(({ name, state, desired, actual, is_proxied: isProxied }) =>
+      Array.from({ length: Math.max(1, desired.length, actual.length) }, (_, index) =>
+        index === 0
+          ? [name, `${state}${isProxied ? ', proxied' : ''}`, desired[0], actual[0]]
+          : ['', '', desired[index] ?? '', actual[index] ?? ''],
+      ),
+    )
   return [
     textOf([`${zone.zone} (${settings.filter(Boolean).join(', ')})`]),
     lines.length > 0

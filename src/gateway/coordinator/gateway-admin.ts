@@ -296,6 +296,10 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
       },
       signal,
     )
+    // Advice about firewalls would mislead if the address is someone else's.
+    const conflict = this.zones.conflictAt(certified.name)
+    const failed = findings.find(({ subject, isFine }) => !isFine && (subject === 'dns' || subject === 'port'))
+    if (failed && conflict !== undefined) failed.remedy = conflict
     if (formatHost(host) === formatHost(requested)) return findings
     const text = `${formatHost(requested)} is served by the host ${formatHost(host)}`
     return [{ subject: 'service', isFine: true, text }, ...findings]

@@ -196,6 +196,7 @@ export class PublicCertificates {
       )
         continue
       desired.failures.probe = 0
+      desired.problem = undefined
       desired.notBeforeMs = 0
     }
   }

@@ -8,11 +8,11 @@ export function zoneFindings({ zone, problems, names }: Zone): Finding[] {
   const affected = names.filter(({ problem }) => problem !== undefined)
   const findings: Finding[] = []
   if (problems[0] !== undefined) {
-    const title = `The DNS zone ${zone} does not follow the gateways`
+    const title = `The DNS zone ${zone} has a problem: p2p zones`
     findings.push({ ...common, id: `zone/${zone}`, title, detail: problems[0], isTransient: true })
   }
   if (affected[0]?.problem !== undefined) {
-    const title = `The DNS records of ${nodeList(affected.map(({ name }) => name))} need attention`
+    const title = `The DNS records of ${nodeList(affected.map(({ name }) => name))} need attention: p2p zones`
     findings.push({ ...common, id: `zone/${zone}/names`, title, detail: affected[0].problem })
   }
   return findings

@@ -146,9 +146,18 @@ export class ClusterZones implements Zones {
       throw zoneError(`${name} is not a host. Deploy it first; see: p2p hosts`)
     if (!sync.targets().some(isServing))
       throw zoneError(`No healthy gateway has an address for ${name}. See: p2p zones`)
+    if (sync.records.get(sync.zone)?.some(({ type, value }) => type === 'NS' && value === name))
+      throw zoneError(
+        `${name} is a name server of ${sync.zone}, so replacing its address would break the zone. Give the host another name`,
+      )
     const plan = await sync.adopt(name, isDryRun)
     if (plan.conflict !== undefined) throw zoneError(plan.conflict)
-    return { zone: sync.zone, changes: listChanges(plan, true), warnings: [] }
+    return {
+      zone: sync.zone,
+      changes: listChanges(plan, true),
+      warnings:
+        plan.remove.length > 0 ? [`Whatever else uses ${name}, such as mail or SSH, will reach the gateways too`] : [],
+    }
   }
 
   async remove(text: string): Promise<boolean> {
@@ -173,6 +182,11 @@ export class ClusterZones implements Zones {
 
   zoneOf(name: string): string | undefined {
     return this.#syncFor(name)?.zone
+  }
+
+  /** Describes someone else's records at a host's name, and the fix. */
+  conflictAt(name: string): string | undefined {
+    return this.#syncFor(name)?.plans.get(name)?.conflict
   }
 
   /** Returns a zone whose credential is in this secret. */

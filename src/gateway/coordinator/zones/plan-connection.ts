@@ -2,7 +2,7 @@ import { isPrivateAddress } from '../../../base/private-address.ts'
 import type { ZonePlan, ZoneSettings } from '../../contract/zones.ts'
 import { addressProblems, listChanges } from './describe-zone.ts'
 import { addressesIn, type JudgedGateway, ownAddresses } from './gateway-health.ts'
-import { planName } from './plan-name.ts'
+import { isRouting, planName, type ZoneFacts } from './plan-name.ts'
 import { isAddressRecord } from './provider.ts'
 import { parseServer } from './rfc2136.ts'
 import { zoneError } from './zone-settings.ts'
@@ -83,7 +83,24 @@ export function planConnection(
       ...(bypassesProxy
         ? ['The records will name the gateways themselves. To publish their load balancer instead, add --address IP']
         : []),
-      ...plans.flatMap(({ conflict }) => conflict ?? []),
+      ...plans.flatMap(({ name, conflict }) => conflict ?? wildcardWarning(name, facts)),
     ],
   }
+}
+
+/** A wildcard does not apply to a name that exists, nor to the names between them (RFC 4592). */
+function wildcardWarning(name: string, { zone, records, owned }: ZoneFacts): string[] {
+  for (let at = name; at !== zone && !records.has(at); at = at.slice(at.indexOf('.') + 1)) {
+    const wildcard = at.replace(/^[^.]+/, '*')
+    const values =
+      records
+        .get(wildcard)
+        ?.filter(isRouting)
+        .map(({ value }) => value) ?? []
+    if (values.length > 0 && !owned.has(wildcard))
+      return [
+        `${name} now follows ${wildcard} to ${values.join(', ')}. Once it has its own records, no record of that wildcard applies to ${at} or the names below it`,
+      ]
+  }
+  return []
 }

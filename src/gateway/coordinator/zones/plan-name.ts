@@ -36,14 +36,17 @@ export interface NamePlan extends NameChange {
  */
 export function planName(name: string, facts: ZoneFacts, isAdopting = false): NamePlan {
   const { records, wanted, owned, targets, ttl } = facts
-  const before = (records.get(name) ?? []).filter((record) => isAddressRecord(record) || record.type === 'CNAME')
+  const before = (records.get(name) ?? []).filter(isRouting)
   const ours = before.filter(
     ({ value }) => isAdopting || (owned.has(name) && targets.some(({ address }) => address === value)),
   )
   const foreign = before.filter((record) => !ours.includes(record))
   const unchanged = { name, before, ours, add: [], remove: [] }
   if (!wanted.has(name)) return { ...unchanged, desired: [], remove: ours }
-  const [alias] = foreign.filter(({ type, value }) => type === 'CNAME' && wanted.has(value) && owned.has(value))
+  const [alias] = foreign.filter(
+    ({ type, value }) =>
+      type === 'CNAME' && wanted.has(value) && (owned.has(value) || !records.get(value)?.some(isRouting)),
+  )
   if (alias) return { ...unchanged, desired: [alias.value] }
   const desired = desiredAddresses(ours, targets)
   const child = delegationOf(name, facts)
@@ -51,7 +54,10 @@ export function planName(name: string, facts: ZoneFacts, isAdopting = false): Na
     const conflict = `${name} belongs to the delegated zone ${child}. Connect that zone: p2p zones add ${child}`
     return { ...unchanged, desired, conflict }
   }
-  const conflict = foreign.length > 0 ? conflictText(name, foreign) : undefined
+  const conflict =
+    foreign.length > 0
+      ? conflictText(name, foreign, ours.find((record) => record.ttl > ttl && !record.isProxied)?.ttl)
+      : undefined
   // Whoever replaced all of the cluster's records, or all of one type, has moved the site on purpose.
   if (foreign.length > 0 && ours.length === 0) return { ...unchanged, desired, conflict }
   const isGivenUp = ({ type }: DnsRecord): boolean =>
@@ -76,6 +82,10 @@ export function planName(name: string, facts: ZoneFacts, isAdopting = false): Na
   return { ...unchanged, desired, conflict, add, remove: ours.filter((record) => !kept.includes(record)) }
 }
 
+export function isRouting(record: DnsRecord): boolean {
+  return isAddressRecord(record) || record.type === 'CNAME'
+}
+
 function desiredAddresses(ours: readonly DnsRecord[], targets: readonly Target[]): string[] {
   const present = ours.map(({ value }) => value)
   const chosen = targets.filter(
@@ -93,8 +103,9 @@ export function delegationOf(name: string, { zone, records }: Pick<ZoneFacts, 'z
   return undefined
 }
 
-function conflictText(name: string, foreign: readonly DnsRecord[]): string {
+function conflictText(name: string, foreign: readonly DnsRecord[], raisedTtl: number | undefined): string {
+  const effect = raisedTtl === undefined ? '' : `, so a dead gateway stays cached for ${raisedTtl} s`
   const values = foreign.map(({ value }) => value).join(', ')
   const fact = foreign[0]?.type === 'CNAME' ? `is a CNAME for ${values}` : `points to ${values}`
-  return `${name} ${fact}. The cluster did not create that, and leaves it unchanged. To replace it: p2p zones adopt ${name.startsWith('*') ? `'${name}'` : name}`
+  return `${name} ${fact}. The cluster did not create that, and leaves it unchanged${effect}. To replace it: p2p zones adopt ${name.startsWith('*') ? `'${name}'` : name}`
 }

@@ -113,7 +113,7 @@ export class Rfc2136 implements DnsProvider {
     if (code.endsWith('RRSET')) throw new Error('someone else changed the same name meanwhile')
     const isRefusal = code === 'REFUSED' || code === 'NOTAUTH'
     const advice = isRefusal
-      ? `Check that it is the zone's primary server, and allow the key to ${action} the zone`
+      ? `Check that it is the primary server of a zone with exactly this name, and allow the key to ${action} the zone`
       : "Check the server's log"
     throw providerError(`${this.#server} refused to ${action} ${this.#zone} (${code}). ${advice}`, { isRefusal })
   }

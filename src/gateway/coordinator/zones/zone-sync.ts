@@ -196,10 +196,7 @@ export class ZoneSync {
         ({ name, before }) =>
           before && !this.sender.refusalOf(name) && isDeepStrictEqual(before, this.plans.get(name)?.before),
       )
-      if (ignored)
-        throw providerError(
-          `The provider accepted a change of ${ignored.name}, but does not list it. Check that it allows a --ttl of ${ttlOf(this.settings)}`,
-        )
+      if (ignored) throw providerError(ignoredText(ignored))
     }
     await this.#updateRanges()
     return !hasChanged || !this.plans.values().some(hasChanges)
@@ -278,6 +275,13 @@ export class ZoneSync {
 
 export function hasChanges({ add, remove }: NameChange): boolean {
   return add.length + remove.length > 0
+}
+
+function ignoredText({ name, add, remove }: NameChange): string {
+  const listed = remove.find(({ value }) => value === add[0]?.value)
+  return listed
+    ? `The provider keeps a TTL of ${listed.ttl} s for ${name}. Add the zone again with --ttl ${listed.ttl}`
+    : `The provider accepted a change of ${name}, but does not list it. Check its log`
 }
 
 function hasProxy(records: readonly DnsRecord[] = []): boolean {

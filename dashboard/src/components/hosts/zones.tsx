@@ -41,8 +41,8 @@ export function ZoneTable() {
       {[...problems, ...new Set(zones.flatMap(({ notes }) => notes))].map((text) => {
         const [sentence, command] = escapeInvisible(text).split(/(?<=: )(?=p2p )/)
         return (
-          <p key={text} className={problems.has(text) ? 'dns-note bad' : 'dns-note muted'}>
-            {sentence}
+          <p key={text} className="dns-note">
+            <span className={problems.has(text) ? 'bad' : 'muted'}>{sentence}</span>
             {command && <code>{command}</code>}
           </p>
         )

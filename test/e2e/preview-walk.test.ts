@@ -55,6 +55,7 @@ const ATTEMPTS: Record<string, [keys: object, exitCode: number, output: RegExp][
     [{ cron: '* * * * *', hosts: null, 'healthy-for': null }, REFUSED, /Left out of the preview: .* on a schedule/],
   ],
   backup: [[{ backup: { to: '/srv/backups' } }, ACCEPTED, /Left out of the preview: the backups/]],
+  copies: [[{ copies: 3 }, ACCEPTED, /Left out of the preview: the standbys/]],
 }
 
 /** Prints which of the paths in PATHS exist, at build time or as a web page. */

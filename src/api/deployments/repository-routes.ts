@@ -147,7 +147,7 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
       requireBranch(rights.own(), name, query.branch)
       const { push, log } = await repositories().log(name, query.branch, query.poll === 'true')
       // The log quotes the plan as the project's token saw it.
-      const { text: lines } = rights.withoutForeignNames({ text: log.lines })
+      const { text: lines } = rights.withoutForeignNames({ text: log.lines }, [push.branch, push.subject])
       return toSnakeCase({ push, log: { ...log, lines } })
     },
   })

@@ -30,7 +30,7 @@ export function serviceOfLogger(logger: string): string | undefined {
 
 /** Returns the service that wrote a line, or whose request a gateway has logged in it. */
 export function serviceOfLine({ logger, fieldsJson }: Pick<LogLine, 'logger' | 'fieldsJson'>): string | undefined {
-  return logger === 'Gateway' ? (JSON.parse(fieldsJson) as { service?: string }).service : serviceOfLogger(logger)
+  return logger === 'Requests' ? (JSON.parse(fieldsJson) as { service?: string }).service : serviceOfLogger(logger)
 }
 
 /** Selects log lines. Omitted fields match everything. */

@@ -28,7 +28,7 @@ const COLUMNS = [
 
 /** `serviceOfLine` in SQL. */
 const SERVICE_OF_LINE = `CASE
-  WHEN l.logger = 'Gateway' THEN l.fields ->> 'service'
+  WHEN l.logger = 'Requests' THEN l.fields ->> 'service'
   WHEN l.logger GLOB 'Service.*' THEN substr(l.logger, 9, instr(substr(l.logger, 9) || '.', '.') - 1)
 END`
 

@@ -598,3 +598,28 @@ test('queues four batches of one node, and still accepts those of another', asyn
   await Promise.all([...queued, store.add('quiet', batch(1, ['line']))])
   assert.equal((await all(store)).length, 5)
 })
+
+test("a query and a stream within some services have their lines and their requests, and nobody else's", async (t) => {
+  const store = await openStore(t)
+  const lines = [
+    ['Service.web', 'other'],
+    ['Service.web.db', 'other'],
+    ['Requests', 'web'],
+    ['Requests', 'other'],
+    ['Service.web-2', 'web'],
+    ['Service.Web', 'web'],
+    ['Services', 'web'],
+  ].map(([logger, service], index) => ({
+    message: `${index}`,
+    logger_name: logger,
+    fields: JSON.stringify({ service }),
+  }))
+  await store.add('w1', batch(1, lines))
+  for (const [within, expected] of [
+    [['web'], ['0', '1', '2']],
+    [[], []],
+  ] as const) {
+    assert.deepEqual(messagesOf(await all(store, { within })), expected)
+    assert.deepEqual(messagesOf((await all(store, {})).filter(lineMatcher({ within }))), expected)
+  }
+})

@@ -358,6 +358,12 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     ADMINS,
     ['export', 'import'].map((verb) => `POST /api/databases/{service}/${verb}`),
   ],
+  [
+    "change a database's primary or rebuild a copy without losing commits",
+    OPERATORS,
+    ['switchover', 'rebuild'].map((verb) => `POST /api/databases/{service}/${verb}`),
+  ],
+  ['force the failover of a database', ADMINS, ['POST /api/databases/{service}/failover']],
   ['list unused data', OPERATORS, ['GET /api/data']],
   [
     'restore or delete unused data',

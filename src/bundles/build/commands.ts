@@ -33,7 +33,9 @@ export function railsAssets(absolute: string): string[] {
     has(absolute, 'bin/rails') &&
     /\b(propshaft|sprockets)\b/.test(text(absolute, 'Gemfile') + text(absolute, 'Gemfile.lock')) &&
     !/^# *require .sprockets\/railtie/m.test(text(absolute, 'config/application.rb'))
-  return hasAssets ? [assets] : []
+  const hasPacks =
+    has(absolute, 'bin/rails') && /^gem .(webpacker|shakapacker|vite_rails)\b/m.test(text(absolute, 'Gemfile'))
+  return hasAssets || hasPacks ? [assets] : []
 }
 
 /** Lists a module's programs: its server, which is named after it, and the others in `cmd`. */
@@ -73,7 +75,9 @@ export function javaBuild(absolute: string): string[] {
     has(absolute, wrapper) && has(absolute, needed) ? `bash ./${wrapper}` : installed
   return has(absolute, 'pom.xml')
     ? [`${tool('mvnw', '.mvn/wrapper/maven-wrapper.properties', 'mvn')} --batch-mode -DskipTests package`]
-    : [`${tool('gradlew', 'gradle/wrapper/gradle-wrapper.jar', 'gradle')} --no-daemon assemble`]
+    : [
+        `${tool('gradlew', 'gradle/wrapper/gradle-wrapper.jar', 'gradle')} --no-daemon ${text(absolute, 'Procfile').includes('build/install/') ? 'installDist' : 'assemble'}`,
+      ]
 }
 
 /** A folder with a package.json may have a pom.xml only in order to be part of a larger project. */

@@ -103,11 +103,16 @@ export function impliedPins(folder: string, runtime: Runtime): RuntimePin[] {
   if (runtime !== 'java') return []
   const ofMaven = /<(?:java\.version|(?:maven\.compiler\.)?(?:release|target|source))>\s*([\d.]+)/
   const ofGradle =
-    /(?:JavaLanguageVersion\.of\(|jvmToolchain\(|Compatibility[ =]+(?:JavaVersion\.VERSION_|["']))([\d._]+)/
+    /(?:JavaLanguageVersion\.of\(|jvmToolchain\(|Compatibility[ =]+(?:JavaVersion\.VERSION_|["'])?)([\d._]+)/
   const gradleFiles = ['build.gradle', 'app/build.gradle'].flatMap((file) => [file, `${file}.kts`])
-  return [...found('pom.xml', ofMaven), ...gradleFiles.flatMap((file) => found(file, ofGradle))]
-    .slice(0, 1)
-    .map((pin) => ({ ...pin, range: String(JAVA_LTS.find((major) => major >= Number(pin.range)) ?? pin.range) }))
+  const [pin] = [...found('pom.xml', ofMaven), ...gradleFiles.flatMap((file) => found(file, ofGradle))]
+  // A toolchain needs exactly its version.
+  if (pin && /LanguageVersion|jvmToolchain/.test(text(folder, pin.file))) return [pin]
+  if (pin) return [{ ...pin, range: String(JAVA_LTS.find((major) => major >= Number(pin.range)) ?? pin.range) }]
+  const file = 'gradle/wrapper/gradle-wrapper.properties'
+  const gradle = /gradle-([1-9]\d?\.(?:0|[1-9]\d?))/.exec(text(folder, file))?.[1]
+  if (gradle === undefined || !intersects(gradle, '<8.5')) return []
+  return [{ file, ...pinOf(runtime, intersects(gradle, '<7.3') ? '11' : '17') }]
 }
 
 /** Returns what the packages in composer.lock require, as pairs of a name and a constraint. */
@@ -130,7 +135,16 @@ function pinOf(runtime: Runtime, written: string): Omit<RuntimePin, 'file'> {
   }
   const single = runtime === 'node' ? /^v?(\d+)[\d.]*$/ : /^(?:ruby-|c?python[-@])?(\d+\.\d+)[\d.]*(?:-?p\d+)?$/
   const shown = single.exec(written)?.[1] ?? written
-  return { written, shown, range: validRange(runtime === 'node' ? shown : asNpmRange(shown)) ?? undefined }
+  return {
+    written,
+    shown,
+    range:
+      validRange(
+        runtime === 'node'
+          ? shown
+          : asNpmRange(runtime === 'python' ? shown.replaceAll(/~\s*(\d+\.\d+)(?![\d.])/g, '~$1.0') : shown),
+      ) ?? undefined,
+  }
 }
 
 /** Describes a pin that is not understood, or two that contradict each other. @returns sentences without a final full stop */

@@ -53,7 +53,7 @@ export async function generateDockerfile(
   const port = fixedPort(start ?? '') ?? APP_PORT
   const lines = [...TEMPLATES[language](app), '', `ENV PORT=${port}`, `EXPOSE ${port}`]
   if (settings.start === undefined && start !== undefined) {
-    lines.push(`CMD ${JSON.stringify(['/bin/sh', '-c', withExec(start)])}`)
+    lines.push(`CMD ${JSON.stringify(['/bin/bash', '-c', withExec(start)])}`)
     app.notes.push(`Start command: "${start}" (override with "command" in p2p.yaml)`)
   }
   return { text: `${lines.join('\n')}\n`, notes: app.notes, port }

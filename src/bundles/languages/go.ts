@@ -1,5 +1,7 @@
 import { goTargets } from '../build/commands.ts'
-import { APP_FOLDER, APP_HOME, type Template } from './template.ts'
+import { goModuleName } from '../detect/compiled-apps.ts'
+import { procfileOf } from '../detect/procfile.ts'
+import { APP_FOLDER, APP_HOME, type Template, type TemplateApp } from './template.ts'
 
 /** The final image has the source too, because many programs read their templates and migrations from it. */
 export const go: Template = (app) => [
@@ -10,7 +12,7 @@ export const go: Template = (app) => [
   `ENV GOMODCACHE=${APP_HOME}/.cache/modules GOTOOLCHAIN=auto`,
   ...app.steps({
     install: [],
-    build: goTargets(app.source, app.folder).map(({ name, from }) => `go build -trimpath -o bin/${name} ${from}`),
+    build: targetsOf(app).map(({ name, from }) => `go build -trimpath -o bin/${name} ${from}`),
   }),
   '',
   'FROM debian:stable-slim',
@@ -20,3 +22,16 @@ export const go: Template = (app) => [
   `COPY --from=build --chown=app:app ${APP_FOLDER} .`,
   `ENV PATH=${APP_FOLDER}/bin:$PATH`,
 ]
+
+/** A command may know the server by the name of its folder, as `go install` would name it. */
+function targetsOf({ source, folder, settings, notes }: TemplateApp): ReturnType<typeof goTargets> {
+  const targets = goTargets(source, folder)
+  const server = targets.find(({ name }) => name === goModuleName(folder))
+  const line = settings.start ?? procfileOf(folder).get('web')
+  if (!server && line === undefined)
+    notes.push(
+      `Warning: the server is not known. Set "command" to one of ${targets.map(({ name }) => `bin/${name}`).join(', ')}`,
+    )
+  const name = /\/([^/]+)$/.exec(server?.from ?? '')?.[1]
+  return server && name && name !== server.name && line?.includes(name) ? [...targets, { ...server, name }] : targets
+}

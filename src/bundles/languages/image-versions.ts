@@ -1,4 +1,4 @@
-import { intersects, minVersion } from 'semver'
+import { intersects, minVersion, subset, valid } from 'semver'
 import { DeployError } from '../../base/errors.ts'
 import { impliedPins, pinProblem, type Runtime, runtimePins, RUNTIMES } from '../detect/runtime-pins.ts'
 
@@ -12,6 +12,17 @@ const PREFERRED: Record<Runtime, readonly string[]> = {
   java: ['21', '17', '25', '11', '8'],
 }
 
+/** The last images of these versions have Debian 11 or earlier, whose package sources are gone. */
+const WITHOUT_PACKAGES: Partial<Record<Runtime, string>> = {
+  php: '<8.1.20 || 8.2.0 - 8.2.6',
+  python: '<3.7.17 || 3.8.0 - 3.8.16 || 3.9.0 - 3.9.16 || 3.10.0 - 3.10.11 || 3.11.0 - 3.11.3',
+  ruby: '<3.1.4 || 3.2.0 - 3.2.1',
+}
+
+export function lacksPackageSources(runtime: Runtime, version: string): boolean {
+  return subset(version, WITHOUT_PACKAGES[runtime] ?? '0.0.0')
+}
+
 /**
  * Chooses the version in the tag of a runtime's official image.
  * @throws {DeployError} P2P_BUNDLE_FOLDER_INVALID if a pin is unknown, or contradicts others
@@ -20,7 +31,12 @@ export function imageVersion(folder: string, runtime: Runtime): { version: strin
   const { title } = RUNTIMES[runtime]
   const pins = runtimePins(folder, runtime)
   const limits = [...pins, ...impliedPins(folder, runtime)]
-  const problem = pinProblem(runtime, pins)
+  // Bundler insists on the patch version in a Gemfile.
+  const enforced =
+    runtime === 'ruby'
+      ? pins.map((pin) => ({ ...pin, range: valid(pin.written.replace('ruby-', '')) ?? pin.range }))
+      : pins
+  const problem = pinProblem(runtime, enforced)
   const exact = limits.flatMap(
     ({ written }) => /^(?:ruby-|c?python[-@]|v|==? *)?(\d+\.\d+\.\d+)(-?p\d+)?$/.exec(written)?.[1] ?? [],
   )

@@ -18,7 +18,8 @@ export const java: Template = (app) => {
   return [
     `FROM ${isMaven ? `maven:3-eclipse-temurin-${version}` : `gradle:jdk${version}`} AS build`,
     'USER root',
-    ...app.packages(),
+    // The wrapper's checksum is that of the ZIP file.
+    ...app.packages([...(app.has('mvnw') ? ['unzip'] : []), ...(app.has('package.json') ? ['libatomic1'] : [])]),
     ...app.node(),
     ...app.user(),
     // Older wrappers take the image's MAVEN_CONFIG for an argument.

@@ -1,4 +1,5 @@
 import { posix } from 'node:path'
+import { hasBuildScript } from '../build/buildable.ts'
 import { dependencyNames } from '../detect/dependencies.ts'
 import { PRIVATE_PATHS, UPLOAD_LIMITS } from '../detect/php-site.ts'
 import { procfileOf } from '../detect/procfile.ts'
@@ -13,7 +14,7 @@ const BUILT_IN =
   )
 /** The extensions in PHP's source. All others come from PECL. */
 const BUNDLED =
-  'bcmath bz2 calendar exif ffi ftp gd gettext gmp intl ldap mysqli pcntl pdo_mysql pdo_pgsql pgsql shmop soap sockets sysvmsg sysvsem sysvshm tidy xsl zip'.split(
+  'bcmath bz2 calendar dba exif ffi ftp gd gettext gmp intl ldap mysqli pcntl pdo_mysql pdo_pgsql pgsql shmop soap sockets sysvmsg sysvsem sysvshm tidy xsl zip'.split(
     ' ',
   )
 /** The Debian packages that an extension needs. */
@@ -50,6 +51,8 @@ export const php: Template = (app) => {
   const hasComposer = app.has('composer.json')
   const dependencies = dependencyNames(app.folder)
   const build: [isNeeded: boolean, command: string][] = [
+    // Laravel Mix has no script "build".
+    [app.has('webpack.mix.js') && !hasBuildScript(app.folder), 'npm run --if-present production'],
     [
       app.has('artisan'),
       'mkdir -p storage/app/public && { test -e public/storage || ln -sf ../storage/app/public public/storage; }',
@@ -67,7 +70,9 @@ export const php: Template = (app) => {
   })
   app.notes.push(`Adding the PHP extensions ${extensions.join(', ')}. For another, require ext-NAME in composer.json`)
   if (app.settings.command === undefined && settingOf(app.folder, 'composer.json', 'scripts.compile'))
-    app.notes.push('The script "compile" does not run. If the app needs it, set "build: composer compile"')
+    app.notes.push(
+      'The script "compile" does not run. Put any of its steps that the app needs in "build.command" or "release"',
+    )
   if (/heroku-php-\w+.* -[CcFi] /.test(procfileOf(app.folder).get('web') ?? ''))
     app.notes.push("Warning: the server's settings that the Procfile names are not used. Move them to .htaccess")
   return [
@@ -88,7 +93,7 @@ export const php: Template = (app) => {
       '/etc/apache2/sites-available/000-default.conf',
       apacheSite(documentRoot(app.folder, app.settings.start) ?? 'public'),
     ),
-    "RUN echo 'Listen ${PORT}' >/etc/apache2/ports.conf && a2enmod expires headers rewrite",
+    "RUN echo 'Listen ${PORT}' >/etc/apache2/ports.conf && rm /etc/apache2/mods-enabled/alias.conf && a2enmod expires headers rewrite",
     '# The image would send SIGWINCH, which only Apache understands.',
     'STOPSIGNAL SIGTERM',
     ...(hasComposer
@@ -135,6 +140,7 @@ function apacheSite(root: string): string[] {
     'SetEnvIf X-Forwarded-Proto ^https$ HTTPS=on',
     '# Each open connection would occupy a process.',
     'KeepAlive Off',
+    'AllowEncodedSlashes NoDecode',
     `<Directory ${path}>`,
     '  Options FollowSymLinks',
     '  AllowOverride All',

@@ -1,13 +1,14 @@
 /* What the Dockerfiles of all languages share. They use nothing that Docker's classic builder lacks, apart from secrets. */
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { quoteForShell } from '../../base/shell-words.ts'
 import { javascript } from '../build/javascript-commands.ts'
 import type { Source } from '../build/source-files.ts'
 import { frameworkOf } from '../detect/frameworks.ts'
-import { has } from '../detect/project.ts'
+import { has, statsOf, text } from '../detect/project.ts'
 import type { Runtime } from '../detect/runtime-pins.ts'
 import { WANTS_VARIABLES } from '../dockerfile/syntax.ts'
-import { imageVersion } from './image-versions.ts'
+import { imageVersion, lacksPackageSources } from './image-versions.ts'
 
 export const APP_FOLDER = '/app'
 export const APP_HOME = '/home/app'
@@ -40,6 +41,7 @@ export class TemplateApp {
   readonly settings: TemplateSettings
   /** The guesses, as sentences without final full stops. */
   readonly notes: string[] = []
+  #isOutdated = false
 
   constructor(source: Source, settings: TemplateSettings) {
     this.source = source
@@ -55,12 +57,17 @@ export class TemplateApp {
   version(runtime: Runtime): string {
     const { version, note } = imageVersion(this.folder, runtime)
     this.notes.push(note)
+    this.#isOutdated ||= lacksPackageSources(runtime, version)
     return version
   }
 
   /** Installs these Debian packages and the user's. */
   packages(needed: readonly string[] = []): string[] {
     const all = [...new Set([...needed, ...(this.settings.packages ?? [])])].sort().join(' ')
+    if (all !== '' && this.#isOutdated)
+      this.notes.push(
+        `Warning: installing ${all} will probably fail, because this version's image has a Debian that is no longer maintained. Pin a newer version`,
+      )
     const install = `DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends ${all}`
     return all === '' ? [] : [`RUN apt-get update && ${install} && rm -rf /var/lib/apt/lists/*`]
   }
@@ -82,6 +89,8 @@ export class TemplateApp {
   /** Adds Node.js, which builds assets. It goes before {@link user}. */
   node(isNeeded = this.has('package.json')): string[] {
     if (!isNeeded) return []
+    if (/"(@rails\/webpacker|laravel-mix)": *"\D*[1-5]\./.test(text(this.folder, 'package.json')))
+      this.notes.push('Warning: webpack 4 fails on Node.js 17 or later. Write 16 in .node-version')
     return [
       `COPY --from=node:${this.version('node')}-slim /usr/local /opt/node`,
       `ENV PATH=$PATH:${APP_HOME}/.local/bin:/opt/node/bin npm_config_cache=${APP_HOME}/.cache/npm`,
@@ -91,9 +100,8 @@ export class TemplateApp {
   /**
    * Copies the source, installs and builds.
    * @param steps.inputs the files that `install` needs, so that other changes do not repeat it. By default, all
-   * @param steps.finish completes the installation with all files
    */
-  steps(steps: { inputs?: string[] | false; install: string[]; finish?: string[]; build: string[] }): string[] {
+  steps(steps: { inputs?: string[] | false; install: string[]; build: string[] }): string[] {
     const { install, command, variables } = this.settings
     const assets = javascript(this.source, this.folder)
     const linesOf = (commands: { line: string }[] = []): string[] => commands.map(({ line }) => line)
@@ -102,16 +110,29 @@ export class TemplateApp {
     const inputs = (install === undefined && steps.inputs) || []
     const early = inputs.filter((file) => this.source.paths.includes(file))
     if (install === undefined) this.notes.push(...(assets?.notes ?? []))
-    const rest = [...(early.length > 0 ? [] : steps.install), ...(steps.finish ?? []), ...linesOf(assets?.install)]
+    const rest = [...(early.length > 0 ? [] : steps.install), ...linesOf(assets?.install)]
     return [
       '',
       WANTS_VARIABLES,
       ['ARG CI=true', ...variables.filter((name) => name !== 'CI')].join(' '),
       ...(early.length > 0 ? [`COPY --chown=app:app ${early.join(' ')} ./`, ...run(undefined, steps.install)] : []),
       'COPY --chown=app:app . .',
+      ...this.#withUnixLines(/^(bin\/[^/]+|gradlew|mvnw)$/).map((line) => runLine(line)),
       ...run(install, rest),
       ...run(command, [...linesOf(assets?.build), ...steps.build]),
     ]
+  }
+
+  /** Returns a command that repairs those of these scripts that a checkout on Windows has given its line endings. */
+  #withUnixLines(pattern: RegExp): string[] {
+    const scripts = this.source.paths.filter(
+      (path) =>
+        pattern.test(path) &&
+        statsOf(this.folder, path)?.isFile() &&
+        /^#!.*\r/.test(readFileSync(join(this.folder, path), 'latin1')),
+    )
+    const words = scripts.map(shellWord).join(' ')
+    return words === '' ? [] : [`sed -i 's/\\r$//' ${words} && chmod +x ${words}`]
   }
 
   #run(line: string): string {

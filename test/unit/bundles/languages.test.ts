@@ -27,6 +27,11 @@ test('the images have the version that the project asks for, and suit the classi
   const lock = JSON.stringify({ packages: [{ require: { php: '~8.1.0 || ~8.2.0' } }] })
   const projects: [Files, images: string][] = [
     [FLASK, 'python:3.13'],
+    [{ ...FLASK, 'pyproject.toml': '[tool.poetry.dependencies]\npython = "~3.11"' }, 'python:3.11'],
+    [
+      { 'build.gradle': '', 'gradle/wrapper/gradle-wrapper.properties': 'gradle-7.4.2-bin.zip' },
+      'eclipse-temurin:17-jre gradle:jdk17',
+    ],
     [{ ...FLASK, '.python-version': '3.11.4' }, 'python:3.11.4'],
     [{ ...FLASK, 'pyproject.toml': '[project]\nrequires-python = ">=3.9,<3.12"' }, 'python:3.11'],
     [
@@ -64,6 +69,19 @@ test('an unknown version, contradicting pins and an odd document root are refuse
   await assert.rejects(
     generated(t, { 'composer.json': '{}', Procfile: 'web: heroku-php-apache2 ../etc' }),
     /cannot be a document root/,
+  )
+})
+
+test('the programs that a command names exist and can run', async (t) => {
+  const server = { 'go.mod': 'module a', 'cmd/server/main.go': 'func main() {}', Procfile: 'web: bin/server' }
+  assert.match(await generated(t, server), /-o bin\/server \.\/cmd\/server/)
+  assert.match(
+    await generated(t, { ...RACK, 'bin/bundle': '#!/usr/bin/env ruby\r\n' }),
+    /sed -i 's\/\\r\$\/\/' bin\/bundle/,
+  )
+  await assert.rejects(
+    generated(t, { ...RACK, Gemfile: "ruby '3.2.0'\ngem 'puma'", '.ruby-version': '3.2.2' }),
+    /but Gemfile/,
   )
 })
 

@@ -64,9 +64,9 @@ export async function completeServices(proposal: Proposal): Promise<void> {
           migrates: draft === main && !drafts.some(({ keys }) => keys.release),
         })
       completeBuild(proposal, draft, app)
-      if (draft === main) await describeImage(proposal, draft, app, folder)
       if (draft.hosts) chooseCount(proposal, draft, folder)
     }
+    await describeImage(proposal, main, app, folder)
     nameGaps(proposal, main, app)
   }
 }
@@ -161,7 +161,7 @@ function completeBuild(proposal: Proposal, draft: Draft, { scripts, framework, f
 }
 
 async function describeImage(
-  { guesses, warnings }: Proposal,
+  { guesses, warnings, unpinned }: Proposal,
   draft: Draft,
   app: AppFacts,
   folder: string,
@@ -170,6 +170,8 @@ async function describeImage(
   const isGenerated = keys.build && !isContainer(draft) && !draft.isSite && keys.container === undefined
   const language = isGenerated ? languageOf(folder, keys.command) : undefined
   if (language === undefined) return
+  // An image's default version of Node.js never changes.
+  unpinned.delete(keys.path ?? '.')
   guesses.add(`On nodes with Docker, ${key} runs in a container with a generated Dockerfile`)
   const settings = { variables: Object.keys(keys.env ?? {}), secrets: [], volumes: [], start: keys.command }
   const { notes } = await generateDockerfile(folder, language, settings).catch((error: unknown) => ({

@@ -65,7 +65,10 @@ const FIXES: readonly [RegExp, fix: string][] = [
     "A node uses the Dockerfile syntax that its Docker has built in. Correct the option, or upgrade the node's Docker",
   ],
   [/failed to (find git|init repo)|exec: "git"/, 'ADD cannot fetch a git repository on a node. Clone it with RUN'],
-  [/E: .*Release file/, "The base image's distribution is no longer maintained. Choose a newer version of the runtime"],
+  [
+    /E: .*(Release file|404 +Not Found)/,
+    "The base image's distribution is no longer maintained. Choose a newer version of the runtime",
+  ],
   [/Expected one executable JAR/, 'Build a JAR with a main class and its dependencies, or set "command"'],
   [
     /E: (Unable to locate package|Package .* has no installation)/,

@@ -198,3 +198,62 @@ test('a branch gets a preview that reaches nothing of production, and leaves not
     assert.match(await run('audit'), /previews/)
   })
 })
+
+test("a preview never stands in production's way", async (t) => {
+  const home = makeHome(t)
+  const cwd = home.directory
+  const cluster = await startCluster(t, home, { workers: {}, config: { rate_limit_enabled: false }, start: { cwd } })
+  const run = p2pRunner({ cwd, includesStderr: true })
+  const json = async (...args: string[]) => JSON.parse(await p2pRunner({ cwd })(...args, '-o', 'json'))
+  await run('login', '--credential-file', cluster.operatorFile, cluster.url)
+  const ports = ['--http-port', String(await freePort()), '--https-port', String(await freePort())]
+  await run('gateways', 'add', 'coordinator-1', ...ports)
+  await run('previews', 'allow', 'shop', '--hosts', '*.shop.example', '--memory', '128')
+  const web = {
+    path: 'app',
+    command: 'node main.js',
+    hosts: ['api.shop.example'],
+    'env-file': 'live.env',
+    'healthy-for': '0s',
+  }
+  const preview = { services: { web: { hosts: ['{preview}.shop.example'], count: 50, memory: 4_096 } } }
+  await writeFolder(join(cwd, 'shop'), {
+    'p2p.yaml': stringify({ name: 'shop', services: { web }, environments: { preview } }),
+    'live.env': 'MODE=live',
+    'app/main.js': `const held = Buffer.alloc(Number(process.env.MB ?? 0) << 20, 1)
+require('http').createServer((_, response) => response.end(String(held.length))).listen(process.env.PORT)`,
+  })
+  const service = 'shop-preview-api-web'
+  assert.match(
+    await run('deploy', 'shop', '--preview', 'api'),
+    /Left out .* env-file live\.env.*count of \S+ to 1\n.*to 128 MB/s,
+  )
+  assert.deepEqual(await json('env', 'list', service), [])
+  assert.match((await p2p(['scale', service, '2', '--yes'], { cwd })).stderr, /limit of instances is 1/)
+
+  await run('stop', service)
+  const status = await eventually(
+    () => json('status'),
+    ({ notices }) => notices !== undefined,
+  )
+  assert.doesNotMatch(JSON.stringify([status.attention, status.problems]), /shop/)
+  await run('start', service)
+  // The rollout itself fails if the kernel enforces the limit.
+  const { stderr } = await p2p(['env', 'set', service, 'MB=200'], { cwd })
+  await eventually(
+    () => run('why', service),
+    (found) => /memoryMb is 128/.test(stderr + found),
+  )
+
+  const env = {
+    P2P_URL: cluster.url,
+    P2P_FINGERPRINT: (await json('ca', 'show')).ca_fingerprint as string,
+    P2P_TOKEN: (await json('users', 'add', 'ci', '--program', 'deploy', '--project', 'shop')).token as string,
+  }
+  const taken = await p2p(['deploy', 'shop'], { cwd, env })
+  assert.match(taken.stderr, /takes api\.shop\.example from the preview/)
+  assert.match(await run('previews'), /Another project has taken api\.shop\.example/)
+  await run('previews', 'remove', 'shop', 'api')
+  const [host] = await json('hosts')
+  assert.deepEqual([host.service, host.login, host.by], ['shop-web', undefined, 'person:ci'])
+})

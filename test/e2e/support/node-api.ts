@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import type { IncomingMessage } from 'node:http'
-import { request } from 'node:https'
+import { type Agent, request } from 'node:https'
 
 /** An operator's credentials. Every node accepts the token once it has the coordinator's record. */
 export interface Login {
@@ -19,6 +19,7 @@ interface ApiCall {
   body?: object
   headers?: Record<string, string>
   signal?: AbortSignal
+  agent?: Agent
 }
 
 /** Idle timeout for requests. A running node responds much sooner. */
@@ -65,7 +66,7 @@ async function askJson<T>(api: NodeApi, call: ApiCall): Promise<T> {
 }
 
 /** Resolves when the response headers arrive. Skips hostname verification, because tests use addresses that are not in the certificate. */
-export function ask(api: NodeApi, { method, path, body, headers, signal }: ApiCall): Promise<IncomingMessage> {
+export function ask(api: NodeApi, { method, path, body, headers, signal, agent }: ApiCall): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => {
     const outgoing = request(
       new URL(path, api.url),
@@ -73,7 +74,7 @@ export function ask(api: NodeApi, { method, path, body, headers, signal }: ApiCa
         method,
         ca: api.caCertificate,
         checkServerIdentity: () => undefined,
-        agent: false,
+        agent: agent ?? false,
         timeout: IDLE_TIMEOUT_MS,
         ...(signal && { signal }),
         headers: {

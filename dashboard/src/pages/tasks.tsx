@@ -26,6 +26,7 @@ const METHOD_NOT_FOUND = -32_601
 /** Lists the waiting and dead-lettered tasks of all nodes. Operators can retry or drop them. */
 export function TasksPage() {
   const now = useNow()
+  const isOperator = useMayOperate()
   const isLoaded = useCluster((view) => view.isLoaded)
   const nodes = useCluster((view) => view.nodes).filter(({ status }) => status !== 'left')
   const { data } = useQuery({
@@ -44,7 +45,6 @@ export function TasksPage() {
     .flatMap(({ node, tasks }) => tasks.map((task) => ({ ...task, node })))
     .sort((a, b) => Number(b.state === 'aside') - Number(a.state === 'aside') || b.added_at_ms - a.added_at_ms)
     .slice(0, ROWS_MAX)
-  const isOperator = useMayOperate()
   const holders = known.filter(({ aside }) => aside > 0).map(({ node }) => node)
   return (
     <>

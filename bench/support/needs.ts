@@ -29,6 +29,7 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   gateway: [SERVERS, 'caddy'],
   'gateway-failures': [],
   'gateway-floods': [],
+  'gateway-routes': ['caddy'],
   kills: [],
   'large-cluster': ['chromium'],
   linearizability: [ETCD],

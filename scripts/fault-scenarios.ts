@@ -147,7 +147,11 @@ export function needsOf(name: string): string[] {
 export function chooseScenarios(sample: number): Scenario[] {
   // Each list has shards of its own.
   const lists = Map.groupBy(SCENARIOS, (each) =>
-    APPS.some(([app, { standIns }]) => app === each.name && !standIns) ? 'apps' : isOnServer(each) ? 'server' : 'faults',
+    APPS.some(([app, { standIns }]) => app === each.name && !standIns)
+      ? 'apps'
+      : isOnServer(each)
+        ? 'server'
+        : 'faults',
   )
   return [...lists.values()].flatMap((list) => inSample(list, sample))
 }

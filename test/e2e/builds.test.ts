@@ -100,7 +100,7 @@ test('a node builds a project from its source', async (t) => {
     const output = await deploy({
       worker: { ...WEB, hosts: [], command: 'node -e "require(\'money\'); setInterval(() => {}, 1e3)"' },
     })
-    assert.match(output, /\| token \[redacted\] password undefined priority 19\n/i)
+    assert.match(output, /\| token \[redacted\] password undefined priority 10\n/i)
     assert.match(output, /Built shop-web .*Reusing the previous build.*Built shop-worker /s)
     first = await shows(/^first 0\.\d+ 3 euros$/)
     await shows(/id="root".*api\.example [\da-f]{40}/, 'site.example', '/any/route')

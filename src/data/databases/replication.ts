@@ -53,7 +53,7 @@ export interface ServerState {
 export interface ServerConnection {
   inspect(): Promise<ServerState>
   /** Returns how far a standby's log reaches, once it receives nothing and has replayed all that it has. */
-  finalPosition(): Promise<{ timeline: number; offset: number } | undefined>
+  finalPosition(): Promise<{ timeline: number; offset: number; replayed?: number | undefined } | undefined>
   /** Returns the earliest position from which a standby can catch up. */
   oldestOffset(): Promise<number>
   promote(): Promise<void>

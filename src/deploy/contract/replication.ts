@@ -4,7 +4,8 @@ import type { Internal } from '../../base/field-names.ts'
 import type { NodeId } from '../../base/identity.ts'
 
 const OFFSET = z.number().nonnegative()
-const POSITION = z.object({ timeline: OFFSET, offset: OFFSET })
+/** `replayed` is less than `offset` if the log ends with an unfinished record, which has to be fetched again. */
+const POSITION = z.object({ timeline: OFFSET, offset: OFFSET, replayed: OFFSET.optional() })
 
 export type LogPosition = Internal<typeof POSITION>
 

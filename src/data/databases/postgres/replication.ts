@@ -59,7 +59,8 @@ export const POSTGRES_REPLICATION: ServerReplication = {
           .finally(() => sender.end())
         const [high = 0, low = 0] = rows[0]?.xlogpos.split('/').map((digits) => Number.parseInt(digits, 16)) ?? []
         const offset = high * 2 ** 32 + low
-        return offset >= received ? { timeline: Number(rows[0]?.timeline), offset } : undefined
+        const replayed = await value<number>("SELECT (pg_last_wal_replay_lsn() - '0/0')::float8")
+        return offset >= received ? { timeline: Number(rows[0]?.timeline), offset, replayed } : undefined
       },
     }
   },

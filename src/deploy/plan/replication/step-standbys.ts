@@ -62,7 +62,7 @@ function stepStandby(replication: Replication, standby: Standby, facts: CopyFact
     return isRunningStandby(report)
       ? replaced(replication, standby, { nodeId, dataId, ticket, generation, state: 'following' })
       : undefined
-  if (report?.position && report.position.offset < oldestOffset)
+  if (report?.position && (report.position.replayed ?? report.position.offset) < oldestOffset)
     return replaced(replication, standby, { ...newStandby(standby, revision), discardsData: hasOther })
   if (hasOther && facts.downForMs(nodeId) >= DETACH_AFTER_MS)
     return replaced(replication, standby, { ...standby, state: 'detached', ticket: revision })

@@ -57,6 +57,7 @@ export class SimulatedCopy {
   #work: object | undefined
   #duty: string | undefined
   #mayRun = false
+  #crashes = 0
 
   constructor(nodeId: string, world: World) {
     this.nodeId = nodeId
@@ -66,6 +67,7 @@ export class SimulatedCopy {
 
   /** The server outlives the node's process. */
   crashProcess(): void {
+    this.#crashes++
     this.#next = this.#work = this.#duty = this.stream = undefined
     this.replica = this.#newReplica()
   }
@@ -146,39 +148,45 @@ export class SimulatedCopy {
     }
   }
 
-  async #inTurn<T>(effect: () => T): Promise<T> {
-    await new Promise<void>((resolve) => (this.#next = resolve))
-    return effect()
+  /** The promises of a crashed process may still settle, but they get no further turn. */
+  #turns(): <T>(effect: () => T) => Promise<T> {
+    const crashes = this.#crashes
+    return async (effect) => {
+      await new Promise<void>((resolve) => crashes === this.#crashes && (this.#next = resolve))
+      return effect()
+    }
   }
 
   #newReplica(): Replica {
+    const inTurn = this.#turns()
     return new Replica({
       nodeId: this.nodeId,
       nowMs: () => this.#world.nowMs,
       replication: () => this.plan.replication,
       mark: () => this.mark,
-      saveMark: (mark) => this.#inTurn(() => void (this.mark = mark)),
+      saveMark: (mark) => inTurn(() => void (this.mark = mark)),
       runId: () => this.server?.id.toString(),
     })
   }
 
   #files(): ReplicaFiles {
+    const inTurn = this.#turns()
     const keepsData = this.#world.trap === 'the old primary keeps its data'
     return {
-      stop: () => this.#inTurn(() => this.stopServer()),
+      stop: () => inTurn(() => this.stopServer()),
       exist: async () => this.disk !== undefined,
-      setAside: () => this.#inTurn(() => void (keepsData || (this.disk = undefined))),
+      setAside: () => inTurn(() => void (keepsData || (this.disk = undefined))),
       clone: async () => {
         if (keepsData && this.disk?.isStandby === false) return void (this.disk.isStandby = true)
         for (const share of [0.5, 1])
-          await this.#inTurn(() => {
+          await inTurn(() => {
             const { identity = 0, log } = this.#source()?.from.disk ?? {}
             if (!log) throw new Error('no primary')
             this.disk = { identity, log: log.slice(0, Math.ceil(share * log.length)), isStandby: true, oldest: 0 }
           })
       },
       demote: ({ timeline, offset }) =>
-        this.#inTurn(
+        inTurn(
           () =>
             this.disk?.log.at(-1)?.timeline === timeline &&
             this.disk.log.length <= offset &&
@@ -188,9 +196,10 @@ export class SimulatedCopy {
   }
 
   #connection(server: Server, all: readonly SimulatedCopy[]): ReplicaServer {
+    const inTurn = this.#turns()
     const { trap } = this.#world
     const ask = <T>(question: (disk: NonNullable<SimulatedCopy['disk']>) => T): Promise<T> =>
-      this.#inTurn(() => {
+      inTurn(() => {
         if (this.server !== server || !this.disk) throw new Error('connection lost')
         return question(this.disk)
       })
@@ -216,7 +225,7 @@ export class SimulatedCopy {
         ask(({ log }) => {
           const timeline = trap === 'timelines are not compared' ? 1 : (log[server.replayed - 1]?.timeline ?? 0)
           if (server.replayed === completeLength(log))
-            return isStreaming() ? undefined : { timeline, offset: log.length }
+            return isStreaming() ? undefined : { timeline, offset: log.length, replayed: server.replayed }
           return trap === 'a position is read before the replay has ended'
             ? { timeline, offset: server.replayed }
             : undefined

@@ -120,7 +120,7 @@ export class Simulation implements World {
     else if (!node.isOn) return false
     else if (roll < 0.3) this.#exchange(leader, node, isFaulty)
     else if (roll < 0.7) node.act(this.#nodes)
-    else if (roll < 0.95) node.replicate(pick(this.#random, [1, 4, 30]))
+    else if (roll < 0.95) node.replicate(pick(this.#random, [1, 4, isFaulty ? 30 : 300]))
     else if (isFaulty && (node.server?.waiting.size ?? 0) < CLIENTS) this.#write(node)
     for (const each of this.#nodes) each.enforceRoutes()
     for (const each of this.#nodes) this.#confirm(each)

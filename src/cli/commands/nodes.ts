@@ -210,8 +210,14 @@ async function warnOfTasks(cli: CliContext, session: Session, id: string): Promi
 async function warnOfLosses(cli: CliContext, session: Session, id: string): Promise<void> {
   const { directories = [] } = (await session.call('GET /api/backups').catch(() => undefined)) ?? {}
   const { coordinators = [] } = (await session.call('GET /api/coordinators').catch(() => undefined)) ?? {}
+  const { deployments = [] } = (await session.call('GET /api/deployments').catch(() => undefined)) ?? {}
+  const hasStandby = (name: string): boolean =>
+    deployments.some(
+      ({ deployment, replication }) =>
+        deployment.service === name && replication?.copies.some(({ state }) => state === 'streaming'),
+    )
   const warnings = directories.flatMap(({ name, node_id: nodeId, has_data: hasData, cover, restore_node: target }) => {
-    if (nodeId !== id || !hasData)
+    if (nodeId !== id || !hasData || hasStandby(name))
       return cover?.node_id === id
         ? `${id} stores the backups of ${name}, which are lost with it. See: p2p backups`
         : []

@@ -14,9 +14,15 @@ export interface ServerReplication {
   mayLose?: string
   /** Set if each copy has to be told of a new password. */
   hasLocalAccounts?: true
-  /** Whether a setting would break replication or its guarantee. @param value in lower case */
-  conflicts(name: string, value: string): boolean
+  /** The settings that can break replication or its guarantee. */
+  settingRules: readonly SettingRule[]
   connect(access: ServerAccess): Promise<ServerConnection>
+}
+
+/** Names and values are in lower case, and names have `_` for `-`. A setting without `allows` cannot be changed at all. */
+interface SettingRule {
+  name: RegExp
+  allows?: [describedAs: string, isAllowed: (value: string) => boolean]
 }
 
 export interface ServerAccess {
@@ -76,12 +82,15 @@ export function standbyName(nodeId: NodeId): string {
   return `p2p_standby_${hash('sha256', nodeId).slice(0, 12)}`
 }
 
-/** Returns the first setting that a database with copies cannot have. */
+/** Returns the first setting that a database with copies cannot have, and the values that it could have. */
 export function conflictingSetting(
-  replication: ServerReplication,
+  { settingRules }: ServerReplication,
   settings: Readonly<Record<string, string | number | boolean>>,
-): string | undefined {
-  return Object.keys(settings).find((name) =>
-    replication.conflicts(name.toLowerCase(), String(settings[name]).toLowerCase()),
-  )
+): { name: string; allowed: string | undefined } | undefined {
+  for (const [name, value] of Object.entries(settings)) {
+    const rule = settingRules.find((each) => each.name.test(name.toLowerCase().replaceAll('-', '_')))
+    const [allowed, isAllowed] = rule?.allows ?? []
+    if (rule && !isAllowed?.(String(value).toLowerCase())) return { name, allowed }
+  }
+  return undefined
 }

@@ -376,7 +376,10 @@ function persistentState(plan: ServicePlan): string {
   const { generation, rollout, nodes, data, move, hasRunAfterMove, job, strays, replication, deployments } = plan
   const generations = deployments.map((deployment) => deployment.generation)
   return JSON.stringify(
-    { generation, generations, rollout, nodes, data, move, hasRunAfterMove, job, strays, replication },
+    [
+      { generation, generations, rollout, nodes, data, move, hasRunAfterMove, job, strays, replication },
+      plan.formerStandbys,
+    ],
     (key, value: unknown) => (MEASURED.has(key) ? undefined : value),
   )
 }

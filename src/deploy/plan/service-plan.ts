@@ -50,6 +50,8 @@ export interface ServicePlan {
   job?: JobPlan
   /** Set for a database with copies. `nodes` and `data` then name only its primary. */
   replication?: Replication | undefined
+  /** Nodes that still have a standby's data. Unlike other unused data, it holds no writes of its own. */
+  formerStandbys?: readonly NodeId[] | undefined
   /** How long the revision has lasted, and how long each copy that is down has been so. `isIdle`: the last pass found nothing to do. */
   replicationTimers?:
     | { revision: number; revisionMs: number; isIdle?: boolean; downMs: Readonly<Record<NodeId, number>> }
@@ -109,6 +111,7 @@ export function changeTo(
     ...(plan?.lastMove && { lastMove: plan.lastMove }),
     ...(plan?.hold && { hold: plan.hold }),
     ...(plan?.replication && { replication: plan.replication }),
+    ...(plan?.formerStandbys && { formerStandbys: plan.formerStandbys }),
     ...(strays.length > 0 && { strays }),
     ...(deployment.job && !deployment.isStopped && { job: beginJob(deployment, wallMs, plan?.job) }),
   }

@@ -146,4 +146,8 @@ test('says what is lost with a node before it is removed', async (t) => {
     stderr,
     /restore db --node w1\n.*only copy of files.*\n.*stores the backups of cache.*\n.*--replace w2\n/,
   )
+
+  const replication = { copies: [{ node_id: 'w1', role: 'standby', state: 'streaming' }] }
+  node.answers['GET /api/deployments'] = { body: { deployments: [{ deployment: { service: 'files' }, replication }] } }
+  assert.doesNotMatch((await user.run('nodes', 'remove', 'w2')).stderr, /only copy of files/)
 })

@@ -115,6 +115,11 @@ test('copies that would not protect the data are refused with their line', async
     [{ ...DB, copies: 3, settings: { Synchronous_Commit: false } }, /value of Synchronous_Commit/],
     [{ ...DB, copies: 3, settings: { synchronous_standby_names: '' } }, /value of synchronous_standby_names/],
     [{ database: 'redis:8', copies: 3, settings: { appendonly: false } }, /value of appendonly/],
+    [{ database: 'redis:8', copies: 3, settings: { 'min-replicas-max-lag': 0 } }, /set it to at least 1/],
+    [{ database: 'redis:8', copies: 3, settings: { 'min-replicas-to-write': 1 } }, /remove that setting/],
+    [{ ...DB, copies: 3, settings: { max_wal_senders: 1 } }, /set it to at least 8/],
+    [{ ...DB, copies: 3, settings: { promote_trigger_file: 'now' } }, /value of promote_trigger_file/],
+    [{ ...DB, copies: '3' }, /must be 1 or 3, without quotes/],
     [{ path: '.', copies: 3 }, /use "count"/],
   ]
   for (const [db, message] of refusals)

@@ -58,7 +58,7 @@ export function databaseProblems(keys: ResolvedKeys, database: FileDatabase): [k
   const { kind, name, adoptedWith } = database
   const { reserved, passwordVariables, replication } = serverOf(kind)
   const hasCopies = keys.copies === DATABASE_COPIES
-  const conflict = hasCopies && replication && conflictingSetting(replication, keys.settings ?? {})
+  const conflict = hasCopies ? replication && conflictingSetting(replication, keys.settings ?? {}) : undefined
   const { variables: nameVariables, adopted } = serverOf(kind).database
   const refused = REFUSED_KEYS.filter((key) => keys[key] !== undefined)
   const setting = Object.keys(keys.settings ?? {}).find((each) => reserved.test(each.toLowerCase()))
@@ -84,7 +84,7 @@ export function databaseProblems(keys: ResolvedKeys, database: FileDatabase): [k
     [
       conflict,
       'settings',
-      `with this value of ${conflict}, the copies would not protect the data; remove that setting, or "copies"`,
+      `with this value of ${conflict?.name}, the copies would not protect the data; ${conflict?.allowed ? `set it to ${conflict.allowed}, or remove` : 'remove that setting, or'} "copies"`,
     ],
     [setting, 'settings', `${setting} cannot be changed, because the node depends on it; remove it`],
     [plain, 'env', `${plain} must be a secret; store it with p2p secrets set, and list it under "secrets"`],

@@ -23,21 +23,27 @@ const OPTIONS =
 const REFUSALS = /^(28...|3D000|55000|53300)$/
 
 const RESERVED =
-  /^(synchronous_standby_names|primary_conninfo|primary_slot_name|hot_standby|restore_command|recovery_(target.*|min_apply_delay))$/
+  /^(synchronous_standby_names|primary_conninfo|primary_slot_name|hot_standby|promote_trigger_file|restore_command|recovery_(target.*|min_apply_delay))$/
 const OFF = /^(off?|f(alse)?|no?|0)$/
 /** Two standbys, a clone, a backup and the node itself. */
 const SENDERS_MIN = 8
 
 export const POSTGRES_REPLICATION: ServerReplication = {
   oldestMajor: 13,
-  conflicts(written, value) {
-    const name = written.replaceAll('-', '_')
-    if (name === 'synchronous_commit') return !/^(on|true|yes|1|remote_apply)$/.test(value)
-    if (name === 'fsync' || name === 'full_page_writes') return OFF.test(value)
-    if (name === 'max_wal_senders' || name === 'max_replication_slots') return Number(value) < SENDERS_MIN
-    if (name === 'max_slot_wal_keep_size') return value.startsWith('-')
-    return name === 'wal_level' ? value === 'minimal' : RESERVED.test(name)
-  },
+  settingRules: [
+    {
+      name: /^synchronous_commit$/,
+      allows: ['on or remote_apply', (value) => /^(on|true|yes|1|remote_apply)$/.test(value)],
+    },
+    { name: /^(fsync|full_page_writes)$/, allows: ['on', (value) => !OFF.test(value)] },
+    {
+      name: /^max_(wal_senders|replication_slots)$/,
+      allows: [`at least ${SENDERS_MIN}`, (value) => Number(value) >= SENDERS_MIN],
+    },
+    { name: /^max_slot_wal_keep_size$/, allows: ['a limited size', (value) => !value.startsWith('-')] },
+    { name: /^wal_level$/, allows: ['replica or logical', (value) => value !== 'minimal'] },
+    { name: RESERVED },
+  ],
   async connect(access): Promise<ServerConnection> {
     const client = await open(access)
     const value = async <T>(text: string, ...values: unknown[]): Promise<T | undefined> =>

@@ -2,15 +2,21 @@ import { messageOf } from '../../../base/errors.ts'
 import { type ServerConnection, ServerRefusal, type ServerReplication, type ServerState } from '../replication.ts'
 
 const RESERVED =
-  /^((replica|slave)of|(master|primary)(auth|user)|min-(replicas|slaves)-to-write|(replica|slave)-(announce-ip|read-only|serve-stale-data)|syslog-ident|cluster-enabled|repl-diskless-load|shutdown-.*)$/
+  /^((replica|slave)of|(master|primary)(auth|user)|min_(replicas|slaves)_to_write|(replica|slave)_(announce_ip|read_only|serve_stale_data)|syslog_ident|cluster_enabled|repl_diskless_load|shutdown_.*)$/
+const OFF = /^(no|false)$/
 
 export const REDIS_REPLICATION: ServerReplication = {
   oldestMajor: 7,
   mayLose: 'the writes of its last few seconds',
   hasLocalAccounts: true,
-  // A primary that restarts without its latest data would pass that loss on to its replicas.
-  conflicts: (name, value) =>
-    name === 'appendonly' || name === 'appendfsync' ? /^(no|false)$/.test(value) : RESERVED.test(name),
+  settingRules: [
+    // A primary that restarts without its latest data would pass that loss on to its replicas.
+    { name: /^appendonly$/, allows: ['true', (value) => !OFF.test(value)] },
+    { name: /^appendfsync$/, allows: ['everysec or always', (value) => !OFF.test(value)] },
+    // With 0, a primary that is cut off would never stop taking writes.
+    { name: /^min_(replicas|slaves)_max_lag$/, allows: ['at least 1', (value) => Number(value) >= 1] },
+    { name: RESERVED },
+  ],
   async connect({ port, password, signal }): Promise<ServerConnection> {
     const { createClient } = await import('redis')
     signal.throwIfAborted()

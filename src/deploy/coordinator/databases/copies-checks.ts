@@ -28,23 +28,29 @@ export function copiesRemarks(
   const message = sharingProblem(next, cluster) ?? (database?.copies && placementProblem(next, plan, placed, cluster))
   const refusals = message ? [{ code: 'P2P_DEPLOY_REFUSED', message, ...(database?.copies && { key: 'copies' }) }] : []
   if (!database?.copies) {
-    const kept = `${service} will no longer survive the loss of its machine. The standbys' data is kept: delete it with p2p data ${service}`
+    const kept = `${service} will no longer survive the loss of its machine. The standbys' data is kept, and p2p data ${service} lists it`
     return { refusals, warnings: hadCopies ? [kept] : [] }
   }
   const only = onlyCoordinator(cluster.nodes)
   const { mayLose } = serverOf(database.kind).replication ?? {}
+  const primary = placed.flatMap(({ nodeId, to }) => (to > 0 ? nodeId : []))
+  if (hadCopies || message || primary.length === 0) return { refusals, warnings: [] }
+  const standbys = standbyNodes(next, primary, cluster).slice(0, database.copies - 1)
+  const { spreadBy } = next.placement
+  const chosen = cluster.nodes.filter(({ nodeId }) => primary.includes(nodeId) || standbys.includes(nodeId))
+  const zones = new Set(chosen.map((node) => new NodeCapacity(node).label(spreadBy ?? 'node')))
   const warnings = [
+    spreadBy && zones.size < chosen.length
+      ? `Some copies of ${service} will share a value of the label ${spreadBy}. Give ${database.copies} suitable nodes different values`
+      : undefined,
     only &&
       `${only} is the only coordinator, so there is no failover while it is down, and it keeps the primary only if no other node can. Run three coordinators: p2p coordinators add`,
     mayLose && `In a failover, ${databaseTitle(database)} can lose ${mayLose}`,
   ]
-  if (hadCopies || message) return { refusals, warnings: [] }
-  const primary = placed.flatMap(({ nodeId, to }) => (to > 0 ? nodeId : []))
-  const standbys = standbyNodes(next, primary, cluster).slice(0, database.copies - 1)
   return {
     refusals,
     warnings: warnings.filter((text) => text !== undefined),
-    notes: [`Standbys: probably on ${standbys.join(' and ')}`],
+    notes: [`Copies: the primary on ${primary.join()}, and standbys probably on ${standbys.join(' and ')}`],
   }
 }
 

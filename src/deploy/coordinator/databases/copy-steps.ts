@@ -13,7 +13,12 @@ type Context = Pick<StepContext, 'until' | 'report'>
 
 /** Waits until a database tolerates a failure, or will not without a user. Other services succeed at once. */
 export async function untilCopiesSettle(needs: Needs, service: string, context: Context): Promise<StepResult> {
-  const { problem } = await untilSettled(needs, service, context, () => true)
+  const { problem, failuresTolerated, copies = [] } = await untilSettled(needs, service, context, () => true)
+  if (failuresTolerated)
+    return {
+      state: 'succeeded',
+      notes: [`${service} tolerates the loss of a machine. Its primary is on ${copies[0]?.nodeId}`],
+    }
   if (!problem) return { state: 'succeeded' }
   return { state: 'succeeded', notes: [`Warning: ${service} tolerates no failure. ${problem.text}. ${problem.remedy}`] }
 }

@@ -109,7 +109,8 @@ function problemOf(
   if (replication.change) return { kind: 'changing', text: 'Another copy is becoming the primary', remedy: wait }
   const streaming = streamingStandbys(replication, reports).length
   const isWhole = streaming >= DATABASE_COPIES - 1 && streaming === followers(replication).length
-  if (primary.state === 'serving' && isWhole && replication.isProtected) return undefined
+  // Until the planner is idle, a switchover may be about to begin.
+  if (primary.state === 'serving' && isWhole && replication.isProtected && timers?.isIdle !== false) return undefined
   const pending = copies.filter(({ state }) => state !== 'serving' && state !== 'streaming')
   const { from, kind } = replication.lastChange ?? {}
   const hasFailedOver =

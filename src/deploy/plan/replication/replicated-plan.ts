@@ -13,7 +13,7 @@ import { deploymentOf, placeableDeployment, type ServicePlan } from '../service-
 import { type CopyFacts, currentReport } from './copy-facts.ts'
 import { primaryObstacle, standbyNodes } from './standby-nodes.ts'
 import { isPrimaryDue, updateStandbys } from './standby-updates.ts'
-import { beginReplication, stepReplication, suspend } from './step-replication.ts'
+import { beginReplication, stepReplication, suspend, withoutWaiting } from './step-replication.ts'
 import { REPLACE_STANDBY_AFTER_MS } from './step-standbys.ts'
 
 const TICK_MS = 1_000
@@ -47,6 +47,18 @@ export function withReplication(plan: ServicePlan, wallMs: number): ServicePlan 
 
 /** Call this before placement. */
 export function stepReplicatedPlan(before: ServicePlan, cluster: ClusterFacts): ServicePlan {
+  if (!before.replication && !before.formerStandbys) return before
+  const plan = stepRoles(before, cluster)
+  // A node that is still cloning may have a former primary's data.
+  const complete = before.replication?.standbys.flatMap(({ nodeId, state }) => (state === 'cloning' ? [] : nodeId))
+  const former = [...(before.formerStandbys ?? []), ...(complete ?? [])].filter(
+    (nodeId) => !standbyOn(plan.replication, nodeId) && !plan.data?.some((place) => place.nodeId === nodeId),
+  )
+  if (former.join() === (before.formerStandbys ?? []).join()) return plan
+  return { ...plan, formerStandbys: former.length > 0 ? former : undefined }
+}
+
+function stepRoles(before: ServicePlan, cluster: ClusterFacts): ServicePlan {
   if (!before.replication) return before
   const { wallMs } = cluster.input
   const reportOf = (nodeId: NodeId): AssignmentReport | undefined => cluster.report(nodeId, before.service)
@@ -64,8 +76,11 @@ export function stepReplicatedPlan(before: ServicePlan, cluster: ClusterFacts): 
   const facts = copyFacts(plan, replication, timers, cluster)
   // Until a primary works, the standbys may still be needed.
   const isWorking = !replication.change && currentReport(replication, facts, nodeId)?.state === 'primary'
-  if (!deploymentOf(plan).database?.copies && (isWorking || replication.phase === 'adopting'))
-    return { ...plan, replication: undefined, replicationTimers: undefined }
+  if (!deploymentOf(plan).database?.copies && (isWorking || replication.phase === 'adopting')) {
+    if (!replication.isSynchronous) return { ...plan, replication: undefined, replicationTimers: undefined }
+    const alone = withoutWaiting(replication, wallMs)
+    return { ...plan, replication: alone, replicationTimers: { ...timers, revision: alone.revision, revisionMs: 0 } }
+  }
 
   const next = stepReplication(replication, facts)
   const leaving = next.leaving?.filter((each) => cluster.node(each)?.isDraining)

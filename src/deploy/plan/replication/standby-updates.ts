@@ -9,6 +9,7 @@ import type { PlanNode } from '../plan-node.ts'
 import { cancelChange, deploymentOf, type ServicePlan } from '../service-plan.ts'
 import { followers, isRunningStandby } from './copy-facts.ts'
 import { primaryObstacle } from './standby-nodes.ts'
+import { PHASE_MS_MAX } from './step-replication.ts'
 
 type ReportOf = (nodeId: NodeId) => AssignmentReport | undefined
 
@@ -19,6 +20,7 @@ export function updateStandbys(
   reportOf: ReportOf,
   wallMs: number,
 ): ServicePlan {
+  if (!deploymentOf(plan).database?.copies) return plan
   const { generation } = plan
   const present = followers(replication).filter(({ nodeId }) => reportOf(nodeId))
   for (const standby of isPrimaryOutdated(plan) ? present : []) {
@@ -48,7 +50,9 @@ export function isPrimaryDue(plan: ServicePlan, replication: Replication, report
 
 /** Says why a rollout must not restart the primary. Without a standby that could take over, it may. */
 export function rolloutHold(plan: ServicePlan, nodes: readonly PlanNode[]): string | undefined {
-  const { replication } = plan
+  const { replication, replicationTimers: timers } = plan
+  const isEnding = replication?.isSynchronous === false && !deploymentOf(plan).database?.copies
+  if (isEnding && timers && timers.revisionMs < PHASE_MS_MAX) return 'ending the replication'
   if (!replication || !isPrimaryOutdated(plan)) return undefined
   if (replication.change) return 'switching to another primary'
   const hasSuccessor =

@@ -49,6 +49,11 @@ export function suspend(replication: Replication, wallMs: number): Replication {
   return { ...enter(replication, 'suspended', wallMs), isProtected: false }
 }
 
+/** Lets the primary confirm commits alone. Otherwise those in progress would hang when the standbys are removed. */
+export function withoutWaiting(replication: Replication, wallMs: number): Replication {
+  return { ...enter(replication, replication.phase, wallMs), isSynchronous: false, isProtected: false }
+}
+
 /** A restored coordinator may not know the latest roles, so it promotes nothing until a standby has caught up with this primary again. */
 export function afterRecovery(replication: Replication, wallMs: number): Replication {
   return { ...enter(replication, replication.change ? 'serving' : replication.phase, wallMs), isProtected: false }

@@ -34,6 +34,8 @@ const ELSEWHERE = new Set<TimelineEvent['type']>([
 ])
 /** Logged errors are mentioned if there are this many within {@link SAME_INCIDENT_MS}. */
 const ERRORS = 3
+/** By then, the standbys follow the new primary. */
+const AFTER_SWITCHOVER_MS = 10_000
 
 /** Presents a service's problems, with the events and log lines that led to them. */
 export function whyService(facts: ServiceWhyFacts): WhyAnswer {
@@ -216,10 +218,13 @@ function beginningOf(events: readonly TimelineEvent[], name: string, sinceMs: nu
  * Finds errors that the service logs while its instances are healthy. If the node's disk is full, the full disk is reported as the cause
  * instead.
  */
-function recentErrors({ name, lines, nowMs, problems }: ServiceWhyFacts): Cause | undefined {
+function recentErrors({ name, lines, nowMs, problems, deployment }: ServiceWhyFacts): Cause | undefined {
+  // A database logs errors about every connection that a switchover closes.
+  const { kind, atMs = 0 } = deployment?.replication?.lastChange ?? {}
+  const sinceMs = Math.max(nowMs - SAME_INCIDENT_MS, kind === 'switchover' ? atMs + AFTER_SWITCHOVER_MS : 0)
   const errors = lines.filter(
     ({ level, logger, timeMs }) =>
-      (level === 'ERROR' || level === 'CRITICAL') && logger !== 'Services' && nowMs - timeMs < SAME_INCIDENT_MS,
+      (level === 'ERROR' || level === 'CRITICAL') && logger !== 'Services' && timeMs > sinceMs,
   )
   const [last] = errors
   if (!last || errors.length < ERRORS) return undefined

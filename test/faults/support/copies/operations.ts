@@ -73,8 +73,12 @@ export function exclusiveOperations(machines: Machines, ledger: Ledger): Operati
       await run('db', 'rebuild', database, NODES.find((nodeId) => nodeId !== primary) as string)
     },
     async 'one copy and back'() {
-      assert.match(await ledger.deploy({ copies: 1 }), /will no longer survive/)
+      const failures = await ledger.appendDuring(async () =>
+        assert.match(await ledger.deploy({ copies: 1 }), /will no longer survive/),
+      )
+      assert.deepEqual(failures, [], 'requests failed while the copies were removed')
       await ledger.untilWritable('a')
+      assert.doesNotMatch((await machines.attempt('why', database)).stdout, /second set of data/)
       if (!isRedis)
         assert.equal(await ledger.sql("SELECT count(*) FROM pg_replication_slots WHERE slot_name ~ 'standby'"), '0')
       await ledger.deploy({ copies: 3 })

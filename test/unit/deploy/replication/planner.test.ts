@@ -173,6 +173,15 @@ test('the primary leaves a drained node and an only coordinator', () => {
   assert.deepEqual(cluster.run().copies, [c, a, b])
 })
 
+test('a database is not reported as settled just before its primary leaves the only coordinator', () => {
+  const cluster = new Cluster().change({ database: SINGLE })
+  const primary = cluster.plan.nodes[0]?.nodeId
+  for (const each of cluster.nodes) if (each.nodeId !== primary) each.role = 'worker'
+  cluster.plan = changeTo(cluster.plan, database({ generation: cluster.plan.rollout.to + 1 }), 0)
+  for (let i = 0; i < 60 && cluster.status?.failuresTolerated !== 1; i++) cluster.run(1)
+  assert.deepEqual([cluster.status?.failuresTolerated, cluster.copies.indexOf(primary as string) > 0], [1, true])
+})
+
 test('nothing is promoted without a second standby, or after a hold', () => {
   for (const isHeld of [false, true]) {
     const cluster = new Cluster()
@@ -190,6 +199,17 @@ test('the copies are removed only after a failover that was due', () => {
   const [a, b] = cluster.copies
   const { plan } = cluster.set(a, { status: 'dead' }).change({ artifact: 'b', database: SINGLE })
   assert.deepEqual([plan.replication, plan.nodes], [undefined, [{ nodeId: b, generation: 2, instances: 1 }]])
+})
+
+test('commits stop waiting for the standbys before those are removed, and their data raises no alarm', () => {
+  const cluster = new Cluster()
+  const [a, ...standbys] = cluster.copies
+  cluster.plan = changeTo(cluster.plan, database({ generation: 2, artifact: 'b', database: SINGLE }), 0)
+  assert.equal(cluster.run(1).plan.replication?.isSynchronous, false)
+  assert.deepEqual([...cluster.history], [[a, ...standbys].map((nodeId) => `${nodeId}:1`).join(' ')])
+  const { plan } = cluster.run()
+  assert.deepEqual([plan.replication, plan.nodes[0]?.generation, plan.formerStandbys], [undefined, 2, standbys])
+  assert.equal(cluster.change({ artifact: 'c' }).plan.formerStandbys, undefined)
 })
 
 test('a restored coordinator takes the roles from the nodes, and promotes nothing on their word', () => {

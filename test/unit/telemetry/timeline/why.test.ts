@@ -401,6 +401,17 @@ describe('why a service', () => {
     assert.equal(answer.cause?.what, 'exit')
   })
 
+  test('does not report the errors that a switchover causes', () => {
+    const lines = [1, 2, 3].map((ago) => line(ago, 'FATAL: terminating walreceiver process'))
+    const causeAfter = (kind: 'switchover' | 'failover') => {
+      const lastChange = { kind, from: 'w2', to: 'w1', atMs: lines[0]?.timeMs ?? 0 }
+      const replication = { copies: [], failuresTolerated: 1, lastChange }
+      const deployment = { version: '17.0.0', isStopped: false, by: 'person:ada', problems: [], replication }
+      return whyService(service({ lines, deployment })).cause?.code
+    }
+    assert.deepEqual([causeAfter('switchover'), causeAfter('failover')], [undefined, 'log-errors'])
+  })
+
   test('reports repeated errors while running, and the full disk that causes them', () => {
     const error = { message: 'database or disk is full' }
     const lines = [1, 2, 3].map((ago) => line(ago, 'Exception on /add', { fieldsJson: JSON.stringify({ error }) }))

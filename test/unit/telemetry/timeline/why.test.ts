@@ -406,8 +406,9 @@ describe('why a service', () => {
     const causeAfter = (kind: 'switchover' | 'failover') => {
       const lastChange = { kind, from: 'w2', to: 'w1', atMs: lines[0]?.timeMs ?? 0 }
       const replication = { copies: [], failuresTolerated: 1, lastChange }
-      const deployment = { version: '17.0.0', isStopped: false, by: 'person:ada', problems: [], replication }
-      return whyService(service({ lines, deployment })).cause?.code
+      const { deployment } = service()
+      return whyService(service({ lines, ...(deployment && { deployment: { ...deployment, replication } }) })).cause
+        ?.code
     }
     assert.deepEqual([causeAfter('switchover'), causeAfter('failover')], [undefined, 'log-errors'])
   })

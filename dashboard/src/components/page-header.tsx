@@ -1,6 +1,7 @@
 import { Link } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
-import { Mark, type Tone } from './state.tsx'
+import { Mark } from './state.tsx'
+import type { Tone } from './tone.ts'
 
 /** Page header. It is coloured only when something needs attention. */
 export function PageHeader(props: {

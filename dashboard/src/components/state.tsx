@@ -1,7 +1,5 @@
 import type { LiveNode } from '../../../src/api/types.ts'
-
-/** Status category; `busy` means in progress. A status is always shown with a shape and a label, never by colour alone. */
-export type Tone = 'ok' | 'warn' | 'bad' | 'off' | 'busy'
+import type { Tone } from './tone.ts'
 
 const TONES: Record<string, Tone> = {
   alive: 'ok',

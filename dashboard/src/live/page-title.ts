@@ -1,6 +1,6 @@
 import { useRouterState } from '@tanstack/react-router'
 import { useEffect } from 'react'
-import type { Tone } from '../components/state.tsx'
+import type { Tone } from '../components/tone.ts'
 
 const NAMES: Record<string, string> = {
   '': 'Overview',

@@ -1,6 +1,6 @@
 import type { Project } from '../../../src/api/types.ts'
 import { formatCount } from '../components/format.ts'
-import type { Tone } from '../components/state.tsx'
+import type { Tone } from '../components/tone.ts'
 import { isUnhealthy, type ShownService } from './shown-service.ts'
 import type { ShownProject } from './use-projects.ts'
 import { isInProgress } from './use-repositories.ts'

@@ -1,6 +1,6 @@
 import type { DeploymentStatus } from '../../../src/api/types.ts'
 import { shortTime } from '../components/format.ts'
-import type { Tone } from '../components/state.tsx'
+import type { Tone } from '../components/tone.ts'
 import { actorName } from '../components/visible-text.ts'
 import type { ServiceSummary } from './cluster-view.ts'
 import { isQuiet, type Problem, problemOfService } from './problems.ts'
@@ -16,6 +16,8 @@ export interface ShownService extends ServiceSummary {
   /** Why the service is unhealthy, or empty if it is healthy. */
   reason: string
 }
+
+const COPY_TONES = { changing: 'busy', unprotected: 'warn', 'no-standby': 'bad', 'no-primary': 'bad' } as const
 
 interface Facts {
   services: readonly ServiceSummary[]
@@ -64,12 +66,15 @@ function stateOf(
   trouble: Problem | undefined,
   nowMs: number,
 ): { tone: Tone; word: string } {
-  const counts = `${healthy} of ${wanted}`
+  const replication = status?.deployment.database?.copies ? status.replication : undefined
+  const working = replication?.copies.filter(({ state }) => state === 'serving' || state === 'streaming').length
+  const counts = replication ? `${working} of ${status?.deployment.database?.copies} copies` : `${healthy} of ${wanted}`
   if (status?.deployment.is_stopped) return { tone: 'off', word: `stopped by ${actorName(status.deployment.by)}` }
   if (status?.job) return jobState(status.job, trouble, nowMs)
   if (status?.rollout?.state === 'running') return { tone: 'busy', word: `${counts}, deploying` }
   if (status?.rollout?.state === 'failed' && running === 0) return { tone: 'bad', word: 'failed to start' }
   if (wanted === 0) return { tone: trouble?.tone ?? 'off', word: 'stopped' }
+  if (replication?.problem) return { tone: COPY_TONES[replication.problem.kind], word: counts }
   if (trouble) {
     const isRestarting = trouble.is_restarting
     const countNote = running < wanted ? `${wanted - running} missing` : `${wanted - healthy} failing`
@@ -108,5 +113,12 @@ function jobState(
 function reasonOf(status: DeploymentStatus | undefined, trouble: Problem | undefined): string {
   const run = status?.job?.runs[0]
   const exit = run?.state === 'failed' ? run.exit : undefined
-  return trouble?.detail || exit || status?.rollout?.reason || status?.problems[0] || ''
+  return (
+    status?.replication?.problem?.text ||
+    trouble?.detail ||
+    exit ||
+    status?.rollout?.reason ||
+    status?.problems[0] ||
+    ''
+  )
 }

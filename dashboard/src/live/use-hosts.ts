@@ -3,7 +3,7 @@ import type { Gateway, Host } from '../../../src/api/types.ts'
 import { HOST_PROBLEMS } from '../../../src/base/host-problems.ts'
 import { pollEvery } from '../api/polling.ts'
 import { call } from '../api/http.ts'
-import type { Tone } from '../components/state.tsx'
+import type { Tone } from '../components/tone.ts'
 
 const EVERY_MS = 4_000
 

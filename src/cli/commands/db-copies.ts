@@ -92,10 +92,11 @@ async function rebuild(
   node: string,
   flags: FlagsOf<typeof rebuildCommand>,
 ): Promise<void> {
-  const { session, service } = await open(cli, name, flags)
+  const { session, service, copies } = await open(cli, name, flags)
+  const isOffline = copies.copies.some(({ node_id: nodeId, state }) => nodeId === node && state === 'offline')
   await session.call('POST /api/databases/{service}/rebuild', { params: { service }, body: { node_id: node } })
   cli.output.write(
-    `${plain(`${node} will set its data aside and clone the primary. To follow that, run: p2p db status ${service}`)}\n`,
+    `${plain(`${node} will set its data aside and clone the primary${isOffline ? ' once it is online again' : ''}. To follow that, run: p2p db status ${service}`)}\n`,
   )
 }
 

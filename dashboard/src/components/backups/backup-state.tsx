@@ -1,7 +1,8 @@
 import type { ServiceBackupStatus } from '../../../../src/data/contract/service-backups.ts'
 import { isBusy } from '../../live/use-backups.ts'
 import { CopyButton } from '../copy-button.tsx'
-import { State, type Tone } from '../state.tsx'
+import { State } from '../state.tsx'
+import type { Tone } from '../tone.ts'
 import { Ago } from '../time.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 

@@ -1,5 +1,6 @@
 import type { Rollout } from '../../../../src/api/types.ts'
-import { State, type Tone } from '../state.tsx'
+import { State } from '../state.tsx'
+import type { Tone } from '../tone.ts'
 import { Ago } from '../time.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 

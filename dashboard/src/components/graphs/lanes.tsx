@@ -1,6 +1,6 @@
 import { type CSSProperties, type MouseEvent, type ReactNode, useContext, createContext } from 'react'
 import { dateTime } from '../format.ts'
-import type { Tone } from '../state.tsx'
+import type { Tone } from '../tone.ts'
 
 /** The time range shared by a stack of graph rows, in Unix milliseconds. */
 export interface Axis {

@@ -6,7 +6,8 @@ import { pollEvery } from '../../api/polling.ts'
 import { type Column, DataTable } from '../data-table.tsx'
 import { formatCount } from '../format.ts'
 import { Section } from '../section.tsx'
-import { State, type Tone } from '../state.tsx'
+import { State } from '../state.tsx'
+import type { Tone } from '../tone.ts'
 import { escapeInvisible } from '../visible-text.ts'
 
 const EVERY_MS = 4_000

@@ -1,9 +1,12 @@
 import { Link } from '@tanstack/react-router'
+import type { ReactNode } from 'react'
 import type { DeploymentStatus } from '../../../../src/api/types.ts'
+import { Advice } from '../alerts/advice.tsx'
 import { DataTable } from '../data-table.tsx'
-import { bytes } from '../format.ts'
-import { Section } from '../section.tsx'
-import { State, type Tone } from '../state.tsx'
+import { bytes, dateTime } from '../format.ts'
+import { Facts, Section } from '../section.tsx'
+import { State } from '../state.tsx'
+import type { Tone } from '../tone.ts'
 import { escapeInvisible } from '../visible-text.ts'
 
 type Copy = NonNullable<DeploymentStatus['replication']>['copies'][number]
@@ -23,11 +26,25 @@ const TONES: Record<Copy['state'], Tone> = {
 export function DatabaseCopies({ status: { deployment, replication } }: { status: DeploymentStatus }) {
   if (!deployment.database?.copies || !replication) return null
   const title = `Copies of ${escapeInvisible(deployment.service)}`
+  const { failures_tolerated: tolerated, problem, last_change: last } = replication
+  const facts: [string, ReactNode][] = [
+    ['Failures tolerated', <State word={String(tolerated)} tone={tolerated > 0 ? 'ok' : 'warn'} />],
+  ]
+  if (last)
+    facts.push([
+      `Last ${last.kind === 'forced' ? 'forced failover' : last.kind}`,
+      `from ${last.from} to ${last.to}, ${dateTime(last.at_ms)}`,
+    ])
   return (
-    <Section
-      title={title}
-      note={replication.failures_tolerated > 0 ? 'one machine may fail' : 'no failure is tolerated'}
-    >
+    <Section title={title}>
+      <div className="form">
+        <Facts facts={facts} isRow />
+        {problem && (
+          <p className="wrap">
+            {escapeInvisible(problem.text)}. <Advice text={`${problem.remedy}.`} />
+          </p>
+        )}
+      </div>
       <DataTable
         label={title}
         rows={replication.copies}
@@ -37,22 +54,23 @@ export function DatabaseCopies({ status: { deployment, replication } }: { status
           {
             title: 'Node',
             cell: ({ node_id: nodeId }) => (
-              <Link to="/nodes/$nodeId" params={{ nodeId }} className="name">
+              <Link to="/nodes/$nodeId" params={{ nodeId }} className="link">
                 {nodeId}
               </Link>
             ),
           },
           { title: 'Role', cell: ({ role }) => role },
-          { title: 'State', cell: ({ state }) => <State word={state} tone={TONES[state]} /> },
           {
             title: 'Lag',
             kind: 'num',
             cell: ({ lag_bytes: size, lag_ms: ms }) => (size === undefined ? '' : `${bytes(size)}, ${ms} ms`),
           },
           {
-            title: 'Reason',
-            kind: 'wide grow',
-            cell: ({ problem = '' }) => <span title={escapeInvisible(problem)}>{escapeInvisible(problem)}</span>,
+            title: 'State',
+            kind: 'grow',
+            cell: ({ state, problem: detail }) => (
+              <State word={escapeInvisible(detail ? `${state}: ${detail}` : state)} tone={TONES[state]} />
+            ),
           },
         ]}
       />

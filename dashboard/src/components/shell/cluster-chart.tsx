@@ -1,4 +1,4 @@
-import type { Tone } from '../state.tsx'
+import type { Tone } from '../tone.ts'
 
 /** One node's bar in the cluster chart. */
 export interface NodeBar {

@@ -8,6 +8,7 @@ import { deploymentOf, healthyCount, placesOf, type ServicePlan } from '../../pl
 import { followers, lagOf, type Reports, streamingStandbys } from '../../plan/replication/copy-facts.ts'
 import { copyNodes } from '../../plan/replication/replicated-plan.ts'
 import { failoverObstacle, PHASE_MS_MAX } from '../../plan/replication/step-replication.ts'
+import { REPLACE_STANDBY_AFTER_MS } from '../../plan/replication/step-standbys.ts'
 
 type Copy = ReplicationStatus['copies'][number]
 
@@ -132,7 +133,7 @@ function problemOf(
     broken.role === 'standby' ? `. If its data is damaged: p2p db rebuild ${service} ${broken.nodeId}` : ''
   const remedy =
     broken.state === 'offline'
-      ? `Start or replace ${broken.nodeId}`
+      ? `Start or replace ${broken.nodeId}. After ${REPLACE_STANDBY_AFTER_MS / 60_000} minutes offline, another suitable node takes its place, if there is one`
       : `Read its log: p2p logs ${service} --node ${broken.nodeId}${rebuild}`
   if (!replication.isSynchronous || !standbys.every(isBroken)) return { kind: 'unprotected', text, remedy }
   return { kind: 'no-standby', text, remedy: `${remedy}. To write without a standby, remove "copies" and deploy` }

@@ -129,6 +129,9 @@ function problemOf(
       remedy: 'Add or undrain a node that can run it',
     }
   }
+  const isBeingReplaced = streaming > 0 && standbys.filter((copy) => !isBroken(copy)).length >= DATABASE_COPIES - 1
+  if (isBeingReplaced)
+    return { kind: 'unprotected', text, remedy: `Another node is taking the place of ${broken.nodeId}. ${wait}` }
   const rebuild =
     broken.role === 'standby' ? `. If its data is damaged: p2p db rebuild ${service} ${broken.nodeId}` : ''
   const remedy =

@@ -17,7 +17,7 @@ SELECT json_strip_nulls(json_build_object(
     WHERE application_name = 'p2p_standby' AND state IN ('streaming', 'catchup') AND flush_lsn IS NOT NULL),
   'caveat', (
     SELECT format('commits with %s are not protected. Remove that from %s', setting, place) FROM (
-      SELECT name || '=' || current_setting(name), 'the server''s settings' FROM unnest('{synchronous_commit,fsync}'::text[]) AS name
+      SELECT name || '=' || current_setting(name), 'the server''s configuration, such as with ALTER SYSTEM RESET' FROM unnest('{synchronous_commit,fsync}'::text[]) AS name
       UNION ALL SELECT unnest(setconfig), coalesce('the role ' || nullif(setrole, 0)::regrole, 'the database ' || datname, 'all roles')
       FROM pg_db_role_setting LEFT JOIN pg_database ON oid = setdatabase) AS settings (setting, place)
     WHERE setting ~* '^(synchronous_commit|fsync)=(?!on|true|yes|1|remote_apply)' LIMIT 1)))

@@ -6,7 +6,7 @@ import { SEED } from '../support/seed.ts'
 import { isLeftOut } from './support/left-out.ts'
 import { CloudflareMock } from './support/zones/cloudflare-mock.ts'
 import { ZONE } from './support/zones/dns-servers.ts'
-import { PROVIDERS, valuesOf, ZoneWorld } from './support/zones/zone-world.ts'
+import { type Fate, PROVIDERS, valuesOf, ZoneWorld } from './support/zones/zone-world.ts'
 
 const NAMES = [ZONE, ...['www', 'api', '*', 'a.b', 'b', '*.b', 'xn--bcher-kva'].map((label) => `${label}.${ZONE}`)]
 const ROUNDS = 3
@@ -26,12 +26,23 @@ class History {
   readonly #resolved = new Set<string>()
   #records: string[]
   #serial = 10
+  #fateOf: (isWrite: boolean) => Fate = () => 'pass'
+  /** The first check that failed between two requests. */
+  #violation: unknown
   lostResponses = 0
 
   constructor(world: ZoneWorld, records: string[]) {
     this.#world = world
     this.#records = records
     this.#theirs = new Set(records)
+    // The zone is checked after every write, because the next one could hide a moment without an address.
+    let wasWritten = false
+    world.fateOf = async (isWrite) => {
+      if (wasWritten) await this.check().catch((error: unknown) => (this.#violation ??= error))
+      const fate = this.#fateOf(isWrite)
+      wasWritten = isWrite && (fate === 'pass' || fate === 'lose')
+      return fate
+    }
   }
 
   readonly events: Record<string, (choice: Choice) => unknown> = {
@@ -57,13 +68,20 @@ class History {
       this.#addHost(name)
       this.#replace(gateway)
       const before = this.lostResponses
-      this.#world.fateOf = (isWrite) => (isWrite && ++this.lostResponses ? 'lose' : 'pass')
+      this.#fateOf = (isWrite) => (isWrite && ++this.lostResponses ? 'lose' : 'pass')
       for (let left = 20; left > 0 && this.lostResponses === before; left--) await this.#world.run(1)
       this.#replace(gateway)
       await this.#world.elect()
+      this.#fateOf = () => 'pass'
     },
-    outage: () => (this.#world.fateOf = () => 'refuse'),
-    'end of an outage': () => (this.#world.fateOf = () => 'pass'),
+    outage: () => (this.#fateOf = () => 'refuse'),
+    'provider hangs': () =>
+      (this.#fateOf = () => {
+        this.#world.clock.advance(15_000)
+        return 'hang'
+      }),
+    'only writes fail': () => (this.#fateOf = (isWrite) => (isWrite ? 'refuse' : 'pass')),
+    'end of an outage': () => (this.#fateOf = () => 'pass'),
     'owner adds an address': ({ name }) => this.#add(name, `A 198.51.100.${this.#serial++}`),
     'owner adds text': ({ name }) => this.#add(name, `TXT note-${this.#serial++}`),
     'owner names a gateway': ({ gateway }) =>
@@ -74,6 +92,7 @@ class History {
   }
 
   async check(): Promise<void> {
+    assert.ifError(this.#violation)
     this.#records = await this.#world.provider.records()
     assert.deepEqual([...this.#theirs.difference(new Set(this.#records))], [], "the owner's records are unchanged")
     for (const name of this.#world.hostnames) {
@@ -85,7 +104,7 @@ class History {
   /** Ends the outages, and compares the whole zone with the cluster. */
   async settle(): Promise<void> {
     const world = this.#world
-    world.fateOf = () => 'pass'
+    this.#fateOf = () => 'pass'
     this.#recover('a')
     await world.run(180)
     await this.check()

@@ -19,7 +19,7 @@ export const PROVIDERS = ['knot', 'bind', 'cloudflare'] as const
 export const ADDRESSES = ['203.0.113.1', '203.0.113.2', '203.0.113.3']
 
 /** What happens to a request. With `lose`, the provider performs it, but its response is lost. */
-type Fate = 'pass' | 'refuse' | 'lose' | 'hang'
+export type Fate = 'pass' | 'refuse' | 'lose' | 'hang'
 
 /** A leader's zones in virtual time, with the gateways a, b and c, and a provider behind a link that can fail. */
 export class ZoneWorld {

@@ -81,7 +81,7 @@ const COLUMNS: Column<ZoneName>[] = [
     kind: 'grow',
     cell: ({ name }) => (
       <span className="name" title={name}>
-        {name}
+        {name.split('.').flatMap((label, index) => (index === 0 ? [label] : [<wbr key={index} />, `.${label}`]))}
       </span>
     ),
     sortBy: ({ name }) => name,

@@ -1,6 +1,6 @@
 import './support/own-network.ts'
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite, test, type TestContext } from 'node:test'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
@@ -119,6 +119,14 @@ for (const kind of ['knot', 'bind'] as const) {
       ADDRESSES.map((address) => records.filter((line) => line.endsWith(address)).length),
       [0, 200, 200],
     )
+  })
+
+  test(`${kind}: a name below a DNAME record is a conflict, and gets no DNS-01 challenge`, { skip }, async (t) => {
+    const world = await new ZoneWorld().start(t, await startDnsServer(t, kind, { lines: ['old DNAME other.example.'] }))
+    world.hostnames = named('old', 'www.old')
+    assert.match((await world.connect()).warnings.join('\n'), /^www.old.* DNAME record of old.* to other.example.*$/)
+    assert.deepEqual([await world.resolve('old'), await world.resolve('www.old')], [ADDRESSES, []])
+    assert.equal(await world.zones.challengeFor(`old.${ZONE}`), undefined)
   })
 }
 
@@ -251,6 +259,122 @@ test('a full quota is reported, and keeps no dead gateway in DNS', async (t) => 
   assert.deepEqual(await world.resolve(), [B, C])
 })
 
+test('a record that cannot be changed keeps no dead gateway at the other names, and is retried', async (t) => {
+  const { world, mock } = await connected(t)
+  world.hostnames = named(...Array.from({ length: 200 }, (_, index) => `site-${index}`))
+  await world.run(5)
+  mock.locked.add(`site-0.${ZONE}`)
+  const namesOfA = (): string[] => mock.rows.flatMap(({ name, content }) => (content === A ? name : []))
+  const before = mock.requests.length
+  world.setStatus('a', 'dead')
+  await world.run(3)
+  assert.deepEqual(namesOfA(), named('site-0'))
+  await world.run(297)
+  assert.ok(mock.requests.length - before <= RATE_LIMIT.requests / 10)
+  assert.match(
+    world.zones.visitorsWithout('b', false).join(),
+    /site-0.shop.example follow records that the cluster cannot/,
+  )
+  mock.locked.clear()
+  await world.run(31)
+  assert.deepEqual(namesOfA(), [])
+})
+
+test('200 refused hosts stay within the rate limit, and all get their records once the cause is fixed', async (t) => {
+  const { world, mock } = await connected(t)
+  mock.quota = mock.rows.length
+  world.hostnames = named('www', ...Array.from({ length: 200 }, (_, index) => `site-${index}`))
+  const before = mock.requests.length
+  await world.run(300)
+  assert.ok(mock.requests.length - before <= RATE_LIMIT.requests / 3, `${mock.requests.length - before}`)
+  mock.quota = 3_500
+  await world.run(31)
+  assert.deepEqual(new Set(world.zones.list()[0]?.names.map(({ state }) => state)), new Set(['ok']))
+})
+
+test('a removed host keeps its records while another host is a CNAME for it', async (t) => {
+  const { world } = await connected(t)
+  await world.provider.edit({ add: [`alias.${ZONE} CNAME www.${ZONE}`] })
+  world.hostnames = named('alias')
+  world.setStatus('a', 'dead')
+  await world.run(5)
+  assert.deepEqual(await world.resolve(), [B, C])
+  world.hostnames = []
+  await world.run(5)
+  assert.deepEqual([await world.resolve(), await world.resolve('alias')], [[], named('www')])
+})
+
+test("Cloudflare's rules for proxied names are followed, and those that the cluster cannot meet are reported", async (t) => {
+  const world = await new ZoneWorld().start(t, 'cloudflare')
+  const mock = world.provider as CloudflareMock
+  mock.status = 'pending'
+  await assert.rejects(world.connect(), /not active at Cloudflare/)
+  mock.status = 'active'
+  mock.proxyRanges = undefined
+  await mock.edit({ add: [`alias.${ZONE} CNAME www.${ZONE}`] })
+  world.hostnames = [ZONE, ...named('*', 'alias', 'one.pr', 'www')]
+  const { warnings } = await world.connect({ is_proxied: true })
+  assert.match(warnings.join('\n'), /^Cloudflare's free certificate.* for one.pr.shop.example unless.*$/)
+  const { names = [], problems = [], notes } = world.zones.list()[0] ?? {}
+  assert.deepEqual([new Set(names.map(({ state }) => state)), notes], [new Set(['ok']), warnings])
+  assert.match(problems.join(), /^Apps see the proxy's address.*500/)
+  mock.proxyRanges = ['198.18.0.0/24']
+  await world.run(60)
+  assert.deepEqual(world.zones.list()[0]?.problems, [])
+  assert.deepEqual(world.zones.cloudflare(), { ranges: mock.proxyRanges, names: world.hostnames })
+})
+
+test('a private address is not proxied, even if the wildcard is', async (t) => {
+  const world = await new ZoneWorld().start(t, 'cloudflare')
+  const mock = world.provider as CloudflareMock
+  mock.rows.push({ id: '1', name: `*.${ZONE}`, type: 'A', content: '198.51.100.1', ttl: 1, proxied: true })
+  await world.connect({ is_private: true, addresses: ['10.0.0.1'] })
+  assert.deepEqual(await world.resolve(), ['10.0.0.1'])
+})
+
+test('an order keeps its TXT record under new settings, and ends when its zone is removed', async (t) => {
+  const { world, mock } = await connected(t)
+  const publish = (await world.zones.challengeFor(`*.${ZONE}`)) ?? assert.fail()
+  const refused = assert.rejects(publish('proof', new AbortController().signal), /its zone was disconnected/)
+  await world.run(3)
+  await world.connect({ ttl_s: 120 })
+  assert.ok((await mock.records()).includes(`_acme-challenge.${ZONE} TXT proof`))
+  await world.zones.remove(ZONE)
+  await world.run(1)
+  await refused
+  assert.doesNotMatch((await mock.records()).join(), /TXT/)
+})
+
+test('a change that the provider ignores fails only its own name, and a single failure costs seconds', async (t) => {
+  const world = await new ZoneWorld().start(t, 'cloudflare')
+  const path = join(temporaryDirectory(t, 'p2p-zone-script-'), 'dns.cjs')
+  const code = `const fs = require('fs'), { event, changes = [] } = JSON.parse(fs.readFileSync(0))
+    const [file, outage] = [__filename + '.zone', __filename + '.outage']
+    let records = fs.existsSync(file) ? JSON.parse(fs.readFileSync(file)) : []
+    if (event === 'list') return console.log(JSON.stringify(records))
+    if (fs.existsSync(outage)) process.exit(1)
+    for (const { name, add, remove } of changes.filter(({ name }) => !name.startsWith('*')))
+      records = [...records.filter((old) => old.name !== name || !remove.some(({ value }) => value === old.value)), ...add]
+    fs.writeFileSync(file, JSON.stringify(records))`
+  writeFileSync(path, `#!${process.execPath}\n${code}`, { mode: 0o755 })
+  world.hostnames = named('*', 'www')
+  await world.connect({ provider: 'script', endpoint: path })
+  const { names: [wildcard, www] = [], problems } = world.zones.list()[0] ?? {}
+  assert.deepEqual([wildcard?.state, www?.state, problems], ['failed', 'ok', []])
+  assert.match(wildcard?.problem ?? '', /does not list it/)
+  assert.ok(await world.zones.challengeFor(`www.${ZONE}`))
+  world.hostnames = named('www')
+  await world.run(3)
+  writeFileSync(`${path}.outage`, '')
+  world.drained.add('a')
+  await world.run(2)
+  assert.equal(world.zones.list()[0]?.names[0]?.state, 'failed')
+  assert.equal(world.zones.withdrawalOf('a')?.isStuck, false)
+  rmSync(`${path}.outage`)
+  await world.run(5)
+  assert.deepEqual(world.zones.list()[0]?.names[0]?.actual, [B, C])
+})
+
 test('200 hosts use at most a tenth of the rate limit, and a block is waited out', async (t) => {
   const counts = await countRequests(t)
   assert.deepEqual(
@@ -313,4 +437,7 @@ test('a script lists and changes records, and is told the healthy gateways', asy
   await world.run(32)
   await told('a,b,c b,c b,c,a ')
   assert.deepEqual(world.zones.list()[0]?.names[0]?.actual, ['192.0.2.50'])
+  assert.match(world.zones.visitorsWithout('b', false).join(), /until your gateway script has run/)
+  await world.connect({ gateway_script: path })
+  assert.match(world.zones.visitorsWithout('b', false).join(), /until b has left DNS and its caches/)
 })

@@ -13,8 +13,9 @@ import {
 } from './provider.ts'
 
 const API = 'https://api.cloudflare.com/client/v4'
-/** A page of this size is parsed within a few milliseconds. */
-const PAGE_RECORDS = 1_000
+/** Only Enterprise zones have over 3,500 records, so all others take one request. */
+const PAGE_RECORDS = 5_000
+const RANGES_PATH = '/ips'
 const RESPONSE_BYTES_MAX = 8 * 1_024 * 1_024
 /** How long Cloudflare blocks a user who has exceeded the rate limit. */
 const BLOCKED_MS = 5 * MINUTE_MS
@@ -113,7 +114,7 @@ export class Cloudflare implements DnsProvider {
   }
 
   async proxyRanges(signal: AbortSignal): Promise<string[]> {
-    const { result } = await this.#request('/ips', IPS, signal)
+    const { result } = await this.#request(RANGES_PATH, IPS, signal)
     return [...result.ipv4_cidrs, ...result.ipv6_cidrs]
   }
 
@@ -140,7 +141,8 @@ export class Cloudflare implements DnsProvider {
       response = await fetch(this.#api + path, {
         signal,
         redirect: 'error',
-        headers: { authorization: `Bearer ${token}`, 'content-type': 'application/json' },
+        // The proxy's ranges are public.
+        headers: path === RANGES_PATH ? {} : { authorization: `Bearer ${token}`, 'content-type': 'application/json' },
         ...(body && { method: 'POST', body: JSON.stringify(body) }),
       })
       json = await jsonOf(response)
@@ -179,7 +181,7 @@ export class Cloudflare implements DnsProvider {
   }
 
   #tokenAdvice(): string {
-    return `The secret must be an API token with the permissions Zone:Read and DNS:Edit for ${this.#name}`
+    return `The secret must be an API token with the permissions Zone:Read and DNS:Edit for ${this.#name}, and any IP address filter must allow every coordinator`
   }
 }
 

@@ -186,7 +186,9 @@ export class ClusterZones implements Zones {
 
   /** Describes someone else's records at a host's name, and the fix. */
   conflictAt(name: string): string | undefined {
-    return this.#syncFor(name)?.plans.get(name)?.conflict
+    const conflict = this.#syncFor(name)?.plans.get(name)?.conflict
+    // A remedy is capitalised, which must not change the hostname.
+    return conflict && `The name ${conflict}`
   }
 
   /** Returns a zone whose credential is in this secret. */
@@ -325,6 +327,8 @@ export class ClusterZones implements Zones {
         this.#zones.delete(zone)
         this.#scripts.delete(zone)
         this.#names = new WeakMap()
+        // An order in progress continues under the new settings.
+        if (next && old) next.challenges = old.challenges
         if (next) this.#open(next)
       }
     })

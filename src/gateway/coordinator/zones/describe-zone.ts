@@ -1,3 +1,4 @@
+import { nodeList } from '../../../base/peer-paths.ts'
 import type { Zone, ZoneName, ZonePlan, ZoneSettings } from '../../contract/zones.ts'
 import { addressesIn, isServing, type JudgedGateway, ownAddresses } from './gateway-health.ts'
 import { type NamePlan, planName } from './plan-name.ts'
@@ -6,17 +7,22 @@ import { ttlOf } from './zone-settings.ts'
 import { hasChanges, type ZoneSync } from './zone-sync.ts'
 
 export function describeZone(sync: ZoneSync, gateways: readonly JudgedGateway[]): Zone {
-  const { zone, settings, failure, readAtMs } = sync
+  const { zone, settings, failure, rangesFailure, readAtMs } = sync
   const facts = sync.facts()
   const names = [...facts.wanted.union(facts.owned)].sort().map((name) => describeName(planName(name, facts), sync))
+  const proxied = names.flatMap(({ name, is_proxied: isProxied }) => (isProxied ? name : []))
+  const unknownProxy =
+    rangesFailure !== undefined && proxied.length > 0
+      ? [`Apps see the proxy's address instead of the visitor's, because its ranges are unknown. ${rangesFailure}`]
+      : []
   return {
     zone,
     ...settings,
     ttl_s: ttlOf(settings),
     read_at_ms: readAtMs,
     names,
-    problems: [...(failure ? [failure.reason] : []), ...addressProblems(settings, gateways)],
-    notes: gatewayNotes(gateways),
+    problems: [...(failure ? [failure.reason] : []), ...unknownProxy, ...addressProblems(settings, gateways)],
+    notes: [...gatewayNotes(gateways), ...edgeCertificateNotes(zone, proxied)],
   }
 }
 
@@ -34,9 +40,18 @@ function describeName(plan: NamePlan, sync: ZoneSync): ZoneName {
     state: stateOf(),
     desired,
     actual: before.map(({ value }) => value).sort(),
-    ...(before.some(({ isProxied }) => isProxied) && { is_proxied: true }),
+    ...(sync.isBehindProxy(name) && { is_proxied: true }),
     problem: refusal ?? conflict,
   }
+}
+
+/** Warns of the proxied names that Cloudflare's free certificate does not cover. */
+export function edgeCertificateNotes(zone: string, proxied: readonly string[]): string[] {
+  const deep = proxied.filter((name) => name.slice(0, -zone.length).split('.').length > 2)
+  if (deep.length === 0) return []
+  return [
+    `Cloudflare's free certificate covers only one level of subdomains, so HTTPS fails for ${nodeList(deep)} unless you have an advanced certificate. Otherwise, turn off the proxy for such names`,
+  ]
 }
 
 function gatewayNotes(gateways: readonly JudgedGateway[]): string[] {
@@ -57,7 +72,7 @@ export function addressProblems(settings: ZoneSettings, gateways: readonly Judge
     const known = `Gateway ${nodeId} (${ownAddresses(member.record).join(', ')}) is not published`
     return settings.is_private
       ? `${known}, because it has no private address. To publish public addresses, add the zone again with --no-private`
-      : `${known}, because the internet cannot reach a private address. Set public_address to an IP address in its config file. If the zone is for your own network, add it with --private`
+      : `${known}, because the internet cannot reach a private address. Set public_address to an IP address in its config file, or if an interface has that address, check that bind_address and network_interfaces do not exclude it. If the zone is for your own network, add it with --private`
   })
 }
 

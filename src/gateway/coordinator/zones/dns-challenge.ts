@@ -15,6 +15,7 @@ const POLL_MS = 500
 const PUBLISH_MS_MAX = 3 * MINUTE_MS
 /** The wait if no name server can be asked, as behind a firewall that blocks outgoing DNS. */
 const BLIND_WAIT_MS = MINUTE_MS
+const DISCONNECTED = 'its zone was disconnected'
 
 /** Publishes a DNS-01 response, and waits until the zone's servers have it. @returns a function that removes it */
 export type PublishChallenge = (value: string, signal: AbortSignal) => Promise<() => void>
@@ -40,29 +41,43 @@ export async function findChallenge(
     if (sync.failure || sync.readAtMs === undefined)
       throw new Error(sync.failure?.reason ?? `waiting for the zone ${sync.zone}`)
     next = sync.records.get(name)?.find(({ type }) => type === 'CNAME')?.value
-    if (next === undefined) return (value, signal) => publish(clock, sync, { name, value }, signal)
+    if (next === undefined) return (value, signal) => publish(clock, () => zoneOf(name), { name, value }, signal)
   }
   return undefined
 }
 
-async function publish(clock: Clock, sync: ZoneSync, record: TextRecord, signal: AbortSignal): Promise<() => void> {
-  const remove = (): void => void sync.challenges.delete(record)
+/** @param zone returns the record's zone, which an admin may replace or remove meanwhile */
+async function publish(
+  clock: Clock,
+  zone: () => ZoneSync | undefined,
+  record: TextRecord,
+  signal: AbortSignal,
+): Promise<() => void> {
+  // The delay makes the ACME client return now, so that other names get their turn.
+  const failure = (reason: string): PkiError =>
+    new PkiError('P2P_PKI_BUSY', `Cannot publish the TXT record ${record.name}: ${reason}`, {
+      retryAfterMs: 2 * MINUTE_MS,
+    })
+  const first = zone()
+  if (!first) throw failure(DISCONNECTED)
+  const { challenges } = first
+  const remove = (): void => void challenges.delete(record)
   const startedMs = clock.nowMs()
-  sync.challenges.add(record)
+  challenges.add(record)
   try {
-    const servers = await untilAborted(nameServers(sync), signal)
+    const servers = await untilAborted(nameServers(first), signal)
     for (; ; await delay(clock, POLL_MS, signal)) {
+      const sync = zone()
+      if (sync?.challenges !== challenges) throw failure(DISCONNECTED)
       const waitedMs = clock.nowMs() - startedMs
       const answers = sync.findText(record) && (await Promise.all(servers.map((server) => serves(server, record))))
       if (answers && !answers.includes(false) && (answers.includes(true) || waitedMs > BLIND_WAIT_MS)) return remove
       const late = `${servers[answers?.indexOf(false) ?? -1] ?? 'the provider'} does not serve it yet. Check the zone's name servers`
       const reason =
-        sync.failure?.reason ?? sync.sender.refusalOf(record.name) ?? (waitedMs > PUBLISH_MS_MAX ? late : undefined)
-      // The delay makes the ACME client return now, so that other names get their turn.
-      if (reason !== undefined)
-        throw new PkiError('P2P_PKI_BUSY', `Cannot publish the TXT record ${record.name}: ${reason}`, {
-          retryAfterMs: 2 * MINUTE_MS,
-        })
+        sync.failure?.reason ??
+        sync.sender.lastingRefusalOf(record.name) ??
+        (waitedMs > PUBLISH_MS_MAX ? late : undefined)
+      if (reason !== undefined) throw failure(reason)
     }
   } catch (error) {
     remove()

@@ -1,7 +1,7 @@
 /* The DNS wire format (RFC 1035 section 4). dns-packet has neither the class NONE and the empty data of updates, nor the offsets that TSIG needs. */
 import { type DnsRecord, normalised, RECORD_TYPES } from './provider.ts'
 
-export const TYPE = { A: 1, NS: 2, CNAME: 5, SOA: 6, TXT: 16, AAAA: 28, TSIG: 250, AXFR: 252 } as const
+export const TYPE = { A: 1, NS: 2, CNAME: 5, SOA: 6, TXT: 16, AAAA: 28, DNAME: 39, TSIG: 250, AXFR: 252 } as const
 export const CLASS = { IN: 1, NONE: 254, ANY: 255 } as const
 const HEADER_BYTES = 12
 const POINTER = 0xc0

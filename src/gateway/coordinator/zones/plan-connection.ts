@@ -1,6 +1,6 @@
 import { isPrivateAddress } from '../../../base/private-address.ts'
 import type { ZonePlan, ZoneSettings } from '../../contract/zones.ts'
-import { addressProblems, listChanges } from './describe-zone.ts'
+import { addressProblems, edgeCertificateNotes, listChanges } from './describe-zone.ts'
 import { addressesIn, type JudgedGateway, ownAddresses } from './gateway-health.ts'
 import { isRouting, planName, type ZoneFacts } from './plan-name.ts'
 import { isAddressRecord } from './provider.ts'
@@ -71,6 +71,7 @@ export function planConnection(
     throw zoneError(unpublished[0])
   const facts = sync.facts()
   const plans = [...facts.wanted].sort().map((name) => planName(name, facts))
+  const proxied = plans.flatMap(({ name, add }) => (add.some(({ isProxied }) => isProxied) ? name : []))
   const bypassesProxy = !settings.addresses && gateways.some(({ isBehindProxy }) => isBehindProxy)
   return {
     zone,
@@ -83,6 +84,7 @@ export function planConnection(
       ...(bypassesProxy
         ? ['The records will name the gateways themselves. To publish their load balancer instead, add --address IP']
         : []),
+      ...edgeCertificateNotes(zone, proxied),
       ...plans.flatMap(({ name, conflict }) => conflict ?? wildcardWarning(name, facts)),
     ],
   }

@@ -12,7 +12,7 @@ export interface Target {
 export interface ZoneFacts {
   zone: string
   records: ReadonlyMap<string, readonly DnsRecord[]>
-  /** The names of the hosts. */
+  /** The names of the hosts, and the cluster's names for which a host is a CNAME. */
   wanted: ReadonlySet<string>
   /** The names that the cluster has created or adopted. A record is the cluster's if it has such a name and a target's address. */
   owned: ReadonlySet<string>
@@ -49,9 +49,12 @@ export function planName(name: string, facts: ZoneFacts, isAdopting = false): Na
   )
   if (alias) return { ...unchanged, desired: [alias.value] }
   const desired = desiredAddresses(ours, targets)
-  const child = delegationOf(name, facts)
-  if (child !== undefined) {
-    const conflict = `${name} belongs to the delegated zone ${child}. Connect that zone: p2p zones add ${child}`
+  const cut = delegationOf(name, facts)
+  if (cut) {
+    const conflict =
+      cut.type === 'NS'
+        ? `${name} belongs to the delegated zone ${cut.name}. Connect that zone: p2p zones add ${cut.name}`
+        : `${name} follows the DNAME record of ${cut.name} to ${cut.value}. Delete that record, or give the host another name`
     return { ...unchanged, desired, conflict }
   }
   const conflict =
@@ -96,11 +99,16 @@ function desiredAddresses(ours: readonly DnsRecord[], targets: readonly Target[]
   return [...new Set(chosen.length > 0 ? chosen.map(({ address }) => address) : present)].sort()
 }
 
-/** Returns the subdomain with its own name servers that contains a name. */
-export function delegationOf(name: string, { zone, records }: Pick<ZoneFacts, 'zone' | 'records'>): string | undefined {
-  for (let at = name; at.length > zone.length; at = at.slice(at.indexOf('.') + 1))
-    if (records.get(at)?.some(({ type }) => type === 'NS')) return at
-  return undefined
+/** Returns the NS or DNAME record that hides a name's own records from resolvers. */
+export function delegationOf(
+  name: string,
+  { zone, records }: Pick<ZoneFacts, 'zone' | 'records'>,
+): DnsRecord | undefined {
+  for (let at = name; ; at = at.slice(at.indexOf('.') + 1)) {
+    const isApex = at.length <= zone.length
+    const found = records.get(at)?.find(({ type }) => (type === 'NS' && !isApex) || (type === 'DNAME' && at !== name))
+    if (found || isApex) return found
+  }
 }
 
 function conflictText(name: string, foreign: readonly DnsRecord[], raisedTtl: number | undefined): string {

@@ -21,7 +21,9 @@ export function predictVisitors(names: readonly string[], loss: GatewayLoss): st
     const usual = outcomeIn(sync, loss)
     const outcomeOf = (name: string): string | undefined => {
       if (sync?.plans.get(name)?.conflict) return 'follow records that the cluster does not manage. See: p2p zones'
-      return loss.hasScript(name) ? withScript : usual
+      if (sync?.sender.lastingRefusalOf(name)) return 'follow records that the cluster cannot change. See: p2p zones'
+      // A script does not help while the records name the gateways themselves.
+      return loss.hasScript(name) && (!sync || sync.settings.addresses) ? withScript : usual
     }
     return [...Map.groupBy(members, outcomeOf)].flatMap(([outcome, some]) =>
       outcome ? `Some visitors of ${nodeList(some)} ${outcome}` : [],

@@ -2,7 +2,7 @@ import { isIPv6, SocketAddress } from 'node:net'
 import { RpcError } from '../../../base/errors.ts'
 
 /** The types that affect a host's name or its certificate. Providers skip all others. */
-export const RECORD_TYPES = ['A', 'AAAA', 'CNAME', 'NS', 'TXT'] as const
+export const RECORD_TYPES = ['A', 'AAAA', 'CNAME', 'DNAME', 'NS', 'TXT'] as const
 export const RECORDS_MAX = 50_000
 
 /** Names are in lower case, without a final dot. A TXT value has no quotes. */

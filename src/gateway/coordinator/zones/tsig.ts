@@ -24,7 +24,11 @@ export class TsigExchange {
   constructor(key: string) {
     const [, hash, name = '', bytes = ''] = KEY.exec(key.trim()) ?? []
     if (hash === undefined)
-      throw providerError('The secret is not a TSIG key. Set it to ALGORITHM:NAME:KEY, such as hmac-sha256:p2p:BASE64')
+      throw providerError(
+        /^hmac-md5\b/i.test(key.trim())
+          ? 'TSIG keys with hmac-md5 are not supported. Create one with hmac-sha256'
+          : 'The secret is not a TSIG key. Set it to ALGORITHM:NAME:KEY, such as hmac-sha256:p2p:BASE64',
+      )
     this.#hash = hash.toLowerCase()
     this.#name = name.toLowerCase()
     this.#key = Buffer.from(bytes, 'base64')

@@ -38,6 +38,6 @@ function obstacleTo(address: string, { failure, plans, sender }: ZoneSync): stri
   return plans
     .values()
     .filter(({ ours, desired }) => ours.some(({ value }) => value === address) && !desired.includes(address))
-    .map((plan) => (hasChanges(plan) ? sender.refusalOf(plan.name) : plan.conflict))
+    .map((plan) => (hasChanges(plan) ? sender.lastingRefusalOf(plan.name) : plan.conflict))
     .find((reason) => reason !== undefined)
 }

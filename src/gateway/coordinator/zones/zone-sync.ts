@@ -54,7 +54,7 @@ export class ZoneSync {
   readonly zone: string
   readonly settings: ZoneSettings
   /** The DNS-01 responses that should exist now. */
-  readonly challenges = new Set<TextRecord>()
+  challenges = new Set<TextRecord>()
   readonly sender: ChangeSender
   ledger: Ledger
   records: ZoneFacts['records'] = new Map()
@@ -62,6 +62,8 @@ export class ZoneSync {
   plans = new Map<string, NamePlan>()
   readAtMs: number | undefined
   failure: { reason: string; count: number } | undefined
+  /** Why the proxy's addresses are unknown. The records do not depend on them. */
+  rangesFailure: string | undefined
   readonly #needs: ZoneSyncNeeds
   readonly #turns = new SerialQueue()
   readonly #stopped = new AbortController()
@@ -93,7 +95,8 @@ export class ZoneSync {
     this.#notBeforeMs = Infinity
     this.#pollAtMs = 0
     try {
-      if (await this.#turns.run(() => this.#pass())) this.#pollAtMs = clock.nowMs() + POLL_MS
+      if (await this.#turns.run(() => this.#pass()))
+        this.#pollAtMs = Math.min(clock.nowMs() + POLL_MS, this.sender.retryAtMs)
       this.failure = undefined
       this.#notBeforeMs = clock.nowMs() + GAP_MS
     } catch (error) {
@@ -158,18 +161,27 @@ export class ZoneSync {
 
   facts(): ZoneFacts {
     const { zone, records, settings, ledger } = this
+    const names = this.#needs.names()
+    const owned = new Set(ledger.names)
+    const aliased = names.flatMap((name) => aliasOf(records.get(name)) ?? []).filter((name) => owned.has(name))
     return {
       zone,
       records,
-      wanted: new Set(this.#needs.names()),
-      owned: new Set(ledger.names),
+      wanted: new Set([...names, ...aliased]),
+      owned,
       targets: this.targets(),
       ttl: ttlOf(settings),
       isProxied: (name) =>
-        settings.is_proxied === true ||
-        ledger.proxied.includes(name) ||
-        hasProxy(records.get(name.replace(/^[^.]+/, '*'))),
+        !settings.is_private &&
+        (settings.is_proxied === true ||
+          ledger.proxied.includes(name) ||
+          hasProxy(records.get(name.replace(/^[^.]+/, '*')))),
     }
+  }
+
+  /** Cloudflare also proxies a CNAME whose target is proxied. */
+  isBehindProxy(name: string): boolean {
+    return [name, aliasOf(this.records.get(name)) ?? name].some((each) => hasProxy(this.records.get(each)))
   }
 
   findText({ name, value }: TextRecord): DnsRecord | undefined {
@@ -188,18 +200,17 @@ export class ZoneSync {
     const plans = this.#plan()
     const changes = [...plans.filter(hasChanges).map(withdrawalFirst), ...this.#challengeChanges()]
     await this.#record(plans, changes.length > 0)
-    const hasChanged = await this.sender.send(changes)
-    if (hasChanged) {
+    const accepted = await this.sender.send(changes)
+    if (accepted.length > 0) {
       await this.read()
       await this.#record(this.#plan(), false)
-      const ignored = changes.find(
-        ({ name, before }) =>
-          before && !this.sender.refusalOf(name) && isDeepStrictEqual(before, this.plans.get(name)?.before),
+      const ignored = accepted.filter(
+        ({ name, before }) => before && isDeepStrictEqual(before, this.plans.get(name)?.before),
       )
-      if (ignored) throw providerError(ignoredText(ignored))
+      for (const change of ignored) this.sender.refuse([change], ignoredText(change))
     }
     await this.#updateRanges()
-    return !hasChanged || !this.plans.values().some(hasChanges)
+    return accepted.length === 0 || !this.plans.values().some(hasChanges)
   }
 
   #plan(): NamePlan[] {
@@ -244,7 +255,7 @@ export class ZoneSync {
       addresses,
       cachedUntilMs,
       challenges: [...new Set(challenges)],
-      proxied: plans.flatMap(({ name, before, add }) => (hasProxy(before) || hasProxy(add) ? name : [])),
+      proxied: plans.flatMap(({ name, add }) => (this.isBehindProxy(name) || hasProxy(add) ? name : [])),
     }
     if (willWrite || !isDeepStrictEqual(next, ledger)) await this.#save(next)
   }
@@ -252,7 +263,16 @@ export class ZoneSync {
   async #updateRanges(): Promise<void> {
     const { clock, provider } = this.#needs
     if (clock.nowMs() < this.#rangesAtMs) return
-    const proxyRanges = await this.#limited(async (signal) => (await provider.proxyRanges?.(signal)) ?? [])
+    let proxyRanges: string[]
+    try {
+      proxyRanges = await this.#limited(async (signal) => (await provider.proxyRanges?.(signal)) ?? [])
+      this.rangesFailure = undefined
+    } catch (error) {
+      const areKnown = this.ledger.proxyRanges.length > 0
+      this.rangesFailure = areKnown ? undefined : messageOf(error)
+      this.#rangesAtMs = clock.nowMs() + (areKnown ? HOUR_MS : POLL_MS)
+      return
+    }
     if (!isDeepStrictEqual(proxyRanges, this.ledger.proxyRanges)) await this.#save({ ...this.ledger, proxyRanges })
     this.#rangesAtMs = clock.nowMs() + DAY_MS
   }
@@ -280,8 +300,12 @@ export function hasChanges({ add, remove }: NameChange): boolean {
 function ignoredText({ name, add, remove }: NameChange): string {
   const listed = remove.find(({ value }) => value === add[0]?.value)
   return listed
-    ? `The provider keeps a TTL of ${listed.ttl} s for ${name}. Add the zone again with --ttl ${listed.ttl}`
+    ? `The provider keeps a TTL of ${listed.ttl} s. Add the zone again with --ttl ${listed.ttl}`
     : `The provider accepted a change of ${name}, but does not list it. Check its log`
+}
+
+function aliasOf(records: readonly DnsRecord[] = []): string | undefined {
+  return records.find(({ type }) => type === 'CNAME')?.value
 }
 
 function hasProxy(records: readonly DnsRecord[] = []): boolean {

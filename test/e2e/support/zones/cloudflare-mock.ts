@@ -8,6 +8,7 @@ import { createServer, type IncomingMessage } from 'node:http'
 import { type AddressInfo, isIP } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { z } from 'zod'
+import { isPrivateAddress } from '../../../../src/base/private-address.ts'
 import type { Clock } from '../../../../src/base/time.ts'
 import type { Cleanup } from '../node-process.ts'
 import { type TestZone, ZONE } from './dns-servers.ts'
@@ -52,7 +53,11 @@ export class CloudflareMock implements TestZone {
   quota = 3_500
   /** The real maximum is larger. */
   pageMax = 100
-  proxyRanges = ['198.18.0.0/24']
+  /** Undefined while only this part of the API is down. */
+  proxyRanges: string[] | undefined = ['198.18.0.0/24']
+  status = 'active'
+  /** The names whose records belong to another product, such as Workers. */
+  readonly locked = new Set<string>()
   /** The time of each request. */
   readonly requests: number[] = []
   blockedUntilMs = 0
@@ -101,14 +106,15 @@ export class CloudflareMock implements TestZone {
       this.blockedUntilMs = nowMs + RATE_LIMIT.perMs
     if (nowMs < this.blockedUntilMs) return failure(429, 971, 'Too many requests')
     const token = headers.authorization?.replace('Bearer ', '')
-    if (token !== this.secret && token !== this.readOnlySecret) return failure(403, 9109, 'Invalid access token')
     const { pathname, searchParams: query } = new URL(url, 'http://localhost')
-    switch (`${method} ${pathname.replace('/client/v4', '')}`) {
-      case 'GET /ips':
-        return success({ ipv4_cidrs: this.proxyRanges, ipv6_cidrs: [], etag: '1' })
+    const route = `${method} ${pathname.replace('/client/v4', '')}`
+    if (route === 'GET /ips')
+      return this.proxyRanges ? success({ ipv4_cidrs: this.proxyRanges, ipv6_cidrs: [], etag: '1' }) : [500, {}]
+    if (token !== this.secret && token !== this.readOnlySecret) return failure(403, 9109, 'Invalid access token')
+    switch (route) {
       case 'GET /zones':
         return this.#page(
-          query.get('name') === ZONE ? [{ id: ZONE_ID, name: ZONE, status: 'active', name_servers: [] }] : [],
+          query.get('name') === ZONE ? [{ id: ZONE_ID, name: ZONE, status: this.status, name_servers: [] }] : [],
           query,
         )
       case `GET /zones/${ZONE_ID}/dns_records`:
@@ -131,6 +137,8 @@ export class CloudflareMock implements TestZone {
     const { data } = BATCH.safeParse(JSON.parse(body))
     if (!data || Object.values(data).flat().length > BATCH_MAX) return failure(400, 1004, 'DNS Validation Error')
     const rows = new Map(this.rows.map((row) => [row.id, row]))
+    if ([...data.deletes, ...data.patches].some(({ id }) => this.locked.has(rows.get(id)?.name ?? '')))
+      return failure(400, 1043, 'Unable to edit this record because it is read only')
     if (!data.deletes.every(({ id }) => rows.delete(id)) || !data.patches.every(({ id }) => rows.has(id)))
       return failure(404, 81044, 'Record does not exist')
     for (const change of [...data.patches, ...data.posts.map((post) => ({ ...post, id: newId() }))]) {
@@ -141,10 +149,12 @@ export class CloudflareMock implements TestZone {
           ? /^".*"$/.test(row.content) && !row.proxied
           : isIP(row.content) === (row.type === 'A' ? 4 : 6)
       if (!isValid) return failure(400, 1004, 'DNS Validation Error')
+      if (row.proxied && isPrivateAddress(row.content))
+        return failure(400, 9003, `Target ${row.content} is not allowed for a proxied record`)
       if (others.some((other) => lineOf(other) === lineOf(row))) return failure(400, 81058, 'Identical record exists')
       if (others.some(({ type }) => type === 'CNAME')) return failure(400, 81054, 'CNAME record exists')
       if (!rows.has(row.id) && rows.size >= this.quota) return failure(400, 81045, 'Record quota exceeded')
-      rows.set(row.id, row)
+      rows.set(row.id, row.proxied ? { ...row, ttl: 1 } : row)
     }
     this.rows = [...rows.values()]
     return success(data)

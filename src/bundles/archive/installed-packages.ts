@@ -21,6 +21,7 @@ interface PackageJson {
   name?: string
   bin?: string | Record<string, string>
   version?: string
+  main?: string
   scripts?: Record<string, string>
   packageManager?: string
   devEngines?: { packageManager?: { name?: string; version?: string } }

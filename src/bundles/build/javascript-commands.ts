@@ -53,6 +53,11 @@ export const javascript: Toolchain = (source, absolute) => {
   }
 }
 
+/** Returns the package manager of a folder or its workspace. */
+export function scriptRunner(root: string): string {
+  return packageManager(root).manager
+}
+
 /** Development packages are installed whatever NODE_ENV says, because builds need them. */
 function packageManager(root: string): { manager: string; install: BuildCommand[]; lock: string | undefined } {
   const { packageManager: exact, devEngines: { packageManager: engine } = {} } = readPackageJson(root)

@@ -1,6 +1,7 @@
 import { posix } from 'node:path'
 import { PYTHON_PACKAGES } from '../../service/index.ts'
 import type { BuildCommand } from '../contract/build.ts'
+import { requirementsFile } from '../detect/dependencies.ts'
 import { has, isRunnable, text } from '../detect/project.ts'
 import { pythonApp } from '../detect/python-apps.ts'
 import { settingOf } from '../detect/settings-files.ts'
@@ -63,7 +64,8 @@ export function hasOwnPackage(absolute: string): boolean {
 function pipRequirements(absolute: string): string | undefined {
   if (has(absolute, 'requirements.txt')) return '-r requirements.txt'
   const file = text(absolute, 'pyproject.toml')
-  if (!/^\[(project|tool\.poetry)\]/m.test(file)) return undefined
+  const listed = requirementsFile(absolute)
+  if (!/^\[(project|tool\.poetry)\]/m.test(file)) return listed && `-r ${listed}`
   const isPackage = (/^\[build-system\]/m.test(file) || has(absolute, 'src')) && !/^package-mode *= *false/m.test(file)
   const wanted = settingOf(absolute, 'pyproject.toml', 'project.dependencies')
   if (isPackage || !Array.isArray(wanted)) return '.'

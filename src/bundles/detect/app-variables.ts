@@ -1,54 +1,135 @@
-import { findSource } from '../build/source-files.ts'
-import { statsOf, text } from './project.ts'
+import { readdirSync } from 'node:fs'
+import { join, relative } from 'node:path'
+import { dependencyNames } from './dependencies.ts'
+import { text } from './project.ts'
 
-const FILES_MAX = 2_000
-const FILE_BYTES_MAX = 256 * 1_024
-const CODE = /\.([cm]?[jt]sx?|py|rb|php|go|java|kt|prisma)$|^config\/.*\.(ya?ml|json)$/
-const NOT_SERVED = /(^|\/)(\.|(tests?|spec|e2e|docs?|examples?|vendor|public|static)\/)|[._](test|spec)\./
-const READ = /(?:env\w*|environ|(?<!app\.)config)(?:\.\w+)?(?:\.|[([]\s*["'])(\w+)/gi
-/** A field of a settings class or of a schema, and names that are unpacked from the environment. */
-const FIELD = /^[ \t]+(\w+):/gm
+/** A file of an app's own code, without its comment lines. */
+export type CodeFile = readonly [path: string, source: string]
+
+const READ = /(?:env\w{0,12}|environ|(?<!app\.)config(?:Service)?)(?:\.\w+)?(?:\.|(?:<\w+>)?[([]\s*["'])(\w+)/gi
+/** A tag of a Go struct, and a placeholder in the settings of Spring or Quarkus. */
+const BOUND = /(?:\b(?:env|envconfig|mapstructure):"|^[ \t]*[\w.%-]+ *[=:].{0,200}?\$\{)([A-Z]\w+)/gm
+const OF_SYMFONY = /%env\((?:\w+:)*([A-Z]\w+)\)%/g
 const UNPACKED = /\{([\w\s,]{1,400})\} *(?:= *process\.env|from ["']\$env)/g
+/** A field of a settings class or of a schema, with the lines that continue it. */
+const SETTINGS_FIELD = /^ {4}(\w+): *([A-Za-z].*)/gm
+const SCHEMA_FIELD = /^[ \t]+([A-Z][A-Z\d_]+): *((?:z|Joi|joi|yup|v|Env)\b.*(?:\n\s+\..*)*|\w+\(.*)/gm
+const SCHEMA = /\b(createEnv|cleanEnv|Env\.create|envSchema|envVarsSchema|(safeP|p)arse\(process\.env)\b/
 const SELECTS_POSTGRES =
   /\b((?:DB|DATABASE)(?:_(?:ENGINE|CLIENT|DIALECT|TYPE|DRIVER))?)["'\])]* *===? *["'](pg|postgres(?:ql)?)["']/g
-const REQUIRED = /^[^#\n]{0,200}?(?:environ\[|ENV\.fetch\()["']([A-Z]\w+)["'][\])](?! *(?:=[^=]|\{|do\b))/gm
-const OPENS_DATABASE =
-  /["']sqlite3?:(?!\/*:memory)|sqlite3\.connect\(|\/sqlite"|node:sqlite|new \\?(SQLite3|PDO|mysqli)\(|(mysqli|pg)_connect\(|\bSQLAlchemy\(/
-const EXAMPLES = ['.env.example', '.env.sample', '.env.template', '.env.dist', '.example.env']
+/** Ways of reading a variable that fail if it is missing, by the kind of file. */
+const REQUIRED: readonly [file: RegExp, call: RegExp][] = [
+  [
+    /\.py$/,
+    /(?:environ\[|\b(?:env(?:\.\w+)?|(?<!\.)config)\()["']([A-Z]\w+)["'](?:, *cast=[\w()]+?)?[\])](?! *=[^=])/g,
+  ],
+  [/\.(rb|ya?ml)$/, /ENV\.fetch\(["']([A-Z]\w+)["']\)(?! *(?:\{|do\b))/g],
+  [/\.[cm]?[jt]sx?$/, /(?:process\.env\.(?=\w+!(?!=))|getOrThrow(?:<\w+>)?\(["'])([A-Z]\w+)/g],
+  [/\.[cm]?[jt]sx?$/, /if \(!(?:process\.)?env\.([A-Z]\w+)\)\s*\{?\s*throw\b/g],
+  [/\.[jt]s$/, /\{([\w\s,]{1,400})\} *from ["']\$env\/static/g],
+  [/application(-prod\w*)?\.(properties|ya?ml)$/, /\$\{([A-Z][A-Z\d_]+)\}/g],
+  [/./, /\b([A-Z]+_[A-Z\d_]+)(?: (?:env|environment) var\w*)? (?:must be set|is required|is not (?:set|defined))/g],
+  [/\.go$/, /\benv:"([A-Z]\w+),(?:required|notEmpty)/g],
+]
+/** A variable whose default is a URL. */
+const DEFAULT_URL =
+  /\b([A-Z][A-Z\d_]+)["'\])]* *(?:,|\|\||\?\?|or|:)[\s\\]*(?:default *= *)?["'`]?([a-z][\w+:]{1,30}:\/\/)/g
+const EXAMPLE = /^\.?env([._-]\w+)?[._-](example|sample|template|dist)([._-]\w+)?$|^\.?(example|sample|app)\.env$/
+/** The variables that a package reads itself, with an example of each. */
+const OF_PACKAGES: readonly [RegExp, Record<string, string>][] = [
+  [/^next-auth$/, { NEXTAUTH_SECRET: '', NEXTAUTH_URL: 'http://localhost', AUTH_TRUST_HOST: 'true' }],
+  [/^@auth\/(sveltekit|express|qwik)$/, { AUTH_SECRET: '', AUTH_TRUST_HOST: 'true' }],
+  [/^better-auth$/, { BETTER_AUTH_SECRET: '', BETTER_AUTH_URL: 'http://localhost' }],
+  [/^nuxt-auth-utils$/, { NUXT_SESSION_PASSWORD: '' }],
+  [/^@clerk\/nextjs$/, { CLERK_SECRET_KEY: '', NEXT_PUBLIC_CLERK_PUBLISHABLE_KEY: '' }],
+]
 
 export interface AppVariables {
-  /** The names that its code or its example file mentions. */
+  /** The names that its code, its packages or its example file mention. */
   read: Set<string>
   /** The values with which variables select PostgreSQL, as in `getenv("DB") == "postgres"`. */
   selectors: Map<string, string>
   /** Those that it reads without a default, in a way that fails if they are missing. */
   required: Set<string>
-  /** The first file that opens a database with a driver that its language or ORM has built in. */
-  opensDatabase: string | undefined
-  example: { file: string; names: string[] } | undefined
+  /** The values in its example file. They are for development, and may be credentials. */
+  examples: Map<string, string>
+  exampleFile: string | undefined
+  /** The scheme of each variable whose example or default is a URL, such as `postgresql+asyncpg`. */
+  schemes: Map<string, string>
 }
 
-/** Searches an app's source for the environment variables that it reads. It misses names that the code computes. */
-export async function appVariables(folder: string): Promise<AppVariables> {
-  const file = EXAMPLES.find((each) => text(folder, each) !== '')
-  const example = file === undefined ? undefined : { file, names: text(folder, file).match(/^[A-Z]\w*(?==)/gm) ?? [] }
-  const read = new Set<string>(example?.names)
-  const required = new Set<string>()
-  let opensDatabase: string | undefined
+/** Searches an app's source for the environment variables that it reads. It misses names that the code computes. `root` is its workspace, or else its folder. */
+export function appVariables(
+  { folder, root, hasCommittedEnv }: { folder: string; root: string; hasCommittedEnv: boolean },
+  code: readonly CodeFile[],
+): AppVariables {
+  const candidates = [folder, root].flatMap((each) =>
+    readdirSync(each)
+      .filter((name) => EXAMPLE.test(name) && !/test|docker|ci\b/.test(name))
+      .sort((a, b) => Number(b.includes('prod')) - Number(a.includes('prod')) || a.length - b.length)
+      .map((name) => relative(folder, join(each, name))),
+  )
+  const exampleFile = [...candidates, ...(hasCommittedEnv ? ['.env'] : [])].find((each) => text(folder, each) !== '')
+  const examples = valuesIn(text(folder, exampleFile ?? ''))
+  const dependencies = dependencyNames(folder)
+  const implied = OF_PACKAGES.filter(([pattern]) => dependencies.some((name) => pattern.test(name))).flatMap(
+    ([, variables]) => Object.entries(variables),
+  )
+  for (const [name, value] of implied) if (value !== '') examples.set(name, value)
+  const required = new Set(implied.map(([name]) => name))
+  const read = new Set([...examples.keys(), ...required])
   const selectors = new Map<string, string>()
-  const paths = (await findSource(folder, folder)).paths.filter((path) => CODE.test(path) && !NOT_SERVED.test(path))
-  // Settings are near the top.
-  for (const path of paths.sort((a, b) => a.split('/').length - b.split('/').length).slice(0, FILES_MAX)) {
-    const source = (statsOf(folder, path)?.size ?? 0) > FILE_BYTES_MAX ? '' : text(folder, path)
+  const urls: [name: string, value: string][] = []
+  for (const [path, source] of code) {
     const namesOf = (pattern: RegExp): string[] =>
       [...source.matchAll(pattern)].flatMap(([, list = '']) => list.split(/[\s,]+/))
-    const fields = /\(BaseSettings\)|\b(createEnv|cleanEnv|Env\.create)\(/.test(source) ? namesOf(FIELD) : []
-    for (const name of [...namesOf(READ), ...namesOf(UNPACKED), ...fields.map((each) => each.toUpperCase())])
-      if (/^[A-Z][A-Z\d_]+$/.test(name)) read.add(name)
+    const fields = fieldsIn(source)
+    const needed = [
+      ...REQUIRED.flatMap(([file, call]) => (file.test(path) ? namesOf(call) : [])).filter(
+        // The code may test for it first, and django-environ takes its defaults from a schema.
+        (name) => ![`${name}=(`, `${name}" in `, `${name}' in `].some((each) => source.includes(each)),
+      ),
+      ...fields.flatMap(({ name, isRequired }) => (isRequired ? name : [])),
+    ]
+    const mentioned = [READ, UNPACKED, ...(/\.(go|properties|ya?ml)$/.test(path) ? [BOUND, OF_SYMFONY] : [])].flatMap(
+      namesOf,
+    )
+    for (const name of [...mentioned, ...needed, ...fields.map((each) => each.name)].filter(isVariable)) read.add(name)
+    for (const name of needed.filter(isVariable)) required.add(name)
     for (const [, name = '', value = ''] of source.matchAll(SELECTS_POSTGRES)) selectors.set(name, value)
-    for (const name of namesOf(REQUIRED)) required.add(name)
-    if (OPENS_DATABASE.test(source)) opensDatabase ??= path
-    if (/dj_database_url|env\.db(_url)?\(|["']DATABASE_URL["']/.test(source)) read.add('DATABASE_URL')
+    for (const [, name = '', value = ''] of source.matchAll(DEFAULT_URL)) urls.push([name, value])
+    if (/dj_database_url|env\.(dj_)?db(_url)?\(\)|["']DATABASE_URL["']/.test(source)) read.add('DATABASE_URL')
+    if (source.includes('gin-gonic/gin') && /\b(r|router|engine)\.Run\(\)/.test(source)) read.add('PORT')
   }
-  return { read, selectors, required, opensDatabase, example }
+  // Only the schemes of a developer's own .env are used.
+  const schemes = [...urls, ...valuesIn(text(folder, '.env')), ...examples].flatMap(([name, value]) => {
+    const scheme = /^([a-z][\w+:]*?):\/\/|^(file|sqlite3?):/.exec(value)?.slice(1).join('')
+    return scheme !== undefined && read.has(name) ? [[name, scheme] as const] : []
+  })
+  return { read, selectors, required, examples, exampleFile, schemes: new Map(schemes) }
+}
+
+function isVariable(name: string): boolean {
+  return /^[A-Z][A-Z\d_]*[A-Z\d]$/.test(name)
+}
+
+function valuesIn(source: string): Map<string, string> {
+  const lines = source.matchAll(/^(?:export )?([A-Z]\w*) *= *(?:"(.*)"|'(.*)'|([^#\n]*))/gm)
+  return new Map(Array.from(lines, ([, name = '', ...value]) => [name, value.join('').trim()]))
+}
+
+/** Lists the fields of Pydantic's settings, or of a schema for the environment. */
+function fieldsIn(source: string): { name: string; isRequired: boolean }[] {
+  const prefix = /env_prefix *= *["'](\w+)/.exec(source)?.[1] ?? ''
+  const classes = source.match(/^class \w+\(\w*Settings\):\n(?:[ \t].*\n|\n)*/gm)?.join('') ?? ''
+  return [
+    ...Array.from(classes.matchAll(SETTINGS_FIELD), ([, name = '', type = '']) => ({
+      name: (prefix + name).toUpperCase(),
+      isRequired: !/=|None|Optional|[[(,]$/.test(type),
+    })),
+    ...Array.from(SCHEMA.test(source) ? source.matchAll(SCHEMA_FIELD) : [], ([, name = '', type = '']) => ({
+      name,
+      isRequired: /^joi/i.test(type) ? type.includes('required(') : !/optional|default|nullish|[({[]$/i.test(type),
+    })),
+  ]
 }

@@ -1,7 +1,7 @@
 import type { DatabaseKind } from '../../base/databases.ts'
 import { dependencyNames } from './dependencies.ts'
 import { frameworkOf } from './frameworks.ts'
-import { text } from './project.ts'
+import { prismaProvider } from './prisma.ts'
 
 type Store = DatabaseKind | 'sqlite'
 
@@ -9,20 +9,23 @@ type Store = DatabaseKind | 'sqlite'
 const SQL_DRIVERS: readonly [Store, RegExp][] = [
   [
     'postgres',
-    /^(pg|pgsql|gorm\.io\/driver\/postgres|pg-promise|postgres|(quarkus-jdbc-)?postgresql|slonik|@prisma\/adapter-pg|psycopg2?(-binary)?|asyncpg|ext-(pdo_)?pgsql|github\.com\/(lib\/pq|jackc\/pgx.*))$/,
+    /^(pg|pgsql|gorm\.io\/driver\/postgres|pg-promise|postgres|(quarkus-jdbc-)?postgresql|slonik|postgis|r2dbc-postgresql|@(mikro-orm\/postgresql|payloadcms\/db-postgres)|psycopg-binary|pg8000|@prisma\/adapter-pg|psycopg2?(-binary)?|asyncpg|ext-(pdo_)?pgsql|github\.com\/(lib\/pq|jackc\/pgx.*))$/,
   ],
   [
     'mysql',
-    /^(mysql2?|gorm\.io\/driver\/mysql|mysqlclient|mysql-connector-(j|java|python)|quarkus-jdbc-mysql|pymysql|aiomysql|trilogy|ext-(mysqli|pdo_mysql)|github\.com\/go-sql-driver\/mysql)$/,
+    /^(mysql2?|gorm\.io\/driver\/mysql|mysqlclient|mysql-connector-(j|java|python)|quarkus-jdbc-mysql|pymysql|aiomysql|asyncmy|@mikro-orm\/mysql|trilogy|ext-(mysqli|pdo_mysql)|github\.com\/go-sql-driver\/mysql)$/,
   ],
   ['mariadb', /^(mariadb(-java-client)?|quarkus-jdbc-mariadb)$/],
   [
     'sqlite',
-    /^((better-)?sqlite3?|aiosqlite|sqlite-jdbc|@libsql\/client|modernc\.org\/sqlite|gorm\.io\/driver\/sqlite|github\.com\/mattn\/go-sqlite3)$/,
+    /^((better-)?sqlite3?|aiosqlite|sqlite-jdbc|@libsql\/client|modernc\.org\/sqlite|gorm\.io\/driver\/sqlite|@payloadcms\/db-sqlite|github\.com\/(mattn\/go-sqlite3|glebarez\/(go-)?sqlite))$/,
   ],
 ]
 const KEY_VALUE_DRIVERS: typeof SQL_DRIVERS = [
-  ['redis', /^((io|django-)?redis|bull(mq)?|rq|sidekiq|ext-redis|predis\/predis|github\.com\/redis\/go-redis.*)$/],
+  [
+    'redis',
+    /^((io|django-)?redis|bull(mq)?|(django-)?rq|arq|sidekiq|resque|spring-boot-starter-data-redis|channels-redis|ext-redis|predis\/predis|github\.com\/((go-)?redis\/(go-)?redis.*|hibiken\/asynq))$/,
+  ],
   ['valkey', /^((io)?valkey|@valkey\/valkey-glide)$/],
 ]
 
@@ -42,7 +45,7 @@ export function databaseDrivers(folder: string): Map<Store, string> {
     )
   // An app's settings choose among its SQL drivers.
   const framework = frameworkOf(folder)
-  const provider = /^datasource[^}]*?^\s*provider\s*=\s*"(\w+)"/m.exec(text(folder, 'prisma/schema.prisma'))?.[1]
+  const provider = prismaProvider(folder)
   const chosen = sqlStoreOf(provider ?? framework?.driver ?? '')
   if (chosen === undefined) return new Map(among([...SQL_DRIVERS, ...KEY_VALUE_DRIVERS]))
   const name = provider === undefined ? `${framework?.name}'s ${framework?.driver}` : `Prisma's ${provider}`

@@ -37,13 +37,17 @@ export function dockerfileOf(folder: string): string | undefined {
  * @param raw the folder's manifest, not yet validated
  * @throws {DeployError} P2P_BUNDLE_FOLDER_INVALID if the project is not built, not recognised or ambiguous
  */
-export async function detectService(folder: string, raw: Record<string, unknown>): Promise<Detection> {
+export async function detectService(
+  folder: string,
+  raw: Record<string, unknown>,
+  ignoresDockerfile = false,
+): Promise<Detection> {
   const page = has(folder, SITE_PAGE) ? text(folder, SITE_PAGE) : undefined
   const script = has(folder, 'main.js') ? text(folder, 'main.js') : undefined
   const { kind, exec, web, container } = raw
   if (container !== undefined && container !== false) return { kind: 'described' }
   const isDescribed = kind !== undefined || exec !== undefined || (web as Manifest['web'])?.files !== undefined
-  const dockerfile = container === false || isDescribed ? undefined : dockerfileOf(folder)
+  const dockerfile = container === false || isDescribed || ignoresDockerfile ? undefined : dockerfileOf(folder)
   if (dockerfile !== undefined && !hasServiceCode(folder, script)) return { kind: 'dockerfile', name: dockerfile }
   const isDeclared = !isDescribed && !usesSdk(folder) && isRunnable(procfileApp(folder))
   const declared = isDeclared ? knownProgram(folder) : undefined

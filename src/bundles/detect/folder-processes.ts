@@ -4,6 +4,7 @@ import { readJsonFile } from '../archive/pack-bundle.ts'
 import { detectionNotes, detectService, dockerfileOf, usesSdk } from './detect-service.ts'
 import { singleInstanceReason } from './local-state.ts'
 import { startScriptName, startsPreview } from './node-apps.ts'
+import { nodeStart, type NodeStart } from './node-start.ts'
 import { expandScript, procfileOf, withPython3 } from './procfile.ts'
 import { hasBuildScript, needsBuild, workspaceApps } from '../build/buildable.ts'
 import { languageOf } from '../languages/generate-dockerfile.ts'
@@ -14,7 +15,13 @@ import { has } from './project.ts'
 /** What a folder runs, according to detection and its Procfile. */
 export interface FolderProcesses {
   /** The process that deploying the folder itself starts. */
-  main?: { notes: string[]; needsNetwork: boolean; dockerfile?: string | undefined; isSite?: boolean }
+  main?: {
+    notes: string[]
+    needsNetwork: boolean
+    dockerfile?: string | undefined
+    isSite?: boolean
+    start?: NodeStart
+  }
   /** Why the main process should not have a second instance. */
   singleReason?: string | undefined
   /** Set if a node should install and build it. */
@@ -27,35 +34,44 @@ export interface FolderProcesses {
 
 /**
  * @param folder an absolute path
+ * @param ignoresDockerfile whether to describe the folder as if it had none
  * @throws {DeployError} P2P_BUNDLE_FOLDER_INVALID if the folder has nothing to run
  */
-export async function folderProcesses(folder: string): Promise<FolderProcesses> {
+export async function folderProcesses(folder: string, ignoresDockerfile = false): Promise<FolderProcesses> {
   const found = await readJsonFile(folder, 'manifest.json')
   const raw = isWebAppManifest(found) ? {} : found
   const lines = [...procfileOf(folder)].filter(([type]) => type !== 'web')
   const others = new Map(lines.map(([type, line]) => [type, withPython3(expandScript(folder, line))]))
   const singleReason = singleInstanceReason(folder, raw as Manifest)
-  const isDescribed = Object.keys(raw).length > 0 || dockerfileOf(folder) !== undefined || usesSdk(folder)
+  const isDescribed =
+    Object.keys(raw).length > 0 || (!ignoresDockerfile && dockerfileOf(folder) !== undefined) || usesSdk(folder)
   const language = isDescribed ? undefined : languageOf(folder)
   if (language !== undefined) {
     const name = frameworkOf(folder)?.name ?? RUNTIMES[language].title
     return { main: { notes: [`web is a ${name} app`], needsNetwork: true }, singleReason, isBuilt: true, others }
   }
   try {
-    const detection = await detectService(folder, raw)
+    const detection = await detectService(folder, raw, ignoresDockerfile)
     const { kind } = detection
+    const start = kind === 'program' && detection.program.why.includes('the script') ? nodeStart(folder) : {}
     const notes =
       kind === 'described'
         ? ['web runs as its manifest.json or main file describes']
-        : detectionNotes(folder, 'web', detection, true)
+        : start.command !== undefined
+          ? [startNote(start)]
+          : detectionNotes(folder, 'web', detection, true)
     const needsNetwork = kind === 'program' || kind === 'dockerfile' || (raw as Manifest).permissions?.net === true
     // An image has its own programs, so its commands stay as they are written.
     const isBuilt =
-      kind === 'site' ? hasBuildScript(folder) : (kind === 'program' || raw['exec'] !== undefined) && needsBuild(folder)
+      start.steps !== undefined ||
+      (kind === 'site'
+        ? hasBuildScript(folder)
+        : (kind === 'program' || raw['exec'] !== undefined) && needsBuild(folder))
     return {
       main: {
         notes,
         needsNetwork,
+        start,
         isSite: kind === 'site' || isWholeSite(raw as Manifest),
         dockerfile:
           kind === 'dockerfile'
@@ -75,13 +91,20 @@ export async function folderProcesses(folder: string): Promise<FolderProcesses> 
     const hasScript = startScriptName(folder) !== undefined && !startsPreview(folder)
     const isBuilt = needsBuild(folder) || hasScript
     const isUnbuilt = error.details['reason'] === 'not-built'
-    if (isBuilt && (isUnbuilt || ((hasBuildScript(folder) || hasScript) && others.size === 0)))
+    const start = has(folder, 'package.json') && !procfileOf(folder).has('web') ? nodeStart(folder) : {}
+    const isExpected =
+      hasBuildScript(folder) ||
+      hasScript ||
+      start.command !== undefined ||
+      (start.warning !== undefined && startScriptName(folder) !== undefined)
+    if (isBuilt && (isUnbuilt || (isExpected && others.size === 0)))
       return {
         main: {
           notes: [
-            'What web runs is detected after its build',
-            ...(isUnbuilt && !hasBuildScript(folder) && !has(folder, 'go.mod') ? [error.message] : []),
+            startNote(start),
+            ...(isUnbuilt && !has(folder, 'package.json') && !has(folder, 'go.mod') ? [error.message] : []),
           ],
+          start,
           needsNetwork: true,
         },
         singleReason,
@@ -93,4 +116,10 @@ export async function folderProcesses(folder: string): Promise<FolderProcesses> 
       return { isBuilt, others }
     throw error
   }
+}
+
+function startNote({ command, expectation, steps }: NodeStart): string {
+  if (command === undefined)
+    return `What web runs is detected after its build${expectation === undefined ? '' : `. It is probably ${expectation}`}`
+  return `web runs "${command}", because ${steps && command !== 'next start' ? 'the other steps belong to its build' : 'package.json has no start script for production'}`
 }

@@ -2,10 +2,11 @@
 import type { DatabaseKind } from '../../base/databases.ts'
 import { HOME_PATH } from '../../service/index.ts'
 import { readPackageJson } from '../archive/installed-packages.ts'
+import { javaBuild } from '../build/commands.ts'
 import { dependencyNames } from './dependencies.ts'
+import { describeDjango } from './django.ts'
 import { standalonePlace } from './node-apps.ts'
 import { has, names, text } from './project.ts'
-import { djangoSettings } from './python-apps.ts'
 
 type Variables = Record<string, string>
 
@@ -20,6 +21,15 @@ export interface Framework {
   loadsInBuild?: true
   /** The variables that select production. */
   env?: Variables
+  /** Returns the variables that tell it its hostname. */
+  atHost?: (host: string) => Variables
+  /** Matches the variables that its generated files mention, and that few apps need. */
+  optional?: RegExp
+  buildEnv?: Variables
+  /** A step of the build that is not detected. */
+  build?: string | undefined
+  /** The variable from which it reads the URL of Redis, if its code need not. */
+  redis?: string
   /** The database that its settings choose, in the words of a driver. */
   driver?: string | undefined
   /** Returns the variables for an SQL server whose URLs have this scheme. @param url returns the placeholder of its URL, or of a part such as `.host` */
@@ -30,6 +40,8 @@ export interface Framework {
   migratesAtStart?: boolean
   /** The command that runs background jobs. */
   worker?: string | undefined
+  /** The command that starts periodic jobs. */
+  scheduler?: string | undefined
   /** What the user has to check, as sentences without final full stops. */
   warnings?: string[]
 }
@@ -45,6 +57,14 @@ type Description = (app: App) => Framework | false
 
 export const RAILS_ENV = { RAILS_ENV: 'production', RAILS_LOG_TO_STDOUT: '1', RAILS_SERVE_STATIC_FILES: '1' }
 
+const RAILS_WORKERS = Object.entries({
+  sidekiq: 'bundle exec sidekiq',
+  good_job: 'bundle exec good_job start',
+  delayed_job_active_record: 'bundle exec rake jobs:work',
+  resque: 'env QUEUE="*" bundle exec rake environment resque:work',
+  solid_queue: 'bundle exec rake solid_queue:start',
+})
+
 const rails: Description = ({ folder, hasAll, uses }) => {
   if (!hasAll('config.ru', 'config/application.rb')) return false
   const databases = text(folder, 'config/database.yml').replaceAll(/^[ \t]*#.*/gm, '')
@@ -53,8 +73,22 @@ const rails: Description = ({ folder, hasAll, uses }) => {
   const STORAGE = /^[^#\n]*\bstorage["'/]/m
   const stores = driver === 'sqlite3' || STORAGE.test(`${text(folder, 'config/storage.yml')}\n${databases}`)
   const others = ['cache', 'queue', 'cable'].filter((name) => production.includes(`  ${name}:`))
+  // A "url" in the file takes precedence over DATABASE_URL.
+  const named = /^ {2}url: *<%= *ENV(?:\[|\.fetch[( ])["'](\w+)/m.exec(production)?.[1]
+  const isQueueInPuma = uses('solid_queue') && text(folder, 'config/puma.rb').includes(':solid_queue')
+  const settings = ['application', 'environments/production']
+    .map((name) => text(folder, `config/${name}.rb`))
+    .join('\n')
+  const adapter = /^[^#\n]*queue_adapter *= *:(\w+)/m.exec(settings)?.[1]
+  const [, worker] =
+    RAILS_WORKERS.find(
+      ([gem]) =>
+        uses(gem) &&
+        !/execution_mode.*:async/.test(settings) &&
+        (gem !== 'solid_queue' || (adapter === gem && !isQueueInPuma)),
+    ) ?? []
   const urls = (of: (suffix: string) => string): Variables => ({
-    DATABASE_URL: of(''),
+    [named ?? 'DATABASE_URL']: of(''),
     ...Object.fromEntries(others.map((name) => [`${name.toUpperCase()}_DATABASE_URL`, of(`_${name}`)])),
   })
   return {
@@ -78,9 +112,11 @@ const rails: Description = ({ folder, hasAll, uses }) => {
     sqlite: (directory) =>
       STORAGE.test(production) ? {} : urls((suffix) => `sqlite3:${directory}/production${suffix}.sqlite3`),
     migration: 'ruby bin/rails db:prepare',
-    worker: uses('sidekiq') ? 'bundle exec sidekiq' : undefined,
+    worker,
+    redis: 'REDIS_URL',
+    optional: /^(RAILS_|BUNDLE_|SOLID_QUEUE|JOB_CONC|PUMA_|PIDFILE|RUBY$|REDIS_URL)|_DATABASE_(URL|PASSWORD)$/,
     warnings: [
-      ...(hasAll('config/credentials.yml.enc')
+      ...(hasAll('config/credentials.yml.enc') || hasAll('config/credentials/production.yml.enc')
         ? ['if the app reads its credentials, give it config/master.key as the secret RAILS_MASTER_KEY']
         : []),
       ...(/mysql|trilogy/.test(driver ?? '')
@@ -109,14 +145,24 @@ const laravel: Description = ({ folder, hasAll, uses }) => {
     // The variable for a URL depends on Laravel's version, and these do not.
     connect: (scheme, url) => ({
       DB_CONNECTION: { postgresql: 'pgsql' }[scheme] ?? scheme,
-      DB_HOST: url('.host'),
-      DB_PORT: url('.port'),
-      DB_DATABASE: url('.name'),
-      DB_USERNAME: url('.user'),
-      DB_PASSWORD: url('.password'),
+      ...partVariables('DB_', 'DATABASE', url),
     }),
     sqlite: (directory) => ({ DB_CONNECTION: 'sqlite', DB_DATABASE: `${directory}/database.sqlite` }),
     migration: 'php artisan migrate --force',
+    optional:
+      /^(APP|DB|LOG|SESSION|CACHE|QUEUE|REDIS|MEMCACHED|BROADCAST|FILESYSTEM|AWS|PUSHER|(MIX|VITE)_(PUSHER|APP)|BCRYPT|PHP_CLI|POSTMARK|MAILGUN|RESEND|SLACK)_/,
+    scheduler: /^\s*(Schedule::|\$schedule->)/m.test(
+      ['routes/console.php', 'app/Console/Kernel.php', 'bootstrap/app.php']
+        .map((file) => text(folder, file))
+        .join('\n'),
+    )
+      ? 'php artisan schedule:work'
+      : undefined,
+    warnings: uses('laravel/passport')
+      ? [
+          'Passport needs the secrets PASSPORT_PRIVATE_KEY and PASSPORT_PUBLIC_KEY. Create them with "php artisan passport:keys"',
+        ]
+      : [],
     worker: uses('laravel/horizon') ? 'php artisan horizon' : hasAll('app/Jobs') ? 'php artisan queue:work' : undefined,
   }
 }
@@ -130,54 +176,23 @@ const symfony: Description = ({ folder, hasAll, uses }) =>
     warnings: uses('symfony/asset-mapper')
       ? ['on nodes without Docker, the assets need "php bin/console asset-map:compile" in the build']
       : [],
+    worker:
+      /^ +async:/m.test(text(folder, 'config/packages/messenger.yaml')) && uses('symfony/doctrine-messenger')
+        ? 'php bin/console messenger:consume async'
+        : undefined,
     driver: /^DATABASE_URL="?(\w+)/m.exec(text(folder, '.env'))?.[1],
     // Without a version, Doctrine connects during the build in order to ask for it.
     connect: (scheme, url) => ({
       DATABASE_URL: `${url()}?serverVersion=${{ postgresql: '16', mysql: '8.0.32' }[scheme]}`,
     }),
-    migration: uses('doctrine/doctrine-migrations-bundle')
-      ? 'php bin/console doctrine:migrations:migrate --no-interaction --allow-no-migration'
-      : undefined,
+    migration:
+      uses('doctrine/doctrine-migrations-bundle') &&
+      ['migrations', 'src/Migrations'].some((path) => names(folder, path).length > 0)
+        ? 'php bin/console doctrine:migrations:migrate --no-interaction --allow-no-migration'
+        : undefined,
   }
 
-const django: Description = ({ folder, hasAll, uses }) => {
-  if (!hasAll('manage.py') || uses('flask')) return false
-  const { project, source } = djangoSettings(folder)
-  const variable = /^SECRET_KEY\s*=\s*[\w.]+[([]\s*["'](\w+)/m.exec(source)?.[1]
-  const problems: [isProblem: boolean, text: string][] = [
-    [
-      /^SECRET_KEY\s*=\s*["']/m.test(source),
-      'SECRET_KEY is in the repository. Make the settings read it from a variable, and add that to "secrets"',
-    ],
-    [
-      /^DEBUG\s*=.*(True|not in|!=)/m.test(source),
-      'the settings may leave DEBUG on, which shows their values to visitors. Turn it off',
-    ],
-    [
-      /^\s*ALLOWED_HOSTS\b/m.test(source) && !/^ALLOWED_HOSTS.*["']\*["']/m.test(source),
-      'ALLOWED_HOSTS must include your host',
-    ],
-    [
-      /ssl_require\s*=\s*True/.test(source),
-      "remove ssl_require from the settings. The nodes encrypt the database's connection themselves",
-    ],
-    [/^MEDIA_ROOT\b/m.test(source), 'uploads need a volume at MEDIA_ROOT, such as "volumes: [media:media]"'],
-    [
-      source.includes('contrib.staticfiles') && !uses('whitenoise'),
-      'nothing serves the static files. Add WhiteNoise, or deploy STATIC_ROOT as a site at HOST/static',
-    ],
-  ]
-  const hasServer = source.includes('ssl_require') || dependencyNames(folder).some((name) => /psycopg|mysql/.test(name))
-  return {
-    name: 'Django',
-    loadsInBuild: true,
-    ...(variable !== undefined && { key: { variable } }),
-    driver: !hasServer && source.includes('backends.sqlite3') ? 'sqlite' : undefined,
-    migration: 'python3 manage.py migrate --noinput',
-    worker: hasAll(`${project}/celery.py`) ? `python3 -m celery -A ${project} worker` : undefined,
-    warnings: problems.flatMap(([isProblem, warning]) => (isProblem ? warning : [])),
-  }
-}
+const django: Description = ({ folder }) => describeDjango(folder)
 
 const adonis: Description = ({ hasAll, uses }) =>
   hasAll('adonisrc.ts') && {
@@ -200,6 +215,57 @@ const next: Description = ({ folder, hasAll, uses }) => {
   }
 }
 
+const strapi: Description = ({ uses }) =>
+  uses('@strapi/strapi') && {
+    name: 'Strapi',
+    key: { variable: 'APP_KEYS' },
+    volumes: { uploads: 'public/uploads', data: '.tmp' },
+    scratch: ['database/migrations'],
+    driver: ['pg', 'mysql2', 'better-sqlite3'].find(uses),
+    connect: (scheme, url) => ({
+      DATABASE_CLIENT: { postgresql: 'postgres' }[scheme] ?? scheme,
+      ...partVariables('DATABASE_', 'NAME', url),
+    }),
+    sqlite: () => ({}),
+    migratesAtStart: true,
+    optional: /^(DATABASE|FLAG)_/,
+  }
+
+const codeIgniter: Description = ({ hasAll }) =>
+  hasAll('spark', 'app/Config') && {
+    name: 'CodeIgniter',
+    scratch: ['cache', 'logs', 'session'].map((name) => `writable/${name}`),
+    volumes: { uploads: 'writable/uploads' },
+    env: { CI_ENVIRONMENT: 'production' },
+    atHost: (host) => ({ app_baseURL: `https://${host}/` }),
+    driver: hasAll('app/Models') ? 'mysql' : undefined,
+    connect: (_scheme, url) => ({
+      database_default_hostname: url('.host'),
+      database_default_port: url('.port'),
+      database_default_database: url('.name'),
+      database_default_username: url('.user'),
+      database_default_password: url('.password'),
+    }),
+    migration: 'php spark migrate --all',
+  }
+
+const yii: Description = ({ folder, uses }) =>
+  uses('yiisoft/yii2') && {
+    name: 'Yii',
+    scratch: ['runtime', 'web/assets'],
+    warnings: [
+      ...(/^defined.*'YII_DEBUG', true/m.test(text(folder, 'web/index.php'))
+        ? ['web/index.php turns on debugging and the environment for development. Remove those lines']
+        : []),
+      'add a service with "database" if the app needs one, and make its settings read that and cookieValidationKey from variables',
+    ],
+  }
+
+function partVariables(prefix: string, database: string, url: (part: string) => string): Variables {
+  const parts = { HOST: '.host', PORT: '.port', [database]: '.name', USERNAME: '.user', PASSWORD: '.password' }
+  return Object.fromEntries(Object.entries(parts).map(([name, part]) => [prefix + name, url(part)]))
+}
+
 const nodeRed: Description = ({ folder, uses }) =>
   uses('node-red') &&
   !/\s(-u|--userDir)\b/.test(`${readPackageJson(folder).scripts?.['start']} ${text(folder, 'Procfile')}`) && {
@@ -216,7 +282,23 @@ const wordPress: Description = ({ hasAll }) =>
 const dokuWiki: Description = ({ hasAll }) =>
   hasAll('doku.php', 'data') && { name: 'DokuWiki', volumes: { data: 'data', conf: 'conf' } }
 
-const svelteKit: Description = ({ uses }) => uses('@sveltejs/kit') && { name: 'SvelteKit', loadsInBuild: true }
+const svelteKit: Description = ({ folder, uses }) => {
+  if (!uses('@sveltejs/kit')) return false
+  const config = ['svelte.config.js', 'vite.config.ts', 'vite.config.js'].map((file) => text(folder, file)).join('\n')
+  const isAutomatic = /from ["']@sveltejs\/adapter-auto/.test(config)
+  // From version 4, adapter-auto takes this variable for a platform that runs Node.js.
+  const canChoose = isAutomatic && !/adapter-auto": *"\D*[0-3]\./.test(text(folder, 'package.json'))
+  return {
+    name: 'SvelteKit',
+    loadsInBuild: true,
+    ...(canChoose && { buildEnv: { GCP_BUILDPACKS: '1' } }),
+    warnings: isAutomatic
+      ? [
+          `${canChoose ? 'GCP_BUILDPACKS makes adapter-auto install the latest adapter for Node.js in each build' : 'adapter-auto builds no server'}. Replace it with @sveltejs/adapter-node`,
+        ]
+      : [],
+  }
+}
 
 const tanStack: Description = ({ folder, uses }) =>
   (uses('@tanstack/react-start') || uses('@tanstack/solid-start')) && {
@@ -231,33 +313,60 @@ const rack: Description = ({ hasAll }) => hasAll('config.ru') && { name: 'Rack',
 const spring: Description = ({ folder, uses }) => {
   const dependencies = dependencyNames(folder)
   if (!dependencies.some((name) => name.startsWith('spring-boot'))) return false
-  const settings = ['properties', 'yml', 'yaml']
-    .map((end) => text(folder, `src/main/resources/application.${end}`))
-    .join('\n')
-  const profiles = names(folder, 'src/main/resources').flatMap(
-    (name) => /^application-(?!test|dev|local)([\w-]+)\./.exec(name)?.[1] ?? [],
+  const resources = ['.', ...names(folder, '.')].flatMap((module) =>
+    ['', '/config'].map((end) => `${module}/src/main/resources${end}`),
   )
-  const driver = /^[^#\n]*jdbc:(\w+)/m.exec(settings)?.[1]
-  const profile =
-    driver === undefined || driver === 'h2'
-      ? ['postgres', 'postgresql', 'mysql'].find((name) => profiles.includes(name))
-      : undefined
+  const files = resources.flatMap((path) => names(folder, path).map((name) => `${path}/${name}`))
+  const settingsOf = (suffix: string): string =>
+    files
+      .filter((path) => path.includes(`/application${suffix}.`))
+      .map((path) => text(folder, path).replaceAll(/^\s*#.*/gm, ''))
+      .join('\n')
+  const driverIn = (source: string): string | undefined => /(?:jdbc|r2dbc):(\w+)/.exec(source)?.[1]
+  const profiles = files.flatMap((path) => /\/application-(?!test|dev|local)([\w-]+)\./.exec(path)?.[1] ?? [])
+  const isEmbedded = /^(h2|hsqldb)$/.test(driverIn(settingsOf('')) ?? 'h2')
+  const profile = ['prod', 'production', ...(isEmbedded ? ['postgres', 'postgresql', 'mysql'] : [])].find((name) =>
+    profiles.includes(name),
+  )
+  const settings = `${profile ? settingsOf(`-${profile}`) : ''}\n${settingsOf('')}`
+  const driver = profile?.startsWith('prod') === false ? profile : driverIn(settings)
+  // The variable replaces the whole list.
+  const active = /profiles(?:\.|:\s+)active[ =:]+([\w, -]+)$/m.exec(settingsOf(''))?.[1]?.match(/[\w-]+/g) ?? []
+  const others = active.filter(
+    (name) => name !== profile && !/^(dev|local|test|default|h2|hsqldb|postgres|mysql)/.test(name),
+  )
+  const schema = /ddl-auto[ =:]+(?:\$\{\w+:)?(\w+)/.exec(settings)?.[1]
   return {
     name: 'Spring Boot',
-    env: { SERVER_FORWARD_HEADERS_STRATEGY: 'framework', ...(profile && { SPRING_PROFILES_ACTIVE: profile }) },
-    driver: profile ?? driver,
+    env: {
+      SERVER_FORWARD_HEADERS_STRATEGY: 'framework',
+      ...(profile && { SPRING_PROFILES_ACTIVE: [profile, ...others].join(',') }),
+      ...(schema === 'create' && { SPRING_JPA_HIBERNATE_DDLAUTO: 'update' }),
+    },
+    driver,
     connect: jdbcVariables('SPRING_DATASOURCE_', 'URL'),
+    ...(driver === 'sqlite' && {
+      volumes: { data: 'data' },
+      sqlite: (directory) => ({ SPRING_DATASOURCE_URL: `jdbc:sqlite:${directory}/app.db` }),
+    }),
+    redis: 'SPRING_DATA_REDIS_URL',
+    build: text(folder, 'pom.xml').includes('<id>prod</id>') ? `${javaBuild(folder).join()} -Pprod` : undefined,
     migratesAtStart:
-      dependencies.some((name) => /flyway|liquibase/.test(name)) || /ddl-auto[ =:]+update/.test(settings),
+      dependencies.some((name) => /flyway|liquibase/.test(name)) ||
+      /^(update|create)/.test(schema ?? '') ||
+      /(init\.|initialization-|init:\s+)mode[ =:]+always/.test(settings),
     warnings: [
       ...(profiles.length > 0 && !profile
         ? [`if the app needs one of its profiles (${profiles.join(', ')}), set SPRING_PROFILES_ACTIVE`]
         : []),
-      ...(/^[^#\n]*ddl-auto[ =:]+create/m.test(settings)
-        ? ['"ddl-auto" in the settings empties the database at every start. Change it']
+      ...(schema === 'create'
+        ? ['"ddl-auto" in the settings would empty the database at every start. Keep the variable that overrides it']
         : []),
-      ...(uses('spring-boot-starter-data-redis')
-        ? ['add a service with "database: redis:8", and pass its URL as SPRING_DATA_REDIS_URL']
+      ...(/secret(-?key)?[ =:]+(?!\$)\S{8}/i.test(settings)
+        ? ['the settings have a secret that is in the repository. Override it with a variable under "secrets"']
+        : []),
+      ...(uses('spring-boot-starter-data-r2dbc')
+        ? ['R2DBC needs SPRING_R2DBC_URL, and its user and password. Set them from "{url:db.host}" and the other parts']
         : []),
     ],
   }
@@ -301,7 +410,10 @@ const FRAMEWORKS = [
   rails,
   laravel,
   symfony,
+  codeIgniter,
+  yii,
   nodeRed,
+  strapi,
   next,
   adonis,
   django,

@@ -1,10 +1,12 @@
 import { readPackageJson } from '../archive/installed-packages.ts'
 import { dependencyNames } from './dependencies.ts'
+import { prismaMigration } from './prisma.ts'
 import { expandScript } from './procfile.ts'
 import { has, names, text } from './project.ts'
 
 /** Matches a command that migrates a database. */
-export const MIGRATES = /\bmigrat(e|ion:run)\b|\bdb:prepare\b|\b(db|alembic) upgrade\b/
+export const MIGRATES =
+  /\bmigrat(e|ions?:(run|up))\b|\bdb:prepare\b|\bprisma db push\b|\b(db|alembic) upgrade\b|\bflask deploy\b/
 const SCRIPTS = [
   'migrate:deploy',
   'db:deploy',
@@ -13,6 +15,9 @@ const SCRIPTS = [
   'migrate',
   'migration:run',
   'migrate:latest',
+  'migrate:up',
+  'migration:up',
+  'migrations:run',
   'prestart',
 ]
 /** These may drop data, ask questions, or need a file that is not deployed. */
@@ -30,14 +35,22 @@ export function migrationOf(folder: string): { command: string } | { advice: str
   const own = SCRIPTS.filter((name) => name in scripts && (name !== 'prestart' || MIGRATES.test(String(scripts[name]))))
     .map((name) => expandScript(folder, `npm run ${name}`))
     .find((line) => !FOR_DEVELOPMENT.test(line))
+  const prisma = prismaMigration(folder)
   const tools: [isUsed: unknown, command: string][] = [
-    [has(folder, 'prisma/migrations'), 'prisma migrate deploy'],
+    [prisma, prisma ?? ''],
     [drizzle, 'drizzle-kit migrate'],
     [fileNamed('knexfile.'), 'knex migrate:latest'],
     [packages.includes('sequelize-cli'), 'sequelize-cli db:migrate'],
+    [packages.includes('node-pg-migrate'), 'node-pg-migrate up'],
+    [packages.includes('payload') && has(folder, 'src/migrations'), 'payload migrate'],
+    [has(folder, 'Rakefile') && has(folder, 'db/migrate'), 'bundle exec rake db:migrate'],
+    [packages.includes('robmorgan/phinx'), 'php vendor/bin/phinx migrate'],
     [packages.includes('flask-migrate') && has(folder, 'migrations'), 'python3 -m flask db upgrade'],
     [has(folder, 'alembic.ini'), 'python3 -m alembic upgrade head'],
   ]
-  const command = own ?? tools.find(([isUsed]) => isUsed)?.[1]
+  const ofBuild = scripts['build']
+    ?.split(' && ')
+    .find((step) => MIGRATES.test(step) && !/^(run-[sp]|npm-run-all) /.test(step) && !FOR_DEVELOPMENT.test(step))
+  const command = own ?? ofBuild ?? tools.find(([isUsed]) => isUsed)?.[1]
   return command === undefined ? undefined : { command }
 }

@@ -1,22 +1,32 @@
-import { type LookupResult, has, type KnownProgram, names, text } from './project.ts'
+import { join } from 'node:path'
+import { type LookupResult, has, isRunnable, type KnownProgram, names, text } from './project.ts'
 
 export function pythonApp(folder: string): LookupResult {
-  return djangoSite(folder) ?? pythonModule(folder)
+  const found = djangoSite(folder) ?? pythonModule(folder)
+  return isRunnable(found) ? found : (appBelow(folder) ?? found)
 }
 
-function settingsModule(folder: string): string | undefined {
+export function settingsModule(folder: string): string | undefined {
   return /DJANGO_SETTINGS_MODULE['"](?:,|\]\s*=)\s*['"](\w+\.[\w.]+)/.exec(text(folder, 'manage.py'))?.[1]
 }
 
-/** Returns the name of a Django project's package, and the text of its settings and of the files that they usually extend. */
-export function djangoSettings(folder: string): { project: string; source: string } {
-  const parts = settingsModule(folder)?.split('.') ?? []
-  const [own, parent] = [parts.join('/'), parts.slice(0, -1).join('/')]
-  const files = [own, `${own}/__init__`, `${own}/base`, `${parent}/base`, `${parent}/common`]
-  return { project: parts[0] ?? '', source: files.map((file) => text(folder, `${file}.py`)).join('\n') }
+/** Returns the folder with manage.py. It may be below that of the requirements. */
+export function djangoRoot(folder: string): string | undefined {
+  if (has(folder, 'manage.py')) return '.'
+  const below = (hasAppBelow(folder) ? names(folder, '.') : []).filter(
+    (name) => !NOT_AN_APP.test(name) && has(folder, `${name}/manage.py`),
+  )
+  return below.length === 1 ? below[0] : undefined
 }
 
-function djangoSite(folder: string): LookupResult {
+/** Whether the folder lists the packages of a Python app that may be in a subfolder, and starts nothing else. */
+function hasAppBelow(folder: string): boolean {
+  const isProject = ['requirements.txt', 'pyproject.toml', 'Pipfile'].some((file) => has(folder, file))
+  const isOther = ['go.mod', 'Gemfile', 'composer.json', 'pom.xml', 'server.js'].some((file) => has(folder, file))
+  return isProject && !isOther && !/"start(:prod)?"/.test(text(folder, 'package.json'))
+}
+
+function djangoSite(folder: string): KnownProgram | undefined {
   const settings = settingsModule(folder)
   if (settings === undefined) return undefined
   // wsgi.py is in one of the parent packages of the settings module. For example, `config.settings.production` implies `config.wsgi`.
@@ -27,6 +37,19 @@ function djangoSite(folder: string): LookupResult {
     why: 'it has manage.py',
     exec: gunicorn(`${project.join('.')}.wsgi`),
     hint: 'ALLOWED_HOSTS must include the hostname. Gunicorn serves no static files: use WhiteNoise, or deploy what collectstatic writes to STATIC_ROOT as a site at HOST/static',
+  }
+}
+
+/** Detects a Django project in a subfolder, or a package in `src`. */
+function appBelow(folder: string): LookupResult {
+  const root = djangoRoot(folder) ?? 'src'
+  const found = hasAppBelow(folder) ? (djangoSite(join(folder, root)) ?? pythonModule(join(folder, root))) : undefined
+  const option = isRunnable(found) && { gunicorn: '--pythonpath', uvicorn: '--app-dir' }[found.exec.command]
+  if (!option) return undefined
+  return {
+    ...found,
+    why: `in ${root}, ${found.why}`,
+    exec: { ...found.exec, args: [option, root, ...found.exec.args] },
   }
 }
 

@@ -1,5 +1,7 @@
 import { intersects, validRange } from 'semver'
 import { tryParseJson } from '../../base/parse-json.ts'
+import { datedPackage } from './dated-packages.ts'
+import { requirementsFile } from './dependencies.ts'
 import { phpSite } from './php-site.ts'
 import { has, names, text } from './project.ts'
 import { settingOf } from './settings-files.ts'
@@ -35,7 +37,11 @@ const JAVA_LTS = [8, 11, 17, 21, 25]
 
 /** Returns the runtimes that a folder's build needs. */
 export function runtimesOf(folder: string): Runtime[] {
-  const files = [...names(folder, '.'), ...(phpSite(folder) ? ['index.php'] : [])]
+  const files = [
+    ...names(folder, '.'),
+    ...(phpSite(folder) ? ['index.php'] : []),
+    ...(requirementsFile(folder) ? ['requirements.txt'] : []),
+  ]
   // Hugo has a go.mod for its themes.
   const own = files.filter((name) => name !== 'go.mod' || !files.some((each) => each.startsWith('hugo.')))
   return (Object.keys(RUNTIMES) as Runtime[]).filter((runtime) =>
@@ -95,7 +101,11 @@ export function impliedPins(folder: string, runtime: Runtime): RuntimePin[] {
     return written === undefined ? [] : [{ file, ...pinOf(runtime, prefix + written) }]
   }
   if (runtime === 'go') return found('go.mod', /^go +(\d+\.\d+)/m, '>=')
-  if (runtime === 'ruby') return found('Gemfile.lock', /^RUBY VERSION\n +ruby ([\d.]+)/m)
+  const locked = runtime === 'ruby' ? found('Gemfile.lock', /^RUBY VERSION\n +ruby ([\d.]+)/m) : []
+  if (locked.length > 0) return locked
+  const dated = datedPackage(folder, runtime)
+  const isOpen = runtimePins(folder, runtime).every(({ shown }) => !/^\d/.test(shown))
+  if (dated && isOpen) return [{ file: `the package ${dated.name}`, ...pinOf(runtime, dated.version) }]
   if (runtime === 'php')
     return lockedPhpNeeds(folder).flatMap(([name, range]) =>
       name === 'php' ? { file: 'composer.lock', ...pinOf(runtime, String(range)) } : [],

@@ -30,12 +30,13 @@ interface GeneratedForm {
 export async function generatedForm(
   path: string,
   project: ProjectSettings,
-  settings: Omit<TemplateSettings, 'volumes' | 'start'>,
+  settings: Omit<TemplateSettings, 'volumes' | 'start'> & { dockerfile?: false | undefined },
 ): Promise<GeneratedForm | undefined> {
   const folder = await realpath(path)
   const written = await writtenManifest(folder, project)
   const { container, web } = written
-  const isOther = dockerfileOf(folder) ?? container?.image ?? container?.build ?? web?.files
+  const dockerfile = settings.dockerfile === false ? undefined : dockerfileOf(folder)
+  const isOther = dockerfile ?? container?.image ?? container?.build ?? web?.files
   const { command } = project
   const language =
     isOther || (container as unknown) === false || usesSdk(folder) ? undefined : languageOf(folder, command)

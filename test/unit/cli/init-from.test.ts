@@ -261,8 +261,7 @@ services:
     db: { database: 'postgres:16' },
     site: {
       ...APP,
-      container: false,
-      build: { command: 'python3 css.py' },
+      build: { command: 'python3 css.py', dockerfile: false },
       command: 'gunicorn a:b',
       web: {},
       release: 'python3 manage.py migrate',
@@ -293,6 +292,7 @@ env = { PORT = 3000, MODE = "a" }`
     env: { KEY: { generator: 'secret' }, MAIL: {}, THEME: { required: false } },
     addons: ['heroku-redis:mini', 'papertrail'],
     formation: { web: { quantity: 3 } },
+    buildpacks: [{ url: 'heroku/nodejs' }, { url: 'https://git.example/a/ffmpeg' }],
   }
   const { services, stderr } = await servicesOf(t, { 'app.json': JSON.stringify(json), Procfile: 'web: sleep 60' })
   assert.deepEqual(services['web'], {
@@ -301,7 +301,7 @@ env = { PORT = 3000, MODE = "a" }`
     env: { REDIS_URL: '{url:redis}' },
     secrets: { KEY: GENERATED, MAIL: 'MAIL' },
   })
-  assert.match(stderr, /THEME is not set.*add-on papertrail/s)
+  assert.match(stderr, /THEME is not set.*add-on papertrail.*\n.*buildpack ffmpeg/s)
 })
 
 test("writes nothing if another platform's file is invalid", async (t) => {
@@ -364,4 +364,279 @@ test('connects what the code or its profiles select, and warns of a database tha
     const { text, stderr } = await init(t, files, 'blog')
     assert.match(text + stderr, expected)
   }
+})
+
+type Files = Record<string, string>
+type Guess = [files: Files, services: object, printed?: RegExp]
+
+async function checkGuesses(t: TestContext, guesses: Guess[]): Promise<void> {
+  for (const [files, expected, printed = /./] of guesses) {
+    const { services, stderr, text } = await servicesOf(t, files)
+    assert.partialDeepStrictEqual(services, expected, text + stderr)
+    assert.match(stderr, printed)
+  }
+}
+
+function nodeApp(code: string, packages: string[] = [], scripts: object = { start: 'node server.js' }): Files {
+  const dependencies = Object.fromEntries(['express', ...packages].map((name) => [name, '*']))
+  return { 'package.json': JSON.stringify({ scripts, dependencies }), 'server.js': code }
+}
+
+function djangoApp(settings: string, packages = 'psycopg', root = ''): Files {
+  return {
+    'requirements.txt': `django\n${packages}`,
+    [`${root}manage.py`]: 'os.environ.setdefault("DJANGO_SETTINGS_MODULE", "shop.settings")',
+    [`${root}shop/wsgi.py`]: '',
+    [`${root}shop/settings.py`]: settings,
+  }
+}
+
+function goApp(code: string, ...modules: string[]): Files {
+  return { 'go.mod': `module a\n${modules.map((name) => `require ${name} v1.0.0\n`).join('')}`, 'main.go': code }
+}
+
+const SPRING = { 'pom.xml': '<artifactId>spring-boot-starter-web</artifactId>' }
+
+test('passes over a Dockerfile that cannot work in production, and says why', async (t) => {
+  const without = { web: { build: { dockerfile: false } } }
+  await checkGuesses(t, [
+    [
+      { ...SPRING, Dockerfile: 'FROM a\nARG JAR=target/*.jar\nCOPY ${JAR} a.jar' },
+      without,
+      /copies target\/\*\.jar.*generated Dockerfile/s,
+    ],
+    [{ ...nodeApp(''), Dockerfile: 'FROM node\nRUN npm ci' }, without, /not used, because it has no CMD/],
+    [
+      { ...nodeApp(''), Dockerfile: 'FROM node\nCMD ["npm", "run", "dev"]' },
+      without,
+      /for development \(npm run dev\)/,
+    ],
+    [{ Dockerfile: 'FROM a\nCOPY dist /a' }, { web: { path: '.' } }, /warning: Dockerfile may not work in production/],
+    [{ Dockerfile: 'FROM python:3.8-buster\nRUN apt-get update\nCMD a' }, {}, /warning: .* no longer maintained/],
+  ])
+  const Dockerfile = 'FROM node\nCOPY package*.json yarn.lock* ./\nCOPY --from=a /dist .\nCMD npm start'
+  assert.equal((await servicesOf(t, { ...nodeApp(''), Dockerfile })).services['web']?.build, undefined)
+})
+
+test('finds apps in subfolders', async (t) => {
+  const below = (folder: string, files: Files): Files =>
+    Object.fromEntries(Object.entries(files).map(([path, content]) => [`${folder}/${path}`, content]))
+  const site = { 'package.json': '{"scripts":{"build":"vite build"}}' }
+  const tools = '{"scripts":{"start":"concurrently a b"},"dependencies":{"concurrently":"9"}}'
+  await checkGuesses(t, [
+    [
+      { 'package.json': tools, ...below('api', nodeApp('process.env.DATABASE_URL', ['pg'])), ...below('client', site) },
+      { api: { path: 'api', env: { DATABASE_URL: '{url:db}' } }, client: { path: 'client', build: true } },
+      /warning: api and client are separate services/,
+    ],
+    [
+      { ...nodeApp('express.static("client/dist")'), ...below('client', site) },
+      { web: { build: { command: '(cd client && npm install --include=dev && npm run build)' } } },
+    ],
+    [
+      djangoApp('STATIC_ROOT = "a"\nenv.db()', 'psycopg', 'src/'),
+      {
+        web: {
+          build: { command: 'python3 src/manage.py collectstatic --noinput' },
+          release: 'python3 src/manage.py migrate --noinput',
+        },
+      },
+      /gunicorn --pythonpath src .*shop\.wsgi/,
+    ],
+    [
+      { 'pyproject.toml': '', 'src/shop/main.py': 'app = FastAPI()', 'src/shop/__init__.py': '' },
+      {},
+      /--app-dir src .*shop\.main:app/,
+    ],
+  ])
+})
+
+test('configures Django through the variables that its settings read', async (t) => {
+  const debug = (expression: string, env: object): Guess => [djangoApp(`DEBUG = ${expression}`), { web: { env } }]
+  await checkGuesses(t, [
+    debug('os.getenv("DEBUG", True)', { DEBUG: '' }),
+    debug('env.bool("DJANGO_DEBUG", default=True)', { DJANGO_DEBUG: 'False' }),
+    debug('int(os.getenv("DEBUG", 1))', { DEBUG: '0' }),
+    debug('os.getenv("MODE") != "live"', { MODE: 'live' }),
+    debug('"CLOUD" not in os.environ', { CLOUD: 'true' }),
+    [
+      djangoApp('ALLOWED_HOSTS = env.list("HOSTS")\nMEDIA_ROOT = BASE_DIR / "files"'),
+      { web: { env: { HOSTS: 'shop.example' }, volumes: ['media:files'] } },
+      /warning: replace shop\.example with your host in HOSTS/,
+    ],
+    [djangoApp('"django.db.backends.sqlite3"'), {}, /warning: web uses SQLite/],
+    [
+      {
+        'manage.py': 'os.environ.setdefault("DJANGO_SETTINGS_MODULE", "config.settings.local")',
+        'config/settings/local.py': '',
+        'config/settings/production.py': 'SECRET_KEY = env("SIGNING")\nCELERY_BEAT_SCHEDULE = {}',
+        'config/celery_app.py': '',
+        'requirements/production.txt': 'psycopg',
+      },
+      {
+        db: {},
+        web: { env: { DJANGO_SETTINGS_MODULE: 'config.settings.production' }, secrets: { SIGNING: GENERATED } },
+        worker: { command: 'python3 -m celery -A config.celery_app worker' },
+        scheduler: { command: 'python3 -m celery -A config.celery_app beat' },
+      },
+    ],
+  ])
+})
+
+test('chooses a runtime that suits old packages, unless the app pins one', async (t) => {
+  const old = { 'app.py': 'app = Flask(__name__)', 'requirements.txt': 'Flask==2.3.0\nPillow==9.5.0\nnumpy==1.26.4' }
+  await checkGuesses(t, [
+    [old, {}, /Using Python 3\.11, chosen from the package pillow 9\.5\.0/],
+    [{ ...old, '.python-version': '3.12' }, {}, /Using Python 3\.12, chosen from \.python-version$/m],
+    [{ ...RAILS, Gemfile: '', 'Gemfile.lock': '    activesupport (6.1.7)' }, {}, /Using Ruby 3\.1/],
+  ])
+  const locks = {
+    'package-lock.json': JSON.stringify({ packages: { 'node_modules/jwa': { version: '1.4.1' } } }, undefined, '\t'),
+    'yarn.lock': 'jwa@^1.4.1:\n  version "1.4.1"',
+    'pnpm-lock.yaml': 'packages:\n  jwa@1.4.1:',
+  }
+  for (const [file, content] of Object.entries(locks)) {
+    const { folder } = await servicesOf(t, { ...nodeApp(''), [file]: content })
+    assert.equal(readFileSync(join(folder, '.node-version'), 'utf8'), '24\n')
+  }
+})
+
+test('moves each step of a Node.js app to where it can run', async (t) => {
+  const prisma = {
+    'db/schema.prisma': 'datasource db {\n provider = "postgresql"\n}',
+    'prisma.config.ts': 'schema: "db"',
+  }
+  await checkGuesses(t, [
+    [nodeApp('', [], { start: 'nodemon --inspect server.js' }), { web: { command: 'node server.js' } }],
+    [
+      { 'package.json': '{"dependencies":{"koa":"3"}}', 'app.js': 'app.listen(process.env.PORT)' },
+      { web: { command: 'node app.js' } },
+    ],
+    [
+      nodeApp('', [], { start: 'npm run css && node server.js', css: 'sass a b' }),
+      { web: { build: { command: 'npm run css' }, command: 'node server.js' } },
+    ],
+    [
+      nodeApp('', ['pg'], { start: 'node server.js', build: 'knex migrate:latest && tsc' }),
+      { web: { build: { command: 'npx tsc' }, release: 'knex migrate:latest' } },
+    ],
+    [{ ...nodeApp(''), ...prisma }, { web: { build: { command: 'npx prisma generate' }, release: 'prisma db push' } }],
+    [
+      nodeApp('', ['pg'], {
+        start: 'node server.js',
+        build: 'run-s db:migrate pack',
+        'db:migrate': 'knex migrate:latest',
+      }),
+      { web: { build: { command: 'npm run pack' }, release: 'knex migrate:latest' } },
+    ],
+    [{ ...nodeApp('', ['tsx'], { start: 'tsx watch app.ts' }), 'app.ts': '' }, { web: { command: 'tsx app.ts' } }],
+    [
+      {
+        ...nodeApp('', ['@sveltejs/kit'], { build: 'vite build' }),
+        'svelte.config.js': 'import a from "@sveltejs/adapter-auto"',
+      },
+      { web: { build: { env: { GCP_BUILDPACKS: '1' } } } },
+    ],
+    [nodeApp('', [], { start: 'node --env-file=.env server.js' }), {}, /warning: the script "start" needs a file/],
+    [nodeApp('', [], { start: 'nodemon main.ts' }), {}, /warning: package\.json has no start script for production/],
+  ])
+})
+
+test('makes the app and the node agree on the port', async (t) => {
+  const flask = { 'requirements.txt': 'flask', Procfile: 'web: python app.py' }
+  await checkGuesses(t, [
+    [goApp('http.ListenAndServe(":3000", nil)'), { web: { port: 3_000 } }],
+    [goApp('os.Getenv("HTTP_ADDR")'), { web: { env: { HTTP_ADDR: ':{port}' } } }],
+    [nodeApp('app.listen(process.env.APP_PORT)'), { web: { env: { APP_PORT: '{port}' } } }],
+    [nodeApp('app.listen(4000)'), {}, /warning: server\.js listens on port 4000/],
+    [{ ...flask, 'app.py': 'app.run(debug=True)' }, {}, /warning: app\.py listens on localhost/],
+    [{ Dockerfile: 'FROM a\nEXPOSE 80\nCMD ["uvicorn", "--port", "8000"]' }, { web: { port: 8_000 } }],
+  ])
+})
+
+test('recognises a database by the examples and defaults of its variables', async (t) => {
+  const mongo = 'mongodb://root:{secret:MONGO_INITDB_ROOT_PASSWORD}@{uses:mongo}/app?authSource=admin'
+  await checkGuesses(t, [
+    [
+      nodeApp('connect(process.env.STORE || "mongodb://localhost/a")', ['mongoose']),
+      { web: { env: { STORE: mongo }, uses: { mongo: 'mongo:main' } }, mongo: { image: 'mongo:8' } },
+    ],
+    [
+      {
+        ...nodeApp('', ['pg', 'mysql2']),
+        '.env.sample': 'MAIN="mysql://a:hunter2@localhost/a"\nTEST_DB_URL=mysql://a',
+      },
+      { db: { database: 'mysql:8.4' }, web: { env: { MAIN: '{url:db}' } } },
+    ],
+    [
+      {
+        ...SPRING,
+        'src/main/resources/application.properties': 'spring.profiles.active=h2,jpa',
+        'src/main/resources/application-postgres.properties': '',
+      },
+      { web: { env: { SPRING_PROFILES_ACTIVE: 'postgres,jpa' } } },
+    ],
+    [nodeApp('process.env.DATABASE_URL', ['pg', 'sqlite3']), { db: { database: 'postgres:17' } }],
+    [nodeApp('new Pool({ ssl: { rejectUnauthorized: false } })', ['pg']), {}, /warning: server\.js may insist on TLS/],
+    [nodeApp('sequelize.sync({ force: true })', ['pg']), {}, /warning: server\.js may empty the database/],
+    [nodeApp('new Database("./data/a.db")', ['better-sqlite3']), { web: { volumes: ['data:data'] } }],
+    [
+      {
+        'requirements.txt': 'flask\nflask_sqlalchemy',
+        'app.py': 'app = Flask(__name__)\nos.getenv("DATABASE_URI", "sqlite:///a.db")',
+      },
+      { web: { env: { DATABASE_URI: 'sqlite:///{volume:data}/app.db' } } },
+    ],
+    [
+      {
+        'requirements.txt': 'fastapi\nasyncpg',
+        'main.py': 'app = FastAPI()',
+        'alembic.ini': '',
+        'migrations/env.py': '',
+      },
+      { web: { release: 'python3 -m alembic upgrade head' } },
+    ],
+    [
+      { ...SPRING, 'src/main/resources/application-prod.yml': 'url: jdbc:mysql://a\nddl-auto: create-drop' },
+      {
+        db: { database: 'mysql:8.4' },
+        web: { env: { SPRING_PROFILES_ACTIVE: 'prod', SPRING_JPA_HIBERNATE_DDLAUTO: 'update' } },
+      },
+    ],
+  ])
+})
+
+test('takes over harmless examples that the app cannot start without, and names the rest', async (t) => {
+  const code = 'process.env.PAGE_SIZE!; process.env.PAY_API_KEY!; process.env.MAIL_TOKEN'
+  const example =
+    'PAGE_SIZE=20\nPAY_API_KEY=hunter2\nCOLOUR=red\nSITE_URL=http://localhost:3000\nSEARCH=http://localhost:1/a'
+  const { services, stderr, text } = await servicesOf(t, { ...nodeApp(code, ['better-auth']), '.env.example': example })
+  assert.deepEqual(services['web']?.env, {
+    SITE_URL: 'https://shop.example',
+    BETTER_AUTH_URL: 'https://shop.example',
+    PAGE_SIZE: '20',
+  })
+  assert.deepEqual(services['web']?.secrets, { BETTER_AUTH_SECRET: GENERATED })
+  assert.match(stderr, /needs: COLOUR.*no default .*: PAY_API_KEY.*credentials.*: MAIL_TOKEN.*addresses.*: SEARCH/s)
+  assert.doesNotMatch(text + stderr, /hunter2/)
+})
+
+test('adds the workers and volumes that the code calls for', async (t) => {
+  const rails = { ...RAILS, Gemfile: 'gem "sidekiq"' }
+  await checkGuesses(t, [
+    [{ ...rails, Dockerfile: 'FROM a\nCMD rails server' }, { worker: { command: 'bundle exec sidekiq' } }],
+    [{ ...rails, Dockerfile: 'FROM a\nCMD supervisord' }, {}, /warning: unless the image runs the background jobs/],
+    [
+      { Dockerfile: 'FROM a\nENTRYPOINT ["serve"]', Procfile: 'jobs: work' },
+      { jobs: { container: { command: 'env' } } },
+    ],
+    [
+      { artisan: '', 'bootstrap/app.php': '', 'public/index.php': '', 'routes/console.php': 'Schedule::command("a")' },
+      { scheduler: { command: 'php artisan schedule:work' } },
+    ],
+    [nodeApp('multer({ dest: "public/files/" })', ['multer']), { web: { volumes: ['uploads:public/files'] } }],
+    [nodeApp('writeFileSync("a")'), {}, /warning: server\.js writes files/],
+    [nodeApp('', ['express-session']), {}, /1 instance, because express-session keeps state in memory/],
+    [goApp('err := godotenv.Load()\nif err != nil {\nlog.Fatal(err)'), { web: { build: { install: 'touch .env' } } }],
+  ])
 })

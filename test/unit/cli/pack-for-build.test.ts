@@ -14,18 +14,20 @@ interface Situation {
   manifest?: Record<string, unknown>
   build?: object
   pullError?: Error
+  files?: Record<string, string>
 }
 
 /** @returns the kind of a Flask app's bundle, and its notes */
 async function formIn(
   t: TestContext,
-  { node, deployed, manifest = {}, build = {}, pullError }: Situation,
+  { node, deployed, manifest = {}, build = {}, pullError, files }: Situation,
 ): Promise<string> {
   const folder = temporaryDirectory(t)
   await writeFolder(folder, {
     'app.py': 'app = Flask(__name__)',
     'requirements.txt': 'flask',
     '.python-version': '3.12',
+    ...files,
   })
   const metadata = { version: '3.11.0', labels: { engine: 'linux/amd64' }, runtimes: { python: '3.12' }, ...node }
   const lists = {
@@ -50,9 +52,13 @@ async function formIn(
 test('a new service gets a generated Dockerfile where it can, and a deployed one keeps its form', async (t) => {
   const pullError = pullFailed('python:3.12', 'no route', { isUnreachable: true })
   const container = { service: 'web', container: {} }
+  const unused = { files: { Dockerfile: 'FROM a' }, build: { dockerfile: false } }
   const outcomes: [Situation, RegExp][] = [
     [{}, /^container: .*Python 3\.12/],
     [{ manifest: { container: false } }, /^exec/],
+    [unused, /^container: .*generated Dockerfile/],
+    [{ ...unused, node: { labels: {} } }, /^exec: .*no container engine/],
+    [{ ...unused, manifest: { container: { build: {} } } }, /Error: "build\.dockerfile" is false/],
     [{ manifest: { user: 'www-data' } }, /^exec: .*because it has "user"/],
     [{ node: { labels: {} } }, /^exec: .*no container engine/],
     [{ node: { version: '3.10.0' } }, /^exec: .*w1 runs an earlier release/],

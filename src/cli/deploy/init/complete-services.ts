@@ -1,40 +1,46 @@
 import { existsSync } from 'node:fs'
-import { join, posix } from 'node:path'
+import { join } from 'node:path'
+import { messageOf } from '../../../base/errors.ts'
 import {
   appFacts,
   type AppFacts,
   generateDockerfile,
   imageLayout,
+  type ImageLayout,
+  installsOnOldDebian,
   languageOf,
   MIGRATES,
   singleInstanceReason,
   sourceText,
-  sqlStoreOf,
 } from '../../../bundles/index.ts'
 import { HOME_PATH } from '../../../service/index.ts'
-import { addToBuild, addVariables, type Draft, isContainer, isSet, type Proposal } from './proposal.ts'
-import { connectServer, connectSqlite } from './propose-databases.ts'
-import { messageOf } from '../../../base/errors.ts'
-import { cutText } from '../../../base/cut-text.ts'
+import { addToBuild, addVariables, addVolume, type Draft, isContainer, isSet, type Proposal } from './proposal.ts'
+import { connectDatabases } from './propose-databases.ts'
+import { proposeImagePort, proposeOwnPort } from './propose-port.ts'
+import { nameVariables, proposeVariables } from './propose-variables.ts'
 
-/** Keys with which an app signs its own sessions, so that any random value works. */
-const OWN_KEY = /^((SESSION|COOKIE|JWT|AUTH|NEXTAUTH|BETTER_AUTH|PAYLOAD)_SECRET|((FLASK|DJANGO|JWT)_)?SECRET_KEY)$/
-const NAMES_CHARACTERS_MAX = 600
 const BUILD_SECRETS_MAX = 8
 /** Packages that need something which p2p init does not provide. */
 const OTHER_NEEDS: readonly [RegExp, advice: string][] = [
   [
-    /^(mongoose|mongodb|pymongo|mongoid|motor|.*-data-mongodb|go\.mongodb\.org.*)$/,
-    'Add MongoDB as a service with "image", or pass the address of a hosted one',
+    /^@(vercel\/(postgres|kv|blob)|neondatabase\/serverless|planetscale\/database|upstash\/redis)$/,
+    "It works only with its provider's service. Pass that service's credentials, or change to an ordinary driver",
   ],
+  [
+    /^(.*elasticsearch|opensearch-py|searchkick|amqplib|pika|kafkajs|.*-starter-amqp|spring-kafka|dalli|pymemcache|mssql|mssql-jdbc|ojdbc\d+)$/,
+    'If it needs that server, add it as a service with "image"',
+  ],
+  [/^(whenever|clockwork|django-crontab)$/, 'Add its jobs as services with "cron"'],
   [/^(h2|hsqldb)$/, 'If it uses that database in production, put its file in a volume'],
   [/^(puppeteer|playwright)$/, 'Its browser needs a Dockerfile'],
-  [/^(multer|formidable|carrierwave)$/, 'If it saves uploads to a folder, add that to "volumes"'],
   [
-    /^@sveltejs\/adapter-(auto|vercel|netlify|cloudflare)$|^@astrojs\/(vercel|netlify|cloudflare)$/,
+    /^@sveltejs\/adapter-(vercel|netlify|cloudflare)$|^@astrojs\/(vercel|netlify|cloudflare)$/,
     'Build it with the adapter for Node.js instead',
   ],
 ]
+
+const UPLOADERS =
+  /^(multer|formidable|express-fileupload|carrierwave|paperclip|shrine|flask-(re)?uploads?(ed)?|payload)$/
 
 /** Adds what the frameworks and drivers of the services need, without changing what the project's own files have said. */
 export async function completeServices(proposal: Proposal): Promise<void> {
@@ -47,22 +53,25 @@ export async function completeServices(proposal: Proposal): Promise<void> {
     }
     const app = await appFacts(folder)
     const main = drafts.find(({ hosts, isSite }) => hosts && !isSite) ?? (drafts[0] as Draft)
-    const { worker, name } = app.framework ?? {}
-    if (worker !== undefined && drafts.length === 1 && main.hosts && !main.isSite) {
-      if (isContainer(main))
-        proposal.warnings.add(`unless the image runs the background jobs, add a service with "command: ${worker}"`)
-      else {
-        const { build, container, grant, env, secrets, volumes } = structuredClone(main.keys)
-        drafts.push(proposal.add('worker', { path, build, container, grant, env, secrets, volumes, command: worker }))
-        proposal.guesses.add(`A worker runs the background jobs of ${name}: ${worker}`)
-      }
-    }
+    if (main.hosts && !main.isSite && drafts.length === 1) drafts.push(...addWorkers(proposal, main, app, folder))
+    const host = main.hosts && proposal.hostOf(main)
     for (const draft of drafts) {
-      if (!draft.isSite)
-        completeService(proposal, draft, app, {
-          folder,
-          migrates: draft === main && !drafts.some(({ keys }) => keys.release),
-        })
+      if (!draft.isSite) {
+        const image = draft.dockerfile === undefined ? undefined : imageLayout(folder, draft.dockerfile)
+        const own = Object.entries(app.framework?.env ?? {}).filter(([name]) => !image?.variables.has(name))
+        addVariables(draft, Object.fromEntries(own))
+        addVolumes(proposal, draft, app, image)
+        if (image && installsOnOldDebian(image))
+          proposal.warnings.add(
+            `${draft.dockerfile} will probably fail to install packages, because ${image.base} has a Debian that is no longer maintained. Use a newer image`,
+          )
+        if (image && draft.hosts) proposeImagePort(proposal, draft, app, image)
+        const hasDatabase = connectDatabases(proposal, draft, app, image)
+        proposeVariables(proposal, draft, app, host)
+        const isMigrated =
+          drafts.some(({ keys }) => keys.release) || /"release"\s*:/.test(sourceText(folder, 'manifest.json'))
+        if (hasDatabase && draft === main && !isMigrated) addMigration(proposal, draft, app, image)
+      }
       completeBuild(proposal, draft, app)
       if (draft.hosts) chooseCount(proposal, draft, folder)
     }
@@ -71,105 +80,193 @@ export async function completeServices(proposal: Proposal): Promise<void> {
   }
 }
 
-function completeService(
-  proposal: Proposal,
+function addWorkers(proposal: Proposal, main: Draft, { framework }: AppFacts, folder: string): Draft[] {
+  const image = main.dockerfile === undefined ? undefined : imageLayout(folder, main.dockerfile)
+  const kinds = [
+    ['worker', 'background jobs', framework?.worker],
+    ['scheduler', 'periodic jobs', framework?.scheduler],
+  ] as const
+  return kinds.flatMap(([key, jobs, command]) => {
+    if (command === undefined) return []
+    if (isContainer(main) && !(image && runsOnlyServer(image))) {
+      proposal.warnings.add(`unless the image runs the ${jobs}, add a service with "command: ${command}"`)
+      return []
+    }
+    const { path, build, container, grant, env, secrets, volumes } = structuredClone(main.keys)
+    proposal.guesses.add(`A ${key} runs the ${jobs} of ${framework?.name}: ${command}`)
+    return proposal.add(
+      key,
+      { path, build, container, grant, env, secrets, volumes, command },
+      { dockerfile: main.dockerfile },
+    )
+  })
+}
+
+/** Whether an image starts nothing but a web server, and runs any other command in its place. */
+function runsOnlyServer({ startup, hasEntryPoint }: ImageLayout): boolean {
+  return (
+    /\b(rails s|puma|gunicorn|uvicorn|daphne|apache2-foreground)/.test(startup) &&
+    !/supervisor|foreman|sidekiq|celery|\/activate\b|\b(poetry|pipenv|uv) run | &(?!&)/.test(startup) &&
+    (!hasEntryPoint || /\$\{?@/.test(startup))
+  )
+}
+
+function addVolumes(
+  { guesses, warnings }: Proposal,
   draft: Draft,
   app: AppFacts,
-  { folder, migrates }: { folder: string; migrates: boolean },
+  image: ImageLayout | undefined,
 ): void {
-  const { guesses, warnings } = proposal
-  const { key, keys } = draft
-  const { framework, migration } = app
-  const image = draft.dockerfile === undefined ? undefined : imageLayout(folder, draft.dockerfile)
-  addVariables(
-    draft,
-    Object.fromEntries(Object.entries(framework?.env ?? {}).filter(([name]) => !image?.variables.has(name))),
-  )
-  if (framework?.key) {
-    const { variable, length } = framework.key
-    // Another platform's file does not know the length.
-    if (typeof keys.secrets?.[variable] === 'object') keys.secrets[variable] = { generate: true, length }
-    // A generated key would override the one in the credentials.
-    if (!isSet(draft, 'RAILS_MASTER_KEY')) proposal.generate(draft, variable, length)
-  }
-  for (const variable of app.variables.read) if (OWN_KEY.test(variable)) proposal.generate(draft, variable)
-  for (const [name, path] of Object.entries(framework?.volumes ?? {})) {
-    if (keys.volumes?.some((each) => each.startsWith(`${name}:`) || each.endsWith(path))) continue
-    if (image && (image.directory === undefined || path === HOME_PATH)) {
+  const { framework, signs } = app
+  const { uploads } = signs
+  const folders = framework?.volumes ?? (uploads && !app.holdsCode(uploads.value) ? { uploads: uploads.value } : {})
+  const owner = framework?.volumes ? framework.name : uploads?.file
+  for (const [name, path] of Object.entries(folders)) {
+    if (draft.keys.volumes?.some((each) => each.startsWith(`${name}:`) || each.endsWith(path))) continue
+    if (image && (image.directory === undefined || path === HOME_PATH))
       warnings.add(
-        `${framework?.name} saves files in ${path}. Add "volumes: [${name}:/PATH]", with that folder's path in the image`,
+        `${owner} saves files in ${path}. Add "volumes: [${name}:/PATH]", with that folder's path in the image`,
       )
-      continue
-    }
-    const volume = `${name}:${posix.join(image?.directory ?? '', path)}`
-    keys.volumes = [...(keys.volumes ?? []), volume]
-    guesses.add(`${framework?.name} keeps the files that its users save in the volume ${volume}`)
+    else
+      guesses.add(
+        `${owner} keeps the files that its users save in the volume ${addVolume(draft, name, path, image?.directory)}`,
+      )
   }
-  if (image && draft.hosts && keys.port === undefined && image.ports.length !== 1) {
-    // The node passes the port to the app as PORT.
-    const followsPort =
-      image.startup !== '' &&
-      !/nginx|caddy|apache/.test(image.startup) &&
-      (app.variables.read.has('PORT') || /\b(npm|pnpm|yarn)\b|\$\{?PORT/.test(image.startup))
-    keys.port = image.ports[0] ?? (followsPort ? 3_000 : undefined)
-    if (keys.port === undefined)
-      warnings.add(`${draft.dockerfile} exposes no port. Unless its base image does, set "port" for ${key}`)
-    else guesses.add(`${key} serves HTTP on port ${keys.port} in its container`)
-  }
-  if (!image && /collectstatic|assets:precompile|run build\b/.test(keys.command ?? app.startup))
-    warnings.add(
-      `${key} builds files when it starts, but outside a container its folder is read-only. Set "command" without that step`,
-    )
-  const hasDatabase = connectServer(proposal, draft, app, 'sql') || connectSqlite(proposal, draft, app)
-  const { opensDatabase } = app.variables
-  if (!hasDatabase && opensDatabase !== undefined && ![...app.drivers.keys()].some(sqlStoreOf)) {
-    draft.singleReason ??= 'it may use SQLite'
-    warnings.add(
-      `${opensDatabase} opens a database. A file of SQLite is lost unless it is in one of "volumes". For a server, add a service with "database"`,
-    )
-  }
-  connectServer(proposal, draft, app, 'keyValue')
-  if (!hasDatabase || !migrates || /"release"\s*:/.test(sourceText(folder, 'manifest.json'))) return
-  if (framework?.migratesAtStart || MIGRATES.test(keys.command ?? image?.startup ?? app.startup))
+}
+
+function addMigration(
+  { guesses, warnings }: Proposal,
+  draft: Draft,
+  app: AppFacts,
+  image: ImageLayout | undefined,
+): void {
+  const { key, keys } = draft
+  const { framework, migration, signs } = app
+  const startup = keys.command ?? image?.startup ?? app.startup
+  const ofImage = image && migration && 'command' in migration ? commandInImage(migration.command, image) : undefined
+  if (framework?.migratesAtStart || MIGRATES.test(startup) || (!migration && signs.createsTables))
     draft.singleReason ??= 'it migrates its database when it starts'
   else if (!migration || 'advice' in migration)
     warnings.add(
       `no migration was found for ${key}. ${migration?.advice ?? 'Unless the app creates its own tables, set "release"'}`,
     )
-  // An image often lacks the development packages of Node.js.
-  else if (image && !/^(ruby|php|python3) /.test(migration.command))
+  else if (image && ofImage === undefined)
     warnings.add(`unless the image of ${key} migrates when it starts, set "release" to run: ${migration.command}`)
   else {
-    keys.release = migration.command
-    guesses.add(`The migration runs before each new version of ${key} starts: ${migration.command}`)
+    keys.release = ofImage ?? migration.command
+    guesses.add(`The migration runs before each new version of ${key} starts: ${keys.release}`)
   }
 }
 
-function completeBuild(proposal: Proposal, draft: Draft, { scripts, framework, followsNewestNode }: AppFacts): void {
-  const { build, secrets = {}, path = '.' } = draft.keys
+/** Returns undefined if the image may lack the command, as it often lacks the development packages of Node.js. */
+function commandInImage(command: string, { startup, steps }: ImageLayout): string | undefined {
+  if (/\/activate\b|venv\/bin\//.test(startup)) return undefined
+  if (/^(ruby|bundle|php|python3) /.test(command))
+    return (/\b(poetry|pipenv|uv|pdm) run /.exec(startup)?.[0] ?? '') + command
+  const hasAllPackages =
+    /\b(npm (ci|i|install)|yarn|pnpm i\w*)\b/.test(steps) && !/--(omit|only|prod)|prune/.test(steps)
+  return hasAllPackages && /^[\w-]+ [^&|;(]*$/.test(command)
+    ? command.replace(/^(?!(node|npx|npm) )/, 'npx ')
+    : undefined
+}
+
+function completeBuild(proposal: Proposal, draft: Draft, app: AppFacts): void {
+  const { scripts, framework, followsNewestNode, datedPackage } = app
+  const { build, secrets = {}, path = '.', command } = draft.keys
   if (!build || isContainer(draft)) return
   proposal.guesses.add('A node installs the packages and runs the build')
-  if (followsNewestNode) proposal.unpinned.add(path)
-  if ('heroku-postbuild' in scripts && !framework?.migration) addToBuild(draft, { command: 'npm run heroku-postbuild' })
-  if (MIGRATES.test(scripts['build'] ?? ''))
+  if (followsNewestNode) proposal.unpinned.set(path, datedPackage)
+  const line = framework?.build
+    ? `${'build' in scripts && !app.runtimes.includes('java') ? `${app.packageManager} run build && ` : ''}${framework.build}`
+    : framework?.migration
+      ? undefined
+      : nodeBuild(proposal, draft, app)
+  if (line !== undefined) addToBuild(draft, { command: line })
+  if (framework?.buildEnv) addToBuild(draft, { env: framework.buildEnv })
+  if (
+    MIGRATES.test(
+      `${line === undefined || / run build\b/.test(line) ? scripts['build'] : ''} ${scripts['postinstall']}`,
+    )
+  )
     proposal.warnings.add(
       'the build script migrates the database, which a build cannot reach. Leave that step to "release"',
+    )
+  // godotenv fails without its file, although the variables are set.
+  if (app.signs.needsEnvFile?.value === 'godotenv' && !app.runtimes.includes('node')) {
+    addToBuild(draft, { install: 'touch .env' })
+    proposal.guesses.add(`The build creates an empty .env, because ${app.signs.needsEnvFile.file} insists on one`)
+  }
+  if (
+    !draft.isSite &&
+    /collectstatic|assets:precompile|run build\b/.test(command ?? app.startup) &&
+    !languageOf(join(proposal.folder, path), command)
+  )
+    proposal.warnings.add(
+      `${draft.key} builds files when it starts, but outside a container its folder is read-only. Set "command" without that step`,
     )
   const generated = Object.keys(secrets).filter((name) => typeof secrets[name] === 'object')
   if (framework?.loadsInBuild && generated.length > 0)
     addToBuild(draft, { secrets: generated.slice(0, BUILD_SECRETS_MAX) })
 }
 
-async function describeImage(
-  { guesses, warnings, unpinned }: Proposal,
-  draft: Draft,
+/** Returns a build command if the script "build" would leave something out. */
+function nodeBuild(
+  { folder }: Proposal,
+  { keys: { path = '.' }, buildSteps = [] }: Draft,
   app: AppFacts,
-  folder: string,
-): Promise<void> {
+): string | undefined {
+  const { scripts, packageManager, prismaProvider, signs } = app
+  const own = ['heroku-postbuild', 'build'].find((name) => name in scripts)
+  const existing = [own ?? '', 'prebuild', 'postinstall'].map((name) => scripts[name]).join('\n')
+  const client = signs.servedFolder?.value ?? ''
+  const hasClient = client !== '' && /"build"/.test(sourceText(join(folder, path), `${client}/package.json`))
+  const isBuiltAlready = existing.includes(client) && /\b(install|ci|yarn)\b/.test(existing)
+  const before = [
+    ...(prismaProvider !== undefined && !/generate/.test(existing) ? ['npx prisma generate'] : []),
+    ...(hasClient && !isBuiltAlready
+      ? [`(cd ${client} && npm install --include=dev${existing.includes(client) ? '' : ' && npm run build'})`]
+      : []),
+  ]
+  // A build cannot reach the database.
+  const steps = (scripts[own ?? '']?.split(' && ') ?? []).flatMap(
+    (step) =>
+      /^(?:run-s|npm-run-all)((?: \w[\w:-]*)+)$/
+        .exec(step)?.[1]
+        ?.trim()
+        .split(' ')
+        .map((name) => `${packageManager} run ${name}`) ?? step,
+  )
+  const kept = steps.filter((step) => !MIGRATES.test(step))
+  const isSplit = kept.length > 0 && kept.length < steps.length && !/[("'|;=]|\bcd /.test(steps.join(' '))
+  // A workspace's other packages would no longer be built first.
+  const isUsual = app.isInWorkspace || (before.length === 0 && !isSplit)
+  if (isUsual && own !== 'heroku-postbuild' && buildSteps.length === 0) return undefined
+  const main = isSplit ? kept : own === undefined ? [] : [`${packageManager} run ${own}`]
+  const all = [...before, ...main, ...buildSteps].map((step) =>
+    step.replace(/^(?!\(|(npm|npx|yarn|pnpm|bun|node) )/, 'npx '),
+  )
+  return [...new Set(all)].join(' && ')
+}
+
+async function describeImage(proposal: Proposal, draft: Draft, app: AppFacts, folder: string): Promise<void> {
+  const { guesses, warnings, unpinned } = proposal
   const { key, keys } = draft
-  const isGenerated = keys.build && !isContainer(draft) && !draft.isSite && keys.container === undefined
-  const language = isGenerated ? languageOf(folder, keys.command) : undefined
-  if (language === undefined) return
+  if (isContainer(draft) || draft.isSite) return
+  const language = keys.build && keys.container === undefined ? languageOf(folder, keys.command) : undefined
+  if (language === undefined) {
+    const { writesFiles } = app.signs
+    if (draft.hosts && app.runtimes.includes('node')) proposeOwnPort(proposal, draft, app, false)
+    if (writesFiles && !keys.volumes && app.runtimes.includes('node'))
+      warnings.add(
+        `${writesFiles.file} writes files, but the app's folder is read-only. If it does so in production, add their folder to "volumes" or "scratch"`,
+      )
+    return
+  }
+  const { serveCommand } = app.signs
+  if (language === 'go' && serveCommand && keys.command === undefined && app.startup.trim() === '')
+    warnings.add(
+      `${serveCommand.file} defines the command "${serveCommand.value}". If that starts the server, set "command"`,
+    )
   // An image's default version of Node.js never changes.
   unpinned.delete(keys.path ?? '.')
   guesses.add(`On nodes with Docker, ${key} runs in a container with a generated Dockerfile`)
@@ -180,11 +277,11 @@ async function describeImage(
   for (const note of notes)
     if (note.startsWith('Warning: ')) warnings.add(note.replace('Warning: ', ''))
     else guesses.add(note)
-  const choosesPort = language === 'go' || (language === 'java' && !app.framework)
-  if (choosesPort && draft.hosts && !app.variables.read.has('PORT') && !(keys.command ?? app.startup).includes('PORT'))
-    warnings.add(
-      `no code was found that reads PORT. ${key} must listen on all addresses, on port 8080 unless you set "port"`,
-    )
+  const choosesPort =
+    language === 'go' ||
+    (language === 'java' && !app.framework) ||
+    /^python3? (?!-|manage)/.test(keys.command ?? app.startup)
+  if (choosesPort && draft.hosts) proposeOwnPort(proposal, draft, app, true)
 }
 
 function chooseCount({ guesses }: Proposal, { key, keys, singleReason }: Draft, folder: string): void {
@@ -198,26 +295,31 @@ function chooseCount({ guesses }: Proposal, { key, keys, singleReason }: Draft, 
   )
 }
 
-function nameGaps(
-  { guesses, warnings }: Proposal,
-  main: Draft,
-  { framework, dependencies, variables: { example, read, required } }: AppFacts,
-): void {
+function nameGaps(proposal: Proposal, main: Draft, app: AppFacts): void {
+  const { warnings } = proposal
+  const { framework, dependencies, signs } = app
   for (const warning of framework?.warnings ?? []) warnings.add(warning)
   for (const [pattern, advice] of OTHER_NEEDS) {
     const name = dependencies.find((each) => pattern.test(each))
     if (name !== undefined) warnings.add(`${main.key} depends on ${name}. ${advice}`)
   }
-  const missing = [...required].filter((name) => !isSet(main, name) && !/^(PORT|HOST|HOME|PATH)$/.test(name))
-  if (missing.length > 0)
+  const uploader = dependencies.find((each) => UPLOADERS.test(each))
+  if (uploader !== undefined && !main.keys.volumes?.some((each) => each.includes('uploads')))
+    warnings.add(`${main.key} depends on ${uploader}. If it saves uploads to a folder, add that to "volumes"`)
+  if (signs.absolutePath && !isContainer(main))
     warnings.add(
-      `the code has no default for these variables. Set those that it reads in production: ${cutText(missing.join(', '), NAMES_CHARACTERS_MAX)}`,
+      `${signs.absolutePath.file} uses ${signs.absolutePath.value}, which the service does not have. Use a folder from "volumes" instead`,
     )
-  const unset = (example?.names ?? [...read]).filter(
-    (name) => !isSet(main, name) && !/^(PORT|HOST|NODE_ENV)$/.test(name),
-  )
-  if (unset.length > 0)
-    guesses.add(
-      `${example?.file ?? 'The code'} also has these variables. Set those that ${main.key} needs: ${cutText(unset.join(', '), NAMES_CHARACTERS_MAX)}`,
+  const isEnvCreated = JSON.stringify(main.keys.build ?? '').includes('touch .env')
+  if (signs.needsEnvFile && !isEnvCreated && app.variables.exampleFile !== '.env')
+    warnings.add(
+      `${signs.needsEnvFile.file} may fail without a file .env, which is not deployed. Make that file optional`,
     )
+  if (signs.emptiesTables)
+    warnings.add(`${signs.emptiesTables.file} may empty the database at every start. Remove "force: true"`)
+  if (signs.platform && !isSet(main, signs.platform.value))
+    warnings.add(
+      `${signs.platform.file} uses ${signs.platform.value} to recognise another platform. If it needs that variable to use its settings for production, set it`,
+    )
+  nameVariables(proposal, main, app)
 }

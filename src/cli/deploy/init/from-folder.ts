@@ -1,35 +1,92 @@
 import { basename, join } from 'node:path'
-import { dockerfileOf, folderProcesses } from '../../../bundles/index.ts'
-import type { Proposal } from './proposal.ts'
+import { DeployError } from '../../../base/errors.ts'
+import {
+  dockerfileOf,
+  dockerfileProblem,
+  folderProcesses,
+  imageLayout,
+  partsBelow,
+  runsOnlyParts,
+} from '../../../bundles/index.ts'
+import type { Draft, Proposal } from './proposal.ts'
+
+type Processes = Awaited<ReturnType<typeof folderProcesses>> & { ignoresDockerfile?: boolean }
 
 /** Process types that Procfiles define for interactive use. They would exit immediately as services. */
 const INTERACTIVE = new Set(['console', 'rake', 'shell'])
+/** A folder with more is a collection of unrelated apps. */
+const PARTS_MAX = 4
 
-/** Adds the services that detection and the Procfile find. @throws {DeployError} if the folder has nothing to run */
+/**
+ * Adds the services that detection and the Procfile find, in the folder or else in its subfolders.
+ * @throws {DeployError} if the folder has nothing to run
+ */
 export async function addFromFolder(proposal: Proposal): Promise<void> {
   const { folder, guesses, warnings } = proposal
-  const { main, others, isBuilt, singleReason, apps = [] } = await folderProcesses(folder)
+  const own = await processesOf(proposal, '.')
+  if (own instanceof DeployError || (!own.apps && runsOnlyParts(folder))) {
+    const paths = partsBelow(folder)
+    for (const path of paths.length > PARTS_MAX ? [] : paths) {
+      const part = await processesOf(proposal, path)
+      if (!(part instanceof DeployError) && part.main) addProcesses(proposal, path, basename(path), part)
+    }
+    const sites = proposal.drafts.filter(({ hosts }) => hosts).map(({ key }) => key)
+    if (sites.length > 1)
+      warnings.add(
+        `${sites.join(' and ')} are separate services. Give each the other's address where it needs one, or route a path such as HOST/api to the API`,
+      )
+    if (proposal.drafts.length > 0) return
+  }
+  if (own instanceof DeployError) throw own
+  const { apps = [] } = own
   for (const path of apps) {
     const isUnique = apps.filter((other) => basename(other) === basename(path)).length === 1
-    const { key } = proposal.add(
-      isUnique ? basename(path) : path,
-      { path, build: true, grant: ['net'] },
-      { hosts: [], dockerfile: dockerfileOf(join(folder, path)) },
-    )
-    guesses.add(`${key} is the workspace's app in ${path}`)
+    const part = await processesOf(proposal, path)
+    const known =
+      part instanceof DeployError || !part.main ? { main: { notes: [], needsNetwork: true }, others: new Map() } : part
+    const [main] = addProcesses(proposal, path, isUnique ? basename(path) : path, { ...known, isBuilt: true })
+    guesses.add(`${main?.key} is the workspace's app in ${path}`)
   }
-  const source = { path: '.', build: isBuilt || undefined }
-  const { dockerfile, isSite } = main ?? {}
+  addProcesses(proposal, '.', 'web', own)
+}
+
+/** Passes over a Dockerfile that cannot work in production, if the folder can be built without it. */
+async function processesOf({ folder, guesses, warnings }: Proposal, path: string): Promise<Processes | DeployError> {
+  const absolute = join(folder, path)
+  const attempt = (ignoresDockerfile: boolean): Promise<Processes | DeployError> =>
+    folderProcesses(absolute, ignoresDockerfile).catch((error: unknown) => {
+      if (error instanceof DeployError) return error
+      throw error
+    })
+  const dockerfile = dockerfileOf(absolute)
+  const problem = dockerfile && (await dockerfileProblem(absolute, dockerfile))
+  if (!problem) return attempt(false)
+  const other = await attempt(true)
+  const file = join(path, dockerfile)
+  if (!(other instanceof DeployError) && (other.apps ?? other.isBuilt)) {
+    guesses.add(`${file} is not used, because ${problem}`)
+    return { ...other, ignoresDockerfile: true }
+  }
+  warnings.add(`${file} may not work in production, because ${problem}. Correct it`)
+  return attempt(false)
+}
+
+function addProcesses(proposal: Proposal, path: string, name: string, processes: Processes): Draft[] {
+  const { folder, guesses, warnings } = proposal
+  const { main, others, isBuilt, singleReason, ignoresDockerfile } = processes
+  const source = () => ({ path, build: ignoresDockerfile ? { dockerfile: false as const } : isBuilt || undefined })
+  const { dockerfile, isSite, start } = main ?? {}
+  const drafts: Draft[] = []
   if (main) {
-    for (const note of main.notes) guesses.add(note)
-    const comment = main.notes[0]?.replace(/ \(override .*/, '')
-    proposal.add(
-      'web',
-      { ...source, ...(main.needsNetwork && { grant: ['net'] }) },
-      { hosts: [], dockerfile, isSite, singleReason, comment },
-    )
+    const keys = { ...source(), command: start?.command, ...(main.needsNetwork && { grant: ['net'] }) }
+    const draft = proposal.add(name, keys, { hosts: [], dockerfile, isSite, singleReason, buildSteps: start?.steps })
+    const notes = main.notes.map((note) => note.replace(/(?<=^|^What )web\b/, draft.key))
+    for (const note of notes) guesses.add(note)
+    if (start?.warning !== undefined) warnings.add(path === '.' ? start.warning : `in ${path}, ${start.warning}`)
+    draft.comment = notes[0]?.replace(/ \(override .*/, '')
+    drafts.push(draft)
   }
-  addRelease(proposal, others.get('release'))
+  addRelease(proposal, drafts, others.get('release'))
   for (const [type, command] of others) {
     if (type === 'release') continue
     if (INTERACTIVE.has(type))
@@ -41,16 +98,20 @@ export async function addFromFolder(proposal: Proposal): Promise<void> {
     else if (/^(redis|valkey)-server\b/.test(command))
       warnings.add(`the Procfile's "${type}" line was skipped. Run that server with "database"`)
     else {
-      const { key } = proposal.add(type, { ...source, command, grant: ['net'] }, { dockerfile })
-      guesses.add(`${key} is a long-running process from the Procfile: ${command}`)
-      if (dockerfile !== undefined)
-        warnings.add(`${key} passes its command to the image's entry point. Check that this runs it`)
+      const draft = proposal.add(type, { ...source(), command, grant: ['net'] }, { dockerfile })
+      drafts.push(draft)
+      guesses.add(`${draft.key} is a long-running process from the Procfile: ${command}`)
+      const image = dockerfile === undefined ? undefined : imageLayout(join(folder, path), dockerfile)
+      // Such an entry point would start the server again.
+      if (image?.hasEntryPoint && !/\$\{?@|\b(tini|dumb-init)\b/.test(image.startup))
+        draft.keys.container = { command: 'env' }
     }
-    if (proposal.drafts.length === 1) addRelease(proposal, others.get('release'))
+    if (drafts.length === 1) addRelease(proposal, drafts, others.get('release'))
   }
+  return drafts
 }
 
-function addRelease({ drafts: [first], guesses }: Proposal, release: string | undefined): void {
+function addRelease({ guesses }: Proposal, [first]: Draft[], release: string | undefined): void {
   if (!first || release === undefined) return
   first.keys.release = release
   guesses.add(`The Procfile's release command runs before each new version of ${first.key} starts: ${release}`)

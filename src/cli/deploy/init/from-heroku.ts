@@ -21,6 +21,7 @@ const APP = z
       ]),
     ),
     formation: z.union([z.record(z.string(), z.object({ quantity: z.int().optional() })), z.array(z.object({}))]),
+    buildpacks: z.array(z.object({ url: z.string().optional() })),
     scripts: z.object({ postdeploy: z.unknown().optional() }),
     cron: z.array(z.object({ command: z.string(), schedule: z.string() })),
   })
@@ -30,6 +31,7 @@ const ADDONS = new Map<string, [kind: DatabaseKind, attachment: string]>([
   ['heroku-postgresql', ['postgres', 'DATABASE']],
   ['heroku-redis', ['redis', 'REDIS']],
   ['rediscloud', ['redis', 'REDISCLOUD']],
+  ['redistogo', ['redis', 'REDISTOGO']],
   ['jawsdb', ['mysql', 'JAWSDB']],
   ['jawsdb-maria', ['mariadb', 'JAWSDB_MARIA']],
   ['cleardb', ['mysql', 'CLEARDB_DATABASE']],
@@ -50,12 +52,13 @@ export function applyHerokuFile(proposal: Proposal): void {
     formation = {},
     scripts,
     cron = [],
+    buildpacks = [],
   } = readPlatformFile(proposal, 'app.json', (text) => parseJsonText(text, 'app.json'), APP) ?? {}
   const [first] = drafts
   for (const { command, schedule } of cron)
     proposal.add(
       'job',
-      { path: '.', build: first?.keys.build, command, cron: schedule, grant: ['net'] },
+      { path: '.', build: structuredClone(first?.keys.build), command, cron: schedule, grant: ['net'] },
       { dockerfile: first?.dockerfile },
     )
   for (const addon of addons) {
@@ -82,6 +85,11 @@ export function applyHerokuFile(proposal: Proposal): void {
       warnings.add(`app.json runs no instance of ${draft.key}. Remove that service if you do not need it`)
     else draft.keys.count = quantity
   }
+  for (const { url = '' } of buildpacks)
+    if (!/\b(nodejs|python|ruby|php|go|java|jvm|gradle|metrics)(\.git)?(#.*)?$/.test(url))
+      warnings.add(
+        `the buildpack ${url.replace(/.*\//, '')} of app.json does not run. Add what it installs to "build.packages", or remove its programs from the commands`,
+      )
   if (scripts?.postdeploy)
     warnings.add(
       'the "postdeploy" script of app.json does not run. If "release" does not cover it, run it once with p2p exec',

@@ -169,12 +169,15 @@ function addService(proposal: Proposal, service: Service): Draft {
       keys.container = { build: { context, dockerfile: posix.relative(context ?? '.', draft.dockerfile) } }
   }
   if (isContainer(draft)) return draft
-  if (dockerfileOf(folder) !== undefined) keys.container = false
   if (runtime === 'elixir' || runtime === 'rust')
     proposal.warnings.add(`${key} needs ${runtime} on the nodes. Install it, or add a Dockerfile`)
   keys.release &&= withPython3(keys.release)
   keys.build = needsBuild(folder) || undefined
   addBuildCommand(proposal, draft, folder, service.buildCommand ?? '')
+  if (dockerfileOf(folder) !== undefined) {
+    if (keys.build) addToBuild(draft, { dockerfile: false })
+    else keys.container = false
+  }
   if (draft.isSite) keys.web = { files: posix.join('.', service.staticPublishPath ?? 'public') }
   for (const route of routes) {
     if (keys.web && route.type === 'rewrite' && route.source === '/*' && /^\/[\w.]+$/.test(route.destination))

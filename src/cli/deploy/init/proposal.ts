@@ -1,6 +1,8 @@
+import { posix } from 'node:path'
 import type { DatabaseKind } from '../../../base/databases.ts'
 import { nearServiceName } from '../../../base/service-name.ts'
 import { looksLikeSecret, VARIABLE_NAME } from '../../../base/variables.ts'
+import { type AppFacts, volumeName } from '../../../bundles/index.ts'
 import { escapePlaceholders } from '../../../service/index.ts'
 import { usualDatabaseKey } from '../project/database-keys.ts'
 import type { ServiceKeys } from '../project/service-keys.ts'
@@ -16,6 +18,8 @@ export interface Draft {
   isSite?: boolean | undefined
   /** Why it should not have a second instance. */
   singleReason?: string | undefined
+  /** What its build has to run after the script "build". */
+  buildSteps?: string[] | undefined
   comment?: string | undefined
 }
 
@@ -29,8 +33,8 @@ export class Proposal {
   readonly guesses = new Set<string>()
   /** What the user has to do or decide. */
   readonly warnings = new Set<string>()
-  /** The folders whose version of Node.js is to be written down. */
-  readonly unpinned = new Set<string>()
+  /** The folders whose version of Node.js is to be written down, each with the package that needs an earlier one. */
+  readonly unpinned = new Map<string, AppFacts['datedPackage']>()
 
   constructor(folder: string, name: string) {
     this.folder = folder
@@ -69,6 +73,12 @@ export class Proposal {
     this.guesses.add(`The first deploy generates ${variable}. If the app already has data, set its own key instead`)
   }
 
+  /** Returns the first host of a service, or an example of one. */
+  hostOf({ key, keys, hosts }: Draft): string {
+    const isOnly = key === 'web' && keys.path === '.'
+    return hosts?.[0] ?? `${(isOnly ? this.name : key).toLowerCase().replaceAll('_', '-')}.example`
+  }
+
   #freeKey(name: string): string {
     const key = nearServiceName(name) ?? 'app'
     for (let number = 1; ; number++) {
@@ -90,10 +100,23 @@ export function addVariables(draft: Draft, variables: Readonly<Record<string, st
 
 /** Adds settings to the build of a program, unless it has them already. */
 export function addToBuild({ keys, dockerfile }: Draft, settings: Extract<ServiceKeys['build'], object>): void {
-  if (keys.build && dockerfile === undefined)
-    keys.build = { ...settings, ...(typeof keys.build === 'object' && keys.build) }
+  if (!keys.build || dockerfile !== undefined) return
+  const own = typeof keys.build === 'object' ? keys.build : {}
+  keys.build = { ...settings, ...own, ...(settings.env && { env: { ...settings.env, ...own.env } }) }
 }
 
 export function isContainer({ dockerfile, keys }: Draft): boolean {
   return (dockerfile ?? keys.image) !== undefined
+}
+
+/**
+ * Mounts a volume at a folder of the app, unless one is there.
+ * @param directory the app's folder in its own image
+ * @returns the entry of `volumes`
+ */
+export function addVolume({ keys }: Draft, name: string, path: string, directory = ''): string {
+  const isTaken = keys.volumes?.some((each) => each.split(':')[0] === name)
+  const volume = `${keys.path === '.' && !isTaken ? name : volumeName(`${isTaken ? path : keys.path}-${name}`)}:${posix.join(directory, path)}`
+  keys.volumes = [...new Set([...(keys.volumes ?? []), volume])]
+  return volume
 }

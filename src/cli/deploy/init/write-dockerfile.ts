@@ -21,7 +21,7 @@ import { writeProjectFile } from './write-project-file.ts'
 /** A node's build never gets these, but `docker build` would. */
 const IGNORED = ['.git', '**/node_modules', '.venv', '.env.local', 'config/master.key', 'p2p.yaml']
 /** The keys of `build` that become part of the Dockerfile. */
-const MOVED_KEYS = ['install', 'command', 'packages'] as const
+const MOVED_KEYS = ['install', 'command', 'packages', 'dockerfile'] as const
 
 /**
  * Writes the Dockerfile that a deploy would generate for a folder, and adapts the folder's services in p2p.yaml to it. That file is in the

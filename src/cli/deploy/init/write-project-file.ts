@@ -5,7 +5,7 @@ import { stringify } from 'yaml'
 import { CliError, messageOf } from '../../../base/errors.ts'
 import { PINNED_NODE } from '../../../base/pinned-node.ts'
 import { nearServiceName } from '../../../base/service-name.ts'
-import { partsBelow } from '../../../bundles/index.ts'
+import { partsBelow, sourceText } from '../../../bundles/index.ts'
 import type { CliContext } from '../../context.ts'
 import { plain } from '../../output/style.ts'
 import { readSource } from '../folder-source.ts'
@@ -23,6 +23,11 @@ const PLATFORM_FILES =
   'render.yaml fly.toml app.json heroku.yml railway.json railway.toml railpack.json nixpacks.toml vercel.json netlify.toml config/deploy.yml Aptfile Caddyfile Staticfile compose.yaml compose.yml docker-compose.yml docker-compose.yaml'.split(
     ' ',
   )
+/** What frameworks' templates call their package. Two such projects would replace each other. */
+const TEMPLATE_NAME =
+  /^(laravel|source|root|app|main|server|backend|project|skeleton|nuxt-app|(my|next|vite)-(app|project))$/
+/** It leaves room for the keys in the names of the services. */
+const NAME_CHARACTERS_MAX = 48
 const FIRST_KEYS = ['path', 'image', 'container', 'build', 'command', 'count', 'grant']
 const LINE_CHARACTERS_MAX = 100
 
@@ -34,8 +39,9 @@ const LINE_CHARACTERS_MAX = 100
 export async function writeProjectFile(cli: CliContext, path: string, chosenName: string | undefined): Promise<void> {
   if (!isFolder(cli, path)) throw usage(`Directory "${path}" not found. Give --from the folder of your application`)
   const folder = resolve(cli.workingDirectory, path)
-  const packageName = (await readSource(folder))?.package?.replace(/\/v\d+$/, '').replace(/.*\//, '')
-  const name = chosenName ?? nearServiceName(packageName ?? basename(folder))
+  const declared = (await readSource(folder))?.package?.replace(/\/v\d+$/, '').replace(/.*\//, '')
+  const packageName = TEMPLATE_NAME.test(declared ?? '') ? undefined : declared
+  const name = chosenName ?? nearServiceName((packageName ?? basename(folder)).slice(0, NAME_CHARACTERS_MAX))
   if (name === undefined) throw usage('Cannot derive a name for the project. Specify one: p2p init NAME --from FOLDER')
   const proposal = new Proposal(folder, name)
   const { guesses, warnings } = proposal
@@ -49,7 +55,7 @@ export async function writeProjectFile(cli: CliContext, path: string, chosenName
     entry('name', name),
     'services:',
     ...databases,
-    ...proposal.drafts.flatMap((draft) => linesOf(draft, name)),
+    ...proposal.drafts.flatMap((draft) => linesOf(draft, proposal.hostOf(draft))),
   ]
   try {
     parseProjectFile(lines.join('\n'), 'p2p.yaml')
@@ -98,27 +104,37 @@ async function propose(proposal: Proposal): Promise<void> {
   const unread = files.filter((file) => file !== used)
   if (unread.length > 0)
     warnings.add(`nothing was taken from ${unread.join(', ')}. Add any settings that the app needs`)
+  const scripts = /"(build|heroku-postbuild|postinstall)":.*/g
+  const builds = [
+    ...(sourceText(folder, 'package.json').match(scripts) ?? []),
+    ...drafts.map(({ keys }) => JSON.stringify(keys.build ?? '')),
+  ]
+  const isCovered = (part: string): boolean =>
+    drafts.some(({ keys, dockerfile }) => keys.path === part || (keys.path === '.' && dockerfile)) ||
+    builds.some((line) => line.split(/[\s"=]|\.\//).includes(part))
   for (const part of partsBelow(folder))
-    if (!drafts.some(({ keys, dockerfile }) => keys.path === part || (keys.path === '.' && dockerfile)))
+    if (!isCovered(part))
       warnings.add(
         `${part} has its own packages, and no service. If it runs separately, see what it needs with: p2p init --from ${part}`,
       )
 }
 
 function pinNode({ folder, unpinned, guesses }: Proposal): void {
-  const version = major(PINNED_NODE.version)
-  for (const file of Array.from(unpinned, (path) => join(path, '.node-version'))) {
+  for (const [path, dated] of unpinned) {
+    const [file, version] = [join(path, '.node-version'), dated?.version ?? major(PINNED_NODE.version)]
     if (existsSync(join(folder, file))) continue
     writeFileSync(join(folder, file), `${version}\n`, { flag: 'wx' })
-    guesses.add(`Wrote ${file}, so that the app stays on Node.js ${version} when the nodes are upgraded. Commit it`)
+    const purpose = dated
+      ? `runs on Node.js ${version}, which suits ${dated.name}`
+      : `stays on Node.js ${version} when the nodes are upgraded`
+    guesses.add(`Wrote ${file}, so that the app ${purpose}. Commit it`)
   }
 }
 
-function linesOf({ key, keys, hosts, comment }: Draft, project: string): string[] {
+function linesOf({ key, keys, hosts, comment }: Draft, example: string): string[] {
   // Until it has hosts, a service with a command needs "web" in order to get a port.
   const web = hosts && keys.command !== undefined && keys.port === undefined ? { web: {} } : {}
   const all = { ...Object.fromEntries(FIRST_KEYS.map((name) => [name, undefined])), ...web, ...keys }
-  const example = `${(key === 'web' && keys.path === '.' ? project : key).toLowerCase().replaceAll('_', '-')}.example`
   const lines = [
     ...(comment === undefined ? [] : [`# ${plain(comment)}`]),
     ...Object.entries(all).flatMap(([name, value]) => (value === undefined ? [] : entry(name, value).split('\n'))),

@@ -16,6 +16,7 @@ const SETTINGS = z
   .strictObject({
     install: z.union([COMMAND, z.literal(false)]).describe('Shell command that replaces the detected installation'),
     command: z.union([COMMAND, z.literal(false)]).describe('Shell command that replaces the detected build'),
+    dockerfile: z.literal(false).describe('Builds the folder as if it had no Dockerfile'),
     packages: z
       .array(z.string().regex(/^[a-z\d][a-z\d+.-]*[a-z\d+]$/, 'must be the name of a Debian package, such as ffmpeg'))
       .max(64)

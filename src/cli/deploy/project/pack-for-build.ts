@@ -43,7 +43,17 @@ export async function packForBuild(
         note ?? `${options.name} has none. Install the packages in a Dockerfile of your own, or on the nodes`
       throw new SpecError('build', `"build.packages" is for a generated Dockerfile. ${cause}`)
     }
-    return withNotes(await packSource(folder, output, options, build), note === undefined ? [] : [note])
+    const { project } = options
+    if (build.dockerfile === false && project.manifest['container'])
+      throw new SpecError(
+        'build',
+        `"build.dockerfile" is false, so "container" needs an app in Python, Ruby, PHP, Go or Java, and no "image" or "build". Remove one of the two`,
+      )
+    const manifest = { ...project.manifest, ...(build.dockerfile === false && { container: false }) }
+    return withNotes(
+      await packSource(folder, output, { ...options, project: { ...project, manifest } }, build),
+      note === undefined ? [] : [note],
+    )
   }
   if (!form) return withoutImage()
   const ofNode = `${options.name} uses the nodes' own ${form.title}, because`

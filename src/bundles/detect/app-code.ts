@@ -1,0 +1,70 @@
+/* Reads an app's code for signs of what it needs. Patterns miss things, so nothing but `p2p init` may depend on them. */
+import type { CodeFile } from './app-variables.ts'
+import { statsOf, text } from './project.ts'
+
+const FILES_MAX = 2_000
+const FILE_BYTES_MAX = 256 * 1_024
+const CODE =
+  /\.([cm]?[jt]sx?|py|rb|php|go|java|kt|prisma)$|^config\/.*\.(ya?ml|json)$|^bin\/www$|\/application(-prod\w*)?\.(properties|ya?ml)$/
+const NOT_SERVED =
+  /(^|\/)(\.|(_*tests?_*|spec|e2e|cypress|docs?|examples?|vendor|static|scripts|tasks|seed(er)?s|stubs)\/|(conftest|seed|(playwright|vitest|jest|cypress)\.config)\.|(environments|settings|config)\/(dev|development|local|test|testing|ci|staging)\.)|[._](test|spec|min|d)\.|(^|\/)public\/.*(?<!\.php)$/
+const COMMENT = /^[ \t]*(#|\/\/|\/?\*).*/gm
+
+/** The first group that matches is the sign's value. */
+const SIGNS = {
+  /** With a driver that its language or ORM has built in. */
+  opensDatabase:
+    /["']sqlite3?:(?!\/*:memory)|sqlite3\.connect\(|\/sqlite"|(node|bun):sqlite|new \\?(SQLite3|PDO|mysqli)\(|(mysqli|pg)_connect\(|\bSQLAlchemy\(/,
+  /** The relative path of a SQLite file. */
+  sqliteFile:
+    /["'`](?:jdbc:sqlite:|sqlite(?:\+\w+)?:\/\/\/|file:)?(?:\.\/)?((?:\w[\w-]*\/)?\w[\w.-]*\.(?:db|sqlite3?))["'`?]/,
+  createsTables:
+    /\.create_all\b|\bAutoMigrate\(|\b(?:[sS]equelize|db)\s*\.sync\(|synchronize: *true|migrationsRun: *true|\bmigrate\.New\w*\(|goose\.Up|\.Schema\.Create\(|generate_schemas|^[^-\n]{0,200}CREATE TABLE IF NOT EXISTS/m,
+  emptiesTables: /\.sync\(\{ *force: *true/,
+  requiresTls:
+    /ssl_require *= *True|\bssl["']?: *(?:true\b|["']require|\{[^}]{0,80}rejectUnauthorized)|sslmode["']? *[=:] *["']?require/,
+  /** A variable by which the app recognises another platform. */
+  platform:
+    /["'.](DYNO|RENDER|FLY_APP_NAME|RAILWAY_ENVIRONMENT|WEBSITE_HOSTNAME)(?:["']\)? +(?:not )?in os\.environ|["'][\])])/,
+  port: /(?:\.listen\(\s*(?:\{\s*port: *)?|\b(?:const|let|var) (?:port|PORT)(?:: number)? = |(?:ListenAndServe|\.Run|\.Start|\.Listen)\("[\w.]*:|\bAddr: +"[\w.]*:|\.run\([^)\n]{0,80}\bport=|\.start\()(\d{4})\b/,
+  listensOnLoopback:
+    /(?:ListenAndServe|\.Run|\.Start|\.Listen)\("(?:localhost|127\.0\.0\.1):|\b(?:app|uvicorn)\.run\((?![^)]{0,200}(?:host|0\.0\.0\.0))/,
+  /** The folder that receives uploads. */
+  uploads:
+    /(?:multer\(\{\s*dest: *|\bdestination: *|\bcb\(null, *(?=["'`][./\w-]*(?:uploads?|images)\b)|UPLOADS?_(?:FOLDER|DIR)\w*["'\]]* *= *)["'`](?:\.\/)?(\w[\w-]*(?:\/[\w-]+)*)\/?["'`]/,
+  writesFiles:
+    /\b(?:writeFile|appendFile)(?:Sync)?\(|createWriteStream\(|transports\.File\(|DailyRotateFile\(|move_uploaded_file\(/,
+  needsEnvFile:
+    /(godotenv)\.Load\([^)]{0,40}\)(?:;|\s+if) err != nil \{\s+(?:log\.Fatal|panic)|SetConfigFile\("\.env"\)|Dotenv::create\w+\([^)]{0,80}\)(?:;\s+\$dotenv)?->load\(/,
+  absolutePath: /["'`]((?:\/var\/(?:data|lib|log|www)|\/mnt)\/[\w./-]*)["'`]/,
+  /** The subfolder whose build the server sends to browsers. */
+  servedFolder: /["'/](client|frontend|web|ui)(?:\/|["'], *["'])(?:build|dist)\b/,
+  /** The subcommand of a Go program that starts its server. */
+  serveCommand: /\b(?:Use|Name): +"(serve|server)["\s]/,
+}
+
+export type CodeSigns = Partial<Record<keyof typeof SIGNS, { file: string; value: string }>>
+
+/** Returns the files that may run in production, those near the top first. */
+export function appCode(folder: string, paths: readonly string[]): CodeFile[] {
+  // A subfolder with its own packages is another app.
+  const others = paths.flatMap((path) => /^(.+\/)package\.json$/.exec(path)?.[1] ?? [])
+  const isOwn = (path: string): boolean =>
+    !others.some((other) => path.startsWith(other) && /(^|\/)(client|front-?end|ui|mobile)\/$/.test(other))
+  return paths
+    .filter((path) => CODE.test(path) && !NOT_SERVED.test(path) && isOwn(path))
+    .sort((a, b) => a.split('/').length - b.split('/').length)
+    .slice(0, FILES_MAX)
+    .filter((path) => (statsOf(folder, path)?.size ?? 0) <= FILE_BYTES_MAX)
+    .map((path) => [path, text(folder, path).replaceAll(COMMENT, '')])
+}
+
+/** Finds the first file with each sign. Migrations do not count, because they run only when a command applies them. */
+export function codeSigns(code: readonly CodeFile[]): CodeSigns {
+  const signs = Object.entries(SIGNS).flatMap(([name, pattern]) => {
+    const [file, source = ''] =
+      code.find(([path, each]) => !/migrat(e|ions?)[/.]/.test(path) && pattern.test(each)) ?? []
+    return file === undefined ? [] : [[name, { file, value: pattern.exec(source)?.[1] ?? '' }]]
+  })
+  return Object.fromEntries(signs) as CodeSigns
+}

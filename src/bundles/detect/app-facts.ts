@@ -88,7 +88,9 @@ const NOT_A_PART =
 
 /** Lists the subfolders that have their own packages, and so may be separate parts of the application. */
 export function partsBelow(folder: string): string[] {
-  const nested = ['apps', 'services', 'src'].flatMap((group) => names(folder, group).map((name) => `${group}/${name}`))
+  const nested = ['apps', 'services', 'src', ...(has(folder, 'frontend/package.json') ? [] : ['frontend'])].flatMap(
+    (group) => names(folder, group).map((name) => `${group}/${name}`),
+  )
   // The modules of a Java project are built together, and any folder of a PHP site may have an index.php.
   const own: Runtime[] = runtimesOf(folder).filter((runtime) => runtime === 'java' || runtime === 'php')
   return [...names(folder, '.'), ...nested].filter(

@@ -27,10 +27,44 @@ function matches(source: string, pattern: RegExp): string[] {
   return Array.from(source.matchAll(pattern), ([, name = '']) => name)
 }
 
-/** Returns a Java project's build file, and those of its modules. */
-function withModules(folder: string, file: string): string {
-  const modules = has(folder, file) || has(folder, file.replace('build', 'settings')) ? names(folder, '.') : []
-  return ['.', ...modules].map((module) => text(folder, `${module}/${file}`)).join('\n')
+/** Until someone runs `go mod tidy`, go.mod also marks modules as indirect that the main package imports. */
+function goDependencies(folder: string): string[] {
+  const source = text(folder, 'go.mod')
+  const main = ['main.go', 'cmd/main.go'].map((file) => text(folder, file)).join('\n')
+  const indirect = matches(source, /^(?:require|\s)\s*(\S+) v\S+ +\/\/ indirect/gm)
+  return [
+    ...matches(source, /^(?:require|\s)\s*(\S+) v\S+\s*$/gm),
+    ...indirect.filter((name) => main.includes(`"${name}`)),
+  ]
+}
+
+/** Returns the folders of a Java project and of its modules. */
+export function javaModules(folder: string): string[] {
+  const isModule = (path: string): boolean =>
+    names(folder, path).some((name) => /^(pom\.xml|(build|settings)\.gradle(\.kts)?)$/.test(name))
+  if (!isModule('.')) return []
+  const top = names(folder, '.').filter((name) => name !== 'node_modules')
+  return ['.', ...top, ...top.flatMap((group) => names(folder, group).map((name) => `${group}/${name}`))].filter(
+    isModule,
+  )
+}
+
+/** Returns what Gradle's files name directly, and through the version catalog. */
+function gradleDependencies(folder: string, modules: readonly string[]): string[] {
+  const source = modules
+    .flatMap((module) => ['', '.kts'].map((end) => text(folder, `${module}/build.gradle${end}`)))
+    .join('\n')
+  const catalog = text(folder, 'gradle/libs.versions.toml')
+  const aliases = matches(source, /^[ \t]*(?!test)\w+[ (]+(?:rootProject\.)?libs\.([\w.]+)/gm).map(
+    (alias) =>
+      new RegExp(String.raw`^${alias.replaceAll('.', '[._-]')} *=.*?(?:"[\w.-]+:|name *= *")([\w.-]+)`, 'm').exec(
+        catalog,
+      )?.[1],
+  )
+  return [
+    ...matches(source, /^[ \t]*(?!test)\w+[ (]+["'][\w.-]+:([\w.-]+)/gm),
+    ...aliases.filter((name) => name !== undefined),
+  ]
 }
 
 /** Lists the packages that the app in a folder needs in production, in any language and in lower case. */
@@ -38,6 +72,7 @@ export function dependencyNames(folder: string): string[] {
   const keysIn = (file: string, path: string): string[] => Object.keys(settingOf(folder, file, path) ?? {})
   const [npm, development] = [keysIn('package.json', 'dependencies'), keysIn('package.json', 'devDependencies')]
   const python = [requirementsOf(folder), settingOf(folder, 'pyproject.toml', 'project.dependencies')].flat().join('\n')
+  const modules = javaModules(folder)
   const gems = text(folder, 'Gemfile').replaceAll(/^group(?: +:(?:development|test),?)+ do$.*?^end/gms, '')
   return [
     ...npm,
@@ -48,15 +83,15 @@ export function dependencyNames(folder: string): string[] {
     ...keysIn('Pipfile', 'packages'),
     ...keysIn('composer.json', 'require'),
     ...matches(gems, /^[ \t]*gem ["']([\w-]+)(?!.*group.*(?:development|test))/gm),
-    ...matches(text(folder, 'go.mod'), /^(?:require|\s)\s*(\S+) v\S+\s*$/gm),
+    ...goDependencies(folder),
     ...(text(folder, 'pom.xml')
       ? matches(
-          withModules(folder, 'pom.xml').replaceAll(/<!--.*?-->/gs, ''),
+          modules
+            .map((module) => text(folder, `${module}/pom.xml`))
+            .join('\n')
+            .replaceAll(/<!--.*?-->/gs, ''),
           /<artifactId>([\w.-]+)<\/artifactId>(?!\s*(?:<version>[^<]*<\/version>\s*)?<scope>test)/g,
         )
-      : matches(
-          withModules(folder, 'build.gradle') + withModules(folder, 'build.gradle.kts'),
-          /^[ \t]*(?!test)\w+[ (]+["'][\w.-]+:([\w.-]+)/gm,
-        )),
+      : gradleDependencies(folder, modules)),
   ].map((name) => name.toLowerCase())
 }

@@ -20,6 +20,7 @@ import { builtSite, packagedApp, shellStartScript, startWords } from './node-app
 import { phpServer } from './php-site.ts'
 import { procfileApp, procfileOf, procfileRelease } from './procfile.ts'
 import { type LookupResult, has, isRunnable, type KnownProgram, names, text } from './project.ts'
+import { runtimesOf } from './runtime-pins.ts'
 
 /** The result of detection. `described` means that the manifest or main file defines how the folder runs. */
 export type Detection =
@@ -151,6 +152,9 @@ function unrecognisedText(folder: string): string {
           'Its Procfile has no "web" line. To run its other processes, create a p2p.yaml with "p2p init --from FOLDER".',
         ]),
     ...(below.length === 0 ? [] : [`These subfolders look deployable: ${below.join(', ')}.`]),
+    ...(runtimesOf(folder).some((runtime) => runtime !== 'node') && procfileOf(folder).size === 0
+      ? ['To name its start command, add a Procfile with the line "web: COMMAND".']
+      : []),
     'For another language or framework, add a Dockerfile.',
     'To run a program, set "exec" in manifest.json. To publish the folder as a static site, put {"web":{"files":"."}} in manifest.json.',
   ].join(' ')

@@ -3,7 +3,7 @@ import type { DatabaseKind } from '../../base/databases.ts'
 import { HOME_PATH } from '../../service/index.ts'
 import { readPackageJson } from '../archive/installed-packages.ts'
 import { javaBuild } from '../build/commands.ts'
-import { dependencyNames } from './dependencies.ts'
+import { dependencyNames, javaModules } from './dependencies.ts'
 import { describeDjango } from './django.ts'
 import { standalonePlace } from './node-apps.ts'
 import { has, names, text } from './project.ts'
@@ -313,7 +313,7 @@ const rack: Description = ({ hasAll }) => hasAll('config.ru') && { name: 'Rack',
 const spring: Description = ({ folder, uses }) => {
   const dependencies = dependencyNames(folder)
   if (!dependencies.some((name) => name.startsWith('spring-boot'))) return false
-  const resources = ['.', ...names(folder, '.')].flatMap((module) =>
+  const resources = javaModules(folder).flatMap((module) =>
     ['', '/config'].map((end) => `${module}/src/main/resources${end}`),
   )
   const files = resources.flatMap((path) => names(folder, path).map((name) => `${path}/${name}`))
@@ -362,7 +362,13 @@ const spring: Description = ({ folder, uses }) => {
       ...(schema === 'create'
         ? ['"ddl-auto" in the settings would empty the database at every start. Keep the variable that overrides it']
         : []),
-      ...(/secret(-?key)?[ =:]+(?!\$)\S{8}/i.test(settings)
+      ...(/secret(-?key)?[ =:]+(?!\$)\S{8}/i.test(
+        files
+          .filter((path) => path.includes('/application'))
+          .map((path) => text(folder, path))
+          .join('\n')
+          .replaceAll(/^\s*#.*/gm, ''),
+      )
         ? ['the settings have a secret that is in the repository. Override it with a variable under "secrets"']
         : []),
       ...(uses('spring-boot-starter-data-r2dbc')
@@ -372,12 +378,24 @@ const spring: Description = ({ folder, uses }) => {
   }
 }
 
-const quarkus: Description = ({ folder, uses }) =>
-  dependencyNames(folder).some((name) => name.startsWith('quarkus-')) && {
+const quarkus: Description = ({ folder, uses }) => {
+  if (!dependencyNames(folder).some((name) => name.startsWith('quarkus-'))) return false
+  const [, setting = '', schema] =
+    /^(?:%prod\.)?(quarkus\.hibernate-orm\.(?:database\.generation|schema-management\.strategy)) *= *(update|drop-and-create)/m.exec(
+      text(folder, 'src/main/resources/application.properties'),
+    ) ?? []
+  const drops = schema === 'drop-and-create'
+  return {
     name: 'Quarkus',
     connect: jdbcVariables('QUARKUS_DATASOURCE_', 'JDBC_URL'),
-    ...(uses('quarkus-flyway') && { env: { QUARKUS_FLYWAY_MIGRATE_AT_START: 'true' }, migratesAtStart: true }),
+    env: {
+      ...(uses('quarkus-flyway') && { QUARKUS_FLYWAY_MIGRATE_AT_START: 'true' }),
+      ...(drops && { [setting.toUpperCase().replaceAll(/\W/g, '_')]: 'update' }),
+    },
+    migratesAtStart: uses('quarkus-flyway') || schema !== undefined,
+    warnings: drops ? [`${setting} would empty the database at every start. Keep the variable that overrides it`] : [],
   }
+}
 
 function jdbcVariables(prefix: string, name: string): NonNullable<Framework['connect']> {
   return (_scheme, url, kind) => ({
@@ -398,6 +416,9 @@ const cakePhp: Description = ({ folder, uses }) =>
     name: 'CakePHP',
     key: { variable: 'SECURITY_SALT' },
     env: { DEBUG: 'false' },
+    ...(text(folder, 'config/app.php').includes('APP_FULL_BASE_URL') && {
+      atHost: (host: string) => ({ APP_FULL_BASE_URL: `https://${host}` }),
+    }),
     driver: /'driver' => (\w+)::class/.exec(text(folder, 'config/app.php'))?.[1]?.toLowerCase(),
     migration: uses('cakephp/migrations') ? 'php bin/cake.php migrations migrate' : undefined,
   }

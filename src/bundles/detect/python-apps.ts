@@ -32,10 +32,11 @@ function djangoSite(folder: string): KnownProgram | undefined {
   // wsgi.py is in one of the parent packages of the settings module. For example, `config.settings.production` implies `config.wsgi`.
   const packages = settings.split('.').map((_, index, parts) => parts.slice(0, index + 1))
   const project = packages.find((parts) => has(folder, `${parts.join('/')}/wsgi.py`)) ?? packages[0] ?? []
+  const isAsgi = !has(folder, `${project.join('/')}/wsgi.py`) && has(folder, `${project.join('/')}/asgi.py`)
   return {
     name: 'a Django site',
     why: 'it has manage.py',
-    exec: gunicorn(`${project.join('.')}.wsgi`),
+    exec: isAsgi ? uvicorn(`${project.join('.')}.asgi:application`) : gunicorn(`${project.join('.')}.wsgi`),
     hint: 'ALLOWED_HOSTS must include the hostname. Gunicorn serves no static files: use WhiteNoise, or deploy what collectstatic writes to STATIC_ROOT as a site at HOST/static',
   }
 }

@@ -640,3 +640,45 @@ test('adds the workers and volumes that the code calls for', async (t) => {
     [goApp('err := godotenv.Load()\nif err != nil {\nlog.Fatal(err)'), { web: { build: { install: 'touch .env' } } }],
   ])
 })
+
+test("respects an image's own folders, and reads the modules of a Java project", async (t) => {
+  const sqlite = nodeApp('process.env.DATABASE_URL', ['better-sqlite3'])
+  await checkGuesses(t, [
+    [{ ...sqlite, Dockerfile: 'FROM a\nENV DATABASE_URL=file:/store/a.db' }, { web: { volumes: ['data:/store'] } }],
+    [
+      { ...djangoApp('env.db()', 'psycopg', 'src/'), Dockerfile: 'FROM a\nWORKDIR /app/src\nCMD poetry run gunicorn' },
+      { web: { release: 'poetry run python3 manage.py migrate --noinput' } },
+    ],
+    [
+      {
+        'settings.gradle.kts': '',
+        'server/api/build.gradle.kts': 'implementation(libs.spring.web)\nruntimeOnly(libs.db)',
+        'gradle/libs.versions.toml':
+          'spring-web = "a:spring-boot-starter-web:3"\ndb = { group = "a", name = "postgresql" }',
+      },
+      { db: {}, web: { env: { SPRING_DATASOURCE_USERNAME: '{url:db.user}' } } },
+    ],
+    [
+      {
+        'pom.xml': '<artifactId>quarkus-rest</artifactId>',
+        'src/main/resources/application.properties': 'quarkus.hibernate-orm.database.generation=drop-and-create',
+      },
+      { web: { env: { QUARKUS_HIBERNATE_ORM_DATABASE_GENERATION: 'update' } } },
+    ],
+    [
+      {
+        'go.mod': 'module a\nrequire github.com/lib/pq v1.0.0 // indirect',
+        'main.go': 'import _ "github.com/lib/pq"\nDir("./client/dist")',
+        'client/package.json': '{"scripts":{"build":"a"}}',
+      },
+      { db: {}, web: { build: true } },
+      /warning: client has its own packages/,
+    ],
+    [{ 'deno.json': '', 'main.ts': '' }, {}, /warning: no build uses deno\.json/],
+    [
+      { 'manage.py': 'DJANGO_SETTINGS_MODULE", "a.settings"', 'a/asgi.py': '', 'requirements.txt': '' },
+      {},
+      /uvicorn .*a\.asgi:application/,
+    ],
+  ])
+})

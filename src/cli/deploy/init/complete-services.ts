@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, posix } from 'node:path'
 import { messageOf } from '../../../base/errors.ts'
 import {
   appFacts,
@@ -30,7 +30,7 @@ const OTHER_NEEDS: readonly [RegExp, advice: string][] = [
     /^(.*elasticsearch|opensearch-py|searchkick|amqplib|pika|kafkajs|.*-starter-amqp|spring-kafka|dalli|pymemcache|mssql|mssql-jdbc|ojdbc\d+)$/,
     'If it needs that server, add it as a service with "image"',
   ],
-  [/^(whenever|clockwork|django-crontab)$/, 'Add its jobs as services with "cron"'],
+  [/^(whenever|django-crontab)$/, 'Add its jobs as services with "cron"'],
   [/^(h2|hsqldb)$/, 'If it uses that database in production, put its file in a volume'],
   [/^(puppeteer|playwright)$/, 'Its browser needs a Dockerfile'],
   [
@@ -61,10 +61,7 @@ export async function completeServices(proposal: Proposal): Promise<void> {
         const own = Object.entries(app.framework?.env ?? {}).filter(([name]) => !image?.variables.has(name))
         addVariables(draft, Object.fromEntries(own))
         addVolumes(proposal, draft, app, image)
-        if (image && installsOnOldDebian(image))
-          proposal.warnings.add(
-            `${draft.dockerfile} will probably fail to install packages, because ${image.base} has a Debian that is no longer maintained. Use a newer image`,
-          )
+        if (image) checkImage(proposal, draft, image, folder)
         if (image && draft.hosts) proposeImagePort(proposal, draft, app, image)
         const hasDatabase = connectDatabases(proposal, draft, app, image)
         proposeVariables(proposal, draft, app, host)
@@ -80,6 +77,18 @@ export async function completeServices(proposal: Proposal): Promise<void> {
   }
 }
 
+function checkImage({ warnings }: Proposal, { dockerfile }: Draft, image: ImageLayout, folder: string): void {
+  if (installsOnOldDebian(image))
+    warnings.add(
+      `${dockerfile} will probably fail to install packages, because ${image.base} has a Debian that is no longer maintained. Use a newer image`,
+    )
+  const [, listed = ''] = /\bpip3? install.* -r (?:\.\/)?(\S+)/.exec(image.steps) ?? []
+  if (listed !== 'requirements.txt' && [listed, 'requirements.txt'].every((file) => sourceText(folder, file) !== ''))
+    warnings.add(
+      `${dockerfile} installs ${listed}, but these guesses follow requirements.txt. Check that it has the same database drivers`,
+    )
+}
+
 function addWorkers(proposal: Proposal, main: Draft, { framework }: AppFacts, folder: string): Draft[] {
   const image = main.dockerfile === undefined ? undefined : imageLayout(folder, main.dockerfile)
   const kinds = [
@@ -88,7 +97,7 @@ function addWorkers(proposal: Proposal, main: Draft, { framework }: AppFacts, fo
   ] as const
   return kinds.flatMap(([key, jobs, command]) => {
     if (command === undefined) return []
-    if (isContainer(main) && !(image && runsOnlyServer(image))) {
+    if (isContainer(main) && !(image && runsOnlyServer(image) && !command.includes('--workdir'))) {
       proposal.warnings.add(`unless the image runs the ${jobs}, add a service with "command: ${command}"`)
       return []
     }
@@ -159,7 +168,9 @@ function addMigration(
 }
 
 /** Returns undefined if the image may lack the command, as it often lacks the development packages of Node.js. */
-function commandInImage(command: string, { startup, steps }: ImageLayout): string | undefined {
+function commandInImage(written: string, { startup, steps, directory }: ImageLayout): string | undefined {
+  // The image may already be in the subfolder with manage.py.
+  const command = written.replace(` ${posix.basename(directory ?? '')}/manage.py`, ' manage.py')
   if (/\/activate\b|venv\/bin\//.test(startup)) return undefined
   if (/^(ruby|bundle|php|python3) /.test(command))
     return (/\b(poetry|pipenv|uv|pdm) run /.exec(startup)?.[0] ?? '') + command
@@ -176,16 +187,12 @@ function completeBuild(proposal: Proposal, draft: Draft, app: AppFacts): void {
   if (!build || isContainer(draft)) return
   proposal.guesses.add('A node installs the packages and runs the build')
   if (followsNewestNode) proposal.unpinned.set(path, datedPackage)
-  const line = framework?.build
-    ? `${'build' in scripts && !app.runtimes.includes('java') ? `${app.packageManager} run build && ` : ''}${framework.build}`
-    : framework?.migration
-      ? undefined
-      : nodeBuild(proposal, draft, app)
+  const line = buildCommand(proposal, draft, app)
   if (line !== undefined) addToBuild(draft, { command: line })
   if (framework?.buildEnv) addToBuild(draft, { env: framework.buildEnv })
   if (
     MIGRATES.test(
-      `${line === undefined || / run build\b/.test(line) ? scripts['build'] : ''} ${scripts['postinstall']}`,
+      `${line === undefined || / run build( |$)/.test(line) ? scripts['build'] : ''} ${scripts['postinstall']}`,
     )
   )
     proposal.warnings.add(
@@ -207,6 +214,15 @@ function completeBuild(proposal: Proposal, draft: Draft, app: AppFacts): void {
   const generated = Object.keys(secrets).filter((name) => typeof secrets[name] === 'object')
   if (framework?.loadsInBuild && generated.length > 0)
     addToBuild(draft, { secrets: generated.slice(0, BUILD_SECRETS_MAX) })
+}
+
+/** Returns a command for a build that detection would leave incomplete. It replaces all detected steps. */
+function buildCommand(proposal: Proposal, draft: Draft, app: AppFacts): string | undefined {
+  const { framework, runtimes, scripts, packageManager } = app
+  const compiles = runtimes.includes('go') || runtimes.includes('java')
+  if (framework?.build !== undefined)
+    return `${'build' in scripts && !compiles ? `${packageManager} run build && ` : ''}${framework.build}`
+  return runtimes.includes('node') && !compiles && !framework?.migration ? nodeBuild(proposal, draft, app) : undefined
 }
 
 /** Returns a build command if the script "build" would leave something out. */
@@ -299,6 +315,12 @@ function nameGaps(proposal: Proposal, main: Draft, app: AppFacts): void {
   const { warnings } = proposal
   const { framework, dependencies, signs } = app
   for (const warning of framework?.warnings ?? []) warnings.add(warning)
+  const foreign = isContainer(main)
+    ? undefined
+    : ['deno.json', 'deno.jsonc', 'mix.exs', 'Cargo.toml'].find((file) =>
+        existsSync(join(proposal.folder, main.keys.path ?? '.', file)),
+      )
+  if (foreign !== undefined) warnings.add(`no build uses ${foreign}. If the server is written for it, add a Dockerfile`)
   for (const [pattern, advice] of OTHER_NEEDS) {
     const name = dependencies.find((each) => pattern.test(each))
     if (name !== undefined) warnings.add(`${main.key} depends on ${name}. ${advice}`)

@@ -5,6 +5,7 @@ import {
   dockerfileProblem,
   folderProcesses,
   imageLayout,
+  languageOf,
   partsBelow,
   runsOnlyParts,
 } from '../../../bundles/index.ts'
@@ -46,6 +47,11 @@ export async function addFromFolder(proposal: Proposal): Promise<void> {
       part instanceof DeployError || !part.main ? { main: { notes: [], needsNetwork: true }, others: new Map() } : part
     const [main] = addProcesses(proposal, path, isUnique ? basename(path) : path, { ...known, isBuilt: true })
     guesses.add(`${main?.key} is the workspace's app in ${path}`)
+  }
+  // A workspace lists only the apps in JavaScript.
+  for (const path of apps.length > 0 ? partsBelow(folder).filter((each) => languageOf(join(folder, each))) : []) {
+    const part = apps.includes(path) ? undefined : await processesOf(proposal, path)
+    if (part && !(part instanceof DeployError)) addProcesses(proposal, path, basename(path), part)
   }
   addProcesses(proposal, '.', 'web', own)
 }

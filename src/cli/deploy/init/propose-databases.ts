@@ -43,7 +43,7 @@ function useOf(store: DatabaseKind | 'sqlite'): Use {
 
 /** Returns the kind of database that a URL's scheme or a selector's value names. */
 function storeNamed(word: string): DatabaseKind | 'sqlite' | undefined {
-  const name = word.replace(/^jdbc:|^django\.db\.backends\.|\+.*/g, '')
+  const name = word.replace(/(?<=^pg)x$|^jdbc:|^django\.db\.backends\.|\+.*/g, '')
   return name.startsWith('redis') ? 'redis' : name === 'file' ? 'sqlite' : sqlStoreOf(name)
 }
 
@@ -230,7 +230,7 @@ function connectMongo(proposal: Proposal, draft: Draft, app: AppFacts, hasTables
     ...[...read].filter((name) =>
       schemes.has(name)
         ? schemes.get(name)?.startsWith('mongodb')
-        : /MONGO\w*_?(URL|URI|STRING)$/.test(name) ||
+        : /MONGO(DB|\w*(URL|URI|STRING))?$/.test(name) ||
           (!hasTables && /^(DB|DATABASE|ATLAS)_(URL|URI|STRING)$/.test(name)),
     ),
     ...(app.framework?.name === 'Spring Boot' ? ['SPRING_DATA_MONGODB_URI', 'SPRING_MONGODB_URI'] : []),
@@ -298,7 +298,12 @@ function connectSqlite(proposal: Proposal, draft: Draft, app: AppFacts, image: I
     ...variablesFor(app, 'sql', 'URL|URI|PATH|FILE(?:_?NAME)?'),
     ...[...variables.read].filter((name) => /^SQLITE_(PATH|FILE)$/.test(name)),
   ]
-  if (variable !== undefined && isSet(draft, variable) && keys.volumes) return true
+  const ofImage = /^(?:[\w+]+:(?:\/\/\/)?)?(\/[\w/.-]+)\/[^/]+$/.exec(image?.variables.get(variable ?? '') ?? '')?.[1]
+  if (variable !== undefined && (isSet(draft, variable) || ofImage !== undefined) && keys.volumes) return true
+  if (ofImage !== undefined && ofImage !== image?.directory) {
+    proposal.guesses.add(`${key} keeps its SQLite database in the volume ${addVolume(draft, 'data', ofImage)}`)
+    return true
+  }
   const example = variables.schemes.get(variable ?? '') ?? ''
   const scheme =
     isBuiltIn || example.startsWith('sqlite+') || drivers.get('sqlite') === 'aiosqlite'
@@ -309,7 +314,7 @@ function connectSqlite(proposal: Proposal, draft: Draft, app: AppFacts, image: I
   if (variable !== undefined && scheme !== undefined && isWritable && !isSet(draft, variable)) {
     const prefix = /UR[LI]$/.test(variable) || scheme === 'file:' ? scheme : ''
     const own = keys.path === '.' ? 'data' : `${key}-data`
-    keys.volumes = [...(keys.volumes ?? []), image ? `${own}:/data` : own]
+    keys.volumes = [...new Set([...(keys.volumes ?? []), image ? `${own}:/data` : own])]
     addVariables(draft, { [variable]: `${prefix}${image ? '/data' : `{volume:${own}}`}/app.db` })
     addToBuild(draft, { env: { [variable]: `${prefix}:memory:` } })
     proposal.guesses.add(`${key} keeps a new SQLite database in the volume ${own}`)

@@ -26,7 +26,7 @@ export function proposeImagePort(
   const followsPort =
     image.startup !== '' &&
     (app.variables.read.has('PORT') || /\b(npm|pnpm|yarn)\b|\$\{?PORT|\bjava\b/.test(image.startup))
-  const usual = app.variables.read.has('PORT')
+  const usual = [...app.variables.read].some((name) => name === 'PORT' || PORT_VARIABLE.test(name))
     ? 3_000
     : Number(app.signs.port?.value) || (followsPort ? (/\bjava\b/.test(image.startup) ? 8_080 : 3_000) : undefined)
   keys.port = named ?? image.ports[0] ?? (isProxy || image.startup === '' ? undefined : usual)

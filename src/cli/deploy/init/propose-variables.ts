@@ -10,7 +10,7 @@ const OWN_KEY =
 /** Variables for the URL at which visitors reach the app. */
 const OWN_URL =
   /^(((NEXT|NUXT)_)?PUBLIC_)?((APP|SITE|BASE|SERVER|PUBLIC|ROOT|NEXTAUTH|AUTH|BETTER_AUTH|APP_BASE)_URL|URL|ORIGIN)$/
-const LOCAL_URL = /\b(localhost|127\.0\.0\.1|0\.0\.0\.0)\b/
+const LOCAL_URL = /\b(localhost|127\.0\.0\.1|0\.0\.0\.0|\w+\.(test|local))\b/
 /** Values that only suit a developer's machine, or that ask to be replaced. */
 const NOT_FOR_PRODUCTION = /^(|dev|development|local|debug|test)$|your|change|example|replace|xxx|\*\*|[<$]|\.\.\./i
 const MODE = /^(APP_ENV|ENV|ENVIRONMENT|FLASK_ENV|FLASK_CONFIG|GO_ENV)$/
@@ -41,7 +41,7 @@ export function proposeVariables(
     const urls = [...read].filter(
       (name) =>
         OWN_URL.test(name) &&
-        /^https?:\/\/[\w.:]+\/?$/.test(examples.get(name) ?? '') &&
+        /^https?:\/\/[\w.:-]+\/?$/.test(examples.get(name) ?? '') &&
         LOCAL_URL.test(examples.get(name) ?? ''),
     )
     const ofHost = {
@@ -57,6 +57,7 @@ export function proposeVariables(
     if (isSet(draft, name) || PROVIDED.test(name)) continue
     if (required.has(name) && name.endsWith('DEBUG') && /^(true|false)$/i.test(value))
       addVariables(draft, { [name]: 'false' })
+    else if (required.has(name) && name === 'LOG_LEVEL') addVariables(draft, { [name]: 'info' })
     else if (MODE.test(name) && /^(development|local)$/.test(value) && !framework?.optional?.test(name))
       addVariables(draft, { [name]: 'production' })
     else if (required.has(name) && suitsProduction(name, value) && (isContainer(draft) || !name.endsWith('_PORT'))) {
@@ -95,7 +96,7 @@ export function nameVariables({ guesses, warnings }: Proposal, draft: Draft, { f
     if (looksLikeSecret(name, 'value')) return 'credentials'
     if (LOCAL_URL.test(examples.get(name) ?? '') || /^(VITE|REACT_APP|NEXT_PUBLIC)_.*(URL|HOST|ENDPOINT)/.test(name))
       return 'addresses'
-    return exampleFile === undefined || examples.has(name) ? 'others' : 'unlisted'
+    return !framework?.optional || exampleFile === undefined || examples.has(name) ? 'others' : 'unlisted'
   })
   const list = (names: string[]): string => cutText(names.join(', '), NAMES_CHARACTERS_MAX)
   const forBuild =
@@ -112,6 +113,6 @@ export function nameVariables({ guesses, warnings }: Proposal, draft: Draft, { f
     warnings.add(`${draft.key} reads addresses. Set those that it needs in production: ${list(groups.addresses)}`)
   if (groups.others)
     guesses.add(
-      `${exampleFile ?? 'The code'} also has these variables. Set those that ${draft.key} needs: ${list(groups.others)}`,
+      `${exampleFile === undefined ? 'The code also has' : `The code and ${exampleFile} also have`} these variables. Set those that ${draft.key} needs: ${list(groups.others)}`,
     )
 }

@@ -27,6 +27,7 @@ const SIGNS = {
   platform:
     /["'.](DYNO|RENDER|FLY_APP_NAME|RAILWAY_ENVIRONMENT|WEBSITE_HOSTNAME)(?:["']\)? +(?:not )?in os\.environ|["'][\])])/,
   port: /(?:\.listen\(\s*(?:\{\s*port: *)?|\b(?:const|let|var) (?:port|PORT)(?:: number)? = |(?:ListenAndServe|\.Run|\.Start|\.Listen)\("[\w.]*:|\bAddr: +"[\w.]*:|\.run\([^)\n]{0,80}\bport=|\.start\()(\d{4})\b/,
+  listens: /\blisten\b|\bserve\(|\.start\(|startStandaloneServer\(/,
   listensOnLoopback:
     /(?:ListenAndServe|\.Run|\.Start|\.Listen)\("(?:localhost|127\.0\.0\.1):|\b(?:app|uvicorn)\.run\((?![^)]{0,200}(?:host|0\.0\.0\.0))/,
   /** The folder that receives uploads. */

@@ -141,6 +141,9 @@ const laravel: Description = ({ folder, hasAll, uses }) => {
     volumes: { storage: 'storage/app' },
     key: { variable: 'APP_KEY', length: 32 },
     env: { LOG_CHANNEL: 'stderr' },
+    ...(text(folder, '.env.example').includes('APP_URL=') && {
+      atHost: (host: string) => ({ APP_URL: `https://${host}` }),
+    }),
     driver: ['ext-pdo_pgsql', 'ext-pgsql', 'ext-pdo_mysql'].find(uses) ?? driver?.[1],
     // The variable for a URL depends on Laravel's version, and these do not.
     connect: (scheme, url) => ({

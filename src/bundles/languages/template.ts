@@ -89,10 +89,14 @@ export class TemplateApp {
   /** Adds Node.js, which builds assets. It goes before {@link user}. */
   node(isNeeded = this.has('package.json')): string[] {
     if (!isNeeded) return []
-    if (/"(@rails\/webpacker|laravel-mix)": *"\D*[1-5]\./.test(text(this.folder, 'package.json')))
+    const version = this.version('node')
+    if (
+      Number.parseInt(version, 10) > 16 &&
+      /"(@rails\/webpacker|laravel-mix)": *"\D*[1-5]\./.test(text(this.folder, 'package.json'))
+    )
       this.notes.push('Warning: webpack 4 fails on Node.js 17 or later. Write 16 in .node-version')
     return [
-      `COPY --from=node:${this.version('node')}-slim /usr/local /opt/node`,
+      `COPY --from=node:${version}-slim /usr/local /opt/node`,
       `ENV PATH=$PATH:${APP_HOME}/.local/bin:/opt/node/bin npm_config_cache=${APP_HOME}/.cache/npm`,
     ]
   }

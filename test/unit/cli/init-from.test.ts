@@ -548,6 +548,7 @@ test('makes the app and the node agree on the port', async (t) => {
     [goApp('http.ListenAndServe(":3000", nil)'), { web: { port: 3_000 } }],
     [goApp('os.Getenv("HTTP_ADDR")'), { web: { env: { HTTP_ADDR: ':{port}' } } }],
     [nodeApp('app.listen(process.env.APP_PORT)'), { web: { env: { APP_PORT: '{port}' } } }],
+    [nodeApp('export default app'), {}, /warning: no code was found that starts a server/],
     [nodeApp('app.listen(4000)'), {}, /warning: server\.js listens on port 4000/],
     [{ ...flask, 'app.py': 'app.run(debug=True)' }, {}, /warning: app\.py listens on localhost/],
     [{ Dockerfile: 'FROM a\nEXPOSE 80\nCMD ["uvicorn", "--port", "8000"]' }, { web: { port: 8_000 } }],

@@ -54,6 +54,15 @@ export function proposeOwnPort(
     warnings.add(
       `${listensOnLoopback.file} listens on localhost, which is not reachable in a container. Make it listen on 0.0.0.0`,
     )
+  if (
+    !isGenerated &&
+    !app.signs.listens &&
+    app.dependencies.includes('express') &&
+    (keys.command ?? app.startup).startsWith('node ')
+  )
+    warnings.add(
+      `no code was found that starts a server, so ${key} may be a serverless function. Make it listen on process.env.PORT`,
+    )
   if (read.includes('PORT') || (keys.command ?? app.startup).includes('PORT')) return
   const [variable] = read.flatMap((name) => Object.entries(portVariable(name, isGenerated)))
   if (variable) {

@@ -1,6 +1,6 @@
 import { posix } from 'node:path'
 import { dependencyNames } from './dependencies.ts'
-import type { Framework } from './frameworks.ts'
+import type { Framework } from './framework.ts'
 import { has, text } from './project.ts'
 import { djangoRoot, settingsModule } from './python-apps.ts'
 

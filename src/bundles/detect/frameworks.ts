@@ -5,46 +5,9 @@ import { readPackageJson } from '../archive/installed-packages.ts'
 import { javaBuild } from '../build/commands.ts'
 import { dependencyNames, javaModules } from './dependencies.ts'
 import { describeDjango } from './django.ts'
+import type { Framework, Variables } from './framework.ts'
 import { standalonePlace } from './node-apps.ts'
 import { has, names, text } from './project.ts'
-
-type Variables = Record<string, string>
-
-export interface Framework {
-  name: string
-  scratch?: string[]
-  /** Folders with users' files, by the name of their volume. */
-  volumes?: Record<string, string>
-  /** The variable of a random key without which it does not start. */
-  key?: { variable: string; length?: number }
-  /** Set if its build runs the app's code, which may insist on its keys. */
-  loadsInBuild?: true
-  /** The variables that select production. */
-  env?: Variables
-  /** Returns the variables that tell it its hostname. */
-  atHost?: (host: string) => Variables
-  /** Matches the variables that its generated files mention, and that few apps need. */
-  optional?: RegExp
-  buildEnv?: Variables
-  /** A step of the build that is not detected. */
-  build?: string | undefined
-  /** The variable from which it reads the URL of Redis, if its code need not. */
-  redis?: string
-  /** The database that its settings choose, in the words of a driver. */
-  driver?: string | undefined
-  /** Returns the variables for an SQL server whose URLs have this scheme. @param url returns the placeholder of its URL, or of a part such as `.host` */
-  connect?: (scheme: string, url: (part?: string) => string, kind: DatabaseKind) => Variables
-  /** Returns the variables that put SQLite in the first of `volumes`. */
-  sqlite?: (directory: string) => Variables
-  migration?: string | undefined
-  migratesAtStart?: boolean
-  /** The command that runs background jobs. */
-  worker?: string | undefined
-  /** The command that starts periodic jobs. */
-  scheduler?: string | undefined
-  /** What the user has to check, as sentences without final full stops. */
-  warnings?: string[]
-}
 
 interface App {
   folder: string

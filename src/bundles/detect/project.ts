@@ -54,12 +54,17 @@ export function text(folder: string, path: string): string {
   return new TextDecoder(encoding).decode(bytes).replaceAll(/\r\n?/g, '\n')
 }
 
-/** Returns the sorted names in a subfolder, excluding hidden files. Returns an empty array if the folder does not exist. */
+/** Returns the sorted names in a subfolder, excluding hidden files. Returns an empty array if the folder is missing or unreadable. */
 export function names(folder: string, path: string): string[] {
   if (!statsOf(folder, path)?.isDirectory()) return []
-  return readdirSync(join(folder, path))
-    .filter((name) => !name.startsWith('.'))
-    .sort()
+  try {
+    return readdirSync(join(folder, path))
+      .filter((name) => !name.startsWith('.'))
+      .sort()
+  } catch {
+    // A development database's folder often belongs to another user.
+    return []
+  }
 }
 
 const SCRIPT_BYTES_MAX = 64 * 1_024

@@ -82,7 +82,7 @@ function checkImage({ warnings }: Proposal, { dockerfile }: Draft, image: ImageL
     warnings.add(
       `${dockerfile} will probably fail to install packages, because ${image.base} has a Debian that is no longer maintained. Use a newer image`,
     )
-  const [, listed = ''] = /\bpip3? install.* -r (?:\.\/)?(\S+)/.exec(image.steps) ?? []
+  const [, listed = ''] = /\bpip3? install.* -r (?:\.?\/)?(\S+)/.exec(image.steps) ?? []
   if (listed !== 'requirements.txt' && [listed, 'requirements.txt'].every((file) => sourceText(folder, file) !== ''))
     warnings.add(
       `${dockerfile} installs ${listed}, but these guesses follow requirements.txt. Check that it has the same database drivers`,

@@ -552,6 +552,7 @@ test('makes the app and the node agree on the port', async (t) => {
     [nodeApp('app.listen(4000)'), {}, /warning: server\.js listens on port 4000/],
     [{ ...flask, 'app.py': 'app.run(debug=True)' }, {}, /warning: app\.py listens on localhost/],
     [{ Dockerfile: 'FROM a\nEXPOSE 80\nCMD ["uvicorn", "--port", "8000"]' }, { web: { port: 8_000 } }],
+    [{ Dockerfile: 'FROM a\nEXPOSE 80 81\nCMD pg_isready -p 5432 && ./app' }, { web: { port: 80 } }],
   ])
 })
 

@@ -2,6 +2,8 @@ import { type AppFacts, fixedPort, type ImageLayout } from '../../../bundles/ind
 import { addVariables, type Draft, type Proposal } from './proposal.ts'
 
 const PORT_VARIABLE = /^(APP|SERVER|HTTP|API|WEB|LISTEN)_PORT$/
+const SERVER_LINE =
+  /\b(gunicorn|uvicorn|hypercorn|daphne|puma|rails s\w*|flask|fastapi|streamlit|next|serve)\b[^;&|\n]*/g
 const ADDRESS_VARIABLE = /^((APP|SERVER|HTTP|LISTEN|BIND|HTTP_SERVER)_)?ADDR(ESS)?$/
 
 /** Returns the variable with its value, if it sets where an app listens. Only a container may listen on all addresses. */
@@ -19,22 +21,27 @@ export function proposeImagePort(
 ): void {
   const { key, keys } = draft
   if (keys.port !== undefined) return
-  const named = fixedPort(keys.command ?? image.startup)
-  if (image.ports.length === 1 && (named ?? image.ports[0]) === image.ports[0]) return
-  const isProxy = /nginx|caddy|apache|httpd/.test(image.startup + image.base)
-  // The node passes the port to the app as PORT.
-  const followsPort =
-    image.startup !== '' &&
-    (app.variables.read.has('PORT') || /\b(npm|pnpm|yarn)\b|\$\{?PORT|\bjava\b/.test(image.startup))
-  const usual = [...app.variables.read].some((name) => name === 'PORT' || PORT_VARIABLE.test(name))
-    ? 3_000
-    : Number(app.signs.port?.value) || (followsPort ? (/\bjava\b/.test(image.startup) ? 8_080 : 3_000) : undefined)
-  keys.port = named ?? image.ports[0] ?? (isProxy || image.startup === '' ? undefined : usual)
+  const { startup, ports, base } = image
+  const isProxy = /nginx|caddy|apache|httpd|thrust|supervisor/.test(startup + base)
+  // A script may name other ports, such as that of the database for which it waits.
+  const server = isProxy ? '' : ((keys.command ?? startup).match(SERVER_LINE)?.at(-1) ?? '')
+  const declared = fixedPort(server) ?? ports[0]
+  if (ports.length === 1 && declared === ports[0]) return
+  keys.port = declared ?? (isProxy || startup === '' ? undefined : undeclaredPort(draft, app, startup))
   if (keys.port === undefined)
     warnings.add(`${draft.dockerfile} exposes no port. Unless its base image does, set "port" for ${key}`)
   else guesses.add(`${key} serves HTTP on port ${keys.port} in its container`)
-  const own = keys.port === undefined || (named ?? image.ports[0]) ? [] : [...app.variables.read]
-  for (const name of own) addVariables(draft, portVariable(name, true))
+}
+
+/** Any port suits an app that reads it from a variable. The node itself sets PORT. */
+function undeclaredPort(draft: Draft, { variables, signs }: AppFacts, startup: string): number | undefined {
+  const isJava = /\bjava\b/.test(startup)
+  const own = [...variables.read, ...(isJava ? ['SERVER_PORT'] : [])].flatMap((name) =>
+    Object.entries(portVariable(name, true)),
+  )
+  addVariables(draft, Object.fromEntries(own))
+  if (own.length > 0 || variables.read.has('PORT')) return isJava ? 8_080 : 3_000
+  return Number(signs.port?.value) || (/\b(npm|pnpm|yarn)\b|\$\{?PORT/.test(startup) ? 3_000 : undefined)
 }
 
 /**

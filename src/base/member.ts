@@ -115,6 +115,8 @@ export interface NodeRecord {
   publicAddresses?: string[] | undefined
   /** The `publicAddresses` that the node knows only from other nodes' reports. They are never published in a DNS zone. */
   reportedAddresses?: string[] | undefined
+  /** The key `public_address`, if `addresses` lacks it, as when `bind_address` excludes its interface. Only a gateway answers there. */
+  gatewayAddress?: string | undefined
   /** Configured addresses at which this node has reached a coordinator, if they are not on that coordinator's interfaces. */
   seeds?: Seed[] | undefined
   /** The live peers that the node cannot dial, and how it reaches them instead. */

@@ -22,6 +22,7 @@ export type RecordPatch = Partial<
     | 'addresses'
     | 'publicAddresses'
     | 'reportedAddresses'
+    | 'gatewayAddress'
     | 'seeds'
     | 'paths'
     | 'services'

@@ -31,6 +31,7 @@ const nodeRecord = z.object({
   softwareVersion: z.string().max(64),
   features: z.array(z.string().max(32)).max(64).optional(),
   addresses: z.array(z.string().max(300)).max(ADDRESSES_MAX),
+  gatewayAddress: z.string().max(300).optional(),
   reportedAddresses: z.array(z.string().max(300)).max(ADDRESSES_MAX).optional(),
   publicAddresses: z.array(z.string().max(300)).max(ADDRESSES_MAX).optional(),
   seeds: z

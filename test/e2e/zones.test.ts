@@ -228,6 +228,10 @@ test('neither a private address nor one that only other nodes report is publishe
   await world.run(5)
   assert.deepEqual(await world.resolve(), [B, C])
   assert.match(world.zones.list()[0]?.problems.join() ?? '', /Gateway a .*public_address/)
+
+  world.members.set('a', { addresses: ['10.0.0.1:8001'], gatewayAddress: '192.0.2.8' })
+  await world.run(5)
+  assert.deepEqual(await world.resolve(), ['192.0.2.8', B, C])
 })
 
 test("a name keeps Cloudflare's proxy setting when every gateway is replaced", async (t) => {

@@ -88,8 +88,11 @@ function addressPublisher({
     }).slice(0, Math.max(0, ADDRESSES_MAX - addresses.length))
     const own = [publicAddress ?? [], certified].flat().map((address) => formatHostPort(address, port))
     const reported = found.filter((address) => !own.includes(address))
+    const announced = [...addresses, ...found]
     gossip.update({
-      addresses: [...addresses, ...found],
+      addresses: announced,
+      gatewayAddress:
+        publicAddress && !announced.includes(formatHostPort(publicAddress, port)) ? publicAddress : undefined,
       publicAddresses: found.length > 0 ? found : undefined,
       reportedAddresses: reported.length > 0 ? reported : undefined,
     })

@@ -72,7 +72,7 @@ export function addressProblems(settings: ZoneSettings, gateways: readonly Judge
     const known = `Gateway ${nodeId} (${ownAddresses(member.record).join(', ')}) is not published`
     return settings.is_private
       ? `${known}, because it has no private address. To publish public addresses, add the zone again with --no-private`
-      : `${known}, because the internet cannot reach a private address. Set public_address to an IP address in its config file, or if an interface has that address, check that bind_address and network_interfaces do not exclude it. If the zone is for your own network, add it with --private`
+      : `${known}, because the internet cannot reach a private address. Set public_address to an IP address in its config file. If the zone is for your own network, add it with --private`
   })
 }
 

@@ -83,9 +83,13 @@ export function ownAddresses({
   publicAddresses = [],
   addresses = [],
   reportedAddresses,
+  gatewayAddress,
 }: Partial<NodeRecord> = {}): string[] {
-  return [...publicAddresses, ...addresses]
-    .flatMap((text) => (reportedAddresses?.includes(text) ? [] : (parseHostPort(text)?.host ?? [])))
+  const announced = [...publicAddresses, ...addresses].flatMap((text) =>
+    reportedAddresses?.includes(text) ? [] : (parseHostPort(text)?.host ?? []),
+  )
+  return [gatewayAddress ?? [], announced]
+    .flat()
     .filter((host) => isIP(host) !== 0)
     .map(canonicalAddress)
 }

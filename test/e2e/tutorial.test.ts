@@ -6,15 +6,27 @@ import './support/own-network.ts'
 import assert from 'node:assert/strict'
 import { execFile, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { chmodSync, cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
+import {
+  chmodSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
+import { exampleOf } from '../../scripts/gallery.ts'
 import { RESTIC } from '../../scripts/parts.ts'
 import { findCommand } from '../../src/service/processes/system-tools.ts'
 import { P2P } from './support/node-process.ts'
+import { POSTGRES_PROGRAM } from './support/server-programs.ts'
 
 const PAGE = readFileSync(join(import.meta.dirname, '../../docs/getting-started/tutorial.md'), 'utf8')
 
@@ -35,13 +47,13 @@ const [, QUICK_START = '', GREETING = ''] =
 /** Deploys `db`, which behaves like the PostgreSQL image: it reads the password only once, and trusts its Unix socket. */
 const DEPLOY_LIKE_IMAGE = `
 cp -r postgres db
-sed -i -e '/ALTER ROLE/,+1d' -e 's/--auth=/--auth-local=trust --auth-host=/' -e 's/-k ..$/-k "$PGHOST"/' db/start.sh
+sed -i -e '/ALTER ROLE/,+1d' -e 's/--auth=/--auth-local=trust --auth-host=/' -e 's/-k .*/-k "$PGHOST"/' db/start.sh
 sed -i 's/"PGPORT"/"PGHOST": "{data}", &/' db/manifest.json
 echo first | p2p secrets set db/password
 p2p deploy ./db --name db --count 1 --grant net --healthy-for 1s --secret password=db/password
 `
 
-/** Deploys the tutorial's own manifest with a table, and then converts it as docs/guides/databases.md says. */
+/** Deploys a handwritten manifest with a table, and then converts it as docs/guides/databases.md says. */
 const CONVERT = `
 echo "it's a/password" | p2p secrets set old/password
 echo '{ name: old, services: { db: { path: postgres, grant: net, healthy-for: 1s } } }' > p2p.old.yaml
@@ -65,6 +77,14 @@ function reasonToSkip(): string | false {
   if (missing !== undefined) return `${missing} is not installed`
   if (!existsSync(join(RESTIC.oldest, 'restic'))) return 'restic is not installed'
   return process.env['P2P_TEST_OWN_NETWORK'] === undefined && 'the fixed ports need a network namespace'
+}
+
+/** Lets pip work without a network, with wheels of Debian's packages. The large ones would make each build slow, so the app gets the machine's. */
+function useWheels(cwd: string): void {
+  mkdirSync(join(cwd, 'wheels'))
+  const args = [join(exampleOf('new-django'), 'wheels.py'), 'wheels', 'dj-database-url', 'gunicorn']
+  const requirements = execFileSync('/usr/bin/python3', args, { cwd, encoding: 'utf8' })
+  writeFileSync(join(cwd, 'requirements.txt'), `--no-index\n--find-links wheels\n${requirements}`)
 }
 
 /** Starts capturing all loopback traffic. @returns a function that stops the capture */
@@ -116,9 +136,9 @@ test('the tutorial takes a Django project through a migration, a staging copy, a
     HOME: home,
     PATH: [bin, dirname(process.execPath), RESTIC.oldest, '/usr/bin', process.env['PATH']].join(delimiter),
   }
-  const shell = (script: string) =>
+  const shell = (script: string, folder = cwd) =>
     spawn('bash', ['-e', '-o', 'pipefail', '-c', `exec 2>&1\n${script}`], {
-      cwd,
+      cwd: folder,
       env,
       stdio: ['ignore', 'pipe', 'inherit'],
     })
@@ -146,8 +166,9 @@ test('the tutorial takes a Django project through a migration, a staging copy, a
   t.after(stopCapture)
   let pages = 0
   let duringUpdate: string[] = []
+  let folder = cwd
   for (const { script, shown } of steps) {
-    const child = shell(script)
+    const child = shell(script, folder)
     const closed = once(child, 'close')
     const printed = text(child.stdout)
     if (script.includes('city = ')) duringUpdate = await responsesUntil(closed, home)
@@ -155,6 +176,12 @@ test('the tutorial takes a Django project through a migration, a staging copy, a
     if (process.env['P2P_TUTORIAL_OUTPUT'] === '1' && output !== '')
       console.log(`$ ${script.trim().split('\n').at(-1)}\n${output}`)
     assert.equal(code, Number(/# exits with code (\d+)/.exec(script)?.[1] ?? 0), `${script}\n${output}`)
+    if (script.includes('\ncd guestbook\n')) folder = join(cwd, 'guestbook')
+    if (script.startsWith('p2p init ')) {
+      for (const line of shown?.match(/^[^…\n]+$/gm) ?? [])
+        assert.ok(output.includes(`\n${line}\n`), `${line}\n${output}`)
+      useWheels(folder)
+    }
     for (const line of shown?.match(/^(\S+ {3}\| |.+: nothing to change|Skipped: ).*/gm) ?? [])
       assert.ok(output.includes(line), `${line}\n${output}`)
     if (script.startsWith('p2p move ')) assert.match(output, /^Moved: guestbook-db is on worker-2/m)
@@ -201,6 +228,10 @@ test('the tutorial takes a Django project through a migration, a staging copy, a
   await rotation
   await run('p2p rollback guestbook-db')
   assert.equal(await run(lastPage?.script ?? ''), lastPage?.shown, 'the app logs in with the new password')
+  mkdirSync(join(cwd, 'postgres'))
+  // Two of these servers run at once.
+  for (const [name, content] of Object.entries(POSTGRES_PROGRAM))
+    writeFileSync(join(cwd, 'postgres', name), content.replace('5432', '0'), { mode: 0o755 })
   assert.match(await run(CONVERT), /\n42\n$/)
   await run(`${DEPLOY_LIKE_IMAGE}${ROTATE_IN_IMAGE}${logIn('db')}`)
 

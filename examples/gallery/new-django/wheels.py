@@ -6,11 +6,13 @@ import zipfile
 from pathlib import Path
 
 for name in sys.argv[2:]:
-    installed = importlib.metadata.distribution(name)
-    package = Path(importlib.import_module(name).__file__).parent
-    stem = f'{name}-{installed.version}'
+    module = name.replace('-', '_')
+    installed = importlib.metadata.distribution(module)
+    main = Path(importlib.import_module(module).__file__)
+    package = main.parent if main.stem == '__init__' else main
+    stem = f'{module}-{installed.version}'
     with zipfile.ZipFile(f'{sys.argv[1]}/{stem}-py3-none-any.whl', 'w', zipfile.ZIP_DEFLATED) as wheel:
-        for file in package.rglob('*'):
+        for file in [package, *package.rglob('*')]:
             if file.is_file() and file.suffix != '.pyc':
                 wheel.write(file, file.relative_to(package.parent))
         for file, text in {

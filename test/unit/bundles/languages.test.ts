@@ -147,3 +147,28 @@ test('text from a repository adds no instruction, and reaches its command as one
   })
   await fc.assert(property, { numRuns: 40 })
 })
+
+test('no name of a folder, module, extension or tool reaches a shell as code', async (t) => {
+  for (const code of [';evil', '$(evil)', '`evil`', "';evil;'", '\nRUN evil', ' --evil']) {
+    const name = `a${code}`
+    const assets = JSON.stringify({ packageManager: `pnpm@10.1.0${code}`, engines: { yarn: `1${code}` } })
+    const projects: Files[] = [
+      { 'go.mod': `module ${name}`, 'main.go': 'func main() {}', [`cmd/${name}/main.go`]: 'func main() {}' },
+      { 'index.php': '', 'composer.json': JSON.stringify({ require: { [`ext-${name}`]: '*' } }) },
+      {
+        'index.php': '',
+        'composer.json': '{}',
+        'composer.lock': JSON.stringify({ packages: [{ require: { [`ext-${name}`]: '*' } }] }),
+      },
+      { ...RACK, 'package.json': assets },
+      { ...RACK, 'package.json': assets.replace('packageManager', 'other'), 'yarn.lock': '' },
+      { ...RACK, 'Gemfile.lock': `    puma (6)\nPLATFORMS\n  ${name}\n` },
+      { 'pom.xml': `<artifactId>${name}</artifactId><java.version>21${code}</java.version>` },
+    ]
+    for (const files of projects) {
+      const text = await generated(t, files)
+      assert.match(text, /^FROM /)
+      assert.doesNotMatch(text, /evil/)
+    }
+  }
+})

@@ -23,6 +23,8 @@ export interface NodeReplicasNeeds extends Pick<ReplicaRunnerNeeds, 'nodeId' | '
 export class NodeReplicas {
   readonly #needs: NodeReplicasNeeds
   readonly #runners = new Map<string, ReplicaRunner>()
+  /** Former copies. Other nodes must not take a standby that is stopping for an instance that serves. */
+  readonly #retired = new Set<string>()
 
   constructor(needs: NodeReplicasNeeds) {
     this.#needs = needs
@@ -30,13 +32,13 @@ export class NodeReplicas {
 
   /** Call this as soon as a plan is stored. A standby must be cut off before it is asked for its position. */
   applyPlan(): void {
-    const { plan, host } = this.#needs
+    const { plan } = this.#needs
     this.#needs.enforceRoutes?.()
     for (const [service, runner] of this.#runners) {
       if (plan.assignment(service)?.replication) continue
       this.#runners.delete(service)
       runner.stop()
-      host.setHidden(service, false)
+      this.#retired.add(service)
     }
     for (const { service, replication } of plan.value?.assignments ?? [])
       if (replication) this.#publish(service, this.#runnerOf(service))
@@ -46,6 +48,12 @@ export class NodeReplicas {
   /** Call this when the instances may have changed. */
   refresh(): void {
     for (const runner of this.#runners.values()) runner.refresh()
+    const { plan, host } = this.#needs
+    for (const service of this.#retired) {
+      if (!plan.assignment(service) && host.states().some(({ name }) => name === service)) continue
+      this.#retired.delete(service)
+      if (!this.#runners.has(service)) host.setHidden(service, false)
+    }
   }
 
   stop(): void {

@@ -26,12 +26,14 @@ export interface Push extends PushStatus {
   isRequested?: boolean
   /** Identifies what the commit asks of the project. Known once it has been planned. */
   digest?: string | undefined
+  /** When the deploy began whose result it has. A later change by hand replaces that, even if the job had yet to end. */
+  deployedAtMs?: number | undefined
   /** What `approval` is about, and what users have approved for this commit. */
   questions?: readonly PushQuestion[] | undefined
   approved?: readonly PushQuestion[] | undefined
   /** The branch's latest push that was deployed, or that failed while it was. It may be this one. */
   deployed?:
-    | Pick<Push, 'commit' | 'digest' | 'state' | 'message' | 'atMs' | 'warnings' | 'approval' | 'questions'>
+    | Pick<Push, 'commit' | 'digest' | 'state' | 'message' | 'deployedAtMs' | 'warnings' | 'approval' | 'questions'>
     | undefined
 }
 
@@ -106,13 +108,14 @@ export interface AttemptResult {
   message?: string | undefined
   subject?: string | undefined
   revision?: number | undefined
+  revisionAtMs?: number | undefined
   /** Why nothing was deployed: the commit's message has a marker such as `[skip ci]`, or the project is unchanged. */
   skip?: 'marker' | 'unchanged' | undefined
 }
 
 export function afterAttempt(
   push: Push,
-  { state, message, subject, revision, skip }: AttemptResult,
+  { state, message, subject, revision, revisionAtMs, skip }: AttemptResult,
   atMs: number,
 ): Push {
   const ended = { ...push, message, subject: subject ?? push.subject, revision, atMs, isReported: false }
@@ -121,16 +124,16 @@ export function afterAttempt(
     return { ...ended, ...unasked, state: push.attempts < ATTEMPTS_MAX ? 'waiting' : 'failed' }
   if (skip === 'marker') return { ...ended, state, isSkipped: true, message: "The commit's message says to skip it" }
   if (skip === 'unchanged' && push.deployed) {
-    const { commit, atMs: _atMs, ...result } = push.deployed
+    const { commit, ...result } = push.deployed
     const unchanged = `The project is unchanged since ${commit.slice(0, 7)}`
     return result.state === 'failed'
       ? { ...ended, ...result, message: `${unchanged}, which failed: ${result.message}` }
       : { ...ended, ...result, isSkipped: true, message: unchanged }
   }
   if (state === 'failed' && revision === undefined) return { ...ended, state }
-  const next = { ...ended, state, ...(state === 'failed' && unasked) }
-  const { commit, digest, warnings, approval, questions } = next
-  return { ...next, deployed: { commit, digest, state, message, atMs, warnings, approval, questions } }
+  const next = { ...ended, state, deployedAtMs: revisionAtMs ?? atMs, ...(state === 'failed' && unasked) }
+  const { commit, digest, deployedAtMs, warnings, approval, questions } = next
+  return { ...next, deployed: { commit, digest, state, message, deployedAtMs, warnings, approval, questions } }
 }
 
 /** Returns the push that replaces a branch's earlier one. An approval lasts only for its commit. */

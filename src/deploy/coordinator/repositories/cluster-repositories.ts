@@ -260,10 +260,10 @@ export class ClusterRepositories implements Repositories, Component {
     }
   }
 
-  /** Returns the latest revision that has succeeded since a push ended, or for a skipped one, since the push that it repeats. */
-  #revisionAfter({ project, isSkipped, deployed, ...push }: Push): RevisionStatus | undefined {
-    const endedAtMs = ((isSkipped && deployed) || push).atMs
-    return this.#needs.projects.revisions(project).find(({ state, atMs }) => state === 'succeeded' && atMs > endedAtMs)
+  /** Returns the latest revision that has succeeded since a push, or for an unchanged one, since the push that it repeats. */
+  #revisionAfter({ project, deployedAtMs, ...push }: Push): RevisionStatus | undefined {
+    const sinceMs = deployedAtMs ?? push.atMs
+    return this.#needs.projects.revisions(project).find(({ state, atMs }) => state === 'succeeded' && atMs > sinceMs)
   }
 
   #replacementOf(push: Push | undefined): string | undefined {
@@ -278,11 +278,12 @@ export class ClusterRepositories implements Repositories, Component {
     const revision = this.#revisionAfter(push)
     if (!revision) {
       // A revision ignores the count.
+      const sinceMs = push.deployedAtMs ?? push.atMs
       const scaled = operations
         .list()
         .filter(
           ({ kind, subject, state, atMs }) =>
-            kind === 'scale' && subject === project && state === 'succeeded' && atMs > (push.deployed ?? push).atMs,
+            kind === 'scale' && subject === project && state === 'succeeded' && atMs > sinceMs,
         )
       const changed = [
         ...new Set([

@@ -403,6 +403,7 @@ export class RepositoryWatcher {
         state,
         subject,
         revision: revision.number,
+        revisionAtMs: revision.atMs,
         ...(state === 'failed' && { message: preview?.problem ?? message }),
       }
     }
@@ -486,6 +487,7 @@ export function statusOfPush({
   questions: _questions,
   approved: _approved,
   deployed: _deployed,
+  deployedAtMs: _deployedAtMs,
   ...push
 }: Push): PushStatus {
   return push.state === 'running' ? { ...push, approval: undefined } : push

@@ -5,7 +5,7 @@ import { silentLogger } from '../../../../../src/base/log.ts'
 import { delay, MINUTE_MS } from '../../../../../src/base/time.ts'
 import type { OperationStatus } from '../../../../../src/deploy/contract/operation.ts'
 import { previewNameOf, previewProjectOf, type PreviewStatus } from '../../../../../src/deploy/contract/previews.ts'
-import type { RevisionStatus } from '../../../../../src/deploy/contract/project.ts'
+import type { ProjectPlan, RevisionStatus } from '../../../../../src/deploy/contract/project.ts'
 import { ClusterRepositories } from '../../../../../src/deploy/coordinator/index.ts'
 import { SimulatedClock, SimulatedRandom } from '../../../../../src/testing/index.ts'
 import { fc } from '../../../../support/fast-check.ts'
@@ -16,6 +16,8 @@ const PREVIEWED = ['try-a', 'try/a', 'try_A', 'try-$(id)', 'try-\u202e<b>']
 const SETTLED_MS = 8 * MINUTE_MS
 
 const projectOf = (branch: string): string => previewProjectOf('shop', previewNameOf(branch))
+/** `good-1@2` is a later commit in which the project's files are those of `good-1`. */
+const filesOf = (commit: string): string => commit.replace(/@.*/, '')
 
 /** A forge, and a cluster in which a checkout takes 2 s and a rollout 10 s. A commit's name says how it fails. */
 async function simulate(previewsMax = 100) {
@@ -44,19 +46,23 @@ async function simulate(previewsMax = 100) {
     operations.unshift(operation)
     clock.after(10_000, () => {
       revision.state = operation.state = commit.startsWith('crashing') ? 'failed' : 'succeeded'
-      if (revision.state === 'succeeded') live.set(project, commit)
+      if (revision.state === 'succeeded') live.set(project, filesOf(commit))
     })
   }
-  const isApproved = async (token: string): Promise<boolean> => {
-    const request = { project: 'shop', services: [], rights: 'operator' } as const
+  const review = async (token: string, commit: string) => {
+    // The digest ignores the commit's own name.
+    const services = [{ service: 'web', request: { artifact: filesOf(commit).toUpperCase() } }]
+    const request = { project: 'shop', services, rights: 'operator' } as const
     const result = await leader.plannerOf(`person:${token}`)?.plan(request, async ({ push }) => {
-      const refusals = push?.approved.length
-        ? []
-        : [{ code: 'P2P_RPC_ACCESS_DENIED', message: 'privileged', approver: 'admin' } as const]
+      const refusals =
+        push?.approved.length || !commit.startsWith('privileged')
+          ? []
+          : [{ code: 'P2P_RPC_ACCESS_DENIED', message: 'privileged', approver: 'admin' } as const]
       const web = { service: 'web', toVersion: '', changes: [], nodes: [], incompatible: [], warnings: [], refusals }
-      return { plan: { project: 'shop', services: [web], unlisted: [], warnings: [], refusals: [] } }
+      const plan: ProjectPlan = { project: 'shop', services: [web], unlisted: [], warnings: [], refusals: [] }
+      return { plan }
     })
-    return result?.plan.refusals.length === 0
+    return result?.plan
   }
   const create = () =>
     new ClusterRepositories({
@@ -122,9 +128,11 @@ async function simulate(previewsMax = 100) {
         jobs.push(commit)
         await delay(clock, 2_000, signal)
         if (!forge.isUp || commit.startsWith('unfetchable')) return { state: 'interrupted', message: 'early EOF' }
-        if (commit.startsWith('skipped') && maySkip) return { state: 'succeeded', skip: 'marker' }
-        if (commit.startsWith('privileged') && !(await isApproved(token))) return { state: 'failed' }
+        if (commit.includes('skipped') && maySkip) return { state: 'succeeded', skip: 'marker' }
         if (commit.startsWith('invalid') || isBusy(project)) return { state: 'failed', message: 'refused' }
+        const plan = await review(token, commit)
+        if (plan?.isSkipped) return { state: 'succeeded' }
+        if (plan?.refusals.length !== 0) return { state: 'failed' }
         deploy(project, commit, `person:${token}`)
         await delay(clock, 10_500, signal)
         return { state: commit.startsWith('crashing') ? 'failed' : 'succeeded' }
@@ -211,6 +219,63 @@ test('after any history, production and the previews run the heads of their bran
   await fc.assert(property, { numRuns: 100 })
 })
 
+test('after any history of a monorepo, the project runs its files, or its status says why not', async () => {
+  const commits = ['good', 'crashing', 'invalid', 'privileged'] as const
+  const others = ['other app', 'revert', 'skip', 'rollback', 'approve', 'retry', 'failover', 'webhook'] as const
+  const step = fc.record({
+    kind: fc.constantFrom(...commits, ...others, 'good', 'other app', 'rollback', 'webhook'),
+    pauseMs: fc.constantFrom(0, 1_000, 12_200, 31_000, SETTLED_MS, SETTLED_MS),
+  })
+  const outcomes = new Set<string>()
+  const property = fc.asyncProperty(fc.array(step, { maxLength: 20, size: 'max' }), async (steps) => {
+    const world = await simulate()
+    const { clock, forge, live } = world
+    const history = ['good-0']
+    let [failovers, isSettled] = [0, true]
+    await clock.run(SETTLED_MS)
+    for (const [index, { kind, pauseMs }] of [...steps, { kind: 'webhook', pauseMs: SETTLED_MS }].entries()) {
+      const [before, earlier = before, ran] = [history.at(-1) as string, history.at(-2), live.get('shop')]
+      const alertedBefore = world.leader().conditions()[0]?.push?.state === 'failed'
+      const id = index + 1
+      if (commits.some((each) => each === kind)) history.push(`${kind}-${id}`)
+      if (kind === 'other app') history.push(`${filesOf(before)}@${id}`)
+      if (kind === 'revert') history.push(`${filesOf(earlier)}@${id}`)
+      if (kind === 'skip') history.push(`good-${id}@skipped`)
+      const head = history.at(-1) as string
+      forge.branches.set('main', head)
+      if (kind === 'rollback' && !world.isBusy('shop')) world.deploy('shop', 'older', 'person:ada')
+      if (kind === 'approve' && world.leader().conditions()[0]?.push?.approval)
+        await world
+          .leader()
+          .approve('shop', { commit: head }, { by: 'ada', rank: 'admin' })
+          .catch((error: unknown) => assert.match(String(error), /Nothing was approved/))
+      if (kind === 'retry') await world.leader().deploy('shop', undefined)
+      if (kind === 'failover' && failovers++ < 3) await world.failOver()
+      if (kind === 'webhook') await world.notify()
+      await clock.run(pauseMs)
+      const wasSettled = isSettled
+      isSettled = pauseMs === SETTLED_MS
+      if (!isSettled) continue
+
+      const [{ push, replacedBy } = {}] = world.leader().conditions()
+      const hasFailed = push?.state === 'failed'
+      const reason = hasFailed ? (push.approval ? 'held' : 'failed') : /skipped|replaced/.exec(replacedBy ?? '')?.[0]
+      if (live.get('shop') !== filesOf(head)) assert.ok(reason, `${live.get('shop')} runs in place of ${head}`)
+      else if (head.startsWith('good')) assert.equal(reason, undefined)
+      if (wasSettled && /^(good|retry)$/.test(kind) && head.startsWith('good'))
+        assert.equal(live.get('shop'), filesOf(head))
+      if (hasFailed) assert.match(forge.statuses.get(`p2p/shop ${head}`) ?? '', /failure|held/)
+      outcomes.add(reason ?? 'equal')
+      if (!wasSettled || kind !== 'other app' || before.includes('skipped')) continue
+      assert.equal(live.get('shop'), ran, 'a push to another app changes nothing')
+      if (before.startsWith('crashing')) assert.equal(hasFailed, alertedBefore, 'nor does it raise the alert again')
+      if (ran === 'older') outcomes.add('rollback kept')
+    }
+  })
+  await fc.assert(property, { numRuns: 200 })
+  assert.deepEqual([...outcomes].sort(), ['equal', 'failed', 'held', 'replaced', 'rollback kept', 'skipped'])
+})
+
 test('a webhook starts the job at once, and commits that were overtaken are skipped', async () => {
   const world = await simulate()
   await world.clock.run(15_000)
@@ -233,6 +298,7 @@ test('a rollback stays until the next push, even if the leader was lost during t
   await world.failOver()
   await world.clock.run(SETTLED_MS)
   assert.deepEqual([world.live.get('shop'), world.jobs], ['older', ['good-0']])
+  assert.match(world.leader().conditions()[0]?.replacedBy ?? '', /has replaced the last push/)
   await world.leader().deploy('shop', undefined)
   await world.clock.run(SETTLED_MS)
   assert.equal(world.live.get('shop'), 'good-0')

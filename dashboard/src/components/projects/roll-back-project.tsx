@@ -97,7 +97,7 @@ function Plan({ preview, running }: { preview: Preview; running: Project['revisi
       </p>
     ))
   const cautions = [
-    ...plan.unlisted.map((name) => `${name} is not in this revision, and ${prunes ? 'is removed' : 'keeps running'}.`),
+    ...plan.unlisted.map((name) => `${name} is not in this revision, and ${prunes ? 'is removed' : 'stays'}.`),
     ...(plan.backups ?? []).map(
       ({ name, settings }) => `The backup schedule of ${name} ${settings ? 'changes' : 'ends'}.`,
     ),

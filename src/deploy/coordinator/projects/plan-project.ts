@@ -16,7 +16,7 @@ import { generationRefusals, missingSecrets } from './generated-secrets.ts'
 import { lostDirectories, type RecoveryNeeds, recoverySteps, withRecovery } from './plan-recovery.ts'
 import { planSchedules, type ScheduleChange } from './plan-schedules.ts'
 import { rightsFor, pruneDenials, serviceDenials } from './project-rights.ts'
-import { indexesOf, withJobHandover } from './project-steps.ts'
+import { indexesOf, isScheduled, withJobHandover } from './project-steps.ts'
 import { type PlannedBuild, planBuild } from '../builds/plan-build.ts'
 import type { Reconciler } from '../reconciler.ts'
 import { onceOnly, withEmptyStart } from '../volume-checks.ts'
@@ -184,13 +184,23 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
     needs.backupRecord,
   )
   warnings.push(...(confinement?.warnings ?? []))
+  const hasSchedule = (service: string): boolean => {
+    const plan = state.plan(service)
+    return isScheduled(plan && deploymentOf(plan))
+  }
+  const starting = listed.flatMap((each) => (isScheduled(each) && !hasSchedule(each.service) ? each.service : []))
+  const leaving = starting.length > 0 && (request.prune || rollback) ? unlisted.filter(hasSchedule) : []
+  for (const service of request.prune ? [] : leaving)
+    warnings.push(
+      `${service} will be stopped, because ${starting.join(' or ')} may be the same job under another name. If not, run: p2p start ${service}`,
+    )
   const backups = schedules.map(({ directory: name, settings }) => ({
     name,
     settings: settings === 'none' ? undefined : settings === 'resumed' ? needs.backupRecord(name)?.settings : settings,
   }))
   return {
     plan: { project, services: previews, unlisted, warnings, refusals, backups, ...(rollback && { restored }) },
-    rollouts: withJobHandover(rollouts, request.prune ? unlisted.filter((name) => isScheduled(state.plan(name))) : []),
+    rollouts: withJobHandover(rollouts, starting, leaving),
     builds,
     recovery: recoverySteps(needs, request, lost, remaining),
     schedules,
@@ -205,10 +215,6 @@ function isWatchedWith(dependency: Deployment, { job, healthyMs }: Deployment): 
   return (
     !dependency.job && dependency.update.kind !== 'canary' && job?.kind !== 'cron' && dependency.healthyMs <= healthyMs
   )
-}
-
-function isScheduled(plan: ServicePlan | undefined): boolean {
-  return plan !== undefined && deploymentOf(plan).job?.kind === 'cron' && !deploymentOf(plan).isStopped
 }
 
 const NO_CHANGE = { toVersion: '0.0.0', changes: [], nodes: [], incompatible: [], warnings: [] }

@@ -14,7 +14,7 @@ import {
 } from '../operations/operation.ts'
 import { hasTakenOver } from '../operations/service-steps.ts'
 import { plansOf, type ProjectNeeds } from './plan-project.ts'
-import { restartSteps, returnSteps, revertSteps } from './project-steps.ts'
+import { isScheduled, restartSteps, returnSteps, revertSteps } from './project-steps.ts'
 import type { StoredDeploy } from './project-store.ts'
 import { runningRevision } from './revisions.ts'
 import { builtDefinitions, withBuilds } from '../builds/build-results.ts'
@@ -87,9 +87,12 @@ async function finishDeploy(needs: RuleNeeds, operation: StoredOperation): Promi
   const rollouts = stepsOf(operation, 'deploy')
   // The hold ends with this operation, and a predecessor that could not be pruned must not run beside its successor.
   for (const { service, replaces, generation } of rollouts) {
-    if (generation === undefined || !hasTakenOver(needs, service)) continue
-    for (const plan of replaces.flatMap((old) => state.plan(old) ?? []))
-      if (!deploymentOf(plan).isStopped) await orchestrator.stop(plan.service, by)
+    const successor = state.plan(service)
+    if (generation === undefined || !successor) continue
+    for (const old of replaces.flatMap((name) => state.plan(name) ?? []).map((plan) => deploymentOf(plan))) {
+      const isReplaced = hasTakenOver(needs, service) || (isScheduled(deploymentOf(successor)) && isScheduled(old))
+      if (isReplaced && !old.isStopped) await orchestrator.stop(old.service, by)
+    }
   }
   const releasedAtMs = releaseTimeOf(operation)
   const planned = records.revisions(subject).find(({ number }) => number === operation.revision)

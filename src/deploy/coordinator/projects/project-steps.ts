@@ -1,4 +1,4 @@
-import type { DeploymentStatus, MoveRequest } from '../../contract/deployment.ts'
+import type { Deployment, DeploymentStatus, MoveRequest } from '../../contract/deployment.ts'
 import { placesOf } from '../../contract/move-progress.ts'
 import type { HostSteps } from '../../contract/host-steps.ts'
 import { deploymentOf, type ServicePlan, stopOrderOf } from '../../plan/index.ts'
@@ -38,18 +38,24 @@ export function deploySteps({ rollouts, schedules, hosts, owners, pruned }: Depl
   return steps
 }
 
+export function isScheduled(deployment: Deployment | undefined): boolean {
+  return deployment?.job?.kind === 'cron' && !deployment.isStopped
+}
+
 /**
  * A new scheduled job may be a renamed one, and the two must never both run. So it starts last, once the old jobs have stopped.
- * @param leaving the scheduled jobs that the deploy removes
+ * @param starting the scheduled jobs that the deploy adds or starts again
+ * @param leaving those that it removes or stops
  */
-export function withJobHandover(rollouts: PlannedStep[], leaving: readonly string[]): PlannedStep[] {
+export function withJobHandover(
+  rollouts: PlannedStep[],
+  starting: readonly string[],
+  leaving: readonly string[],
+): PlannedStep[] {
   if (leaving.length === 0) return rollouts
   const awaited = rollouts.flatMap(({ needs = [], after = [] }) => [...needs, ...after])
   const isNewJob = (step: PlannedStep, index: number): boolean =>
-    step.action === 'deploy' &&
-    step.from === undefined &&
-    step.request?.job?.kind === 'cron' &&
-    !awaited.includes(index)
+    step.action === 'deploy' && starting.includes(step.service) && !awaited.includes(index)
   const others = rollouts.flatMap((step, index) => (isNewJob(step, index) ? [] : index))
   return rollouts.map((step, index) =>
     step.action === 'deploy' && isNewJob(step, index)

@@ -505,3 +505,30 @@ test('a node learns the hostnames for an HTTP health check before they are route
   assert.equal(await ended(cluster), 'succeeded')
   assert.deepEqual([cluster.hosts.size, cluster.agent('w1').plan()?.sites], [4, sites])
 })
+
+test('a renamed job never runs beside the old one, even after the rollback of an operator who may not remove it', async (t) => {
+  const cluster = await started(t)
+  const job = { version: 1, count: 1, cron: true }
+  const scheduled = (): string[] =>
+    cluster.orchestrator
+      .list()
+      .flatMap(({ deployment: { service, isStopped }, hold }) => (isStopped || hold ? [] : service))
+  const run = async (request: ProjectRequest): Promise<string[]> => {
+    await projectsOf(cluster).deploy(request, NO_HOSTS, 'ada')
+    for (let ms = 0; ms < 30_000; ms += 50) {
+      assert.ok(scheduled().length <= 1, 'both are scheduled')
+      await cluster.pass(50)
+    }
+    assert.equal(await ended(cluster), 'succeeded')
+    return scheduled()
+  }
+  const renamed = requestOf(cluster, { nightly: job }, { prune: true })
+  await deploy(cluster, { worker: job })
+  assert.deepEqual(await run(renamed), ['shop-nightly'])
+  const rollback = projectsOf(cluster).rollbackRequest({ project: 'shop', rights: 'operator' })
+  assert.deepEqual((await projectsOf(cluster).plan(rollback)).warnings, [
+    'shop-nightly will be stopped, because shop-worker may be the same job under another name. If not, run: p2p start shop-nightly',
+  ])
+  assert.deepEqual(await run(rollback), ['shop-worker'])
+  assert.deepEqual(await run(renamed), ['shop-nightly'])
+})

@@ -277,6 +277,11 @@ export class ClusterRepositories implements Repositories, Component {
     if (projects.servicesOf(project).length === 0) return `The project stays removed ${fix}`
     const revision = this.#revisionAfter(push)
     if (!revision) {
+      const running = projects.get(project)?.revision
+      // A rollback of one service creates no revision, but may restore an earlier one exactly.
+      const latest = projects.revisions(project).find(({ state }) => state === 'succeeded')
+      if (running?.differingServices.length === 0 && latest && running.number < latest.number)
+        return `Revision ${running.number}, restored by hand, has replaced the last push. It stays ${fix}`
       // A revision ignores the count.
       const sinceMs = push.deployedAtMs ?? push.atMs
       const scaled = operations
@@ -286,10 +291,7 @@ export class ClusterRepositories implements Repositories, Component {
             kind === 'scale' && subject === project && state === 'succeeded' && atMs > sinceMs,
         )
       const changed = [
-        ...new Set([
-          ...(projects.get(project)?.revision?.differingServices ?? []),
-          ...scaled.flatMap(({ service }) => service ?? []),
-        ]),
+        ...new Set([...(running?.differingServices ?? []), ...scaled.flatMap(({ service }) => service ?? [])]),
       ]
       return changed.length > 0 ? `The change of ${changed.join(', ')} by hand stays ${fix}` : undefined
     }

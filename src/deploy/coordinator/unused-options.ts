@@ -17,7 +17,8 @@ export function unusedOptions(
   deployment: Deployment,
   manifest: Manifest | undefined,
 ): string[] {
-  if (!manifest) return []
+  // A rollback repeats every stored setting, including the defaults.
+  if (!manifest || request.rollback) return []
   const worded = { deployment, manifest }
   const setting = settingTextOf(worded)
   const { job, count } = deployment

@@ -86,7 +86,7 @@ export function placementProblems({
     causes.push(`${capacity.node.nodeId} lacks ${capacity.lack(deployment).join(' and ')}.`)
   }
   if (small.length > NAMES_MAX) causes.push(`${small.length - NAMES_MAX} more nodes lack capacity.`)
-  if (small.length > 0) causes.push('Add a node, stop another service, or lower `reserve`.')
+  if (small.length > 0) causes.push('Add a node, stop another service, or lower `memory` or `cpus`.')
   if (full.length > 0 && deployment.count !== 'every') {
     const why = deployment.job ? 'A job runs at most once per node' : `The limit is ${perNodeMax} per node (perNodeMax)`
     const remedy = perNodeMax < DEPLOYED_SERVICE.perNodeMax ? 'Raise the limit or add a node' : 'Add a node'

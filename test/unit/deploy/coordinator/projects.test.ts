@@ -526,9 +526,13 @@ test('a renamed job never runs beside the old one, even after the rollback of an
   await deploy(cluster, { worker: job })
   assert.deepEqual(await run(renamed), ['shop-nightly'])
   const rollback = projectsOf(cluster).rollbackRequest({ project: 'shop', rights: 'operator' })
-  assert.deepEqual((await projectsOf(cluster).plan(rollback)).warnings, [
-    'shop-nightly will be stopped, because shop-worker may be the same job under another name. If not, run: p2p start shop-nightly',
-  ])
+  const plan = await projectsOf(cluster).plan(rollback)
+  assert.deepEqual(
+    [...plan.warnings, ...plan.services.flatMap(({ warnings }) => warnings)],
+    [
+      'shop-nightly will be stopped, because shop-worker may be the same job under another name. If not, run: p2p start shop-nightly',
+    ],
+  )
   assert.deepEqual(await run(rollback), ['shop-worker'])
   assert.deepEqual(await run(renamed), ['shop-nightly'])
 })

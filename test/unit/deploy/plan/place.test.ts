@@ -178,7 +178,7 @@ test('explains why instances cannot be placed and how to fix it', () => {
     "n1 has no label disk=ssd. Add the label to a suitable node's configuration, or require different labels.",
     'n2 lacks 256 MB of memory (it needs 512, 256 free).',
     'n7 lacks 0.5 cores (it needs 1, 0.5 free).',
-    'Add a node, stop another service, or lower `reserve`.',
+    'Add a node, stop another service, or lower `memory` or `cpus`.',
     'The limit is 1 per node (perNodeMax), and n5 is at that limit. Raise the limit or add a node.',
     'n3 is being drained. Run p2p undrain n3.',
     'n6 is not responding.',

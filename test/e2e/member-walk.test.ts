@@ -242,6 +242,7 @@ test('a member works in their projects, and neither sees nor changes another', a
     const plan = await asMember('plan shop')
     for (const refusal of ['use the secret', `use ${MARKER}-preview`, 'take requests from', 'grant read'])
       assert.match(plan, new RegExp(`^1 .*cannot ${refusal}`, 's'))
+    assert.match(await asMember(`deploy ${MARKER}`), /^77 .*cannot deploy the services of another project/s)
     // The other project depends on this service.
     const job = await answer(member, ['POST', '/api/deployments/shop-web/plan', { job: { kind: 'once', retries: 0 } }])
     assert.match(job, /\(hidden\) uses shop-web:http/)

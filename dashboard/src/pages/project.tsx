@@ -26,7 +26,7 @@ import { environmentsOf, projectState } from '../live/project-state.ts'
 import { useCluster } from '../live/use-live.ts'
 import { type ShownProject, useShownProjects } from '../live/use-projects.ts'
 import { useServices } from '../live/use-services.ts'
-import { useMayOperate } from '../live/use-rights.ts'
+import { useMayOperate, useSeesCluster } from '../live/use-rights.ts'
 import { ProjectSecrets } from '../components/projects/project-secrets.tsx'
 
 const route = getRouteApi('/projects/$project')
@@ -39,6 +39,9 @@ export function ProjectPage() {
   const isOperator = useMayOperate({ project: name })
   const all = useServices()
   const isLoaded = useCluster((view) => view.isLoaded)
+  const absence = useSeesCluster()
+    ? 'It may have been removed, or not deployed yet.'
+    : 'It may not be one of your projects, or not deployed yet.'
   const project = projects.find((each) => each.name === name)
   if ((isPending && !project) || !isLoaded) return <PageLoading />
   if (!project) {
@@ -46,7 +49,7 @@ export function ProjectPage() {
       <PageHeader
         title={`Project ${escapeInvisible(name)} ${error ? 'is unavailable' : 'not found'}`}
         crumb={PROJECTS}
-        lead={error ? messageOf(error) : 'It may have been removed, or not deployed yet.'}
+        lead={error ? messageOf(error) : absence}
       />
     )
   }

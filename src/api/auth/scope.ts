@@ -51,9 +51,11 @@ export class Scope {
 
   /** Also allows a service that one of its projects or previews may be about to add. */
   requireBundle(service: string, isDeployed: boolean): void {
-    const { projects = [], previewsOf = [] } = this.limits ?? {}
+    const { projects = [], previewsOf = [], isMember } = this.limits ?? {}
     const prefixes = [...projects, ...previewsOf.map(previewPrefixOf)]
-    if (isDeployed || !prefixes.some((prefix) => service.startsWith(`${prefix}-`))) this.requireService(service)
+    if (this.hasService(service) || (!isDeployed && prefixes.some((prefix) => service.startsWith(`${prefix}-`)))) return
+    // The name is not in the request, so it would be hidden from a member if another project has it.
+    throw this.denial(isMember ? 'cannot deploy the services of another project' : `cannot change ${service}`)
   }
 
   /**

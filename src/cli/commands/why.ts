@@ -98,7 +98,7 @@ async function firstOf(kinds: readonly Kind[], ask: (kind: Kind) => Promise<WhyA
     }
   }
   // We cannot tell whether the user meant a service, a node or a host, so show the suggestions for all of them.
-  throw new CliError('P2P_CLI_USAGE', refusals.join('. '))
+  throw new CliError('P2P_CLI_USAGE', refusals.join('. ').replaceAll('?. ', '? '))
 }
 
 function isUnknown(error: unknown): boolean {

@@ -12,11 +12,12 @@ import type { ApiResult } from '../../src/api/types.ts'
 import { previewNameOf } from '../../src/deploy/contract/previews.ts'
 import { skip as hasNoEtcd } from '../etcd/support/etcd.ts'
 import { fc } from '../support/fast-check.ts'
+import { startCluster } from './support/cluster.ts'
 import { startForEtcd } from './support/coordinators.ts'
 import { gitClient, NO_FORGE, variablesFor } from './support/git-client.ts'
 import { startGitea } from './support/gitea.ts'
-import { getJson } from './support/node-api.ts'
-import { eventually, freePort, p2p } from './support/node-process.ts'
+import { getJson, signIn } from './support/node-api.ts'
+import { eventually, freePort, makeHome, p2p, p2pRunner } from './support/node-process.ts'
 
 const BRANCHES = ['try-a', 'try-$(id)/"Ünï";<b>', 'try---upload-pack=x']
 const FAULTS = ['failover', 'outage'] as const
@@ -59,6 +60,11 @@ const HISTORY = fc.record({
 })
 
 const skip = NO_FORGE || hasNoEtcd
+
+function page(port: number, host: string): Promise<string> {
+  const response = once(get({ port, agent: false, headers: { host } }), 'response')
+  return response.then(([body]) => text(body as IncomingMessage)).catch(String)
+}
 
 test('after any history, production and the previews run the heads of their branches', { skip }, async (t) => {
   const [history] = fc.sample(HISTORY, 1) as [typeof HISTORY extends fc.Arbitrary<infer T> ? T : never]
@@ -146,14 +152,10 @@ test('after any history, production and the previews run the heads of their bran
     await steps[kind](history.branches[index] as string)
   }
 
-  const page = async (host: string): Promise<string> => {
-    const [response] = await once(get({ port, agent: false, headers: { host } }), 'response')
-    return text(response as IncomingMessage)
-  }
   for (const [branch, { id, body }] of heads) {
     await reaches(id, /succeeded/)
     await eventually(
-      () => page(hostOf(branch)).catch(String),
+      () => page(port, hostOf(branch)),
       (found) => found === body,
     )
     const statuses = await eventually(
@@ -211,4 +213,175 @@ test('after any history, production and the previews run the heads of their bran
         [],
       )
   }
+})
+
+/** What a commit says about the project in `apps/shop`. */
+interface Shop {
+  page: string
+  job: string
+  volume: string
+  fault?: 'crash' | 'invalid' | undefined
+}
+
+/** Each episode ends with a project that runs its file, so they work in any order. */
+const EPISODES = [
+  ['crash', 'other app', 'revert'],
+  ['invalid', 'revert'],
+  ['edit', 'rollback', 'other app', 'revert'],
+  ['edit', 'rollback of web', 'retry'],
+  ['rename job', 'rollback', 'retry'],
+  ['rename volume', 'other app', 'approve'],
+  ['rename volume', 'revert'],
+  ['skip', 'other app'],
+] as const
+const MONOREPO_HISTORY = fc
+  .tuple(
+    fc.shuffledSubarray([...EPISODES], { minLength: EPISODES.length }),
+    fc.array(fc.constantFrom(...EPISODES.flat()), { minLength: 8, maxLength: 8 }),
+  )
+  .map(([episodes, more]) => [...episodes.flat(), ...more])
+const REASONS = /failed|needs approval|(has replaced the last push|by hand stays)|was skipped/
+
+function shopFiles({ page, job, volume, fault }: Shop): Record<string, string> {
+  const web = {
+    path: 'web',
+    command: 'node web.js',
+    hosts: ['shop.example'],
+    volumes: [volume],
+    env: { FILES: `{volume:${volume}}` },
+    'healthy-for': fault === 'invalid' ? 'soon' : '0s',
+  }
+  const server = `require('fs').writeFileSync(process.env.FILES + '/upload', '')
+require('http').createServer((_, response) => response.end('${page} on ${volume}')).listen(process.env.PORT)`
+  const services = { web, [job]: { path: 'job', command: 'echo billed', cron: '0 0 1 1 *' } }
+  return {
+    'apps/shop/p2p.yaml': stringify({ name: 'shop', services }),
+    'apps/shop/job/README': '',
+    'apps/shop/web/web.js': fault === 'crash' ? `process.exit(3) // ${page}` : server,
+  }
+}
+
+test('after any history of a monorepo, a project runs its file, or its status says why not', {
+  skip: NO_FORGE,
+}, async (t) => {
+  const [history = []] = fc.sample(MONOREPO_HISTORY, 1)
+  const [forge, home, port] = [await startGitea(t), makeHome(t), await freePort()]
+  const cwd = home.directory
+  const start = { cwd, env: variablesFor(forge) }
+  const cluster = await startCluster(t, home, { workers: {}, config: { rate_limit_enabled: false }, start })
+  const run = p2pRunner({ cwd })
+  await run('login', '--credential-file', cluster.operatorFile, cluster.url)
+  await run('gateways', 'add', 'coordinator-1', '--http-port', String(port), '--https-port', String(await freePort()))
+  const api = { url: cluster.url, ...(await signIn(cluster.url, cluster.operatorFile)) }
+  const operator = {
+    P2P_URL: cluster.url,
+    P2P_TOKEN: (await run('users', 'add', 'bo', '--program', 'operator')).trim(),
+  }
+  const { ca_fingerprint: fingerprint } = await getJson<ApiResult<'GET /api/ca'>>(api, '/api/ca')
+  const asOperator = (...args: string[]) => p2p(args, { cwd, env: { ...operator, P2P_FINGERPRINT: fingerprint } })
+
+  const { create, push } = await gitClient(forge, cwd)
+  const versions: Shop[] = [{ page: 'page 0', job: 'job0', volume: 'files0' }]
+  const file = (): Shop => versions.at(-1) as Shop
+  let [head, post] = ['', 'post 0']
+  const blog = { name: 'blog', services: { web: { path: 'site', hosts: ['blog.example'], 'healthy-for': '0s' } } }
+  const commit = async (subject: string): Promise<void> => {
+    const files = { ...shopFiles(file()), 'apps/blog/p2p.yaml': stringify(blog), 'apps/blog/site/index.html': post }
+    head = await push('mono', subject, files)
+  }
+  const change = (changes: Partial<Shop>, subject = 'Change the shop'): Promise<void> => {
+    versions.push({ ...file(), ...changes })
+    return commit(subject)
+  }
+  await create('mono')
+  await commit('first')
+  for (const name of ['shop', 'blog']) {
+    const flags = ['--project', name, '--branch', 'main', '--path', `apps/${name}`, '--token']
+    const { code, stderr } = await p2p(['repos', 'add', `${forge.url}/team/mono.git`, ...flags], {
+      cwd,
+      input: forge.token,
+    })
+    assert.equal(code, 0, stderr)
+  }
+  const ended = async (name: string) => {
+    const log = (query = '') => getJson<ApiResult<'GET /api/repos/{name}/log'>>(api, `/api/repos/${name}/log${query}`)
+    await log('?poll=true')
+    return (await eventually(log, ({ push }) => push.commit === head && /succeeded|failed/.test(push.state))).push
+  }
+  const observe = async () => {
+    const [pushed] = await Promise.all([ended('shop'), ended('blog')])
+    const { deployments } = await getJson<ApiResult<'GET /api/deployments'>>(api, '/api/deployments')
+    const { attention = [], notices = [] } = await getJson<ApiResult<'GET /api/status'>>(api, '/api/status')
+    const problems = [...attention, ...notices].filter(({ id }) => /^repository\/shop\/(push|replaced)/.test(id))
+    const [reason, byHand] = REASONS.exec(problems.map(({ title, detail }) => `${title} ${detail}`).join()) ?? []
+    const revisionsOf = (name: string) => getJson(api, `/api/projects/${name}/revisions`)
+    return {
+      pushed,
+      page: await page(port, 'shop.example'),
+      jobs: deployments.flatMap(({ deployment: each }) => (each.job && !each.is_stopped ? each.service : [])),
+      reason: byHand ? 'rolled back' : reason,
+      revisions: { shop: await revisionsOf('shop'), blog: await revisionsOf('blog') },
+    }
+  }
+
+  let before = await observe()
+  let [isSkipping, isRolledBack] = [false, false]
+  const reasons = new Set<string | undefined>()
+  const rollBack = async (name: string): Promise<void> => {
+    if ((await asOperator('rollback', name, '--yes')).code === 0) isRolledBack = true
+  }
+  const steps: Record<(typeof history)[number], (id: number) => Promise<unknown>> = {
+    edit: (id) => change({ page: `page ${id}`, fault: undefined }),
+    crash: (id) => change({ page: `page ${id}`, fault: 'crash' }),
+    invalid: () => change({ fault: 'invalid' }),
+    skip: (id) => change({ page: `page ${id}`, fault: undefined }, 'Change the shop\n\n[skip ci]'),
+    'rename job': (id) => change({ job: `job${id}` }),
+    'rename volume': (id) => change({ volume: `files${id}` }),
+    revert() {
+      if (versions.length > 1) versions.pop()
+      return commit('Revert')
+    },
+    'other app'(id) {
+      post = `post ${id}`
+      return commit('Change the blog')
+    },
+    rollback: () => rollBack('shop'),
+    'rollback of web': () => rollBack('shop-web'),
+    approve: () => asOperator('repos', 'approve', 'shop', '--commit', head),
+    retry: () => asOperator('repos', 'deploy', 'shop'),
+  }
+  for (const [index, kind] of history.entries()) {
+    const earlierHead = head
+    await steps[kind](index + 1)
+    const { page: text, volume, job, fault } = file()
+    const isEqual = (found: typeof before): boolean =>
+      !fault && found.page === `${text} on ${volume}` && found.jobs.join() === `shop-${job}`
+    // The list of problems and the gateway follow a moment later.
+    const now = await eventually(
+      observe,
+      (found) =>
+        isEqual(found) === (found.reason === undefined) &&
+        (found.reason !== 'needs approval' || found.pushed.approval !== undefined),
+    )
+    const label = `${index + 1}. ${kind}: ${now.page}, ${now.jobs.join()}, ${now.reason ?? 'as in the file'}`
+    t.diagnostic(label)
+    reasons.add(now.reason)
+    if (!kind.startsWith('rollback')) isRolledBack &&= isDeepStrictEqual(now.revisions.shop, before.revisions.shop)
+    assert.equal(now.jobs.length, 1, label)
+    assert.match(now.page, /^page \d+ on/, label)
+    if (now.reason === 'failed') assert.ok(fault, label)
+    if (now.reason === 'rolled back') assert.ok(isRolledBack, label)
+    if (now.reason) assert.match(await run('why', 'shop'), REASONS, label)
+    if (kind !== 'other app') assert.deepEqual(now.revisions.blog, before.revisions.blog, label)
+    else if (!isSkipping) assert.deepEqual(now.revisions.shop, before.revisions.shop, label)
+    isSkipping = kind === 'skip' || (isSkipping && head === earlierHead && kind !== 'retry')
+    const state = now.pushed.approval ? 'pending' : now.pushed.state === 'failed' ? 'failure' : 'success'
+    await eventually(
+      () => forge.api<{ statuses: { context: string; status: string }[] }>(`repos/team/mono/commits/${head}/status`),
+      ({ statuses }) => statuses?.some(({ context, status }) => context === 'p2p/shop' && status === state),
+    )
+    before = now
+  }
+  assert.equal(await page(port, 'blog.example'), post)
+  assert.deepEqual(reasons, new Set([undefined, 'failed', 'needs approval', 'rolled back', 'was skipped']))
 })

@@ -6,6 +6,7 @@ import { createHash, hash } from 'node:crypto'
 import {
   closeSync,
   createWriteStream,
+  existsSync,
   linkSync,
   lstatSync,
   mkdirSync,
@@ -20,6 +21,7 @@ import { dirname, join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { createGzip } from 'node:zlib'
 import { formatBytes } from '../../base/bytes.ts'
+import { tryParseJson } from '../../base/parse-json.ts'
 import { Semaphore } from '../../base/semaphore.ts'
 import { bundleError } from '../archive/bundle-error.ts'
 import { ByteReader } from '../archive/byte-reader.ts'
@@ -32,6 +34,15 @@ export type Entry =
   | { type: 'folder'; path: string }
 
 type Layer = BundleOutput['layers'][number]
+
+/** What the files of a layer hold, as long as their {@link stampOf} is the same. */
+interface KnownContent {
+  diffId: string
+  hasNativeCode: boolean
+}
+
+/** The file beside the layers that has the {@link KnownContent} of each, by stamp. */
+export const STAMPS_NAME = 'stamps.json'
 
 const CHUNK_BYTES = 1_024 * 1_024
 const HEADER_BYTES_MAX = 16_384
@@ -69,7 +80,7 @@ function divide(entries: readonly Entry[]): Entry[][] {
 }
 
 /** Yields a layer's uncompressed bytes. */
-function* contentOf(root: string, entries: readonly Entry[], onNative: () => void): Generator<Buffer> {
+function* contentOf(root: string, entries: readonly Entry[], onNative?: () => void): Generator<Buffer> {
   let [chunk, filled] = [Buffer.allocUnsafe(CHUNK_BYTES), 0]
   function* makeRoom(): Generator<Buffer> {
     if (filled + 2 * HEADER_BYTES_MAX <= CHUNK_BYTES) return
@@ -91,7 +102,7 @@ function* contentOf(root: string, entries: readonly Entry[], onNative: () => voi
         offset,
       )
       if (count === 0) throw new Error(`${entry.path} changed after the build had ended`)
-      if (offset === 0 && count >= 4 && NATIVE.includes(chunk.readUInt32BE(filled))) onNative()
+      if (offset === 0 && count >= 4 && NATIVE.includes(chunk.readUInt32BE(filled))) onNative?.()
       offset += count
       filled += count
       yield* makeRoom()
@@ -101,8 +112,25 @@ function* contentOf(root: string, entries: readonly Entry[], onNative: () => voi
   yield chunk.subarray(0, filled)
 }
 
+/** Changes whenever one of the files does, because no program can set a file's change time. */
+function stampOf(root: string, entries: readonly Entry[]): string {
+  const files = entries.filter(({ type }) => type === 'file')
+  const versions = files.map(({ path }) => {
+    const { ino, ctimeMs, mtimeMs } = lstatSync(join(root, path))
+    return [ino, ctimeMs, mtimeMs]
+  })
+  return hash('sha256', JSON.stringify([entries, versions]))
+}
+
+function examine(root: string, entries: readonly Entry[]): KnownContent {
+  let hasNativeCode = false
+  const plain = createHash('sha256')
+  for (const chunk of contentOf(root, entries, () => (hasNativeCode = true))) plain.update(chunk)
+  return { diffId: plain.digest('hex'), hasNativeCode }
+}
+
 /**
- * Writes layers into a directory, each named after its digest.
+ * Writes layers into a directory, each named after its digest. Files that are unchanged since the previous call are not read again.
  * @param existing layers that are already there, and need not be compressed again
  */
 export async function packLayers(
@@ -111,18 +139,19 @@ export async function packLayers(
   directory: string,
   existing: readonly Layer[],
 ): Promise<{ layers: Layer[]; hasNativeCode: boolean }> {
-  let hasNativeCode = false
+  const stampsFile = join(directory, STAMPS_NAME)
+  const earlier = existsSync(stampsFile) ? tryParseJson(readFileSync(stampsFile, 'utf8')) : undefined
+  const stamps: Record<string, KnownContent> = {}
   const { packages = [], app = [] } = Object.groupBy(entries, ({ path }) => (PACKAGES.test(path) ? 'packages' : 'app'))
   const pack = async (own: readonly Entry[]): Promise<Layer> => {
-    const content = (): Generator<Buffer> => contentOf(root, own, () => (hasNativeCode = true))
-    const plain = createHash('sha256')
-    for (const chunk of content()) plain.update(chunk)
-    const diffId = plain.digest('hex')
-    return existing.find((layer) => layer.diffId === diffId) ?? compress(content(), diffId, directory)
+    const stamp = stampOf(root, own)
+    const { diffId } = (stamps[stamp] = (earlier as typeof stamps | undefined)?.[stamp] ?? examine(root, own))
+    return existing.find((layer) => layer.diffId === diffId) ?? compress(contentOf(root, own), diffId, directory)
   }
   const threads = new Semaphore(COMPRESSING_MAX)
   const layers = await Promise.all([...divide(packages), ...divide(app)].map((own) => threads.run(() => pack(own))))
-  return { layers, hasNativeCode }
+  writeFileSync(stampsFile, JSON.stringify(stamps))
+  return { layers, hasNativeCode: Object.values(stamps).some(({ hasNativeCode }) => hasNativeCode) }
 }
 
 async function compress(content: Iterable<Buffer>, diffId: string, directory: string): Promise<Layer> {

@@ -26,7 +26,7 @@ import { knownProgram } from '../detect/known-program.ts'
 import { shellStartScript, siteFolder, startScriptName, startsPreview } from '../detect/node-apps.ts'
 import { hasRouter } from '../detect/php-site.ts'
 import { has, isRunnable, text } from '../detect/project.ts'
-import { checkLimits, type Entry, packLayers } from './layers.ts'
+import { checkLimits, type Entry, packLayers, STAMPS_NAME } from './layers.ts'
 import { innerTarget } from './links.ts'
 import type { SourceSettings } from './pack-source.ts'
 import { CACHE_FOLDERS } from './prepare-folder.ts'
@@ -61,7 +61,8 @@ export async function packOutput(
   const { digest, sizeBytes, manifest, notes = [] } = packed
   renameSync(output, join(directory, digest))
   const files: BuiltFile[] = [...(manifest.output?.layers ?? []), { digest, sizeBytes }]
-  for (const old of readdirSync(directory)) if (!files.some((file) => file.digest === old)) rmSync(join(directory, old))
+  const kept = [STAMPS_NAME, ...files.map((file) => file.digest)]
+  for (const old of readdirSync(directory)) if (!kept.includes(old)) rmSync(join(directory, old))
   writeFileSync(list, JSON.stringify(files))
   return notes
 }

@@ -18,7 +18,7 @@ import { Readable } from 'node:stream'
 import { test, type TestContext } from 'node:test'
 import { gunzipSync } from 'node:zlib'
 import { buildCommands } from '../../../src/bundles/build/commands.ts'
-import { checkLimits, type Entry, packLayers, unpackLayers } from '../../../src/bundles/build/layers.ts'
+import { checkLimits, type Entry, packLayers, STAMPS_NAME, unpackLayers } from '../../../src/bundles/build/layers.ts'
 import { innerTarget } from '../../../src/bundles/build/links.ts'
 import { packOutput } from '../../../src/bundles/build/pack-output.ts'
 import { packSource } from '../../../src/bundles/build/pack-source.ts'
@@ -248,6 +248,27 @@ test('layers restore files, links and empty folders, and a change rewrites one l
   await assert.rejects(unpackLayers(sources, await folderOf(t)), /has changed/)
   for (const [path] of contents) assert.ok(readFileSync(join(copy, path)).equals(readFileSync(join(root, path))), path)
   assert.deepEqual([readlinkSync(join(copy, 'bin/tool')), readdirSync(join(copy, 'empty'))], ['../lib/7', []])
+})
+
+test('a later build keeps the facts of unchanged files, and notices a change that keeps size and time', async (t) => {
+  const root = await folderOf(t, { 'node_modules/addon': '\x7fELF', page: 'one' })
+  const [directory, page] = [await folderOf(t), join(root, 'page')]
+  const entries: Entry[] = [
+    { type: 'file', path: 'node_modules/addon', sizeBytes: 4, isExecutable: false },
+    { type: 'file', path: 'page', sizeBytes: 3, isExecutable: false },
+  ]
+  utimesSync(page, 1, 1)
+  const first = await packLayers(root, entries, directory, [])
+  assert.equal(first.hasNativeCode, true)
+  assert.deepEqual(await packLayers(root, entries, directory, first.layers), first)
+  writeFileSync(join(directory, STAMPS_NAME), '{"cut')
+  assert.deepEqual(await packLayers(root, entries, directory, first.layers), first)
+  // The file system's clock advances in ticks.
+  for (const { ctimeMs } = statSync(page); statSync(page).ctimeMs === ctimeMs; ) writeFileSync(page, 'two')
+  utimesSync(page, 1, 1)
+  const { layers } = await packLayers(root, entries, directory, first.layers)
+  assert.equal(layers[0], first.layers[0])
+  assert.match(String(gunzipSync(readFileSync(join(directory, layers[1]?.digest ?? '')))), /two$/)
 })
 
 test('no entry of a layer leaves its folder', async (t) => {

@@ -8,7 +8,6 @@ import { systemCode } from '../../base/system-errors.ts'
 import { bundleError } from '../archive/bundle-error.ts'
 import { type BundleOutput, LISTS_FOLDER, OUTPUT_FOLDER } from '../contract/build.ts'
 import { imageFailure } from '../image/image-failure.ts'
-import type { ArtifactStore } from '../store/artifact-store.ts'
 
 /** @throws {DeployError} if the output has native code for another platform, which no retry would change */
 export function requirePlatform({ platform }: BundleOutput): void {
@@ -19,13 +18,14 @@ export function requirePlatform({ platform }: BundleOutput): void {
 }
 
 interface InstallNeeds {
-  store: Pick<ArtifactStore, 'read'>
+  /** Streams a layer, and waits for it if it has not arrived yet. It must fail once the installation is aborted. */
+  read: (layer: BundleOutput['layers'][number]) => AsyncIterable<Uint8Array>
   /** The command that starts the build tool. */
   tool: readonly string[]
 }
 
 /**
- * Writes stored layers durably into a bundle's directory.
+ * Writes layers durably into a bundle's directory.
  * @param earlier the directory of the service's previous bundle, whose files are shared where the layers are the same
  */
 export async function installOutput(
@@ -36,20 +36,19 @@ export async function installOutput(
 ): Promise<void> {
   const shared = earlier === undefined ? [] : await readdir(join(earlier, LISTS_FOLDER)).catch(() => [])
   try {
-    await unpack(needs, layers, { directory, earlier, shared }, signal)
+    await unpack(needs, layers, { directory, earlier, shared })
   } catch (error) {
     if (shared.length === 0 || signal.aborted) throw error
     // The earlier files may have been changed or removed.
     for (const name of [OUTPUT_FOLDER, LISTS_FOLDER]) await rm(join(directory, name), { recursive: true, force: true })
-    await unpack(needs, layers, { directory, earlier, shared: [] }, signal)
+    await unpack(needs, layers, { directory, earlier, shared: [] })
   }
 }
 
 async function unpack(
-  { store, tool: [program = '', ...args] }: InstallNeeds,
+  { read, tool: [program = '', ...args] }: InstallNeeds,
   layers: BundleOutput['layers'],
   { directory, earlier = '', shared }: { directory: string; earlier: string | undefined; shared: readonly string[] },
-  signal: AbortSignal,
 ): Promise<void> {
   const listed = layers.map(({ digest, sizeBytes }) => (shared.includes(digest) ? digest : `${digest}:${sizeBytes}`))
   const child = spawn(program, [...args, 'unpack', directory, earlier, ...listed], {
@@ -57,7 +56,7 @@ async function unpack(
     windowsHide: true,
   })
   const content = async function* (): AsyncGenerator<Uint8Array> {
-    for (const { digest } of layers) if (!shared.includes(digest)) yield* store.read(digest, 0, signal)
+    for (const layer of layers) if (!shared.includes(layer.digest)) yield* read(layer)
   }
   const sending = pipeline(content, child.stdin).catch((error: unknown) => {
     // The tool reports why it has stopped reading.

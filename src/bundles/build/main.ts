@@ -2,15 +2,19 @@
  * The build tool, a process that does a node's file work for builds. All tasks but unpacking run in the build's sandbox, because the build
  * controls the files that they read. Notes go to standard output, and the cause of a failure to standard error.
  */
-import { execFileSync } from 'node:child_process'
+import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { json, text } from 'node:stream/consumers'
+import { promisify } from 'node:util'
 import { createGunzip } from 'node:zlib'
 import { messageOf } from '../../base/errors.ts'
 import { ByteReader } from '../archive/byte-reader.ts'
 import { BUILD_NOTE_PREFIX, type BuiltImage, type ContextRequest, KEPT_PACKAGES } from '../contract/build.ts'
 import type { SourceSettings } from './pack-source.ts'
+
+/** The disk is flushed in the background after this much of compressed layers, so that little is left for the last flush. */
+const UNFLUSHED_BYTES_MAX = 16 * 1_024 * 1_024
 
 const [task, directory = '', ...rest] = process.argv.slice(2)
 
@@ -40,15 +44,28 @@ try {
     const input = new ByteReader(process.stdin)
     // Each layer comes from the earlier directory, or else as that many bytes of the input.
     const [earlier = '', ...listed] = rest
+    let [flushing, unflushedBytes] = [Promise.resolve(), 0]
     const layers = listed.map((each) => {
       const [digest = '', size] = each.split(':')
-      const content = () =>
-        Readable.from(input.stream(Number(size), undefined)).compose(createGunzip({ chunkSize: 1_024 * 1_024 }))
+      const content = (): AsyncIterable<Uint8Array> => {
+        if (unflushedBytes > UNFLUSHED_BYTES_MAX) {
+          ;[flushing, unflushedBytes] = [flushing.then(flush), 0]
+          // Its error is thrown at the end.
+          flushing.catch(() => {})
+        }
+        unflushedBytes += Number(size)
+        return Readable.from(input.stream(Number(size), undefined)).compose(createGunzip({ chunkSize: 1_024 * 1_024 }))
+      }
       return { digest, from: size === undefined ? earlier : content }
     })
     await unpackLayers(layers, directory)
-    if (process.platform !== 'win32') execFileSync('sync', process.platform === 'linux' ? ['-f', directory] : [])
+    await Promise.all([flushing, flush()])
   }
 } catch (error) {
   process.stderr.write(`${messageOf(error)}\n`, () => process.exit(1))
+}
+
+async function flush(): Promise<void> {
+  if (process.platform !== 'win32')
+    await promisify(execFile)('sync', process.platform === 'linux' ? ['-f', directory] : [])
 }

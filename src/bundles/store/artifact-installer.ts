@@ -16,7 +16,7 @@ import type { ArtifactSource } from './artifact-source.ts'
 import type { ArtifactStore } from './artifact-store.ts'
 import type { StoredLayer } from '../contract/artifact-uploads.ts'
 import { installOutput, requirePlatform } from '../build/install-output.ts'
-import { OUTPUT_FOLDER } from '../contract/build.ts'
+import { type BundleOutput, OUTPUT_FOLDER } from '../contract/build.ts'
 
 export interface InstalledArtifact {
   folder: string
@@ -101,13 +101,34 @@ export function createArtifactInstaller(
       async complete(directory, { service, output }) {
         if (!output) return
         requirePlatform(output)
-        await fetchLayers(digest, output, { signal, ...(onProgress && { onProgress }) })
         const previous = store.list().findLast((facts) => facts.service === service && folders.has(facts.digest))
         const earlier = previous && join(dirname(directory), previous.digest)
-        await installOutput({ store, tool: needs.buildTool ?? [] }, output, { directory, earlier }, signal)
+        await fetchAndInstall(digest, output, { directory, earlier }, { signal, ...(onProgress && { onProgress }) })
       },
       onProgress: (unpackedFraction) => onProgress?.({ unpackedFraction }),
     })
+  }
+
+  /** Unpacks each layer of a build while the next ones arrive. */
+  const fetchAndInstall = async (
+    bundle: ArtifactDigest,
+    output: BundleOutput,
+    place: { directory: string; earlier: string | undefined },
+    fetch: FetchOptions,
+  ): Promise<void> => {
+    const failed = new AbortController()
+    const signal = AbortSignal.any([fetch.signal, failed.signal])
+    async function* read(layer: StoredLayer): AsyncGenerator<Uint8Array> {
+      await fetchLayers(bundle, { layers: [layer] }, { signal })
+      yield* store.read(layer.digest, 0, signal)
+    }
+    const tasks = [
+      fetchLayers(bundle, output, { ...fetch, signal }),
+      installOutput({ read, tool: needs.buildTool ?? [] }, output, place, signal),
+    ]
+    // The caller removes the directory after a failure, so the tool must have exited by then.
+    await Promise.all(tasks.map((task) => task.catch((error: unknown) => failed.abort(error))))
+    failed.signal.throwIfAborted()
   }
 
   const ensureUnpacked = async (

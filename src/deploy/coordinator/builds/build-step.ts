@@ -3,6 +3,7 @@ import { codeOf, DeployError, messageOf } from '../../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../../base/identity.ts'
 import type { Random } from '../../../base/random.ts'
 import { spanText } from '../../../base/relative-time.ts'
+import { Semaphore } from '../../../base/semaphore.ts'
 import { type Clock, delay, HOUR_MS } from '../../../base/time.ts'
 import type { BuiltFile } from '../../../bundles/contract/build.ts'
 import { type Caller, contextOfNode } from '../../../service/index.ts'
@@ -29,6 +30,8 @@ export interface BuildStepNeeds {
 
 const CALL_TIMEOUT_MS = 30_000
 const RETRY_MS = 1_000
+/** Verifying a layer takes longer than receiving it, and uses one core. The coordinator allows 16 uploads in all. */
+const COPIES_MAX = 3
 /** A build fails if its node responds with nothing but errors for this long. */
 const ERRORS_MS_MAX = 90_000
 /** The time for waiting behind other builds and for interrupted attempts, in addition to the build's own limit. */
@@ -201,7 +204,7 @@ class BuildFollower {
       if (named !== service) throw new DeployError('P2P_BUNDLE_INVALID', `it is a bundle of ${named}`)
     }
     uploads.findLayers(files.flatMap(({ diffId }) => diffId ?? []))
-    for (const file of files) {
+    const copy = async (file: BuiltFile): Promise<void> => {
       const { digest, sizeBytes } = file
       const { offset } = await uploads.begin(file)
       if (offset < sizeBytes) {
@@ -210,9 +213,15 @@ class BuildFollower {
       }
       await uploads.commit(digest, authorise)
     }
-    const { digest } = files.at(-1) as BuiltFile
-    await replicate?.(digest)
-    return digest
+    const [layers, bundle] = [files.slice(0, -1), files.at(-1) as BuiltFile]
+    const [slots, failed] = [new Semaphore(COPIES_MAX), new AbortController()]
+    const copyLayer = (layer: BuiltFile): Promise<void> => copy(layer).catch((error: unknown) => failed.abort(error))
+    // A retry would find an upload busy unless all have ended.
+    await Promise.allSettled(layers.map((layer) => slots.run(() => copyLayer(layer), failed.signal)))
+    failed.signal.throwIfAborted()
+    await copy(bundle)
+    await replicate?.(bundle.digest)
+    return bundle.digest
   }
 
   /** A node that misses this ends the build by itself, a little later. */

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { toCamelCase } from '../../../../src/base/field-names.ts'
+import { DeployError } from '../../../../src/base/errors.ts'
 import { type BuildNeeds, runBuild } from '../../../../src/deploy/agent/builds/run-build.ts'
 import { OutputTail } from '../../../../src/deploy/agent/output-tail.ts'
 import { BUILD_OUTPUT, type BuildJob } from '../../../../src/deploy/contract/build.ts'
@@ -103,6 +104,42 @@ test('builds that start together take different nodes, and one that waits moves 
     for (const id of [1, 2, 3]) ending.add(`${id}.0.web`)
     await Promise.all(builds)
   }
+})
+
+test('layers are copied together and before the bundle, and a failure waits for those in flight', async () => {
+  const layers = ['a', 'b'].map((name) => ({ digest: name.repeat(64), diffId: name.repeat(64), sizeBytes: 1 }))
+  const files = [...layers, { digest: 'c'.repeat(64), sizeBytes: 1 }]
+  const collect = async (corrupted?: string): Promise<string> => {
+    const events: string[] = []
+    const uploads = {
+      findLayers: () => [],
+      async begin({ digest }: { digest: string }) {
+        events.push(`begin ${digest[0]}`)
+        return { offset: 1 }
+      },
+      async commit(digest: string) {
+        if (digest[0] === corrupted) throw new DeployError('P2P_BUNDLE_INVALID', 'it is corrupted')
+        await setImmediate()
+        events.push(`commit ${digest[0]}`)
+      },
+    }
+    const runner = buildStep({
+      clock,
+      random: { bytes: (count: number) => new Uint8Array(count) },
+      identity: { nodeId: 'leader' },
+      calls: { call: async () => ({ state: 'succeeded', log: { lines: [], total: 0 }, files }) },
+      state: { plans: () => [] },
+      reconciler: { planNodes: () => [node('a')] },
+      artifacts: { uploads },
+      isPreview: () => false,
+    } as unknown as BuildStepNeeds)
+    const step = { built: 'web', cache: '', labels: {}, secrets: [], build: { commands: [] } }
+    const context = { signal: new AbortController().signal, save() {}, report() {}, waitFor: (work: unknown) => work }
+    const { state } = await runner.run(step as never, { ...context, operation: () => ({ id: 1, atMs: 0 }) } as never)
+    return [...events, state].join(', ')
+  }
+  assert.equal(await collect(), 'begin a, begin b, commit a, commit b, begin c, commit c, succeeded')
+  assert.equal(await collect('a'), 'begin a, begin b, commit b, failed')
 })
 
 test("a build's arguments keep their names on the way through the API", () => {

@@ -310,6 +310,14 @@ export const PARTS: readonly Part[] = [
     unpackedPackages: ['caddy'],
   },
   {
+    name: 'go',
+    tier: 'scenarios',
+    usedBy: 'the benchmark of Dockerfiles',
+    isThere: () => existsSync(join(GO, 'go')),
+    debianPackages: [],
+    condaPackage: 'go-nocgo',
+  },
+  {
     name: 'mongodump',
     usedBy: 'dumps of MongoDB',
     isThere: () => existsSync(join(MONGO_TOOLS, 'mongodump')),

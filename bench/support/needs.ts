@@ -22,6 +22,7 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   ],
   deploy: [],
   'deploy-growth': [],
+  dockerfiles: [...ENGINE, 'docker-registry', 'go', 'bubblewrap'],
   drill: [NAMESPACES, ETCD, SERVERS, 'systemd-nspawn', 'sshd, sudo', 'bubblewrap', 'restic 0.14', 'knot, bind'],
   etcd: [ETCD],
   failover: [ETCD],

@@ -74,7 +74,13 @@ const FIXES: readonly [RegExp, fix: string][] = [
     /E: (Unable to locate package|Package .* has no installation)/,
     'Correct the package\'s name in "build.packages" or the Dockerfile',
   ],
+  [
+    /No matching distribution found|Could not find gem|could not be found in any version|No releases available for package|Could not resolve (dependencies|all files)|npm error code (E404|ETARGET)/,
+    "Correct the package's name or version. If both are right, check that the node can reach the package's registry",
+  ],
 ]
+/** Maven and Composer print about ten lines of advice after the cause. */
+const EVIDENCE_LINES = 15
 
 /** Builds the Dockerfile of a source bundle, and packs the image into the build's output directory. See docs/adr/0058-buildkit.md. */
 export async function buildImage(engine: EngineBuilds, run: ImageBuildRun, image: ImageBuild): Promise<void> {
@@ -217,7 +223,7 @@ class ImageBuilder {
     } catch (error) {
       if (!(error instanceof BuildFailure)) throw error
       const reason = mask.text(readable(messageOf(error))).replaceAll(/\s+/g, ' ')
-      const evidence = [reason, ...log.lines.slice(-3)].join('\n')
+      const evidence = [reason, ...log.lines.slice(-EVIDENCE_LINES)].join('\n')
       const fix = KILLED.test(reason) ? this.#memoryFix : FIXES.find(([pattern]) => pattern.test(evidence))?.[1]
       throw new BuildFailure([cutText(reason, 600), fix].filter(Boolean).join('. '))
     }

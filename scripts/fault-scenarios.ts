@@ -127,13 +127,13 @@ export const SCENARIOS: readonly Scenario[] = [
       return { name, shard, file: 'changes', seconds: PART_SECONDS }
     }),
   ),
-  ...APPS.map(([name, { shard, seconds, standIns }]) => ({
+  ...APPS.map(([name, { shard, seconds, standIns, parts = [] }]) => ({
     name,
     shard,
     file: standIns ? 'languages' : name.startsWith('new-') ? 'new-projects' : 'gallery',
     seconds,
     needs: standIns
-      ? [name, ...standIns.map((each) => `${each} image`), 'container engines', 'current Docker', 'curl']
+      ? [name, ...parts, ...standIns.map((each) => `${each} image`), 'container engines', 'current Docker', 'curl']
       : [name, 'bubblewrap', 'restic 0.14', 'curl'],
   })),
 ].map((scenario) => ({ ...scenario, file: `test/faults/${scenario.file}.test.ts` }))

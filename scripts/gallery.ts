@@ -16,6 +16,8 @@ interface GalleryApp {
   condaPackage?: string
   /** The images that it needs, that of its language first. */
   standIns?: readonly StandIn[]
+  /** The other parts that a test with `standIns` needs (scripts/parts.ts). */
+  parts?: readonly string[]
 }
 
 const RAILS = ['ruby-rails', 'ruby-bundler', 'ruby-sqlite3', 'puma']
@@ -42,7 +44,11 @@ const GALLERY = {
     debianPackages: ['python3-django', 'python3-whitenoise', 'python3-gunicorn', 'python3-pip'],
   },
   'new-rails': { shard: 2, seconds: 60, debianPackages: RAILS },
-  'notes-django': { shard: 1, seconds: 240, standIns: ['python', 'postgres'] },
+  'notes-django': { shard: 1, seconds: 300, standIns: ['python', 'postgres'], parts: ['uv, pip'] },
+  'notes-rails': { shard: 13, seconds: 200, standIns: ['ruby', 'postgres'] },
+  'notes-laravel': { shard: 15, seconds: 200, standIns: ['php', 'postgres'] },
+  'notes-chi': { shard: 16, seconds: 200, standIns: ['golang', 'debian', 'postgres'] },
+  'notes-spring': { shard: 18, seconds: 200, standIns: ['maven', 'postgres'] },
 } satisfies Record<string, GalleryApp>
 
 export type AppName = keyof typeof GALLERY

@@ -1,7 +1,10 @@
-import { execFile } from 'node:child_process'
+import { execFile, execFileSync } from 'node:child_process'
+import { realpathSync } from 'node:fs'
+import { join } from 'node:path'
 import { promisify } from 'node:util'
 import type { StandIn } from '../../../scripts/gallery.ts'
 import { standInFile } from '../../../scripts/parts.ts'
+import { findCommand } from '../../../src/service/processes/system-tools.ts'
 import type { TestEngine } from './engine.ts'
 
 const PATH = '/usr/local/bin:/usr/sbin:/usr/bin'
@@ -57,4 +60,16 @@ export async function loadStandIn(engine: TestEngine, name: StandIn): Promise<st
   ])
   for (const other of others) engine.docker('tag', tag, other)
   return tag
+}
+
+/** Gives an engine the part of Node.js's image that a generated Dockerfile copies, made from the Node.js and npm that run the tests. */
+export function loadNodeStandIn(engine: TestEngine, directory: string): void {
+  const npm = join(realpathSync(findCommand('npm', '/') ?? 'npm'), '../..')
+  const script = `mkdir -p usr/local/bin usr/local/lib/node_modules
+    cp "$0" usr/local/bin/node
+    cp -RL "$1" usr/local/lib/node_modules/npm
+    ln -s ../lib/node_modules/npm/bin/npm-cli.js usr/local/bin/npm
+    tar -cf node.tar usr`
+  execFileSync('sh', ['-ec', script, process.execPath, npm], { cwd: directory })
+  engine.docker('import', join(directory, 'node.tar'), 'node:24-slim')
 }

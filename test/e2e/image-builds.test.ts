@@ -138,6 +138,7 @@ FROM ${registry}/unused
       ['RUN dd if=/dev/zero of=/dev/null bs=400M count=1', /its limit is 128 MB\. Raise "build\.memory"/],
       ['COPY debug.log /', /no files that git or \.dockerignore ignores/],
       [`COPY --from=${registry}/private:9 / /`, /Cannot pull \S+private:9/],
+      [`COPY --from=${registry}/base:99 / /`, /Cannot pull \S+base:99: .*with this tag\. Check the name and the tag/],
       ['RUN --network=host true', /Dockerfile:\d: .*--network=host.*Remove the option/],
       ['RUN --security=insecure true', /Dockerfile:\d: .*--security=insecure.*Remove the option/],
       ['RUN mount -t tmpfs none /tmp', /permission denied/],
@@ -159,6 +160,14 @@ FROM ${registry}/unused
       const output = await deploy(steps, settings).catch(String)
       assert.ok(output.includes(` ${value.length} /TOKEN`) && !output.includes(TOKEN), output)
     }
+  })
+
+  await t.test("another project's equal steps get neither the secret nor a layer that was made with it", async () => {
+    const steps = withStep('RUN --mount=type=secret,id=TOKEN cat /run/secrets/* >/TOKEN; true\nRUN wc -c /TOKEN; false')
+    const settings = { build: { label: { node: 'builder' }, secrets: ['TOKEN'] } }
+    await assert.rejects(deploy(steps, settings), / [1-9]\d+ \/TOKEN/)
+    await assert.rejects(deploy(steps, {}, '--name', 'other'), / 0 \/TOKEN/)
+    await assert.rejects(deploy(steps, settings, '--name', 'other'), /other\/TOKEN/)
   })
 
   await t.test("a cache mount outlasts a build, and is not another project's", async () => {

@@ -57,3 +57,8 @@ export function serverLabels(servers: readonly string[] = []): Record<string, st
   )
   return Object.fromEntries(names.map((name) => [name, 'true']))
 }
+
+/** Returns the free disk space that a standby needs to clone a database of this size. */
+export function cloneBytes(dataBytes: number): number {
+  return Math.ceil(dataBytes * 1.1) + 64 * 2 ** 20
+}

@@ -58,6 +58,15 @@ export interface Replication {
   lastChange?: { kind: PrimaryChange['kind']; from: NodeId; to: NodeId; atMs: number } | undefined
 }
 
+const STANDBY_LAG = z.object({
+  nodeId: z.string().max(63),
+  /** Whether it has every commit from before this revision. */
+  isCurrent: z.boolean(),
+  lagBytes: OFFSET,
+  /** The age of the oldest write that it has not replayed. */
+  lagMs: OFFSET,
+})
+
 export const REPLICA_REPORT = z.object({
   /** The revision that the node had applied before it looked. */
   revision: OFFSET,
@@ -68,13 +77,19 @@ export const REPLICA_REPORT = z.object({
   state: z.enum(['primary', 'streaming', 'waiting', 'cloning', 'stopped', 'paused', 'down', 'missing', 'replaced']),
   /** Of a `waiting` standby that has replayed all that it has. */
   position: POSITION.optional(),
-  /** The standbys that the primary is streaming to. `isCurrent` means that one has every commit from before this revision. */
-  standbys: z
-    .array(z.object({ nodeId: z.string().max(63), isCurrent: z.boolean(), lagBytes: OFFSET, lagMs: OFFSET }))
-    .max(16)
-    .optional(),
+  /** The standbys that the primary is streaming to. */
+  standbys: z.array(STANDBY_LAG).max(16).optional(),
+  /** Of a primary: how long its oldest commit has been waiting for a standby, or how long it has refused writes for lack of one. */
+  waitingMs: OFFSET.optional(),
+  /** Of a primary: the tables that a change of primary empties. `names` has the first few. */
+  unloggedTables: z.object({ count: OFFSET, names: z.array(z.string().max(200)).max(10) }).optional(),
+  /** The disk that holds this copy. `expendableBytes` is set-aside data that a clone may delete without asking. */
+  disk: z.object({ freeBytes: OFFSET, dataBytes: OFFSET, expendableBytes: OFFSET }).optional(),
+  /** Set while the node is shutting down, and waits for another copy to become the primary. */
+  isShuttingDown: z.boolean().optional(),
   /** Where the primary's log begins. Set while a standby is not connected. */
   oldestOffset: OFFSET.optional(),
+  /** Of a working primary, this names a setting that leaves commits unprotected. */
   problem: z.string().max(2_048).optional(),
 })
 

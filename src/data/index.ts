@@ -33,6 +33,7 @@ export {
 } from './databases/recognition.ts'
 export {
   conflictingSetting,
+  type DataSurvey,
   type ReplicaServer,
   type ServerConnection,
   ServerRefusal,

@@ -1,4 +1,5 @@
 import { HTTP2_DEADLOCK, hasHttp2Deadlock } from '../base/node-version.ts'
+import { HAND_OVER_MS } from '../deploy/index.ts'
 import type { ServiceHost } from '../service/index.ts'
 import { protectFromOomKiller } from '../platform/os/index.ts'
 import { buildServices } from './build-services.ts'
@@ -39,9 +40,10 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
     return {
       failed: node.vault.failed,
       services: node.services.host,
-      stopMsMax: () => node.services.host.stopMsMax() + node.gatewayParts.stopMsMax(),
+      stopMsMax: () => HAND_OVER_MS.finish + node.services.host.stopMsMax() + node.gatewayParts.stopMsMax(),
       async stop() {
         if (options.shim?.isKeeping) await node.services.prepareRestart()
+        else await node.deployments.handOver()
         await node.coordination.loaded?.withdraw()
         await node.gossip.leave(options.shim?.isKeeping ? { isRestarting: true } : undefined)
         await stack.stop()

@@ -45,6 +45,11 @@ async function listCopies(
   flags: FlagsOf<typeof listCommand>,
 ): Promise<void> {
   const listed = await copiesOf(await connect(cli, flags), service)
+  const expiry = {
+    title: 'EXPIRES',
+    value: ({ expires_ms: expiresMs }: DataCopy) =>
+      expiresMs === undefined ? 'never' : relativeTime(expiresMs, cli.wallMs()),
+  }
   await show(cli, flags.output, listed, () =>
     listed.copies.length === 0
       ? `No unused data${service === undefined ? '' : ` of ${plain(service)}`} was found\n`
@@ -55,6 +60,7 @@ async function listCopies(
           { title: 'SIZE', value: sizeText },
           { title: 'MODIFIED', value: (copy) => relativeTime(copy.modified_ms, cli.wallMs()) },
           { title: 'KIND', value: (copy) => copy.kind },
+          ...(listed.copies.some((copy) => copy.expires_ms !== undefined) ? [expiry] : []),
           { title: 'PATH', value: (copy) => copy.path },
         ]),
   )

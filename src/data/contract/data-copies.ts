@@ -25,6 +25,10 @@ export const DATA_COPY = z.object({
   path: describe(z.string().max(4_096), 'Directory on the node'),
   size_bytes: describe(z.number().nullable(), 'Null if the copy could not be measured in time'),
   modified_ms: describe(z.number(), 'Time of the newest change that the node can see, in Unix milliseconds'),
+  expires_ms: describe(
+    z.number().optional(),
+    "When a former primary's redundant data will be deleted, unless a clone needs its room earlier",
+  ),
 })
 export type DataCopy = z.infer<typeof DATA_COPY>
 
@@ -59,7 +63,7 @@ export const COPY_CHANGE_MS_MAX = 600_000
 /** Time limit for listing the copies on a node. */
 export const COPY_LIST_MS_MAX = 60_000
 
-/** Manages the copies of service data that are not in use. Nothing else deletes them. */
+/** Manages the copies of service data that are not in use. Apart from the redundant data of a former primary, nothing else deletes them. */
 export interface DataCopies {
   /** Asks every node, so it includes the data of removed services. */
   list(directory?: string): Promise<z.infer<typeof DATA_COPIES>>

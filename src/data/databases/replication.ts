@@ -5,8 +5,9 @@ import type { NodeId } from '../../base/identity.ts'
 /**
  * The server's library must also define these functions, and its `start` must follow $P2P_PRIMARY_HOST and $P2P_PRIMARY_PORT:
  *
+ *   prepare_clone             deletes the files, and prints the size of the primary's in bytes, if it responds
  *   clone                     replaces the files with the primary's
- *   demote TIMELINE OFFSET    makes a stopped primary a standby, and prints `demoted`, unless its log goes beyond that position
+ *   demote TIMELINE OFFSET    makes a stopped primary a standby, and prints `demoted`, if its files prove that its log ends before that position
  */
 export interface ServerReplication {
   oldestMajor: number
@@ -44,6 +45,10 @@ export interface ServerState {
   /** Whether it is receiving from a primary. */
   isStreaming: boolean
   isSynchronous: boolean
+  /** Set if it confirms writes before a standby has them, and its offsets start again when it restarts. It then needs `recordHistory` and `endLog`. */
+  isAsynchronous?: boolean
+  /** Set while a primary's commits wait for a standby, or it refuses writes for lack of one. */
+  blocked?: 'waiting' | 'refusing' | undefined
   /** Set if it runs with other settings than the user's, which it needed as a standby. */
   needsRestart?: boolean
   /** Set if a standby replays nothing until it restarts, as after its primary has raised a limit. */
@@ -56,21 +61,43 @@ export interface ServerState {
   caveat?: string | undefined
 }
 
+/** What takes longer to find out than a {@link ServerState}. */
+export interface DataSurvey {
+  dataBytes: number
+  /** The tables that are not replicated. */
+  unloggedTables: readonly string[]
+}
+
 export interface ServerConnection {
   inspect(): Promise<ServerState>
+  survey(): Promise<DataSurvey>
   /** Returns how far a standby's log reaches, once it receives nothing and has replayed all that it has. */
-  finalPosition(): Promise<{ timeline: number; offset: number; replayed?: number | undefined } | undefined>
+  finalPosition(): Promise<ServerPosition | undefined>
   /** Returns the earliest position from which a standby can catch up. */
   oldestOffset(): Promise<number>
   promote(): Promise<void>
   /** Writes out what a shutdown would have to. */
   checkpoint?(): Promise<void>
+  /**
+   * Stores a primary's history and offset in its data, so that a copy still knows them after a restart.
+   * @param isNew set before the first write of that history. It must then succeed although the server refuses writes, and it undoes `endLog`
+   */
+  recordHistory?(history: number, isNew: boolean): Promise<void>
+  /** Stops a primary's writes. @returns the offset at which its log ends */
+  endLog?(): Promise<number>
   setSynchronous(isOn: boolean): Promise<void>
   /** Keeps the log that exactly these standbys still need, up to a limit. */
   keepLogFor(names: readonly string[]): Promise<void>
 }
 
-export interface ReplicaServer extends ServerConnection {
+interface ServerPosition {
+  history?: number | undefined
+  timeline: number
+  offset: number
+  replayed?: number | undefined
+}
+
+export interface ReplicaServer extends Omit<ServerConnection, 'survey' | 'endLog' | 'checkpoint'> {
   restart(): Promise<void>
 }
 

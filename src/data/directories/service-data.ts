@@ -86,6 +86,8 @@ export interface DataImport {
 /** Operations on this node's service data directories, used for moves, exports and imports. A directory is never modified while its service is running. Only `drop`, `deleteCopy` and `erase` delete data; whatever else is in the way is kept as a copy. */
 export interface ServiceData {
   measure(directoryName: string): Promise<DataSize>
+  /** Returns the free space on the disk of an existing data directory. */
+  freeBytes(directoryName: string): Promise<number>
   /** Whether the service's data directory contains any data. */
   has(directoryName: string): Promise<boolean>
   readonly live: Pick<LiveData, 'archive' | 'snapshot' | 'sendAhead'>
@@ -481,6 +483,7 @@ export function createServiceData(
       ])
       return { sizeBytes, freeBytes, hasData: await has(directoryName) }
     },
+    freeBytes: (directoryName) => freeBytesOf(directoryOf(directoryName)),
     has,
     live,
     receiveAhead: (...request) =>

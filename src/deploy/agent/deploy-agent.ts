@@ -78,6 +78,8 @@ export interface DeployAgent extends Component {
   rejected(): RejectedPlans
   /** Returns undefined unless the service is a database with copies. */
   routesOf(service: string): ReplicaRoutes | undefined
+  /** See {@link NodeReplicas.handOver}. */
+  handOver(): Promise<void>
 }
 
 /**
@@ -177,6 +179,7 @@ class VaultDeployAgent implements DeployAgent {
     this.#copies = new NodeCopies({
       ...shared,
       users,
+      expiresMs: (copy) => this.#replicas.expiresMs(copy),
       exclusively: (service, work) => this.#commands.changeCopies(service, work),
       onChange: () => this.#reports.request(),
     })
@@ -283,6 +286,10 @@ class VaultDeployAgent implements DeployAgent {
 
   routesOf(service: string): ReplicaRoutes | undefined {
     return this.#replicas.routesOf(service)
+  }
+
+  handOver(): Promise<void> {
+    return this.#replicas.handOver()
   }
 
   readonly #planned = async (

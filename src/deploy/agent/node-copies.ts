@@ -23,6 +23,8 @@ export interface NodeCopiesNeeds {
    * @throws {DeployError} P2P_DEPLOY_BUSY
    */
   exclusively(directory: string, work: () => Promise<void>): Promise<void>
+  /** Returns when a copy will be deleted automatically, if ever. */
+  expiresMs(copy: StoredCopy): number | undefined
   /** Called when {@link NodeCopies.unused} has changed. */
   onChange(): void
 }
@@ -77,7 +79,14 @@ export class NodeCopies {
       if (this.#isInUse(copy, pinned.includes(copy.directoryName))) continue
       const { sizeBytes = null, modifiedMs = copy.modifiedMs } = await data.measureCopy(copy, signal)
       const facts = { kind: copy.kind, path: copy.path, size_bytes: sizeBytes, modified_ms: modifiedMs }
-      listed.push({ id: `${nodeId}-${copy.key}`, service: copy.directoryName, node_id: nodeId, ...facts })
+      const expiresMs = this.#needs.expiresMs(copy)
+      listed.push({
+        id: `${nodeId}-${copy.key}`,
+        service: copy.directoryName,
+        node_id: nodeId,
+        ...facts,
+        ...(expiresMs !== undefined && { expires_ms: expiresMs }),
+      })
     }
     return listed
   }

@@ -4,8 +4,14 @@ import type { Internal } from '../../base/field-names.ts'
 import type { NodeId } from '../../base/identity.ts'
 
 const OFFSET = z.number().nonnegative()
-/** `replayed` is less than `offset` if the log ends with an unfinished record, which has to be fetched again. */
-const POSITION = z.object({ timeline: OFFSET, offset: OFFSET, replayed: OFFSET.optional() })
+const POSITION = z.object({
+  /** For a server without timelines: the run of a primary that the offset belongs to. Nodes before 3.12 omit it. */
+  history: OFFSET.optional(),
+  timeline: OFFSET,
+  offset: OFFSET,
+  /** Less than `offset` if the log ends with an unfinished record, which has to be fetched again. */
+  replayed: OFFSET.optional(),
+})
 
 export type LogPosition = Internal<typeof POSITION>
 
@@ -21,8 +27,8 @@ export interface Standby extends DatabaseCopy {
   /** The primary admits only connections with this ticket, so a new ticket locks out a standby that has an old plan. */
   ticket: number
   generation: number
-  /** Set for the former primary after a switchover. It needs no clone if its log ends before that position. */
-  reuse?: { dataId: number; upTo: LogPosition } | undefined
+  /** Set for a former primary. It needs no clone if its log ends before that position. `isRedundant` means that the winner had all its confirmed commits. */
+  reuse?: { dataId: number; upTo: LogPosition; isRedundant?: boolean | undefined } | undefined
   /** Set if two other copies have everything that the present data has, so that it need not be kept. */
   discardsData?: boolean | undefined
 }
@@ -31,6 +37,17 @@ export interface PrimaryChange {
   /** `forced` is a failover for which a user has accepted the loss of commits. */
   kind: 'switchover' | 'failover' | 'forced'
   to?: NodeId | undefined
+  /** The end of the stopped primary's log, if its server does not wait for standbys. The winner of a switchover must have reached it. */
+  end?: LogPosition | undefined
+}
+
+/** The revisions between which no confirmed commit was given up. Redundant data that a clone set aside in that period may be deleted. */
+interface LosslessPeriod {
+  from: number
+  /** The last revision at which the remaining copies were protected, and had been backed up since the last change of primary. */
+  to?: number | undefined
+  /** Set from a change of primary until a backup covers that time. */
+  awaitsBackupOfMs?: number | undefined
 }
 
 /** The roles of a database's copies. It is stored before any node learns of it, and every copy receives all of it. */
@@ -50,6 +67,9 @@ export interface Replication {
   isSynchronous: boolean
   /** Whether every confirmed commit is known to be on a `following` standby. Nothing is promoted automatically without this. */
   isProtected: boolean
+  /** The primary's last report of whether it confirms only commits that a standby has. */
+  isLossless?: boolean | undefined
+  losslessPeriod?: LosslessPeriod | undefined
   /** Set while apps wait for new data to be protected. */
   awaitsStandby?: boolean | undefined
   /** Drained nodes whose copies move to other nodes, if there are any. */
@@ -75,10 +95,12 @@ export const REPLICA_REPORT = z.object({
    * data. `replaced`: a restore or an import has changed it. `waiting`: it is a standby, and receives nothing.
    */
   state: z.enum(['primary', 'streaming', 'waiting', 'cloning', 'stopped', 'paused', 'down', 'missing', 'replaced']),
-  /** Of a `waiting` standby that has replayed all that it has. */
+  /** Of a `waiting` standby that has replayed all that it has, or of a `stopped` primary that knows where its log ends. */
   position: POSITION.optional(),
   /** The standbys that the primary is streaming to. */
   standbys: z.array(STANDBY_LAG).max(16).optional(),
+  /** Of a primary: whether it confirms only commits that a standby has, once it is synchronous. */
+  isLossless: z.boolean().optional(),
   /** Of a primary: how long its oldest commit has been waiting for a standby, or how long it has refused writes for lack of one. */
   waitingMs: OFFSET.optional(),
   /** Of a primary: the tables that a change of primary empties. `names` has the first few. */
@@ -94,6 +116,12 @@ export const REPLICA_REPORT = z.object({
 })
 
 export type ReplicaReport = Internal<typeof REPLICA_REPORT>
+
+/** Returns a positive number if the first position is the later one. */
+export function comparePositions(a: LogPosition, b: LogPosition): number {
+  const histories = a.history === undefined || b.history === undefined ? 0 : a.history - b.history
+  return histories || a.timeline - b.timeline || a.offset - b.offset
+}
 
 export function standbyOn(replication: Replication | undefined, nodeId: NodeId | undefined): Standby | undefined {
   return replication?.standbys.find((standby) => standby.nodeId === nodeId)

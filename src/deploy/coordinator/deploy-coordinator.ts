@@ -45,6 +45,7 @@ import { StoredPreviews } from './previews/stored-previews.ts'
 import { bundlesOf } from './projects/revisions.ts'
 import { ProjectStore } from './projects/project-store.ts'
 import { StoredProjects } from './projects/stored-projects.ts'
+import type { BackedUpData } from '../plan/index.ts'
 import { Reconciler } from './reconciler.ts'
 import { RetainedBundles } from './retained-versions.ts'
 import { secretsForNode } from './secrets-for-node.ts'
@@ -156,6 +157,7 @@ export function createDeployCoordinator(
       state,
       recovery,
       backupNodes: (): Map<NodeId, string[]> => serviceBackups.byNode(),
+      backedUpData: (): BackedUpData[] => serviceBackups.backedUpData(),
       upcomingBundles: () => operationStore.upcomingBundles(),
       sites: () => siteHostnames(hosts?.list() ?? [], operationStore.running(), artifacts),
     },

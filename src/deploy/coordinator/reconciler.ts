@@ -17,6 +17,8 @@ import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { DataProblem } from '../contract/deployment.ts'
 import {
   AWAY_GRACE_MS,
+  type BackedUpData,
+  backedUpMs,
   deploymentOf,
   healthyCount,
   idleAssignment,
@@ -57,6 +59,7 @@ export interface ReconcilerNeeds {
   recovery: Recovery
   /** See `PlanNode.backupsOf`. */
   backupNodes(): ReadonlyMap<NodeId, readonly string[]>
+  backedUpData(): readonly BackedUpData[]
   /** See `NodePlan.upcoming`. */
   upcomingBundles(): ReadonlyMap<NodeId, readonly ArtifactDigest[]>
   /** Is called once for all nodes. */
@@ -392,6 +395,7 @@ export class Reconciler {
       nodes: this.planNodes(),
       reports: this.reports(),
       services: this.servicesUp(),
+      backedUpMs: (service: string) => backedUpMs(this.#needs.backedUpData(), service, this.planNodes()),
     }
     const { plans, changed, placements, nextMs } = reconcile(input, this.#placementCache)
     this.#lastPassMs = nowMs

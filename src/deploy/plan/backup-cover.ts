@@ -53,6 +53,17 @@ export function backupCover(
   return covers[0] ?? { state: 'none' }
 }
 
+/** Returns the latest time that a usable backup of a service's data can restore. */
+export function backedUpMs(
+  all: readonly BackedUpData[],
+  service: string,
+  nodes: Parameters<typeof backupCover>[1],
+): number | undefined {
+  const data = all.find(({ services }) => services.includes(service))
+  const { state, latest } = data ? backupCover(data, nodes) : {}
+  return state === 'unavailable' || latest === undefined ? undefined : Date.parse(latest)
+}
+
 /** Returns the node with which a repository would be lost, if there is one. */
 export function storeNode({ to, onDiskOf }: BackupStore): NodeId | undefined {
   const destination = destinationOf(to)

@@ -45,4 +45,4 @@ export {
   queued,
 } from './pushes.ts'
 export { placesOf, writerOf } from './writer.ts'
-export { type BackedUpData, backupCover, type BackupStore, storeNode } from './backup-cover.ts'
+export { type BackedUpData, backedUpMs, backupCover, type BackupStore, storeNode } from './backup-cover.ts'

@@ -42,6 +42,8 @@ export interface ReconcileInput {
   reports: ReadonlyMap<NodeId, PlanReport>
   /** All services in the cluster by name, including services that were not installed with `p2p deploy`. Used to check dependencies. */
   services: ReadonlyMap<string, Presence>
+  /** Returns the latest time that a usable backup of a service's data can restore. */
+  backedUpMs?: ((service: string) => number | undefined) | undefined
 }
 
 export interface ReconcileResult {

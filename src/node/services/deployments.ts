@@ -80,6 +80,8 @@ export interface Deployments {
   /** Returns the permits for `uses` in this node's plan. */
   permits: () => readonly UsePermit[]
   routesOf: (service: string) => ReplicaRoutes | undefined
+  /** Moves the primaries of databases with copies to other nodes, before this one shuts down. */
+  handOver: () => Promise<void>
   /** Returns a service's hostnames in this node's plan. */
   hostnamesOf: (service: string) => readonly string[]
   /** Call this when the node is ready. */
@@ -242,6 +244,7 @@ export async function createDeployments(
     definitions: [agent.service, upgradeAgent.service, exchange.service],
     components: [agent, builds, upgradeAgent, mirror],
     permits: () => agent.plan()?.permits ?? [],
+    handOver: () => agent.handOver(),
     routesOf: (service) => agent.routesOf(service),
     hostnamesOf: (service) => agent.plan()?.sites?.find((site) => site.service === service)?.hostnames ?? [],
     ready: () => upgradeAgent.ready(),

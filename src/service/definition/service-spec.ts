@@ -220,6 +220,8 @@ export interface ServiceHost {
    * @returns a function that ends the pause
    */
   pause(name: string): () => void
+  /** Resolves when the requests that were in flight at the start of a pause have had time to finish. */
+  drained(name: string): Promise<void>
   /** Leaves a service out of the node's gossip record, because its instance serves nobody, as with a database's standby. */
   setHidden(name: string, isHidden: boolean): void
   /** Whether HTTP requests for the service must wait, because a service that it needs is paused. */

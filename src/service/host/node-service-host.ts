@@ -252,6 +252,10 @@ export class NodeServiceHost implements ServiceHost {
     return this.#stops.begin(name)
   }
 
+  async drained(name: string): Promise<void> {
+    await this.#stops.drained(name)
+  }
+
   setHidden(name: string, isHidden: boolean): void {
     if (isHidden === this.isHidden(name)) return
     if (isHidden) this.#hidden.add(name)

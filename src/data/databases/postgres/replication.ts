@@ -17,6 +17,11 @@ const RECEIVED_WHEN_IDLE = `SELECT coalesce(pg_last_wal_receive_lsn() - '0/0', 0
   AND NOT EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming')`
 const OLDEST_OFFSET = `SELECT min(('x' || substr(name, 9, 8))::bit(32)::bigint * 4294967296 + ('x' || substr(name, 17))::bit(32)::bigint * size)::float8
   FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$'`
+/** Only an unlogged relation has an `_init` file, so the other databases need no connection. */
+const SURVEY = `SELECT datname AS name, pg_database_size(oid)::float8 AS size,
+  (SELECT string_agg(file, ' ' ORDER BY file) FROM pg_ls_dir('base/' || oid, true, false) AS file WHERE file ~ '_init$') AS files
+  FROM pg_database WHERE datallowconn`
+const UNLOGGED_TABLES = `SELECT replace(oid::regclass::text, 'public.', '') AS name FROM pg_class WHERE relpersistence = 'u' AND relkind = 'r' ORDER BY 1`
 const OPTIONS =
   '-c log_statement=none -c log_min_duration_statement=-1 -c statement_timeout=0 -c default_transaction_isolation=read\\ committed -c search_path=pg_catalog'
 /** A wrong password, a missing or closed database, and too many connections. */
@@ -48,8 +53,26 @@ export const POSTGRES_REPLICATION: ServerReplication = {
     const client = await open(access)
     const value = async <T>(text: string, ...values: unknown[]): Promise<T | undefined> =>
       (await client.query<[T]>({ text, values, rowMode: 'array' })).rows[0]?.[0]
+    /** The unlogged tables, by the name and files of their database. */
+    const known = new Map<string, string[]>()
+    const unloggedIn = async (database: string): Promise<string[]> => {
+      const other = await open(access, { database })
+      const { rows } = await other.query<{ name: string }>(UNLOGGED_TABLES).finally(() => other.end())
+      return rows.map(({ name }) => name)
+    }
     return {
       inspect: async () => (await value<ServerState>(STATE)) as ServerState,
+      async survey() {
+        const { rows } = await client.query<{ name: string; size: number | null; files: string | null }>(SURVEY)
+        const unloggedTables: string[] = []
+        const affected = rows.filter(({ files }) => files !== null)
+        for (const { name, files } of affected) {
+          const tables = known.get(`${name} ${files}`) ?? (await unloggedIn(name))
+          known.set(`${name} ${files}`, tables)
+          unloggedTables.push(...tables.map((table) => (affected.length > 1 ? `${name}.${table}` : table)))
+        }
+        return { dataBytes: rows.reduce((sum, { size }) => sum + (size ?? 0), 0), unloggedTables }
+      },
       oldestOffset: async () => (await value<number>(OLDEST_OFFSET)) ?? 0,
       promote: async () => void (await value('SELECT pg_promote()')),
       checkpoint: async () => void (await value('CHECKPOINT')),

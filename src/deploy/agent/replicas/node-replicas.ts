@@ -1,16 +1,23 @@
 import type { NodeId } from '../../../base/identity.ts'
-import type { Membership } from '../../../base/member.ts'
+import { leaderOf } from '../../../base/leader.ts'
+import { isOnline, type Membership } from '../../../base/member.ts'
+import { delay } from '../../../base/time.ts'
 import type { ReplicaRoutes } from '../../../base/uses.ts'
-import type { ServiceData } from '../../../data/index.ts'
+import type { ServiceData, StoredCopy } from '../../../data/index.ts'
 import type { ServiceSpec } from '../../../service/index.ts'
 import { type ReplicaReport, standbyOn } from '../../contract/replication.ts'
 import type { Assignment } from '../../model.ts'
+import { followers } from '../../plan/replication/copy-facts.ts'
 import type { AgentState } from '../agent-state.ts'
 import type { CurrentPlan } from '../current-plan.ts'
 import { ReplicaRunner, type ReplicaRunnerNeeds } from './replica-runner.ts'
 
+/** How long a node that is shutting down waits for a switchover to begin, and to finish. */
+export const HAND_OVER_MS = { begin: 3_000, finish: 30_000 }
+const HAND_OVER_POLL_MS = 25
+
 export interface NodeReplicasNeeds extends Pick<ReplicaRunnerNeeds, 'nodeId' | 'clock' | 'log' | 'host' | 'data'> {
-  membership: Pick<Membership, 'self'>
+  membership: Pick<Membership, 'self' | 'get' | 'members'>
   state: AgentState
   plan: CurrentPlan
   /** Closes the connections that the plan and the routes no longer allow, before it returns. */
@@ -25,6 +32,7 @@ export class NodeReplicas {
   readonly #runners = new Map<string, ReplicaRunner>()
   /** Former copies. Other nodes must not take a standby that is stopping for an instance that serves. */
   readonly #retired = new Set<string>()
+  #isShuttingDown = false
 
   constructor(needs: NodeReplicasNeeds) {
     this.#needs = needs
@@ -54,6 +62,25 @@ export class NodeReplicas {
       this.#retired.delete(service)
       if (!this.#runners.has(service)) host.setHidden(service, false)
     }
+  }
+
+  /** Asks the leader to make other copies the primaries, and waits for as long as that can succeed. Call this before the node shuts down. */
+  async handOver(): Promise<void> {
+    const { clock, plan, nodeId, onChange } = this.#needs
+    if (this.#runners.size === 0) return
+    this.#isShuttingDown = true
+    onChange()
+    const beganMs = clock.nowMs()
+    const led = [...this.#runners.keys()].filter(
+      (service) => plan.assignment(service)?.replication?.primary.nodeId === nodeId,
+    )
+    while (led.some((service) => this.#isHandingOver(service, clock.nowMs() - beganMs)))
+      await delay(clock, HAND_OVER_POLL_MS)
+  }
+
+  /** Returns when set-aside data will be deleted, if that is certain. */
+  expiresMs(copy: StoredCopy): number | undefined {
+    return this.#runners.get(copy.directoryName)?.disk.expiresMs(copy)
   }
 
   stop(): void {
@@ -97,6 +124,18 @@ export class NodeReplicas {
     return { ...data, beginImport }
   }
 
+  #isHandingOver(service: string, waitedMs: number): boolean {
+    const { plan, membership, nodeId } = this.#needs
+    const { replication, instances = 0 } = plan.assignment(service) ?? {}
+    if (!replication || instances === 0 || waitedMs >= HAND_OVER_MS.finish || !leaderOf(membership)) return false
+    if (!followers(replication).every((standby) => isOnline(membership.get(standby.nodeId)))) return false
+    if (replication.primary.nodeId === nodeId)
+      return replication.change !== undefined || (replication.isProtected && waitedMs < HAND_OVER_MS.begin)
+    // This node may be the leader, which has yet to tell the others.
+    const successor = membership.get(replication.primary.nodeId)
+    return isOnline(successor) && !successor?.record.services.some(({ name }) => name === service)
+  }
+
   #runnerOf(service: string): ReplicaRunner {
     const { plan, state, membership } = this.#needs
     const runner: ReplicaRunner =
@@ -107,6 +146,7 @@ export class NodeReplicas {
         mark: () => state.replicaMark(service),
         saveMark: (mark) => state.saveReplicaMark(service, mark),
         isPaused: () => membership.self().record.paused?.includes(service) === true,
+        isShuttingDown: () => this.#isShuttingDown,
         onChange: () => this.#publish(service, runner),
         wake: () => this.#needs.wake(service),
       })

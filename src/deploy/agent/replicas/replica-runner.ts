@@ -6,6 +6,7 @@ import { SerialQueue } from '../../../base/serial-queue.ts'
 import { type Clock, type Timer, withDeadline } from '../../../base/time.ts'
 import {
   callLibrary,
+  type DataSurvey,
   type ReplicaServer,
   replicaSpec,
   type ServerConnection,
@@ -14,6 +15,7 @@ import {
 } from '../../../data/index.ts'
 import type { InstanceFacts, ServiceHost, ServiceSpec } from '../../../service/index.ts'
 import type { ReplicaReport } from '../../contract/replication.ts'
+import { ReplicaDisk } from './replica-disk.ts'
 import { Replica, type ReplicaFiles, type ReplicaNeeds } from './replica.ts'
 
 /** After a change, the delay between two looks at the server grows with the time since. */
@@ -26,6 +28,9 @@ const LAST_CHECKPOINT_MS_MAX = 10_000
 const RECONNECT_MS = 10_000
 /** Each report costs the leader a pass. */
 const LAG_REPORT_MS = 5_000
+/** A survey reads the list of the database's files, so it gets at most this share of the time. */
+const SURVEY = { minMs: 2_000, share: 0.02 }
+const TABLES_NAMED_MAX = 10
 
 export interface ReplicaRunnerNeeds extends Omit<ReplicaNeeds, 'nowMs' | 'runId'> {
   clock: Clock
@@ -34,6 +39,7 @@ export interface ReplicaRunnerNeeds extends Omit<ReplicaNeeds, 'nowMs' | 'runId'
   data: ServiceData
   /** Whether the node has stopped the server for a while, as for an export. */
   isPaused(): boolean
+  isShuttingDown(): boolean
   /** Called when the report or a route may have changed. */
   onChange(): void
   /** Asks for another call of {@link ReplicaRunner.prepare}. */
@@ -43,6 +49,7 @@ export interface ReplicaRunnerNeeds extends Omit<ReplicaNeeds, 'nowMs' | 'runId'
 /** Connects a {@link Replica} to the real server and the clock. */
 export class ReplicaRunner {
   readonly replica: Replica
+  readonly disk: ReplicaDisk
   readonly #service: string
   readonly #needs: ReplicaRunnerNeeds
   readonly #queue = new SerialQueue()
@@ -55,6 +62,7 @@ export class ReplicaRunner {
   #changed = { key: '', atMs: 0 }
   #published: { key: string; atMs: number; report: ReplicaReport | undefined } | undefined
   #endPause: (() => void) | undefined
+  #surveyed: { survey: DataSurvey | undefined; dueMs: number } = { survey: undefined, dueMs: 0 }
   #isLookDue = false
   #isStopped = false
 
@@ -62,6 +70,7 @@ export class ReplicaRunner {
     this.#service = service
     this.#needs = needs
     this.replica = new Replica({ ...needs, nowMs: () => needs.clock.nowMs(), runId: () => this.#runId() })
+    this.disk = new ReplicaDisk(service, needs)
     this.#server = {
       inspect: () => this.#ask(QUERY_MS_MAX, (server) => server.inspect()),
       finalPosition: () => this.#ask(QUERY_MS_MAX, (server) => server.finalPosition()),
@@ -69,6 +78,7 @@ export class ReplicaRunner {
       keepLogFor: (names) => this.#ask(QUERY_MS_MAX, (server) => server.keepLogFor(names)),
       promote: () => this.#ask(CHANGE_MS_MAX, (server) => server.promote()),
       setSynchronous: (isOn) => this.#ask(CHANGE_MS_MAX, (server) => server.setSynchronous(isOn)),
+      recordHistory: (...record) => this.#ask(QUERY_MS_MAX, async (server) => server.recordHistory?.(...record)),
       restart: () => needs.host.restart(service),
     }
   }
@@ -77,6 +87,8 @@ export class ReplicaRunner {
   async prepare(plain: ServiceSpec, signal: AbortSignal): Promise<ServiceSpec | undefined> {
     const spec = replicaSpec(plain, this.#needs.nodeId)
     this.#spec = spec
+    // A former primary that is about to be switched off becomes a standby when it returns.
+    if (this.#needs.isShuttingDown() && this.replica.report()?.state === 'stopped') return undefined
     const mayRun = await this.#queue
       .run(() => this.replica.prepare(this.#files(spec, signal)))
       .finally(() => this.#lookAfter(0))
@@ -95,12 +107,17 @@ export class ReplicaRunner {
   report(): ReplicaReport | undefined {
     const found = this.replica.report()
     const isPaused = found?.state === 'down' && !this.#endPause && this.#needs.isPaused()
+    const { dataBytes, unloggedTables: tables = [] } = this.#surveyed.survey ?? {}
+    const names = tables.slice(0, TABLES_NAMED_MAX).map((name) => name.slice(0, 200))
     const report = found && {
       ...found,
       problem: found.problem && cutReason(found.problem),
+      disk: this.disk.report(dataBytes),
+      ...(found.state === 'primary' && names.length > 0 && { unloggedTables: { count: tables.length, names } }),
       ...(isPaused && { state: 'paused' as const }),
+      ...(this.#needs.isShuttingDown() && { isShuttingDown: true }),
     }
-    const key = JSON.stringify(report, (name, value: unknown) => (name.startsWith('lag') ? 0 : value))
+    const key = JSON.stringify(report, roughly)
     const atMs = this.#needs.clock.nowMs()
     if (!this.#published || this.#published.key !== key || atMs - this.#published.atMs >= LAG_REPORT_MS)
       this.#published = { key, atMs, report }
@@ -132,8 +149,23 @@ export class ReplicaRunner {
     if (state === 'missing' && before !== state) this.#needs.wake()
     if (state === 'streaming' || this.replica.admitsApps()) this.#resume()
     this.#needs.onChange()
+    if (!this.#needs.replication()?.change) await this.#measure(state)
     const sinceMs = this.#needs.clock.nowMs() - this.#changed.atMs
     this.#lookAfter(Math.min(POLL.maxMs, Math.max(POLL.minMs, sinceMs / POLL.divisor)))
+  }
+
+  /** Never rejects. */
+  async #measure(state: ReplicaReport['state'] | undefined): Promise<void> {
+    const { clock } = this.#needs
+    const beganMs = clock.nowMs()
+    // The first seconds after a change belong to the writes that are waiting.
+    if (beganMs < Math.max(this.#surveyed.dueMs, this.#surveyed.survey ? this.#changed.atMs + SURVEY.minMs : 0)) return
+    const isRunning = state === 'primary' || state === 'streaming'
+    const survey = isRunning ? await this.#ask(QUERY_MS_MAX, (server) => server.survey()).catch(() => {}) : undefined
+    const delayMs = Math.max(SURVEY.minMs, (clock.nowMs() - beganMs) / SURVEY.share)
+    this.#surveyed = { survey: survey ?? this.#surveyed.survey, dueMs: beganMs + (isRunning ? delayMs : 0) }
+    await this.disk.refresh(isRunning)
+    this.#needs.onChange()
   }
 
   #resume(): void {
@@ -143,26 +175,25 @@ export class ReplicaRunner {
   }
 
   #files(spec: ServiceSpec, signal: AbortSignal): ReplicaFiles {
-    const { host, data, log } = this.#needs
+    const { host, data } = this.#needs
     const service = this.#service
     const offline = (...words: string[]): Promise<string> =>
       callLibrary((command) => host.runCommand(service, command, spec), spec, words, signal)
     return {
       exist: () => data.has(service),
-      stop: async (isPlanned) => {
-        if (isPlanned && this.#instance()) {
-          // This only shortens the shutdown.
-          await this.#ask(LAST_CHECKPOINT_MS_MAX, async (server) => server.checkpoint?.()).catch(() => {})
-          this.#endPause ??= host.pause(service)
-        }
-        await host.remove(service)
+      drain: async () => {
+        if (!this.#instance()) return
+        // This only shortens the shutdown.
+        await this.#ask(LAST_CHECKPOINT_MS_MAX, async (server) => server.checkpoint?.()).catch(() => {})
+        this.#endPause ??= host.pause(service)
+        await host.drained(service)
       },
-      async setAside() {
-        await (await data.beginImport(service)).clear()
-        log.warning(`Set the data aside to clone the primary. To delete it, see: p2p data ${service}`, { service })
-      },
+      endLog: () => this.#ask(QUERY_MS_MAX, async (server) => server.endLog?.()).catch(() => undefined),
+      stop: () => host.remove(service),
+      setAside: () => this.disk.setAside(),
       clone: async () => {
         this.#needs.onChange()
+        await this.disk.makeRoom(Number(await offline('prepare_clone')) || 0)
         await offline('clone')
       },
       demote: async ({ timeline, offset }) =>
@@ -217,6 +248,11 @@ export class ReplicaRunner {
     const instance = this.#instance()
     return instance && `${instance.id} ${instance.startedAtMs} ${instance.pid}`
   }
+}
+
+/** Hides the changes of a report that can wait for the next one. */
+function roughly(name: string, value: unknown): unknown {
+  return name.startsWith('lag') ? 0 : name === 'waitingMs' ? value !== undefined : value
 }
 
 function late(): Error {

@@ -2,6 +2,7 @@ import { messageOf } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import { type ReplicaServer, ServerRefusal, type ServerState, standbyName } from '../../../data/index.ts'
 import {
+  comparePositions,
   type LogPosition,
   type ReplicaReport,
   type Replication,
@@ -9,9 +10,14 @@ import {
   standbyOn,
 } from '../../contract/replication.ts'
 import type { ReplicaRoutes } from '../../../base/uses.ts'
+import { LogAges } from './log-ages.ts'
 
 /** A primary that no standby follows may have been replaced, so after a start it waits this long before it serves reads. */
 const ALONE_MS_MAX = 15_000
+/** Each epoch leaves room for this many histories, so that a replaced primary that keeps restarting stays behind its successor. */
+const HISTORIES_PER_EPOCH = 1_000
+/** Older set-aside data is no longer deleted automatically. */
+const REDUNDANT_MAX = 32
 const OLDER_EPOCH = 'it has taken part in a later failover than the coordinator knows of'
 
 /** What a node stores about its copy. */
@@ -21,6 +27,20 @@ export interface ReplicaMark {
   state: 'cloning' | 'complete' | 'replaced'
   /** See `ServerState.identity`. */
   identity?: string
+  /** The last history that this copy has begun as a primary. See `ServerState.isAsynchronous`. */
+  history?: number | undefined
+  /** Where the log of that history ends, from a switchover until the server is the primary again. */
+  end?: LogPosition | undefined
+  /** Set-aside data whose confirmed commits were all on the next primary. An import clears this list, because that data may be in use again. */
+  redundant?: readonly RedundantData[] | undefined
+}
+
+export interface RedundantData {
+  /** See `StoredCopy.key`. */
+  key: string
+  /** The ID of the data that has replaced it. */
+  dataId: number
+  setAsideMs: number
 }
 
 export interface ReplicaNeeds {
@@ -34,12 +54,15 @@ export interface ReplicaNeeds {
   runId(): string | undefined
 }
 
-/** The server's files. All but the first two functions need it to be stopped. */
+/** The server's files. The functions from `setAside` on need it to be stopped. */
 export interface ReplicaFiles {
-  /** @param isPlanned whether requests should finish first, and new ones wait */
-  stop(isPlanned: boolean): Promise<void>
+  /** Lets requests finish before a planned stop, and makes new ones wait. */
+  drain(): Promise<void>
+  /** See `ServerConnection.endLog`. */
+  endLog(): Promise<number | undefined>
+  stop(): Promise<void>
   exist(): Promise<boolean>
-  setAside(): Promise<void>
+  setAside(): Promise<Omit<RedundantData, 'dataId'> | undefined>
   /** Replaces them with the primary's. */
   clone(): Promise<void>
   /** Makes a former primary a standby. @returns false if its log does not end before the position */
@@ -55,6 +78,9 @@ export class Replica implements ReplicaRoutes {
   #seen: { runId: string; report: ReplicaReport } | undefined
   /** Set once this run of the server has been found to be the primary, with the right data. */
   #leading: { runId: string; dataId: number; sinceMs: number; standbys: readonly NodeId[]; isOpen: boolean } | undefined
+  /** The history that this run of the server is writing. */
+  #history: { runId: string; number: number } | undefined
+  #ages = new LogAges()
   /** Where the primary's log ended when it had applied a revision. */
   #barrier: { runId: string; revision: number; offset: number } | undefined
   /** The data that was not found. This is not stored, so a restart of the node finds a disk that has been mounted since. */
@@ -96,6 +122,7 @@ export class Replica implements ReplicaRoutes {
     if (!this.#accepted()) return { revision, state: 'down', problem: OLDER_EPOCH }
     const data = this.#dataState(replication)
     if (data === 'missing' || data === 'replaced') return { revision, state: data }
+    if (this.#activity === 'stopped') return { revision, state: 'stopped', position: this.#needs.mark()?.end }
     if (this.#activity) return { revision, state: this.#activity }
     return data === 'complete' && this.#seen && this.#seen.runId === this.#needs.runId()
       ? this.#seen.report
@@ -106,7 +133,7 @@ export class Replica implements ReplicaRoutes {
   async prepare(files: ReplicaFiles): Promise<boolean> {
     this.#activity = undefined
     const replication = this.#accepted()
-    if (!replication) return files.stop(false).then(() => false)
+    if (!replication) return files.stop().then(() => false)
     const { epoch, primary, phase } = replication
     const standby = standbyOn(replication, this.#needs.nodeId)
     if (this.#dataState(replication) === 'due')
@@ -118,7 +145,8 @@ export class Replica implements ReplicaRoutes {
     if (mark && mark.epoch < epoch) await this.#amend(mark, { epoch })
     // An import restarts the server itself, to check the new data.
     if (this.#dataState(replication) !== 'missing' && (standby || !replication.change)) return true
-    await files.stop(phase === 'stopping')
+    if (phase === 'stopping') await this.#endLog(files)
+    await files.stop()
     this.#activity = 'stopped'
     return false
   }
@@ -145,6 +173,27 @@ export class Replica implements ReplicaRoutes {
     }
   }
 
+  async #endLog(files: ReplicaFiles): Promise<void> {
+    await files.drain()
+    const history = this.#history
+    if (!history || history.runId !== this.#needs.runId()) return
+    // Without a known end, the data will be set aside.
+    this.#history = undefined
+    const [offset, mark] = [await files.endLog(), this.#needs.mark()]
+    if (mark && offset !== undefined && history.runId === this.#needs.runId())
+      await this.#amend(mark, { end: { history: history.number, timeline: 1, offset } })
+  }
+
+  /** Begins a history before this run of the server takes a write or has a standby, because its offsets say nothing about earlier ones. */
+  async #recordHistory(epoch: number, runId: string, server: ReplicaServer): Promise<void> {
+    if (this.#history?.runId === runId) return server.recordHistory?.(this.#history.number, false)
+    const mark = this.#needs.mark()
+    const number = Math.max((mark?.history ?? 0) + 1, epoch * HISTORIES_PER_EPOCH)
+    if (mark) await this.#amend(mark, { history: number, end: undefined })
+    await server.recordHistory?.(number, true)
+    this.#history = { runId, number }
+  }
+
   async #lead(
     replication: Replication,
     runId: string,
@@ -160,6 +209,7 @@ export class Replica implements ReplicaRoutes {
     this.#restartedEpoch = replication.epoch
     if (!state.isPrimary && !restartsFirst) await server.promote()
     if (state.needsRestart) return server.restart().then(() => ({ state: 'paused' }))
+    if (state.isAsynchronous) await this.#recordHistory(replication.epoch, runId, server)
     await server.keepLogFor(nodeIds.map(standbyName))
     if (!state.isPrimary || state.isSynchronous !== isSynchronous) state = await server.inspect()
     if (!state.isPrimary || state.isSynchronous !== isSynchronous)
@@ -167,30 +217,39 @@ export class Replica implements ReplicaRoutes {
     if (this.#barrier?.revision !== revision || this.#barrier.runId !== runId)
       this.#barrier = { runId, revision, offset: state.offset }
     const { offset } = this.#barrier
+    const nowMs = this.#needs.nowMs()
+    if (this.#leading?.runId !== runId) this.#ages = new LogAges()
+    this.#ages.note(state, nowMs)
     const standbys = nodeIds.flatMap((nodeId) => {
       const own = state.standbys.find(({ name }) => name === standbyName(nodeId))
-      return own ? { nodeId, isCurrent: own.offset >= offset, lagBytes: own.lagBytes, lagMs: own.lagMs } : []
+      if (!own) return []
+      const lagMs = Math.max(own.lagMs, this.#ages.ageAfter(state.offset - own.lagBytes, nowMs))
+      return { nodeId, isCurrent: own.offset >= offset, lagBytes: own.lagBytes, lagMs }
     })
-    const nowMs = this.#needs.nowMs()
     const { sinceMs = nowMs, isOpen: wasOpen = false } = this.#leading?.runId === runId ? this.#leading : {}
     const isOpen = wasOpen || !isSynchronous || standbys.length > 0 || nowMs - sinceMs >= ALONE_MS_MAX
     this.#leading = { runId, dataId: primary.dataId, sinceMs, standbys: nodeIds, isOpen }
     const oldestOffset = standbys.length < nodeIds.length ? await server.oldestOffset() : undefined
-    return { state: 'primary', standbys, oldestOffset, problem: state.caveat }
+    const isLossless = !state.isAsynchronous && state.caveat === undefined
+    const waitingMs = this.#ages.waitingMs(nowMs)
+    return { state: 'primary', standbys, oldestOffset, isLossless, waitingMs, problem: state.caveat }
   }
 
   async #copy({ dataId, reuse, discardsData }: Standby, epoch: number, files: ReplicaFiles): Promise<void> {
-    await files.stop(false)
+    await files.stop()
     const mark = this.#needs.mark()
     const isIntact = mark?.state === 'complete' && mark.dataId !== this.#lostId
-    if (isIntact && mark.dataId === reuse?.dataId && (await files.demote(reuse.upTo)))
-      return this.#amend(mark, { epoch, dataId })
+    const isFormerPrimary = isIntact && mark.dataId === reuse?.dataId
+    if (isFormerPrimary && (mark.end ? comparePositions(reuse.upTo, mark.end) >= 0 : await files.demote(reuse.upTo)))
+      return this.#amend(mark, { epoch, dataId, end: undefined })
     const isDisposable = isIntact ? discardsData : mark?.state === 'cloning' && mark.dataId === dataId
-    if (!isDisposable && (await files.exist())) await files.setAside()
-    await this.#needs.saveMark({ epoch, dataId, state: 'cloning' })
+    const old = !isDisposable && (await files.exist()) ? await files.setAside() : undefined
+    const added = old && isFormerPrimary && reuse.isRedundant ? [{ ...old, dataId }] : []
+    const redundant = [...(mark?.redundant ?? []), ...added].slice(-REDUNDANT_MAX)
+    await this.#needs.saveMark({ epoch, dataId, state: 'cloning', redundant })
     this.#activity = 'cloning'
     await files.clone().finally(() => (this.#activity = undefined))
-    await this.#needs.saveMark({ epoch, dataId, state: 'complete' })
+    await this.#needs.saveMark({ epoch, dataId, state: 'complete', redundant })
   }
 
   /** A copy gets new data only under a new ID, because the coordinator must know that it has lost what it confirmed. */

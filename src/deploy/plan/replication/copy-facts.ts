@@ -20,6 +20,8 @@ export interface CopyFacts {
   shouldLeave(nodeId: NodeId): boolean
   /** Returns the best node for another copy. */
   spareNode(): NodeId | undefined
+  /** Returns the latest time that a usable backup can restore. */
+  backedUpMs(): number | undefined
 }
 
 export type Reports = Pick<CopyFacts, 'report'>

@@ -17,6 +17,7 @@ import { beginReplication, stepReplication, suspend, withoutWaiting } from './st
 import { REPLACE_STANDBY_AFTER_MS } from './step-standbys.ts'
 
 const TICK_MS = 1_000
+const BACKUP_CHECK_MS = 15_000
 
 export interface ClusterFacts {
   input: {
@@ -25,6 +26,7 @@ export interface ClusterFacts {
     slowdown?: number | undefined
     nodes: readonly PlanNode[]
     plans: readonly ServicePlan[]
+    backedUpMs?: ((service: string) => number | undefined) | undefined
   }
   node(nodeId: NodeId): PlanNode | undefined
   report(nodeId: NodeId, service: string): AssignmentReport | undefined
@@ -98,9 +100,8 @@ function stepRoles(before: ServicePlan, cluster: ClusterFacts): ServicePlan {
 /** Returns the time until a limit may be reached without a new report. */
 export function replicationDueMs({ replication, replicationTimers: timers }: ServicePlan): number | undefined {
   if (!replication || !timers) return undefined
-  return replication.change || Object.values(timers.downMs).some((ms) => ms < REPLACE_STANDBY_AFTER_MS)
-    ? TICK_MS
-    : undefined
+  if (replication.change || Object.values(timers.downMs).some((ms) => ms < REPLACE_STANDBY_AFTER_MS)) return TICK_MS
+  return replication.losslessPeriod?.awaitsBackupOfMs === undefined ? undefined : BACKUP_CHECK_MS
 }
 
 export function copyNodes({ primary, standbys }: Replication): NodeId[] {
@@ -155,6 +156,7 @@ function copyFacts(plan: ServicePlan, replication: Replication, timers: Timers, 
       (nodeId === replication.primary.nodeId && isPrimaryDue(plan, replication, reportOf)),
     shouldLeave: (nodeId) => isUnsuitable(nodeId) || replication.leaving?.includes(nodeId) === true,
     spareNode: () => standbyNodes(deployment, copyNodes(replication), cluster.input)[0],
+    backedUpMs: () => cluster.input.backedUpMs?.(plan.service),
   }
 }
 

@@ -3,7 +3,13 @@
  * detached, the old primary can confirm nothing more, and the one with the longest log has every confirmed commit. No step relies on a clock.
  */
 import type { NodeId } from '../../../base/identity.ts'
-import type { LogPosition, PrimaryChange, Replication, Standby } from '../../contract/replication.ts'
+import {
+  comparePositions,
+  type LogPosition,
+  type PrimaryChange,
+  type Replication,
+  type Standby,
+} from '../../contract/replication.ts'
 import {
   type CopyFacts,
   currentReport,
@@ -21,7 +27,7 @@ const PRIMARY_DOWN_MS_MAX = 15_000
 /** After this, a switchover stops waiting for the shutdown, and an election returns to a primary that is still there. */
 export const PHASE_MS_MAX = 30_000
 /** Writes would pause until a standby has replayed its lag. */
-const SWITCHOVER_LAG_BYTES_MAX = 64 * 2 ** 20
+const SWITCHOVER_LAG_MAX = { bytes: 64 * 2 ** 20, ms: 10_000 }
 
 /** Makes a node's data the database. The standbys keep theirs until it has started. */
 export function beginReplication(
@@ -56,7 +62,8 @@ export function withoutWaiting(replication: Replication, wallMs: number): Replic
 
 /** A restored coordinator may not know the latest roles, so it promotes nothing until a standby has caught up with this primary again. */
 export function afterRecovery(replication: Replication, wallMs: number): Replication {
-  return { ...enter(replication, replication.change ? 'serving' : replication.phase, wallMs), isProtected: false }
+  const next = enter(replication, replication.change ? 'serving' : replication.phase, wallMs)
+  return { ...next, isProtected: false, losslessPeriod: undefined }
 }
 
 export function beginChange(replication: Replication, change: PrimaryChange, wallMs: number): Replication {
@@ -67,7 +74,7 @@ export function beginChange(replication: Replication, change: PrimaryChange, wal
 export function stepReplication(replication: Replication, facts: CopyFacts): Replication {
   const { phase, primary, standbys, change } = replication
   const { wallMs } = facts
-  const { state } = currentReport(replication, facts, primary.nodeId) ?? {}
+  const { state, position } = currentReport(replication, facts, primary.nodeId) ?? {}
   if (state === 'replaced' && change?.kind !== 'forced')
     return beginReplication(primary.nodeId, true, wallMs, replication)
   switch (phase) {
@@ -81,7 +88,7 @@ export function stepReplication(replication: Replication, facts: CopyFacts): Rep
     case 'serving':
       return serve(replication, facts)
     case 'stopping':
-      if (state === 'stopped') return enter(replication, 'electing', wallMs, change)
+      if (state === 'stopped') return enter(replication, 'electing', wallMs, change && { ...change, end: position })
       if (!facts.isLost(primary.nodeId) && facts.revisionMs < PHASE_MS_MAX) return replication
       return beginChange(replication, { ...change, kind: 'failover' }, wallMs)
     case 'electing':
@@ -103,9 +110,10 @@ export function switchoverObstacle(replication: Replication, facts: Reports): st
   if (replication.change) return 'its primary is already changing'
   if (facts.report(replication.primary.nodeId)?.state !== 'primary') return 'its primary is not running'
   if (!replication.isProtected) return 'no standby has caught up yet'
-  const behind = followers(replication).find(
-    ({ nodeId }) => (lagOf(replication, facts, nodeId)?.lagBytes ?? Infinity) > SWITCHOVER_LAG_BYTES_MAX,
-  )
+  const behind = followers(replication).find(({ nodeId }) => {
+    const lag = lagOf(replication, facts, nodeId)
+    return !lag || lag.lagBytes > SWITCHOVER_LAG_MAX.bytes || lag.lagMs > SWITCHOVER_LAG_MAX.ms
+  })
   return behind && `the standby on ${behind.nodeId} has not caught up`
 }
 
@@ -129,9 +137,19 @@ function serve(replication: Replication, facts: CopyFacts): Replication {
     return failsOver ? beginChange(replication, { kind: 'failover' }, facts.wallMs) : replication
   }
   const next = stepStandbys(replication, report, facts)
-  if (next !== replication || !facts.shouldYield(nodeId) || switchoverObstacle(replication, facts)) return next
-  const to = followers(replication).find((standby) => !facts.shouldYield(standby.nodeId))?.nodeId
-  return to === undefined ? replication : beginChange(replication, { kind: 'switchover', to }, facts.wallMs)
+  if (next !== replication || switchoverObstacle(replication, facts)) return next
+  const own = unfitness(nodeId, facts)
+  const candidates = own === 0 ? [] : followers(replication).map((standby) => standby.nodeId)
+  const [to] = candidates.sort((a, b) => unfitness(a, facts) - unfitness(b, facts))
+  // An election needs every follower, so it could not finish while one of them shuts down.
+  if (to === undefined || unfitness(to, facts) >= own || candidates.some((each) => facts.report(each)?.isShuttingDown))
+    return replication
+  return beginChange(replication, { kind: 'switchover', to }, facts.wallMs)
+}
+
+/** Rates how bad a place for the primary a copy is, from 0. */
+function unfitness(nodeId: NodeId, facts: CopyFacts): number {
+  return facts.report(nodeId)?.isShuttingDown ? 2 : Number(facts.shouldYield(nodeId))
 }
 
 function elect(replication: Replication, facts: CopyFacts): Replication {
@@ -148,16 +166,17 @@ function elect(replication: Replication, facts: CopyFacts): Replication {
     const { position } = currentReport(replication, facts, standby.nodeId) ?? {}
     return position ? { standby, position } : []
   })
-  const rank = ({ nodeId }: Standby): number => (nodeId === change?.to ? 0 : facts.shouldYield(nodeId) ? 2 : 1)
-  const [winner] = answers.sort(
-    (a, b) =>
-      b.position.timeline - a.position.timeline ||
-      b.position.offset - a.position.offset ||
-      rank(a.standby) - rank(b.standby),
-  )
-  if (winner && answers.length === asked.length) return promote(replication, winner, asked, facts)
+  const rank = ({ nodeId }: Standby): number => (nodeId === change?.to ? -1 : unfitness(nodeId, facts))
+  const [winner] = answers.sort((a, b) => comparePositions(b.position, a.position) || rank(a.standby) - rank(b.standby))
   // Nothing has been promoted, so the old primary may simply continue.
   const canResume = currentReport(replication, facts, primary.nodeId)?.state === 'stopped'
+  if (winner && answers.length === asked.length) {
+    if (!change?.end || comparePositions(winner.position, change.end) >= 0)
+      return promote(replication, winner, asked, facts)
+    if (canResume) return enter(replication, 'serving', facts.wallMs)
+    const hasFailed = isLate || facts.isLost(primary.nodeId)
+    return hasFailed ? promote({ ...replication, change: { kind: 'failover' } }, winner, asked, facts) : replication
+  }
   const givesUp = isForced ? asked.length === 0 : canResume && (isLate || !asked.every(mayAnswer))
   return givesUp ? enter(replication, 'serving', facts.wallMs) : replication
 }
@@ -175,10 +194,17 @@ function promote(
   // A clone in progress may be ahead of the winner. A detached standby is not, if the winner has every confirmed commit.
   const isBehind = (standby: Standby): boolean =>
     compared.includes(standby) || (kind !== 'forced' && standby.state === 'detached')
+  // The winner has passed the position at which an earlier primary was replaced, or the database would not have been protected.
+  const renewed = (standby: Standby): Standby => ({
+    ...newStandby(standby, revision),
+    reuse: kind === 'forced' ? undefined : standby.reuse,
+  })
   const others = replication.standbys
     .filter((standby) => standby !== winner)
-    .map((standby) => (isBehind(standby) ? { ...standby, ticket: revision } : newStandby(standby, revision)))
-  const reuse = kind === 'switchover' ? { dataId: old.dataId, upTo: position } : undefined
+    .map((standby) => (isBehind(standby) ? { ...standby, ticket: revision } : renewed(standby)))
+  const isRedundant = kind !== 'forced' && replication.isLossless === true
+  // Before 3.12, a node reuses the data of Redis without comparing anything.
+  const reuse = isRedundant || kind === 'switchover' ? { dataId: old.dataId, upTo: position, isRedundant } : undefined
   return {
     ...next,
     primary: { nodeId: winner.nodeId, dataId: winner.dataId },
@@ -186,6 +212,9 @@ function promote(
     isSynchronous: kind !== 'forced' || compared.length > 1,
     isProtected: false,
     awaitsStandby: false,
+    losslessPeriod: isRedundant
+      ? { from: revision, ...replication.losslessPeriod, awaitsBackupOfMs: wallMs }
+      : undefined,
     lastChange: { kind, from: old.nodeId, to: winner.nodeId, atMs: wallMs },
   }
 }

@@ -24,7 +24,9 @@ export function stepStandbys(replication: Replication, primary: ReplicaReport, f
     protect(replication, primary) ??
     replication.standbys.map((standby) => stepStandby(replication, standby, facts, revision)).find(Boolean) ??
     resize(replication, facts, revision) ??
-    admitApps(replication, facts)
+    admitApps(replication, facts) ??
+    (replication.isLossless === primary.isLossless ? undefined : { isLossless: primary.isLossless }) ??
+    releaseOldData(replication, facts, revision)
   return change ? { ...replication, ...change, revision } : replication
 }
 
@@ -80,6 +82,14 @@ function resize(replication: Replication, facts: CopyFacts, revision: number): C
   const nodeId = standbys.filter(stays).length < STANDBYS ? facts.spareNode() : undefined
   if (nodeId === undefined) return undefined
   return { standbys: [...standbys, newStandby({ nodeId, generation: facts.generation }, revision)] }
+}
+
+/** Lets nodes delete a former primary's data, once its commits are on two other copies and in a backup. */
+function releaseOldData(replication: Replication, facts: CopyFacts, revision: number): Change {
+  const { from, awaitsBackupOfMs } = replication.losslessPeriod ?? {}
+  if (from === undefined || awaitsBackupOfMs === undefined || !replication.isProtected) return undefined
+  const isSafe = streamingStandbys(replication, facts).length > 0 && (facts.backedUpMs() ?? 0) >= awaitsBackupOfMs
+  return isSafe ? { losslessPeriod: { from, to: revision } } : undefined
 }
 
 /** Apps do not wait for a standby that is not coming. */

@@ -58,6 +58,8 @@ export class StubHost implements ServiceHost {
     return () => this.pauses.delete(pause)
   }
 
+  async drained(): Promise<void> {}
+
   setHidden(): void {}
 
   isBlocked(): boolean {

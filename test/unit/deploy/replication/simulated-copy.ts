@@ -19,12 +19,22 @@ export const TRAPS = [
   'a former leader can store its decisions',
 ] as const
 
-export type Trap = (typeof TRAPS)[number]
+export const REDIS_TRAPS = [
+  'only offsets are compared',
+  'a restarted standby forgets its offset',
+  'the former primary is overwritten without a comparison',
+  'a switchover does not wait for the winner',
+  'writes continue after the end of the log has been read',
+] as const
+
+export type Trap = (typeof TRAPS | typeof REDIS_TRAPS)[number]
 
 /** One byte of a log. A record ends with the byte that has `commit`. */
 export interface LogByte {
   timeline: number
   commit?: number
+  /** What the node has stored in the data of Redis. */
+  record?: { history: number; offset: number }
 }
 
 export interface World {
@@ -33,9 +43,11 @@ export interface World {
   nextId(): number
   nodeOf(nodeId: string): SimulatedCopy
   reaches(from: string, to: string): boolean
+  /** Called when a former primary's data is about to be overwritten, or may be deleted. */
+  givesUpData(copy: SimulatedCopy, how: 'reused' | 'redundant'): void
 }
 
-interface Server {
+export interface Server {
   id: number
   isSynchronous: boolean
   replayed: number
@@ -52,7 +64,7 @@ export class SimulatedCopy {
   server: Server | undefined
   stream: { from: SimulatedCopy; server: Server; ticket: number; acknowledged: number } | undefined
   replica: Replica
-  readonly #world: World
+  protected readonly world: World
   #next: (() => void) | undefined
   #work: object | undefined
   #duty: string | undefined
@@ -61,7 +73,7 @@ export class SimulatedCopy {
 
   constructor(nodeId: string, world: World) {
     this.nodeId = nodeId
-    this.#world = world
+    this.world = world
     this.replica = this.#newReplica()
   }
 
@@ -92,7 +104,7 @@ export class SimulatedCopy {
   enforceRoutes(): void {
     if (!this.stream) return
     const { from, server, ticket } = this.stream
-    const { trap } = this.#world
+    const { trap } = this.world
     const isDetached =
       this.replica.upstream()?.ticket !== ticket &&
       (trap !== 'a standby is not detached' || this.replica.upstream() !== undefined)
@@ -107,12 +119,12 @@ export class SimulatedCopy {
     if (server.replayed < completeLength(disk.log))
       server.replayed = Math.min(server.replayed + 4 * bytes, completeLength(disk.log))
     if (stream) {
-      if (this.#world.reaches(stream.from.nodeId, this.nodeId))
+      if (this.world.reaches(stream.from.nodeId, this.nodeId))
         disk.log.push(...(stream.from.disk?.log.slice(disk.log.length, disk.log.length + bytes) ?? []))
-      if (this.#world.reaches(this.nodeId, stream.from.nodeId)) stream.acknowledged = disk.log.length
+      if (this.world.reaches(this.nodeId, stream.from.nodeId)) stream.acknowledged = disk.log.length
       return
     }
-    const [source, length] = [this.#source(), completeLength(disk.log)]
+    const [source, length] = [this.source(), completeLength(disk.log)]
     const other = source?.from.disk
     if (
       !source ||
@@ -125,11 +137,11 @@ export class SimulatedCopy {
     this.stream = { ...source, acknowledged: 0 }
   }
 
-  #source(): { from: SimulatedCopy; server: Server; ticket: number } | undefined {
+  protected source(): { from: SimulatedCopy; server: Server; ticket: number } | undefined {
     const route = this.replica.upstream()
-    if (!route || !this.#world.reaches(this.nodeId, route.nodeId) || !this.#world.reaches(route.nodeId, this.nodeId))
+    if (!route || !this.world.reaches(this.nodeId, route.nodeId) || !this.world.reaches(route.nodeId, this.nodeId))
       return undefined
-    const from = this.#world.nodeOf(route.nodeId)
+    const from = this.world.nodeOf(route.nodeId)
     return from.server && from.replica.admitsStandby(this.nodeId, route.ticket)
       ? { from, server: from.server, ticket: route.ticket }
       : undefined
@@ -139,17 +151,21 @@ export class SimulatedCopy {
     const duty = `${replicaDuty(this.plan, this.nodeId)} ${this.replica.report()?.state === 'missing'}`
     if (duty !== this.#duty) {
       this.#duty = duty
-      this.#mayRun = await this.replica.prepare(this.#files())
-    } else if (this.server) await this.replica.observe(this.#connection(this.server, all))
+      this.#mayRun = await this.replica.prepare(this.files())
+    } else if (this.server) await this.replica.observe(this.connection(this.server, all))
     else if (this.#mayRun) {
-      const id = this.#world.nextId()
+      const id = this.world.nextId()
       this.disk ??= { identity: id, log: [{ timeline: 1, commit: 0 }], isStandby: false, oldest: 0 }
-      this.server = { id, isSynchronous: true, replayed: 1, waiting: new Map() }
+      this.start({ id, isSynchronous: true, replayed: 1, waiting: new Map() })
     }
   }
 
+  protected start(server: Server): void {
+    this.server = server
+  }
+
   /** The promises of a crashed process may still settle, but they get no further turn. */
-  #turns(): <T>(effect: () => T) => Promise<T> {
+  protected turns(): <T>(effect: () => T) => Promise<T> {
     const crashes = this.#crashes
     return async (effect) => {
       await new Promise<void>((resolve) => crashes === this.#crashes && (this.#next = resolve))
@@ -158,29 +174,42 @@ export class SimulatedCopy {
   }
 
   #newReplica(): Replica {
-    const inTurn = this.#turns()
+    const inTurn = this.turns()
     return new Replica({
       nodeId: this.nodeId,
-      nowMs: () => this.#world.nowMs,
+      nowMs: () => this.world.nowMs,
       replication: () => this.plan.replication,
       mark: () => this.mark,
-      saveMark: (mark) => inTurn(() => void (this.mark = mark)),
+      saveMark: (mark) =>
+        inTurn(() => {
+          const isReused =
+            this.mark?.state === 'complete' && mark.state === 'complete' && this.mark.dataId !== mark.dataId
+          if (isReused && this.plan.replication?.phase !== 'adopting') this.world.givesUpData(this, 'reused')
+          if (mark.redundant?.at(-1) !== this.mark?.redundant?.at(-1)) this.world.givesUpData(this, 'redundant')
+          this.mark = mark
+        }),
       runId: () => this.server?.id.toString(),
     })
   }
 
-  #files(): ReplicaFiles {
-    const inTurn = this.#turns()
-    const keepsData = this.#world.trap === 'the old primary keeps its data'
+  protected files(): ReplicaFiles {
+    const inTurn = this.turns()
+    const keepsData = this.world.trap === 'the old primary keeps its data'
     return {
+      drain: () => inTurn(() => {}),
+      endLog: async () => undefined,
       stop: () => inTurn(() => this.stopServer()),
       exist: async () => this.disk !== undefined,
-      setAside: () => inTurn(() => void (keepsData || (this.disk = undefined))),
+      setAside: () =>
+        inTurn(() => {
+          if (!keepsData) this.disk = undefined
+          return { key: String(this.world.nextId()), setAsideMs: this.world.nowMs }
+        }),
       clone: async () => {
         if (keepsData && this.disk?.isStandby === false) return void (this.disk.isStandby = true)
         for (const share of [0.5, 1])
           await inTurn(() => {
-            const { identity = 0, log } = this.#source()?.from.disk ?? {}
+            const { identity = 0, log } = this.source()?.from.disk ?? {}
             if (!log) throw new Error('no primary')
             this.disk = { identity, log: log.slice(0, Math.ceil(share * log.length)), isStandby: true, oldest: 0 }
           })
@@ -195,9 +224,9 @@ export class SimulatedCopy {
     }
   }
 
-  #connection(server: Server, all: readonly SimulatedCopy[]): ReplicaServer {
-    const inTurn = this.#turns()
-    const { trap } = this.#world
+  protected connection(server: Server, all: readonly SimulatedCopy[]): ReplicaServer {
+    const inTurn = this.turns()
+    const { trap } = this.world
     const ask = <T>(question: (disk: NonNullable<SimulatedCopy['disk']>) => T): Promise<T> =>
       inTurn(() => {
         if (this.server !== server || !this.disk) throw new Error('connection lost')

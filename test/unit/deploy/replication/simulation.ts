@@ -6,7 +6,8 @@ import { copyNodes } from '../../../../src/deploy/plan/replication/replicated-pl
 import { beginReplication, stepReplication } from '../../../../src/deploy/plan/replication/step-replication.ts'
 import { SimulatedRandom } from '../../../../src/testing/simulated-random.ts'
 import { pick } from '../../../support/generated-projects.ts'
-import { SimulatedCopy, type Trap, type World } from './simulated-copy.ts'
+import { type LogByte, SimulatedCopy, type Trap, type World } from './simulated-copy.ts'
+import { SimulatedRedis } from './simulated-redis.ts'
 
 const NODES = ['a', 'b', 'c', 'd']
 const CLIENTS = 4
@@ -24,7 +25,10 @@ export class Simulation implements World {
   readonly events = new Set<string>()
   nowMs = 0
   readonly #random: SimulatedRandom
-  readonly #nodes = NODES.map((nodeId) => new SimulatedCopy(nodeId, this))
+  readonly #nodes: SimulatedCopy[]
+  /** For each former primary, the log that its successor had when it won. */
+  readonly #successors = new Map<string, readonly LogByte[]>()
+  #shuttingDown: string | undefined
   #stored = beginReplication('a', true, 0)
   #planNumber = 1
   readonly #leaders = [0, 1].map((): Leader => ({ replication: this.#stored, reports: new Map() }))
@@ -43,7 +47,8 @@ export class Simulation implements World {
   #drained: string | undefined
   #ids = 0
 
-  constructor(seed: number, trap?: Trap) {
+  constructor(seed: number, engine: 'PostgreSQL' | 'Redis', trap?: Trap) {
+    this.#nodes = NODES.map((nodeId) => new (engine === 'Redis' ? SimulatedRedis : SimulatedCopy)(nodeId, this))
     this.trap = trap
     this.#random = new SimulatedRandom(seed)
     this.#hasLongRecords = this.#chance(0.3)
@@ -59,6 +64,11 @@ export class Simulation implements World {
 
   reaches(from: string, to: string): boolean {
     return !this.#cuts.has(`${from} ${to}`) && this.#lastingCut !== `${from} ${to}`
+  }
+
+  givesUpData(copy: SimulatedCopy, how: 'reused' | 'redundant'): void {
+    this.events.add(`a former primary's data was ${how}`)
+    if (how === 'reused') assertKept(copy, this.#successors.get(copy.nodeId), 'is overwritten')
   }
 
   /** @throws if a confirmed commit is lost, or the database does not become whole after the faults */
@@ -133,7 +143,8 @@ export class Simulation implements World {
     const isMember =
       replication.phase === 'adopting' ? replication.primary.nodeId === nodeId : copyNodes(replication).includes(nodeId)
     const plan = { number: this.#planNumber, replication: isMember ? replication : undefined }
-    const report = this.#misreported(node.replica.report())
+    const found = this.#misreported(node.replica.report())
+    const report = found && { ...found, isShuttingDown: nodeId === this.#shuttingDown }
     const messages = [
       () => node.isOn && this.reaches('leader', nodeId) && plan.number > node.plan.number && (node.plan = plan),
       () => this.reaches(nodeId, 'leader') && leader.reports.set(nodeId, report),
@@ -151,6 +162,8 @@ export class Simulation implements World {
       this.#stored.phase === 'electing'
     )
       return this.#emptyVote()
+    if (this.trap === 'a switchover does not wait for the winner' && report?.state === 'stopped')
+      return { ...report, position: undefined }
     return report
   }
 
@@ -174,6 +187,7 @@ export class Simulation implements World {
       downForMs: (nodeId) => (isLost(nodeId) || reports.get(nodeId)?.state === 'down' ? elapsedMs : 0),
       shouldYield: (nodeId) => nodeId === this.#drained,
       shouldLeave: (nodeId) => nodeId === this.#drained,
+      backedUpMs: () => this.nowMs - 2_000,
       spareNode: () =>
         NODES.find((nodeId) => !copyNodes(replication).includes(nodeId) && !isLost(nodeId) && nodeId !== this.#drained),
     }
@@ -195,16 +209,29 @@ export class Simulation implements World {
   }
 
   #note(before: Replication, next: Replication): void {
-    if (next.lastChange !== before.lastChange) this.events.add(next.lastChange?.kind ?? '')
+    if (next.lastChange !== before.lastChange) this.#notePromotion(before, next)
     else if (before.phase === 'electing' && next.phase === 'serving') this.events.add('an election was given up')
     if (next.standbys.length < before.standbys.length) this.events.add('a standby was replaced')
     if (next.standbys.some(({ state }) => state === 'detached')) this.events.add('a standby was detached')
     if (next.standbys.some(({ discardsData }) => discardsData)) this.events.add('a standby fell behind')
   }
 
+  #notePromotion({ primary }: Replication, next: Replication): void {
+    const [former, kind] = [this.nodeOf(primary.nodeId), next.lastChange?.kind ?? '']
+    this.events.add(kind)
+    // A winner whose disk has just been emptied has no data to compare.
+    const log = this.nodeOf(next.primary.nodeId).disk?.log
+    if (log && !this.#emptied.has(next.primary.nodeId)) this.#successors.set(former.nodeId, [...log])
+    else this.#successors.delete(former.nodeId)
+    if (kind === 'switchover' && former.mark?.end)
+      assertKept(former, this.#successors.get(former.nodeId), 'has switched over')
+  }
+
   /** A client may still have a connection to any server that has been the primary. */
-  #write({ disk, server, mark }: SimulatedCopy): void {
+  #write(node: SimulatedCopy): void {
+    const { disk, server, mark } = node
     if (!this.#wasProtected || !server || disk?.isStandby !== false || mark?.identity !== String(disk.identity)) return
+    if (node instanceof SimulatedRedis) return node.write(this.nextId())
     const [{ timeline = 0 } = {}, commit] = [disk.log.at(-1), this.nextId()]
     disk.log.push(
       ...Array.from(
@@ -229,7 +256,8 @@ export class Simulation implements World {
         return
       assert.ok(this.#hasConfirmed(node), `${node.nodeId} confirms a commit, but lacks an earlier one`)
       server?.waiting.delete(length)
-      this.#confirmed = { commit, length }
+      // Redis confirms a write with the record that follows it.
+      this.#confirmed = { commit, length: length - Number(node instanceof SimulatedRedis) }
     }
   }
 
@@ -262,6 +290,7 @@ export class Simulation implements World {
       () => this.#cuts.add(pick(this.#random, [`${nodeId} leader`, `leader ${nodeId}`])),
       () => (this.#suspected = this.#stored.primary.nodeId),
       () => (this.#drained = nodeId),
+      () => (this.#shuttingDown = nodeId),
       () =>
         !this.trap &&
         node.disk &&
@@ -276,7 +305,13 @@ export class Simulation implements World {
 
   #heal(): void {
     this.#cuts.clear()
-    this.#suspected = this.#drained = undefined
+    this.#suspected = this.#drained = this.#shuttingDown = undefined
     for (const node of this.#nodes) node.isOn = true
   }
+}
+
+/** Checks that the next primary has every write of the former one, confirmed or not. */
+function assertKept({ nodeId, disk }: SimulatedCopy, next: readonly LogByte[] | undefined, event: string): void {
+  const last = disk?.log.findLast(({ commit, record }) => commit && !record)
+  assert.ok(!last || !next || next.includes(last), `${nodeId} ${event}, but the winner lacks its last write`)
 }

@@ -6,6 +6,7 @@ SELECT json_strip_nulls(json_build_object(
   'isSynchronous', current_setting('synchronous_standby_names') = 'ANY 1 (p2p_standby)',
   'needsRestart', current_setting('p2p.has_raised_limits', true) = 'on',
   'isStalled', CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() END,
+  'blocked', (SELECT 'waiting' FROM pg_stat_activity WHERE wait_event = 'SyncRep' LIMIT 1),
   'offset', lsn - '0/0',
   'standbys', (
     SELECT coalesce(json_agg(json_build_object(

@@ -60,14 +60,18 @@ end_replication() {
   [ ! -e "$1" ] || as_admin sql -d postgres -c "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name ~ '^p2p_standby_'" >/dev/null
 }
 
-clone() {
+begin_clone() {
   set -e
   mkdir -p "$PGDATA"; chmod 700 "$PGDATA"
   find "$PGDATA/" -mindepth 1 -maxdepth 1 -exec rm -rf {} +
   PGPASSWORD=$(replication_password) PGCONNECT_TIMEOUT=30; export PGPASSWORD PGCONNECT_TIMEOUT
-  # A clone that fills the disk would stop the node's other services, at every attempt.
-  size=$(sql -d "$upstream dbname=postgres" -c "SELECT ceil(sum(pg_database_size(oid)) * 1.1 / 2 ^ 20) + 64 FROM pg_database WHERE has_database_privilege(oid, 'CONNECT')" || true)
-  [ "${size:-0}" -le "$(free_mb)" ] || fail "the clone needs $size MB, but $(free_mb) MB are free. Free up disk space, such as the earlier data that p2p data lists"
+}
+prepare_clone() {
+  begin_clone
+  sql -d "$upstream dbname=postgres" -c "SELECT sum(pg_database_size(oid)) FROM pg_database WHERE has_database_privilege(oid, 'CONNECT')" || true
+}
+clone() {
+  begin_clone
   pg_basebackup --no-password --dbname="$upstream" --pgdata="$PGDATA" --slot="$P2P_STANDBY_NAME" --checkpoint=fast --no-manifest
   make_standby
 }

@@ -59,6 +59,7 @@ async function status(cli: CliContext, name: string, flags: FlagsOf<typeof statu
 /** `p2p db switchover NAME` */
 async function switchover(cli: CliContext, name: string, flags: FlagsOf<typeof switchoverCommand>): Promise<void> {
   const { session, service, copies } = await open(cli, name, flags)
+  if (copies.switchover_warning) cli.stderr.write(`Warning: ${plain(copies.switchover_warning)}\n`)
   if (!flags.yes && cli.input.isTTY)
     await confirm(
       cli,
@@ -145,7 +146,14 @@ async function followChange(
 
 function textOf(
   cli: CliContext,
-  { copies, failures_tolerated: tolerated, problem, last_change: last, may_lose: mayLose }: Copies,
+  {
+    copies,
+    failures_tolerated: tolerated,
+    problem,
+    last_change: last,
+    may_lose: mayLose,
+    switchover_warning: warning,
+  }: Copies,
 ): string {
   const rows = table(cli, copies, [
     { title: 'NODE', value: (copy) => copy.node_id },
@@ -164,6 +172,7 @@ function textOf(
     ['Because', problem?.text ?? (copies.length === 1 ? 'It has one copy' : undefined)],
     ['To fix it', problem?.remedy],
     ['A failover can lose', mayLose],
+    ['Note', warning],
     [
       `Last ${last?.kind === 'forced' ? 'forced failover' : last?.kind}`,
       last && `from ${last.from} to ${last.to}, at ${new Date(last.at_ms).toISOString().slice(0, 19)}Z`,

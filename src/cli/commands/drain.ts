@@ -8,6 +8,7 @@ import { connect, type Session } from '../session/connect.ts'
 import { INTERRUPTED } from '../session/follow/follow-rollout.ts'
 import { followOperation } from '../session/follow/follow-operation.ts'
 import { heldTasksText, type NodeTasks, readTasks } from '../session/node-tasks.ts'
+import { warnOfSwitchovers } from '../session/switchover-warnings.ts'
 
 const TASK_POLL_MS = 1_000
 /** The command stops waiting for tasks after this many polls without progress. */
@@ -21,7 +22,7 @@ const drainCommand = (command: Command) =>
   withConnection(command.argument('<node>'))
     .option('--detach', 'do not wait for the drain to finish')
     .option('--keep-data', 'leave the services that have data on the node, as for a reboot')
-    .option('-y, --yes', 'drain the only gateway without asking')
+    .option('-y, --yes', 'do not ask about the only gateway or unlogged tables')
     .addHelpText(
       'after',
       '\nServices with data are stopped briefly to move it. Those that share a volume or a\ncontainer network move together. The drain continues if you interrupt the command.\n\nExamples:\n  p2p drain worker-2\n  p2p undrain worker-2\n',
@@ -38,6 +39,10 @@ async function drain(cli: CliContext, node: string, flags: FlagsOf<typeof drainC
   const gateway = await gatewayEffect(session, node).catch(() => undefined)
   if (gateway?.isOutage && !flags.yes) await confirm(cli, `${gateway.text}. Continue?`, '--yes')
   else if (gateway) cli.stderr.write(`${gateway.text}\n`)
+  // If nobody can be asked, the operation names the tables.
+  const asks = !flags.yes && cli.input.isTTY
+  if (asks && (await warnOfSwitchovers(cli, session, ({ replication }) => replication?.copies[0]?.node_id === node)))
+    await confirm(cli, 'Continue?', '--yes')
   const query = flags.keepData ? { keep_data: 'true' as const } : {}
   const { operation } = await session.call('POST /api/nodes/{id}/drain', { params: { id: node }, query })
   const undo = `To undo: p2p undrain ${plain(node)}`

@@ -8,6 +8,7 @@ import { show } from '../output/show.ts'
 import { connect, type Session } from '../session/connect.ts'
 import { forServiceOrProject } from '../session/find-project.ts'
 import { reportOperation } from '../session/follow/follow-operation.ts'
+import { warnOfSwitchovers } from '../session/switchover-warnings.ts'
 import { control, reportStart, stopService } from './change-service.ts'
 
 type Action = 'stop' | 'start' | 'restart'
@@ -25,6 +26,12 @@ export function registerControl(action: Action): (command: Command, wrap: Action
     if (flags.node !== undefined) return control(cli, { service: name, node: flags.node, action }, flags)
     const session = await connect(cli, flags)
     const params = { service: name }
+    if (action === 'restart')
+      await warnOfSwitchovers(
+        cli,
+        session,
+        ({ deployment }) => deployment.service === name || deployment.project === name,
+      )
     return forServiceOrProject(session, name, {
       service: async () =>
         action === 'stop'

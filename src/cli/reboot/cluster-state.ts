@@ -1,9 +1,11 @@
-import type { ApiResult } from '../../api/types.ts'
+import type { ApiResult, DeploymentStatus } from '../../api/types.ts'
 import type { Session } from '../session/connect.ts'
 
 export type ClusterState = Pick<ApiResult<'GET /api/deployments'>, 'deployments'> &
   Pick<ApiResult<'GET /cluster/nodes'>, 'nodes'> &
   Pick<ApiResult<'GET /api/gateways'>, 'gateways'> & { control: ApiResult<'GET /api/coordinators'> }
+
+type CopiesProblem = NonNullable<NonNullable<DeploymentStatus['replication']>['problem']>
 
 export async function readState(session: Pick<Session, 'call'>): Promise<ClusterState> {
   // The first request moves the session to the leader, which alone knows the drains.
@@ -33,7 +35,7 @@ export function obstaclesIn(now: ClusterState, before: ClusterState): string[] {
     ),
     ...now.deployments.flatMap(
       ({ deployment: { service, is_stopped: isStopped }, job, healthy, wanted, rollout, move, replication }) => {
-        if (replication?.problem) return `${service} tolerates no failure. See: p2p db status ${service}`
+        if (replication?.problem && !isHarmless(replication.problem)) return copiesText(service, replication.problem)
         if (move) return `${service} is being moved. Wait for that: p2p operations`
         if (rollout?.state === 'running') return `${service} is rolling out. Wait for that: p2p services ${service}`
         const needed = job || isStopped ? 0 : Math.min(wanted, healthyBefore.get(service) ?? 0)
@@ -43,6 +45,29 @@ export function obstaclesIn(now: ClusterState, before: ClusterState): string[] {
       },
     ),
   ]
+}
+
+/** Finds a full disk under a database, which no waiting cures. */
+export function lastingObstacle({ deployments }: ClusterState): string | undefined {
+  return deployments.flatMap(({ deployment, replication }) =>
+    replication?.problem?.cause === 'disk' ? copiesText(deployment.service, replication.problem) : [],
+  )[0]
+}
+
+/** Lists the databases that a failure would harm, although a reboot does not. */
+export function copyWarnings({ deployments }: ClusterState): string[] {
+  return deployments.flatMap(({ deployment, replication }) =>
+    replication?.problem && isHarmless(replication.problem) ? copiesText(deployment.service, replication.problem) : [],
+  )
+}
+
+/** A switchover needs no clone, and loses no commit with any setting. */
+function isHarmless({ cause }: CopiesProblem): boolean {
+  return cause === 'room' || cause === 'settings'
+}
+
+function copiesText(service: string, { text, remedy }: CopiesProblem): string {
+  return `${service} tolerates no failure. ${text}. ${remedy}`
 }
 
 export function runningGateways({ gateways }: ClusterState): string[] {

@@ -7,7 +7,7 @@ import { callMethod } from '../session/call-method.ts'
 import type { Session } from '../session/connect.ts'
 import { followOperation } from '../session/follow/follow-operation.ts'
 import type { SshConnection } from '../setup/ssh.ts'
-import { type ClusterState, obstaclesIn, onlyOn, readState, workOn } from './cluster-state.ts'
+import { type ClusterState, lastingObstacle, obstaclesIn, onlyOn, readState, workOn } from './cluster-state.ts'
 
 /** Stays within the default rate limit. */
 const POLL_MS = 1_500
@@ -73,11 +73,7 @@ export class MachineReboot {
       return undefined
     })
     this.#say('Back online')
-    await this.#waitFor(
-      `The cluster has not recovered from the reboot of ${nodeId}`,
-      { polls: HEALTHY_POLLS_MIN },
-      async () => obstaclesIn(await readState(session), before)[0],
-    )
+    await this.#waitForCluster(`The cluster has not recovered from the reboot of ${nodeId}`, before, HEALTHY_POLLS_MIN)
     this.#say('The cluster has recovered')
   }
 
@@ -109,11 +105,17 @@ export class MachineReboot {
     })
     // Another machine may have failed meanwhile.
     const gateways = before.gateways.filter(({ node_id: id }) => id !== nodeId)
-    await this.#waitFor(
-      `The cluster cannot spare ${nodeId}`,
-      {},
-      async () => obstaclesIn(await readState(session), { ...before, gateways, deployments: [] })[0],
-    )
+    await this.#waitForCluster(`The cluster cannot spare ${nodeId}`, { ...before, gateways, deployments: [] }, 1)
+  }
+
+  async #waitForCluster(problem: string, before: ClusterState, polls: number): Promise<void> {
+    let lasting: string | undefined
+    await this.#waitFor(problem, { polls }, async () => {
+      const now = await readState(this.#needs.session)
+      lasting = lastingObstacle(now)
+      return lasting === undefined ? obstaclesIn(now, before)[0] : undefined
+    })
+    if (lasting !== undefined) throw failure(`${problem}. ${lasting}`)
   }
 
   async #reboot(): Promise<void> {

@@ -9,7 +9,7 @@ import { inspectAll, refuse, withConnections } from '../setup/connections.ts'
 import { readDestinations, saveDestinations } from '../setup/destinations.ts'
 import type { Machine } from '../setup/machine.ts'
 import { isDestination, type SshConnection } from '../setup/ssh.ts'
-import { type ClusterState, obstaclesIn, onlyOn, readState, runningGateways } from './cluster-state.ts'
+import { type ClusterState, copyWarnings, obstaclesIn, onlyOn, readState, runningGateways } from './cluster-state.ts'
 import { identityProblem } from './identity.ts'
 import { MachineReboot, type RebootTarget } from './machine-reboot.ts'
 import { unlessMissing } from '../older-coordinators/unless-missing.ts'
@@ -132,13 +132,25 @@ function planLines(targets: readonly RebootTarget[], state: ClusterState): strin
   const unhealthy = state.deployments.flatMap(({ deployment, job, healthy, wanted }) =>
     !job && !deployment.is_stopped && healthy < wanted ? deployment.service : [],
   )
-  const lines = targets.map(({ nodeId, connection, pauses, wasDrained }) => {
+  // Once a primary has moved, it may be on any later machine that has a copy.
+  const switchovers = state.deployments.flatMap(({ deployment: { service, database }, replication }) => {
+    const [primary, ...standbys] = replication?.copies ?? []
+    const first = targets.findIndex(({ nodeId }) => nodeId === primary?.node_id)
+    if (!database?.copies || primary?.state !== 'serving' || first < 0) return []
+    return { service, first, standbys: standbys.map(({ node_id: id }) => id), warning: replication?.switchover_warning }
+  })
+  const lines = targets.map(({ nodeId, connection, pauses, wasDrained }, index) => {
     const paused = [
       ...(gateways.join() === nodeId ? ['all sites, because it is the only gateway'] : []),
       ...(tolerated === 0 && coordinators.some(({ node_id: id }) => id === nodeId)
         ? ['deploys and the dashboard']
         : []),
       ...(pauses.length > 0 ? [pauses.join(', ')] : []),
+      ...switchovers.flatMap(({ service, first, standbys }) => {
+        if (pauses.includes(service)) return []
+        if (index === first) return `${service} briefly, for a switchover`
+        return index > first && standbys.includes(nodeId) ? `${service} briefly, if its primary is there by then` : []
+      }),
     ]
     const effect = paused.length > 0 ? `pauses ${paused.join('; ')}` : 'nothing pauses'
     return `  ${plain(`${nodeId} (${connection.destination}): ${effect}${wasDrained ? '. It stays drained' : ''}`)}`
@@ -151,6 +163,9 @@ function planLines(targets: readonly RebootTarget[], state: ClusterState): strin
           'While a gateway reboots, clients have to use the others. It first leaves any connected DNS zone, and waits for its records to expire.',
         ]
       : []),
+    ...[...switchovers.flatMap(({ warning }) => warning ?? []), ...copyWarnings(state)].map((text) =>
+      plain(`Warning: ${text}`),
+    ),
     ...(unhealthy.length > 0 ? [plain(`Already unhealthy, and not waited for: ${unhealthy.join(', ')}`)] : []),
   ]
 }

@@ -35,6 +35,15 @@ export const REPLICATION_STATUS = z
           lag_bytes: describe(z.number().optional(), 'The log that a streaming standby has not replayed yet'),
           lag_ms: z.number().optional(),
           problem: z.string().optional(),
+          is_disk_full: z.boolean().optional(),
+          lacks_room: describe(
+            z.boolean().optional(),
+            'Whether its disk could not take a clone beside the present data',
+          ),
+          writes_if_lost: describe(
+            z.enum(['continue', 'wait', 'stop']).optional(),
+            'What writes would do without this copy. They `wait` for a standby to catch up',
+          ),
         }),
       ),
       'The primary comes first',
@@ -43,12 +52,18 @@ export const REPLICATION_STATUS = z
       z
         .object({
           kind: z.enum(['changing', 'unprotected', 'no-standby', 'no-primary']),
+          cause: describe(
+            z.enum(['disk', 'lag', 'room', 'settings']).optional(),
+            'A full disk, a standby that is behind, no room for a later clone, or commits that wait for no standby',
+          ),
           text: z.string(),
           remedy: z.string(),
         })
         .optional(),
       'Why a running database with copies tolerates no failure. `changing` ends by itself',
     ),
+    writes_waiting_ms: describe(z.number().optional(), 'How long writes have been waiting for a standby'),
+    switchover_warning: describe(z.string().optional(), 'Names the unlogged tables that a change of primary empties'),
     change: describe(PRIMARY_CHANGE.optional(), 'Set while the primary changes'),
     last_change: z.object({ kind: PRIMARY_CHANGE, from: z.string(), to: z.string(), at_ms: z.number() }).optional(),
     may_lose: describe(z.string().optional(), 'What a failover can lose, if anything'),

@@ -85,6 +85,7 @@ export class DeploymentPreview {
       directories: state.directories(),
       generation: state.lastGeneration(request.service) + 1,
       nodes: reconciler.planNodes().map((node) => this.#withKnownFeatures(node, plan)),
+      reports: reconciler.reports(),
       services: new Set(reconciler.servicesUp().keys()),
       artifact: requested === undefined ? undefined : artifacts.get(requested),
       artifactBefore: current === undefined ? undefined : artifacts.get(current),

@@ -48,6 +48,8 @@ import {
   volumesFor,
   withNetwork,
 } from './volume-checks.ts'
+import type { NodeId } from '../../base/identity.ts'
+import type { PlanReport } from '../model.ts'
 import { copiesRemarks } from './databases/copies-checks.ts'
 
 export interface PreparationInput {
@@ -57,6 +59,7 @@ export interface PreparationInput {
   directories: VolumeContext['directories']
   generation: number
   nodes: readonly PlanNode[]
+  reports?: ReadonlyMap<NodeId, PlanReport>
   /** Names of all services in the cluster, including services that were not installed with `p2p deploy`. */
   services: ReadonlySet<string>
   /** Metadata of the requested artifact; undefined if it does not exist. */

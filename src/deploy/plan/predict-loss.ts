@@ -8,7 +8,8 @@ import { place, type PlacementInput, type ServicePlacement } from './place.ts'
 import { AWAY_GRACE_MS, isEligible, isPreview, type PlanNode, REPLACE_AFTER_MS } from './plan-node.ts'
 import { placeableDeployment, placedInstances, type ServicePlan } from './service-plan.ts'
 import { usedServices, withUseRequirement } from './uses.ts'
-import { followers } from './replication/copy-facts.ts'
+import { predictWrites } from './copies-verdict.ts'
+import type { Reports } from './replication/copy-facts.ts'
 
 export interface LossInput {
   plans: readonly ServicePlan[]
@@ -22,12 +23,15 @@ export interface LossInput {
   routed: ReadonlySet<string>
   /** For each service whose bundle the coordinators lack: the nodes that have it. */
   codeHolders: ReadonlyMap<string, readonly NodeId[]>
+  /** What the copies of a database report. Without this, those on online nodes are assumed to be well. */
+  copyReports?: (service: string) => Reports
 }
 
 /** Why a service would not recover automatically. */
 export type DownCause =
   | 'data'
   | 'copies'
+  | 'lag'
   | 'control'
   | 'labels'
   | 'capacity'
@@ -142,9 +146,10 @@ export class LossPredictor {
       if (!stranded.has(deployment) && !nodeIds.some(isAlive)) continue
       const copies = this.#survivingCopies(deployment, [...alive])
       if (copies) {
-        if (copies.length === 0 || (losesControl && stranded.has(deployment)))
-          down.set(deployment.service, copies.length === 0 ? 'copies' : 'control')
-        else up.set(deployment.service, copies)
+        if (copies.writes === 'stop') down.set(deployment.service, 'copies')
+        else if (losesControl && stranded.has(deployment)) down.set(deployment.service, 'control')
+        else if (copies.writes === 'wait') down.set(deployment.service, 'lag')
+        else up.set(deployment.service, copies.on)
         continue
       }
       const placed = losesControl ? undefined : placements.get(deployment.service)?.nodes
@@ -191,17 +196,13 @@ export class LossPredictor {
     }
   }
 
-  /** Returns the nodes on which a database with copies could still take writes, or undefined for any other service. */
-  #survivingCopies({ service, database }: Deployment, alive: NodeId[]): NodeId[] | undefined {
+  /** Returns undefined for any service other than a database with copies. */
+  #survivingCopies({ service, database }: Deployment, alive: NodeId[]): ReturnType<typeof predictWrites> | undefined {
     if (!database?.copies) return undefined
-    const { replication } = this.#input.plans.find((plan) => plan.service === service) ?? {}
+    const plan = this.#input.plans.find((each) => each.service === service)
     // A deploy that is being planned has no standbys yet.
-    if (!replication) return alive
-    const { primary, isSynchronous, isProtected } = replication
-    const all = followers(replication).map(({ nodeId }) => nodeId)
-    const left = all.filter((nodeId) => alive.includes(nodeId))
-    if (alive.includes(primary.nodeId)) return left.length > 0 || !isSynchronous ? [primary.nodeId] : []
-    return isProtected && left.length === all.length && left.length > 1 ? left : []
+    if (!plan?.replication) return { writes: 'continue', on: alive }
+    return predictWrites(plan, this.#input.copyReports?.(service), (nodeId) => alive.includes(nodeId))
   }
 
   /** Returns the placements after the grace period. To save time, projects in which nothing can move are not placed again, and are omitted. */

@@ -54,8 +54,20 @@ export interface ServicePlan {
   formerStandbys?: readonly NodeId[] | undefined
   /** How long the revision has lasted, and how long each copy that is down has been so. `isIdle`: the last pass found nothing to do. */
   replicationTimers?:
-    | { revision: number; revisionMs: number; isIdle?: boolean; downMs: Readonly<Record<NodeId, number>> }
+    | {
+        revision: number
+        revisionMs: number
+        isIdle?: boolean
+        downMs: Readonly<Record<NodeId, number>>
+        lag?: Readonly<Record<NodeId, LagTimer>>
+      }
     | undefined
+}
+
+/** Of a streaming standby: how long it has been behind, and for how much of that its lag has been recent. Empty if it keeps up. */
+export interface LagTimer {
+  behindMs?: number
+  recentMs?: number
 }
 
 export interface PlacedInstances {

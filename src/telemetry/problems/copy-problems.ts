@@ -1,3 +1,4 @@
+import { hasRunningStandby } from '../../deploy/contract/database-schemas.ts'
 import type { Finding } from '../contract/problem.ts'
 import type { DeployedService } from '../timeline/deployment-events.ts'
 
@@ -19,19 +20,31 @@ export function copyProblems({ deployment: { service }, replication, rollout }: 
       : []
   })
   // A rollout restarts the copies on purpose.
-  if (!problem || (problem.kind === 'changing' && rollout?.state === 'running')) return caveats
-  const { kind, text, remedy } = problem
+  if (!problem || problem.cause === 'settings' || (problem.kind === 'changing' && rollout?.state === 'running'))
+    return caveats
+  const { kind, cause, text, remedy } = problem
+  const isPrimaryFull = cause === 'disk' && copies[0]?.isDiskFull === true
+  const hasStandby = kind === 'no-standby' && hasRunningStandby(replication)
+  const brief = isPrimaryFull
+    ? 'has a full disk'
+    : hasStandby
+      ? 'takes no writes until a standby confirms them'
+      : cause === 'room'
+        ? 'lacks room for a clone'
+        : BRIEFS[kind]
   const offline = copies.flatMap(({ state, nodeId }) => (state === 'offline' ? `node/${nodeId}` : []))
   const finding = {
     ...about,
     id: `copies/${service}`,
-    title: `Database ${service} ${BRIEFS[kind]}`,
-    brief: BRIEFS[kind],
+    title: `Database ${service} ${brief}`,
+    brief,
     detail: `${text}.`,
     remedy,
   }
   // An outage is listed by itself, because the remedy of a lost node would hide this one.
-  if (kind === 'no-primary' || kind === 'no-standby')
+  if (kind === 'no-primary' || kind === 'no-standby' || isPrimaryFull)
     return [{ ...finding, severity: 'error', impact: 'service-down' }, ...caveats]
+  // A burst of writes is no reason for an alert. If the lag lasts, the kind changes.
+  if (kind === 'changing' && cause === 'lag') return [{ ...finding, severity: 'info' }, ...caveats]
   return [{ ...finding, causedBy: offline, isTransient: kind === 'changing' }, ...caveats]
 }

@@ -1,19 +1,24 @@
+import type { NodeId } from '../../../base/identity.ts'
 import { isOnline } from '../../../base/member.ts'
 import { serverOf } from '../../../data/index.ts'
 import type { Deployment, DeployPlan } from '../../contract/deployment.ts'
 import { groupsOf } from '../../plan/groups.ts'
-import { deploymentOf, lastGood, outdatedText, type PlanNode, type ServicePlan } from '../../plan/index.ts'
+import type { PlanReport } from '../../model.ts'
+import { changeTo, deploymentOf, lastGood, outdatedText, type PlanNode, type ServicePlan } from '../../plan/index.ts'
 import { NodeCapacity } from '../../plan/node-capacity.ts'
 import { isPreview } from '../../plan/plan-node.ts'
 import { copyNodes } from '../../plan/replication/replicated-plan.ts'
-import { onlyCoordinator, standbyNodes } from '../../plan/replication/standby-nodes.ts'
+import { onlyCoordinator, primaryObstacle, standbyNodes } from '../../plan/replication/standby-nodes.ts'
+import { rolloutHold } from '../../plan/replication/standby-updates.ts'
 import { databaseTitle, SERVER_LABEL_PREFIX } from '../../../base/databases.ts'
+import { unloggedText } from './replication-status.ts'
 
 const NODES_NAMED_MAX = 4
 
 interface Cluster {
   plans: readonly ServicePlan[]
   nodes: readonly PlanNode[]
+  reports?: ReadonlyMap<NodeId, PlanReport>
 }
 
 /** Checks a deployment that gives a database copies, takes them away, or would share its volume. */
@@ -34,12 +39,17 @@ export function copiesRemarks(
   const only = onlyCoordinator(cluster.nodes)
   const { mayLose } = serverOf(database.kind).replication ?? {}
   const primary = placed.flatMap(({ nodeId, to }) => (to > 0 ? nodeId : []))
-  if (hadCopies || message || primary.length === 0) return { refusals, warnings: [] }
-  const standbys = standbyNodes(next, primary, cluster).slice(0, database.copies - 1)
+  if (hadCopies || message || primary.length === 0)
+    return { refusals, warnings: plan && !message ? switchoverWarnings(next, plan, cluster) : [] }
+  const ready = standbyNodes(next, primary, cluster).slice(0, database.copies - 1)
+  const [absent] = ready.length < database.copies - 1 ? absentNodes(next, primary, cluster) : []
+  const standbys = absent === undefined ? ready : [...ready, absent]
   const { spreadBy } = next.placement
   const chosen = cluster.nodes.filter(({ nodeId }) => primary.includes(nodeId) || standbys.includes(nodeId))
   const zones = new Set(chosen.map((node) => new NodeCapacity(node).label(spreadBy ?? 'node')))
   const warnings = [
+    absent &&
+      `${absent} is offline, so ${service} starts with ${ready.length + 1} of ${database.copies} copies, and tolerates no failure. It gets the last copy when ${absent} returns, or another suitable node joins`,
     spreadBy && zones.size < chosen.length
       ? `Some copies of ${service} will share a value of the label ${spreadBy}. Give ${database.copies} suitable nodes different values`
       : undefined,
@@ -52,6 +62,25 @@ export function copiesRemarks(
     warnings: warnings.filter((text) => text !== undefined),
     notes: [`Copies: the primary on ${primary.join()}, and standbys probably on ${standbys.join(' and ')}`],
   }
+}
+
+function switchoverWarnings(next: Deployment, plan: ServicePlan, { nodes, reports }: Cluster): string[] {
+  if (!plan.replication || next.isStopped) return []
+  const { nodeId } = plan.replication.primary
+  const report = reports?.get(nodeId)?.assignments.find(({ service }) => service === plan.service)
+  const text = unloggedText(plan.service, report?.replica)
+  if (text === undefined) return []
+  const reason = rolloutHold(changeTo(plan, next, 0), nodes) ?? primaryObstacle(nodeId, next, nodes)
+  return reason === undefined ? [] : [`This deploy makes a standby the primary. ${text}`]
+}
+
+/** Lists the offline nodes that could take a copy once they return. Nothing is known against one that this leader has never seen. */
+function absentNodes(next: Deployment, taken: readonly NodeId[], { nodes, plans }: Cluster): NodeId[] {
+  const returned = nodes.map((node): PlanNode => ({ ...node, status: 'alive' }))
+  const suitable = standbyNodes(next, taken, { nodes: returned, plans })
+  return nodes.flatMap(({ nodeId, status, isUnseen, isDraining }) =>
+    status !== 'alive' && !taken.includes(nodeId) && (isUnseen ? !isDraining : suitable.includes(nodeId)) ? nodeId : [],
+  )
 }
 
 /** Only the database's own files are replicated, and its primary changes nodes by itself. */
@@ -94,10 +123,14 @@ function placementProblem(
       taken.includes(node.nodeId) && (!isOnline(node) || new NodeCapacity(node).hasLabels(next.placement.labels)),
   )
   const suitable = [...kept.map(({ nodeId }) => nodeId), ...standbyNodes(next, taken, cluster)]
-  if (suitable.length >= copies) return undefined
+  // One copy may follow later. With only a primary, the database would start as unprotected as one without copies.
+  const absent = absentNodes(next, taken, cluster)
+  if (suitable.length + Math.min(absent.length, 1) >= copies) return undefined
   const reasons = nodes
     .filter(({ nodeId }) => !suitable.includes(nodeId))
-    .map((node) => `. ${unsuitableText(node, next, primary)}`)
+    .map(
+      (node) => `. ${absent.includes(node.nodeId) ? `${node.nodeId} is offline` : unsuitableText(node, next, primary)}`,
+    )
   return `${copies} copies need ${copies} nodes, but ${suitable.length > 0 ? `only ${suitable.join(' and ')}` : 'none'} can run it${reasons.slice(0, NODES_NAMED_MAX).join('')}. Add a suitable node, or remove "copies"`
 }
 
@@ -106,7 +139,7 @@ function unsuitableText(node: PlanNode, deployment: Deployment, primary: PlanNod
   const { database, placement } = deployment
   const [label] = new NodeCapacity(node).missingLabels(placement.labels)
   const outdated = outdatedText(node, deployment)
-  if (node.status !== 'alive' || node.isDraining) return `${nodeId} is ${node.isDraining ? 'drained' : 'offline'}`
+  if (node.isDraining) return `${nodeId} is drained`
   if (outdated !== undefined) return `${outdated}: run p2p upgrade`
   if (platform !== primary.platform) return `${nodeId} is ${platform}, but the data is on ${primary.platform}`
   if (database && label?.startsWith(SERVER_LABEL_PREFIX))

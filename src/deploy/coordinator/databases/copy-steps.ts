@@ -26,7 +26,7 @@ export async function untilCopiesSettle(needs: Needs, service: string, context: 
 /** Waits until a database no longer needs a drained node. The planner switches over by itself. */
 export async function handOver(
   needs: MoveStepNeeds,
-  { database, nodeId, keepsData }: Step<'hand-over'>,
+  { database, nodeId, keepsData, warning }: Step<'hand-over'>,
   context: Context,
 ): Promise<StepResult> {
   const plan = needs.state.plan(database)
@@ -40,17 +40,22 @@ export async function handOver(
     needs,
     database,
     context,
-    ({ copies: [primary, ...standbys] }) => {
+    ({ copies: [primary, ...standbys], problem: lasting }) => {
       const others = standbys.filter(
         (copy) => isOther(copy.nodeId) && copy.state !== 'offline' && copy.state !== 'failing',
       )
-      if (primary?.nodeId === nodeId) return !others.some((copy) => canLead(copy.nodeId)) || primary.state !== 'serving'
+      // The planner does not switch over while a standby stays behind, or cannot store the log.
+      const isStuck = lasting?.cause === 'lag' || standbys.some((copy) => copy.isDiskFull)
+      if (primary?.nodeId === nodeId)
+        return isStuck || !others.some((copy) => canLead(copy.nodeId)) || primary.state !== 'serving'
       return keepsData || others.length < DATABASE_COPIES - 1 || standbys.every((copy) => copy.nodeId !== nodeId)
     },
   )
   const own = copies.find((copy) => copy.nodeId === nodeId)
-  if (!own) return { state: 'succeeded' }
-  if (own.role === 'primary' || !copies.some((copy) => copy !== own && copy.state === 'streaming'))
+  const emptied = warning === undefined ? [] : [`Warning: ${warning}`]
+  if (!own) return { state: 'succeeded', ...(emptied.length > 0 && { notes: emptied }) }
+  const hasOther = copies.some((copy) => copy !== own && copy.state === 'streaming')
+  if (own.role === 'primary' || !hasOther || own.writesIfLost !== 'continue')
     return {
       state: 'failed',
       message: `${database} takes no writes without ${nodeId}. ${problem ? `${problem.text}. ${problem.remedy}` : 'Undrain the node of a standby'}`,
@@ -58,7 +63,10 @@ export async function handOver(
   const kept = `${database} has its primary on ${copies[0]?.nodeId}, and keeps a standby on ${nodeId}`
   return {
     state: 'succeeded',
-    notes: [`${kept}${keepsData ? '' : ', because no other node can take it'}. That machine may be switched off`],
+    notes: [
+      `${kept}${keepsData ? '' : ', because no other node can take it'}. That machine may be switched off`,
+      ...emptied,
+    ],
   }
 }
 

@@ -7,12 +7,14 @@ import type { Clock } from '../../../base/time.ts'
 import type { DeployPlan } from '../../contract/deployment.ts'
 import type { HostRouter } from '../../contract/host-steps.ts'
 import type { NodeCheck, NodeLoss } from '../../contract/node-check.ts'
+import type { AssignmentReport, PlanReport } from '../../model.ts'
 import { storesData } from '../../plan/data-affinity.ts'
 import { deploymentOf, type ServicePlan } from '../../plan/index.ts'
 import { isPreview } from '../../plan/plan-node.ts'
 import { type LossInput, LossPredictor } from '../../plan/predict-loss.ts'
 import type { ClusterBackups } from '../backups/cluster-backups.ts'
 import type { DefaultBackups } from '../backups/default-backups.ts'
+import { replicationStatus } from '../databases/replication-status.ts'
 import type { DesiredState } from '../desired-state.ts'
 import type { OrchestratorArtifacts } from '../orchestrator-artifacts.ts'
 import type { Reconciler } from '../reconciler.ts'
@@ -24,7 +26,7 @@ const SLICE_MS = 2
 export interface ClusterCheckNeeds {
   clock: Pick<Clock, 'nowMs' | 'wallMs'>
   state: Pick<DesiredState, 'plans' | 'leases'>
-  reconciler: Pick<Reconciler, 'planNodes' | 'holdersOf' | 'hasHeardFromNodes'>
+  reconciler: Pick<Reconciler, 'planNodes' | 'holdersOf' | 'hasHeardFromNodes'> & Partial<Pick<Reconciler, 'reports'>>
   artifacts: Pick<OrchestratorArtifacts, 'get'>
   backups: () => Pick<ClusterBackups, 'backedUpData'> & { defaults: Pick<DefaultBackups, 'settings'> }
   router: () => Pick<HostRouter, 'list' | 'gateways' | 'zones'> | undefined
@@ -55,8 +57,20 @@ export class ClusterCheck implements NodeCheck {
       )
     const [input, backups] = [this.#input(), this.#needs.backups()]
     const deployments = new Map(input.plans.map((plan) => [plan.service, deploymentOf(plan)]))
+    const reports = reconciler.reports?.() ?? new Map<NodeId, PlanReport>()
+    const reportOf = (service: string, nodeId: NodeId): AssignmentReport | undefined =>
+      reports.get(nodeId)?.assignments.find((each) => each.service === service)
+    const statusOf = (plan: ServicePlan) =>
+      replicationStatus(
+        plan,
+        (nodeId) => reportOf(plan.service, nodeId),
+        (nodeId) => reports.has(nodeId),
+      )
     const facts = {
       ...input,
+      copies: new Map(
+        input.plans.filter(({ replication }) => replication).map((plan) => [plan.service, statusOf(plan)]),
+      ),
       deployments,
       wallMs: clock.wallMs(),
       data: backups
@@ -64,7 +78,10 @@ export class ClusterCheck implements NodeCheck {
         .filter(({ hasData, services: [user = ''] }) => hasData && !isPreview(deployments.get(user) ?? {})),
       defaultDestination: backups.defaults.settings?.to,
     }
-    const predictor = new LossPredictor(input)
+    const predictor = new LossPredictor({
+      ...input,
+      copyReports: (service) => ({ report: (nodeId) => reportOf(service, nodeId)?.replica }),
+    })
     const rows = await this.#inSlices(input.nodes, ({ nodeId }) => {
       const row = describeLoss(predictor.predict(nodeId), facts)
       const visitors = router()?.zones?.visitorsWithout(nodeId, row.loses_control) ?? []

@@ -2,6 +2,7 @@ import type { NodeId } from '../../../base/identity.ts'
 import { isOnline } from '../../../base/member.ts'
 import { nodeList } from '../../../base/peer-paths.ts'
 import { spanText } from '../../../base/relative-time.ts'
+import type { ReplicationStatus } from '../../contract/database-schemas.ts'
 import type { Deployment } from '../../contract/deployment.ts'
 import type { NodeLoss } from '../../contract/node-check.ts'
 import { settingTextOf } from '../../contract/setting-text.ts'
@@ -20,6 +21,8 @@ export interface LossFacts extends Pick<LossInput, 'plans' | 'nodes' | 'routed'>
   /** The directories that hold data, apart from those of previews. */
   data: readonly BackedUpData[]
   defaultDestination: string | undefined
+  /** The status of each database with copies. */
+  copies?: ReadonlyMap<string, ReplicationStatus | undefined>
 }
 
 const COORDINATORS_WANTED = 3
@@ -27,6 +30,7 @@ const COORDINATORS_WANTED = 3
 const CAUSES: Record<DownCause, (names: string, nodeId: NodeId) => string> = {
   data: (names, nodeId) => `Only ${nodeId} has the data of ${names}`,
   copies: (names) => `Too few copies of ${names} would be left for it to take writes`,
+  lag: (names) => `Writes to ${names} would wait until a standby has caught up`,
   control: (names) => `Without a leader, nothing can start ${names}`,
   labels: (names) => `No other node is eligible for ${names}`,
   capacity: (names) => `No other node has enough memory, CPU or free ports for ${names}`,
@@ -47,12 +51,14 @@ export function describeLoss(loss: PredictedLoss, facts: LossFacts): NodeLoss {
   const production = (names: string[]): Deployment[] =>
     names.flatMap((name) => facts.deployments.get(name) ?? []).filter((each) => !isPreview(each))
   const data = dataRisks(nodeId, facts)
+  const copies = isOffline ? [] : copyProblems(loss, facts)
   const fixes = isOffline
     ? [`Start ${nodeId} again. If it is lost, follow the advice of: p2p why ${services[0] ?? nodeId}`]
     : [
         ...data.fixes,
         ...(losesControl ? [controlFix(facts)] : []),
         ...byCause.flatMap(([cause, names]) => production(names).flatMap((each) => fixFor(cause, each, nodeId, facts))),
+        ...copies.map(({ remedy }) => remedy),
         ...production(paused).flatMap((each) => pauseFix(each, facts)),
       ]
   return {
@@ -68,10 +74,25 @@ export function describeLoss(loss: PredictedLoss, facts: LossFacts): NodeLoss {
         ? ['The cluster would have no leader, so deploys, rescheduling, jobs and backups would stop']
         : []),
       ...byCause.map(([cause, names]) => CAUSES[cause](nodeList(names), nodeId)),
+      ...copies.map(({ text }) => text),
       ...data.causes,
     ],
     fixes: [...new Set(fixes)],
   }
+}
+
+/** Repeats the status of the databases whose disks, lag or settings would make this loss worse. */
+function copyProblems({ nodeId, down }: PredictedLoss, facts: LossFacts): { text: string; remedy: string }[] {
+  return [...(facts.copies ?? [])].flatMap(([service, status]) => {
+    const { problem, copies = [] } = status ?? {}
+    const own = copies.find((copy) => copy.nodeId === nodeId)
+    if (!own || !problem?.cause) return []
+    const matters =
+      down.has(service) ||
+      (problem.cause === 'room' && own.lacksRoom) ||
+      (own.state === 'serving' && own.problem !== undefined)
+    return matters ? { text: `${service}: ${problem.text}`, remedy: problem.remedy } : []
+  })
 }
 
 function dataRisks(
@@ -91,6 +112,12 @@ function dataRisks(
     } else if (facts.plans.some(({ service, replication }) => service === name && replication?.isProtected)) {
       const { kind } = facts.deployments.get(name)?.database ?? {}
       if (kind && serverOf(kind).replication?.mayLose) risks.push({ name, text: `the last seconds of ${name}` })
+      else if (
+        facts.copies
+          ?.get(name)
+          ?.copies.some((copy) => copy.nodeId === nodeId && copy.state === 'serving' && copy.problem)
+      )
+        risks.push({ name, text: `the last commits of ${name}` })
     } else if (nodes.length > 1) risks.push({ name, text: `this node's part of ${name}` })
     else if (state === 'elsewhere' && latest !== undefined) {
       const age = spanText(Math.max(0, facts.wallMs - Date.parse(latest)))
@@ -145,7 +172,9 @@ function fixFor(cause: DownCause, deployment: Deployment, nodeId: NodeId, facts:
       ]
     }
     case 'copies':
-      return [`Bring back all copies of ${service}. See: p2p db status ${service}`]
+    case 'lag':
+      if (facts.copies?.get(service)?.problem?.cause) return []
+      return [`${cause === 'lag' ? 'Wait for' : 'Bring back'} all copies of ${service}. See: p2p db status ${service}`]
     case 'labels': {
       const labels = Object.entries(placement.labels).map((pair) => pair.join('='))
       if (placement.labels['node'] !== undefined)

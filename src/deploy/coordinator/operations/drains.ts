@@ -21,10 +21,11 @@ export function createDrains(
           return operations.get(running.id) as OperationStatus
         if (running) await operations.abandon(running.id, 'Another drain of the node replaced this one')
         const warnings = homesLeftOn(reconciler.reports(), nodeId)
+        // A switchover may begin as soon as the node is drained.
+        const before = orchestrator.list()
         await orchestrator.drain(nodeId, by)
-        const { replicated = [], others = [] } = Object.groupBy(orchestrator.list(), ({ deployment }) =>
-          deployment.database?.copies ? 'replicated' : 'others',
-        )
+        const replicated = before.filter(({ deployment }) => deployment.database?.copies)
+        const others = orchestrator.list().filter(({ deployment }) => !deployment.database?.copies)
         const first = handOverSteps(nodeId, replicated, keepsData)
         const rest = planDrain(nodeId, others, { keepsData, warnings })
         const steps = [
@@ -48,12 +49,13 @@ export function createDrains(
 function handOverSteps(nodeId: NodeId, databases: readonly DeploymentStatus[], keepsData: boolean): PlannedStep[] {
   return databases
     .filter(({ replication }) => replication?.copies.some((copy) => copy.nodeId === nodeId))
-    .map(({ deployment: { service } }) => ({
+    .map(({ deployment: { service }, replication }) => ({
       action: 'hand-over',
       title: `Hand ${service} over to its other copies`,
       database: service,
       nodeId,
       keepsData,
+      warning: replication?.copies[0]?.nodeId === nodeId ? replication.switchoverWarning : undefined,
     }))
 }
 

@@ -92,7 +92,7 @@ export type Action =
       hasBegun?: true
     }
   /** Waits until a database with copies works without a drained node. */
-  | { action: 'hand-over'; database: string; nodeId: NodeId; keepsData: boolean }
+  | { action: 'hand-over'; database: string; nodeId: NodeId; keepsData: boolean; warning?: string | undefined }
   /** `warnings` are known only while the services are still on the node, and are shown at the end. */
   | { action: 'evacuate'; nodeId: NodeId; isLast: boolean; keepsData?: true; warnings?: string[] }
   /** `copy` is the ID of the result. It stays absent if the node can stage the backup only while the services are held. */

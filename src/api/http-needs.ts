@@ -29,7 +29,7 @@ import type { DashboardSource, MachineReading } from '../telemetry/contract/dash
 import type { PortConnector } from '../gateway/index.ts'
 import type { Drains, Operations, ServiceRoutes } from '../deploy/contract/operation.ts'
 import type { Repositories } from '../deploy/contract/repository.ts'
-import type { Restores } from '../deploy/contract/restores.ts'
+import type { Repairs, Restores } from '../deploy/contract/restores.ts'
 import type { Previews } from '../deploy/contract/previews.ts'
 import type { Projects } from '../deploy/contract/project.ts'
 import type { Orchestrator } from '../deploy/contract/orchestrator.ts'
@@ -142,7 +142,7 @@ export interface HttpApiNeeds {
   deployments?: Orchestrator
   projects?: Projects
   previews?: Previews
-  operations?: Operations & Drains & ServiceRoutes & Restores
+  operations?: Operations & Drains & ServiceRoutes & Restores & Repairs
   repositories?: Repositories
   artifacts?: ArtifactUploads
   secrets?: Secrets

@@ -183,6 +183,7 @@ export interface RouteSchemas {
   'PUT /api/backups': { body: typeof backups.CHANGE_BACKUPS; response: typeof backups.STARTED_BACKUPS }
   'POST /api/backups': { body: typeof backups.START_BACKUPS; response: typeof backups.STARTED_BACKUPS }
   'POST /api/data/upgrades': { body: typeof restores.DATA_UPGRADE; response: typeof OPERATION }
+  'POST /api/repairs/plan': { body: typeof restores.REPAIR_REQUEST; response: typeof restores.REPAIR_PLAN }
   'POST /api/restores': { body: typeof restores.RESTORE_REQUEST; response: typeof OPERATION }
   'POST /api/restores/plan': { body: typeof restores.RESTORE_REQUEST; response: typeof restores.RESTORE_PLAN }
   'GET /api/backups/{name}/restore-points': { response: typeof restores.RESTORE_POINTS }

@@ -176,6 +176,7 @@ export const ACCESS = {
   'PUT /api/backups': ADMINS,
   'POST /api/backups': { ...OPERATORS, scope: 'handler' },
   'POST /api/data/upgrades': ADMINS,
+  'POST /api/repairs/plan': ADMINS,
   'POST /api/restores': ADMINS,
   'POST /api/restores/plan': ADMINS,
   'GET /api/backups/{name}': { ...VIEWERS, scope: 'data' },

@@ -17,7 +17,14 @@ import {
   STARTED_BACKUPS,
 } from '../../data/contract/service-backups.ts'
 import { toSnakeCase } from '../../base/field-names.ts'
-import { DATA_UPGRADE, RESTORE_PLAN, RESTORE_POINTS, RESTORE_REQUEST } from '../../data/contract/restores.ts'
+import {
+  DATA_UPGRADE,
+  REPAIR_PLAN,
+  REPAIR_REQUEST,
+  RESTORE_PLAN,
+  RESTORE_POINTS,
+  RESTORE_REQUEST,
+} from '../../data/contract/restores.ts'
 import { OPERATION } from '../../deploy/contract/operation-schemas.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
@@ -203,6 +210,18 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: RESTORE_POINTS }),
     },
     handler: async ({ params }) => ({ restore_points: restores().restorePoints(params.name) }),
+  })
+  app.route({
+    method: 'POST',
+    url: '/api/repairs/plan',
+    schema: {
+      operationId: 'planRepair',
+      summary: 'Say where the data of lost nodes comes back from',
+      tags: ONE.tags,
+      body: REPAIR_REQUEST,
+      response: responses({ 200: REPAIR_PLAN }),
+    },
+    handler: async ({ body }) => restores().planRepair(body),
   })
   app.route({
     method: 'POST',

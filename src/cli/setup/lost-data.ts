@@ -1,5 +1,8 @@
+/* Asks the coordinator where the data of lost nodes comes back from, and starts what it says. */
 import { CliError } from '../../base/errors.ts'
+import type { RepairPlan, RepairRequest } from '../../data/contract/restores.ts'
 import type { CliContext } from '../context.ts'
+import { unlessMissing } from '../older-coordinators/unless-missing.ts'
 import { plain } from '../output/style.ts'
 import type { Session } from '../session/connect.ts'
 import { followBackup } from '../session/follow/follow-backup.ts'
@@ -8,102 +11,88 @@ import { type Cluster, waitFor } from './cluster.ts'
 import type { Machine } from './machine.ts'
 import { listDirectory, type RepairNeeds } from './repair.ts'
 
-/** A data directory that was on a lost machine. */
-export interface LostData {
-  name: string
-  nodeId: string
-  services: readonly string[]
-  hasData: boolean
-  backup: { to: string; latest: string } | undefined
+type Lost = RepairPlan['directories'][number]
+
+/** The coordinator's plan, and the request that repeats it. */
+export interface DataRepair extends RepairPlan {
+  request: RepairRequest
 }
 
-/**
- * Lists the data that the lost nodes had and their successors lack, the databases first.
- * @param successors by the name of the node
- */
-export async function findLostData(
+/** @param successors by the name of the node */
+export async function planDataRepair(
   needs: RepairNeeds,
   cluster: Pick<Cluster, 'call'>,
   successors: ReadonlyMap<string, Machine>,
-): Promise<LostData[]> {
-  const { deployments } = await cluster.call('GET /api/deployments')
-  const { directories } = await cluster.call('GET /api/backups')
-  directories.sort((a, b) => Number(a.format === 'files') - Number(b.format === 'files'))
-  const found: LostData[] = []
-  for (const { name, services, has_data: hasData, cover } of directories) {
-    const users = deployments.filter(({ deployment }) => services.includes(deployment.service))
-    // The own directory of a service with volumes is usually empty.
-    if (!hasData && directories.some((other) => other.has_data && other.services.includes(name))) continue
-    for (const [nodeId, machine] of successors) {
-      const own = users.filter(({ data }) => data?.node_ids.includes(nodeId))
-      if (own.length === 0 || own.some((status) => runsOn(status, nodeId) && machine.hasVault)) continue
-      const { state, to = '', latest } = cover ?? {}
-      // A disk of the lost machine may have been attached to the new one.
-      const isThere = to.startsWith('/')
-        ? (await listDirectory(needs, machine, `${to}/${name}`)).length > 0
-        : state === 'elsewhere'
-      if (state === 'elsewhere' && !isThere)
-        throw new CliError(
-          'P2P_CLI_USAGE',
-          plain(`${machine.destination} lacks ${to}, which has the backups of ${name}. Mount it there first`),
-        )
-      found.push({ name, nodeId, services, hasData, backup: isThere && latest ? { to, latest } : undefined })
-    }
+): Promise<DataRepair> {
+  const request = { nodes: [...successors.keys()], mounted: [] as string[] }
+  const first = await cluster.call('POST /api/repairs/plan', { body: request }).catch(unlessMissing)
+  if (!first)
+    throw new CliError(
+      'P2P_CLI_USAGE',
+      'The coordinator runs an earlier release, which cannot say where lost data comes back from. Run "p2p upgrade" first',
+    )
+  for (const { name, node_id: nodeId, backup_directory: path } of first.directories) {
+    const machine = successors.get(nodeId) as Machine
+    if (path && (await listDirectory(needs, machine, `${path}/${name}`)).length > 0) request.mounted.push(name)
   }
-  return found
-}
-
-function runsOn({ instances }: { instances: readonly { node_id: string }[] }, nodeId: string): boolean {
-  return instances.some(({ node_id: id }) => id === nodeId)
+  return { request, ...(await cluster.call('POST /api/repairs/plan', { body: request })) }
 }
 
 /**
- * Restores each directory, or lets its services start empty. It touches only data that the new node reports as missing, so a repeated run
- * never goes back to a backup again.
+ * Carries out a plan that the user has confirmed. The coordinator is asked again before each step, so a repeated run never goes back to a
+ * backup again, and nothing loses more than the plan has said.
  * @returns what is left for the user
  */
-export async function recoverData(cli: CliContext, session: Session, all: readonly LostData[]): Promise<string[]> {
+export async function repairData(cli: CliContext, session: Session, confirmed: DataRepair): Promise<string[]> {
   const { operations } = await session.call('GET /api/operations')
   for (const operation of operations.filter(({ kind, state }) => kind === 'restore' && state === 'running'))
     await followOperation(cli, session, operation)
-  const pending = new Set(all)
-  const tasks: string[] = []
+  const keyOf = ({ name, node_id: nodeId }: Lost): string => `${nodeId}/${name}`
+  const pending = new Map(confirmed.directories.map((lost) => [keyOf(lost), lost.source]))
   for (;;) {
-    let next: { lost: LostData; service: string; group: readonly string[] } | undefined
-    // A node looks for the data only when it has to start the service, which may be after the services that it depends on.
+    let left: Lost[] = []
     await waitFor(cli, async () => {
-      const { deployments } = await session.call('GET /api/deployments')
-      for (const lost of pending) {
-        const { name, nodeId, services, backup } = lost
-        const users = deployments.filter(({ deployment }) => services.includes(deployment.service))
-        const lacking = users.find(({ data }) => data?.lost_on?.includes(nodeId))
-        const isIdle = users.every(({ deployment, job }) => deployment.is_stopped || job)
-        if (lacking) next ??= { lost, service: lacking.deployment.service, group: lacking.group ?? services }
-        else if (users.some((status) => runsOn(status, nodeId))) pending.delete(lost)
-        else if (isIdle) {
-          pending.delete(lost)
-          if (backup) tasks.push(`${name} is not in use, and was not restored: p2p backups restore ${name}`)
-        }
-      }
-      const [late] = next ? [] : pending
-      return late && plain(`${late.name} cannot be restored yet. See: p2p why ${late.services[0]}`)
+      const { directories } = await session.call('POST /api/repairs/plan', { body: confirmed.request })
+      left = directories.filter((lost) => pending.has(keyOf(lost)))
+      // This may pass, because a new leader has not heard from every node at first.
+      const changed = left.find((lost) => lost.source !== 'failover' && lost.source !== pending.get(keyOf(lost)))
+      if (changed) return plain(`The plan for ${changed.name} has changed since you confirmed it. Now: ${changed.text}`)
+      const late = left.some(({ state }) => state === 'due') ? undefined : left.find(({ state }) => state === 'waiting')
+      return late && plain(`${late.name} cannot be repaired yet. See: p2p why ${late.service}`)
     })
-    if (!next) return tasks
-    const { lost, service, group } = next
+    const next = left.find(({ state }) => state === 'due')
+    if (!next) return left.flatMap(taskOf)
     // A restore also starts the other directories of its group, with their backups or empty.
-    const together = [...pending].filter(({ services }) => services.some((one) => group.includes(one)))
-    const source = together.find(({ backup }) => backup)
-    if (source) await restore(cli, session, source)
+    const together = left.filter((lost) => lost.node_id === next.node_id && next.group.includes(lost.service))
+    const backup = together.find(({ source }) => source === 'backup')
+    if (next.source === 'standby') await promote(cli, session, next)
+    else if (backup) await restore(cli, session, backup)
     else {
-      cli.stderr.write(`Starting ${plain(group.join(', '))} without data\n`)
-      const body = { from: lost.nodeId, to: lost.nodeId, without_data: true }
-      await session.call('POST /api/deployments/{service}/move', { params: { service }, body })
+      cli.stderr.write(`Starting ${plain(next.group.join(', '))} without data\n`)
+      const body = { from: next.node_id, to: next.node_id, without_data: true }
+      await session.call('POST /api/deployments/{service}/move', { params: { service: next.service }, body })
     }
-    for (const done of together) pending.delete(done)
+    for (const done of [next, ...together]) pending.delete(keyOf(done))
   }
 }
 
-async function restore(cli: CliContext, session: Session, { name, nodeId: node }: LostData): Promise<void> {
+function taskOf({ name, service, source, advice }: Lost): string | [] {
+  if (advice) return `${name} is stopped, and has no primary. Run p2p start ${service}. ${advice}`
+  return source === 'backup' ? `${name} is not in use, and was not restored: p2p backups restore ${name}` : []
+}
+
+async function promote(cli: CliContext, session: Session, { service, node_id: lost }: Lost): Promise<void> {
+  cli.stderr.write(`Promoting a standby of ${plain(service)}\n`)
+  const params = { service }
+  await session.call('POST /api/databases/{service}/failover', { params, body: { accept_loss: true } })
+  await waitFor(cli, async () => {
+    const [primary] = (await session.call('GET /api/deployments/{service}', { params })).replication?.copies ?? []
+    const isDone = primary?.state === 'serving' && primary.node_id !== lost
+    return isDone ? undefined : plain(`No standby of ${service} has taken over yet. See: p2p db status ${service}`)
+  })
+}
+
+async function restore(cli: CliContext, session: Session, { name, node_id: node }: Lost): Promise<void> {
   cli.stderr.write(`Restoring ${plain(name)}\n`)
   const scan = await session.call('POST /api/backups/{name}/scan', { params: { name }, body: { node } })
   if ((await followBackup(cli, session, name, scan)).state !== 'failed') {

@@ -3,7 +3,7 @@ import { plain } from '../output/style.ts'
 import { connect } from '../session/connect.ts'
 import type { Cluster, ClusterView } from './cluster.ts'
 import { refuse } from './connections.ts'
-import { findLostData, recoverData } from './lost-data.ts'
+import { planDataRepair, repairData } from './lost-data.ts'
 import type { Machine, Succession } from './machine.ts'
 import { configuredLabels, pairUp, type Repair, type RepairNeeds, stillRunning } from './repair.ts'
 import type { SetupRequest } from './request.ts'
@@ -67,13 +67,14 @@ export async function planReplacement(
     successors.set(machine, machine.succession?.nodeId === nodeId ? machine.succession : succession)
   }
 
-  const data = await findLostData(needs, cluster, pairs)
+  const data = await planDataRepair(needs, cluster, pairs)
   refuse(
-    data.map(({ name, nodeId, hasData, backup }) =>
-      hasData && !backup && !withoutData
+    data.directories.map(({ name, node_id: nodeId, has_data: hasData, source, text }) => {
+      if (source === 'undecided') return plain(text)
+      return source === 'none' && hasData && !withoutData
         ? `${nodeId} has the only copy of ${plain(name)}, which has no usable backup on another machine. Bring ${nodeId} back if you can. To give that data up and start empty, add --without-data`
-        : undefined,
-    ),
+        : undefined
+    }),
   )
   return {
     successors,
@@ -84,11 +85,7 @@ export async function planReplacement(
           ? `The old ${nodeId} is revoked, and its queued tasks never run. Make sure that it stays off, or its services would run twice.`
           : `The old ${nodeId} has been removed already, so its labels are not known.`
       }),
-      ...data.map(({ name, hasData, backup }) =>
-        backup
-          ? `${name} is restored from ${backup.to}, and loses its changes since ${backup.latest}.`
-          : `${name} starts empty${hasData ? ', and its data is given up' : ', as it was last seen'}.`,
-      ),
+      ...data.directories.map(({ text }) => `${text}.`),
     ],
     async beforeJoining(running) {
       for (const { nodeId: id } of toRemove) {
@@ -97,7 +94,7 @@ export async function planReplacement(
       }
     },
     async finish({ url }) {
-      const tasks = await recoverData(needs.cli, await connect(needs.cli, { profile, url }), data)
+      const tasks = await repairData(needs.cli, await connect(needs.cli, { profile, url }), data)
       const moved = lost.flatMap(({ nodeId, node }) => {
         const machine = pairs.get(nodeId) as Machine
         return node && successors.get(machine)?.isGateway && !machine.addresses.includes(node.address)

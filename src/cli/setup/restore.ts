@@ -1,4 +1,5 @@
 import { codeOf } from '../../base/errors.ts'
+import { unlessMissing } from '../older-coordinators/unless-missing.ts'
 import { plain } from '../output/style.ts'
 import type { Login } from '../session/sign-in/login-file.ts'
 import { fetchBackup } from './backup-source.ts'
@@ -60,7 +61,12 @@ export async function planRestoration(
       const { users } = await cluster.call('GET /api/users')
       const { deployments } = await cluster.call('GET /api/deployments')
       const names = new Set(deployments.flatMap(({ deployment }) => deployment.project ?? []))
+      const nodes = [...[...successors.values()].map(({ nodeId }) => nodeId), ...note.removes]
+      const repair = await cluster.call('POST /api/repairs/plan', { body: { nodes } }).catch(unlessMissing)
       return [
+        ...(repair?.directories ?? []).flatMap(({ name, advice }) =>
+          advice ? `Before you deploy, choose the data of ${name}. ${advice}` : [],
+        ),
         ...(names.size > 0
           ? [`Deploy or push these again, which brings back their code and then their data: ${[...names].join(', ')}`]
           : []),

@@ -54,3 +54,36 @@ export const DATA_UPGRADE = z.strictObject({
     'The bundle with the new image',
   ),
 })
+
+export const REPAIR_REQUEST = z.strictObject({
+  nodes: describe(z.array(z.string().min(1).max(63)).max(1_024), 'The nodes whose machines are lost'),
+  mounted: describe(
+    z.array(NAME).max(4_096).optional(),
+    'The data directories whose `backup_directory` the new machine has. Omit it if that is unknown',
+  ),
+})
+export type RepairRequest = z.infer<typeof REPAIR_REQUEST>
+
+export const REPAIR_PLAN = z.object({
+  directories: z.array(
+    z.object({
+      name: NAME,
+      node_id: describe(z.string(), 'The lost node that had it'),
+      service: describe(z.string(), 'A service that uses it'),
+      group: describe(z.array(z.string()), 'The services that are restored or started empty together with that one'),
+      has_data: z.boolean(),
+      source: describe(
+        z.enum(['failover', 'standby', 'backup', 'none', 'undecided']),
+        'Where it comes back from. `failover` is automatic, `standby` needs a forced failover, and `undecided` needs the user to act first',
+      ),
+      text: describe(z.string(), 'What happens and what is lost, or what the user has to do'),
+      advice: describe(z.string().optional(), 'How to use a standby that may be better than any backup'),
+      state: describe(
+        z.enum(['due', 'waiting', 'idle']),
+        '`due`: the failover, restore or empty start can begin. `idle`: no running service needs the data',
+      ),
+      backup_directory: describe(z.string().optional(), 'Set if its backups are in a directory of the machines'),
+    }),
+  ),
+})
+export type RepairPlan = z.infer<typeof REPAIR_PLAN>

@@ -1,4 +1,10 @@
-import type { RestorePlan, RestorePoint, RestoreRequest } from '../../data/contract/restores.ts'
+import type {
+  RepairPlan,
+  RepairRequest,
+  RestorePlan,
+  RestorePoint,
+  RestoreRequest,
+} from '../../data/contract/restores.ts'
 import type { BackupOperation, RestoreBackup } from '../../data/contract/service-backups.ts'
 import type { OperationStatus } from './operation.ts'
 
@@ -12,4 +18,10 @@ export interface Restores {
   upgradeData(service: string, artifact: string, by: string): Promise<OperationStatus>
   /** Restores one directory, and reports that as the directory's other backup operations are. */
   restoreDirectory(name: string, request: RestoreBackup, by: string): Promise<BackupOperation>
+}
+
+/** Leader only. */
+export interface Repairs {
+  /** Says where the data of lost nodes comes back from. Changes nothing. */
+  planRepair(request: RepairRequest): RepairPlan
 }

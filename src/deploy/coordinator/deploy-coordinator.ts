@@ -17,7 +17,7 @@ import type { DefaultBackups } from './backups/default-backups.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { Orchestrator } from '../contract/orchestrator.ts'
 import type { Drains, Operations, OperationStatus, ServiceRoutes } from '../contract/operation.ts'
-import type { Restores } from '../contract/restores.ts'
+import type { Repairs, Restores } from '../contract/restores.ts'
 import type { HostRouter } from '../contract/host-steps.ts'
 import type { Previews } from '../contract/previews.ts'
 import type { Projects } from '../contract/project.ts'
@@ -88,7 +88,7 @@ export interface DeployCoordinator extends Component {
   readonly orchestrator: Orchestrator
   readonly projects: Projects
   readonly previews: Previews
-  readonly operations: Operations & Drains & ServiceRoutes & Restores
+  readonly operations: Operations & Drains & ServiceRoutes & Restores & Repairs
   /** Resumes the stored operations and accepts new ones. They need the hosts, which are loaded after this component has started. */
   startOperations(router: HostRouter): void
   readonly nodeCheck: NodeCheck
@@ -206,7 +206,10 @@ export function createDeployCoordinator(
     isBackupSecret: (name): boolean => serviceBackups.usesSecret(name),
     backupWarnings: (service): string[] => serviceBackups.moveWarnings(service),
     isRestoredByDeploy: (service): boolean => serviceBackups.isRestoredByDeploy(service),
-    restoreAdvice: (service): string[] => serviceBackups.restoreAdvice(service),
+    restoreAdvice(service): string[] {
+      const standby = serviceBackups.lost.standbyAdvice(state.plan(service), serviceBackups.backedUpData())
+      return standby === undefined ? serviceBackups.restoreAdvice(service) : [standby]
+    },
     lastBackupOf,
     defaultBackups: (): DefaultBackups => serviceBackups.defaults,
     releaseBackups: (service, isPruned): Promise<void> => serviceBackups.release(service, isPruned),

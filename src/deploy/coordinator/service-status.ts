@@ -6,11 +6,11 @@ import type { AssignmentReport, Lease, PlanReport } from '../model.ts'
 import { type RolloutStatus, type DeploymentStatus, visibleDeployment } from '../contract/deployment.ts'
 import { deploymentOf, isKeptStopped, movePhase, type ServicePlan } from '../plan/index.ts'
 import { isPinnedToData } from '../plan/data-problem.ts'
+import { dataSource } from '../plan/data-source.ts'
 import { usesDataOn } from '../plan/move.ts'
 import type { Placement } from './reconciler.ts'
 import { standbyOn } from '../contract/replication.ts'
 import { replicationStatus } from './databases/replication-status.ts'
-import { hasRunningStandby } from '../contract/database-schemas.ts'
 
 export interface StatusInput {
   plan: ServicePlan
@@ -48,9 +48,7 @@ export function serviceStatus({
     (nodeId) => allReports.find((each) => each.nodeId === nodeId)?.report,
     (nodeId) => reports.has(nodeId) || isExpected(nodeId),
   )
-  // As long as a standby has the data, the advice to move or restore it would be wrong.
-  const { wanted, problems, dataProblem }: Placement =
-    hasRunningStandby(replication) && placement.dataProblem ? { wanted: placement.wanted, problems: [] } : placement
+  const { wanted, problems, dataProblem } = withStandbys(placement, plan, reports)
   const outage = replication?.problem?.kind.startsWith('no-')
     ? [`${replication.problem.text}. ${replication.problem.remedy}`]
     : []
@@ -128,6 +126,18 @@ export function serviceStatus({
     ...(commandsOn.length > 0 && { commandsOn }),
     ...(job && { job }),
   }
+}
+
+/** As long as a standby has the data, the advice to move or restore it would be wrong. One that is offline is mentioned. */
+function withStandbys(placement: Placement, plan: ServicePlan, reports: StatusInput['reports']): Placement {
+  const { wanted, problems, dataProblem } = placement
+  if (!dataProblem) return placement
+  const source = dataSource(plan, { reports, isGivenUp: () => false, backupMs: undefined })
+  if (source.kind === 'backup' || source.kind === 'none') return placement
+  if (source.kind !== 'undecided' || source.online.length > 0) return { wanted, problems: [] }
+  const text = `${dataProblem.text}. Its offline standby on ${source.offline.join(' and ')} may have newer data than any backup`
+  const named = problems.map((each) => each.replace(dataProblem.text, () => text))
+  return { ...placement, problems: named, dataProblem: { ...dataProblem, text } }
 }
 
 /** Returns the nodes that hold data of a service that now has its place elsewhere. The two nodes of a move are left to that move. */

@@ -3,7 +3,6 @@ import { destinationOf, type ServiceBackupStatus } from '../../data/contract/ser
 import type { Finding } from '../contract/problem.ts'
 import type { DeployedService } from '../timeline/deployment-events.ts'
 import { sentence, spanText } from './wording.ts'
-import { hasRunningStandby } from '../../deploy/contract/database-schemas.ts'
 
 /** Finds what is wrong with the backups of one data directory. */
 export function backupProblems(status: ServiceBackupStatus, nowMs: number): Finding[] {
@@ -130,13 +129,14 @@ export function withRestoreRemedy(
     const remedy = `deploy or push ${status.project} again, which restores its latest backups first`
     return { ...deployed, data: { ...deployed.data, problem: { ...deployed.data.problem, remedy } } }
   }
-  // A standby has newer data than any backup.
-  if (status?.latest_recoverable === undefined || hasRunningStandby(deployed.replication)) return deployed
+  if (status?.latest_recoverable === undefined) return deployed
   const { name, latest_recoverable: latest, restore_node: node, node_id: nodeId = '' } = status
   // The planner reports a problem only after a grace period.
   const isDead = !isStopped && dead.some(({ record }) => record.nodeId === nodeId)
   const waiting = { nodeId, text: `${service} is waiting for ${nodeId}, which has its data and is offline` }
-  const problem = deployed.data?.problem ?? (isDead && waiting)
+  // Only the coordinator knows whether a standby is left.
+  const hasCopies = (deployed.replication?.copies.length ?? 0) > 1
+  const problem = deployed.data?.problem ?? (isDead && !hasCopies && waiting)
   if (!problem) return deployed
   const age = spanText(nowMs - Date.parse(latest))
   const first = node === nodeId ? 'mount its disk, or' : `start ${nodeId} again, or make sure that it is off and`

@@ -339,6 +339,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       'PUT /api/default-backups',
       'DELETE /api/default-backups',
       'POST /api/data/upgrades',
+      'POST /api/repairs/plan',
       'POST /api/restores',
       'POST /api/restores/plan',
       'PUT /api/backups/{name}',

@@ -259,6 +259,7 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
     init: jsonBody({ service: 'shop', artifact: 'a'.repeat(64) }),
     status: 202,
   }),
+  'POST /api/repairs/plan': () => ({ path: '/api/repairs/plan', init: jsonBody({ nodes: ['w1'] }) }),
   'POST /api/restores': () => ({ path: '/api/restores', init: jsonBody({ name: 'shop' }), status: 202 }),
   'POST /api/restores/plan': () => ({ path: '/api/restores/plan', init: jsonBody({ name: 'shop' }) }),
   'GET /api/backups/{name}/restore-points': () => ({ path: '/api/backups/shop/restore-points' }),

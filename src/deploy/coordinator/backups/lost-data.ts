@@ -1,12 +1,14 @@
 import type { NodeId } from '../../../base/identity.ts'
 import type { Recovery } from '../../../base/recovery.ts'
+import { type BackedUpData, backupCover, type ServicePlan } from '../../plan/index.ts'
+import { dataSource, standbyAdvice } from '../../plan/data-source.ts'
 import type { Reconciler } from '../reconciler.ts'
 import type { BackupRecords } from './backup-records.ts'
 import type { DataDirectory } from './data-directories.ts'
 
 interface LostDataNeeds {
   recovery: Pick<Recovery, 'backupNumber' | 'restoredAtMs'>
-  reconciler: Pick<Reconciler, 'installationOf'>
+  reconciler: Pick<Reconciler, 'installationOf' | 'reports' | 'planNodes'>
   records: BackupRecords
   isOnline(nodeId: NodeId): boolean
 }
@@ -25,15 +27,40 @@ export class LostData {
     return recovery.backupNumber > (records.all.get(name)?.seen?.recovery ?? 0)
   }
 
-  /** If other data has survived, a node that is offline may have survived too. */
-  isLost({ name, plan: { data = [] } }: DataDirectory): boolean {
-    const { recovery, reconciler, records } = this.#needs
-    const [place, other] = data
+  /** Whether nothing better than a backup is left of a directory. */
+  isLost({ name, plan }: DataDirectory): boolean {
+    const { reconciler, records } = this.#needs
+    const [place, other] = plan.data ?? []
     if (!place || other || !this.isUnseen(name)) return false
     const { nodeId, installation } = place
-    if (this.#needs.isOnline(nodeId))
-      return installation !== undefined && (reconciler.installationOf(nodeId) ?? installation) !== installation
+    const isReinstalled = (reconciler.installationOf(nodeId) ?? installation) !== installation
+    if (!(installation !== undefined && isReinstalled) && !this.#isGivenUp(nodeId)) return false
+    const time = records.all.get(name)?.backups[0]?.time
+    const { kind } = dataSource(plan, {
+      reports: reconciler.reports(),
+      isGivenUp: (id) => this.#isGivenUp(id),
+      backupMs: time === undefined ? undefined : Date.parse(time),
+    })
+    return kind === 'backup' || kind === 'none'
+  }
+
+  /** If other data has survived, a node that is offline may have survived too. */
+  #isGivenUp(nodeId: NodeId): boolean {
+    const { recovery, records } = this.#needs
+    if (this.#needs.isOnline(nodeId)) return false
     return !records.all.values().some(({ seen }) => seen?.recovery === recovery.backupNumber && seen.hasSurvived)
+  }
+
+  /** Says how to use a standby instead of a backup, if a database has lost its primary and a standby may be better. */
+  standbyAdvice(plan: ServicePlan | undefined, all: readonly BackedUpData[]): string | undefined {
+    const { reconciler } = this.#needs
+    if (!plan?.replication || !plan.data?.some(({ nodeId, isLost }) => isLost ?? !this.#needs.isOnline(nodeId)))
+      return undefined
+    const data = all.find(({ name }) => name === plan.service)
+    const { state, latest } = data ? backupCover(data, reconciler.planNodes()) : {}
+    const backupMs = latest === undefined || state === 'unavailable' ? undefined : Date.parse(latest)
+    const source = dataSource(plan, { reports: reconciler.reports(), isGivenUp: () => false, backupMs })
+    return standbyAdvice(plan.service, source)
   }
 
   /** Records the data that is in its place, so that no later outage counts as part of the disaster. */

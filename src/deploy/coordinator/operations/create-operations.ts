@@ -7,8 +7,9 @@ import { servicesOf } from '../projects/plan-project.ts'
 import { projectRules } from '../projects/project-results.ts'
 import type { ProjectStore } from '../projects/project-store.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
-import type { Restores } from '../../contract/restores.ts'
+import type { Repairs, Restores } from '../../contract/restores.ts'
 import { createRestores } from '../backups/cluster-restores.ts'
+import { planRepair } from '../backups/plan-repair.ts'
 import { DataReplacements } from './data-replacements.ts'
 import { restoreRules, upgradeRules } from './data-rules.ts'
 import { type DataStepNeeds, dataSteps } from './data-steps.ts'
@@ -44,7 +45,7 @@ export function createOperations(needs: OperationsNeeds): {
   runner: OperationRunner
   replacements: DataReplacements
   changes: ServiceChanges
-  operations: Operations & Drains & ServiceRoutes & Restores
+  operations: Operations & Drains & ServiceRoutes & Restores & Repairs
 } {
   const { orchestrator, records, backups, router } = needs
   const holds = new Holds(needs)
@@ -91,7 +92,12 @@ export function createOperations(needs: OperationsNeeds): {
     routeAfter: (...request) => changes.routeAfter(...request),
     ...createDrains(needs, runner),
     ...createRestores(backups, replacements),
-  } satisfies Operations & ServiceRoutes
+    planRepair: (request) =>
+      planRepair(
+        { plans: needs.state.plans(), directories: backups.list(), reports: needs.reconciler.reports() },
+        request,
+      ),
+  } satisfies Operations & ServiceRoutes & Repairs
   return { runner, replacements, changes, operations }
 }
 

@@ -7,6 +7,7 @@ import { deploymentOf, type ServicePlan, stopOrderOf } from '../../plan/index.ts
 import { directoriesIn, groupPlans } from '../../plan/move-group.ts'
 import { usesDataOn } from '../../plan/move.ts'
 import { isKeptStopped } from '../../plan/rollout.ts'
+import type { ClusterBackups } from '../backups/cluster-backups.ts'
 import type { DesiredState } from '../desired-state.ts'
 import { indexesOf } from '../projects/project-steps.ts'
 import type { Reconciler } from '../reconciler.ts'
@@ -37,6 +38,7 @@ export interface DataReplacementsNeeds {
   orchestrator: StoredOrchestrator
   mover: ServiceMover
   runner: OperationRunner
+  backups: Pick<ClusterBackups, 'lost' | 'backedUpData'>
 }
 
 export class DataReplacements {
@@ -53,6 +55,11 @@ export class DataReplacements {
     const isObsolete = running !== undefined && this.#isObsolete(running, plans)
     if (running && !isObsolete && !isWaitedFor(running)) throw busyError(running)
     const warnings = isObsolete ? [`This ends the ${running.kind} of ${running.subject}, which is still running`] : []
+    const { backups } = this.#needs
+    for (const plan of plans) {
+      const advice = backups.lost.standbyAdvice(plan, backups.backedUpData())
+      if (advice !== undefined) warnings.push(`Warning: this restore also replaces the data of the standbys. ${advice}`)
+    }
     return { services: plans.map(({ service }) => service), warnings }
   }
 

@@ -8,7 +8,6 @@ import { type DataDirectory, dataDirectories } from '../backups/data-directories
 import type { DesiredState } from '../desired-state.ts'
 import type { PlannedStep, RecoveredDirectory } from '../operations/operation.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
-import { hasRunningStandby } from '../../contract/database-schemas.ts'
 
 /* Plans how a deploy brings back the data of a project, on a cluster that was restored from the coordinator's backup. */
 
@@ -19,18 +18,13 @@ export interface RecoveryNeeds {
 }
 
 /** Lists the lost directories of the services and their groups, unless none of them has ever had backups. */
-export function lostDirectories(
-  { state, backups, orchestrator }: RecoveryNeeds,
-  { services }: ProjectRequest,
-): DataDirectory[] {
+export function lostDirectories({ state, backups }: RecoveryNeeds, { services }: ProjectRequest): DataDirectory[] {
   const plans = state.plans()
   const all = [...dataDirectories(plans).values()].filter((each) => backups.lost.isLost(each))
   if (all.length === 0) return []
   const members = services.flatMap(({ service }) => groupPlans(service, plans) ?? state.plan(service) ?? [])
   const names = new Set(members.flatMap(directoriesIn))
-  const lost = all.filter(
-    ({ name, plan }) => names.has(name) && !hasRunningStandby(orchestrator.get(plan.service).replication),
-  )
+  const lost = all.filter(({ name }) => names.has(name))
   return lost.some(({ name }) => backups.record(name)?.settings) ? lost : []
 }
 
@@ -48,7 +42,7 @@ export function withRecovery(
   const change = hasLostData
     ? { path: 'data', from: 'lost', to: 'restored from its latest backup' }
     : { path: 'run', from: 'down', to: 'after the restore' }
-  const { text } = orchestrator.get(service).data?.problem ?? {}
+  const [text] = orchestrator.get(service).data?.problem?.text.split('. ') ?? []
   const warnings = preview.warnings.filter((warning) => text === undefined || !warning.startsWith(text))
   // The restore may choose another node.
   return { ...preview, ...(hasLostData && { nodes: [], warnings }), changes: [...changes, change] }

@@ -443,6 +443,7 @@ export function stubOperations(
     cancel: async () => OPERATION,
     routeAfter: async () => OPERATION,
     restorePoints: () => [],
+    planRepair: () => ({ directories: [] }),
     planRestore: () => ({ backups: {}, services: [], consequences: [], summary: '', warnings: [] }),
     restore: async () => OPERATION,
     upgradeData: async () => OPERATION,

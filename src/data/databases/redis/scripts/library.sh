@@ -1,4 +1,5 @@
 . ../../scripts/library.sh
+directory=$P2P_DATABASE_DIRECTORY
 . ./dump.sh
 . ./replica.sh
 cli() { "$kind-cli" -h 127.0.0.1 -p "$port" --user "$user" "$@"; }

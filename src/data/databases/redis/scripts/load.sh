@@ -3,3 +3,4 @@ set -e
 cd "${P2P_DATA:-/data}"
 cat >dump.rdb
 for file in *.aof */*.base.rdb */*.base.aof; do [ ! -f "$file" ] || cat dump.rdb >"$file"; done
+for file in */*.incr.aof; do [ ! -f "$file" ] || : >"$file"; done

@@ -40,6 +40,7 @@ const DATA_FILES: Record<string, number> = {
   'test/e2e/coordinators.test.ts': 130,
   'test/e2e/data-transfers.test.ts': 15,
   'test/e2e/database-containers.test.ts': 95,
+  'test/e2e/database-engines.test.ts': 70,
   'test/e2e/database-scripts.test.ts': 20,
   'test/e2e/disaster-recovery.test.ts': 225,
   'test/e2e/postgres-log.test.ts': 20,

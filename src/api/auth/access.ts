@@ -216,6 +216,7 @@ export const ACCESS = {
   'GET /api/databases/{service}': { ...VIEWERS, scope: 'service' },
   'POST /api/databases/{service}/url': { ...OPERATORS, scope: 'service' }, // shows the password, as a command could
   'POST /api/databases/{service}/shell': { ...OPERATORS, scope: 'service' },
+  'POST /api/databases/{service}/reindex': { ...OPERATORS, scope: 'service' },
   'POST /api/databases/{service}/rotate': { ...OPERATORS, scope: 'service' },
   'POST /api/databases/{service}/switchover': { ...OPERATORS, scope: 'service' },
   'POST /api/databases/{service}/rebuild': { ...OPERATORS, scope: 'service' },

@@ -115,6 +115,23 @@ export function registerDatabaseRoutes(app: App, needs: RouteNeeds): void {
 
   app.route({
     method: 'POST',
+    url: '/api/databases/:service/reindex',
+    schema: {
+      ...shared,
+      operationId: 'reindexDatabase',
+      summary: 'Rebuild the indexes of PostgreSQL whose collations have changed, and record the new versions',
+      description: `${AS_EXEC}.`,
+      response: responses({ 200: COMMAND_EVENT }),
+    },
+    handler: async (request, reply) => {
+      const { service } = request.params
+      const command = { command: databases().reindexCommand(service), timeout_seconds: COMMAND_SECONDS_MAX }
+      return streamCommand(needs, { service, command, note: 'reindex' }, request, reply)
+    },
+  })
+
+  app.route({
+    method: 'POST',
     url: '/api/databases/:service/import',
     schema: {
       ...shared,

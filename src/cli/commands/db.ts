@@ -41,6 +41,7 @@ Examples:
   importCommand(command).action(wrap(importDump))
   exportCommand(command).action(wrap(exportDump))
   rotateCommand(command).action(wrap(rotate))
+  reindexCommand(command).action(wrap(reindex))
   urlCommand(command).action(wrap(url))
   registerCopies(command, wrap)
 }
@@ -79,6 +80,14 @@ const rotateCommand = (command: Command) =>
       .argument(...DATABASE_ARGUMENT)
       .description('Change the password of the apps, and restart them'),
   ).option('-y, --yes', 'restart the apps without asking')
+
+const reindexCommand = (command: Command) =>
+  withConnection(
+    command
+      .command('reindex')
+      .argument(...DATABASE_ARGUMENT)
+      .description("Rebuild PostgreSQL's text indexes after its C library or ICU has changed"),
+  )
 
 const urlCommand = (command: Command) =>
   withConnection(
@@ -184,6 +193,15 @@ async function rotate(cli: CliContext, name: string, flags: FlagsOf<typeof rotat
     )
   const started = await session.call('POST /api/databases/{service}/rotate', { params: { service } })
   return reportOperation(cli, session, started, { output: 'table' })
+}
+
+/** `p2p db reindex NAME` */
+async function reindex(cli: CliContext, name: string, flags: FlagsOf<typeof reindexCommand>): Promise<number> {
+  const session = await connect(cli, flags)
+  const { service } = await findDatabase(session, name)
+  return followCommand(cli, session, service, undefined, (options) =>
+    session.call('POST /api/databases/{service}/reindex', { ...options, params: { service } }),
+  )
 }
 
 /** `p2p db url NAME` */

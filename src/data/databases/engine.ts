@@ -170,6 +170,11 @@ export interface ManagedServer {
   extensions?: readonly string[]
   /** The shell functions that library.ts lists. */
   library: string
+  /**
+   * Set if indexes depend on how the machine's libraries sort text. The script follows the library, and defines two functions for `as_admin`.
+   * `collations` prints `stale=JSON` for each changed collation, and `unchecked=HEX` for each database that failed. `reindex` repairs them.
+   */
+  collations?: string
   /** Absent if a dump is the server's own data file, which an import restores like a backup. */
   staging?: Staging
   /** Absent if it cannot have copies. */

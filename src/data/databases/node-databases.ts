@@ -45,11 +45,15 @@ export class NodeDatabases {
   /** Calls a function of a database's library. @returns what it prints */
   async call(
     service: string,
-    name: 'facts' | 'add' | 'apply',
+    name: 'facts' | 'add' | 'apply' | 'collations',
     login: { user: string; password: string },
     signal: AbortSignal,
   ): Promise<string> {
     const { server, session } = await this.#open(service, signal)
+    if (name === 'collations') {
+      const output = await session.output([], { line: `${server.collations}as_admin collations` })
+      return Buffer.from(output, 'latin1').toString()
+    }
     const output = await session.output([name], { env: { P2P_NEW_USER: login.user, P2P_NEW_PASSWORD: login.password } })
     if (name === 'apply') await server.claimObjects?.(session)
     return output

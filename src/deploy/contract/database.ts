@@ -13,6 +13,8 @@ export interface Databases {
   url(service: string, port: number): Internal<typeof DATABASE_URL>
   /** Returns the command that opens the database's client. */
   shellCommand(service: string, args: readonly string[], isAdmin: boolean): string[]
+  /** Returns the command that rebuilds the indexes whose collations have changed. @throws {DeployError} P2P_DEPLOY_REFUSED */
+  reindexCommand(service: string): string[]
   /** Says where a dump is made or loaded, and whether an import leaves the data directory in place. @throws {DeployError} P2P_DEPLOY_REFUSED */
   transferPlace(service: string): { node: NodeId; isWithinServer: boolean }
   /** Starts the operation that changes the password of the apps. @throws {DeployError} P2P_DEPLOY_BUSY, P2P_DEPLOY_REFUSED */

@@ -93,7 +93,7 @@ export interface DeployCoordinator extends Component {
   startOperations(router: HostRouter): void
   readonly nodeCheck: NodeCheck
   readonly secrets: Secrets
-  readonly databases: Databases
+  readonly databases: Databases & Pick<ClusterDatabases, 'collations'>
   readonly serviceBackups: ServiceBackups & Pick<ClusterBackups, 'usesSecret'>
   readonly recovery: ClusterRecovery
   /** Returns a secret's current value for the coordinator's own use, or undefined if it does not exist. */

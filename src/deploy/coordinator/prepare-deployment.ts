@@ -11,7 +11,13 @@ import {
 } from '../../bundles/index.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
 import { isFromFile } from '../contract/setting-text.ts'
-import { databaseOfManifest, databaseRefusals, dataProblem, missingServer } from './databases/database-checks.ts'
+import {
+  collationWarnings,
+  databaseOfManifest,
+  databaseRefusals,
+  dataProblem,
+  missingServer,
+} from './databases/database-checks.ts'
 import type { ContractOfBundle } from './known-contracts.ts'
 import { changeTo, deploymentOf, planDeployment, type PlanNode, type ServicePlan } from '../plan/index.ts'
 import {
@@ -181,6 +187,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
     ...(keepsOwnHome(next.manifest, deployment.env) ? (input.homeWarnings ?? []) : []),
     ...droppedVolumeWarnings(before, deployment, plans),
     ...unmountedDataWarnings(deployment, input.artifact),
+    ...collationWarnings(deployment, { plan, directories: input.directories }, input.artifactBefore, input.artifact),
     ...hostnameWarnings(input.artifactBefore, input.artifact),
     ...interruptedStartWarnings(plan, input.artifactBefore),
     ...preview.warnings,

@@ -88,6 +88,7 @@ export async function buildControlPlane(
         ...coordinator.metrics.findings(),
         ...gateways.findings(),
         ...pushes.findings(),
+        ...deployments.admin.databases.collations.findings(),
         ...(backups?.findings() ?? []),
         ...(term.group?.problems() ?? []),
       ],

@@ -11,6 +11,7 @@ export const PROBLEM_CAUSE = z
     'moving',
     'data-split',
     'database-copies',
+    'collation',
     'job-failed',
     'job-stuck',
     'node-down',

@@ -407,6 +407,11 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
     status: 202,
   }),
   'POST /api/databases/{service}/shell': () => ({ path: '/api/databases/db/shell', init: jsonBody({}), status: 404 }),
+  'POST /api/databases/{service}/reindex': () => ({
+    path: '/api/databases/db/reindex',
+    init: { method: 'POST' },
+    status: 404,
+  }),
   'POST /api/databases/{service}/export': () => ({ path: '/api/databases/db/export', init: jsonBody({}) }),
   'POST /api/databases/{service}/import': () => ({ path: '/api/databases/db/import', init: jsonBody({}) }),
   'POST /api/projects/{project}/stop': () => ({

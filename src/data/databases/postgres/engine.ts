@@ -41,6 +41,7 @@ const SERVER: ManagedServer = {
   container: (memoryMb) => ({ shmMb: Math.max(SHARED_MEMORY_MB_MIN, Math.ceil(memoryMb / 4)) }),
   extensions: ['postgis', 'vector'],
   library: script('postgres/scripts/library.sh'),
+  collations: script('postgres/scripts/collations.sh'),
   staging: POSTGRES_STAGING,
   replication: POSTGRES_REPLICATION,
   importAdvice: (error, service) =>

@@ -15,7 +15,8 @@ import type { DesiredState } from '../desired-state.ts'
 import type { OperationRunner } from '../operations/operation-runner.ts'
 import type { Reconciler } from '../reconciler.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
-import { callDatabase, runningWriter } from './database-calls.ts'
+import { CollationWatch } from './collation-watch.ts'
+import { callDatabase, callOnNode, runningWriter } from './database-calls.ts'
 import { databaseOfData, hasData } from './database-checks.ts'
 import { type RotationNeeds, rotationSteps } from './rotation.ts'
 import { busyError } from '../operations/operation-text.ts'
@@ -30,6 +31,7 @@ export interface ClusterDatabasesNeeds extends RotationNeeds {
 }
 
 export class ClusterDatabases implements Databases {
+  readonly collations: Pick<CollationWatch, 'findings'>
   readonly #needs: ClusterDatabasesNeeds
   readonly #roles: RoleChanges
   /** Viewers who ask at the same time share one query. */
@@ -38,6 +40,14 @@ export class ClusterDatabases implements Databases {
   constructor(needs: ClusterDatabasesNeeds) {
     this.#needs = needs
     this.#roles = new RoleChanges(needs)
+    this.collations = new CollationWatch({
+      clock: needs.clock,
+      deployed: () =>
+        needs.state
+          .plans()
+          .flatMap((plan) => (deploymentOf(plan).database ? needs.orchestrator.get(plan.service) : [])),
+      ask: (service, nodeId) => callOnNode(needs, nodeId, { service_name: service, call: 'collations' }),
+    })
   }
 
   formOf(request: DatabaseFormRequest): ReturnType<Databases['formOf']> {
@@ -122,6 +132,17 @@ export class ClusterDatabases implements Databases {
   shellCommand(service: string, args: readonly string[], isAdmin: boolean): string[] {
     const line = `${isAdmin ? 'as_admin' : 'as_app'} shell "$@"`
     return ['sh', '-c', withLibrary(this.#known(service).manifest, line), 'sh', ...args]
+  }
+
+  reindexCommand(service: string): string[] {
+    const known = this.#known(service)
+    const { collations } = serverOf(known.kind)
+    if (collations === undefined) {
+      const message = `${service} needs no reindex, because the indexes of ${databaseTitle(known)} do not depend on the machine's collations`
+      throw new DeployError('P2P_DEPLOY_INVALID', message, { service })
+    }
+    runningWriter(this.#needs, service)
+    return ['sh', '-c', withLibrary(known.manifest, `${collations}as_admin reindex`)]
   }
 
   transferPlace(service: string): ReturnType<Databases['transferPlace']> {

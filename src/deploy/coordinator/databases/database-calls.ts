@@ -36,7 +36,6 @@ export async function callDatabase(
   { signal = new AbortController().signal, ...login }: { user?: string; password?: string; signal?: AbortSignal } = {},
 ): Promise<string> {
   const nodeId = runningWriter(needs, service)
-  const context = contextOfNode(needs, needs.identity, 'orchestrator', DATABASE_CALL_MS_MAX, signal)
   const params = { service_name: service, call, ...login }
   const {
     deployment: { database },
@@ -45,7 +44,18 @@ export async function callDatabase(
   if (call !== 'facts' && database && serverOf(database.kind).replication?.hasLocalAccounts)
     for (const standby of replication?.copies.filter(({ state }) => state === 'streaming' || state === 'connecting') ??
       [])
-      await needs.calls.call('deploy_agent/call_database', params, context, standby.nodeId)
+      await callOnNode(needs, standby.nodeId, params, signal)
+  return callOnNode(needs, nodeId, params, signal)
+}
+
+/** Calls a function of the library of the copy on one node. */
+export async function callOnNode(
+  needs: DatabaseCallNeeds,
+  nodeId: NodeId,
+  params: { service_name: string; call: DatabaseCall },
+  signal: AbortSignal = new AbortController().signal,
+): Promise<string> {
+  const context = contextOfNode(needs, needs.identity, 'orchestrator', DATABASE_CALL_MS_MAX, signal)
   const { output } = (await needs.calls.call('deploy_agent/call_database', params, context, nodeId)) as {
     output: string
   }

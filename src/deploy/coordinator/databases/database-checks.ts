@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { DATABASE_TITLES, databaseTitle, serverLabel } from '../../../base/databases.ts'
 import { isOnline } from '../../../base/member.ts'
+import type { ArtifactFacts } from '../../../bundles/index.ts'
 import {
   engineOf,
   engineOfKind,
@@ -110,6 +111,35 @@ export function dataProblem(
   return history.plan || !engineOfKind(next.kind).upgrade
     ? undefined
     : `its data is of ${databaseTitle(known)}. Deploy "${written}" first, and then change the version`
+}
+
+/** Warns if existing data gets an image that may sort text differently. Another major version builds its indexes again anyway. */
+export function collationWarnings(
+  { service, database }: Deployment,
+  history: ServiceHistory,
+  before: ArtifactFacts | undefined,
+  next: ArtifactFacts | undefined,
+): string[] {
+  if (!before?.manifest.container || !next?.manifest.container || !hasData(service, history)) return []
+  if (!engineOf(next)?.servers.some(({ collations }) => collations) || engineOf(before) !== engineOf(next)) return []
+  const [major, nextMajor] = [before, next].map(majorVersionOf)
+  if (major && nextMajor && major !== nextMajor) return []
+  const [from, to] = [before, next].map(({ manifest, image }) => ({
+    content: [manifest.container?.image, image?.layers.map(({ digest }) => digest)].join(),
+    // The official image, and any that is built from it, has a version such as 17.5-1.pgdg120+1.
+    debian: /pgdg(\d\d)/.exec(image?.program?.env['PG_VERSION'] ?? '')?.[1],
+  }))
+  if (from?.content === to?.content || (from?.debian && from.debian === to?.debian)) return []
+  const change =
+    from?.debian && to?.debian
+      ? `The image changes from Debian ${from.debian} to Debian ${to.debian}, whose C library`
+      : 'The new image may have another C library or ICU, which'
+  const repair = database
+    ? `run p2p db reindex ${service}`
+    : 'run REINDEX DATABASE in each database, and from PostgreSQL 15 on, ALTER DATABASE NAME REFRESH COLLATION VERSION'
+  return [
+    `${change} can sort text differently. Queries can then miss rows, and unique indexes can accept duplicates. Choose an image with the same operating system release, or ${repair} right after the deploy`,
+  ]
 }
 
 /** Compares the numbers that decide the format of the data, as far as both versions have them. */

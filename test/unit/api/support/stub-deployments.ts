@@ -391,6 +391,7 @@ export const stubDatabases: Databases = {
   failover: async () => {},
   rebuild: async () => {},
   shellCommand: () => ['psql'],
+  reindexCommand: () => ['psql'],
   transferPlace: () => ({ node: 'worker-1', isWithinServer: true }),
   rotate: async () => OPERATION,
 }

@@ -62,9 +62,10 @@ check() {
     export PGOPTIONS='-c synchronous_commit=local'
     admit_standbys || not_ready 'The login of the standbys was not created'
   fi
-  said=$(sign_in 2>&1)
+  # Warnings, such as one about a collation's version, come before the result.
+  said=$(sign_in 2>&1) mark=$(mark)
   case $said in
-    "$(mark) "*) require_server postgres "${said#* }" ;;
+    *"$mark "*) require_server postgres "${said##*"$mark "}" ;;
     *'too many clients'* | *'slots are reserved'*) return 0 ;;
     *) { verify && apply && sign_in >/dev/null; } || not_ready "Apps cannot sign in to the database $database" ;;
   esac

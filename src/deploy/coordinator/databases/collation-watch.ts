@@ -14,8 +14,8 @@ interface CollationWatchNeeds {
 }
 
 const CHECK_EVERY_MS = 20_000
-/** A repair should soon end the problem. */
-const RECHECK_EVERY_MS = 5_000
+/** A repair should soon end the problem, but the server logs a warning for each connection until then. */
+const RECHECK_EVERY_MS = 10_000
 /** A check fails whenever the server restarts, or one of its databases is dropped. */
 const FAILURES_REPORTED = 3
 const NAMES_MAX = 5
@@ -47,20 +47,19 @@ export class CollationWatch {
     return this.#needs.deployed().flatMap((status) => {
       const { service, database } = status.deployment
       if (!database || !serverOf(database.kind).collations) return []
-      const servers = serversOf(status).map(({ nodeId, isPrimary, isUp }) => {
+      const findings: Finding[] = []
+      for (const { nodeId, isPrimary, isUp } of serversOf(status)) {
         const key = `${service}/${nodeId}`
         const check = previous.get(key) ?? { dueMs: 0, stale: [], failures: 0 }
         this.#checks.set(key, check)
         if (isUp && this.#needs.clock.nowMs() >= check.dueMs) void this.#run(check, service, nodeId)
-        return { nodeId, isPrimary, ...check }
-      })
-      const primary = servers.find(({ isPrimary }) => isPrimary)
-      // Until the primary is repaired, the standbys compare their library with an outdated version.
-      if (primary?.stale.length) return staleIndexes(service, primary.stale)
-      return servers.flatMap(({ nodeId, isPrimary, stale, failures, reason = '' }) => {
-        if (stale.length > 0 && !isPrimary) return differentStandby(service, nodeId, stale)
-        return failures >= FAILURES_REPORTED ? unchecked(service, nodeId, reason) : []
-      })
+        const { stale, failures, reason = '' } = check
+        // Until the primary is repaired, the standbys would compare their library with an outdated version.
+        if (stale.length > 0 && isPrimary) return staleIndexes(service, stale)
+        if (stale.length > 0) findings.push(differentStandby(service, nodeId, stale))
+        else if (failures >= FAILURES_REPORTED) findings.push(unchecked(service, nodeId, reason))
+      }
+      return findings
     })
   }
 
@@ -88,6 +87,7 @@ export class CollationWatch {
   }
 }
 
+/** The primary comes first. */
 function serversOf({ instances, replication }: DeploymentStatus) {
   if (replication)
     return replication.copies.map(({ nodeId, role, state }) => ({

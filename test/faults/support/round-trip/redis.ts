@@ -25,6 +25,8 @@ select 9
 rpush queue a b c
 eval "for n = 1, 5000 do redis.call('set', n, n) end" 0`
 
+const EXPIRING_FIELD = 'hsetex cart exat 4000000000 fields 1 apples 3'
+
 const DESCRIBE = `local lines = {}
 for db = 0, 15 do
   redis.call('select', db)
@@ -86,7 +88,7 @@ export function redis(kind: 'redis' | 'valkey'): Database {
           }[way] as string[],
         }),
         ping: (access) => cli(access, 'ping'),
-        fill: (access) => cli(access, FILL),
+        fill: (access) => cli(access, kind === 'valkey' ? `${EXPIRING_FIELD}\n${FILL}` : FILL),
         write: (access) =>
           script(
             access,
@@ -95,6 +97,7 @@ export function redis(kind: 'redis' | 'valkey'): Database {
         lists: (access) => cli(access, 'llen list_a\nlindex list_a -1\nllen list_b\nlindex list_b -1'),
         describe: async (access) => [
           ...(await script(access, DESCRIBE)).split('\n'),
+          ...(kind === 'valkey' ? [`field ${await cli(access, 'hexpiretime cart fields 1 apples')}`] : []),
           `functions ${await cli(access, 'function list withcode')}`,
         ],
       }

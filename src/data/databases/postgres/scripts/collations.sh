@@ -20,7 +20,14 @@ collations() {
   each_database check_database
   for name in $failed; do echo "unchecked=$name"; done
 }
+# Every connection begins with the server's warning, which advises to do by hand what this does.
 reindex() {
+  { errors=$(reindex_all 2>&1 >&3); } 3>&1
+  status=$?
+  printf '%s\n' "$errors" | grep -Ev '^$|^(WARNING: +database|DETAIL: +The database was created).*collation version|^HINT: +Rebuild all objects' >&2
+  return $status
+}
+reindex_all() {
   each_database reindex_database
   # It has no indexes of its own, and normally no version.
   sql -d postgres <./collations-template.sql || exit

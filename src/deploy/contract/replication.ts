@@ -95,7 +95,7 @@ export const REPLICA_REPORT = z.object({
    * data. `replaced`: a restore or an import has changed it. `waiting`: it is a standby, and receives nothing.
    */
   state: z.enum(['primary', 'streaming', 'waiting', 'cloning', 'stopped', 'paused', 'down', 'missing', 'replaced']),
-  /** Of a `waiting` standby that has replayed all that it has, or of a `stopped` primary that knows where its log ends. */
+  /** Of a `waiting` standby that has replayed all that it has, or of a `stopped` primary that does not wait for standbys. */
   position: POSITION.optional(),
   /** The standbys that the primary is streaming to. */
   standbys: z.array(STANDBY_LAG).max(16).optional(),

@@ -252,7 +252,8 @@ export class ReplicaRunner {
 
 /** Hides the changes of a report that can wait for the next one. */
 function roughly(name: string, value: unknown): unknown {
-  return name.startsWith('lag') ? 0 : name === 'waitingMs' ? value !== undefined : value
+  if (name === 'lagMs') return Number(value) > LAG_REPORT_MS / 2
+  return name === 'lagBytes' ? 0 : name === 'waitingMs' ? value !== undefined : value
 }
 
 function late(): Error {

@@ -122,7 +122,7 @@ export class Replica implements ReplicaRoutes {
     if (!this.#accepted()) return { revision, state: 'down', problem: OLDER_EPOCH }
     const data = this.#dataState(replication)
     if (data === 'missing' || data === 'replaced') return { revision, state: data }
-    if (this.#activity === 'stopped') return { revision, state: 'stopped', position: this.#needs.mark()?.end }
+    if (this.#activity === 'stopped') return { revision, state: 'stopped', position: endOf(this.#needs.mark()) }
     if (this.#activity) return { revision, state: this.#activity }
     return data === 'complete' && this.#seen && this.#seen.runId === this.#needs.runId()
       ? this.#seen.report
@@ -177,7 +177,6 @@ export class Replica implements ReplicaRoutes {
     await files.drain()
     const history = this.#history
     if (!history || history.runId !== this.#needs.runId()) return
-    // Without a known end, the data will be set aside.
     this.#history = undefined
     const [offset, mark] = [await files.endLog(), this.#needs.mark()]
     if (mark && offset !== undefined && history.runId === this.#needs.runId())
@@ -283,6 +282,11 @@ export class Replica implements ReplicaRoutes {
   async #amend(mark: ReplicaMark, change: Partial<ReplicaMark>): Promise<void> {
     if (this.#needs.mark() === mark) await this.#needs.saveMark({ ...mark, ...change })
   }
+}
+
+/** No standby can reach an unknown end, so a switchover is then given up. */
+function endOf({ end, history }: Partial<ReplicaMark> = {}): LogPosition | undefined {
+  return end ?? (history === undefined ? undefined : { history, timeline: 1, offset: Number.MAX_SAFE_INTEGER })
 }
 
 async function follow(server: ReplicaServer, { isStreaming }: ServerState): Promise<Omit<ReplicaReport, 'revision'>> {

@@ -169,10 +169,12 @@ function elect(replication: Replication, facts: CopyFacts): Replication {
   const rank = ({ nodeId }: Standby): number => (nodeId === change?.to ? -1 : unfitness(nodeId, facts))
   const [winner] = answers.sort((a, b) => comparePositions(b.position, a.position) || rank(a.standby) - rank(b.standby))
   // Nothing has been promoted, so the old primary may simply continue.
-  const canResume = currentReport(replication, facts, primary.nodeId)?.state === 'stopped'
+  const former = currentReport(replication, facts, primary.nodeId)
+  const canResume = former?.state === 'stopped'
+  // A switchover turns into a failover if the primary's node is lost, as when all machines are shut down. That node may be back.
+  const end = change?.end ?? (canResume && change?.to !== undefined ? former.position : undefined)
   if (winner && answers.length === asked.length) {
-    if (!change?.end || comparePositions(winner.position, change.end) >= 0)
-      return promote(replication, winner, asked, facts)
+    if (!end || comparePositions(winner.position, end) >= 0) return promote(replication, winner, asked, facts)
     if (canResume) return enter(replication, 'serving', facts.wallMs)
     const hasFailed = isLate || facts.isLost(primary.nodeId)
     return hasFailed ? promote({ ...replication, change: { kind: 'failover' } }, winner, asked, facts) : replication

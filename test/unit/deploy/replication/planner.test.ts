@@ -31,6 +31,9 @@ class Cluster {
   /** Each state of the copies that has occurred: `NODE:GENERATION`, beginning with the primary. */
   readonly history = new Set<string>()
   crashingGeneration = 0
+  /** Overrides parts of the copies' reports, by node. */
+  readonly reported: Record<string, Partial<ReplicaReport>> = {}
+  backedUpMs: number | undefined
   #wallMs = 0
 
   constructor(count = 3) {
@@ -70,6 +73,7 @@ class Cluster {
         nodes: this.nodes,
         reports: this.#reports(),
         services: new Map(),
+        backedUpMs: () => this.backedUpMs,
       }
       this.plan = JSON.parse(JSON.stringify(reconcile({ ...input, plans: [this.plan] }).plans[0])) as ServicePlan
       this.history.add(
@@ -111,6 +115,7 @@ class Cluster {
         const replica = replication && {
           revision: replication.revision,
           ...(hasCrashed ? { state: 'down' as const } : replicaOf(replication, nodeId)),
+          ...this.reported[nodeId],
         }
         return { service: 'db', generation, hasArtifact: true, hasData: true, instances: [instance], replica }
       }),
@@ -156,6 +161,34 @@ test('a restart of the node process causes no failover, and a shutdown does', ()
   const [a] = cluster.copies
   assert.equal(cluster.set(a, { status: 'left', isRestarting: true }).run().copies[0], a)
   assert.notEqual(cluster.set(a, { isRestarting: undefined }).run(3).copies[0], a)
+})
+
+test('a node that is shutting down hands its primary over, unless the others are shutting down too', () => {
+  const cluster = new Cluster()
+  const [a, b, c] = cluster.copies
+  for (const nodeId of [a, b, c]) cluster.reported[nodeId] = { isShuttingDown: true }
+  assert.equal(cluster.run().plan.replication?.lastChange, undefined)
+  cluster.reported[b] = cluster.reported[c] = {}
+  const { lastChange, standbys } = cluster.run(4).plan.replication as Replication
+  assert.deepEqual([lastChange?.kind, lastChange?.from], ['switchover', a])
+  assert.ok(standbys.find(({ nodeId }) => nodeId === a)?.reuse)
+})
+
+test("a former primary's data may be deleted only after a lossless failover and a later backup", () => {
+  for (const isLossless of [true, false]) {
+    const cluster = new Cluster()
+    for (const nodeId of cluster.copies) cluster.reported[nodeId] = { isLossless }
+    cluster.backedUpMs = 1
+    const [a] = cluster.run().copies
+    const replication = () => cluster.plan.replication as Replication
+    cluster.set(a, { status: 'dead' }).run()
+    const { dataId, reuse } = standbyOn(replication(), a) ?? assert.fail('no standby')
+    assert.deepEqual([reuse?.isRedundant ?? false, replication().losslessPeriod?.to], [isLossless, undefined])
+    cluster.backedUpMs = replication().lastChange?.atMs
+    cluster.run()
+    const { from = Infinity, to = 0 } = replication().losslessPeriod ?? {}
+    assert.equal(from <= dataId && dataId <= to, isLossless)
+  }
 })
 
 test('a spare node takes the place of a lost one only after a reboot would have ended', () => {

@@ -57,15 +57,14 @@ export class SimulatedRedis extends SimulatedCopy {
   protected override files(): ReplicaFiles {
     const inTurn = this.turns()
     const { trap } = this.world
-    const isBlind = trap === 'the former primary is overwritten without a comparison'
     return {
       ...super.files(),
       endLog: () =>
         inTurn(() => {
           this.#isPaused = trap !== 'writes continue after the end of the log has been read'
-          return this.server && this.disk && !isBlind ? this.disk.log.length - this.#base : undefined
+          return this.server && this.disk ? this.disk.log.length - this.#base : undefined
         }),
-      demote: async () => isBlind,
+      demote: async () => trap === 'the former primary is overwritten without a comparison',
     }
   }
 

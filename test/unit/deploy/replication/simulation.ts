@@ -164,6 +164,8 @@ export class Simulation implements World {
       return this.#emptyVote()
     if (this.trap === 'a switchover does not wait for the winner' && report?.state === 'stopped')
       return { ...report, position: undefined }
+    if (this.trap === 'the former primary is overwritten without a comparison' && report?.state === 'primary')
+      return { ...report, isLossless: true }
     return report
   }
 
@@ -223,7 +225,7 @@ export class Simulation implements World {
     const log = this.nodeOf(next.primary.nodeId).disk?.log
     if (log && !this.#emptied.has(next.primary.nodeId)) this.#successors.set(former.nodeId, [...log])
     else this.#successors.delete(former.nodeId)
-    if (kind === 'switchover' && former.mark?.end)
+    if (kind === 'switchover' && former instanceof SimulatedRedis && !this.#emptied.has(former.nodeId))
       assertKept(former, this.#successors.get(former.nodeId), 'has switched over')
   }
 

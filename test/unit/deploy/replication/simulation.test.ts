@@ -46,7 +46,7 @@ for (const { engine, traps, events } of ENGINES) {
       for (const seed of seeds(TRAP_SEEDS_MAX)) {
         const failure = await new Simulation(seed, engine, trap).run().catch((error: Error) => error.message)
         if (failure === undefined) continue
-        assert.match(failure, /lacks an earlier one|lacks its last write|^stuck/)
+        assert.match(failure, engine === 'Redis' ? /^\w .*lacks/ : /^\w .*lacks|^stuck/)
         return t.diagnostic(`seed ${seed}: ${failure.slice(0, 64)}`)
       }
       assert.fail('no seed has found the mistake')

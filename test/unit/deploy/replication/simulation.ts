@@ -28,6 +28,8 @@ export class Simulation implements World {
   readonly #nodes: SimulatedCopy[]
   /** For each former primary, the log that its successor had when it won. */
   readonly #successors = new Map<string, readonly LogByte[]>()
+  /** A node would catch an error that is thrown while it acts. */
+  #violation: string | undefined
   #shuttingDown: string | undefined
   #stored = beginReplication('a', true, 0)
   #planNumber = 1
@@ -68,7 +70,7 @@ export class Simulation implements World {
 
   givesUpData(copy: SimulatedCopy, how: 'reused' | 'redundant'): void {
     this.events.add(`a former primary's data was ${how}`)
-    if (how === 'reused') assertKept(copy, this.#successors.get(copy.nodeId), 'is overwritten')
+    if (how === 'reused') this.#checkKept(copy, 'is overwritten')
   }
 
   /** @throws if a confirmed commit is lost, or the database does not become whole after the faults */
@@ -86,6 +88,8 @@ export class Simulation implements World {
     }
     // Only a user may decide to go on without the primary's disk, if no standby can be proven complete.
     const { nodeId } = this.#stored.primary
+    const primary = this.nodeOf(nodeId)
+    assert.ok(!primary.replica.admitsApps() || this.#hasConfirmed(primary), `${nodeId} lacks a confirmed commit`)
     const isUnproven =
       !this.#stored.isProtected || followers(this.#stored).some((standby) => this.#isEmpty(standby.nodeId))
     assert.ok(
@@ -121,6 +125,7 @@ export class Simulation implements World {
 
   /** @returns whether a node has acted, whose promises then need a turn */
   #step(isFaulty: boolean): boolean {
+    if (this.#violation !== undefined) assert.fail(this.#violation)
     this.nowMs += 20
     const node = pick(this.#random, this.#nodes)
     const leader = this.#leaders[Number(isFaulty && this.#chance(0.2))] as Leader
@@ -226,7 +231,14 @@ export class Simulation implements World {
     if (log && !this.#emptied.has(next.primary.nodeId)) this.#successors.set(former.nodeId, [...log])
     else this.#successors.delete(former.nodeId)
     if (kind === 'switchover' && former instanceof SimulatedRedis && !this.#emptied.has(former.nodeId))
-      assertKept(former, this.#successors.get(former.nodeId), 'has switched over')
+      this.#checkKept(former, 'has switched over')
+  }
+
+  /** Checks that the next primary had every write of the former one, confirmed or not. */
+  #checkKept({ nodeId, disk }: SimulatedCopy, event: string): void {
+    const last = disk?.log.findLast(({ commit, record }) => commit && !record)
+    if (last && this.#successors.get(nodeId)?.includes(last) === false)
+      this.#violation = `${nodeId} ${event}, but the winner lacks its last write`
   }
 
   /** A client may still have a connection to any server that has been the primary. */
@@ -293,6 +305,7 @@ export class Simulation implements World {
       () => (this.#suspected = this.#stored.primary.nodeId),
       () => (this.#drained = nodeId),
       () => (this.#shuttingDown = nodeId),
+      () => (this.#shuttingDown = this.#stored.primary.nodeId),
       () =>
         !this.trap &&
         node.disk &&
@@ -310,10 +323,4 @@ export class Simulation implements World {
     this.#suspected = this.#drained = this.#shuttingDown = undefined
     for (const node of this.#nodes) node.isOn = true
   }
-}
-
-/** Checks that the next primary has every write of the former one, confirmed or not. */
-function assertKept({ nodeId, disk }: SimulatedCopy, next: readonly LogByte[] | undefined, event: string): void {
-  const last = disk?.log.findLast(({ commit, record }) => commit && !record)
-  assert.ok(!last || !next || next.includes(last), `${nodeId} ${event}, but the winner lacks its last write`)
 }

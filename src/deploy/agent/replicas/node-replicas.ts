@@ -12,8 +12,11 @@ import type { AgentState } from '../agent-state.ts'
 import type { CurrentPlan } from '../current-plan.ts'
 import { ReplicaRunner, type ReplicaRunnerNeeds } from './replica-runner.ts'
 
-/** How long a node that is shutting down waits for a switchover to begin, and to finish. */
-export const HAND_OVER_MS = { begin: 3_000, finish: 30_000 }
+/**
+ * How long a node that is shutting down waits for a switchover to begin, and to finish. A standby waits too, because the leader may begin one
+ * before it has the standby's report, as when all machines are shut down at once.
+ */
+export const HAND_OVER_MS = { begin: 3_000, beginAsStandby: 1_000, finish: 30_000 }
 const HAND_OVER_POLL_MS = 25
 
 export interface NodeReplicasNeeds extends Pick<ReplicaRunnerNeeds, 'nodeId' | 'clock' | 'log' | 'host' | 'data'> {
@@ -66,15 +69,12 @@ export class NodeReplicas {
 
   /** Asks the leader to make other copies the primaries, and waits for as long as that can succeed. Call this before the node shuts down. */
   async handOver(): Promise<void> {
-    const { clock, plan, nodeId, onChange } = this.#needs
+    const { clock, onChange } = this.#needs
     if (this.#runners.size === 0) return
     this.#isShuttingDown = true
     onChange()
     const beganMs = clock.nowMs()
-    const led = [...this.#runners.keys()].filter(
-      (service) => plan.assignment(service)?.replication?.primary.nodeId === nodeId,
-    )
-    while (led.some((service) => this.#isHandingOver(service, clock.nowMs() - beganMs)))
+    while ([...this.#runners.keys()].some((service) => this.#isHandingOver(service, clock.nowMs() - beganMs)))
       await delay(clock, HAND_OVER_POLL_MS)
   }
 
@@ -129,10 +129,12 @@ export class NodeReplicas {
     const { replication, instances = 0 } = plan.assignment(service) ?? {}
     if (!replication || instances === 0 || waitedMs >= HAND_OVER_MS.finish || !leaderOf(membership)) return false
     if (!followers(replication).every((standby) => isOnline(membership.get(standby.nodeId)))) return false
-    if (replication.primary.nodeId === nodeId)
-      return replication.change !== undefined || (replication.isProtected && waitedMs < HAND_OVER_MS.begin)
+    const { change, primary, isProtected, lastChange } = replication
+    if (change) return change.kind === 'switchover'
+    if (primary.nodeId === nodeId) return isProtected && waitedMs < HAND_OVER_MS.begin
+    if (lastChange?.from !== nodeId || isProtected) return waitedMs < HAND_OVER_MS.beginAsStandby
     // This node may be the leader, which has yet to tell the others.
-    const successor = membership.get(replication.primary.nodeId)
+    const successor = membership.get(primary.nodeId)
     return isOnline(successor) && !successor?.record.services.some(({ name }) => name === service)
   }
 

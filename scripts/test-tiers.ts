@@ -44,6 +44,7 @@ const DATA_FILES: Record<string, number> = {
   'test/e2e/database-scripts.test.ts': 20,
   'test/e2e/disaster-recovery.test.ts': 225,
   'test/e2e/postgres-log.test.ts': 20,
+  'test/e2e/postgres-timelines.test.ts': 150,
   'test/e2e/reinstalled-machine.test.ts': 80,
   'test/e2e/restic-streams.test.ts': 25,
   'test/e2e/restore-guide.test.ts': 25,
@@ -52,6 +53,7 @@ const DATA_FILES: Record<string, number> = {
   'test/e2e/vault-crash.test.ts': 15,
   'test/etcd/restore.test.ts': 10,
   'test/faults/continuous-backups.test.ts': 400,
+  'test/faults/continuous-copies.test.ts': 200,
   'test/faults/linearizability.test.ts': 70,
 }
 

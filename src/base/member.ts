@@ -50,6 +50,7 @@ export const NODE_FEATURES = {
   hostname: "a container's hostname or domainname",
   imageBuilds: 'building a Dockerfile',
   imageVariables: "recognising a database by its image's variables",
+  logTimelines: 'continuing a continuous backup on a new primary',
   name: '--name',
   physicalBackups: 'physical and continuous backups of PostgreSQL',
   portVariables: 'container.portVariables (used by Compose files)',

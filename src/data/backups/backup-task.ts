@@ -98,6 +98,8 @@ export const BACKUP_TASK = z.discriminatedUnion('action', [
     service: DIRECTORY_NAME,
     chain: LOG_CHAIN,
     ...LOG_CURSOR.shape,
+    /** Lets a new primary continue the chain, from a piece that is no older than this: the end of the newest physical copy. */
+    follows_after: TIME.optional(),
   }),
   z.strictObject({ action: z.literal('end_log'), service: DIRECTORY_NAME, resets_limit: z.boolean() }),
   /** With `keep`, it also removes every other chain, and the log before the given positions. */

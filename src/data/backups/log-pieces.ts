@@ -12,6 +12,9 @@ export interface LogPiece {
   time: string
   /** Identifies the server's history up to `end`. Absent before 3.6. */
   mark?: string | undefined
+  /** The timeline on which it ends, and the position at which that began. Absent before 3.12. */
+  timeline?: number | undefined
+  fork?: number | undefined
 }
 
 /** The log of a server, as positions in bytes. */
@@ -38,10 +41,17 @@ export function nextPiece(
   return { start: first - (first % segmentBytes), isLong }
 }
 
-/** Returns the pieces of a chain that no later one contains, in order. */
-function essential(pieces: readonly LogPiece[], chain: string | undefined): LogPiece[] {
+/**
+ * Returns the pieces of a chain that no later one contains, in order. A former primary may finish a piece after its successor has continued the
+ * chain. If that piece passes the fork, it is left out: no standby had that log, so none of its commits was confirmed.
+ */
+export function essential(pieces: readonly LogPiece[], chain: string | undefined): LogPiece[] {
+  const own = pieces.filter((each) => each.chain === chain)
+  const forks = [...new Map(own.map(({ timeline = 0, fork = 0 }) => [timeline, fork]))]
+  const isAbandoned = ({ timeline = Infinity, end }: LogPiece): boolean =>
+    forks.some(([later, fork]) => later > timeline && end > fork)
   const kept: LogPiece[] = []
-  for (const piece of pieces.filter((each) => each.chain === chain).sort((a, b) => b.end - a.end || a.start - b.start))
+  for (const piece of own.filter((each) => !isAbandoned(each)).sort((a, b) => b.end - a.end || a.start - b.start))
     if (piece.start < (kept.at(-1)?.start ?? Infinity)) kept.push(piece)
   return kept.reverse()
 }

@@ -21,6 +21,8 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     imageBuilds: false,
     // The leader checks this for each backup.
     imageVariables: false,
+    // The leader checks this after each change of primary.
+    logTimelines: false,
     // A program does not know its own service name.
     name: manifest.renamedFrom !== undefined && !programOf(manifest),
     // The leader checks this for each backup.

@@ -72,11 +72,12 @@ function recoveryTarget(isoTime: string): { read: WriteChunk; settings(): string
   const [seconds = '', fraction = ''] = isoTime.replace('T', ' ').replace('Z', '').split('.')
   const time = `${seconds}.${fraction.padEnd(6, '0').slice(0, 6)}`
   const hex = (digits = ''): bigint => BigInt(`0x${digits}`)
-  let [rest, end] = ['', 0n]
+  let [rest, end, timeline] = ['', 0n, 'current']
   let firstLater: bigint | undefined
   const readLine = (line: string): void => {
     const [, file, segment, size] = /^segment \w{8}(\w{8})(\w{8}) +(\d+)/.exec(line) ?? []
     if (size !== undefined) end = (hex(file) << 32n) + (hex(segment) + 1n) * BigInt(size)
+    timeline = /^timeline (\d+)$/.exec(line)?.[1] ?? timeline
     const [, high, low, ended] = RECORD.exec(line) ?? []
     if (ended === undefined) return
     const position = (hex(high) << 32n) + hex(low)
@@ -97,7 +98,7 @@ function recoveryTarget(isoTime: string): { read: WriteChunk; settings(): string
           ? [`_lsn = '${lsn}'`, '_inclusive = off']
           : [`_time = '${time}+00'`, '_inclusive = on']
       const cleared = ['', '_lsn', '_name', '_xid', '_time'].map((name) => `${name} = ''`)
-      const lines = [...cleared, ...stop, '_action = promote', '_timeline = current'].map(
+      const lines = [...cleared, ...stop, '_action = promote', `_timeline = '${timeline}'`].map(
         (text) => `recovery_target${text}\n`,
       )
       return `${lines.join('')}restore_command = 'false'\nrecovery_end_command = ''\n`

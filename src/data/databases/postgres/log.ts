@@ -2,7 +2,14 @@ import { z } from 'zod'
 import { messageOf } from '../../../base/errors.ts'
 import { TAR_BLOCK_BYTES } from '../../../bundles/index.ts'
 import { type LogDamage, PRUNED_MAX, type TaskOf, type TaskResult } from '../../backups/backup-task.ts'
-import { expiredPieces, type LogPiece, nextPiece, piecesToReplay, spansOf } from '../../backups/log-pieces.ts'
+import {
+  essential,
+  expiredPieces,
+  type LogPiece,
+  nextPiece,
+  piecesToReplay,
+  spansOf,
+} from '../../backups/log-pieces.ts'
 import { failureKindOf, type Repository, type WriteChunk } from '../../backups/repository.ts'
 import { factsOf, type ScriptRunner } from '../../backups/service-script.ts'
 import { LOG_CHAIN } from '../../contract/service-backups.ts'
@@ -24,16 +31,29 @@ const PIECE = z.object({
   end: z.coerce.number(),
   time: z.iso.datetime(),
   mark: z.string().optional(),
+  timeline: z.coerce.number().optional(),
+  fork: z.coerce.number().optional(),
 })
 const CHANGE = PIECE.pick({ end: true, time: true }).extend({
   lsn: z.string(),
   mark: z.string().min(1),
+  timeline: z.coerce.number(),
+  fork: z.coerce.number(),
+  /** The timeline's history file, in hexadecimal. The first timeline has none. */
+  history: z.string(),
+  /** The slot's position, or the end of the last piece if an earlier primary has stored that. */
   slot: z.coerce.number(),
   segmentBytes: z.coerce.number().positive(),
   longBytes: z.coerce.number(),
-  /** The names of the segments from the slot's position on. */
+  /** The names of the segments from `slot` on. */
   files: z.string().min(1),
 })
+
+const NEW_PRIMARY_GAPS: Partial<Record<string, string>> = {
+  early: 'the primary changed before any log was stored after the newest physical copy, or after an upgrade',
+  removed: 'the new primary no longer had the log that follows the last stored part',
+  forked: 'the former primary had stored a part of the log that the new one never received',
+}
 
 export const POSTGRES_LOG: WriteAheadLog = {
   begin: beginLog,
@@ -59,23 +79,30 @@ function endLog(run: ScriptRunner, resetsLimit: boolean, signal: AbortSignal): P
 }
 
 async function storeLog(work: LogWork, task: TaskOf<'store_log'>): Promise<TaskResult> {
-  const { chain, token = '', stored } = task
+  const { chain, token = '', stored, follows_after: copied } = task
   const [, mark, snapshot = ''] = /^(\w+)\/(.*)$/.exec(token) ?? []
-  if (stored !== undefined && mark !== undefined) return storePiece(work, task, { end: stored, mark }, snapshot)
+  if (stored !== undefined && mark !== undefined) {
+    const result = await storePiece(work, task, { end: stored, mark }, snapshot)
+    // A new primary has to know more of the last piece than the cursor says.
+    if (result.log_gap === undefined || copied === undefined) return result
+  }
   const pieces = await listPieces(work.repository)
   if (!pieces) return contentsOf(pieces)
-  const last = pieces
-    .filter((piece) => piece.chain === chain)
-    .sort((a, b) => a.end - b.end)
-    .at(-1)
-  return { ...contentsOf(pieces), ...(await storePiece(work, task, last, last?.mark === mark ? snapshot : '')) }
+  const last = essential(pieces, chain).at(-1)
+  // Only a piece that follows the newest physical copy proves that a new primary has all of that copy's log.
+  const mayFollow = last && copied !== undefined && Date.parse(last.time) >= Date.parse(copied)
+  const from = last && { ...last, timeline: mayFollow ? last.timeline : undefined }
+  return { ...contentsOf(pieces), ...(await storePiece(work, task, from, last?.mark === mark ? snapshot : '')) }
 }
 
-/** @param snapshot the server's transactions when the last piece was stored */
+/**
+ * @param last has a `timeline` if a server on a later one may continue the chain
+ * @param snapshot the server's transactions when the last piece was stored
+ */
 async function storePiece(
   { run, repository, signal, onProgress }: LogWork,
-  { chain, service }: TaskOf<'store_log'>,
-  last: Pick<LogPiece, 'end' | 'mark'> | undefined,
+  { chain, service, follows_after: copied }: TaskOf<'store_log'>,
+  last: Pick<LogPiece, 'end' | 'mark' | 'timeline'> | undefined,
   snapshot: string,
 ): Promise<TaskResult> {
   const { end: stored, mark: lastMark = '' } = last ?? {}
@@ -84,8 +111,13 @@ async function storePiece(
     P2P_BACKUP_TOKEN: snapshot,
     P2P_BACKUP_STORED: String(stored ?? 0),
     P2P_BACKUP_MARK: lastMark,
+    P2P_BACKUP_TIMELINE: String(last?.timeline ?? 0),
   }
   const facts = await factsOf(run, { title: 'The query of the server', line: `${FUNCTIONS}inspect`, env, signal })
+  if (facts['is_standby']) throw new Error('The server is not the primary')
+  if (facts['obstacle']) return { log_gap: NEW_PRIMARY_GAPS[facts['obstacle']] }
+  if (facts['is_new_primary'] === 't' && copied !== undefined && last?.timeline === undefined)
+    return { log_gap: NEW_PRIMARY_GAPS['early'] }
   if (facts['has_slot'] === 't')
     return { log_gap: 'the log could not be stored before it exceeded max_slot_wal_keep_size' }
   if (facts['has_slot'] === 'f') return { log_gap: 'its data was replaced, or its replication slot was dropped' }
@@ -95,14 +127,18 @@ async function storePiece(
     const time = PIECE.shape.time.parse(facts['time'])
     return { log: { time, is_changed: false, token: `${lastMark}/${snapshot}`, stored } }
   }
-  const { lsn, files, time, mark, ...log } = CHANGE.parse(facts)
+  const { lsn, files, time, mark, timeline, fork, history, ...log } = CHANGE.parse(facts)
   const { end, segmentBytes } = log
   const { start, isLong } = nextPiece(log, stored)
   const names = files.split(' ').slice(start / segmentBytes - Math.floor(log.slot / segmentBytes))
   const input = [Buffer.from(names.join(' '))]
-  const file = { host: service, file: FILE, tags: { chain, start, end, time, mark } }
+  // A node that returns to 3.11 stores no history. So no later piece may contain a new primary's first: it claims one byte more, and the slot advances.
+  const isFirst = stored !== undefined && stored <= fork
+  const tags = { chain, start: isFirst ? start - 1 : start, end, time, mark, timeline, fork }
+  const file = { host: service, file: FILE, tags }
   await repository.unlocking(() =>
     repository.storeFile(file, async (write, gone) => {
+      if (history !== '') await write(historyArchive(timeline, Buffer.from(history, 'hex'), Date.parse(time)))
       const archive = segmentArchive(names, segmentBytes, Date.parse(time), (chunk) => write(chunk).then(onProgress))
       await run({
         title: 'Reading the log',
@@ -115,7 +151,7 @@ async function storePiece(
       if (!archive.isComplete()) throw new Error('A segment of the log has an unexpected size')
     }),
   )
-  if (isLong)
+  if (isLong || isFirst)
     await run({
       title: 'Advancing the replication slot',
       line: `${FUNCTIONS}advance`,
@@ -123,6 +159,14 @@ async function storePiece(
       signal,
     })
   return { log: { time, is_changed: true, token: `${mark}/${facts['token'] ?? ''}`, stored: end } }
+}
+
+/** Every piece has the history, which recovery needs to follow the timelines, because any other piece may be pruned. */
+function historyArchive(timeline: number, content: Buffer, modifiedMs: number): Buffer {
+  const path = `${timeline.toString(16).toUpperCase().padStart(8, '0')}.history`
+  const sizeBytes = content.length
+  const headers = encodeHeaders({ type: TAR_TYPES.file, path, target: '', mode: 0o600, sizeBytes, modifiedMs })
+  return Buffer.concat([headers, content], headers.length + Math.ceil(sizeBytes / TAR_BLOCK_BYTES) * TAR_BLOCK_BYTES)
 }
 
 /** Puts a tar header before each segment. The archive gets no end marker, so that several can be joined. */

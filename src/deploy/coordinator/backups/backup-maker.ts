@@ -47,8 +47,10 @@ export interface BackupMakerNeeds {
   leader: NodeId
   /** Returns an online node that can open the directory's repository, even if the directory's own node is lost. */
   reachableNode(directory: DataDirectory): NodeId
-  /** Checks or creates the repository of a directory's log. */
-  prepareLog(name: string, nodeId: NodeId, operation: BackupWork): Promise<void>
+  continuousBackups(): {
+    prepare(directory: DataDirectory, nodeId: NodeId, operation: BackupWork): Promise<void>
+    flush(directory: DataDirectory, signal: AbortSignal): Promise<void>
+  }
   /** Returns the major version of the directory's PostgreSQL, if it is known. */
   majorVersionOf(directory: DataDirectory): number | undefined
   /** Makes sure that a node's plan has a service meanwhile, even if the service is stopped or runs elsewhere. */
@@ -312,7 +314,7 @@ export class BackupMaker {
     status.total_bytes = known[0]?.size_bytes
     const { service } = deployment
     const hasLog = physicalCopiesOf(format) && isContinuous(current())
-    if (hasLog) await this.#needs.prepareLog(name, nodeId, operation)
+    if (hasLog) await this.#needs.continuousBackups().prepare(directory, nodeId, operation)
     const what = {
       directory: name,
       service,
@@ -360,6 +362,8 @@ export class BackupMaker {
       isRelocated: undefined,
     })
     if (hasLog) await records.updateLog(name, { chain: backup.server?.chain, ...(hasSetLimit && { hasSetLimit }) })
+    // A new primary can continue the chain only from a piece that follows this copy.
+    if (hasLog && directory.plan.replication) await this.#needs.continuousBackups().flush(directory, signal)
     const problem =
       warning ??
       (await this.#prune(pruner, repository, current(), operation).catch((error: unknown) =>

@@ -64,7 +64,7 @@ import {
   noBackups,
   refusal,
 } from './data-directories.ts'
-import { ContinuousBackups, LOG_EVERY_MS } from './continuous-backups.ts'
+import { ContinuousBackups } from './continuous-backups.ts'
 import { DefaultBackups } from './default-backups.ts'
 import { adviceFor, differencesOf, leftOutOf } from './left-out.ts'
 import { hasChains, isContinuous, LOG_SUFFIX } from './log-periods.ts'
@@ -128,7 +128,7 @@ export class ClusterBackups implements ServiceBackups {
       reachableNode: this.#reachableNode.bind(this),
       withService: this.#withService.bind(this),
       majorVersionOf: this.#majorVersionOf.bind(this),
-      prepareLog: (name: string, nodeId: NodeId, work: BackupWork) => this.#continuous.prepare(name, nodeId, work),
+      continuousBackups: () => this.#continuous,
     }
     this.defaults = new DefaultBackups(shared)
     this.#maker = new BackupMaker(shared)
@@ -323,7 +323,7 @@ export class ClusterBackups implements ServiceBackups {
           log.warning('Failed to check the destinations of backups', { reason: messageOf(error) }),
         )
       }),
-      clock.every(LOG_EVERY_MS, () => this.#continuous.tick(() => this.#directories())),
+      this.#continuous.start(() => this.#directories()),
     ]
   }
 

@@ -4,9 +4,10 @@ import type { NodeId } from '../../../base/identity.ts'
 import type { Logger } from '../../../base/log.ts'
 import { spanText } from '../../../base/relative-time.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
-import { type Clock, DAY_MS, isoTime, MINUTE_MS, untilAborted } from '../../../base/time.ts'
+import { type Clock, DAY_MS, isoTime, MINUTE_MS, type Timer, untilAborted } from '../../../base/time.ts'
 import { destinationOf } from '../../../data/contract/service-backups.ts'
 import type { LogCursor, LogDamage, RepositoryAccess, TaskResult } from '../../../data/index.ts'
+import type { Reconciler } from '../reconciler.ts'
 import type { ConfiguredRecord } from './backup-maker.ts'
 import { newBackupWork, type BackupWork } from './backup-operations.ts'
 import { awaitsRestore, type BackupRecords, type LogEnd } from './backup-records.ts'
@@ -26,7 +27,7 @@ import {
 import { type Recoverable, recoverable, type RecoverableFacts } from './recoverable.ts'
 
 /** A lost machine costs the commits of this interval, and of the time that it takes to store a piece. */
-export const LOG_EVERY_MS = 15_000
+const LOG_EVERY_MS = 15_000
 const LAG_MS_MAX = 5 * MINUTE_MS
 const FIRST_COPY_RETRY_MS = 2 * MINUTE_MS
 /** Most pieces are contained in a later one, and every snapshot slows restic down. */
@@ -41,6 +42,7 @@ export interface ContinuousBackupsNeeds {
   log: Logger
   records: BackupRecords
   tasks: BackupTasks
+  reconciler: Pick<Reconciler, 'onChange'>
   leader: NodeId
   /** Returns the node on which a directory's PostgreSQL should be running now, if there is one. */
   serverNode(directory: DataDirectory): NodeId | undefined
@@ -59,6 +61,8 @@ interface Progress {
   last?: { chain: string; cursor: LogCursor }
   /** When the repository was last read, by the wall clock, which also advances while a machine is suspended. */
   listedMs: number
+  /** The revision of the copies' roles for which a piece was last requested. */
+  revision?: number
   unpruned: number
   /** The newest backup at the last pruning. Each one may end the retention of an older one, and of its log. */
   lastPrunedFor?: string | undefined
@@ -79,8 +83,32 @@ export class ContinuousBackups {
     this.#needs = needs
   }
 
-  /** Call this every {@link LOG_EVERY_MS}. */
-  tick(directories: () => ReadonlyMap<string, DataDirectory>): void {
+  start(directories: () => ReadonlyMap<string, DataDirectory>): Timer {
+    const { clock, reconciler } = this.#needs
+    const timer = clock.every(LOG_EVERY_MS, () => this.#tick(directories))
+    const unsubscribe = reconciler.onChange((changed) => {
+      if (changed.length > 0 && this.#progress.size > 0) this.#followRoles(directories())
+    })
+    return {
+      cancel() {
+        timer.cancel()
+        unsubscribe()
+      },
+    }
+  }
+
+  /** Stores a piece as soon as the roles change. A new primary keeps its log only briefly, and a new clone lacks the log before its own start. */
+  #followRoles(directories: ReadonlyMap<string, DataDirectory>): void {
+    for (const [name, progress] of this.#progress) {
+      const directory = directories.get(name)
+      const { phase, revision = 0, change } = directory?.plan.replication ?? {}
+      if (phase !== 'serving' || change || progress.revision === revision) continue
+      progress.revision = revision
+      this.flush(directory, this.#stopping.signal).catch(() => {})
+    }
+  }
+
+  #tick(directories: () => ReadonlyMap<string, DataDirectory>): void {
     const { clock, records } = this.#needs
     const concerned = [...records.all].filter(([, record]) => isContinuous(record) || record.log?.hasSlot)
     const deployed = concerned.length > 0 ? directories() : undefined
@@ -140,8 +168,11 @@ export class ContinuousBackups {
   }
 
   /** Checks the log's repository before a physical copy. Only the first copy creates it. */
-  async prepare(name: string, nodeId: NodeId, operation: BackupWork): Promise<void> {
+  async prepare(directory: DataDirectory, nodeId: NodeId, operation: BackupWork): Promise<void> {
     const { records, tasks } = this.#needs
+    const { name } = directory
+    // A new primary that has not continued the chain yet would begin another with this copy.
+    if (directory.plan.replication?.lastChange) await this.flush(directory, operation.signal)
     const isFirst = !hasChains(records.all.get(name) as ConfiguredRecord)
     if (isFirst)
       await tasks.run(nodeId, { action: 'open', repository: this.#repository(name), if_missing: 'create' }, operation)
@@ -307,7 +338,7 @@ export class ContinuousBackups {
       Object.assign(progress, { unpruned: 0, lastPrunedFor: newest })
       await this.#prune(name, nodeId, operation)
     })
-    // The gap after a change of primary lasts until the next physical copy.
+    // If a new primary could not continue the chain, the gap lasts until the next physical copy.
     if (directory.plan.replication && this.needsCopy(directory)) return this.#advance(directory, nodeId, operation)
     if (clock.nowMs() - progress.savedMs > SAVE_EVERY_MS) await this.#save(name)
   }
@@ -318,17 +349,24 @@ export class ContinuousBackups {
     operation: BackupWork,
   ): Promise<void> {
     const { clock, records, tasks } = this.#needs
-    const { chain } = records.all.get(name)?.log ?? {}
-    if (chain === undefined) return
+    const { log: { chain } = {}, backups = [], begunMs = Infinity } = records.all.get(name) ?? {}
+    const { atMs: changedMs = 0 } = plan.replication?.lastChange ?? {}
+    // The former primary may still add a physical copy to the chain, with log that the new one lacks.
+    if (chain === undefined || begunMs < changedMs) return
     const progress = this.#progressOf(name)
     const before = this.#ends(name)
-    const { token, stored } = progress.last?.chain === chain ? progress.last.cursor : ({} as LogCursor)
+    const base = plan.replication && backups.find(({ server }) => server?.chain === chain)
+    const copied = base && completedAt(base)
+    // Without a cursor, even an idle server stores a piece.
+    const needsPiece = copied !== undefined && isAfter(copied, before[chain]?.changed ?? isoTime(0))
+    const { token, stored } = progress.last?.chain === chain && !needsPiece ? progress.last.cursor : ({} as LogCursor)
+    const follows = copied !== undefined && this.#mayFollow(plan, nodeId) && { follows_after: copied }
     // After a failure, the repository may hold a piece more than the cursor says, or be gone.
     const lists = progress.failure !== undefined || Math.abs(clock.wallMs() - progress.listedMs) > LIST_EVERY_MS
     if (lists) progress.listedMs = clock.wallMs()
     const task = { action: 'store_log', repository: this.#repository(name), service, chain, token } as const
     const result = await tasks
-      .run(nodeId, { ...task, ...(!lists && { stored }) }, operation)
+      .run(nodeId, { ...task, ...follows, ...(!lists && { stored }) }, operation)
       .catch((error: unknown) => {
         progress.unpruned++
         progress.failure = cutReason(messageOf(error))
@@ -339,9 +377,8 @@ export class ContinuousBackups {
     if (result.is_log_missing) progress.failure = this.#missingText(name)
     if (reason !== undefined && records.all.get(name)?.log?.chain === chain) {
       progress.attemptedMs = -Infinity
-      // A new primary never has the slot. The recoverable periods show that gap, which needs no alert.
-      const { atMs: changedMs = 0 } = plan.replication?.lastChange ?? {}
-      const isExpected = changedMs > Date.parse(before[chain]?.checked ?? records.all.get(name)?.backups[0]?.time ?? '')
+      // The recoverable periods show the gap after a change of primary that was not meant to keep the chain. It needs no alert.
+      const isExpected = !follows && changedMs > Date.parse(before[chain]?.checked ?? backups[0]?.time ?? '')
       await this.#save(name, { chain: undefined, ...(!isExpected && { gap: this.#gap(reason) }) })
     }
     if (!log) return
@@ -349,6 +386,16 @@ export class ContinuousBackups {
     progress.ends[chain] = { ...this.#ends(name)[chain], ...(isChanged && { changed: time }), checked: time }
     if (isChanged) progress.unpruned++
     Object.assign(progress, { last: { chain, cursor }, goodMs: clock.nowMs(), failure: undefined })
+  }
+
+  /**
+   * Whether a new primary may continue the chain. After a forced failover, a restore to the last moments before it would lack confirmed commits
+   * without saying so. Any copy's node may have to restore, and one of an earlier release cannot follow a timeline.
+   */
+  #mayFollow({ replication }: DataDirectory['plan'], nodeId: NodeId): boolean {
+    const { lastChange, standbys = [] } = replication ?? {}
+    if (lastChange?.to !== nodeId || lastChange.kind === 'forced') return false
+    return [{ nodeId }, ...standbys].every((copy) => this.#needs.tasks.supports(copy.nodeId, 'logTimelines'))
   }
 
   async #prune(name: string, nodeId: NodeId, operation: BackupWork): Promise<void> {

@@ -67,3 +67,12 @@ test('through lost responses and new leaders, every position can be reached, wit
     }),
   )
 })
+
+test('a piece that passes the fork of a later timeline is never replayed, and displaces nothing', () => {
+  const on = (timeline: number, fork: number, start: number, end: number) => ({ ...piece(start, end), timeline, fork })
+  // The first is from a release that recorded no timelines.
+  const kept = [piece(0, 10), on(1, 0, 10, 22), on(2, 22, 20, 25)]
+  const late = on(1, 0, 0, 28)
+  assert.deepEqual(expiredPieces([...kept, late], { a: 2 }), [late])
+  assert.deepEqual(replay([...kept, late], 29), { pieces: kept, target: at(25) })
+})

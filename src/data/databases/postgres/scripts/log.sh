@@ -7,10 +7,13 @@ begin() {
   free=$(df -Pk "$PGDATA/pg_wal/" | { read -r _; read -r _ _ _ kilobytes _; echo "$kilobytes"; })
   sql -v kept="$kept" -v drop_slots="$drop_slots" -v next="p2p_log_$P2P_BACKUP_NEXT" -v free_kb="$free" <./log-begin.sql
 }
-inspect() { sql -v slot="$slot" -v kept="$kept" -v token="$P2P_BACKUP_TOKEN" -v stored="$P2P_BACKUP_STORED" -v mark="$P2P_BACKUP_MARK" <./log-inspect.sql; }
-# Without the slot, the server may have reused a file while it was read.
+inspect() {
+  sql -v slot="$slot" -v kept="$kept" -v token="$P2P_BACKUP_TOKEN" -v stored="$P2P_BACKUP_STORED" -v mark="$P2P_BACKUP_MARK" -v stored_timeline="$P2P_BACKUP_TIMELINE" <./log-inspect.sql
+}
+# The server may have reused a file while it was read, if it has lost the slot or the file is older than that. It renames the file first.
 read_segments() {
-  (cd "$PGDATA/pg_wal" && xargs cat)
+  names=$(cat)
+  (cd "$PGDATA/pg_wal" && echo "$names" | xargs cat && echo "$names" | xargs ls >/dev/null) || exit
   [ -n "$(sql -c "SELECT 1 FROM $kept")" ] || { echo 'The server has removed the log meanwhile' >&2; exit 1; }
 }
 advance() { echo "SELECT FROM pg_replication_slot_advance('$slot', :'lsn')" | sql -v lsn="$P2P_BACKUP_LSN"; }

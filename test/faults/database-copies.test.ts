@@ -6,7 +6,6 @@ import { type Machines, NODES, startMachines } from './support/copies/machines.t
 import assert from 'node:assert/strict'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
 import type { DatabaseForm } from '../../src/base/databases.ts'
 import { SimulatedRandom } from '../../src/testing/simulated-random.ts'
 import { type Cleanup, eventually } from '../e2e/support/node-process.ts'
@@ -14,11 +13,14 @@ import { pick } from '../support/generated-projects.ts'
 import { SEED } from '../support/seed.ts'
 import { Ledger } from './support/copies/ledger.ts'
 import { exclusiveOperations, routineOperations, upgrade } from './support/copies/operations.ts'
+import { besides, playRound } from './support/copies/play-round.ts'
+import { overlappingFaults, type Round, SEED_OFFSETS, singleFaults } from './support/copies/rounds.ts'
 import { scenario } from './support/define-scenario.ts'
 import { type ManagedKind, managedPostgres, managedRedis } from './support/round-trip/managed-kinds.ts'
 import { NEVER } from './support/round-trip/place.ts'
 
-const ROUNDS = Number(process.env['P2P_TEST_ROUNDS'] ?? 4)
+const ROUNDS = process.env['P2P_TEST_ROUNDS']
+const SINGLE_FAULTS = singleFaults(SEED, Number(ROUNDS ?? 4))
 const POSTGRES_15 = managedPostgres()
 const POSTGRES_18 = { ...POSTGRES_15, ...POSTGRES_15.next, next: undefined }
 
@@ -27,8 +29,21 @@ type Trial = (machines: Machines, ledgers: Ledger[], note: (text: string) => voi
 scenario('copies-failover', 'one lost machine needs nobody, and two need --accept-loss', (cleanup) =>
   withLedgers(cleanup, POSTGRES_15, lostMachines, ['program']),
 )
-scenario('copies-faults15', 'generated faults', (cleanup) => withLedgers(cleanup, POSTGRES_15, generatedFaults))
-scenario('copies-faults18', 'generated faults', (cleanup) => withLedgers(cleanup, POSTGRES_18, generatedFaults))
+scenario('copies-faults15', 'generated faults', (cleanup) =>
+  withLedgers(cleanup, POSTGRES_15, generatedFaults(SINGLE_FAULTS)),
+)
+scenario('copies-faults18', 'generated faults', (cleanup) =>
+  withLedgers(cleanup, POSTGRES_18, generatedFaults(SINGLE_FAULTS)),
+)
+scenario('copies-overlaps-postgres', 'reboots, and two faults at once', (cleanup) =>
+  withLedgers(cleanup, POSTGRES_15, rebootsAndOverlaps(SEED + SEED_OFFSETS.postgres), ['program']),
+)
+scenario('copies-overlaps-redis', 'reboots, and two faults at once', (cleanup) =>
+  withLedgers(cleanup, managedRedis('redis'), rebootsAndOverlaps(SEED + SEED_OFFSETS.redis), ['program']),
+)
+scenario('copies-overlaps-valkey', 'reboots, and two faults at once', (cleanup) =>
+  withLedgers(cleanup, managedRedis('valkey'), rebootsAndOverlaps(SEED + SEED_OFFSETS.valkey), ['program']),
+)
 scenario('copies-postgres', 'every operation works after a failover', (cleanup) =>
   withLedgers(cleanup, POSTGRES_15, everyOperation(POSTGRES_15.next)),
 )
@@ -78,10 +93,6 @@ function each<T>(ledgers: Ledger[], work: (ledger: Ledger) => Promise<T>): Promi
   return Promise.all(ledgers.map(work))
 }
 
-function besides(...taken: string[]): string {
-  return NODES.find((nodeId) => !taken.includes(nodeId)) as string
-}
-
 async function lostMachines(...[machines, ledgers]: Parameters<Trial>): Promise<void> {
   const [ledger] = ledgers as [Ledger]
   const { run, faults } = machines
@@ -112,39 +123,43 @@ async function lostMachines(...[machines, ledgers]: Parameters<Trial>): Promise<
   for (const repair of repairs) repair()
 }
 
-async function generatedFaults(...[machines, ledgers, note]: Parameters<Trial>): Promise<void> {
-  const random = new SimulatedRandom(SEED)
-  const routine = ledgers.map((ledger) => Object.entries(routineOperations(machines, ledger)))
-  for (let round = 1; round <= ROUNDS; round++) {
-    const [leader, primaries] = await Promise.all([machines.leader(), each(ledgers, (ledger) => ledger.whole())])
-    const [name, fault] = pick(random, Object.entries(machines.faults))
-    const target = pick(random, [...primaries, ...primaries, leader, pick(random, NODES)])
-    const [during = 'nothing', operation] = random.float() < 0.4 ? pick(random, pick(random, routine)) : []
-    const [delayMs, isBrief] = [random.float() * 3_000, name === 'full disk' || random.float() < 0.3]
-    note(
-      `${round}: ${name} on ${target}${isBrief ? ', briefly' : ''}, during ${during} (leader ${leader}, primaries ${primaries.join(' ')})`,
+function generatedFaults(rounds: readonly Round[]): Trial {
+  return async (machines, ledgers, note) => {
+    const random = new SimulatedRandom(SEED)
+    const routine = ledgers.flatMap((ledger) =>
+      Object.entries(routineOperations(machines, ledger)).map(([name, run]) => ({ name, run })),
     )
-    const trouble = (async () => {
-      // An interrupted operation may fail, as long as no data is lost.
-      const ended = operation?.().catch(() => note(`   the ${during} failed`))
-      await pause(delayMs)
-      const repair = await fault(target)
-      // While an operation restarts one copy, a second one that fails may stop the writes.
-      await (isBrief || during === 'switchover' || during === 'new setting'
-        ? pause(4 * delayMs)
-        : each(ledgers, (ledger) => ledger.untilWritable(besides(target))))
-      await repair()
-      await ended
-      await each(ledgers, (ledger) => ledger.untilWritable(target))
-    })()
-    await each(ledgers, (ledger) => ledger.appendDuring(() => trouble))
-    if (round % 8 !== 4) continue
-    await machines.leader()
-    await each(ledgers, (ledger) => ledger.check())
-    const ledger = pick(random, ledgers)
-    const [title, exclusive] = pick(random, Object.entries(exclusiveOperations(machines, ledger)))
-    note(`   ${title} of the ${ledger.name}`)
-    await exclusive()
+    for (const [index, round] of rounds.entries()) {
+      await each(ledgers, (ledger) => ledger.whole())
+      const primary = await pick(random, ledgers).whole()
+      const operation =
+        round.operation === undefined ? undefined : routine[Math.floor(round.operation * routine.length)]
+      note(`${index + 1}: primary ${primary}, during ${operation?.name ?? 'nothing'}`)
+      const copies = [primary, ...NODES.filter((nodeId) => nodeId !== primary)]
+      await playRound({ machines, ledgers, note }, round, copies, operation)
+      const isExclusive = index % 8 === 3
+      if (!isExclusive && round.steps.length === 1) continue
+      await machines.leader()
+      await each(ledgers, (ledger) => ledger.check())
+      if (!isExclusive) continue
+      const ledger = pick(random, ledgers)
+      const [title, exclusive] = pick(random, Object.entries(exclusiveOperations(machines, ledger)))
+      note(`   ${title} of the ${ledger.name}`)
+      await exclusive()
+    }
+  }
+}
+
+function rebootsAndOverlaps(seed: number): Trial {
+  return async (machines, ledgers, note) => {
+    const [ledger] = ledgers as [Ledger]
+    for (const fault of ['clean shutdown', 'shutdown of all machines'] as const) {
+      const steps = [{ fault, target: 0, delayMs: 1_000, isBrief: false }]
+      await playRound({ machines, ledgers, note }, { steps, repairsLastFirst: false }, [await ledger.whole()])
+      await ledger.check()
+      if (fault === 'clean shutdown') assert.deepEqual(await ledger.setAside(), [], 'the reboot has set data aside')
+    }
+    await generatedFaults(overlappingFaults(seed, Number(ROUNDS ?? 2)))(machines, ledgers, note)
   }
 }
 

@@ -28,6 +28,9 @@ export interface TestMachine {
    * exempt.
    */
   filter(...rules: string[]): void
+  /** Limits the traffic to its first interface to a rate such as `2mbit`. @returns a function that removes the limit */
+  throttle(rate: string): () => void
+  isThrottled(): boolean
 }
 
 /** A machine's interfaces and their addresses, such as `{ eth0: '10.77.1.2/24' }`. */
@@ -81,6 +84,8 @@ export function makeNetwork(t: Cleanup, plans: readonly MachinePlan[], options: 
       if (options.hasRouter && position === 0) addDefaultRoute(name, cidr)
       return cidr.split('/')[0] as string
     })
+    const tc = (action: string, ...qdisc: string[]): Buffer =>
+      execFileSync('tc', ['-n', switches, 'qdisc', action, 'dev', `h${index + 1}l0`, 'root', ...qdisc])
     return {
       name,
       address: addresses[0] as string,
@@ -100,6 +105,11 @@ export function makeNetwork(t: Cleanup, plans: readonly MachinePlan[], options: 
         setAddress(name, 'add', device, to)
       },
       filter: (...rules) => setFilter(name, rules),
+      throttle(rate) {
+        tc('add', 'tbf', 'rate', rate, 'burst', '32kb', 'latency', '100ms')
+        return () => tc('delete')
+      },
+      isThrottled: () => tc('show').includes('tbf'),
     }
   })
   for (const { name } of hosts) waitForCarriers(name)

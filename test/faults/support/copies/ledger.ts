@@ -7,6 +7,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { buildSync } from 'esbuild'
 import type { DeploymentStatus } from '../../../../src/api/types.ts'
 import type { DatabaseForm } from '../../../../src/base/databases.ts'
+import type { DataCopy } from '../../../../src/data/contract/data-copies.ts'
 import { eventually, p2pRunner } from '../../../e2e/support/node-process.ts'
 import type { Image } from '../round-trip/database.ts'
 import { foldersOf, loadImage, write } from '../round-trip/deployment.ts'
@@ -28,6 +29,8 @@ export interface Append {
   sentMs: number
   endMs: number
   response: string
+  /** Whether Redis has reported that a standby has it. */
+  isOnStandby: boolean
 }
 
 export class Ledger {
@@ -109,6 +112,15 @@ export class Ledger {
     return (await this.#machines.get<DeploymentStatus>(`/api/deployments/${this.database}`))?.replication
   }
 
+  /** Lists the IDs of the data that its nodes have set aside. */
+  async setAside(): Promise<string[]> {
+    const listed = await eventually(
+      () => this.#machines.get<{ copies: DataCopy[]; silent_nodes: unknown[] }>(`/api/data?service=${this.database}`),
+      (found) => found?.silent_nodes.length === 0,
+    )
+    return listed?.copies.map(({ id }) => id) ?? []
+  }
+
   /** Waits until it tolerates a failure. @returns the primary's node */
   async whole(): Promise<string> {
     const status = await eventually(
@@ -136,10 +148,17 @@ export class Ledger {
 
   async append(nodeId: string, timeoutMs?: number): Promise<Append> {
     const [number, sentMs] = [++this.#last, performance.now()]
-    const response = await this.request(nodeId, 'POST', `/${number}`, timeoutMs)
-    const append = { number, sentMs, endMs: performance.now(), response }
+    const body = await this.request(nodeId, 'POST', `/${number}`, timeoutMs)
+    const isOnStandby = body === 'on a standby'
+    const response = isOnStandby ? 'confirmed' : body
+    const append = { number, sentMs, endMs: performance.now(), response, isOnStandby }
     if (response === 'confirmed') this.confirmed.push(append)
     return append
+  }
+
+  /** Stops expecting the confirmed numbers that a fault was allowed to lose. */
+  excuse(mayBeLost: (append: Append) => boolean): void {
+    this.confirmed = this.confirmed.filter((append) => !mayBeLost(append))
   }
 
   async untilWritable(nodeId: string): Promise<void> {

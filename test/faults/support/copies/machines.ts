@@ -1,8 +1,10 @@
 /* Three machines, each a coordinator and a gateway with its own network, disk and container engine, and the faults that they can have. */
 import { startEngine, startEngineOn } from '../../../e2e/support/engine.ts'
+import assert from 'node:assert/strict'
 import { execFile, execFileSync } from 'node:child_process'
 import { rmSync, statfsSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { RESTIC } from '../../../../scripts/parts.ts'
 import type { Coordinators } from '../../../../src/api/types.ts'
@@ -13,13 +15,18 @@ import { type Cleanup, eventually, makeHome, p2p, p2pRunner } from '../../../e2e
 import type { Image } from '../round-trip/database.ts'
 import { installServer } from '../round-trip/place.ts'
 import { mount } from '../scenario.ts'
+import { EFFECTS, type FaultName } from './rounds.ts'
 
 export const NODES = ['a', 'b', 'c']
 const DISK_SIZE = 'size=6g'
 const SLACK_BYTES = 64 * 2 ** 20
+/** Enough for one more segment of PostgreSQL's log, but not for a clone. */
+const SMALL_DISK_FREE_BYTES = 24 * 2 ** 20
+const SHUTDOWN_MS_MAX = 120_000
+const SERVERS = /^(postgres|redis-server|valkey-server)$/
 
 export type Machines = Awaited<ReturnType<typeof startMachines>>
-type Repair = () => unknown
+export type Repair = () => unknown
 
 /** @param options.hasSmallDisks whether the disks can be filled. Those are in memory, so a benchmark must not use them */
 export async function startMachines(
@@ -81,20 +88,43 @@ export async function startMachines(
     if (body === undefined) login = (await atAny((url) => signIn(url, cluster.operatorFile))) ?? login
     return body
   }
-  const others = (nodeId: string): TestMachine[] => hosts.filter((host) => host !== hostOf(nodeId))
   const heal = (): void => hosts.forEach((host) => host.filter())
+  const isolated = new Set<string>()
+  const applyPartitions = (): void => {
+    const drops = [...isolated].map((nodeId) => `ip saddr ${hostOf(nodeId).address} drop`)
+    for (const nodeId of NODES) hostOf(nodeId).filter(...(isolated.has(nodeId) ? ['drop'] : drops))
+  }
   const freeze = (pids: number[]): Repair => {
     signal(pids, 'SIGSTOP')
     return () => signal(pids, 'SIGCONT')
   }
+  const earlierLogs: Record<string, string> = {}
+  const logOf = (nodeId: string): string =>
+    `${earlierLogs[nodeId] ?? ''}${cluster.nodes[nodeId]?.output()}`.replace(/^.*\| Requests .*\n/gm, '').slice(-30_000)
+  const off = new Set<string>()
   const cutPower = (nodeId: string, whileOff = (): void => {}): Repair => {
     powerOff(hostOf(nodeId))
+    off.add(nodeId)
     return async () => {
       await cluster.nodes[nodeId]?.exited
       whileOff()
+      earlierLogs[nodeId] = logOf(nodeId)
+      off.delete(nodeId)
       hostOf(nodeId).setLink('eth0', 'up')
       await cluster.launch(nodeId).ready()
     }
+  }
+  /** Like systemd, this signals only the node, and kills what is left after it has exited. */
+  const shutDown = async (nodeId: string): Promise<Repair> => {
+    const late = pause(SHUTDOWN_MS_MAX, 'it is still running', { ref: false })
+    assert.equal(await Promise.race([cluster.nodes[nodeId]?.stop(), late]), 0, `${nodeId} did not shut down cleanly`)
+    return cutPower(nodeId)
+  }
+  const shrinkDisk = (nodeId: string, freeBytes: number): (() => void) => {
+    const disk = diskOf[nodeId] as string
+    const { blocks, bfree, bsize } = statfsSync(disk)
+    execFileSync('mount', ['-o', `remount,size=${(blocks - bfree) * bsize + freeBytes}`, disk])
+    return () => void execFileSync('mount', ['-o', `remount,${DISK_SIZE}`, disk])
   }
 
   /** Each starts a fault, and returns its repair. */
@@ -105,27 +135,55 @@ export async function startMachines(
         nodeId,
         () => void execFileSync('sh', ['-c', 'rm -rf "$0"/services/*-db/data', diskOf[nodeId] as string]),
       ),
+    'clean shutdown': shutDown,
+    async 'shutdown of all machines'(): Promise<Repair> {
+      const starts = await Promise.all(NODES.filter((nodeId) => !off.has(nodeId)).map(shutDown))
+      return () => Promise.all(starts.map((start) => start()))
+    },
     partition(nodeId: string): Repair {
-      hostOf(nodeId).filter('drop')
-      for (const host of others(nodeId)) host.filter(`ip saddr ${hostOf(nodeId).address} drop`)
-      return heal
+      isolated.add(nodeId)
+      applyPartitions()
+      return () => {
+        isolated.delete(nodeId)
+        applyPartitions()
+      }
     },
     'one-way partition'(nodeId: string): Repair {
       hostOf(nodeId).filter('drop')
       return heal
     },
     'frozen machine': (nodeId: string) => freeze(processesOn(hostOf(nodeId))),
-    'frozen server': (nodeId: string) => freeze(processesOn(hostOf(nodeId), /^(postgres|redis-server|valkey-server)$/)),
+    'frozen server': (nodeId: string) => freeze(processesOn(hostOf(nodeId), SERVERS)),
+    async 'crashed server'(nodeId: string): Promise<Repair> {
+      const pids = await eventually(
+        async () => processesOn(hostOf(nodeId), SERVERS),
+        ({ length }) => length > 0,
+      )
+      signal(pids, 'SIGKILL')
+      return () => {}
+    },
+    'slow link': (nodeId: string): Repair => hostOf(nodeId).throttle('2mbit'),
+    'small disk': (nodeId: string): Repair => shrinkDisk(nodeId, SMALL_DISK_FREE_BYTES),
     async 'full disk'(nodeId: string): Promise<Repair> {
-      const disk = diskOf[nodeId] as string
-      const { blocks, bfree, bsize } = statfsSync(disk)
-      execFileSync('mount', ['-o', `remount,size=${(blocks - bfree) * bsize + SLACK_BYTES}`, disk])
-      await promisify(execFile)('cp', ['--sparse=never', '/dev/zero', join(disk, 'filler')]).catch(() => {})
+      const filler = join(diskOf[nodeId] as string, 'filler')
+      const grow = shrinkDisk(nodeId, SLACK_BYTES)
+      await promisify(execFile)('cp', ['--sparse=never', '/dev/zero', filler]).catch(() => {})
       return () => {
-        rmSync(join(disk, 'filler'))
-        execFileSync('mount', ['-o', `remount,${DISK_SIZE}`, disk])
+        rmSync(filler)
+        grow()
       }
     },
+  }
+
+  /** Asks the kernel whether a fault that can overlap with another is in effect. */
+  const has = (fault: FaultName, nodeId: string): boolean => {
+    const host = hostOf(nodeId)
+    if (EFFECTS[fault] === 'off') return processesOn(host).length === 0
+    if (fault === 'slow link') return host.isThrottled()
+    if (fault === 'partition')
+      return /^\s*drop$/m.test(execFileSync('ip', [...host.prefix.slice(1), 'nft', 'list', 'ruleset']).toString())
+    const { bfree, bsize } = statfsSync(diskOf[nodeId] as string)
+    return bfree * bsize < 2 ** 30
   }
 
   return {
@@ -134,6 +192,7 @@ export async function startMachines(
     run,
     get,
     faults,
+    has,
     hostOf,
     /** Runs a command that may fail. */
     attempt: (...args: string[]) => p2p(args, cli),
@@ -146,7 +205,7 @@ export async function startMachines(
       )
       return view?.leader as string
     },
-    logs: () => NODES.map((nodeId) => `# ${nodeId}\n${cluster.nodes[nodeId]?.output().slice(-30_000)}`).join('\n'),
+    logs: () => NODES.map((nodeId) => `# ${nodeId}\n${logOf(nodeId)}`).join('\n'),
   }
 }
 

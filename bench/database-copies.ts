@@ -15,20 +15,23 @@ import { AS_POSTGRES, patroniFailovers } from './support/patroni.ts'
 
 /*
  * PostgreSQL 15 with three copies, as the installed server. Writes go through a gateway and an app with a connection pool. Needs root.
- *   node --conditions=source bench/database-copies.ts [pauses] [failover] [throughput] [saturation] [patroni]
+ *   node --conditions=source bench/database-copies.ts [reboot] [pauses] [failover] [throughput] [saturation] [patroni]
+ * For a quick trial of `reboot`, set P2P_BENCH_MEGABYTES and P2P_BENCH_ROUNDS.
  */
 
 const SERVER = { kind: 'postgres', repository: 'postgres', version: '15', image: postgresImage(15, POSTGRES) } as const
 const CUTS = { own: 20, patroni: 3 }
-const ROUNDS = 5
+const ROUNDS = Number(process.env['P2P_BENCH_ROUNDS'] ?? 5)
+const REBOOT_MEGABYTES = Number(process.env['P2P_BENCH_MEGABYTES'] ?? 1_024)
 const WRITE_EVERY_MS = 50
+const OFF_MS = 10_000
 const SATURATION_MS = 10 * 60_000
 const PATRONI = { defaults: {}, 'shortest timeouts': { ttl: 20, loop_wait: 1, retry_timeout: 3 } }
 
 const isWanted = (part: string): boolean => process.argv.length === 2 || process.argv.includes(part)
 
 await withCleanup(async (cleanup) => {
-  const parts = [pauses, failover, throughput, saturation].filter(({ name }) => isWanted(name))
+  const parts = [reboot, pauses, failover, throughput, saturation].filter(({ name }) => isWanted(name))
   if (parts.length === 0) return
   const machines = await startMachines(cleanup, [], { hasEngines: false, hasSmallDisks: false })
   const ledger = new Ledger(machines, SERVER, 'program')
@@ -88,6 +91,48 @@ async function pauses(machines: Machines, ledger: Ledger): Promise<void> {
     await repair()
   }
   report('Pause when a standby loses power, in seconds', losses.map(longestPause))
+}
+
+/** The machine stays off for a while, so its copy has writes to catch up on. Its return is the start of its node's process. */
+async function reboot(machines: Machines, ledger: Ledger): Promise<void> {
+  await ledger.sql('CREATE TABLE photos (data text); ALTER TABLE photos ALTER data SET STORAGE EXTERNAL')
+  for (let left = REBOOT_MEGABYTES; left > 0; left -= 64)
+    await ledger.sql(`INSERT INTO photos SELECT repeat('x', 1 << 20) FROM generate_series(1, ${Math.min(left, 64)})`)
+  const rounds: Append[][] = []
+  const shutdowns: number[] = []
+  const returns: number[] = []
+  while (rounds.length < ROUNDS) {
+    await machines.leader()
+    await ledger.check()
+    const primary = await ledger.whole()
+    const appends = await writing(ledger, others(primary), WRITE_EVERY_MS, async () => {
+      await pause(1_000)
+      const signalMs = performance.now()
+      const start = await machines.faults['clean shutdown'](primary)
+      shutdowns.push((performance.now() - signalMs) / 1_000)
+      await Promise.all([pause(OFF_MS), ledger.untilWritable(others(primary)[0] as string)])
+      // Otherwise a status from before the shutdown could end the measurement.
+      await eventually(
+        () => ledger.status(),
+        (status) => status?.failures_tolerated === 0,
+      )
+      const returnMs = performance.now()
+      await Promise.all([start(), ledger.whole().then(() => returns.push((performance.now() - returnMs) / 1_000))])
+    })
+    rounds.push(appends)
+  }
+  const all = rounds.flat()
+  const failed = all.filter(({ response }) => response !== 'confirmed')
+  report(
+    `Pause in a clean reboot of the primary's machine, with ${REBOOT_MEGABYTES} MiB (${failed.length} of ${all.length} requests failed), in seconds`,
+    rounds.map(longestPause),
+  )
+  report('  from SIGTERM until its node has exited', shutdowns)
+  report(
+    `  from its return until a failure is tolerated (${(await ledger.setAside()).length} copies set aside)`,
+    returns,
+  )
+  await ledger.sql('DROP TABLE photos')
 }
 
 /** The baseline is a second database on the primary's node, with one copy, and two standbys of its own that connect to it over TLS. */

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { copyWarnings, lastingObstacle, obstaclesIn } from '../../../../src/cli/reboot/cluster-state.ts'
 import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'
 import type { ReplicationStatus } from '../../../../src/deploy/contract/database-schemas.ts'
 import { type ReplicaReport, type Replication, standbyOn } from '../../../../src/deploy/contract/replication.ts'
@@ -322,4 +323,20 @@ test('a new database starts while one machine is down, and gets its third copy l
   assert.match(remarks().refusals[0]?.message ?? '', /n3 is linux-arm64/)
   cluster.set('n3', { platform: 'linux-x64' }).set('n2', { status: 'dead' })
   assert.match(remarks().refusals[0]?.message ?? '', /only n1 can run it. n2 is offline/)
+})
+
+test('a reboot waits for lag, stops at a full disk, and only warns of what a switchover does not need', () => {
+  const judge = (cause: string): boolean[] => {
+    const problem = { kind: 'unprotected', cause, text: 'Text', remedy: 'Remedy' }
+    const state = {
+      control: { leader: 'a', coordinators: [], failures_tolerated: 1 },
+      nodes: [],
+      gateways: [],
+      deployments: [{ deployment: { service: 'db' }, healthy: 1, wanted: 1, replication: { problem } }],
+    } as never
+    return [obstaclesIn(state, state).length > 0, lastingObstacle(state) !== undefined, copyWarnings(state).length > 0]
+  }
+  assert.deepEqual(judge('lag'), [true, false, false])
+  assert.deepEqual(judge('disk'), [true, true, false])
+  for (const cause of ['room', 'settings']) assert.deepEqual(judge(cause), [false, false, true])
 })

@@ -54,7 +54,12 @@ export async function benchNodeCheck(options: { nodes: number; projects: number;
   const check = new ClusterCheck({
     clock,
     state: { plans: () => plans, leases: () => NO_LEASES },
-    reconciler: { planNodes: () => nodes, holdersOf: () => [], hasHeardFromNodes: () => true },
+    reconciler: {
+      planNodes: () => nodes,
+      holdersOf: () => [],
+      hasHeardFromNodes: () => true,
+      reports: () => new Map(),
+    },
     artifacts: { get: () => ({}) as ArtifactFacts },
     backups: () => ({ backedUpData: () => data, defaults: { settings: undefined } }),
     router: () => ({ list: () => [], gateways: () => ['n0', 'n1'] }),

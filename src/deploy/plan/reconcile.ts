@@ -24,7 +24,6 @@ import {
 import { stepRollout } from './step-rollout.ts'
 import { withStrays } from './stray-copies.ts'
 import { replicationDueMs, stepReplicatedPlan, withReplication } from './replication/replicated-plan.ts'
-import { withLagTimers } from './copies-verdict.ts'
 import { rolloutHold } from './replication/standby-updates.ts'
 
 export interface ReconcileInput {
@@ -64,10 +63,7 @@ export interface ReconcileResult {
 export function reconcile(input: ReconcileInput, cache: PlacementCache = new PlacementCache()): ReconcileResult {
   const facts = new NodeFacts(input)
   const known = stepMoves(
-    input.plans.map((plan) => {
-      const reports = { report: (nodeId: NodeId) => facts.report(nodeId, plan.service)?.replica }
-      return withLagTimers(stepReplicatedPlan(withData(plan, facts), facts), plan, reports, input.elapsedMs)
-    }),
+    input.plans.map((plan) => stepReplicatedPlan(withData(plan, facts), facts)),
     facts,
     input.elapsedMs,
   )

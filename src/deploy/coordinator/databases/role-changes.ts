@@ -2,6 +2,7 @@ import { DeployError } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import type { Clock } from '../../../base/time.ts'
 import { type Replication, standbyOn } from '../../contract/replication.ts'
+import { isDiskFull } from '../../plan/copies-verdict.ts'
 import { deploymentOf, type ServicePlan } from '../../plan/index.ts'
 import { followers, type Reports, streamingStandbys } from '../../plan/replication/copy-facts.ts'
 import { primaryObstacle } from '../../plan/replication/standby-nodes.ts'
@@ -34,7 +35,9 @@ export class RoleChanges {
         return `${requested} has no running standby. Choose ${all.join(' or ')}`
       const choices = requested === undefined ? all : [requested]
       const obstacles = choices.map((nodeId) =>
-        primaryObstacle(nodeId, deploymentOf(plan), this.#needs.reconciler.planNodes()),
+        isDiskFull(reports.report(nodeId))
+          ? `the disk of ${nodeId} is full`
+          : primaryObstacle(nodeId, deploymentOf(plan), this.#needs.reconciler.planNodes()),
       )
       const to = choices[obstacles.indexOf(undefined)]
       return to === undefined

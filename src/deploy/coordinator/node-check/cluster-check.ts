@@ -7,7 +7,7 @@ import type { Clock } from '../../../base/time.ts'
 import type { DeployPlan } from '../../contract/deployment.ts'
 import type { HostRouter } from '../../contract/host-steps.ts'
 import type { NodeCheck, NodeLoss } from '../../contract/node-check.ts'
-import type { AssignmentReport, PlanReport } from '../../model.ts'
+import type { AssignmentReport } from '../../model.ts'
 import { storesData } from '../../plan/data-affinity.ts'
 import { deploymentOf, type ServicePlan } from '../../plan/index.ts'
 import { isPreview } from '../../plan/plan-node.ts'
@@ -26,7 +26,7 @@ const SLICE_MS = 2
 export interface ClusterCheckNeeds {
   clock: Pick<Clock, 'nowMs' | 'wallMs'>
   state: Pick<DesiredState, 'plans' | 'leases'>
-  reconciler: Pick<Reconciler, 'planNodes' | 'holdersOf' | 'hasHeardFromNodes'> & Partial<Pick<Reconciler, 'reports'>>
+  reconciler: Pick<Reconciler, 'planNodes' | 'holdersOf' | 'hasHeardFromNodes' | 'reports'>
   artifacts: Pick<OrchestratorArtifacts, 'get'>
   backups: () => Pick<ClusterBackups, 'backedUpData'> & { defaults: Pick<DefaultBackups, 'settings'> }
   router: () => Pick<HostRouter, 'list' | 'gateways' | 'zones'> | undefined
@@ -57,7 +57,7 @@ export class ClusterCheck implements NodeCheck {
       )
     const [input, backups] = [this.#input(), this.#needs.backups()]
     const deployments = new Map(input.plans.map((plan) => [plan.service, deploymentOf(plan)]))
-    const reports = reconciler.reports?.() ?? new Map<NodeId, PlanReport>()
+    const reports = reconciler.reports()
     const reportOf = (service: string, nodeId: NodeId): AssignmentReport | undefined =>
       reports.get(nodeId)?.assignments.find((each) => each.service === service)
     const statusOf = (plan: ServicePlan) =>

@@ -4,8 +4,9 @@
  */
 import type { NodeId } from '../../../base/identity.ts'
 import { isOnline } from '../../../base/member.ts'
-import { type Replication, type Standby, standbyOn } from '../../contract/replication.ts'
+import { type ReplicaReport, type Replication, type Standby, standbyOn } from '../../contract/replication.ts'
 import type { AssignmentReport } from '../../model.ts'
+import { withLagTimers } from '../copies-verdict.ts'
 import { restartCount } from '../instance-health.ts'
 import { isEligible, isGone, type PlanNode } from '../plan-node.ts'
 import { waitingNode } from '../rollout.ts'
@@ -50,7 +51,8 @@ export function withReplication(plan: ServicePlan, wallMs: number): ServicePlan 
 /** Call this before placement. */
 export function stepReplicatedPlan(before: ServicePlan, cluster: ClusterFacts): ServicePlan {
   if (!before.replication && !before.formerStandbys) return before
-  const plan = stepRoles(before, cluster)
+  const report = (nodeId: NodeId): ReplicaReport | undefined => cluster.report(nodeId, before.service)?.replica
+  const plan = withLagTimers(stepRoles(before, cluster), before, { report }, cluster.input.elapsedMs)
   // A node that is still cloning may have a former primary's data.
   const complete = before.replication?.standbys.flatMap(({ nodeId, state }) => (state === 'cloning' ? [] : nodeId))
   const former = [...(before.formerStandbys ?? []), ...(complete ?? [])].filter(

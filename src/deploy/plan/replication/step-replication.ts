@@ -10,6 +10,7 @@ import {
   type Replication,
   type Standby,
 } from '../../contract/replication.ts'
+import { isDiskFull } from '../copies-verdict.ts'
 import {
   type CopyFacts,
   currentReport,
@@ -138,7 +139,8 @@ function serve(replication: Replication, facts: CopyFacts): Replication {
   }
   const next = stepStandbys(replication, report, facts)
   if (next !== replication || switchoverObstacle(replication, facts)) return next
-  const own = unfitness(nodeId, facts)
+  // A user decides whether to leave a full disk, because the same writes may fill the next one.
+  const own = report.isShuttingDown ? 3 : Number(facts.shouldYield(nodeId))
   const candidates = own === 0 ? [] : followers(replication).map((standby) => standby.nodeId)
   const [to] = candidates.sort((a, b) => unfitness(a, facts) - unfitness(b, facts))
   // An election needs every follower, so it could not finish while one of them shuts down.
@@ -149,7 +151,8 @@ function serve(replication: Replication, facts: CopyFacts): Replication {
 
 /** Rates how bad a place for the primary a copy is, from 0. */
 function unfitness(nodeId: NodeId, facts: CopyFacts): number {
-  return facts.report(nodeId)?.isShuttingDown ? 2 : Number(facts.shouldYield(nodeId))
+  const report = facts.report(nodeId)
+  return report?.isShuttingDown ? 3 : isDiskFull(report) ? 2 : Number(facts.shouldYield(nodeId))
 }
 
 function elect(replication: Replication, facts: CopyFacts): Replication {

@@ -183,6 +183,14 @@ export class Ledger {
     return failures
   }
 
+  /** Writes 48 MiB of log that takes no room in the database. It runs on the primary's machine, because an app may be behind a slow link. */
+  async writeBacklog(): Promise<void> {
+    const write = this.isRedis
+      ? 'head -c 1048576 /dev/zero | as_app cli -r 48 -x SET backlog'
+      : `as_admin sql -c "SELECT pg_logical_emit_message(false, 'backlog', repeat('x', 1 << 20)) FROM generate_series(1, 48)"`
+    await this.#machines.attempt('exec', this.database, '--', 'sh', '-c', `. "$P2P_DATABASE_TOOLS"; ${write}`)
+  }
+
   /** Reads one copy directly. @returns nothing if that fails */
   async numbersOn(nodeId: string): Promise<Set<number>> {
     const read = this.isRedis ? 'as_app cli SMEMBERS numbers' : "as_admin sql -c 'TABLE numbers'"

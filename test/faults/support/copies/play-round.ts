@@ -102,10 +102,9 @@ async function thoseTolerating(ledgers: Ledger[], nodeId: string): Promise<Ledge
 /** @param isServed whether nothing keeps the database from taking the writes, so that some standby must fall behind */
 async function writeBacklog(ledger: Ledger, slowNodeId: string, isServed: boolean): Promise<void> {
   const { copies = [] } = (await ledger.status()) ?? {}
-  // The writes must not cross the slow link themselves.
-  const response = await ledger.request(copies[0]?.node_id ?? besides(slowNodeId), 'POST', '/backlog', LASTS_MS * 3)
+  // The command's end may have to cross the slow link.
+  await Promise.race([ledger.writeBacklog(), pause(LASTS_MS)])
   if (!isServed || copies[0]?.node_id === slowNodeId) return
-  assert.equal(response, 'confirmed')
   await eventually(
     () => ledger.status(),
     (status) =>

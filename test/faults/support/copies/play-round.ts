@@ -10,6 +10,8 @@ import { EFFECTS, type FaultName, type Round, type Step } from './rounds.ts'
 /** How long a fault lasts if nothing is expected to happen that could be waited for. */
 const LASTS_MS = 10_000
 const BACKLOG_BYTES_MIN = 2 ** 20
+/** The status takes a backlog for a bulk load at first, so the fault only begins to count at this age. */
+const BACKLOG_MS_MIN = 10_000
 /** Redis and Valkey may lose no write at all to these. */
 const HARMLESS = new Set<FaultName>(['clean shutdown', 'shutdown of all machines', 'slow link', 'small disk'])
 
@@ -108,8 +110,12 @@ async function writeBacklog(ledger: Ledger, slowNodeId: string, isServed: boolea
   await eventually(
     () => ledger.status(),
     (status) =>
-      status?.copies.some((copy) => copy.node_id === slowNodeId && (copy.lag_bytes ?? Infinity) > BACKLOG_BYTES_MIN) ===
-      true,
+      status?.copies.some(
+        (copy) =>
+          copy.node_id === slowNodeId &&
+          (copy.lag_bytes ?? Infinity) > BACKLOG_BYTES_MIN &&
+          (copy.lag_ms ?? Infinity) >= BACKLOG_MS_MIN,
+      ) === true,
   )
 }
 

@@ -881,7 +881,9 @@ export class ClusterBackups implements ServiceBackups {
     const problem =
       nodeId === undefined ? `${name} is on no node` : `${nodeId}, which has the data of ${name}, is offline`
     const other = nodeId === undefined ? 'NODE' : this.restoreNode(directory)
-    throw refusal(name, `${problem}. To restore it on another node: p2p backups restore ${name} --node ${other}`)
+    const standby = this.lost.standbyAdvice(directory.plan, this.backedUpData())
+    const restore = `To restore it on another node: p2p backups restore ${name} --node ${other}`
+    throw refusal(name, [problem, standby, restore].filter(Boolean).join('. '))
   }
 
   #isOnline(nodeId: NodeId): boolean {

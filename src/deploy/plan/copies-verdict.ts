@@ -10,7 +10,7 @@ const FULL_DISK_BYTES = 32 * MIB
 /** A standby falls behind at any of these. Many bytes alone mean little, because a bulk load sends them within a second. */
 const BEHIND = [
   { bytes: 0, ms: 15_000 },
-  { bytes: 64 * MIB, ms: 5_000 },
+  { bytes: 16 * MIB, ms: 5_000 },
   { bytes: 1_024 * MIB, ms: 0 },
 ]
 /**

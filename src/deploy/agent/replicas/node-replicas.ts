@@ -13,10 +13,10 @@ import type { CurrentPlan } from '../current-plan.ts'
 import { ReplicaRunner, type ReplicaRunnerNeeds } from './replica-runner.ts'
 
 /**
- * How long a node that is shutting down waits for a switchover to begin, and to finish. A standby waits too, because the leader may begin one
+ * How long a node that is shutting down waits for a switchover to begin, to take its next step, and to finish. A standby waits too, because the leader may begin one
  * before it has the standby's report, as when all machines are shut down at once.
  */
-export const HAND_OVER_MS = { begin: 3_000, beginAsStandby: 1_000, finish: 30_000 }
+export const HAND_OVER_MS = { begin: 3_000, beginAsStandby: 1_000, step: 8_000, finish: 30_000 }
 const HAND_OVER_POLL_MS = 25
 
 export interface NodeReplicasNeeds extends Pick<ReplicaRunnerNeeds, 'nodeId' | 'clock' | 'log' | 'host' | 'data'> {
@@ -69,13 +69,24 @@ export class NodeReplicas {
 
   /** Asks the leader to make other copies the primaries, and waits for as long as that can succeed. Call this before the node shuts down. */
   async handOver(): Promise<void> {
-    const { clock, onChange } = this.#needs
+    const { clock, plan, nodeId, onChange } = this.#needs
     if (this.#runners.size === 0) return
     this.#isShuttingDown = true
     onChange()
     const beganMs = clock.nowMs()
-    while ([...this.#runners.keys()].some((service) => this.#isHandingOver(service, clock.nowMs() - beganMs)))
-      await delay(clock, HAND_OVER_POLL_MS)
+    const waitFor = async (service: string): Promise<void> => {
+      let step: { revision?: number | undefined; atMs: number } = { atMs: beganMs }
+      while (this.#isHandingOver(service, clock.nowMs() - beganMs)) {
+        const { revision, phase, primary } = plan.assignment(service)?.replication ?? {}
+        const isStopping =
+          phase === 'stopping' && primary?.nodeId === nodeId && this.report(service)?.state !== 'stopped'
+        if (isStopping || step.revision !== revision) step = { revision, atMs: clock.nowMs() }
+        // The leader may have lost its majority.
+        if (clock.nowMs() - step.atMs >= HAND_OVER_MS.step) return
+        await delay(clock, HAND_OVER_POLL_MS)
+      }
+    }
+    await Promise.all([...this.#runners.keys()].map(waitFor))
   }
 
   /** Returns when set-aside data will be deleted, if that is certain. */

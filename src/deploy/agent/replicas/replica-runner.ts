@@ -252,7 +252,7 @@ export class ReplicaRunner {
 
 /** Hides the changes of a report that can wait for the next one. */
 function roughly(name: string, value: unknown): unknown {
-  if (name === 'lagMs') return Number(value) > LAG_REPORT_MS / 2
+  if (name === 'lagMs') return Math.min(2, Math.floor((2 * Number(value)) / LAG_REPORT_MS))
   return name === 'lagBytes' ? 0 : name === 'waitingMs' ? value !== undefined : value
 }
 

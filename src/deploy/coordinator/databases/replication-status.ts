@@ -99,9 +99,10 @@ function stateOf(
   if (state === 'missing' || report?.lacksData) return { state: 'failing', problem: 'its data is missing' }
   if (state !== 'down' && state !== 'paused') return { state: STATES[state], problem }
   const crashed = report?.instances.find((each) => each.state === 'backoff' || each.state === 'failed')
-  const failure = report?.isStoppedHere
-    ? 'a user has stopped it'
-    : (report?.failure ?? crashed?.reason ?? (downForMs < SILENCE_MS_MAX ? undefined : problem))
+  const failure =
+    report?.isStoppedHere && replication?.phase !== 'stopping'
+      ? 'a user has stopped it'
+      : (report?.failure ?? crashed?.reason ?? (downForMs < SILENCE_MS_MAX ? undefined : problem))
   return failure === undefined ? { state: 'starting' } : { state: 'failing', problem: failure }
 }
 

@@ -143,7 +143,7 @@ const namesOfPackages: Plugin = {
 const databaseScripts: Plugin = {
   name: 'database-scripts',
   setup(pluginBuild) {
-    pluginBuild.onLoad({ filter: /databases[\\/]script-file\.ts$/ }, ({ path }) => {
+    pluginBuild.onLoad({ filter: /engines[\\/]script-file\.ts$/ }, ({ path }) => {
       const cwd = dirname(path)
       const files = globSync('**/*.{sh,sql}', { cwd })
         .sort()
@@ -267,7 +267,7 @@ function buildCommands(): Promise<BuildResult<{ write: false }>>[] {
       entryPoints: LAZY_PACKAGES.map((name) => ({ in: name, out: `chunks/package-${name}` })),
       absWorkingDir: root,
     }),
-    build({ ...COMMON_JS, entryPoints: { 'chunks/code-cache': join(root, 'src/cli/code-cache.ts') } }),
+    build({ ...COMMON_JS, entryPoints: { 'chunks/code-cache': join(root, 'src/client/code-cache.ts') } }),
     ...commands.map((command) =>
       build({
         ...COMMON_JS,
@@ -292,7 +292,7 @@ async function buildProgram(): Promise<void> {
         decorators: join(root, 'src/service/decorators.ts'),
         testing: join(root, 'src/testing/index.ts'),
         'backup-process': join(root, 'src/node/backup/process.ts'),
-        'build-tool': join(root, 'src/bundles/build/main.ts'),
+        'build-tool': join(root, 'src/builds/tool/main.ts'),
         'folder-thread': join(root, 'src/bundles/archive/thread/main.ts'),
         'log-store-thread': join(root, 'src/telemetry/logs/thread/main.ts'),
         ...ZOD_CUTS,

@@ -302,9 +302,9 @@ test('SQL uses no numbered parameters, which Node.js before 24.5 skips when bind
   }
 })
 
-test('only src/data/databases/ compares with the name of a database', () => {
+test('only src/databases/engines/ compares with the name of a database', () => {
   const comparison = /(?:[!=]==|case) '(?:postgres(?:-copy)?|mysql|mariadb|mongodb|valkey)'/
-  const others = sources('src').filter((file) => !file.startsWith('src/data/databases/'))
+  const others = sources('src').filter((file) => !file.startsWith('src/databases/engines/'))
   assert.deepEqual(
     others.filter((file) => comparison.test(readFileSync(join(root, file), 'utf8'))),
     [],

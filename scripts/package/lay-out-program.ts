@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { chmodSync, copyFileSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { NPM_CONTENTS, NPM_FOLDER, NPM_LINKS } from '../../src/node/upgrade/own-npm.ts'
+import { NPM_CONTENTS, NPM_FOLDER, NPM_LINKS } from '../../src/upgrades/releases/own-npm.ts'
 import brought from '../../src/base/pinned-node.json' with { type: 'json' }
 import { runTool } from './run-tool.ts'
 

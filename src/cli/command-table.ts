@@ -1,5 +1,5 @@
 import type { Command } from '@commander-js/extra-typings'
-import type { ActionWrapper } from './options.ts'
+import type { ActionWrapper } from '../client/options.ts'
 
 /** A command's entry in the help, available without loading the command. */
 export interface CommandEntry {

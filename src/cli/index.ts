@@ -1,5 +1,2 @@
-export type { CliContext } from './context.ts'
-export type { NodeRunner } from './node-runner.ts'
 export { runCli } from './run-cli.ts'
-export type { PlotFacts, StorageCheck, StorageTools } from './storage-tools.ts'
 export { processContext } from './process-context.ts'

@@ -1,9 +1,9 @@
 import { Command, type CommandUnknownOpts, Help } from '@commander-js/extra-typings'
 import { VERSION } from '../base/version.ts'
 import { register as registerRun } from './commands/run.ts'
-import type { CliContext } from './context.ts'
+import type { CliContext } from '../client/context.ts'
 import { addHelp } from './help.ts'
-import type { ActionWrapper } from './options.ts'
+import type { ActionWrapper } from '../client/options.ts'
 
 /** Builds the Commander program for the given arguments without running it. Only the requested command is loaded. */
 export async function createProgram(cli: CliContext, act: ActionWrapper): Promise<Command> {

@@ -1,9 +1,9 @@
 import { CommanderError, type CommandUnknownOpts } from '@commander-js/extra-typings'
 import { codeOf, messageOf, P2PError } from '../base/errors.ts'
 import { explainSystemError } from '../base/system-errors.ts'
-import type { CliContext } from './context.ts'
-import type { ActionWrapper } from './options.ts'
-import { styler } from './output/style.ts'
+import type { CliContext } from '../client/context.ts'
+import type { ActionWrapper } from '../client/options.ts'
+import { styler } from '../client/terminal/style.ts'
 import { createProgram } from './program.ts'
 
 const USAGE = 2

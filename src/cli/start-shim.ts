@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { canReplaceProcess, replaceProcess } from '../platform/os/index.ts'
 import { hasShim } from '../service/index.ts'
-import { packageRoot } from './develop/package-root.ts'
+import { packageRoot } from '../client/package-root.ts'
 
 /** They keep the shim's memory small: it has few threads, and frees the buffers of its connections early. */
 const SHIM_OPTIONS = ['--max-semi-space-size=1', '--v8-pool-size=1', '--no-opt', '--no-maglev']

@@ -2,9 +2,9 @@ import { closeSync, existsSync, readSync } from 'node:fs'
 import { CliError, messageOf } from '../base/errors.ts'
 import { secretsFrom } from '../config/index.ts'
 import type { Unlock } from '../node/index.ts'
-import type { CliContext } from './context.ts'
-import type { FlagsOf, withUnlock } from './options.ts'
-import { askNewSecret, askSecret } from './prompt.ts'
+import type { CliContext } from '../client/context.ts'
+import type { FlagsOf, withUnlock } from '../client/options.ts'
+import { askNewSecret, askSecret } from '../client/prompt.ts'
 
 /** Mutually exclusive flags that select how to unlock the vault. */
 export type UnlockFlags = FlagsOf<typeof withUnlock>

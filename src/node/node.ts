@@ -1,5 +1,5 @@
 import { HTTP2_DEADLOCK, hasHttp2Deadlock } from '../base/node-version.ts'
-import { HAND_OVER_MS } from '../deploy/index.ts'
+import { HAND_OVER_MS } from '../databases/agent/node-replicas.ts'
 import type { ServiceHost } from '../service/index.ts'
 import { protectFromOomKiller } from '../platform/os/index.ts'
 import { buildServices } from './build-services.ts'

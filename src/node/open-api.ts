@@ -24,7 +24,7 @@ import type { Control } from './control/control.ts'
 import { singleCoordinatorView } from './control/single-coordinator.ts'
 import type { ComponentStack } from './lifecycle.ts'
 import type { NodeOptions } from './options.ts'
-import { assetsDirectory } from './release-files.ts'
+import { assetsDirectory } from '../platform/release-files.ts'
 import { operatorFilePath, readOperatorFile } from './trust/state-files.ts'
 
 const REVOKED_TIMEOUT_MS = 10_000

@@ -1,7 +1,7 @@
 import type { Logger } from '../base/log.ts'
 import type { StalePart } from '../base/stale-part.ts'
 import type { NodeConfig } from '../config/index.ts'
-import type { ReleaseControl } from '../deploy/index.ts'
+import type { ReleaseControl } from '../upgrades/agent/release-control.ts'
 import type { ShimClient } from '../service/index.ts'
 import type { LogMemory, LogSpool, OtlpExporter } from '../telemetry/index.ts'
 import type { Development } from './development.ts'

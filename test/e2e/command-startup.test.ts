@@ -4,7 +4,7 @@ import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
 import { basename, join } from 'node:path'
 import { test } from 'node:test'
-import type { Login } from '../../src/cli/session/sign-in/login-file.ts'
+import type { Login } from '../../src/client/session/sign-in/login-file.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { p2p } from './support/node-process.ts'
 

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { RESTIC } from '../../scripts/parts.ts'
-import { Repository } from '../../src/data/backups/repository.ts'
+import { Repository } from '../../src/backups/agent/repository.ts'
 import { systemClock } from '../../src/platform/index.ts'
 import { until } from '../support/until.ts'
 import { isLeftOut } from './support/left-out.ts'
@@ -17,7 +17,7 @@ const BACKUP = { name: 'shop', time: '2026-03-01T03:00:00.000Z', format: 'dump' 
 
 /** Dies in the middle of a backup, after restic has begun to read. */
 const CRASH = `
-import { Repository } from '${new URL('../../src/data/backups/repository.ts', import.meta.url).href}'
+import { Repository } from '${new URL('../../src/backups/agent/repository.ts', import.meta.url).href}'
 import { systemClock } from '${new URL('../../src/platform/index.ts', import.meta.url).href}'
 await new Repository(systemClock, '', JSON.parse(process.argv[1]), new AbortController().signal).store(${JSON.stringify(BACKUP)}, async (write) => {
   await write(Buffer.alloc(4_000_000))

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { codeOf } from '../../src/base/errors.ts'
-import { callApi } from '../../src/cli/session/api-client.ts'
+import { callApi } from '../../src/client/session/api-client.ts'
 import { signIn } from './support/node-api.ts'
 import { eventually, freePort, makeHome, startNode } from './support/node-process.ts'
 

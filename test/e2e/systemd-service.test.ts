@@ -3,7 +3,7 @@ import { cpSync, existsSync, mkdirSync, readFileSync, statSync, writeFileSync } 
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { SANDBOX } from '../../scripts/parts.ts'
-import { NEEDRESTART_FILE } from '../../src/cli/system-service/needrestart.ts'
+import { NEEDRESTART_FILE } from '../../src/machines/client/system-service/needrestart.ts'
 import { isLeftOut } from './support/left-out.ts'
 import { bootMachine, type Machine } from './support/machine.ts'
 import { eventually } from './support/node-process.ts'

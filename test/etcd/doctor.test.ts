@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { dirname } from 'node:path'
 import { describe, test } from 'node:test'
-import { checkEtcd } from '../../src/cli/doctor/etcd-check.ts'
+import { checkEtcd } from '../../src/machines/client/doctor/etcd-check.ts'
 import { loadConfig } from '../../src/config/index.ts'
 import { kill, Scope, skip, startExternal, startMember } from './support/etcd.ts'
 

@@ -1,5 +1,5 @@
 import { CommanderError, type CommandUnknownOpts as Command } from '@commander-js/extra-typings'
-import type { CliContext } from '../../src/cli/context.ts'
+import type { CliContext } from '../../src/client/context.ts'
 import { createProgram } from '../../src/cli/program.ts'
 import { runProgram } from '../../src/cli/run-cli.ts'
 import { codeIn } from './markdown-code.ts'

@@ -5,7 +5,7 @@ import { isPlainSite, SITE_PAGE, sourceOfPage } from '../../../src/service/defin
 import { findServerCode, serverCodeText } from '../../../src/service/definition/server-code.ts'
 import { isWebAppManifest } from '../../../src/service/definition/web-app-manifest.ts'
 import { BUNDLE_MANIFEST_NAME, exclusionOf } from '../../../src/bundles/archive/exclusions.ts'
-import { versionInSource } from '../../../src/bundles/archive/version-in-source.ts'
+import { versionInSource } from '../../../src/builds/packing/version-in-source.ts'
 import { TAR_BLOCK_BYTES, tarHeader } from '../../../src/bundles/archive/tar-header.ts'
 
 /** A file in a folder that the user dropped or selected. */

@@ -1,5 +1,5 @@
 import { useQuery } from '@tanstack/react-query'
-import type { ServiceBackupStatus } from '../../../src/data/contract/service-backups.ts'
+import type { ServiceBackupStatus } from '../../../src/backups/contract/service-backups.ts'
 import { call } from '../api/http.ts'
 import { pollEvery } from '../api/polling.ts'
 

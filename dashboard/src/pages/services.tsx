@@ -1,6 +1,6 @@
 import { TextInput } from '@mantine/core'
 import { getRouteApi, Link } from '@tanstack/react-router'
-import type { ServiceBackupStatus } from '../../../src/data/contract/service-backups.ts'
+import type { ServiceBackupStatus } from '../../../src/backups/contract/service-backups.ts'
 import { PageHeader } from '../components/page-header.tsx'
 import { BackupState } from '../components/backups/backup-state.tsx'
 import { type Column, DataTable } from '../components/data-table.tsx'

@@ -1,5 +1,5 @@
 import { RpcError } from '../../base/errors.ts'
-import { previewPrefixOf } from '../../deploy/contract/previews.ts'
+import { previewPrefixOf } from '../../pushes/contract/previews.ts'
 
 /** The only parts of the cluster that a caller may view, or may change. */
 export interface Limits {

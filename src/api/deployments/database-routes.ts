@@ -6,7 +6,7 @@ import {
   DATABASE_FORM,
   DATABASE_FORM_REQUEST,
   DATABASE_URL,
-} from '../../deploy/contract/database-schemas.ts'
+} from '../../databases/contract/database-schemas.ts'
 import { PROJECT_NAME, SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import { OPERATION } from '../../deploy/contract/operation-schemas.ts'
 import { COMMAND_EVENT, COMMAND_SECONDS_MAX } from '../../deploy/contract/service-command.ts'

@@ -1,4 +1,4 @@
-import { NODE_CHECK } from '../../deploy/contract/node-check.ts'
+import { NODE_CHECK } from '../../machines/contract/node-check.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'

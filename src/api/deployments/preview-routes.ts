@@ -9,7 +9,7 @@ import {
   PREVIEW_NAME,
   PREVIEW_SETTINGS,
   PREVIEWS,
-} from '../../deploy/contract/preview-schemas.ts'
+} from '../../pushes/contract/preview-schemas.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'

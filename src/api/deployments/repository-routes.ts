@@ -13,7 +13,7 @@ import {
   REPOSITORY,
   REPOSITORY_REQUEST,
   type RepositoryStatus,
-} from '../../deploy/contract/repository.ts'
+} from '../../pushes/contract/repository.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'

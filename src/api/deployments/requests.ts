@@ -7,7 +7,7 @@ import { SERVICE_COMMAND } from '../../deploy/contract/service-command.ts'
 import { WATCH_QUERY } from '../server/watch-query.ts'
 import { SECRET_MODES } from '../../deploy/contract/secrets.ts'
 import { RECOVERY_CHOICES } from '../../deploy/contract/recovery-choice.ts'
-import { DUMP_OPTIONS } from '../../deploy/contract/database-schemas.ts'
+import { DUMP_OPTIONS } from '../../databases/contract/database-schemas.ts'
 
 export const BEGIN_UPLOAD_BODY = z.strictObject({
   digest: DIGEST,

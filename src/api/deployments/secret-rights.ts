@@ -1,5 +1,5 @@
 import { RpcError } from '../../base/errors.ts'
-import { previewPrefixOf } from '../../deploy/contract/previews.ts'
+import { previewPrefixOf } from '../../pushes/contract/previews.ts'
 import type { SecretFacts } from '../../deploy/contract/secrets.ts'
 import { knownProjects, type Rights } from '../server/rights.ts'
 import type { RouteNeeds } from '../http-needs.ts'

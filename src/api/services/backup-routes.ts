@@ -15,7 +15,7 @@ import {
   SET_DEFAULT_BACKUPS,
   START_BACKUPS,
   STARTED_BACKUPS,
-} from '../../data/contract/service-backups.ts'
+} from '../../backups/contract/service-backups.ts'
 import { toSnakeCase } from '../../base/field-names.ts'
 import {
   DATA_UPGRADE,
@@ -24,7 +24,7 @@ import {
   RESTORE_PLAN,
   RESTORE_POINTS,
   RESTORE_REQUEST,
-} from '../../data/contract/restores.ts'
+} from '../../backups/contract/restores.ts'
 import { OPERATION } from '../../deploy/contract/operation-schemas.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'

@@ -21,7 +21,7 @@ import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
 import { linesOf } from './exec-route.ts'
 import { DATA_COPIES_QUERY, RESTORE_COPY_BODY, TRANSFER_DATA_BODY } from './requests.ts'
-import type { DumpOptions } from '../../deploy/contract/database-schemas.ts'
+import type { DumpOptions } from '../../databases/contract/database-schemas.ts'
 
 /** Idle timeout. The node sends a heartbeat every few seconds, and a transfer has no overall time limit. */
 const IDLE_MS_MAX = 60_000

@@ -15,7 +15,7 @@ import type { ArtifactFetcher, FetchOptions } from './artifact-fetcher.ts'
 import type { ArtifactSource } from './artifact-source.ts'
 import type { ArtifactStore } from './artifact-store.ts'
 import type { StoredLayer } from '../contract/artifact-uploads.ts'
-import { installOutput, requirePlatform } from '../build/install-output.ts'
+import { installOutput, requirePlatform } from './install-output.ts'
 import { type BundleOutput, OUTPUT_FOLDER } from '../contract/build.ts'
 
 export interface InstalledArtifact {

@@ -2,11 +2,18 @@ import type { Command } from '@commander-js/extra-typings'
 import { ACME_CREDENTIAL } from '../../base/bounds.ts'
 import { CliError } from '../../base/errors.ts'
 import { parseDuration } from '../../config/index.ts'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, collect, countOption, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import type { CliContext } from '../../client/context.ts'
+import {
+  type ActionWrapper,
+  collect,
+  countOption,
+  type FlagsOf,
+  withConnection,
+  withOutput,
+} from '../../client/options.ts'
 import { relativeTime, spanText } from '../../base/relative-time.ts'
-import { show, showRows } from '../output/show.ts'
-import { connect } from '../session/connect.ts'
+import { show, showRows } from '../../client/terminal/show.ts'
+import { connect } from '../../client/session/connect.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   createAcmeCredentialCommand(command).action(wrap(createAcmeCredential))

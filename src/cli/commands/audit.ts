@@ -2,12 +2,12 @@ import { type Command, Option } from '@commander-js/extra-typings'
 import type { AuditRecord } from '../../api/types.ts'
 import { ROWS_MAX } from '../../base/bounds.ts'
 import { CliError } from '../../base/errors.ts'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, countOption, type FlagsOf, withConnection, withOutput } from '../options.ts'
-import { show, showRows } from '../output/show.ts'
-import { plain } from '../output/style.ts'
-import { connect, type Session } from '../session/connect.ts'
-import { parseTime } from '../session/parse-time.ts'
+import type { CliContext } from '../../client/context.ts'
+import { type ActionWrapper, countOption, type FlagsOf, withConnection, withOutput } from '../../client/options.ts'
+import { show, showRows } from '../../client/terminal/show.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { connect, type Session } from '../../client/session/connect.ts'
+import { parseTime } from '../../client/session/parse-time.ts'
 
 type Flags = FlagsOf<typeof auditCommand>
 

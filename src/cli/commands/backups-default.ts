@@ -1,14 +1,14 @@
 import type { Command } from '@commander-js/extra-typings'
 import { CliError } from '../../base/errors.ts'
-import { BACKUP_DEFAULTS } from '../../data/contract/service-backups.ts'
-import type { CliContext } from '../context.ts'
-import { unlessMissing } from '../older-coordinators/unless-missing.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
-import { facts, show } from '../output/show.ts'
-import { plain } from '../output/style.ts'
-import { connect } from '../session/connect.ts'
-import { PREPARATION_MS_MAX } from '../session/deployment-path.ts'
-import { engineOfFormat } from '../../data/index.ts'
+import { BACKUP_DEFAULTS } from '../../backups/contract/service-backups.ts'
+import type { CliContext } from '../../client/context.ts'
+import { unlessMissing } from '../../client/session/unless-missing.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../client/options.ts'
+import { facts, show } from '../../client/terminal/show.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { connect } from '../../client/session/connect.ts'
+import { PREPARATION_MS_MAX } from '../../client/session/deployment-path.ts'
+import { engineOfFormat } from '../../databases/engines/engines.ts'
 
 export function registerDefault(command: Command, wrap: ActionWrapper): void {
   defaultCommand(command).action(wrap(run))

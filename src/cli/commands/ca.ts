@@ -1,10 +1,10 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { IssuedCertificate } from '../../api/types.ts'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import type { CliContext } from '../../client/context.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../client/options.ts'
 import { relativeTime, spanText } from '../../base/relative-time.ts'
-import { facts, show, table } from '../output/show.ts'
-import { connect } from '../session/connect.ts'
+import { facts, show, table } from '../../client/terminal/show.ts'
+import { connect } from '../../client/session/connect.ts'
 import { register as registerRotate } from './rotate-ca.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {

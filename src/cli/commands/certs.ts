@@ -1,11 +1,11 @@
 import type { Command } from '@commander-js/extra-typings'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import type { CliContext } from '../../client/context.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../client/options.ts'
 import { relativeTime } from '../../base/relative-time.ts'
-import { showRows } from '../output/show.ts'
-import { plain } from '../output/style.ts'
-import { readTextFile } from '../read-text-file.ts'
-import { connect } from '../session/connect.ts'
+import { showRows } from '../../client/terminal/show.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { readTextFile } from '../../client/read-text-file.ts'
+import { connect } from '../../client/session/connect.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   listCertsCommand(command).action(wrap(listCerts))

@@ -1,10 +1,10 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { HostFindings } from '../../api/types.ts'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
-import { show } from '../output/show.ts'
-import { plain, styler } from '../output/style.ts'
-import { connect } from '../session/connect.ts'
+import type { CliContext } from '../../client/context.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../client/options.ts'
+import { show } from '../../client/terminal/show.ts'
+import { plain, styler } from '../../client/terminal/style.ts'
+import { connect } from '../../client/session/connect.ts'
 
 type CheckedHost = HostFindings & { host: string }
 

@@ -1,7 +1,7 @@
 import type { ApiQuery } from '../../api/types.ts'
 import { codeOf, P2PError } from '../../base/errors.ts'
-import type { CliContext, Input } from '../context.ts'
-import type { Session } from '../session/connect.ts'
+import type { CliContext, Input } from '../../client/context.ts'
+import type { Session } from '../../client/session/connect.ts'
 
 const INPUT_ROUTE = 'PUT /services/{name}/exec/{run}'
 const PART_BYTES_MAX = 512 * 1024

@@ -1,8 +1,8 @@
 import type { Command } from '@commander-js/extra-typings'
 import { type ConfigKey, describeKeys, loadSettings, type NodeConfig } from '../../config/index.ts'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, type FlagsOf, withOutput } from '../options.ts'
-import { facts, show, showRows } from '../output/show.ts'
+import type { CliContext } from '../../client/context.ts'
+import { type ActionWrapper, type FlagsOf, withOutput } from '../../client/options.ts'
+import { facts, show, showRows } from '../../client/terminal/show.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   checkConfigCommand(command).action(wrap(checkConfig))

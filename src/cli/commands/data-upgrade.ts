@@ -1,10 +1,10 @@
 import type { Command } from '@commander-js/extra-typings'
-import { confirm } from '../confirm.ts'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection } from '../options.ts'
-import { plain } from '../output/style.ts'
-import { connect } from '../session/connect.ts'
-import { reportOperation } from '../session/follow/follow-operation.ts'
+import { confirm } from '../../client/confirm.ts'
+import type { CliContext } from '../../client/context.ts'
+import { type ActionWrapper, type FlagsOf, withConnection } from '../../client/options.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { connect } from '../../client/session/connect.ts'
+import { reportOperation } from '../../client/session/follow/follow-operation.ts'
 
 export function registerUpgrade(command: Command, wrap: ActionWrapper): void {
   upgradeCommand(command).action(wrap(upgrade))

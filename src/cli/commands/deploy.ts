@@ -7,20 +7,25 @@ import { askGrants } from '../deploy/ask-grants.ts'
 import { checkSource } from '../deploy/check-source.ts'
 import { confirmPlans, wantsEmptyVolumes } from '../deploy/confirm-plan.ts'
 import { confirmReplacement } from '../deploy/confirm-replacement.ts'
-import { deployBody, OMITTED_OPTIONS_HELP, withDeployment, withLocations } from '../deploy/deploy-flags.ts'
-import { grantedOf } from '../deploy/service-spec.ts'
-import { readSource } from '../deploy/folder-source.ts'
-import { loginOption } from '../deploy/host-login.ts'
-import { packAndUpload, withBundle } from '../deploy/pack-and-upload.ts'
-import { readProject } from '../deploy/project/read-project.ts'
+import {
+  deployBody,
+  OMITTED_OPTIONS_HELP,
+  withDeployment,
+  withLocations,
+} from '../../project-file/service/deploy-flags.ts'
+import { grantedOf } from '../../project-file/service/service-spec.ts'
+import { readSource } from '../../project-file/service/folder-source.ts'
+import { loginOption } from '../../project-file/service/host-login.ts'
+import { packAndUpload, withBundle } from '../../project-file/service/pack-and-upload.ts'
+import { readProject } from '../../project-file/project/read-project.ts'
 import { requestPlan } from '../deploy/request-plan.ts'
-import { requireFolder, targetOf } from '../deploy/service-folder.ts'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, collect, type FlagsOf, withChange } from '../options.ts'
+import { requireFolder, targetOf } from '../../project-file/service/service-folder.ts'
+import type { CliContext } from '../../client/context.ts'
+import { type ActionWrapper, collect, type FlagsOf, withChange } from '../../client/options.ts'
 import { changesAnything, planText } from '../output/plan-text.ts'
-import { styler } from '../output/style.ts'
-import { connect } from '../session/connect.ts'
-import { INTERRUPTED } from '../session/follow/follow-rollout.ts'
+import { styler } from '../../client/terminal/style.ts'
+import { connect } from '../../client/session/connect.ts'
+import { INTERRUPTED } from '../../client/session/follow/follow-rollout.ts'
 
 type Flags = FlagsOf<typeof deployCommand>
 
@@ -74,7 +79,7 @@ async function deploy(cli: CliContext, target: string | undefined, flags: Flags)
     throw new CliError('P2P_CLI_USAGE', '--login requires --host')
   }
   const project = await readProject(cli, target, flags)
-  if (project) return (await import('../deploy/project/deploy-project.ts')).deployProject(cli, project, flags)
+  if (project) return (await import('../deploy/deploy-project.ts')).deployProject(cli, project, flags)
   const folder = targetOf(target, flags)
   const requested = await deployBody(cli, flags)
   requireFolder(cli, folder)

@@ -1,14 +1,14 @@
 import type { Command } from '@commander-js/extra-typings'
-import { confirm } from '../confirm.ts'
-import type { CliContext } from '../context.ts'
+import { confirm } from '../../client/confirm.ts'
+import type { CliContext } from '../../client/context.ts'
 import { drainByHand } from '../older-coordinators/project-commands.ts'
-import { type ActionWrapper, type FlagsOf, withConnection } from '../options.ts'
-import { plain } from '../output/style.ts'
-import { connect, type Session } from '../session/connect.ts'
-import { INTERRUPTED } from '../session/follow/follow-rollout.ts'
-import { followOperation } from '../session/follow/follow-operation.ts'
-import { heldTasksText, type NodeTasks, readTasks } from '../session/node-tasks.ts'
-import { warnOfSwitchovers } from '../session/switchover-warnings.ts'
+import { type ActionWrapper, type FlagsOf, withConnection } from '../../client/options.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { connect, type Session } from '../../client/session/connect.ts'
+import { INTERRUPTED } from '../../client/session/follow/follow-rollout.ts'
+import { followOperation } from '../../client/session/follow/follow-operation.ts'
+import { heldTasksText, type NodeTasks, readTasks } from '../../client/session/node-tasks.ts'
+import { warnOfSwitchovers } from '../../client/session/switchover-warnings.ts'
 
 const TASK_POLL_MS = 1_000
 /** The command stops waiting for tasks after this many polls without progress. */

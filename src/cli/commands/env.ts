@@ -1,16 +1,23 @@
 import type { Command } from '@commander-js/extra-typings'
 import { CliError } from '../../base/errors.ts'
-import type { CliContext } from '../context.ts'
+import type { CliContext } from '../../client/context.ts'
 import { requestPlan } from '../deploy/request-plan.ts'
-import { type VariableFlags, variablesOf } from '../deploy/variable-flags.ts'
-import { type ActionWrapper, collect, type FlagsOf, withChange, withConnection, withOutput } from '../options.ts'
+import { type VariableFlags, variablesOf } from '../../project-file/service/variable-flags.ts'
+import {
+  type ActionWrapper,
+  collect,
+  type FlagsOf,
+  withChange,
+  withConnection,
+  withOutput,
+} from '../../client/options.ts'
 import { changesAnything, planText } from '../output/plan-text.ts'
-import { showRows } from '../output/show.ts'
-import { styler } from '../output/style.ts'
-import { connect } from '../session/connect.ts'
-import { PREPARATION_MS_MAX } from '../session/deployment-path.ts'
-import { reportRollout } from '../session/follow/report-rollout.ts'
-import { warnOfNextPush } from '../session/push-note.ts'
+import { showRows } from '../../client/terminal/show.ts'
+import { styler } from '../../client/terminal/style.ts'
+import { connect } from '../../client/session/connect.ts'
+import { PREPARATION_MS_MAX } from '../../client/session/deployment-path.ts'
+import { reportRollout } from '../../client/session/follow/report-rollout.ts'
+import { warnOfNextPush } from '../../client/session/push-note.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   listCommand(command).action(wrap(list))

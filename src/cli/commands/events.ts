@@ -2,15 +2,22 @@ import { type Command, Option } from '@commander-js/extra-typings'
 import type { ApiQuery, TimelineEvent } from '../../api/types.ts'
 import { ROWS_MAX } from '../../base/bounds.ts'
 import { EVENT_KINDS } from '../../telemetry/contract/timeline.ts'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, collectChoice, countOption, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import type { CliContext } from '../../client/context.ts'
+import {
+  type ActionWrapper,
+  collectChoice,
+  countOption,
+  type FlagsOf,
+  withConnection,
+  withOutput,
+} from '../../client/options.ts'
 import { eventText } from '../output/event-text.ts'
-import { show } from '../output/show.ts'
-import { styler } from '../output/style.ts'
-import { requestFor } from '../session/api-client.ts'
-import { connect } from '../session/connect.ts'
-import { checkFollow, followList } from '../session/follow/follow-list.ts'
-import { parseRange } from '../session/parse-time.ts'
+import { show } from '../../client/terminal/show.ts'
+import { styler } from '../../client/terminal/style.ts'
+import { requestFor } from '../../client/session/api-client.ts'
+import { connect } from '../../client/session/connect.ts'
+import { checkFollow, followList } from '../../client/session/follow/follow-list.ts'
+import { parseRange } from '../../client/session/parse-time.ts'
 
 type EventFlags = FlagsOf<typeof eventsCommand>
 

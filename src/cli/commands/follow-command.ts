@@ -1,7 +1,7 @@
 import { CliError } from '../../base/errors.ts'
 import { COMMAND_SIGNALS, type CommandEvent, type ServiceCommand } from '../../deploy/contract/service-command.ts'
-import type { CliContext, Output } from '../context.ts'
-import type { Session } from '../session/connect.ts'
+import type { CliContext, Output } from '../../client/context.ts'
+import type { Session } from '../../client/session/connect.ts'
 import { type RemoteCommand, sendInput, sendSignal } from './command-input.ts'
 
 /** Idle timeout. The node sends a heartbeat every few seconds while the command runs. */

@@ -6,11 +6,11 @@ import { connectForward, PORT_FORWARD_PROTOCOL, forwardConnection } from '../../
 import { CliError, codeOf, messageOf, P2PError } from '../../base/errors.ts'
 import { systemCode } from '../../base/system-errors.ts'
 import { systemClock } from '../../node/index.ts'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, countOption, type FlagsOf, withConnection } from '../options.ts'
-import { plain } from '../output/style.ts'
-import { connect } from '../session/connect.ts'
-import { upgradeConnection } from '../session/upgrade-connection.ts'
+import type { CliContext } from '../../client/context.ts'
+import { type ActionWrapper, countOption, type FlagsOf, withConnection } from '../../client/options.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { connect } from '../../client/session/connect.ts'
+import { upgradeConnection } from '../../client/session/upgrade-connection.ts'
 
 const LOOPBACK = '127.0.0.1'
 /** Keeps a coordinator that closes every connection from being dialled in a tight loop. */

@@ -1,11 +1,18 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import type { Gateway } from '../../api/types.ts'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, collectList, type FlagsOf, wholeNumber, withConnection, withOutput } from '../options.ts'
-import { showRows } from '../output/show.ts'
-import { plain } from '../output/style.ts'
-import { connect, type Session } from '../session/connect.ts'
-import { gatewayWarnings } from '../session/host-coverage.ts'
+import type { CliContext } from '../../client/context.ts'
+import {
+  type ActionWrapper,
+  collectList,
+  type FlagsOf,
+  wholeNumber,
+  withConnection,
+  withOutput,
+} from '../../client/options.ts'
+import { showRows } from '../../client/terminal/show.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { connect, type Session } from '../../client/session/connect.ts'
+import { gatewayWarnings } from '../../client/session/host-coverage.ts'
 
 const POLL_MS = 250
 const POLLS_MAX = 40

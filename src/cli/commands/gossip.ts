@@ -1,13 +1,13 @@
 import type { Command } from '@commander-js/extra-typings'
 import { formatBytes } from '../../base/bytes.ts'
 import type { GossipStats } from '../../node/index.ts'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import type { CliContext } from '../../client/context.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../client/options.ts'
 import { relativeTime, spanText } from '../../base/relative-time.ts'
-import { facts, show, table } from '../output/show.ts'
-import { plain } from '../output/style.ts'
-import { callMethod } from '../session/call-method.ts'
-import { connect } from '../session/connect.ts'
+import { facts, show, table } from '../../client/terminal/show.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { callMethod } from '../../client/session/call-method.ts'
+import { connect } from '../../client/session/connect.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   gossipCommand(command).action(wrap(gossip))

@@ -2,9 +2,9 @@ import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-
 import type { Host } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
 import { HOST_PROBLEMS } from '../../base/host-problems.ts'
-import { durationOf } from '../deploy/deploy-flags.ts'
-import { loginBody, loginOption } from '../deploy/host-login.ts'
-import type { CliContext } from '../context.ts'
+import { durationOf } from '../../project-file/service/deploy-flags.ts'
+import { loginBody, loginOption } from '../../project-file/service/host-login.ts'
+import type { CliContext } from '../../client/context.ts'
 import {
   type ActionWrapper,
   byteCount,
@@ -13,17 +13,17 @@ import {
   wholeNumber,
   withConnection,
   withOutput,
-} from '../options.ts'
-import { actorName } from '../output/actor-name.ts'
+} from '../../client/options.ts'
+import { actorName } from '../../client/terminal/actor-name.ts'
 import { relativeTime } from '../../base/relative-time.ts'
-import { showRows } from '../output/show.ts'
-import { plain } from '../output/style.ts'
-import { askNewSecret } from '../prompt.ts'
-import { readSecretFrom } from '../read-secret.ts'
-import { readTextFile } from '../read-text-file.ts'
-import { connect } from '../session/connect.ts'
-import { hostAdvice } from '../session/host-advice.ts'
-import { gatewayWarnings, hostCoverage, reportGateways } from '../session/host-coverage.ts'
+import { showRows } from '../../client/terminal/show.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { askNewSecret } from '../../client/prompt.ts'
+import { readSecretFrom } from '../../client/read-secret.ts'
+import { readTextFile } from '../../client/read-text-file.ts'
+import { connect } from '../../client/session/connect.ts'
+import { hostAdvice } from '../../client/session/host-advice.ts'
+import { gatewayWarnings, hostCoverage, reportGateways } from '../../client/session/host-coverage.ts'
 import { register as registerCheck } from './check-hosts.ts'
 
 /** Parses `--max-body`. "No limit" is returned as the string "any" rather than null, because Commander would turn null into an empty string. */

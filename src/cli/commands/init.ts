@@ -4,10 +4,10 @@ import { type Command, Option } from '@commander-js/extra-typings'
 import { CliError } from '../../base/errors.ts'
 import { isServiceName, nearServiceName } from '../../base/service-name.ts'
 import { linkPackage } from '../develop/link-package.ts'
-import { packageRoot } from '../develop/package-root.ts'
-import type { CliContext } from '../context.ts'
-import type { ActionWrapper, FlagsOf } from '../options.ts'
-import { styler } from '../output/style.ts'
+import { packageRoot } from '../../client/package-root.ts'
+import type { CliContext } from '../../client/context.ts'
+import type { ActionWrapper, FlagsOf } from '../../client/options.ts'
+import { styler } from '../../client/terminal/style.ts'
 
 const SUFFIX = '.template'
 
@@ -42,9 +42,9 @@ const initCommand = (command: Command) =>
 async function init(cli: CliContext, name: string | undefined, flags: FlagsOf<typeof initCommand>): Promise<void> {
   if (name !== undefined && !isServiceName(name)) throw badName(name)
   if (flags.dockerfile)
-    return (await import('../deploy/init/write-dockerfile.ts')).writeDockerfile(cli, flags.from ?? '.', name)
+    return (await import('../../project-file/init/write-dockerfile.ts')).writeDockerfile(cli, flags.from ?? '.', name)
   if (flags.from !== undefined)
-    return (await import('../deploy/init/write-project-file.ts')).writeProjectFile(cli, flags.from, name)
+    return (await import('../../project-file/init/write-project-file.ts')).writeProjectFile(cli, flags.from, name)
   if (name === undefined) {
     throw new CliError(
       'P2P_CLI_USAGE',

@@ -3,11 +3,11 @@ import type { DeploymentStatus } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
 import { strayCopyText } from '../../base/stray-copy.ts'
 import { reportStart } from '../deploy/change-service.ts'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import type { CliContext } from '../../client/context.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../client/options.ts'
 import { relativeTime } from '../../base/relative-time.ts'
-import { showRows } from '../output/show.ts'
-import { connect } from '../session/connect.ts'
+import { showRows } from '../../client/terminal/show.ts'
+import { connect } from '../../client/session/connect.ts'
 
 const RUN_STYLES = { running: 'cyan', succeeded: 'green', failed: 'red' } as const
 

@@ -1,8 +1,8 @@
 import type { Command } from '@commander-js/extra-typings'
-import type { CliContext } from '../context.ts'
+import type { CliContext } from '../../client/context.ts'
 import { runLocalCluster } from '../local/local-cluster.ts'
 import { LOCAL_DIRECTORY } from '../local/screen.ts'
-import type { ActionWrapper, FlagsOf } from '../options.ts'
+import type { ActionWrapper, FlagsOf } from '../../client/options.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   localCommand(command).action(wrap(local))

@@ -1,14 +1,14 @@
 import { type Command, Option } from '@commander-js/extra-typings'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, type FlagsOf, wholeNumber } from '../options.ts'
+import type { CliContext } from '../../client/context.ts'
+import { type ActionWrapper, type FlagsOf, wholeNumber } from '../../client/options.ts'
 import { relativeTime } from '../../base/relative-time.ts'
-import { checkedUrl } from '../session/connect.ts'
-import { chooseCredentialFile } from '../session/sign-in/credential-file.ts'
-import { DEFAULT_PROFILE, type Login, profileFiles, writeLogin } from '../session/sign-in/login-file.ts'
-import { loginLink } from '../session/sign-in/login-link.ts'
-import { signInByName } from '../session/sign-in/sign-in-by-name.ts'
-import { signInByToken } from '../session/sign-in/sign-in-by-token.ts'
-import { signIn } from '../session/sign-in/sign-in.ts'
+import { checkedUrl } from '../../client/session/connect.ts'
+import { chooseCredentialFile } from '../../client/session/sign-in/credential-file.ts'
+import { DEFAULT_PROFILE, type Login, profileFiles, writeLogin } from '../../client/session/sign-in/login-file.ts'
+import { loginLink } from '../../client/session/sign-in/login-link.ts'
+import { signInByName } from '../../client/session/sign-in/sign-in-by-name.ts'
+import { signInByToken } from '../../client/session/sign-in/sign-in-by-token.ts'
+import { signIn } from '../../client/session/sign-in/sign-in.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   loginCommand(command).action(wrap(login))

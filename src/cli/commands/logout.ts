@@ -1,10 +1,10 @@
 import type { Command } from '@commander-js/extra-typings'
 import { codeOf } from '../../base/errors.ts'
-import type { CliContext } from '../context.ts'
-import type { ActionWrapper, FlagsOf } from '../options.ts'
+import type { CliContext } from '../../client/context.ts'
+import type { ActionWrapper, FlagsOf } from '../../client/options.ts'
 import { relativeTime } from '../../base/relative-time.ts'
-import { LeaderFinder } from '../session/leader-finder.ts'
-import { DEFAULT_PROFILE, type Login, readLogin, removeLogin } from '../session/sign-in/login-file.ts'
+import { LeaderFinder } from '../../client/session/leader-finder.ts'
+import { DEFAULT_PROFILE, type Login, readLogin, removeLogin } from '../../client/session/sign-in/login-file.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   logoutCommand(command).action(wrap(logout))

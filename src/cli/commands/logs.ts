@@ -3,7 +3,7 @@ import type { ApiQuery, LogLine, Logs } from '../../api/types.ts'
 import { ROWS_MAX } from '../../base/bounds.ts'
 import { isLoggedError, loggedErrorText } from '../../base/log-error.ts'
 import { LOG_LEVELS } from '../../base/log.ts'
-import type { CliContext } from '../context.ts'
+import type { CliContext } from '../../client/context.ts'
 import {
   type ActionWrapper,
   countOption,
@@ -12,14 +12,14 @@ import {
   upperCaseWord,
   withConnection,
   withOutput,
-} from '../options.ts'
-import { show } from '../output/show.ts'
-import { type Format, plain, styler } from '../output/style.ts'
-import { requestFor } from '../session/api-client.ts'
-import { connect, type Session } from '../session/connect.ts'
-import { findProject } from '../session/find-project.ts'
-import { checkFollow, followList } from '../session/follow/follow-list.ts'
-import { parseRange } from '../session/parse-time.ts'
+} from '../../client/options.ts'
+import { show } from '../../client/terminal/show.ts'
+import { type Format, plain, styler } from '../../client/terminal/style.ts'
+import { requestFor } from '../../client/session/api-client.ts'
+import { connect, type Session } from '../../client/session/connect.ts'
+import { findProject } from '../../client/session/find-project.ts'
+import { checkFollow, followList } from '../../client/session/follow/follow-list.ts'
+import { parseRange } from '../../client/session/parse-time.ts'
 
 type LogQuery = ApiQuery<'GET /api/logs'>
 

@@ -2,13 +2,13 @@ import { type Command, Option } from '@commander-js/extra-typings'
 import type { HistoryPoint, ServicePoint } from '../../api/types.ts'
 import { formatBytes } from '../../base/bytes.ts'
 import { CliError } from '../../base/errors.ts'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import type { CliContext } from '../../client/context.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../client/options.ts'
 import { spans, sparkline } from '../output/graph.ts'
 import { relativeTime, spanText } from '../../base/relative-time.ts'
-import { show } from '../output/show.ts'
-import { plain, styler } from '../output/style.ts'
-import { connect } from '../session/connect.ts'
+import { show } from '../../client/terminal/show.ts'
+import { plain, styler } from '../../client/terminal/style.ts'
+import { connect } from '../../client/session/connect.ts'
 
 interface Graph<P extends HistoryPoint | ServicePoint> {
   name: string

@@ -1,11 +1,11 @@
 import type { Command } from '@commander-js/extra-typings'
-import type { NodeLoss } from '../../deploy/contract/node-check.ts'
-import type { CliContext } from '../context.ts'
-import { type FlagsOf, withConnection, withOutput } from '../options.ts'
-import { facts, show, table } from '../output/show.ts'
-import { plain } from '../output/style.ts'
-import { type Column, NAME } from '../output/table.ts'
-import { connect } from '../session/connect.ts'
+import type { NodeLoss } from '../../machines/contract/node-check.ts'
+import type { CliContext } from '../../client/context.ts'
+import { type FlagsOf, withConnection, withOutput } from '../../client/options.ts'
+import { facts, show, table } from '../../client/terminal/show.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { type Column, NAME } from '../../client/terminal/table.ts'
+import { connect } from '../../client/session/connect.ts'
 
 export const checkNodesCommand = (command: Command) =>
   withOutput(

@@ -1,10 +1,10 @@
 import type { Command } from '@commander-js/extra-typings'
 import { CliError } from '../../base/errors.ts'
 import { parseDuration } from '../../config/duration.ts'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, collect, type FlagsOf, withConnection } from '../options.ts'
-import { plain } from '../output/style.ts'
-import { connect } from '../session/connect.ts'
+import type { CliContext } from '../../client/context.ts'
+import { type ActionWrapper, collect, type FlagsOf, withConnection } from '../../client/options.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { connect } from '../../client/session/connect.ts'
 
 export function registerReboot(command: Command, wrap: ActionWrapper): void {
   rebootCommand(command).action(wrap(reboot))
@@ -35,7 +35,7 @@ Examples:
 
 /** `p2p nodes reboot NODE… | --all` */
 async function reboot(cli: CliContext, names: string[], flags: FlagsOf<typeof rebootCommand>): Promise<number> {
-  const { rebootMachines } = await import('../reboot/reboot.ts')
+  const { rebootMachines } = await import('../../machines/client/reboot/reboot.ts')
   if (cli.platform === 'win32') refuse('p2p nodes reboot needs the ssh of Linux or macOS. On Windows, run it in WSL')
   if (names.length > 0 === (flags.all === true)) refuse('Either name the nodes to reboot, or add --all')
   const timeoutMs = parseDuration(flags.timeout)

@@ -1,12 +1,12 @@
 import type { Command } from '@commander-js/extra-typings'
 import { CliError, codeOf } from '../../base/errors.ts'
 import { PING_COUNT_MAX, type PingResult } from '../../network/contract/ping.ts'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, countOption, type FlagsOf, withConnection, withOutput } from '../options.ts'
-import { show } from '../output/show.ts'
-import { plain } from '../output/style.ts'
-import { callMethod } from '../session/call-method.ts'
-import { connect } from '../session/connect.ts'
+import type { CliContext } from '../../client/context.ts'
+import { type ActionWrapper, countOption, type FlagsOf, withConnection, withOutput } from '../../client/options.ts'
+import { show } from '../../client/terminal/show.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { callMethod } from '../../client/session/call-method.ts'
+import { connect } from '../../client/session/connect.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   pingCommand(command).action(wrap(ping))

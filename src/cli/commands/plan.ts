@@ -1,22 +1,27 @@
 import { resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
 import { CliError } from '../../base/errors.ts'
-import { refuseContainerFlags } from '../deploy/check-options.ts'
+import { refuseContainerFlags } from '../../project-file/service/check-options.ts'
 import { checkSource } from '../deploy/check-source.ts'
 import { wantsEmptyVolumes } from '../deploy/confirm-plan.ts'
-import { deployBody, OMITTED_OPTIONS_HELP, withDeployment, withLocations } from '../deploy/deploy-flags.ts'
-import { readSource } from '../deploy/folder-source.ts'
-import { packAndUpload, withBundle } from '../deploy/pack-and-upload.ts'
-import { readProject } from '../deploy/project/read-project.ts'
+import {
+  deployBody,
+  OMITTED_OPTIONS_HELP,
+  withDeployment,
+  withLocations,
+} from '../../project-file/service/deploy-flags.ts'
+import { readSource } from '../../project-file/service/folder-source.ts'
+import { packAndUpload, withBundle } from '../../project-file/service/pack-and-upload.ts'
+import { readProject } from '../../project-file/project/read-project.ts'
 import { requestPlan } from '../deploy/request-plan.ts'
-import { isFolder, requireFolder, targetOf } from '../deploy/service-folder.ts'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { isFolder, requireFolder, targetOf } from '../../project-file/service/service-folder.ts'
+import type { CliContext } from '../../client/context.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../client/options.ts'
 import { changesAnything, planText } from '../output/plan-text.ts'
-import { show } from '../output/show.ts'
-import { styler } from '../output/style.ts'
-import { connect } from '../session/connect.ts'
-import { INTERRUPTED } from '../session/follow/follow-rollout.ts'
+import { show } from '../../client/terminal/show.ts'
+import { styler } from '../../client/terminal/style.ts'
+import { connect } from '../../client/session/connect.ts'
+import { INTERRUPTED } from '../../client/session/follow/follow-rollout.ts'
 
 const REFUSED = 1
 const CHANGES = 3
@@ -50,7 +55,7 @@ async function plan(
 ): Promise<number> {
   const project = await readProject(cli, provided, flags)
   if (project) {
-    const found = await (await import('../deploy/project/deploy-project.ts')).planProject(cli, project, flags)
+    const found = await (await import('../deploy/deploy-project.ts')).planProject(cli, project, flags)
     return found ? exitCodeOf(found) : INTERRUPTED
   }
   const target = targetOf(provided, flags)

@@ -4,10 +4,10 @@ import type { Command } from '@commander-js/extra-typings'
 import { formatBytes } from '../../base/bytes.ts'
 import { CliError } from '../../base/errors.ts'
 import { loadConfig } from '../../config/index.ts'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, type FlagsOf, optionSet, withOutput } from '../options.ts'
-import { facts, type OutputFormat, show } from '../output/show.ts'
-import type { PlotFacts } from '../storage-tools.ts'
+import type { CliContext } from '../../client/context.ts'
+import { type ActionWrapper, type FlagsOf, optionSet, withOutput } from '../../client/options.ts'
+import { facts, type OutputFormat, show } from '../../client/terminal/show.ts'
+import type { PlotFacts } from '../../client/storage-tools.ts'
 
 type PlotFlags = FlagsOf<typeof withPlot>
 

@@ -2,17 +2,24 @@ import { type Command, InvalidArgumentError } from '@commander-js/extra-typings'
 import type { Preview, PreviewSettings } from '../../api/types.ts'
 import { relativeTime, spanText } from '../../base/relative-time.ts'
 import { parseDuration } from '../../config/duration.ts'
-import { previewPrefixOf } from '../../deploy/contract/previews.ts'
+import { previewPrefixOf } from '../../pushes/contract/previews.ts'
 import { commitText } from '../../deploy/contract/source.ts'
-import { confirm } from '../confirm.ts'
-import type { CliContext } from '../context.ts'
-import { previewNameFrom } from '../deploy/project/preview.ts'
-import { type ActionWrapper, collectList, type FlagsOf, wholeNumber, withConnection, withOutput } from '../options.ts'
-import { showRows } from '../output/show.ts'
-import { plain } from '../output/style.ts'
-import { connect } from '../session/connect.ts'
-import { followPreview, requirePreviews } from '../session/follow/follow-preview.ts'
-import { INTERRUPTED } from '../session/follow/follow-rollout.ts'
+import { confirm } from '../../client/confirm.ts'
+import type { CliContext } from '../../client/context.ts'
+import { previewNameFrom } from '../../project-file/project/preview.ts'
+import {
+  type ActionWrapper,
+  collectList,
+  type FlagsOf,
+  wholeNumber,
+  withConnection,
+  withOutput,
+} from '../../client/options.ts'
+import { showRows } from '../../client/terminal/show.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { connect } from '../../client/session/connect.ts'
+import { followPreview, requirePreviews } from '../../client/session/follow/follow-preview.ts'
+import { INTERRUPTED } from '../../client/session/follow/follow-rollout.ts'
 
 /** How long `remove` waits once the removal is held up, as by a node that is offline. */
 const HELD_UP_MS_MAX = 12_000

@@ -1,14 +1,14 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { Project } from '../../api/types.ts'
 import { commitText, revisionText } from '../../deploy/contract/source.ts'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import type { CliContext } from '../../client/context.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../client/options.ts'
 import { relativeTime } from '../../base/relative-time.ts'
-import { showRows } from '../output/show.ts'
-import { STATUS_STYLES } from '../output/status-style.ts'
-import { TEXT_WIDTH_MIN } from '../output/table.ts'
-import { allServices, combinedStatus } from '../session/all-services.ts'
-import { connect } from '../session/connect.ts'
+import { showRows } from '../../client/terminal/show.ts'
+import { STATUS_STYLES } from '../../client/terminal/status-style.ts'
+import { TEXT_WIDTH_MIN } from '../../client/terminal/table.ts'
+import { allServices, combinedStatus } from '../../client/session/all-services.ts'
+import { connect } from '../../client/session/connect.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   projectsCommand(command).action(wrap(projects))

@@ -1,9 +1,9 @@
 import type { Command } from '@commander-js/extra-typings'
 import { loadConfig } from '../../config/index.ts'
-import { confirm } from '../confirm.ts'
-import type { CliContext } from '../context.ts'
-import { type FlagsOf, withUnlock } from '../options.ts'
-import { plain } from '../output/style.ts'
+import { confirm } from '../../client/confirm.ts'
+import type { CliContext } from '../../client/context.ts'
+import { type FlagsOf, withUnlock } from '../../client/options.ts'
+import { plain } from '../../client/terminal/style.ts'
 import { chooseUnlock } from '../unlock.ts'
 
 export const recoverCommand = (command: Command) =>

@@ -1,12 +1,12 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { Project } from '../../api/types.ts'
-import { confirm } from '../confirm.ts'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection } from '../options.ts'
-import { plain } from '../output/style.ts'
-import { connect, type Session } from '../session/connect.ts'
-import { PREPARATION_MS_MAX } from '../session/deployment-path.ts'
-import { forServiceOrProject } from '../session/find-project.ts'
+import { confirm } from '../../client/confirm.ts'
+import type { CliContext } from '../../client/context.ts'
+import { type ActionWrapper, type FlagsOf, withConnection } from '../../client/options.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { connect, type Session } from '../../client/session/connect.ts'
+import { PREPARATION_MS_MAX } from '../../client/session/deployment-path.ts'
+import { forServiceOrProject } from '../../client/session/find-project.ts'
 
 /** The coordinator waits this long for each service to stop. */
 const STOP_MS_MAX = 15_000

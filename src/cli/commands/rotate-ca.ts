@@ -1,13 +1,13 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { CaRotation } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
-import { confirm } from '../confirm.ts'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import { confirm } from '../../client/confirm.ts'
+import type { CliContext } from '../../client/context.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../client/options.ts'
 import { relativeTime } from '../../base/relative-time.ts'
-import { facts, show, table } from '../output/show.ts'
-import { plain } from '../output/style.ts'
-import { connect } from '../session/connect.ts'
+import { facts, show, table } from '../../client/terminal/show.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { connect } from '../../client/session/connect.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   rotateCaCommand(command).action(wrap(rotateCa))

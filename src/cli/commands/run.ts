@@ -1,5 +1,5 @@
 import type { Command } from '@commander-js/extra-typings'
-import { type ActionWrapper, type FlagsOf, withUnlock } from '../options.ts'
+import { type ActionWrapper, type FlagsOf, withUnlock } from '../../client/options.ts'
 
 export type RunFlags = FlagsOf<typeof runCommand>
 

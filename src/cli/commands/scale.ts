@@ -1,11 +1,11 @@
 import { Argument, type Command } from '@commander-js/extra-typings'
 import { confirmPlans } from '../deploy/confirm-plan.ts'
 import { requestPlan } from '../deploy/request-plan.ts'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, type FlagsOf, instanceCount, withChange } from '../options.ts'
-import { connect } from '../session/connect.ts'
-import { reportRollout } from '../session/follow/report-rollout.ts'
-import { warnOfNextPush } from '../session/push-note.ts'
+import type { CliContext } from '../../client/context.ts'
+import { type ActionWrapper, type FlagsOf, instanceCount, withChange } from '../../client/options.ts'
+import { connect } from '../../client/session/connect.ts'
+import { reportRollout } from '../../client/session/follow/report-rollout.ts'
+import { warnOfNextPush } from '../../client/session/push-note.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   scaleCommand(command).action(wrap(scale))

@@ -1,13 +1,13 @@
 import type { Command } from '@commander-js/extra-typings'
 import { CliError } from '../../base/errors.ts'
 import { isMaskable, MASKED_CHARACTERS_MIN } from '../../base/secret-forms.ts'
-import type { CliContext } from '../context.ts'
-import { parseEnvFile, readEnvFile } from '../deploy/env-file.ts'
-import { unlessMissing } from '../older-coordinators/unless-missing.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
-import { showRows } from '../output/show.ts'
-import { plain } from '../output/style.ts'
-import { connect } from '../session/connect.ts'
+import type { CliContext } from '../../client/context.ts'
+import { parseEnvFile, readEnvFile } from '../../project-file/service/env-file.ts'
+import { unlessMissing } from '../../client/session/unless-missing.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../client/options.ts'
+import { showRows } from '../../client/terminal/show.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { connect } from '../../client/session/connect.ts'
 
 /** The node sets these, so a service cannot take them from a secret. */
 const RESERVED = /^(?:PORT|HOST|P2P_.*)$/
@@ -93,7 +93,7 @@ async function valuesOf(
   const withDollar = [...byName].flatMap(([name, all]) => (all.at(-1)?.value.includes('$') ? name : []))
   const expanded =
     isForCompose && withDollar.length > 0
-      ? await (await import('../deploy/compose/compose-file.ts')).readDotEnv(cli, file, withDollar)
+      ? await (await import('../../project-file/compose/compose-file.ts')).readDotEnv(cli, file, withDollar)
       : {}
   const values = new Map<string, string>()
   for (const [name, all] of byName) {

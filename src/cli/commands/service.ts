@@ -5,29 +5,34 @@ import type { Command } from '@commander-js/extra-typings'
 import { CliError, messageOf } from '../../base/errors.ts'
 import { loadConfig, type NodeConfig } from '../../config/index.ts'
 import { dataDirectoryOf, publishedNodeState, servicesStateOf } from '../../service/index.ts'
-import { confirm } from '../confirm.ts'
+import { confirm } from '../../client/confirm.ts'
 import { confirmDowntime } from '../deploy/confirm-downtime.ts'
-import type { CliContext } from '../context.ts'
-import { APPARMOR_PROFILE, lacksProfile, PROFILE_FILE, removeProfile } from '../system-service/apparmor-profile.ts'
-import { startOnce } from '../system-service/first-start.ts'
+import type { CliContext } from '../../client/context.ts'
+import {
+  APPARMOR_PROFILE,
+  lacksProfile,
+  PROFILE_FILE,
+  removeProfile,
+} from '../../machines/client/system-service/apparmor-profile.ts'
+import { startOnce } from '../../machines/client/system-service/first-start.ts'
 import {
   type InstallPlan,
   ownCommand,
   planInstall,
   requireUsable,
   requireVisibleToLaunchd,
-} from '../system-service/install-plan.ts'
-import { managerOf, requireManager } from '../system-service/machine-manager.ts'
-import { type MachineUser, createSystemUser } from '../system-service/machine-user.ts'
-import { NEEDRESTART_FILE, NEEDRESTART_OVERRIDE } from '../system-service/needrestart.ts'
-import { findForeignFiles } from '../system-service/node-files.ts'
-import { commandLine, runTool } from '../system-service/run-tool.ts'
-import { secretNames, secretsFileWith } from '../system-service/secrets-file.ts'
-import type { ServiceManager, ServiceState } from '../system-service/service-manager.ts'
-import { SERVICE_NAME } from '../system-service/systemd-unit.ts'
-import { writeDurably } from '../system-service/write-durably.ts'
-import { type ActionWrapper, type FlagsOf, withOutput } from '../options.ts'
-import { facts, show } from '../output/show.ts'
+} from '../../machines/client/system-service/install-plan.ts'
+import { managerOf, requireManager } from '../../machines/client/system-service/machine-manager.ts'
+import { type MachineUser, createSystemUser } from '../../machines/client/system-service/machine-user.ts'
+import { NEEDRESTART_FILE, NEEDRESTART_OVERRIDE } from '../../machines/client/system-service/needrestart.ts'
+import { findForeignFiles } from '../../machines/client/system-service/node-files.ts'
+import { commandLine, runTool } from '../../client/run-tool.ts'
+import { secretNames, secretsFileWith } from '../../machines/client/system-service/secrets-file.ts'
+import type { ServiceManager, ServiceState } from '../../machines/client/system-service/service-manager.ts'
+import { SERVICE_NAME } from '../../machines/client/system-service/systemd-unit.ts'
+import { writeDurably } from '../../machines/client/system-service/write-durably.ts'
+import { type ActionWrapper, type FlagsOf, withOutput } from '../../client/options.ts'
+import { facts, show } from '../../client/terminal/show.ts'
 import { announce } from '../run-node.ts'
 
 const RUNNING_WORK = 'any job or p2p exec command that is running on this node (see p2p jobs)'

@@ -5,12 +5,19 @@ import { formatBytes } from '../../base/bytes.ts'
 import { CliError } from '../../base/errors.ts'
 import { loadConfig, type NodeConfig } from '../../config/index.ts'
 import type { Unlock } from '../../node/index.ts'
-import { confirm } from '../confirm.ts'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, type FlagsOf, optionSet, wholeNumber, withOutput, withUnlock } from '../options.ts'
-import { facts, type OutputFormat, show, showRows } from '../output/show.ts'
-import { askNewSecret, askSecret } from '../prompt.ts'
-import type { NewKey, StorageAccess, StorageCheck, StorageTools } from '../storage-tools.ts'
+import { confirm } from '../../client/confirm.ts'
+import type { CliContext } from '../../client/context.ts'
+import {
+  type ActionWrapper,
+  type FlagsOf,
+  optionSet,
+  wholeNumber,
+  withOutput,
+  withUnlock,
+} from '../../client/options.ts'
+import { facts, type OutputFormat, show, showRows } from '../../client/terminal/show.ts'
+import { askNewSecret, askSecret } from '../../client/prompt.ts'
+import type { NewKey, StorageAccess, StorageCheck, StorageTools } from '../../client/storage-tools.ts'
 import { chooseUnlock } from '../unlock.ts'
 
 type StorageFlags = FlagsOf<typeof withVault>

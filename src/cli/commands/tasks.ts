@@ -3,14 +3,21 @@ import type { ClusterNode } from '../../api/types.ts'
 import { CliError, codeOf, messageOf } from '../../base/errors.ts'
 import { plural } from '../../base/plural.ts'
 import type { TaskList } from '../../node/index.ts'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, countOption, type FlagsOf, optionSet, withConnection, withOutput } from '../options.ts'
+import type { CliContext } from '../../client/context.ts'
+import {
+  type ActionWrapper,
+  countOption,
+  type FlagsOf,
+  optionSet,
+  withConnection,
+  withOutput,
+} from '../../client/options.ts'
 import { relativeTime } from '../../base/relative-time.ts'
-import { type OutputFormat, showRows } from '../output/show.ts'
-import { plain } from '../output/style.ts'
-import { callMethod } from '../session/call-method.ts'
-import { connect, type ConnectionFlags, type Session } from '../session/connect.ts'
-import { absenceOf, countsText, type NodeTasks, readTasks, type TaskQuery } from '../session/node-tasks.ts'
+import { type OutputFormat, showRows } from '../../client/terminal/show.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { callMethod } from '../../client/session/call-method.ts'
+import { connect, type ConnectionFlags, type Session } from '../../client/session/connect.ts'
+import { absenceOf, countsText, type NodeTasks, readTasks, type TaskQuery } from '../../client/session/node-tasks.ts'
 
 type FilterFlags = FlagsOf<typeof withFilters> & ConnectionFlags
 

@@ -2,10 +2,10 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
-import { requireFolder } from '../deploy/service-folder.ts'
+import { requireFolder } from '../../project-file/service/service-folder.ts'
 import { linkPackage } from '../develop/link-package.ts'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, type FlagsOf, inspectOption } from '../options.ts'
+import type { CliContext } from '../../client/context.ts'
+import { type ActionWrapper, type FlagsOf, inspectOption } from '../../client/options.ts'
 
 /** Exit code used when the test runner is killed by a signal. */
 const KILLED_BY_SIGNAL = 1

@@ -10,11 +10,11 @@ import {
 } from '../../base/join-command.ts'
 import { plural } from '../../base/plural.ts'
 import { parseDuration } from '../../config/index.ts'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, countOption, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import type { CliContext } from '../../client/context.ts'
+import { type ActionWrapper, countOption, type FlagsOf, withConnection, withOutput } from '../../client/options.ts'
 import { relativeTime } from '../../base/relative-time.ts'
-import { show, showRows } from '../output/show.ts'
-import { connect } from '../session/connect.ts'
+import { show, showRows } from '../../client/terminal/show.ts'
+import { connect } from '../../client/session/connect.ts'
 
 const LOOPBACK_ONLY =
   'The coordinator listens only on loopback, so other machines cannot join. Change its bind_address to allow them\n'

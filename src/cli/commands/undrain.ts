@@ -1,8 +1,8 @@
 import type { Command } from '@commander-js/extra-typings'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection } from '../options.ts'
-import { plain } from '../output/style.ts'
-import { connect } from '../session/connect.ts'
+import type { CliContext } from '../../client/context.ts'
+import { type ActionWrapper, type FlagsOf, withConnection } from '../../client/options.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { connect } from '../../client/session/connect.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   undrainCommand(command).action(wrap(undrain))

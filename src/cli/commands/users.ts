@@ -2,8 +2,8 @@ import { type Command, Option } from '@commander-js/extra-typings'
 import type { InvitedUser, User, Users } from '../../api/types.ts'
 import { grantText, SERVICE_ACCOUNT_RIGHTS, USER_ROLES, type UserRole } from '../../base/identity.ts'
 import { CliError } from '../../base/errors.ts'
-import { confirm } from '../confirm.ts'
-import type { CliContext } from '../context.ts'
+import { confirm } from '../../client/confirm.ts'
+import type { CliContext } from '../../client/context.ts'
 import {
   type ActionWrapper,
   collect,
@@ -12,14 +12,14 @@ import {
   wholeNumber,
   withConnection,
   withOutput,
-} from '../options.ts'
+} from '../../client/options.ts'
 import { relativeTime } from '../../base/relative-time.ts'
-import { type OutputFormat, show, showRows } from '../output/show.ts'
-import { plain } from '../output/style.ts'
-import { reportUnreachableGateways } from '../session/host-coverage.ts'
-import { connect, type Session } from '../session/connect.ts'
-import { userPassword } from '../session/sign-in/new-password.ts'
-import { rootFingerprint } from '../session/sign-in/sign-in-by-name.ts'
+import { type OutputFormat, show, showRows } from '../../client/terminal/show.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { reportUnreachableGateways } from '../../client/session/host-coverage.ts'
+import { connect, type Session } from '../../client/session/connect.ts'
+import { userPassword } from '../../client/session/sign-in/new-password.ts'
+import { rootFingerprint } from '../../client/session/sign-in/sign-in-by-name.ts'
 
 type ProviderUser = NonNullable<Users['signed_in_by_provider']>[number]
 

@@ -1,12 +1,12 @@
 import type { Command } from '@commander-js/extra-typings'
 import { formatBytes } from '../../base/bytes.ts'
 import { COPY_LIST_MS_MAX } from '../../data/contract/data-copies.ts'
-import type { CliContext } from '../context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../options.ts'
+import type { CliContext } from '../../client/context.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../client/options.ts'
 import { relativeTime } from '../../base/relative-time.ts'
-import { show, table } from '../output/show.ts'
-import { plain } from '../output/style.ts'
-import { connect } from '../session/connect.ts'
+import { show, table } from '../../client/terminal/show.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { connect } from '../../client/session/connect.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   volumesCommand(command).action(wrap(volumes))

@@ -1,12 +1,12 @@
 import type { ClusterNode, ClusterNodes, MemberEvent } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
-import type { CliContext } from '../context.ts'
-import { createLiveText } from '../output/live-text.ts'
+import type { CliContext } from '../../client/context.ts'
+import { createLiveText } from '../../client/terminal/live-text.ts'
 import { nodeColumns, nodeStatus, nodeStyle } from '../output/node-table.ts'
-import { table } from '../output/show.ts'
-import { plain, styler } from '../output/style.ts'
-import { connect } from '../session/connect.ts'
-import { followEvents } from '../session/follow/follow-events.ts'
+import { table } from '../../client/terminal/show.ts'
+import { plain, styler } from '../../client/terminal/style.ts'
+import { connect } from '../../client/session/connect.ts'
+import { followEvents } from '../../client/session/follow/follow-events.ts'
 import type { ListFlags } from './nodes.ts'
 
 /** Shows the events of `p2p nodes --watch`. */

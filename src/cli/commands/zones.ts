@@ -1,8 +1,8 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import { CliError } from '../../base/errors.ts'
 import type { Zone, ZonePlan, ZoneSettings } from '../../gateway/contract/zones.ts'
-import { confirm } from '../confirm.ts'
-import type { CliContext } from '../context.ts'
+import { confirm } from '../../client/confirm.ts'
+import type { CliContext } from '../../client/context.ts'
 import {
   type ActionWrapper,
   collectList,
@@ -11,11 +11,11 @@ import {
   optionSet,
   withConnection,
   withOutput,
-} from '../options.ts'
-import { show, table } from '../output/show.ts'
-import { plain } from '../output/style.ts'
-import { type Column, NAME } from '../output/table.ts'
-import { connect } from '../session/connect.ts'
+} from '../../client/options.ts'
+import { show, table } from '../../client/terminal/show.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { type Column, NAME } from '../../client/terminal/table.ts'
+import { connect } from '../../client/session/connect.ts'
 
 /** The leader may wait for the provider several times. */
 const timeoutMs = 120_000

@@ -1,7 +1,7 @@
 import type { DeployPlan } from '../../api/types.ts'
-import { confirm } from '../confirm.ts'
-import type { CliContext } from '../context.ts'
-import { plain } from '../output/style.ts'
+import { confirm } from '../../client/confirm.ts'
+import type { CliContext } from '../../client/context.ts'
+import { plain } from '../../client/terminal/style.ts'
 
 /**
  * Prompts the user to grant the permissions that a service requests. Prompts only if the deploy was refused solely because of missing

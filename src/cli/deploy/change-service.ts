@@ -1,13 +1,13 @@
 import type { DeploymentStatus, Rollout } from '../../api/types.ts'
-import type { CliContext } from '../context.ts'
-import type { FlagsOf, withChange } from '../options.ts'
-import { type OutputFormat, show } from '../output/show.ts'
-import { plain } from '../output/style.ts'
-import { connect, type Session } from '../session/connect.ts'
-import { INTERRUPTED } from '../session/follow/follow-rollout.ts'
-import { reportJobRun } from '../session/follow/report-job-run.ts'
-import { reportRollout } from '../session/follow/report-rollout.ts'
-import { watchUntil } from '../session/follow/watch-until.ts'
+import type { CliContext } from '../../client/context.ts'
+import type { FlagsOf, withChange } from '../../client/options.ts'
+import { type OutputFormat, show } from '../../client/terminal/show.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { connect, type Session } from '../../client/session/connect.ts'
+import { INTERRUPTED } from '../../client/session/follow/follow-rollout.ts'
+import { reportJobRun } from '../../client/session/follow/report-job-run.ts'
+import { reportRollout } from '../../client/session/follow/report-rollout.ts'
+import { watchUntil } from '../../client/session/follow/watch-until.ts'
 
 type ChangeFlags = FlagsOf<typeof withChange>
 

@@ -1,15 +1,15 @@
 import type { Project } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
 import { plural } from '../../base/plural.ts'
-import { git } from '../../bundles/index.ts'
+import { git } from '../../builds/packing/git.ts'
 import { commitText } from '../../deploy/contract/source.ts'
-import { confirm } from '../confirm.ts'
-import type { CliContext } from '../context.ts'
-import { plain } from '../output/style.ts'
-import { allDeployments } from '../session/all-services.ts'
-import type { Session } from '../session/connect.ts'
-import { currentDeployment } from './check-options.ts'
-import type { Source } from './folder-source.ts'
+import { confirm } from '../../client/confirm.ts'
+import type { CliContext } from '../../client/context.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { allDeployments } from '../../client/session/all-services.ts'
+import type { Session } from '../../client/session/connect.ts'
+import { currentDeployment } from '../../project-file/service/check-options.ts'
+import type { Source } from '../../project-file/service/folder-source.ts'
 
 /**
  * Keeps a folder from silently replacing the service of another application, or duplicating its own. A service is named after its folder, so

@@ -1,9 +1,9 @@
 import { satisfies } from 'semver'
-import { confirm } from '../confirm.ts'
-import type { CliContext } from '../context.ts'
-import { plain } from '../output/style.ts'
-import { callMethod } from '../session/call-method.ts'
-import type { Session } from '../session/connect.ts'
+import { confirm } from '../../client/confirm.ts'
+import type { CliContext } from '../../client/context.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { callMethod } from '../../client/session/call-method.ts'
+import type { Session } from '../../client/session/connect.ts'
 
 /** The first release that adopts running services. */
 const ADOPTING_RELEASES = '>=3.5.0-0'

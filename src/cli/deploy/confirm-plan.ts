@@ -1,9 +1,9 @@
 import type { DeployPlan } from '../../api/types.ts'
-import { confirm } from '../confirm.ts'
-import type { CliContext } from '../context.ts'
+import { confirm } from '../../client/confirm.ts'
+import type { CliContext } from '../../client/context.ts'
 import { scalingConfirmations } from '../older-coordinators/scaling-confirmations.ts'
-import { plain } from '../output/style.ts'
-import type { Session } from '../session/connect.ts'
+import { plain } from '../../client/terminal/style.ts'
+import type { Session } from '../../client/session/connect.ts'
 
 /**
  * Asks the questions of plans that would otherwise be carried out.

@@ -1,9 +1,9 @@
 import type { DeployRequest } from '../../api/types.ts'
-import { confirm } from '../confirm.ts'
-import type { CliContext } from '../context.ts'
-import { plain } from '../output/style.ts'
-import type { Session } from '../session/connect.ts'
-import { currentDeployment } from './check-options.ts'
+import { confirm } from '../../client/confirm.ts'
+import type { CliContext } from '../../client/context.ts'
+import { plain } from '../../client/terminal/style.ts'
+import type { Session } from '../../client/session/connect.ts'
+import { currentDeployment } from '../../project-file/service/check-options.ts'
 
 /**
  * Catches a staging deploy that lacks `--name`: one that gives a service both a different host and different secrets. Prompts on a terminal;

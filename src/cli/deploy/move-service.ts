@@ -2,11 +2,11 @@ import type { CallOptions, DeploymentStatus } from '../../api/types.ts'
 import { P2PError } from '../../base/errors.ts'
 import { toCamelCase } from '../../base/field-names.ts'
 import { moveProgress } from '../../deploy/contract/move-progress.ts'
-import { confirm } from '../confirm.ts'
-import type { CliContext } from '../context.ts'
-import { plain } from '../output/style.ts'
-import type { Session } from '../session/connect.ts'
-import { watchUntil } from '../session/follow/watch-until.ts'
+import { confirm } from '../../client/confirm.ts'
+import type { CliContext } from '../../client/context.ts'
+import { plain } from '../../client/terminal/style.ts'
+import type { Session } from '../../client/session/connect.ts'
+import { watchUntil } from '../../client/session/follow/watch-until.ts'
 
 type MoveBody = NonNullable<CallOptions<'POST /api/deployments/{service}/move'>['body']>
 

@@ -5,11 +5,11 @@
 import { statSync } from 'node:fs'
 import { basename, resolve } from 'node:path'
 import { json } from 'node:stream/consumers'
-import { forPush } from '../../deploy/contract/push-text.ts'
-import type { PushClientInput } from '../../deploy/contract/repository.ts'
+import { forPush } from '../../pushes/contract/push-text.ts'
+import type { PushClientInput } from '../../pushes/contract/repository.ts'
 import { processContext } from '../process-context.ts'
 import { runCli } from '../run-cli.ts'
-import { projectFileOf, readProject } from './project/read-project.ts'
+import { projectFileOf, readProject } from '../../project-file/project/read-project.ts'
 
 const input = (await json(process.stdin)) as PushClientInput
 const { token, variables, project, path = '.', preview } = input

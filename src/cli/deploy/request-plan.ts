@@ -1,7 +1,7 @@
 import type { DeployPlan, DeployRequest } from '../../api/types.ts'
 import { CliError, codeOf, messageOf } from '../../base/errors.ts'
-import type { Session } from '../session/connect.ts'
-import { PREPARATION_MS_MAX } from '../session/deployment-path.ts'
+import type { Session } from '../../client/session/connect.ts'
+import { PREPARATION_MS_MAX } from '../../client/session/deployment-path.ts'
 
 /**
  * Asks the coordinator what a deploy would change.

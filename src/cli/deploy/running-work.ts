@@ -1,8 +1,8 @@
 import type { Deployments } from '../../api/types.ts'
-import type { CliContext } from '../context.ts'
-import { plain } from '../output/style.ts'
-import type { Session } from '../session/connect.ts'
-import { watchUntil } from '../session/follow/watch-until.ts'
+import type { CliContext } from '../../client/context.ts'
+import { plain } from '../../client/terminal/style.ts'
+import type { Session } from '../../client/session/connect.ts'
+import { watchUntil } from '../../client/session/follow/watch-until.ts'
 
 /**
  * Describes the jobs and `p2p exec` commands that are running on these nodes. Each run of a job has its own map key, so that two runs of the

@@ -1,6 +1,6 @@
 import type { LogEntry } from '../../base/log.ts'
-import type { CliContext } from '../context.ts'
-import { plain, styler } from '../output/style.ts'
+import type { CliContext } from '../../client/context.ts'
+import { plain, styler } from '../../client/terminal/style.ts'
 import { codeFrame, locationIn } from './code-frame.ts'
 
 const FRAMES_MAX = 5

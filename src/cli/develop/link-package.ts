@@ -11,7 +11,7 @@ import {
 import { dirname, join } from 'node:path'
 import { CliError, messageOf } from '../../base/errors.ts'
 import { systemCode } from '../../base/system-errors.ts'
-import { packageRoot } from './package-root.ts'
+import { packageRoot } from '../../client/package-root.ts'
 
 /**
  * Symlinks this installation into the folder's `node_modules`, so that editors and tests can import `p2p-core` without an install. Packages

@@ -1,12 +1,12 @@
 import type { DeployPlan, DeployRequest, ProjectPlan, ProjectRequest } from '../../api/types.ts'
-import type { CliContext } from '../context.ts'
+import type { CliContext } from '../../client/context.ts'
 import { changesAnything } from '../output/plan-text.ts'
-import { plain } from '../output/style.ts'
-import type { Session } from '../session/connect.ts'
+import { plain } from '../../client/terminal/style.ts'
+import type { Session } from '../../client/session/connect.ts'
 import { type ApplyFlags, applyDeploy, checkHosts, setHosts } from '../deploy/apply-deploy.ts'
-import type { WantedService } from '../deploy/project/project.ts'
+import type { WantedService } from '../../project-file/project/project.ts'
 import { requestPlan } from '../deploy/request-plan.ts'
-import { deployedServices } from '../deploy/compose/deployed-services.ts'
+import { deployedServices } from '../../project-file/compose/deployed-services.ts'
 
 /**
  * Plans a Compose project on a coordinator before 3.2, which knows only single services. A `node` label, which this adds to each request, keeps

@@ -1,11 +1,11 @@
 import { CliError, DeployError } from '../../base/errors.ts'
 import { spanText } from '../../base/relative-time.ts'
-import type { RestoreRequest } from '../../data/contract/restores.ts'
-import type { ServiceBackupStatus } from '../../data/contract/service-backups.ts'
-import type { CliContext } from '../context.ts'
-import { findDirectories } from '../session/backup-directories.ts'
-import type { Session } from '../session/connect.ts'
-import { followBackup } from '../session/follow/follow-backup.ts'
+import type { RestoreRequest } from '../../backups/contract/restores.ts'
+import type { ServiceBackupStatus } from '../../backups/contract/service-backups.ts'
+import type { CliContext } from '../../client/context.ts'
+import { findDirectories } from '../../client/session/backup-directories.ts'
+import type { Session } from '../../client/session/connect.ts'
+import { followBackup } from '../../client/session/follow/follow-backup.ts'
 
 /* A coordinator of 3.3 or 3.4 restores one data directory at a time. */
 

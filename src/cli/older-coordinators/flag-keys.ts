@@ -1,4 +1,4 @@
-import { SERVICE } from '../deploy/project/service-keys.ts'
+import { SERVICE } from '../../project-file/project/service-keys.ts'
 
 /* A coordinator before 3.5 words its advice for flags only. */
 

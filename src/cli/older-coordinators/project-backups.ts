@@ -1,13 +1,13 @@
 import { isDeepStrictEqual } from 'node:util'
 import { codeOf, ERROR_CODES } from '../../base/errors.ts'
-import type { BackupSettings } from '../../data/contract/service-backups.ts'
-import { settingsOfDirectory } from '../../data/contract/shared-backups.ts'
-import type { CliContext } from '../context.ts'
-import type { Member } from '../deploy/project/project.ts'
-import { plain } from '../output/style.ts'
-import { backupDirectories } from '../session/backup-directories.ts'
-import type { Session } from '../session/connect.ts'
-import { followBackup } from '../session/follow/follow-backup.ts'
+import type { BackupSettings } from '../../backups/contract/service-backups.ts'
+import { settingsOfDirectory } from '../../backups/contract/shared-backups.ts'
+import type { CliContext } from '../../client/context.ts'
+import type { Member } from '../../project-file/project/project.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { backupDirectories } from '../../client/session/backup-directories.ts'
+import type { Session } from '../../client/session/connect.ts'
+import { followBackup } from '../../client/session/follow/follow-backup.ts'
 
 /* A coordinator of 3.3 or 3.4 does not apply the backup settings of a project's file itself. */
 

@@ -1,6 +1,6 @@
 import type { DeployPlan } from '../../api/types.ts'
-import { findDeployment } from '../session/all-services.ts'
-import type { Session } from '../session/connect.ts'
+import { findDeployment } from '../../client/session/all-services.ts'
+import type { Session } from '../../client/session/connect.ts'
 
 /** A coordinator before 3.5 does not say that scaling a service with data needs confirmation. */
 export async function scalingConfirmations(

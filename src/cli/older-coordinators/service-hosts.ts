@@ -1,5 +1,5 @@
 import type { CallOptions, Operation, Rollout } from '../../api/types.ts'
-import type { Session } from '../session/connect.ts'
+import type { Session } from '../../client/session/connect.ts'
 
 type HostRequest = NonNullable<CallOptions<'PUT /api/hosts'>['body']>
 

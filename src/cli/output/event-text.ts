@@ -1,5 +1,5 @@
 import type { TimelineEvent } from '../../api/types.ts'
-import { plain, type styler } from './style.ts'
+import { plain, type styler } from '../../client/terminal/style.ts'
 
 const MARKS = { info: ['dim', '·'], warning: ['yellow', '!'], error: ['red', '✗'] } as const
 const KIND_WIDTH = 'certificate'.length

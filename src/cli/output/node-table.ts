@@ -1,11 +1,11 @@
 import type { ClusterNode } from '../../api/types.ts'
 import { describePaths } from '../../base/peer-paths.ts'
 import { formatAddress } from '../../config/address.ts'
-import type { CliContext } from '../context.ts'
+import type { CliContext } from '../../client/context.ts'
 import { isBuiltInService } from '../../base/service-name.ts'
 import { relativeTime } from '../../base/relative-time.ts'
-import type { Format } from './style.ts'
-import { type Column, NAME, TEXT_WIDTH_MIN } from './table.ts'
+import type { Format } from '../../client/terminal/style.ts'
+import { type Column, NAME, TEXT_WIDTH_MIN } from '../../client/terminal/table.ts'
 
 /** Width of the longest IPv4 address with a port. */
 const IPV4_WIDTH = 21

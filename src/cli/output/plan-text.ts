@@ -2,8 +2,8 @@ import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 import { versionText, withVersion } from '../../deploy/contract/deployment.ts'
 import type { DeployPlan } from '../../api/types.ts'
 import type { RollbackPreview } from '../../deploy/contract/rollback.ts'
-import { actorName } from './actor-name.ts'
-import { type Format, plain } from './style.ts'
+import { actorName } from '../../client/terminal/actor-name.ts'
+import { type Format, plain } from '../../client/terminal/style.ts'
 
 const NAME_WIDTH_MAX = 32
 

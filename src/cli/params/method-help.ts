@@ -1,7 +1,7 @@
 import type { JsonSchema, MethodDetails } from '../../api/types.ts'
 import { spanText } from '../../base/relative-time.ts'
-import { type Format, plain } from '../output/style.ts'
-import { renderTable } from '../output/table.ts'
+import { type Format, plain } from '../../client/terminal/style.ts'
+import { renderTable } from '../../client/terminal/table.ts'
 
 /** Builds a method's help text from its description and schema. */
 export function methodHelp(

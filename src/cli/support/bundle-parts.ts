@@ -2,8 +2,8 @@ import { arch, cpus, platform, release, totalmem } from 'node:os'
 import type { LogLine } from '../../api/types.ts'
 import { messageOf } from '../../base/errors.ts'
 import { VERSION } from '../../base/version.ts'
-import { callMethod } from '../session/call-method.ts'
-import type { Session } from '../session/connect.ts'
+import { callMethod } from '../../client/session/call-method.ts'
+import type { Session } from '../../client/session/connect.ts'
 import { redactValue } from './redact.ts'
 
 /** One file of a support bundle: JSON, without secrets. */

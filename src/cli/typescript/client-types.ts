@@ -1,4 +1,4 @@
-import type { DescribedService } from '../session/find-service.ts'
+import type { DescribedService } from '../../client/session/find-service.ts'
 import type { MethodDetails } from '../../api/types.ts'
 import { docComment, memberName, typeOfSchema } from './type-of-schema.ts'
 

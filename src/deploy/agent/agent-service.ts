@@ -31,7 +31,7 @@ import { CONTROL_TIMEOUT_MS } from '../node-control.ts'
 import type { DataRequest } from './data-moves.ts'
 import type { RejectedPlans } from './current-plan.ts'
 import type { NodeCopies } from './node-copies.ts'
-import { DUMP_OPTIONS } from '../contract/database-schemas.ts'
+import { DUMP_OPTIONS } from '../../databases/contract/database-schemas.ts'
 import type { TransferOptions } from './data-transfers.ts'
 
 /** Maximum number of concurrent user commands per node. */

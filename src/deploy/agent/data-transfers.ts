@@ -7,10 +7,12 @@ import type { Logger } from '../../base/log.ts'
 import type { Clock } from '../../base/time.ts'
 import type { HostCommand, ServiceHost } from '../../service/index.ts'
 import { type DataDirection, type ServiceCommand, TRANSFER_EXIT } from '../contract/service-command.ts'
-import { type NodeDatabases, type ServiceData, UnknownOutcome } from '../../data/index.ts'
+import type { NodeDatabases } from '../../databases/agent/node-databases.ts'
+import type { ServiceData } from '../../data/index.ts'
+import { UnknownOutcome } from '../../databases/engines/dump-file.ts'
 import { joinChunks } from '../../bundles/index.ts'
 import type { DataUsers } from './data-users.ts'
-import type { DumpOptions } from '../contract/database-schemas.ts'
+import type { DumpOptions } from '../../databases/contract/database-schemas.ts'
 
 /** A transfer is cancelled if the client neither sends nor reads anything for this long. */
 const SILENCE_MS_MAX = 60_000

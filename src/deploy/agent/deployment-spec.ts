@@ -7,7 +7,7 @@ import type { Deployment } from '../contract/deployment.ts'
 import { effectivePermissions } from '../../bundles/index.ts'
 import type { AgentClient } from './agent-client.ts'
 import type { AgentState, SecretVersion } from './agent-state.ts'
-import { withCurrentLibrary } from '../../data/index.ts'
+import { withCurrentLibrary } from '../../databases/engines/library.ts'
 
 /** Maximum number of secrets per request. It keeps the response within the message size limit even if every secret has the maximum size. */
 const SECRETS_PER_REQUEST = 8

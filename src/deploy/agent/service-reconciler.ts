@@ -17,7 +17,7 @@ import { usedServices } from '../plan/uses.ts'
 import type { JobRun } from './agent-state.ts'
 import type { DataMoves } from './data-moves.ts'
 import { specOf, type SpecNeeds } from './deployment-spec.ts'
-import type { NodeReplicas } from './replicas/node-replicas.ts'
+import type { NodeReplicas } from '../../databases/agent/node-replicas.ts'
 
 /** Backoff after failed attempts. */
 const RETRY = { minMs: 1_000, maxMs: 60_000 }

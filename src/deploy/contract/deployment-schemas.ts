@@ -6,7 +6,7 @@ import { DAY_MS, HOUR_MS } from '../../base/time.ts'
 import { USE_NAME, USE_NAME_RULE, USE_TARGET, USE_TARGET_RULE } from '../../base/uses.ts'
 import { VARIABLE_CHARACTERS_MAX, VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/variables.ts'
 import { GRANTED } from '../../service/contract/permissions.ts'
-import { DATABASE, REPLICATION_STATUS } from './database-schemas.ts'
+import { DATABASE, REPLICATION_STATUS } from '../../databases/contract/database-schemas.ts'
 import { SOURCE_CHARACTERS_MAX } from './source.ts'
 
 /* Schemas for the desired state. The contents of `config` and the labels are user-defined; everything else is bounded. */

@@ -4,7 +4,7 @@ import { cutReason } from '../../base/cut-text.ts'
 import { FAILURE_CAUSES } from '../../base/failure-cause.ts'
 import type { Internal } from '../../base/field-names.ts'
 import { RELEASE_STATES } from './deployment-schemas.ts'
-import { REPLICA_REPORT } from './replication.ts'
+import { REPLICA_REPORT } from '../../databases/contract/replication.ts'
 
 /** Maximum number of assignments per node. */
 const ASSIGNMENTS_MAX = 512

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
 import { ROLLOUT } from './deployment-schemas.ts'
-import { BUILD_LOG } from './build.ts'
+import { BUILD_LOG } from '../../builds/contract/build.ts'
 
 export const OPERATION_STATE = z.enum(['running', 'succeeded', 'failed'])
 

@@ -2,11 +2,11 @@ import { z } from 'zod'
 import { DATABASE_LOGINS } from '../../base/databases.ts'
 import { USER_ROLES } from '../../base/identity.ts'
 import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
-import { BACKUP_SETTINGS } from '../../data/contract/service-backups.ts'
+import { BACKUP_SETTINGS } from '../../backups/contract/service-backups.ts'
 import { OPERATION, OPERATION_STATE, STEP_STATE } from './operation-schemas.ts'
 import { DEPLOY_PLAN, DEPLOY_REQUEST, PROJECT_NAME, ROLLOUT, SERVICE_NAME, SOURCE } from './deployment-schemas.ts'
-import { BUILD } from './build.ts'
-import { PREVIEW_NAME } from './preview-schemas.ts'
+import { BUILD } from '../../builds/contract/build.ts'
+import { PREVIEW_NAME } from '../../pushes/contract/preview-schemas.ts'
 
 export const PROJECT_SERVICES_MAX = 128
 

@@ -4,7 +4,7 @@ import type { DeployRequest, MoveRequest } from './deployment.ts'
 import type { HostSteps } from './host-steps.ts'
 import type { OperationStatus } from './operation.ts'
 import type * as schemas from './project-schemas.ts'
-import type { RevisionBuild } from './build.ts'
+import type { RevisionBuild } from '../../builds/contract/build.ts'
 import type { DeployRights } from './rights.ts'
 
 export type ProjectPlan = Internal<typeof schemas.PROJECT_PLAN>

@@ -16,7 +16,7 @@ import { listVolumes, type VolumeListNeeds } from './list-volumes.ts'
 import type { OperationStatus } from '../contract/operation.ts'
 import type { Replacement } from './operations/data-replacements.ts'
 import type { ServiceMover, ServiceMoverNeeds } from './service-mover.ts'
-import { standbyOn } from '../contract/replication.ts'
+import { standbyOn } from '../../databases/contract/replication.ts'
 
 const LISTED = z.object({ copies: z.array(DATA_COPY) })
 const MEASURED = z.object({ size_bytes: z.number(), has_data: z.boolean().optional() })

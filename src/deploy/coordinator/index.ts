@@ -1,8 +1,1 @@
-export { createDeployCoordinator, type DeployCoordinator } from './deploy-coordinator.ts'
 export type { OrchestratorArtifacts } from './orchestrator-artifacts.ts'
-export { createUpgradeCoordinator, type UpgradeCoordinator } from '../upgrade/upgrade-coordinator.ts'
-export { watchUpgrades } from '../upgrade/watch-upgrades.ts'
-export { ClusterRepositories } from './repositories/cluster-repositories.ts'
-export { findForge, sendCommitStatus } from './repositories/forge.ts'
-export { listBranches } from './repositories/git-remote.ts'
-export { runPushJob } from './repositories/push-job.ts'

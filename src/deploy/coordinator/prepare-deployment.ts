@@ -17,7 +17,7 @@ import {
   databaseRefusals,
   dataProblem,
   missingServer,
-} from './databases/database-checks.ts'
+} from '../../databases/coordinator/database-checks.ts'
 import type { ContractOfBundle } from './known-contracts.ts'
 import { changeTo, deploymentOf, planDeployment, type PlanNode, type ServicePlan } from '../plan/index.ts'
 import {
@@ -34,8 +34,8 @@ import {
   interruptedStartWarnings,
   withEngineLabel,
 } from './container-checks.ts'
-import { unmountedDataWarnings } from './backups/left-out.ts'
-import { majorVersionProblem } from './backups/major-upgrade.ts'
+import { unmountedDataWarnings } from '../../backups/coordinator/left-out.ts'
+import { majorVersionProblem } from '../../backups/coordinator/major-upgrade.ts'
 import { limitRefusals } from './limited-deploy.ts'
 import { applyChanges, keptFrom, nextDeployment } from './next-deployment.ts'
 import { releaseRefusals, releaseRemarks, releaseSettings } from './release-command.ts'
@@ -56,7 +56,7 @@ import {
 } from './volume-checks.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { PlanReport } from '../model.ts'
-import { copiesRemarks } from './databases/copies-checks.ts'
+import { copiesRemarks } from '../../databases/coordinator/copies-checks.ts'
 
 export interface PreparationInput {
   request: DeployRequest

@@ -17,8 +17,6 @@ import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { DataProblem } from '../contract/deployment.ts'
 import {
   AWAY_GRACE_MS,
-  type BackedUpData,
-  backedUpMs,
   deploymentOf,
   healthyCount,
   idleAssignment,
@@ -33,12 +31,13 @@ import {
   usePermits,
   withoutNode,
 } from '../plan/index.ts'
+import { type BackedUpData, backedUpMs } from '../../backups/plan/backup-cover.ts'
 import type { SignedPlan } from '../signed-plan.ts'
 import type { DesiredState } from './desired-state.ts'
 import { heldPlan } from './held-plan.ts'
 import { PlanSender } from './plan-sender.ts'
 import type { siteHostnames } from './site-hostnames.ts'
-import { standbyOn } from '../contract/replication.ts'
+import { standbyOn } from '../../databases/contract/replication.ts'
 
 const CALL_TIMEOUT_MS = 10_000
 /** Delay before a reconciliation pass is retried if its result could not be stored, for example because the disk was full. */

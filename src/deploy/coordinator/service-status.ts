@@ -6,11 +6,11 @@ import type { AssignmentReport, Lease, PlanReport } from '../model.ts'
 import { type RolloutStatus, type DeploymentStatus, visibleDeployment } from '../contract/deployment.ts'
 import { deploymentOf, isKeptStopped, movePhase, type ServicePlan } from '../plan/index.ts'
 import { isPinnedToData } from '../plan/data-problem.ts'
-import { dataSource } from '../plan/data-source.ts'
+import { dataSource } from '../../databases/plan/data-source.ts'
 import { usesDataOn } from '../plan/move.ts'
 import type { Placement } from './reconciler.ts'
-import { standbyOn } from '../contract/replication.ts'
-import { replicationStatus } from './databases/replication-status.ts'
+import { standbyOn } from '../../databases/contract/replication.ts'
+import { replicationStatus } from '../../databases/coordinator/replication-status.ts'
 
 export interface StatusInput {
   plan: ServicePlan

@@ -27,7 +27,7 @@ import {
 import { groupPlans } from '../plan/move-group.ts'
 import type { RollbackPreview, RollbackRequest } from '../contract/rollback.ts'
 import type { RetainedBundles } from './retained-versions.ts'
-import type { ClusterCheck } from './node-check/cluster-check.ts'
+import type { ClusterCheck } from '../../machines/coordinator/cluster-check.ts'
 import { requirePreviewLimit } from './limited-deploy.ts'
 import { assumedPlan, type PreparedDeployment } from './prepare-deployment.ts'
 import {

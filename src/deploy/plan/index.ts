@@ -34,15 +34,4 @@ export { diffDeployments } from './diff-deployments.ts'
 export { planDeployment, type PlanDeploymentInput, type RefusalCode } from './plan-deployment.ts'
 export { versionGoesBackwards } from './version.ts'
 export { healthyCount } from './instance-health.ts'
-export {
-  afterAttempt,
-  type AttemptResult,
-  type Heads,
-  planPushes,
-  type Push,
-  type PushAction,
-  type PushQuestion,
-  queued,
-} from './pushes.ts'
 export { placesOf, writerOf } from './writer.ts'
-export { type BackedUpData, backedUpMs, backupCover, type BackupStore, storeNode } from './backup-cover.ts'

@@ -23,8 +23,8 @@ import {
 } from './service-plan.ts'
 import { stepRollout } from './step-rollout.ts'
 import { withStrays } from './stray-copies.ts'
-import { replicationDueMs, stepReplicatedPlan, withReplication } from './replication/replicated-plan.ts'
-import { rolloutHold } from './replication/standby-updates.ts'
+import { replicationDueMs, stepReplicatedPlan, withReplication } from '../../databases/plan/replicated-plan.ts'
+import { rolloutHold } from '../../databases/plan/standby-updates.ts'
 
 export interface ReconcileInput {
   /**

@@ -4,8 +4,8 @@ import type { Assignment } from '../model.ts'
 import { resumeJob } from './job.ts'
 import { beginRollout, immediateRollout } from './rollout.ts'
 import { changeTo, deploymentOf, type PlannedNode, type ServicePlan } from './service-plan.ts'
-import { standbyOn } from '../contract/replication.ts'
-import { afterRecovery } from './replication/step-replication.ts'
+import { standbyOn } from '../../databases/contract/replication.ts'
+import { afterRecovery } from '../../databases/plan/step-replication.ts'
 
 /** A node's current plan, as signed by the coordinator. */
 export interface KnownPlan {

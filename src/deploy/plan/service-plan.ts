@@ -9,7 +9,7 @@ import type { PlacementInput } from './place.ts'
 import { beginRelease, isReleasing, type ReleaseRun } from './release.ts'
 import { beginRollout, immediateRollout, isKeptStopped, type Rollout } from './rollout.ts'
 import { cancelRollout } from './step-rollout.ts'
-import type { Replication } from '../contract/replication.ts'
+import type { Replication } from '../../databases/contract/replication.ts'
 
 /**
  * Everything the coordinator stores about one service, as plain JSON. It is stored before being acted on, so a coordinator that is killed at

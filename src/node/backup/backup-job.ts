@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import { messageOf, StorageError } from '../../base/errors.ts'
 import type { BackupTarget } from '../../config/index.ts'
-import type { VaultResponse } from '../../data/contract/hosted-vaults.ts'
+import type { VaultResponse } from '../../backups/contract/hosted-vaults.ts'
 import { systemClock } from '../../platform/index.ts'
 import { storeBackup, type UnlockKey } from '../../storage/index.ts'
 import { drillBackup } from './drill.ts'

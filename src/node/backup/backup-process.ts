@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process'
 import { messageOf } from '../../base/errors.ts'
 import { type Clock, idleTimer } from '../../base/time.ts'
 import { asWorkload } from '../../platform/os/index.ts'
-import { backupProcessEntry } from '../release-files.ts'
+import { backupProcessEntry } from '../../platform/release-files.ts'
 import type { BackupJob, DestinationResult, NodeAnswer, NodeQuestion } from './backup-job.ts'
 import type { AskNode } from './open-place.ts'
 

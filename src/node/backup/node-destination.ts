@@ -3,7 +3,7 @@ import type { NodeId, NodeIdentity } from '../../base/identity.ts'
 import { isOnline, type Membership } from '../../base/member.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
-import { VAULT_RESPONSE } from '../../data/contract/hosted-vaults.ts'
+import { VAULT_RESPONSE } from '../../backups/contract/hosted-vaults.ts'
 import { type Caller, contextOfNode } from '../../service/index.ts'
 import type { AskNode } from './open-place.ts'
 

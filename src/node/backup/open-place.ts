@@ -6,7 +6,7 @@ import {
   VAULT_CHUNK_BYTES,
   type VaultRequest,
   type VaultResponse,
-} from '../../data/contract/hosted-vaults.ts'
+} from '../../backups/contract/hosted-vaults.ts'
 import { systemFiles } from '../../platform/index.ts'
 import { type BackupDestination, directoryDestination, s3Destination } from '../../storage/index.ts'
 

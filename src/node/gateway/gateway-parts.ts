@@ -14,7 +14,7 @@ import { systemClock as clock, systemFiles as files, systemRandom as random } fr
 import type { ServiceDefinition, ServiceManager } from '../../service/index.ts'
 import type { ClusterAccess } from '../join-cluster.ts'
 import type { NodeOptions } from '../options.ts'
-import { gatewayLaunchCommand } from '../release-files.ts'
+import { gatewayLaunchCommand } from '../../platform/release-files.ts'
 
 /** The components of a node that route HTTP requests to services. */
 export interface GatewayParts {

@@ -17,15 +17,10 @@ import {
   imageFailure,
   layersOf,
 } from '../../bundles/index.ts'
-import {
-  createArtifactExchange,
-  createDeployAgent,
-  createUpgradeAgent,
-  deploymentsIn,
-  NodeBuilds,
-  type NodeVerifier,
-  type ReleaseControl,
-} from '../../deploy/index.ts'
+import { createArtifactExchange, createDeployAgent, deploymentsIn, type NodeVerifier } from '../../deploy/index.ts'
+import { createUpgradeAgent } from '../../upgrades/agent/upgrade-agent.ts'
+import { NodeBuilds } from '../../builds/agent/node-builds.ts'
+import type { ReleaseControl } from '../../upgrades/agent/release-control.ts'
 import { createServiceData, installationId } from '../../data/index.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import { diskFacts, systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
@@ -45,7 +40,7 @@ import {
 import { createRecovery, type Vault } from '../../storage/index.ts'
 import type { Control } from '../control/control.ts'
 import type { ComponentStack } from '../lifecycle.ts'
-import { buildTool, folderThreadUrl } from '../release-files.ts'
+import { buildTool, folderThreadUrl } from '../../platform/release-files.ts'
 import { releasesDirectory, requireCoordinatorSupport } from '../upgrade/release-control.ts'
 import { BundleMirror } from './bundle-mirror.ts'
 

@@ -8,12 +8,9 @@ import type { Projects } from '../../deploy/contract/project.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { ClusterRecovery } from '../../deploy/contract/recovery.ts'
 import type { Secrets } from '../../deploy/contract/secrets.ts'
-import type { ServiceBackups } from '../../data/contract/service-backups.ts'
-import {
-  createDeployCoordinator,
-  type DeployCoordinator,
-  createUpgradeCoordinator,
-} from '../../deploy/coordinator/index.ts'
+import type { ServiceBackups } from '../../backups/contract/service-backups.ts'
+import { createDeployCoordinator, type DeployCoordinator } from '../coordinator/deploy-coordinator.ts'
+import { createUpgradeCoordinator } from '../../upgrades/coordinator/upgrade-coordinator.ts'
 import type { ArtifactRepository } from '../../bundles/index.ts'
 import { systemClock as clock, systemRandom as random } from '../../platform/index.ts'
 import type { ServiceDefinition } from '../../service/index.ts'

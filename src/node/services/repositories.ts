@@ -1,10 +1,7 @@
-import {
-  ClusterRepositories,
-  findForge,
-  listBranches,
-  runPushJob,
-  sendCommitStatus,
-} from '../../deploy/coordinator/index.ts'
+import { ClusterRepositories } from '../../pushes/coordinator/repositories/cluster-repositories.ts'
+import { findForge, sendCommitStatus } from '../../pushes/coordinator/repositories/forge.ts'
+import { listBranches } from '../../pushes/coordinator/repositories/git-remote.ts'
+import { runPushJob } from '../../pushes/coordinator/repositories/push-job.ts'
 import type { GatewayAdmin } from '../../gateway/contract/gateway-admin.ts'
 import { dashboardOrigin, httpsPortOf } from '../../gateway/index.ts'
 import { diskFacts, systemClock as clock, systemRandom as random } from '../../platform/index.ts'
@@ -13,7 +10,7 @@ import type { Finding } from '../../telemetry/contract/problem.ts'
 import { formatHostPort } from '../../transport/index.ts'
 import type { ControlPlaneNeeds } from '../control/coordinator-parts.ts'
 import type { NodeOptions } from '../options.ts'
-import { pushClient } from '../release-files.ts'
+import { pushClient } from '../../platform/release-files.ts'
 import type { Orchestration } from './orchestration.ts'
 import { repositoryProblems } from './repository-problems.ts'
 

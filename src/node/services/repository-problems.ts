@@ -1,7 +1,7 @@
 import { MINUTE_MS } from '../../base/time.ts'
-import { APPROVER_TEXTS } from '../../deploy/contract/push-text.ts'
+import { APPROVER_TEXTS } from '../../pushes/contract/push-text.ts'
 import { commitText } from '../../deploy/contract/source.ts'
-import type { ClusterRepositories } from '../../deploy/coordinator/index.ts'
+import type { ClusterRepositories } from '../../pushes/coordinator/repositories/cluster-repositories.ts'
 import type { Finding } from '../../telemetry/contract/problem.ts'
 
 /** A forge that misses a poll or two raises no alert. */

@@ -8,7 +8,7 @@ import type { Caller } from '../../service/index.ts'
 import { createTaskQueue, type TaskQueue } from '../../tasks/index.ts'
 import type { TaskCalls } from '../../tasks/thread/index.ts'
 import { storeThreads } from '../../telemetry/index.ts'
-import { logStoreThreadUrl } from '../release-files.ts'
+import { logStoreThreadUrl } from '../../platform/release-files.ts'
 
 const KEY = 'tasks/key'
 const KEY_BYTES = 32

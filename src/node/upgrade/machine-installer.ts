@@ -13,10 +13,10 @@ import type { RenewableCredentials } from '../../pki/index.ts'
 import { systemFiles as files } from '../../platform/index.ts'
 import type { Architecture } from '../../base/architecture.ts'
 import type { MachineInstaller, ReleaseDownload } from '../../api/index.ts'
-import { type Build, foreignBuild } from './foreign-build.ts'
-import { type NodeLibraries, nodeLibraries } from './node-libraries.ts'
-import { type ReleaseArchive, writeReleaseArchive } from './release-archive.ts'
-import { releaseDirectory } from '../release-files.ts'
+import { type Build, foreignBuild } from '../../upgrades/releases/foreign-build.ts'
+import { type NodeLibraries, nodeLibraries } from '../../upgrades/releases/node-libraries.ts'
+import { type ReleaseArchive, writeReleaseArchive } from '../../upgrades/releases/release-archive.ts'
+import { releaseDirectory } from '../../platform/release-files.ts'
 
 /** Maximum number of concurrent downloads. Any additional machines must retry later. Each download uses a file descriptor and some buffers. */
 const DOWNLOADS_MAX = 64

@@ -16,15 +16,15 @@ import type { NodeRole } from '../../base/identity.ts'
 import { VERSION } from '../../base/version.ts'
 import {
   parsePointer,
-  type ReleaseControl,
   type ReleasePointer,
   releaseToStart,
   type ReleaseVersion,
-} from '../../deploy/index.ts'
+} from '../../upgrades/agent/release-pointer.ts'
+import type { ReleaseControl } from '../../upgrades/agent/release-control.ts'
 import { canReplaceProcess, replaceProcess } from '../../platform/os/index.ts'
-import { placePackages } from './release-archive.ts'
+import { placePackages } from '../../upgrades/releases/release-archive.ts'
 import type { ReleaseFiles } from './successor-check.ts'
-import { installedDirectory, installedPackage, launcherPath, releaseDirectory } from '../release-files.ts'
+import { installedDirectory, installedPackage, launcherPath, releaseDirectory } from '../../platform/release-files.ts'
 
 /** Environment variable that tells bin/p2p.cjs which release directory to load. */
 const RELEASE_VARIABLE = 'P2P_PROGRAM'

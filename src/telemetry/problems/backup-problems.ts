@@ -1,5 +1,5 @@
 import type { Member } from '../../base/member.ts'
-import { destinationOf, type ServiceBackupStatus } from '../../data/contract/service-backups.ts'
+import { destinationOf, type ServiceBackupStatus } from '../../backups/contract/service-backups.ts'
 import type { Finding } from '../contract/problem.ts'
 import type { DeployedService } from '../timeline/deployment-events.ts'
 import { sentence, spanText } from './wording.ts'

@@ -2,7 +2,7 @@ import { type ControlStore, getJson, jsonValue, type StoreWrite } from '../../ba
 import type { NodeId } from '../../base/identity.ts'
 import type { Member, Membership } from '../../base/member.ts'
 import type { Clock } from '../../base/time.ts'
-import type { ServiceBackups } from '../../data/contract/service-backups.ts'
+import type { ServiceBackups } from '../../backups/contract/service-backups.ts'
 import type { LogLine } from '../contract/log-line.ts'
 import type { Finding, ProblemList, ProblemSource } from '../contract/problem.ts'
 import type { DeployedService } from '../timeline/deployment-events.ts'

@@ -1,4 +1,4 @@
-import { hasRunningStandby } from '../../deploy/contract/database-schemas.ts'
+import { hasRunningStandby } from '../../databases/contract/database-schemas.ts'
 import type { Finding } from '../contract/problem.ts'
 import type { DeployedService } from '../timeline/deployment-events.ts'
 

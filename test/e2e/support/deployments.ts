@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { request } from 'node:https'
 import { join } from 'node:path'
-import { packBundle } from '../../../src/bundles/index.ts'
+import { packBundle } from '../../../src/builds/packing/pack-bundle.ts'
 import type { NodeApi } from './node-api.ts'
 import { eventually } from './node-process.ts'
 

@@ -14,7 +14,7 @@ import { createGatewayAgent, createTunnelServer, GatewayProcess, OpenTunnels } f
 import { createRecordSigner, createRecordVerifier } from '../../../src/network/index.ts'
 import { gatewayAuthority } from '../../../src/node/gateway/gateway-control.ts'
 import { createHostProbes } from '../../../src/node/gateway/host-probes.ts'
-import { gatewayLaunchCommand } from '../../../src/node/release-files.ts'
+import { gatewayLaunchCommand } from '../../../src/platform/release-files.ts'
 import { createCertificateAuthority } from '../../../src/pki/coordinator/index.ts'
 import { createCsr, generateNodeKey } from '../../../src/pki/x509/csr.ts'
 import { systemClock as clock, systemFiles, systemRandom as random } from '../../../src/platform/index.ts'

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import type { CliContext } from '../../../src/cli/context.ts'
-import { buildsOnNode } from '../../../src/cli/deploy/image/choose-builder.ts'
-import type { Session } from '../../../src/cli/session/connect.ts'
+import type { CliContext } from '../../../src/client/context.ts'
+import { buildsOnNode } from '../../../src/project-file/images/choose-builder.ts'
+import type { Session } from '../../../src/client/session/connect.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 test('a node builds an image if the file asks for it, or if this machine cannot', async (t) => {

@@ -3,10 +3,10 @@ import { execFileSync } from 'node:child_process'
 import { chmodSync, chownSync, existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, test, type TestContext } from 'node:test'
-import { runCached } from '../../../src/cli/code-cache.ts'
+import { runCached } from '../../../src/client/code-cache.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
-const MODULE = new URL('../../../src/cli/code-cache.ts', import.meta.url).href
+const MODULE = new URL('../../../src/client/code-cache.ts', import.meta.url).href
 const OTHER_USER = 12_345
 const asRoot = { skip: process.geteuid?.() !== 0 }
 

@@ -3,8 +3,8 @@ import { PassThrough } from 'node:stream'
 import { test } from 'node:test'
 import { RpcError } from '../../../src/base/errors.ts'
 import { hasInput, isTooOld, sendInput, sendSignal } from '../../../src/cli/commands/command-input.ts'
-import { requestFor, type RouteArguments } from '../../../src/cli/session/api-client.ts'
-import type { Session } from '../../../src/cli/session/connect.ts'
+import { requestFor, type RouteArguments } from '../../../src/client/session/api-client.ts'
+import type { Session } from '../../../src/client/session/connect.ts'
 
 type Route = 'PUT /services/{name}/exec/{run}'
 

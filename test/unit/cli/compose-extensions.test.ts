@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { composeExtensions } from '../../../src/cli/deploy/compose/compose-extensions.ts'
+import { composeExtensions } from '../../../src/project-file/compose/compose-extensions.ts'
 
 test("a service's backup settings override its project's, and name the project's secrets", () => {
   const { backups, problems } = composeExtensions(

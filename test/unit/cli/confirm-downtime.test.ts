@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
 import { test } from 'node:test'
-import type { CliContext } from '../../../src/cli/context.ts'
+import type { CliContext } from '../../../src/client/context.ts'
 import { confirmDowntime } from '../../../src/cli/deploy/confirm-downtime.ts'
 
 /** Returns the output and outcome for the typed answer. Undefined simulates a script. */

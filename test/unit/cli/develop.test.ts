@@ -9,7 +9,7 @@ import { DevScreen } from '../../../src/cli/develop/dev-screen.ts'
 import { browserCommand } from '../../../src/cli/develop/open-browser.ts'
 import { Reloader } from '../../../src/cli/develop/reloader.ts'
 import { watchFolder } from '../../../src/cli/develop/watch-folder.ts'
-import type { CliContext } from '../../../src/cli/index.ts'
+import type { CliContext } from '../../../src/client/context.ts'
 
 function temporaryFolder(t: TestContext): string {
   const folder = realpathSync(mkdtempSync(join(tmpdir(), 'p2p-develop-')))

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { before, test, type TestContext } from 'node:test'
-import { rootFingerprint } from '../../../src/cli/session/sign-in/sign-in-by-name.ts'
+import { rootFingerprint } from '../../../src/client/session/sign-in/sign-in-by-name.ts'
 import { fakeUser } from './fake-context.ts'
 import { problem, stubNode, type TestAuthority, testAuthority } from './stub-node.ts'
 

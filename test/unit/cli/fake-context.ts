@@ -4,7 +4,9 @@ import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import type { TestContext } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { type CliContext, type NodeRunner, runCli } from '../../../src/cli/index.ts'
+import type { CliContext } from '../../../src/client/context.ts'
+import type { NodeRunner } from '../../../src/client/node-runner.ts'
+import { runCli } from '../../../src/cli/index.ts'
 
 /** 2026-01-02 03:04:05 UTC. */
 export const NOW_MS = Date.UTC(2026, 0, 2, 3, 4, 5)

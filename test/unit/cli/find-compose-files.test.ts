@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { delimiter } from 'node:path'
 import { test } from 'node:test'
-import type { CliContext } from '../../../src/cli/context.ts'
-import { findComposeFiles } from '../../../src/cli/deploy/compose/find-compose-files.ts'
+import type { CliContext } from '../../../src/client/context.ts'
+import { findComposeFiles } from '../../../src/project-file/compose/find-compose-files.ts'
 import { folderWith } from '../bundles/image/support.ts'
 
 const BOTH = { 'compose.yaml': '', 'compose.override.yaml': '' }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { readSource } from '../../../src/cli/deploy/folder-source.ts'
+import { readSource } from '../../../src/project-file/service/folder-source.ts'
 import { commitFolder, runGit } from '../../support/git-repository.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { writeFolder } from '../bundles/archive/support.ts'

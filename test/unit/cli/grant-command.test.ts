@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ProjectPlan } from '../../../src/api/types.ts'
-import { withGrantCommand } from '../../../src/cli/deploy/project/grant-command.ts'
+import { withGrantCommand } from '../../../src/project-file/project/grant-command.ts'
 
 const refused = (grant: string[]) => ({
   refusals: [

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import type { CliContext } from '../../../src/cli/context.ts'
-import { parseImageReference } from '../../../src/cli/deploy/image/image-reference.ts'
-import { registryLogin } from '../../../src/cli/deploy/image/registry-login.ts'
+import type { CliContext } from '../../../src/client/context.ts'
+import { parseImageReference } from '../../../src/project-file/images/image-reference.ts'
+import { registryLogin } from '../../../src/project-file/images/registry-login.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 test('reads image names as Docker does', () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { parseProjectFile } from '../../../src/cli/deploy/project/project-file.ts'
+import { parseProjectFile } from '../../../src/project-file/project/project-file.ts'
 import { writeFolder } from '../bundles/archive/support.ts'
 import { fakeUser } from './fake-context.ts'
 

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Operation, Project } from '../../../src/api/types.ts'
 import { CliError } from '../../../src/base/errors.ts'
-import type { CliContext } from '../../../src/cli/context.ts'
-import { combinedStatus } from '../../../src/cli/session/all-services.ts'
-import type { Session } from '../../../src/cli/session/connect.ts'
-import { followOperation } from '../../../src/cli/session/follow/follow-operation.ts'
-import { addressLines } from '../../../src/cli/session/host-advice.ts'
+import type { CliContext } from '../../../src/client/context.ts'
+import { combinedStatus } from '../../../src/client/session/all-services.ts'
+import type { Session } from '../../../src/client/session/connect.ts'
+import { followOperation } from '../../../src/client/session/follow/follow-operation.ts'
+import { addressLines } from '../../../src/client/session/host-advice.ts'
 
 type Step = Operation['steps'][number]
 

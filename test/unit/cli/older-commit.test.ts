@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
 import type { Project } from '../../../src/api/types.ts'
-import type { CliContext } from '../../../src/cli/context.ts'
+import type { CliContext } from '../../../src/client/context.ts'
 import { checkProjectSource } from '../../../src/cli/deploy/check-source.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 

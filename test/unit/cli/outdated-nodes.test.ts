@@ -2,12 +2,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { DeployRequest, ProjectRequest } from '../../../src/api/types.ts'
 import { ENGINE_LABEL } from '../../../src/base/member.ts'
-import type { CliContext } from '../../../src/cli/context.ts'
-import { parseComposeProject } from '../../../src/cli/deploy/compose/compose-file.ts'
-import { projectServices } from '../../../src/cli/deploy/compose/compose-services.ts'
+import type { CliContext } from '../../../src/client/context.ts'
+import { parseComposeProject } from '../../../src/project-file/compose/compose-file.ts'
+import { projectServices } from '../../../src/project-file/compose/compose-services.ts'
 import { deployOneByOne, planOneByOne } from '../../../src/cli/older-coordinators/compose-deploy.ts'
-import { forOutdatedNodes, keysOfLaterReleases } from '../../../src/cli/deploy/compose/outdated-nodes.ts'
-import type { Session } from '../../../src/cli/session/connect.ts'
+import { forOutdatedNodes, keysOfLaterReleases } from '../../../src/project-file/compose/outdated-nodes.ts'
+import type { Session } from '../../../src/client/session/connect.ts'
 
 const nodes = Object.entries({ oldest: '3.0.0', old: '3.1.0', upgraded: '3.2.0' }).map(([name, version]) => ({
   node_id: name,

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { relativeTime, spanText } from '../../../src/base/relative-time.ts'
-import { plain, styler } from '../../../src/cli/output/style.ts'
-import { renderTable } from '../../../src/cli/output/table.ts'
+import { plain, styler } from '../../../src/client/terminal/style.ts'
+import { renderTable } from '../../../src/client/terminal/table.ts'
 
 const noStyle = (_format: unknown, text: string): string => text
 

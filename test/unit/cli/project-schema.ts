@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { z } from 'zod'
-import { PROJECT_FILE, SERVICE } from '../../../src/cli/deploy/project/service-keys.ts'
+import { PROJECT_FILE, SERVICE } from '../../../src/project-file/project/service-keys.ts'
 
 export const SCHEMA_FILE = join(import.meta.dirname, '../../../docs/reference/p2p.schema.json')
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { DeployPlan, Rollout } from '../../../src/api/types.ts'
 import { planText } from '../../../src/cli/output/plan-text.ts'
-import { outcomeText } from '../../../src/cli/output/rollout-text.ts'
+import { outcomeText } from '../../../src/client/terminal/rollout-text.ts'
 
 const style = (_format: unknown, text: string): string => text
 

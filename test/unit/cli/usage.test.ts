@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type CommandUnknownOpts as Command, Help } from '@commander-js/extra-typings'
-import type { CliContext } from '../../../src/cli/context.ts'
+import type { CliContext } from '../../../src/client/context.ts'
 import { createFullProgram, createProgram } from '../../../src/cli/program.ts'
 import { VERSION } from '../../../src/base/version.ts'
 import { commandProblem, commandsIn } from '../../support/documented-commands.ts'

@@ -4,7 +4,7 @@ import { createServer, type Server } from 'node:https'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { before, suite, test, type TestContext } from 'node:test'
-import { createLiveText } from '../../../src/cli/output/live-text.ts'
+import { createLiveText } from '../../../src/client/terminal/live-text.ts'
 import { type FakeUser, fakeUser, NOW_MS } from './fake-context.ts'
 import { type TestAuthority, testAuthority, writeOperatorFile } from './stub-node.ts'
 

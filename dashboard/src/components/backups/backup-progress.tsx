@@ -1,6 +1,6 @@
 import { useState } from 'react'
-import { BACKUP_PHASES, hasKnownTotal } from '../../../../src/data/contract/backup-progress.ts'
-import type { BackupOperation } from '../../../../src/data/contract/service-backups.ts'
+import { BACKUP_PHASES, hasKnownTotal } from '../../../../src/backups/contract/backup-progress.ts'
+import type { BackupOperation } from '../../../../src/backups/contract/service-backups.ts'
 import { ErrorMessage } from '../empty.tsx'
 import { bytes } from '../format.ts'
 import { escapeInvisible } from '../visible-text.ts'

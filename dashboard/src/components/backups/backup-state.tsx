@@ -1,4 +1,4 @@
-import type { ServiceBackupStatus } from '../../../../src/data/contract/service-backups.ts'
+import type { ServiceBackupStatus } from '../../../../src/backups/contract/service-backups.ts'
 import { isBusy } from '../../live/use-backups.ts'
 import { CopyButton } from '../copy-button.tsx'
 import { State } from '../state.tsx'

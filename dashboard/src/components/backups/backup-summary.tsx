@@ -1,5 +1,5 @@
 import { Link } from '@tanstack/react-router'
-import type { ServiceBackupStatus } from '../../../../src/data/contract/service-backups.ts'
+import type { ServiceBackupStatus } from '../../../../src/backups/contract/service-backups.ts'
 import { useBackups } from '../../live/use-backups.ts'
 import { type Column, DataTable } from '../data-table.tsx'
 import { Section } from '../section.tsx'

@@ -1,6 +1,6 @@
 import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
-import type { BuildLog } from '../../../../src/deploy/contract/build.ts'
+import type { BuildLog } from '../../../../src/builds/contract/build.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { pollEvery } from '../../api/polling.ts'
 import { StyledButton } from '../confirm-button.tsx'

@@ -1,6 +1,6 @@
 import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
-import type { RestorePoint } from '../../../../src/data/contract/restores.ts'
+import type { RestorePoint } from '../../../../src/backups/contract/restores.ts'
 import { call } from '../../api/http.ts'
 import { pollEvery } from '../../api/polling.ts'
 import { hasRole } from '../../api/session.ts'

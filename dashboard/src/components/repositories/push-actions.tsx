@@ -1,7 +1,7 @@
 import { Textarea } from '@mantine/core'
 import { useQueryClient } from '@tanstack/react-query'
 import { useRef } from 'react'
-import { APPROVER_TEXTS } from '../../../../src/deploy/contract/push-text.ts'
+import { APPROVER_TEXTS } from '../../../../src/pushes/contract/push-text.ts'
 import { commitText } from '../../../../src/deploy/contract/source.ts'
 import { call } from '../../api/http.ts'
 import type { RepositoryPush } from '../../live/use-repositories.ts'

@@ -1,6 +1,6 @@
 import { keepPreviousData, useQuery, useQueryClient } from '@tanstack/react-query'
 import { type ReactNode, useState } from 'react'
-import { pushWord } from '../../../../src/deploy/contract/push-text.ts'
+import { pushWord } from '../../../../src/pushes/contract/push-text.ts'
 import { call } from '../../api/http.ts'
 import { pollEvery } from '../../api/polling.ts'
 import { hasRole } from '../../api/session.ts'

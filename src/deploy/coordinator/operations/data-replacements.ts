@@ -7,7 +7,7 @@ import { deploymentOf, type ServicePlan, stopOrderOf } from '../../plan/index.ts
 import { directoriesIn, groupPlans } from '../../plan/move-group.ts'
 import { usesDataOn } from '../../plan/move.ts'
 import { isKeptStopped } from '../../plan/rollout.ts'
-import type { ClusterBackups } from '../backups/cluster-backups.ts'
+import type { ClusterBackups } from '../../../backups/coordinator/cluster-backups.ts'
 import type { DesiredState } from '../desired-state.ts'
 import { indexesOf } from '../projects/project-steps.ts'
 import type { Reconciler } from '../reconciler.ts'

@@ -8,7 +8,7 @@ import { deploymentOf } from '../../plan/index.ts'
 import { healthOf, isRunning } from '../../plan/instance-health.ts'
 import { isGone, type PlanNode } from '../../plan/plan-node.ts'
 import { isKeptStopped } from '../../plan/rollout.ts'
-import type { ClusterBackups } from '../backups/cluster-backups.ts'
+import type { ClusterBackups } from '../../../backups/coordinator/cluster-backups.ts'
 import type { ClusterCopies } from '../cluster-copies.ts'
 import type { DesiredState } from '../desired-state.ts'
 import type { Reconciler } from '../reconciler.ts'
@@ -25,7 +25,7 @@ import {
   WAIT_MS_MAX,
 } from './operation.ts'
 import { exitLimitMs, type ServiceStepNeeds } from './service-steps.ts'
-import { untilCopiesSettle } from '../databases/copy-steps.ts'
+import { untilCopiesSettle } from '../../../databases/coordinator/copy-steps.ts'
 
 /** Added to a service's own deadline, because its node may have to load an image first. */
 const START_MARGIN_MS = 60_000

@@ -1,5 +1,5 @@
 import { TRANSFER_EXIT } from '../../contract/service-command.ts'
-import type { ClusterBackups } from '../backups/cluster-backups.ts'
+import type { ClusterBackups } from '../../../backups/coordinator/cluster-backups.ts'
 import type { Step, StepContext, StepResult } from './operation.ts'
 
 interface OpenImport {

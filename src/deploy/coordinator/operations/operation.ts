@@ -1,10 +1,10 @@
 import type { NodeId } from '../../../base/identity.ts'
 import { HOUR_MS } from '../../../base/time.ts'
-import type { BackupSettings } from '../../../data/contract/service-backups.ts'
+import type { BackupSettings } from '../../../backups/contract/service-backups.ts'
 import type { DeployRequest, MoveRequest } from '../../contract/deployment.ts'
 import type { Cancellation, OperationKind, OperationStatus, OperationTarget } from '../../contract/operation.ts'
 import type { HostRoute } from '../../contract/host-steps.ts'
-import type { Build, BuildLog } from '../../contract/build.ts'
+import type { Build, BuildLog } from '../../../builds/contract/build.ts'
 
 /* The stored form of operations. A step records whatever it needs to be repeated after a change of leader. */
 

@@ -1,4 +1,4 @@
-import type { ClusterBackups } from '../backups/cluster-backups.ts'
+import type { ClusterBackups } from '../../../backups/coordinator/cluster-backups.ts'
 import { undoReleaseText } from '../projects/project-results.ts'
 import { restartSteps, returnSteps, revertSteps } from '../projects/project-steps.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'

@@ -3,7 +3,7 @@ import type { ArtifactStore } from '../../../bundles/index.ts'
 import type { DeploymentStatus, DeployRequest } from '../../contract/deployment.ts'
 import { targetOf } from '../../contract/operation.ts'
 import { deploymentOf, isJobRunning, isKeptStopped, jobProgress, type ServicePlan } from '../../plan/index.ts'
-import type { ClusterBackups } from '../backups/cluster-backups.ts'
+import type { ClusterBackups } from '../../../backups/coordinator/cluster-backups.ts'
 import type { DesiredState } from '../desired-state.ts'
 import { releaseSettings } from '../release-command.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
@@ -22,8 +22,8 @@ import {
   stepsOf,
   WAIT_MS_MAX,
 } from './operation.ts'
-import { withBuiltBundle } from '../builds/build-results.ts'
-import { untilCopiesSettle } from '../databases/copy-steps.ts'
+import { withBuiltBundle } from '../../../builds/coordinator/build-results.ts'
+import { untilCopiesSettle } from '../../../databases/coordinator/copy-steps.ts'
 
 export interface ServiceStepNeeds {
   state: DesiredState

@@ -13,11 +13,16 @@ import { isWaitedFor, type OperationRunner } from '../operations/operation-runne
 import { type PlannedStep, REPLACEABLE, stepsOf } from '../operations/operation.ts'
 import { restoredAccess } from '../rollback.ts'
 import { generationRefusals, missingSecrets } from './generated-secrets.ts'
-import { lostDirectories, type RecoveryNeeds, recoverySteps, withRecovery } from './plan-recovery.ts'
-import { planSchedules, type ScheduleChange } from './plan-schedules.ts'
+import {
+  lostDirectories,
+  type RecoveryNeeds,
+  recoverySteps,
+  withRecovery,
+} from '../../../backups/coordinator/plan-recovery.ts'
+import { planSchedules, type ScheduleChange } from '../../../backups/coordinator/plan-schedules.ts'
 import { rightsFor, pruneDenials, serviceDenials } from './project-rights.ts'
 import { indexesOf, isScheduled, withJobHandover } from './project-steps.ts'
-import { type PlannedBuild, planBuild } from '../builds/plan-build.ts'
+import { type PlannedBuild, planBuild } from '../../../builds/coordinator/plan-build.ts'
 import type { Reconciler } from '../reconciler.ts'
 import { onceOnly, withEmptyStart } from '../volume-checks.ts'
 import { type DataNeeds, findEmptyStarts } from './replaced-data.ts'

@@ -3,7 +3,7 @@ import { placesOf } from '../../contract/move-progress.ts'
 import type { ProjectDeploy, ProjectStatus, RevisionStatus } from '../../contract/project.ts'
 import { revisionText } from '../../contract/source.ts'
 import { deploymentOf } from '../../plan/index.ts'
-import type { ClusterBackups } from '../backups/cluster-backups.ts'
+import type { ClusterBackups } from '../../../backups/coordinator/cluster-backups.ts'
 import { firstFailure } from '../operations/operation-text.ts'
 import {
   type OperationRules,
@@ -17,7 +17,7 @@ import { plansOf, type ProjectNeeds } from './plan-project.ts'
 import { isScheduled, restartSteps, returnSteps, revertSteps } from './project-steps.ts'
 import type { StoredDeploy } from './project-store.ts'
 import { runningRevision } from './revisions.ts'
-import { builtDefinitions, withBuilds } from '../builds/build-results.ts'
+import { builtDefinitions, withBuilds } from '../../../builds/coordinator/build-results.ts'
 
 type ResultNeeds = Pick<ProjectNeeds, 'state' | 'records' | 'orchestrator'>
 type RuleNeeds = ResultNeeds & {

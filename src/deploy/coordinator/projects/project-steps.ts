@@ -3,7 +3,7 @@ import { placesOf } from '../../contract/move-progress.ts'
 import type { HostSteps } from '../../contract/host-steps.ts'
 import { deploymentOf, type ServicePlan, stopOrderOf } from '../../plan/index.ts'
 import { allOf, type PlannedStep, type Step, stepsOf, type StoredOperation } from '../operations/operation.ts'
-import type { ScheduleChange } from './plan-schedules.ts'
+import type { ScheduleChange } from '../../../backups/coordinator/plan-schedules.ts'
 
 /* Pure planners of a project's operations. Services are always given after those that they depend on. */
 

@@ -3,7 +3,7 @@ import { SerialQueue } from '../../../base/serial-queue.ts'
 import type { Deployment, DeployRequest } from '../../contract/deployment.ts'
 import type { HostRoute, RoutedHost } from '../../contract/host-steps.ts'
 import type { ProjectDeploy, ProjectStatus, RevisionStatus, ServiceDefinitions } from '../../contract/project.ts'
-import type { RevisionBuild } from '../../contract/build.ts'
+import type { RevisionBuild } from '../../../builds/contract/build.ts'
 
 const PROJECTS = 'deploy/project/'
 const REVISIONS = 'deploy/revision/'

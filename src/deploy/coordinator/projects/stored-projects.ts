@@ -18,7 +18,7 @@ import {
   type ServiceDefinitions,
 } from '../../contract/project.ts'
 import { deploymentOf } from '../../plan/index.ts'
-import type { ClusterCheck } from '../node-check/cluster-check.ts'
+import type { ClusterCheck } from '../../../machines/coordinator/cluster-check.ts'
 import { isWaitedFor } from '../operations/operation-runner.ts'
 import { actorOf, busyError } from '../operations/operation-text.ts'
 import { type PlannedStep, REPLACEABLE, type StoredOperation } from '../operations/operation.ts'
@@ -32,8 +32,8 @@ import { afterBuilds, controlSteps, deploySteps, moveStepsFor, removalSteps } fr
 import type { Revision } from './project-store.ts'
 import { changesSecrets, isSameRevision } from './revisions.ts'
 import { rollbackRequest } from './rollback-request.ts'
-import type { RevisionBuild } from '../../contract/build.ts'
-import { buildsOf } from '../builds/build-results.ts'
+import type { RevisionBuild } from '../../../builds/contract/build.ts'
+import { buildsOf } from '../../../builds/coordinator/build-results.ts'
 
 export interface StoredProjectsNeeds extends ProjectNeeds {
   log: Logger

@@ -1,4 +1,4 @@
-import type { BackupOperation, ServiceBackups } from '../../../../src/data/contract/service-backups.ts'
+import type { BackupOperation, ServiceBackups } from '../../../../src/backups/contract/service-backups.ts'
 
 const started = (kind: BackupOperation['kind']) => (): BackupOperation => ({
   id: '1',

@@ -2,7 +2,7 @@ import type { RouteNeeds } from '../../../../src/api/http-needs.ts'
 import { createHash } from 'node:crypto'
 import { DeployError } from '../../../../src/base/errors.ts'
 import { SecretMask } from '../../../../src/base/secret-mask.ts'
-import type { Databases } from '../../../../src/deploy/contract/database.ts'
+import type { Databases } from '../../../../src/databases/contract/database.ts'
 import type { RollbackPreview } from '../../../../src/deploy/contract/rollback.ts'
 import type {
   ArtifactUploads,
@@ -16,7 +16,7 @@ import type {
   DeploymentStatus,
 } from '../../../../src/deploy/contract/deployment.ts'
 import type { DrainState, Orchestrator } from '../../../../src/deploy/contract/orchestrator.ts'
-import type { Previews, PreviewStatus } from '../../../../src/deploy/contract/previews.ts'
+import type { Previews, PreviewStatus } from '../../../../src/pushes/contract/previews.ts'
 import type { Projects } from '../../../../src/deploy/contract/project.ts'
 import type { ClusterRecovery, RecoveryDifferences } from '../../../../src/deploy/contract/recovery.ts'
 import type { SecretFacts, Secrets } from '../../../../src/deploy/contract/secrets.ts'

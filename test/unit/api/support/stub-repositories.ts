@@ -1,4 +1,4 @@
-import type { PushStatus, Repositories, RepositoryStatus } from '../../../../src/deploy/contract/repository.ts'
+import type { PushStatus, Repositories, RepositoryStatus } from '../../../../src/pushes/contract/repository.ts'
 
 const push: PushStatus = { branch: 'main', commit: 'a'.repeat(40), project: 'shop', state: 'succeeded', atMs: 0 }
 const repository: RepositoryStatus = {

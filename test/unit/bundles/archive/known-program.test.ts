@@ -3,7 +3,7 @@ import { chmod } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import type { DeployError } from '../../../../src/base/errors.ts'
-import { packBundle } from '../../../../src/bundles/archive/pack-bundle.ts'
+import { packBundle } from '../../../../src/builds/packing/pack-bundle.ts'
 import { writeFolder } from './support.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 

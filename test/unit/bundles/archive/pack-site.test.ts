@@ -3,7 +3,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { packFolder } from '../../../../dashboard/src/live/pack-folder.ts'
-import { packBundle } from '../../../../src/bundles/archive/pack-bundle.ts'
+import { packBundle } from '../../../../src/builds/packing/pack-bundle.ts'
 import type { PackedBundle } from '../../../../src/bundles/archive/write-bundle.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 

@@ -15,9 +15,9 @@ import {
   ArtifactStore,
   BundleFolders,
   createArtifactInstaller,
-  packImage,
   type SignedBundle,
 } from '../../../../src/bundles/index.ts'
+import { packImage } from '../../../../src/builds/packing/pack-bundle.ts'
 import { isImageFailure } from '../../../../src/bundles/image/image-failure.ts'
 import { verifyLayer } from '../../../../src/bundles/image/verify-layer.ts'
 import { SimulatedRandom, simulatedSigner, simulatedVerifier as verifier } from '../../../../src/testing/index.ts'

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import type { TestContext } from 'node:test'
 import type { StoredLayer } from '../../../../src/bundles/contract/artifact-uploads.ts'
-import type { LocalImage } from '../../../../src/bundles/index.ts'
+import type { LocalImage } from '../../../../src/builds/packing/pack-container.ts'
 
 /** Creates a folder named `shop` with these files. Its parent is temporary too. */
 export function folderWith(t: TestContext, files: Readonly<Record<string, string>>): string {

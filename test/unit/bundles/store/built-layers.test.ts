@@ -7,14 +7,14 @@ import { DeployError } from '../../../../src/base/errors.ts'
 import { silentLogger as log } from '../../../../src/base/log.ts'
 import { packFiles } from '../../../../src/bundles/archive/write-bundle.ts'
 import { signBundle } from '../../../../src/bundles/archive/signed-bundle.ts'
-import { type Entry, packLayers } from '../../../../src/bundles/build/layers.ts'
+import { type Entry, packLayers } from '../../../../src/builds/tool/layers.ts'
 import {
   ArtifactFetcher,
   type ArtifactSource,
   BundleFolders,
   createArtifactInstaller,
 } from '../../../../src/bundles/index.ts'
-import { buildTool } from '../../../../src/node/release-files.ts'
+import { buildTool } from '../../../../src/platform/release-files.ts'
 import { systemFiles } from '../../../../src/platform/index.ts'
 import type { Manifest } from '../../../../src/service/index.ts'
 import { simulatedSigner, simulatedVerifier as verifier } from '../../../../src/testing/index.ts'

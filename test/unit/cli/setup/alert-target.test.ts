@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
 import { test } from 'node:test'
-import type { CliContext } from '../../../../src/cli/context.ts'
-import type { Session } from '../../../../src/cli/session/connect.ts'
-import { setUpAlerts } from '../../../../src/cli/setup/alert-target.ts'
+import type { CliContext } from '../../../../src/client/context.ts'
+import type { Session } from '../../../../src/client/session/connect.ts'
+import { setUpAlerts } from '../../../../src/machines/client/setup/alert-target.ts'
 
 const HOOK = 'http://127.0.0.1/hidden'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
-import { isDestination, sshFailure, stepScript } from '../../../../src/cli/setup/ssh.ts'
+import { isDestination, sshFailure, stepScript } from '../../../../src/machines/client/setup/ssh.ts'
 import { fc } from '../../../support/fast-check.ts'
 import { fakeUser } from '../fake-context.ts'
 

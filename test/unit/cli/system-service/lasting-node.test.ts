@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSyn
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
-import { stableNodePath } from '../../../../src/cli/system-service/install-plan.ts'
+import { stableNodePath } from '../../../../src/machines/client/system-service/install-plan.ts'
 
 test("uses Homebrew's stable symlink if it points to this Node.js", (t) => {
   const prefix = realpathSync(mkdtempSync(join(tmpdir(), 'p2p-brew-')))

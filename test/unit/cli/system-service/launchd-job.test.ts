@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { unload } from '../../../../src/cli/system-service/launchd.ts'
-import { configurationOfJob, launchdJob } from '../../../../src/cli/system-service/launchd-job.ts'
+import { unload } from '../../../../src/machines/client/system-service/launchd.ts'
+import { configurationOfJob, launchdJob } from '../../../../src/machines/client/system-service/launchd-job.ts'
 
 test('round-trips any path through a launchd plist', () => {
   const configurationFile = '/Users/ann/R&D <new>/worker.yaml'

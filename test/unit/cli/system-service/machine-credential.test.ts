@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { machineCredentialFile } from '../../../../src/cli/session/sign-in/machine-credential.ts'
+import { machineCredentialFile } from '../../../../src/machines/client/system-service/machine-credential.ts'
 import { fakeUser } from '../fake-context.ts'
 
 test("finds the credential through the machine's configuration once the coordinator has started", (t) => {

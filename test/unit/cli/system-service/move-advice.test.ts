@@ -7,8 +7,8 @@ import {
   type InstallPlan,
   planInstall,
   requireVisibleToLaunchd,
-} from '../../../../src/cli/system-service/install-plan.ts'
-import { moveAdvice } from '../../../../src/cli/system-service/move-advice.ts'
+} from '../../../../src/machines/client/system-service/install-plan.ts'
+import { moveAdvice } from '../../../../src/machines/client/system-service/move-advice.ts'
 import { loadConfig } from '../../../../src/config/index.ts'
 import { fakeUser } from '../fake-context.ts'
 

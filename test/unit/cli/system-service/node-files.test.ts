@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { join, relative } from 'node:path'
 import { test } from 'node:test'
-import { findForeignFiles } from '../../../../src/cli/system-service/node-files.ts'
+import { findForeignFiles } from '../../../../src/machines/client/system-service/node-files.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 import { writeFolder } from '../../bundles/archive/support.ts'
 

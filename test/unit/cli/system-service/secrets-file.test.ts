@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { secretNames, secretsFileWith } from '../../../../src/cli/system-service/secrets-file.ts'
+import { secretNames, secretsFileWith } from '../../../../src/machines/client/system-service/secrets-file.ts'
 
 test("replaces secrets from the environment and keeps the file's other lines", (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'p2p-secrets-'))

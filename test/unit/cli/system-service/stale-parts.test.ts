@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Installation, staleParts } from '../../../../src/cli/system-service/stale-parts.ts'
-import { UNIT_REVISION } from '../../../../src/cli/system-service/systemd-unit.ts'
-import { systemd } from '../../../../src/cli/system-service/systemd.ts'
+import { type Installation, staleParts } from '../../../../src/machines/client/system-service/stale-parts.ts'
+import { UNIT_REVISION } from '../../../../src/machines/client/system-service/systemd-unit.ts'
+import { systemd } from '../../../../src/machines/client/system-service/systemd.ts'
 
 const DEBIAN = '/usr/lib/p2p-core/lib/p2p-core'
 const ARCHIVE = '/opt/p2p-core/lib/p2p-core'

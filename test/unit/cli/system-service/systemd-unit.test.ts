@@ -10,7 +10,7 @@ import {
   SERVICE_USER,
   systemdUnit,
   type SystemdUnitOptions,
-} from '../../../../src/cli/system-service/systemd-unit.ts'
+} from '../../../../src/machines/client/system-service/systemd-unit.ts'
 
 const OPTIONS: SystemdUnitOptions = {
   command: [process.execPath, '/opt/p2p/bin/p2p.cjs'],

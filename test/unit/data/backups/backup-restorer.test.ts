@@ -3,7 +3,11 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { Readable } from 'node:stream'
 import { type TestContext, test } from 'node:test'
-import { BackupRestorer, type BackupRestorerNeeds, type Restore } from '../../../../src/data/backups/backup-restorer.ts'
+import {
+  BackupRestorer,
+  type BackupRestorerNeeds,
+  type Restore,
+} from '../../../../src/backups/agent/backup-restorer.ts'
 import { createServiceData } from '../../../../src/data/directories/service-data.ts'
 import { systemFiles } from '../../../../src/platform/index.ts'
 import { dataDirectoryOf, type HostCommand, parseManifest, type ServiceSpec } from '../../../../src/service/index.ts'

@@ -5,13 +5,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { type TestContext, test } from 'node:test'
-import { HostedRepositories } from '../../../../src/data/backups/hosted-repositories.ts'
+import { HostedRepositories } from '../../../../src/backups/agent/hosted-repositories.ts'
 import {
   STORE_REQUEST,
   type StoreAccess,
   type StoreItem,
   type StoreRequest,
-} from '../../../../src/data/backups/backup-task.ts'
+} from '../../../../src/backups/agent/backup-task.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 
 const DENIED = { code: 'P2P_RPC_ACCESS_DENIED' }

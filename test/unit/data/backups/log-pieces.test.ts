@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { expiredPieces, type LogPiece, nextPiece, piecesToReplay } from '../../../../src/data/backups/log-pieces.ts'
+import { expiredPieces, type LogPiece, nextPiece, piecesToReplay } from '../../../../src/backups/agent/log-pieces.ts'
 import { fc } from '../../../support/fast-check.ts'
 
 const at = (second: number): string => new Date(second * 1_000).toISOString()

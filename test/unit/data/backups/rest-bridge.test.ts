@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
-import { openRestBridge } from '../../../../src/data/backups/rest-bridge.ts'
+import { openRestBridge } from '../../../../src/backups/agent/rest-bridge.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 
 test('the bridge repeats the request that opens a repository until the other node responds', async (t) => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
-import { RunningTask } from '../../../../src/data/backups/running-task.ts'
-import type { TaskEvent } from '../../../../src/data/backups/backup-task.ts'
+import { RunningTask } from '../../../../src/backups/agent/running-task.ts'
+import type { TaskEvent } from '../../../../src/backups/agent/backup-task.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 
 function start({ isResumable }: { isResumable: boolean }) {

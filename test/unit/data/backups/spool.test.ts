@@ -4,7 +4,7 @@ import { mkdirSync, readdirSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { Spool } from '../../../../src/data/backups/spool.ts'
+import { Spool } from '../../../../src/backups/agent/spool.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 
 const smallSpool = async (t: TestContext): Promise<Spool> =>

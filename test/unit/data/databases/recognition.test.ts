@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { programIn } from '../../../../src/bundles/image/bundle-image.ts'
-import { withImageDefaults } from '../../../../src/bundles/image/image-defaults.ts'
+import { withImageDefaults } from '../../../../src/builds/packing/image-defaults.ts'
 import {
   engineOf,
   holdsDatabase,
   majorVersionOf,
   unmountedDataPath,
   volumesBesideDatabase,
-} from '../../../../src/data/index.ts'
-import { repositoryAt } from '../../../../src/data/contract/service-backups.ts'
+} from '../../../../src/databases/engines/recognition.ts'
+import { repositoryAt } from '../../../../src/backups/contract/service-backups.ts'
 import type { Manifest } from '../../../../src/service/index.ts'
 
 const databaseOf = (service: Parameters<typeof engineOf>[0]) => engineOf(service)?.name

@@ -7,11 +7,8 @@ import { RpcError } from '../../../../src/base/errors.ts'
 import { silentLogger } from '../../../../src/base/log.ts'
 import { isOnline, type Member } from '../../../../src/base/member.ts'
 import type { HostRouter, RoutedHost } from '../../../../src/deploy/contract/host-steps.ts'
-import {
-  createDeployCoordinator,
-  type DeployCoordinator,
-  type OrchestratorArtifacts,
-} from '../../../../src/deploy/coordinator/index.ts'
+import { createDeployCoordinator, type DeployCoordinator } from '../../../../src/node/coordinator/deploy-coordinator.ts'
+import type { OrchestratorArtifacts } from '../../../../src/deploy/coordinator/index.ts'
 import { createDeployAgent, type DeployAgent } from '../../../../src/deploy/index.ts'
 import { createServiceData } from '../../../../src/data/index.ts'
 import type { Orchestrator } from '../../../../src/deploy/contract/orchestrator.ts'

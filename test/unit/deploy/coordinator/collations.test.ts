@@ -3,8 +3,8 @@ import { test } from 'node:test'
 import { setImmediate as settle } from 'node:timers/promises'
 import type { ArtifactFacts } from '../../../../src/bundles/index.ts'
 import type { Deployment, DeploymentStatus } from '../../../../src/deploy/contract/deployment.ts'
-import { CollationWatch } from '../../../../src/deploy/coordinator/databases/collation-watch.ts'
-import { collationWarnings, type ServiceHistory } from '../../../../src/deploy/coordinator/databases/database-checks.ts'
+import { CollationWatch } from '../../../../src/databases/coordinator/collation-watch.ts'
+import { collationWarnings, type ServiceHistory } from '../../../../src/databases/coordinator/database-checks.ts'
 
 const DEPLOYMENT = { service: 'db', database: { kind: 'postgres', version: '17', form: 'container' } } as Deployment
 const STALE = 'stale={"database": "app", "name": "default", "recorded": "2.36", "other": "2.41"}\n'

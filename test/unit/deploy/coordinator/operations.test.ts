@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { jsonValue, parseJsonValue } from '../../../../src/base/control-store.ts'
-import type { BackupSettings } from '../../../../src/data/contract/service-backups.ts'
+import type { BackupSettings } from '../../../../src/backups/contract/service-backups.ts'
 import type { ProjectRequest } from '../../../../src/deploy/contract/project.ts'
 import { Cluster } from './cluster.ts'
 

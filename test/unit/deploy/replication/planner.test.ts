@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'
-import { type ReplicaReport, type Replication, standbyOn } from '../../../../src/deploy/contract/replication.ts'
-import { copiesRemarks } from '../../../../src/deploy/coordinator/databases/copies-checks.ts'
-import { replicationStatus } from '../../../../src/deploy/coordinator/databases/replication-status.ts'
+import { type ReplicaReport, type Replication, standbyOn } from '../../../../src/databases/contract/replication.ts'
+import { copiesRemarks } from '../../../../src/databases/coordinator/copies-checks.ts'
+import { replicationStatus } from '../../../../src/databases/coordinator/replication-status.ts'
 import type { PlanReport } from '../../../../src/deploy/model.ts'
 import {
   changeTo,
@@ -13,8 +13,8 @@ import {
   recoveredPlan,
   type ServicePlan,
 } from '../../../../src/deploy/plan/index.ts'
-import { LossPredictor } from '../../../../src/deploy/plan/predict-loss.ts'
-import { copyNodes } from '../../../../src/deploy/plan/replication/replicated-plan.ts'
+import { LossPredictor } from '../../../../src/machines/plan/predict-loss.ts'
+import { copyNodes } from '../../../../src/databases/plan/replicated-plan.ts'
 import { deployment, node, nodes } from '../plan/fixture.ts'
 
 const SINGLE = { kind: 'postgres', version: '17', form: 'program' } as const

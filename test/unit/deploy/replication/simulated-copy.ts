@@ -1,8 +1,8 @@
 /* A node with the real Replica, and a model of PostgreSQL. Each effect waits for its turn, so a crash can come between any two. */
-import { type ReplicaServer, standbyName } from '../../../../src/data/index.ts'
-import { Replica, type ReplicaFiles, type ReplicaMark } from '../../../../src/deploy/agent/replicas/replica.ts'
-import { replicaDuty } from '../../../../src/deploy/agent/replicas/node-replicas.ts'
-import type { Replication } from '../../../../src/deploy/contract/replication.ts'
+import { type ReplicaServer, standbyName } from '../../../../src/databases/engines/replication.ts'
+import { Replica, type ReplicaFiles, type ReplicaMark } from '../../../../src/databases/agent/replica.ts'
+import { replicaDuty } from '../../../../src/databases/agent/node-replicas.ts'
+import type { Replication } from '../../../../src/databases/contract/replication.ts'
 
 /** The mistakes that other implementations have made. */
 export const TRAPS = [

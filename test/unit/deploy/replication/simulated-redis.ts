@@ -2,8 +2,8 @@
  * A model of Redis. Its offsets start again with each run, it waits for no standby, and a standby with other data is overwritten. The
  * simulation counts a write as confirmed once a standby has it together with the node's next record of the history.
  */
-import { type ReplicaServer, standbyName } from '../../../../src/data/index.ts'
-import type { ReplicaFiles } from '../../../../src/deploy/agent/replicas/replica.ts'
+import { type ReplicaServer, standbyName } from '../../../../src/databases/engines/replication.ts'
+import type { ReplicaFiles } from '../../../../src/databases/agent/replica.ts'
 import { type LogByte, type Server, SimulatedCopy } from './simulated-copy.ts'
 
 export class SimulatedRedis extends SimulatedCopy {

@@ -1,9 +1,9 @@
 /* Two leaders with their own, often wrong, views drive four nodes through messages that are late, repeated or lost. */
 import assert from 'node:assert/strict'
-import type { ReplicaReport, Replication } from '../../../../src/deploy/contract/replication.ts'
-import { type CopyFacts, followers, streamingStandbys } from '../../../../src/deploy/plan/replication/copy-facts.ts'
-import { copyNodes } from '../../../../src/deploy/plan/replication/replicated-plan.ts'
-import { beginReplication, stepReplication } from '../../../../src/deploy/plan/replication/step-replication.ts'
+import type { ReplicaReport, Replication } from '../../../../src/databases/contract/replication.ts'
+import { type CopyFacts, followers, streamingStandbys } from '../../../../src/databases/plan/copy-facts.ts'
+import { copyNodes } from '../../../../src/databases/plan/replicated-plan.ts'
+import { beginReplication, stepReplication } from '../../../../src/databases/plan/step-replication.ts'
 import { SimulatedRandom } from '../../../../src/testing/simulated-random.ts'
 import { pick } from '../../../support/generated-projects.ts'
 import { type LogByte, SimulatedCopy, type Trap, type World } from './simulated-copy.ts'

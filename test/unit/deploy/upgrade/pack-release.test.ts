@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { suite, test, type TestContext } from 'node:test'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { pack } from 'tar-stream'
-import { packRelease } from '../../../../src/deploy/index.ts'
+import { packRelease } from '../../../../src/upgrades/releases/pack-release.ts'
 import { readBundleManifest } from '../../../../src/bundles/index.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 

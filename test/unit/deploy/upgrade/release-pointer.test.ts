@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { parsePointer, releaseToStart } from '../../../../src/deploy/index.ts'
+import { parsePointer, releaseToStart } from '../../../../src/upgrades/agent/release-pointer.ts'
 import {
   confirmPointer,
   RELEASE_STARTS_MAX,
   type ReleasePointer,
   type StartFacts,
   switchedTo,
-} from '../../../../src/deploy/upgrade/release-pointer.ts'
+} from '../../../../src/upgrades/agent/release-pointer.ts'
 
 const OLD = { digest: 'a'.repeat(64), version: '3.0.1' }
 const NEW = { digest: 'b'.repeat(64), version: '3.0.2' }

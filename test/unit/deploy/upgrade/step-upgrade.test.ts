@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { prepareUpgrade } from '../../../../src/deploy/upgrade/prepare-upgrade.ts'
-import { stepUpgrade, upgradeWaves, withReport, withState } from '../../../../src/deploy/upgrade/step-upgrade.ts'
+import { prepareUpgrade } from '../../../../src/upgrades/releases/prepare-upgrade.ts'
+import { stepUpgrade, upgradeWaves, withReport, withState } from '../../../../src/upgrades/plan/step-upgrade.ts'
 import type { RolloutNodeState } from '../../../../src/deploy/contract/deployment.ts'
-import type { Upgrade } from '../../../../src/deploy/upgrade/upgrade.ts'
+import type { Upgrade } from '../../../../src/upgrades/contract/upgrade.ts'
 import { serviceRecord, StubMembers } from '../members.ts'
 
 const WAVES = [['w1'], ['w2', 'w3'], ['c1']]

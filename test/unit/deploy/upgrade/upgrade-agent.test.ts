@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { DeployError } from '../../../../src/base/errors.ts'
-import type { ReleasePointer } from '../../../../src/deploy/index.ts'
+import type { ReleasePointer } from '../../../../src/upgrades/agent/release-pointer.ts'
 import type { Assignment } from '../../../../src/deploy/model.ts'
-import type { NodeServices } from '../../../../src/deploy/upgrade/service-recovery.ts'
+import type { NodeServices } from '../../../../src/upgrades/agent/service-recovery.ts'
 import type { InstanceFacts, ServiceState } from '../../../../src/service/index.ts'
 import { NEW, UpgradingNode } from './upgrading-node.ts'
 

@@ -5,7 +5,10 @@ import { DeployError, RpcError } from '../../../../src/base/errors.ts'
 import type { NodeIdentity, Principal } from '../../../../src/base/identity.ts'
 import { silentLogger } from '../../../../src/base/log.ts'
 import type { ArtifactFacts } from '../../../../src/bundles/store/artifact-facts.ts'
-import { createUpgradeCoordinator, type UpgradeCoordinator } from '../../../../src/deploy/coordinator/index.ts'
+import {
+  createUpgradeCoordinator,
+  type UpgradeCoordinator,
+} from '../../../../src/upgrades/coordinator/upgrade-coordinator.ts'
 import type { RolloutStatus } from '../../../../src/deploy/contract/deployment.ts'
 import type { Caller } from '../../../../src/service/index.ts'
 import { SimulatedClock, SimulatedRandom } from '../../../../src/testing/index.ts'

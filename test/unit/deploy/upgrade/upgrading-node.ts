@@ -1,14 +1,11 @@
 import type { NodeIdentity, Principal } from '../../../../src/base/identity.ts'
 import { silentLogger } from '../../../../src/base/log.ts'
 import type { BundleManifest } from '../../../../src/bundles/archive/bundle-manifest.ts'
-import {
-  createUpgradeAgent,
-  type UpgradeAgent,
-  type ReleaseControl,
-  type ReleasePointer,
-} from '../../../../src/deploy/index.ts'
-import type { ReleaseVersion } from '../../../../src/deploy/upgrade/release-pointer.ts'
-import type { NodeServices } from '../../../../src/deploy/upgrade/service-recovery.ts'
+import { createUpgradeAgent, type UpgradeAgent } from '../../../../src/upgrades/agent/upgrade-agent.ts'
+import type { ReleaseControl } from '../../../../src/upgrades/agent/release-control.ts'
+import type { ReleasePointer } from '../../../../src/upgrades/agent/release-pointer.ts'
+import type { ReleaseVersion } from '../../../../src/upgrades/agent/release-pointer.ts'
+import type { NodeServices } from '../../../../src/upgrades/agent/service-recovery.ts'
 import type { Caller } from '../../../../src/service/index.ts'
 import { SimulatedClock, SimulatedRandom } from '../../../../src/testing/index.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'

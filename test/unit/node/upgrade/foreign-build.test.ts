@@ -4,7 +4,7 @@ import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { VERSION } from '../../../../src/base/version.ts'
-import { foreignBuild } from '../../../../src/node/upgrade/foreign-build.ts'
+import { foreignBuild } from '../../../../src/upgrades/releases/foreign-build.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 
 const NAME = `p2p-core-${VERSION}-linux-arm64.tar.gz`

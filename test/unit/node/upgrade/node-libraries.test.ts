@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { LINKED_NODE } from '../../../../scripts/parts.ts'
-import { sortLibraries } from '../../../../src/node/upgrade/node-libraries.ts'
+import { sortLibraries } from '../../../../src/upgrades/releases/node-libraries.ts'
 
 const LIBC = ['linux-vdso.so.1', '/lib/x86_64-linux-gnu/libc.so.6', '/lib64/ld-linux-x86-64.so.2']
 

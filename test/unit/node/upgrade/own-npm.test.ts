@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { test } from 'node:test'
-import { ownNpm } from '../../../../src/node/upgrade/own-npm.ts'
+import { ownNpm } from '../../../../src/upgrades/releases/own-npm.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 
 test('finds an npm that has its dependencies with it', { skip: process.platform === 'win32' }, (t) => {

@@ -10,7 +10,7 @@ import {
   linkDependencies,
   requireCoordinatorSupport,
 } from '../../../../src/node/upgrade/release-control.ts'
-import type { ReleasePointer } from '../../../../src/deploy/index.ts'
+import type { ReleasePointer } from '../../../../src/upgrades/agent/release-pointer.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 
 const root = resolve(import.meta.dirname, '../../../..')

@@ -3,12 +3,9 @@ import { test } from 'node:test'
 import { TransportError } from '../../../../../src/base/errors.ts'
 import { silentLogger } from '../../../../../src/base/log.ts'
 import { isoTime } from '../../../../../src/base/time.ts'
-import type { BackupTask, TaskEvent, TaskResult } from '../../../../../src/data/backups/backup-task.ts'
-import {
-  ClusterBackups,
-  type ClusterBackupsNeeds,
-} from '../../../../../src/deploy/coordinator/backups/cluster-backups.ts'
-import type { BackupOperation, ServiceBackup } from '../../../../../src/data/contract/service-backups.ts'
+import type { BackupTask, TaskEvent, TaskResult } from '../../../../../src/backups/agent/backup-task.ts'
+import { ClusterBackups, type ClusterBackupsNeeds } from '../../../../../src/backups/coordinator/cluster-backups.ts'
+import type { BackupOperation, ServiceBackup } from '../../../../../src/backups/contract/service-backups.ts'
 import { systemRandom } from '../../../../../src/platform/index.ts'
 import { ManualClock } from '../../../../support/manual-clock.ts'
 import { MemoryStore } from '../../../../support/memory-store.ts'

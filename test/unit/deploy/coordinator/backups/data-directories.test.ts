@@ -1,9 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  type DataDirectory,
-  differingAccounts,
-} from '../../../../../src/deploy/coordinator/backups/data-directories.ts'
+import { type DataDirectory, differingAccounts } from '../../../../../src/backups/coordinator/data-directories.ts'
 
 const NAME = 'MYSQL_PASSWORD'
 const files = { key: '{secret:key}' }

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isoTime } from '../../../../../src/base/time.ts'
-import { piecesToReplay, spansOf } from '../../../../../src/data/backups/log-pieces.ts'
-import type { ServiceBackup } from '../../../../../src/data/contract/service-backups.ts'
-import { reachOf } from '../../../../../src/deploy/coordinator/backups/log-periods.ts'
+import { piecesToReplay, spansOf } from '../../../../../src/backups/agent/log-pieces.ts'
+import type { ServiceBackup } from '../../../../../src/backups/contract/service-backups.ts'
+import { reachOf } from '../../../../../src/backups/coordinator/log-periods.ts'
 import {
   baseFor,
   periodOf,
   recoverable,
   type RecoverableFacts,
-} from '../../../../../src/deploy/coordinator/backups/recoverable.ts'
+} from '../../../../../src/backups/coordinator/recoverable.ts'
 import { fc } from '../../../../support/fast-check.ts'
 
 /* Everything happens at the second that equals its position in the log. */

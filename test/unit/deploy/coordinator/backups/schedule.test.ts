@@ -1,12 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isoTime } from '../../../../../src/base/time.ts'
-import {
-  type BackupRecord,
-  lateSinceMs,
-  scheduleOf,
-} from '../../../../../src/deploy/coordinator/backups/backup-records.ts'
-import type { ServiceBackupStatus } from '../../../../../src/data/contract/service-backups.ts'
+import { type BackupRecord, lateSinceMs, scheduleOf } from '../../../../../src/backups/coordinator/backup-records.ts'
+import type { ServiceBackupStatus } from '../../../../../src/backups/contract/service-backups.ts'
 import { backupProblems } from '../../../../../src/telemetry/problems/backup-problems.ts'
 
 const at = (time: string): number => Date.parse(`2026-03-${time}:00Z`)

@@ -10,10 +10,10 @@ import {
   isAuthentic,
   sendCommitStatus,
   siteOf,
-} from '../../../../../src/deploy/coordinator/repositories/forge.ts'
-import { listBranches } from '../../../../../src/deploy/coordinator/repositories/git-remote.ts'
-import { parseRepositoryUrl } from '../../../../../src/deploy/coordinator/repositories/repository-url.ts'
-import { matchesBranch } from '../../../../../src/deploy/plan/pushes.ts'
+} from '../../../../../src/pushes/coordinator/repositories/forge.ts'
+import { listBranches } from '../../../../../src/pushes/coordinator/repositories/git-remote.ts'
+import { parseRepositoryUrl } from '../../../../../src/pushes/coordinator/repositories/repository-url.ts'
+import { matchesBranch } from '../../../../../src/pushes/plan/pushes.ts'
 import { fc } from '../../../../support/fast-check.ts'
 
 const { signal } = new AbortController()

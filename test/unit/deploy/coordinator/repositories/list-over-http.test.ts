@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { test } from 'node:test'
-import { listOverHttp } from '../../../../../src/deploy/coordinator/repositories/list-over-http.ts'
+import { listOverHttp } from '../../../../../src/pushes/coordinator/repositories/list-over-http.ts'
 import { commitFolder, runGit } from '../../../../support/git-repository.ts'
 import { temporaryDirectory } from '../../../../support/temporary-directory.ts'
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import type { ProjectRequest } from '../../../../../src/deploy/contract/project.ts'
-import { PushReview } from '../../../../../src/deploy/coordinator/repositories/push-review.ts'
-import { type Push, queued } from '../../../../../src/deploy/plan/index.ts'
+import { PushReview } from '../../../../../src/pushes/coordinator/repositories/push-review.ts'
+import { type Push, queued } from '../../../../../src/pushes/plan/pushes.ts'
 import { Cluster } from '../cluster.ts'
 
 type Request = ProjectRequest['services'][number]['request']

@@ -1,0 +1,334 @@
+import { hash } from 'node:crypto'
+import { mkdir, readdir, rm, writeFile } from 'node:fs/promises'
+import { dirname } from 'node:path'
+import { messageOf } from '../../base/errors.ts'
+import { runsProgram } from '../../base/service-name.ts'
+import { dataDirectoryOf, type ServiceSpec, systemTools, volumesFileOf } from '../../service/index.ts'
+import type { BackupFormat, RestoreEffect } from '../contract/service-backups.ts'
+import { isOfDisk } from '../../data/directories/data-names.ts'
+import type { DataImport, ServiceData } from '../../data/directories/service-data.ts'
+import type { CopySource } from '../../databases/engines/engine.ts'
+import { engineOfFormat, physicalCopiesOf } from '../../databases/engines/engines.ts'
+import { withLibrary } from '../../databases/engines/library.ts'
+import { engineOf, holdsDatabase, volumesBesideDatabase } from '../../databases/engines/recognition.ts'
+import { loadWith } from '../../databases/engines/script.ts'
+import { isolated, isolationGap, NO_PRIVATE_NETWORK } from '../../databases/agent/isolation.ts'
+import { openPrivateNetwork } from '../../databases/agent/private-network.ts'
+import { checkTestRestore } from './restore-check.ts'
+import { TemporaryCopy, type TemporaryCopyNeeds } from '../../databases/agent/temporary-copy.ts'
+
+const COPY_PREFIX = 'p2p-restore-'
+const INIT_SCRIPTS = '/docker-entrypoint-initdb.d'
+const WITHOUT_ISOLATION = 'restore with --without-isolation'
+const COPY_NAME = /^p2p-restore-[\da-f]{12}(?:-data|-rest|-dump|-old)?$/
+
+export interface BackupRestorerNeeds extends TemporaryCopyNeeds {
+  data: ServiceData
+  stateDirectory: string
+  /** Stops every service that uses a data directory meanwhile. See `ServiceHost.whileStopped`. */
+  whileStopped(directory: string, work: () => Promise<void>, undo?: () => Promise<void>): Promise<string | undefined>
+}
+
+/** A backup, and the service that it is restored for. */
+export interface Restore extends CopySource {
+  spec: ServiceSpec
+  isIsolated: boolean
+  /** Runs in the temporary copy after the load. */
+  check?: (copy: TemporaryCopy) => Promise<void>
+  /** Whether the service can run without other services. */
+  isSelfContained: boolean
+  /** Rejects if the backup is unavailable. */
+  requireBackup(): Promise<void>
+}
+
+/** A temporary copy, and its counterpart of the data directory that is being restored. */
+interface Workspace {
+  copy: TemporaryCopy
+  directory: string
+  hasOwnNetwork: boolean
+  /** Why the copy is not isolated, although it should be. */
+  gap: string | undefined
+}
+
+/**
+ * Restores backups. The new data directory is always built beside the one in use, and replaces it only when it is complete. A dump is therefore
+ * loaded into a temporary copy of the service, and a test restore is the same without the last step.
+ */
+export class BackupRestorer {
+  readonly #needs: BackupRestorerNeeds
+
+  constructor(needs: BackupRestorerNeeds) {
+    this.#needs = needs
+  }
+
+  /** Deletes the data of temporary copies that a crash left behind. */
+  async discardLeftovers(): Promise<void> {
+    for (const name of await this.#needs.data.services()) if (COPY_NAME.test(name)) await this.#discard(name)
+  }
+
+  /**
+   * Builds the new data directory beside the one in use, as a copy.
+   * @param isHeld whether the services that use the directory are stopped
+   * @returns the copy's key, or undefined if they must be stopped first
+   */
+  async stage(restore: Restore, isHeld: boolean): Promise<string | undefined> {
+    const incoming = await this.#beginImport(restore)
+    try {
+      return await this.#unpack(restore, incoming, async (unpack, needsStop) =>
+        needsStop && !isHeld ? undefined : unpack().then(() => incoming.keep()),
+      )
+    } finally {
+      await incoming.discard()
+    }
+  }
+
+  /**
+   * Also replaces the data, for an import and for leaders before 3.5.
+   * @param onEffect reports whether the live data has been replaced, for the message of a later failure
+   * @returns notes for the user
+   */
+  async restore(restore: Restore, onEffect: (effect: RestoreEffect | undefined) => void): Promise<string[]> {
+    const { directory } = restore.task
+    const incoming = await this.#beginImport(restore)
+    let previous: string | undefined
+    const undo = async (): Promise<void> => {
+      onEffect('unknown')
+      await incoming.undo()
+      onEffect(undefined)
+    }
+    const replace = async (unpack: () => Promise<void>, needsStop: boolean): Promise<string | undefined> => {
+      if (!needsStop) await unpack()
+      const commit = async (): Promise<void> => {
+        if (needsStop) await unpack()
+        restore.signal.throwIfAborted()
+        onEffect('unknown')
+        previous = await incoming.commit()
+        onEffect('restored')
+      }
+      return this.#needs.whileStopped(directory, commit, undo)
+    }
+    const failure = await this.#unpack(restore, incoming, replace).finally(() => incoming.discard())
+    if (failure !== undefined) throw new Error(`The service is not running. ${failure}`)
+    return previous === undefined
+      ? []
+      : [`The previous data is kept. To restore or delete it, see: p2p data ${directory}`]
+  }
+
+  async #beginImport({ task: { directory }, spec }: Restore): Promise<DataImport> {
+    await this.#declareVolumes(spec, directory, directory)
+    return this.#needs.data.beginImport(directory)
+  }
+
+  /** Gives `use` the function that fills the import, and tells it whether the services must be stopped meanwhile. */
+  async #unpack<T>(
+    restore: Restore,
+    incoming: DataImport,
+    use: (unpack: () => Promise<void>, needsStop: boolean) => Promise<T>,
+  ): Promise<T> {
+    const { clock, data, stateDirectory } = this.#needs
+    const { task, spec } = restore
+    const { directory, format } = task
+    if (format === 'files')
+      return use(() => incoming.unpack(restore.read(), clock.wallMs(), { freesChunks: true }), incoming.needsStop)
+    const volumes = spec.manifest.container
+      ? foldersIn(directory, spec, volumesBesideDatabase(spec))
+      : await entriesBeside(dataDirectoryOf(stateDirectory, directory), task.server?.path)
+    // Before 3.5, a database was also dumped for a directory that has only its other volumes.
+    const keepsAll = format === 'dump' || !holdsDatabase(directory, spec, spec)
+    const keepsFiles = (keepsAll || volumes.length > 0) && (await data.has(directory))
+    return this.#withWorkspace(restore, async (workspace) => {
+      if (workspace.gap !== undefined)
+        throw new Error(
+          `The backup must be loaded into a temporary copy of the service, which cannot be isolated: ${workspace.gap}. Fix that, or ${WITHOUT_ISOLATION}`,
+        )
+      const load = async (): Promise<void> => {
+        // A dump may cover only a part of the directory, such as a database next to uploads.
+        if (keepsFiles)
+          await this.#fill(
+            workspace.directory,
+            data.archive(directory, () => {}, keepsAll ? {} : { volumes }),
+          )
+        await this.#load(restore, workspace).finally(() => workspace.copy.stop())
+        // The user's command may have made links to the temporary directory, which an archive leaves out.
+        if (format !== 'dump' && (await incoming.take(workspace.directory))) return
+        await incoming.unpack(
+          data.archive(workspace.directory, () => {}),
+          clock.wallMs(),
+        )
+      }
+      // Otherwise the copy may need the service's ports, sockets or lock files.
+      const isApart = workspace.hasOwnNetwork && restore.isIsolated && spec.permissions.write.length === 0
+      const needsStop = incoming.needsStop || format === 'dump' || keepsFiles || !isApart
+      if (needsStop) await restore.requireBackup()
+      return use(load, needsStop)
+    })
+  }
+
+  /** @returns what was tested */
+  verify(restore: Restore, mayStart: boolean): Promise<string> {
+    return this.#withWorkspace(restore, async (workspace) => {
+      const { task, spec, signal } = restore
+      const obstacle = mayStart ? await whyNotTested(restore, workspace) : 'verify is set to read'
+      if (task.format === 'files') await this.#fill(workspace.directory, restore.read(), { freesChunks: true })
+      else if (obstacle === undefined) await this.#load(restore, workspace)
+      else for await (const _ of restore.read()) signal.throwIfAborted()
+      if (obstacle !== undefined) {
+        const untested = `completely. No copy was started, because ${obstacle}`
+        if (task.format === 'files') return `Unpacked ${untested}`
+        return `Read ${untested}${workspace.gap === undefined ? '' : `. On this node, you can only ${WITHOUT_ISOLATION}`}`
+      }
+      await workspace.copy.stop()
+      await workspace.copy.start(engineOf(spec) !== undefined, signal)
+      const contents = await checkTestRestore(workspace.copy.run, restore)
+      return `Restored into a temporary copy, which became healthy${contents}`
+    })
+  }
+
+  async #load(restore: Restore, { copy, directory, hasOwnNetwork }: Workspace): Promise<void> {
+    const { task, spec, signal, isSelfContained } = restore
+    const [dumps, physical] = [engineOfFormat(task.format)?.dumps, physicalCopiesOf(task.format)]
+    const isDatabase = engineOf(spec) !== undefined
+    const hasPorts = Object.keys(spec.manifest.ports ?? {}).length > 0
+    // The user's command may talk to the service's own server.
+    const needsServer = dumps !== undefined || isDatabase || (hasPorts && hasOwnNetwork && isSelfContained)
+    try {
+      if (physical) await physical.recover(copy, restore, hasOwnNetwork)
+      else if (needsServer && runsProgram(spec.kind)) await copy.start(isDatabase, signal)
+      if (spec.manifest.managedDatabase && dumps)
+        await copy.run({ title: 'The check of the server', line: withLibrary(spec.manifest, 'verify_soon'), signal })
+      if (dumps?.loadsOffline) await copy.stop()
+      if (!physical) await (dumps?.load ?? loadWith(task.load ?? ''))(copy.run, restore)
+      await restore.check?.(copy)
+    } catch (error) {
+      const { write, privileges = [] } = spec.permissions
+      if (!restore.isIsolated || (write.length === 0 && privileges.length === 0 && !spec.uses)) throw error
+      throw new Error(
+        `${messageOf(error)}. The temporary copy has no write grants, privileges or uses. If it needs them, ${WITHOUT_ISOLATION}`,
+        { cause: error },
+      )
+    }
+    if (!(await this.#needs.data.has(directory)))
+      throw new Error('The load command wrote nothing to the data directory')
+  }
+
+  async #fill(
+    directory: string,
+    archive: AsyncIterable<Uint8Array>,
+    options?: { freesChunks: boolean },
+  ): Promise<void> {
+    const incoming = await this.#needs.data.beginImport(directory)
+    await incoming.unpack(archive, this.#needs.clock.wallMs(), options)
+    await incoming.commit()
+  }
+
+  async #withWorkspace<T>(restore: Restore, work: (workspace: Workspace) => Promise<T>): Promise<T> {
+    const { task, spec, isIsolated } = restore
+    const name = copyNameOf(task.directory)
+    const directory = task.directory === spec.name ? name : `${name}-data`
+    const directoryFor = (real: string): string =>
+      real === task.directory ? directory : real === spec.name ? name : `${name}-rest`
+    const volumes = Object.entries(spec.volumes ?? {}).map(
+      ([local, volume]) => [local, { ...volume, directory: directoryFor(volume.directory) }] as const,
+    )
+    const discard = async (): Promise<void> => {
+      for (const each of [name, `${name}-data`, `${name}-rest`]) await this.#discard(each)
+    }
+    await discard()
+    const isContainer = spec.kind === 'container'
+    const changesUser = spec.manifest.user !== undefined && process.getuid?.() === 0
+    const hasSandbox = (await systemTools()).bwrap !== undefined
+    const network = isContainer ? undefined : await openPrivateNetwork(changesUser)
+    const moved = { ...spec, manifest: manifestFor(restore), volumes: Object.fromEntries(volumes) }
+    const copy = new TemporaryCopy(this.#needs, name, isIsolated ? isolated(moved) : moved, network)
+    const gap = isIsolated ? isolationGap(spec, { hasPrivateNetwork: network !== undefined, hasSandbox }) : undefined
+    try {
+      await this.#declareVolumes(spec, task.directory, directory)
+      return await work({ copy, directory, hasOwnNetwork: isContainer || network !== undefined, gap })
+    } finally {
+      await copy.stop().finally(() => network?.close())
+      await discard()
+    }
+  }
+
+  /** Marks a directory as holding container volumes, as the container's first start would, so that an import keeps the owners of the files. */
+  async #declareVolumes(spec: ServiceSpec, real: string, directory: string): Promise<void> {
+    const folders = foldersIn(real, spec, spec.manifest.container?.volumes)
+    if (folders.length === 0) return
+    const path = dataDirectoryOf(this.#needs.stateDirectory, directory)
+    await mkdir(path, { recursive: true, mode: 0o700 })
+    await writeFile(volumesFileOf(path), `${folders.join('\n')}\n`, { flag: 'wx', flush: true }).catch(
+      (error: NodeJS.ErrnoException) => {
+        if (error.code !== 'EEXIST') throw error
+      },
+    )
+  }
+
+  async #discard(name: string): Promise<void> {
+    const { data, stateDirectory } = this.#needs
+    await data.recoverImport(name)
+    for (const copy of await data.copies(name)) await data.deleteCopy(copy)
+    await rm(dirname(dataDirectoryOf(stateDirectory, name)), { recursive: true, force: true })
+  }
+}
+
+/** Describes a dump that comes from a file instead of a repository, for the service that it is of. */
+export function restoreOfFile(
+  spec: ServiceSpec,
+  format: BackupFormat,
+  read: Restore['read'],
+  signal: AbortSignal,
+): Restore {
+  const directories = [spec.name, ...Object.values(spec.volumes ?? {}).map(({ directory }) => directory)]
+  const task = { directory: directories.find((each) => holdsDatabase(each, spec, spec)) ?? spec.name, id: '', format }
+  const nothing = async (): Promise<undefined> => undefined
+  const fixed = { isOtherService: false, isIsolated: true, isSelfContained: true }
+  return { ...fixed, task, spec, read, signal, requireBackup: nothing, openLog: nothing }
+}
+
+/** Names the temporary copy for a data directory. A node deletes whatever begins like this when it starts. */
+export function copyNameOf(directory: string): string {
+  return COPY_PREFIX + hash('sha256', directory).slice(0, 12)
+}
+
+/** Returns the folders that a data directory has for some of a container's volumes. */
+function foldersIn(
+  directory: string,
+  { name, volumes = {} }: ServiceSpec,
+  mounted: Readonly<Record<string, string>> = {},
+): string[] {
+  return Object.values(mounted)
+    .map((local) => volumes[local] ?? { directory: name, folder: local })
+    .flatMap((volume) => (volume.directory === directory ? volume.folder : []))
+}
+
+/** Lists what a program keeps in its data directory outside PGDATA. @param path of PGDATA within it */
+export async function entriesBeside(directory: string, path = ''): Promise<string[]> {
+  const names = path === '' ? [] : await readdir(directory).catch(() => [])
+  return names.filter((name) => name !== path.split('/', 1)[0] && !isOfDisk(name))
+}
+
+/** Init scripts are hidden if a load cannot drop what they create. Another service needs them for its own users. */
+function manifestFor({ task, spec: { manifest }, isOtherService }: Restore): ServiceSpec['manifest'] {
+  const { container } = manifest
+  if (!engineOfFormat(task.format)?.dumps.keepsSeeds || isOtherService || !container) return manifest
+  const others = <T>(byPath: Readonly<Record<string, T>> = {}): Record<string, T> =>
+    Object.fromEntries(Object.entries(byPath).filter(([path]) => !path.startsWith(INIT_SCRIPTS)))
+  const { mounts, fileMounts, volumes, tmpfs } = container
+  const rest = { mounts: others(mounts), fileMounts: others(fileMounts), volumes: others(volumes) }
+  return { ...manifest, container: { ...container, ...rest, tmpfs: { ...others(tmpfs), [INIT_SCRIPTS]: '' } } }
+}
+
+/** A test restore runs unattended beside the real service, so nothing is started that could reach that service's data or the outside world. */
+async function whyNotTested(
+  { task, spec, isSelfContained }: Restore,
+  { hasOwnNetwork }: Workspace,
+): Promise<string | undefined> {
+  const { write, privileges = [] } = spec.permissions
+  if (!runsProgram(spec.kind)) return 'a TypeScript service cannot be cut off from the cluster'
+  if (!isSelfContained) return 'the service is a job or needs other services'
+  if (write.length > 0 || privileges.length > 0) return 'the service has access to its node outside its data directory'
+  if (!hasOwnNetwork) return NO_PRIVATE_NETWORK
+  if (task.format === 'dump' && spec.kind === 'exec' && (await systemTools()).bwrap === undefined)
+    return 'without bubblewrap, the load command could reach the data in use'
+  return undefined
+}

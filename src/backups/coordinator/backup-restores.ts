@@ -1,0 +1,94 @@
+import { cutReason } from '../../base/cut-text.ts'
+import { messageOf } from '../../base/errors.ts'
+import { isoTime } from '../../base/time.ts'
+import type { BackupMakerNeeds, ConfiguredRecord } from './backup-maker.ts'
+import type { BackupWork } from './backup-operations.ts'
+import { engineOfFormat, physicalCopiesOf } from '../../databases/engines/engines.ts'
+import type { TaskOf } from '../agent/backup-task.ts'
+import { completedAt, logRepository } from './log-periods.ts'
+import { engineOfSoleUser, refusal } from './data-directories.ts'
+import type { RestorePart } from './plan-restore.ts'
+
+/** A backup with the record of its repository. */
+export interface BackupToRead extends RestorePart {
+  record: ConfiguredRecord
+}
+
+/** The leader's steps in staging backups and testing them. */
+export class BackupRestores {
+  readonly #needs: BackupMakerNeeds
+
+  constructor(needs: BackupMakerNeeds) {
+    this.#needs = needs
+  }
+
+  /** @returns the ID of the copy that holds the data, or undefined if its services must be held first */
+  async stage(
+    part: BackupToRead,
+    options: Pick<TaskOf<'stage'>, 'is_held' | 'without_isolation'>,
+    operation: BackupWork,
+  ): Promise<string | undefined> {
+    const { nodeId, backup } = part
+    const task = { action: 'stage', ...this.source(part), ...options } as const
+    operation.status.total_bytes = backup.size_bytes
+    const { copy, notes = [] } = await this.#needs.withService(nodeId, task.service, operation.signal, () =>
+      this.#needs.tasks.run(nodeId, task, operation),
+    )
+    operation.status.notes.push(...notes)
+    return copy === undefined ? undefined : `${nodeId}-${copy}`
+  }
+
+  /** Records the outcome, unless this node stops leading or the testing node stops. The test is then still due. */
+  async verify(part: BackupToRead, operation: BackupWork): Promise<string> {
+    const { clock, records, tasks } = this.#needs
+    const { name, record, backup, target, nodeId } = part
+    const save = (isGood: boolean, detail: string): Promise<void> =>
+      records.update(name, { verification: { time: isoTime(clock.wallMs()), id: backup.id, is_good: isGood, detail } })
+    operation.status.total_bytes = backup.size_bytes
+    let isInterrupted = false
+    try {
+      const task = { action: 'verify', ...this.source(part), may_start: record.settings.verify !== 'read' } as const
+      const { notes = [] } = await this.#needs.withService(nodeId, target.deployment.service, operation.signal, () =>
+        tasks.run(nodeId, task, { ...operation, onNodeStop: () => (isInterrupted = true) }),
+      )
+      await save(true, notes[0] ?? '')
+      return `Backup ${backup.id} of ${name} passed its test restore. ${notes[0]}`
+    } catch (error) {
+      operation.signal.throwIfAborted()
+      if (!isInterrupted) await save(false, cutReason(messageOf(error)))
+      throw error
+    }
+  }
+
+  /** @throws {DeployError} if the directory cannot receive such a backup */
+  source({ name, record, backup, target, nodeId, replay }: BackupToRead) {
+    const { artifacts, tasks } = this.#needs
+    const { id, format, server, tables } = backup
+    const database = engineOfFormat(format)
+    if (format === 'dump' && record.load === undefined)
+      throw refusal(
+        name,
+        `Backup ${id} is the output of a dump command. Run p2p backups set with --dump and --load first`,
+      )
+    if (database && engineOfSoleUser(target, artifacts) !== database)
+      throw refusal(name, `Backup ${id} is of ${database.name}, but ${target.name} is not recognised as that database`)
+    const isCurrent = tasks.supports(nodeId, 'physicalBackups')
+    if (physicalCopiesOf(format) && !isCurrent)
+      throw refusal(name, `Node ${nodeId} runs an earlier release, which cannot read backup ${id}. Run p2p upgrade`)
+    const repository = tasks.access(
+      name,
+      backup.stored_at ? { to: backup.stored_at } : record.settings,
+      record.password,
+    )
+    return {
+      repository,
+      directory: target.name,
+      service: target.deployment.service,
+      id,
+      format,
+      load: record.load,
+      ...(isCurrent && { server, tables }),
+      ...(replay && { replay: { ...replay, repository: logRepository(repository), from: completedAt(backup) } }),
+    }
+  }
+}

@@ -1,0 +1,151 @@
+import { z } from 'zod'
+import { DeployError } from '../../base/errors.ts'
+import type { NodeId } from '../../base/identity.ts'
+import { tryParseJson } from '../../base/parse-json.ts'
+import type { Deployment } from '../../deploy/contract/deployment.ts'
+import type { BackupFormat } from '../contract/service-backups.ts'
+import { directoriesOf } from '../../deploy/contract/volumes.ts'
+import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrator-artifacts.ts'
+import { deploymentOf, placesOf, type ServicePlan, writerOf } from '../../deploy/plan/index.ts'
+import type { BackupRecord } from './backup-records.ts'
+import type { DatabaseEngine } from '../../databases/engines/engine.ts'
+import { engineOf, holdsDatabase } from '../../databases/engines/recognition.ts'
+
+interface AccountNeeds {
+  artifacts: Pick<OrchestratorArtifacts, 'get'>
+  secretValue(name: string): string | undefined
+}
+
+/** A data directory that deployed services use. */
+export interface DataDirectory {
+  name: string
+  services: string[]
+  /** The service in whose environment dumps, loads and test restores run: the directory's owner, or else its first user. */
+  plan: ServicePlan
+  deployment: Deployment
+  /** The nodes that have the data, or else those that run the services. */
+  nodes: NodeId[]
+  writer: NodeId | undefined
+  hasData: boolean
+  /** Set if its node was reinstalled. */
+  isLost: boolean
+}
+
+export function dataDirectories(plans: readonly ServicePlan[]): Map<string, DataDirectory> {
+  const uses = plans.flatMap((plan) => directoriesOf(deploymentOf(plan)).map((name) => ({ name, plan })))
+  const directories = [...Map.groupBy(uses, ({ name }) => name)].map(([name, group]): DataDirectory => {
+    const users = group.map(({ plan }) => plan)
+    const plan =
+      users.find(({ service }) => service === name) ?? users.find(({ job }) => !job) ?? (users[0] as ServicePlan)
+    const deployment = deploymentOf(plan)
+    const data = users.flatMap((user) => user.data ?? [])
+    const volumes = Object.values(deployment.volumes ?? {})
+    // A service is pinned by its volumes, so that says nothing about its own directory, which is then usually empty.
+    const isBesideVolumes = volumes.length > 0 && volumes.every(({ directory }) => directory !== name)
+    return {
+      name,
+      // A problem of the directory is reported for the first, which should not be a job.
+      services: users.toSorted((a, b) => Number(!!a.job) - Number(!!b.job)).map(({ service }) => service),
+      plan,
+      deployment,
+      nodes: placesOf(users),
+      writer: writerOf(users),
+      hasData: data.some(({ hasOwnData }) => hasOwnData ?? !isBesideVolumes),
+      isLost: data.some(({ isLost }) => isLost),
+    }
+  })
+  return new Map(directories.map((directory) => [directory.name, directory]))
+}
+
+/** Whether there is anything to lose, as far as the nodes' reports and the backups tell. */
+export function holdsData(directory: DataDirectory | undefined, record: BackupRecord | undefined): boolean {
+  return record?.backups[0] !== undefined || (directory?.hasData === true && !record?.isEmpty)
+}
+
+/** Whether a service of a project has a volume in the directory. A container's private volumes are in its own directory. */
+export function holdsVolumes(
+  { name, deployment }: Pick<DataDirectory, 'name' | 'deployment'>,
+  artifacts: Pick<OrchestratorArtifacts, 'get'>,
+): boolean {
+  const { project, service, artifact, volumes = {} } = deployment
+  const mounted = Object.values(artifacts.get(artifact)?.manifest.container?.volumes ?? {})
+  const directories = [...Object.keys(volumes), ...mounted].map((volume) => volumes[volume]?.directory ?? service)
+  return project !== undefined && directories.includes(name)
+}
+
+/** Returns the database whose files are in the directory. A database's other directories have ordinary files. */
+export function engineIn(
+  directory: Pick<DataDirectory, 'name' | 'services' | 'deployment'>,
+  artifacts: Pick<OrchestratorArtifacts, 'get'>,
+): DatabaseEngine | undefined {
+  const { name, deployment } = directory
+  const service = artifacts.get(deployment.artifact)
+  const isHere = service && holdsDatabase(name, service, { ...deployment, name: deployment.service })
+  return isHere ? engineOfSoleUser(directory, artifacts) : undefined
+}
+
+/** Returns the database that the directory's only user runs. A dump would leave out what other services keep in a shared directory. */
+export function engineOfSoleUser(
+  directory: Pick<DataDirectory, 'services' | 'deployment'>,
+  artifacts: Pick<OrchestratorArtifacts, 'get'>,
+): DatabaseEngine | undefined {
+  const service = artifacts.get(directory.deployment.artifact)
+  return service && directory.services.length === 1 && !directory.deployment.job ? engineOf(service) : undefined
+}
+
+/** A stopped database cannot be dumped, but its files are consistent. */
+export function formatOf(
+  directory: DataDirectory | undefined,
+  { settings, method }: Pick<BackupRecord, 'settings' | 'method'>,
+  artifacts: Pick<OrchestratorArtifacts, 'get'>,
+): BackupFormat {
+  if (settings?.dump !== undefined) return 'dump'
+  if (!directory || settings?.files || settings?.live || method?.kind === 'files') return 'files'
+  const { isStopped, count } = directory.deployment
+  const database = isStopped || count === 0 ? undefined : engineIn(directory, artifacts)
+  return database?.physical && (method?.kind === 'physical' || !settings)
+    ? database.physical.format
+    : (database?.name ?? 'files')
+}
+
+/** Lists the variables with a database's accounts whose values differ between two services. */
+export function differingAccounts(source: DataDirectory, target: DataDirectory, needs: AccountNeeds): string[] {
+  const { variables } = engineIn(target, needs.artifacts)?.dumps.accounts ?? {}
+  const [own, other] = [variablesOf(source, needs), variablesOf(target, needs)]
+  return Object.keys({ ...own, ...other }).filter((name) => variables?.test(name) && own[name] !== other[name])
+}
+
+/** A variable that ends in _FILE stands for the one without, and has its file's content if the manifest defines that. */
+function variablesOf({ deployment }: DataDirectory, needs: AccountNeeds): Record<string, string> {
+  const { env, exec, container } = needs.artifacts.get(deployment.artifact)?.manifest ?? {}
+  const { files = {}, env: ofProgram } = container ?? exec ?? {}
+  const secret = (name: string): string => needs.secretValue(deployment.secrets[name] ?? name) ?? ''
+  const expand = (text: string): string => text.replace(/\{secret:([\w.-]+)\}/g, (_, name: string) => secret(name))
+  const contentOf = (path: string): string => {
+    const [, name = container?.fileMounts?.[path] ?? ''] = /^(?:\/run\/secrets\/|\{file:)([\w.-]+)\}?$/.exec(path) ?? []
+    return expand(files[name] ?? path).replace(/\n+$/, '')
+  }
+  const variables = {
+    ...(container?.envSecret !== undefined && variablesIn(secret(container.envSecret))),
+    ...Object.fromEntries(Object.entries({ ...ofProgram, ...env }).map(([name, text]) => [name, expand(text)])),
+    ...deployment.env,
+    ...Object.fromEntries(Object.keys(deployment.secrets).map((name) => [name, secret(name)])),
+  }
+  const resolved = Object.entries(variables).map(([name, value]) =>
+    name.endsWith('_FILE') ? ([name.replace(/_FILE$/, ''), contentOf(value)] as const) : ([name, value] as const),
+  )
+  return Object.fromEntries(resolved)
+}
+
+/** The service reports a secret that is not valid when it starts. */
+function variablesIn(json: string): Record<string, string> {
+  return z.record(z.string(), z.string()).safeParse(tryParseJson(json)).data ?? {}
+}
+
+export function refusal(name: string, message: string): DeployError {
+  return new DeployError('P2P_DEPLOY_REFUSED', message, { service: name })
+}
+
+export function noBackups(name: string): DeployError {
+  return refusal(name, `${name} has no backup yet. Make one with: p2p backups run ${name}`)
+}

@@ -1,0 +1,124 @@
+import type { BackupFormat, BackupSettings } from '../contract/service-backups.ts'
+import type { DatabaseEngine, PackedService } from '../../databases/engines/engine.ts'
+import {
+  engineOf,
+  holdsDatabase,
+  isDatabasePath,
+  unmountedDataPath,
+  volumesBesideDatabase,
+} from '../../databases/engines/recognition.ts'
+import { engineOfFormat, physicalCopiesOf } from '../../databases/engines/engines.ts'
+import type { Deployment } from '../../deploy/contract/deployment.ts'
+import type { BackupRecord } from './backup-records.ts'
+import type { DataDirectory } from './data-directories.ts'
+
+/** Returns the folder of the node in which a database's container keeps its files. No backup can restore those. */
+export function databaseFolderOf(service: PackedService | undefined): string | undefined {
+  const { mounts = {}, volumes = {} } = service?.manifest.container ?? {}
+  if (!service || Object.keys(volumes).some((path) => isDatabasePath(service, path))) return undefined
+  return Object.entries(mounts).find(([path, source]) => source.startsWith('/') && isDatabasePath(service, path))?.[1]
+}
+
+export function databaseFolderText(name: string, folder: string): string {
+  return `${name} keeps its database in ${folder}, a folder of the node, which is not backed up. Move the files into a volume, or back that folder up by other means`
+}
+
+/** Some images of databases declare no VOLUME, and every start creates a new container. */
+export function unmountedDataWarnings({ job, env }: Deployment, service: PackedService | undefined): string[] {
+  const path = service && !job ? unmountedDataPath(service, env) : undefined
+  return path === undefined
+    ? []
+    : [
+        `its database is in ${path}, which is on no volume, so every restart loses the data. Mount a volume there, or a tmpfs if that is intended`,
+      ]
+}
+
+/** Says how a directory could be backed up in a better way. */
+export function adviceFor(
+  name: string,
+  format: BackupFormat,
+  { method, isFromFile, isDefault, settings }: BackupRecord,
+): string | undefined {
+  if (isDefault && settings?.live) return liveCopyText(name)
+  if (method?.reason !== undefined) return fallbackText(name, method)
+  if (method || physicalCopiesOf(format) || !engineOfFormat(format)?.physical) return undefined
+  const how = isFromFile ? 'add "logical: false" to its backup keys' : 'run p2p backups set again'
+  return `${name} is backed up as a dump. A physical copy restores faster and more reliably: ${how}`
+}
+
+/** Says what the default backup of a volume cannot promise. */
+export function liveCopyText(name: string): string {
+  return `${name} is copied while its services run, so files that change meanwhile may be inconsistent. That suits uploads and SQLite, but no other database. To stop the services for the copy, use p2p backups set without --live`
+}
+
+export function fallbackText(name: string, { kind, reason }: NonNullable<BackupRecord['method']>): string {
+  return kind === 'files'
+    ? `${name} is stopped for each backup, because its database could not be dumped. ${reason}. Fix that, and run p2p backups set again`
+    : `${name} is backed up as a dump instead of a physical copy, because ${reason}`
+}
+
+/** Says what a directory's service can write but its backups do not hold, or may hold only in part. */
+export function leftOutOf(
+  { name, deployment }: DataDirectory,
+  service: PackedService | undefined,
+  format: BackupFormat,
+  { dump = '' }: BackupSettings,
+): string[] {
+  const isDatabaseDump = format !== 'files' && format !== 'dump' && service && engineOf(service)
+  const volumes = Object.entries(isDatabaseDump ? volumesBesideDatabase(service) : {}).flatMap(([path, volume]) =>
+    (deployment.volumes?.[volume]?.directory ?? deployment.service) === name ? path : [],
+  )
+  return [
+    ...deployment.granted.write.map((path) => `${path} is a folder of the node, and is not in the backups of ${name}`),
+    ...volumes.map(
+      (path) =>
+        `The volume at ${path} is not in the backups of ${name}, and a restore leaves it as it is. To include it, use --files`,
+    ),
+    ...(/\bsqlite3\b.*\.dump\b/.test(dump)
+      ? [
+          `The SQLite dump of ${name} lacks user_version, and fails while the app writes. Omit --dump and --load to copy its files`,
+        ]
+      : []),
+  ]
+}
+
+/** Says what a database's own tools never read, and a restore therefore takes away. A program's files beside PGDATA outlast a physical copy. */
+export function omissionsOf(name: string, service: PackedService | undefined, format: BackupFormat): string[] {
+  const database = engineOfFormat(format)
+  const isCopy = physicalCopiesOf(format) !== undefined
+  if (database === undefined || !service || (isCopy && !service.manifest.container)) return []
+  const paths = Object.keys(service.manifest.container?.volumes ?? {}).filter((path) => isDatabasePath(service, path))
+  const place = paths.join(' and ') || 'its data directory'
+  const { omits } = database.dumps
+  const lacking = isCopy ? `files in ${place} outside PGDATA` : `${omits ? `${omits} and ` : ''}other files in ${place}`
+  return [`A backup leaves out ${lacking}. After a restore of ${name}, those are only in the previous data`]
+}
+
+/** Says how a restored database differs from the original. */
+export function differencesOf(
+  { name, deployment }: DataDirectory,
+  service: PackedService | undefined,
+  format: BackupFormat,
+  isOtherService: boolean,
+): string[] {
+  const database = engineOfFormat(format)
+  const keeps = isOtherService ? database?.dumps.accounts?.keptByOthers : undefined
+  const hasSeeds = database?.dumps.keepsSeeds && (isOtherService || !service?.manifest.container)
+  const isOwn = !isOtherService && service && holdsDatabase(name, service, { ...deployment, name: deployment.service })
+  return [
+    ...(isOwn && !deployment.database ? passwordNotes(name, engineOf(service), format) : []),
+    ...(keeps === undefined ? [] : [`${name} keeps ${keeps}`]),
+    ...(hasSeeds ? [`Collections that the init scripts of ${name} create exist even if the backup lacks them`] : []),
+    ...omissionsOf(name, service, format),
+  ]
+}
+
+/** A database keeps its accounts with its data, so a password that has been changed since the backup would lock its user out. */
+function passwordNotes(name: string, database: DatabaseEngine | undefined, format: BackupFormat): string[] {
+  const current = database?.dumps.accounts?.current
+  if (current === undefined || format === 'dump') return []
+  const except = format === 'files' ? '' : `, except for ${current}`
+  return [
+    `The passwords in ${name} return to those in the backup${except}. If you have changed one since, change it again`,
+  ]
+}

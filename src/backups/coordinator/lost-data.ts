@@ -1,0 +1,86 @@
+import type { NodeId } from '../../base/identity.ts'
+import type { Recovery } from '../../base/recovery.ts'
+import { type BackedUpData, backupCover } from '../plan/backup-cover.ts'
+import type { ServicePlan } from '../../deploy/plan/index.ts'
+import { dataSource, standbyAdvice } from '../../databases/plan/data-source.ts'
+import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
+import type { BackupRecords } from './backup-records.ts'
+import type { DataDirectory } from './data-directories.ts'
+
+interface LostDataNeeds {
+  recovery: Pick<Recovery, 'backupNumber' | 'restoredAtMs'>
+  reconciler: Pick<Reconciler, 'installationOf' | 'reports' | 'planNodes'>
+  records: BackupRecords
+  isOnline(nodeId: NodeId): boolean
+}
+
+/** Decides which data was lost together with the coordinator. Only that is ever restored without being asked for. See ADR 53. */
+export class LostData {
+  readonly #needs: LostDataNeeds
+
+  constructor(needs: LostDataNeeds) {
+    this.#needs = needs
+  }
+
+  /** Whether the coordinator comes from a backup, and has not seen a directory's data since. */
+  isUnseen(name: string): boolean {
+    const { recovery, records } = this.#needs
+    return recovery.backupNumber > (records.all.get(name)?.seen?.recovery ?? 0)
+  }
+
+  /** Whether nothing better than a backup is left of a directory. */
+  isLost({ name, plan }: DataDirectory): boolean {
+    const { reconciler, records } = this.#needs
+    const [place, other] = plan.data ?? []
+    if (!place || other || !this.isUnseen(name)) return false
+    const { nodeId, installation } = place
+    const isReinstalled = (reconciler.installationOf(nodeId) ?? installation) !== installation
+    if (!(installation !== undefined && isReinstalled) && !this.#isGivenUp(nodeId)) return false
+    const time = records.all.get(name)?.backups[0]?.time
+    const { kind } = dataSource(plan, {
+      reports: reconciler.reports(),
+      isGivenUp: (id) => this.#isGivenUp(id),
+      backupMs: time === undefined ? undefined : Date.parse(time),
+    })
+    return kind === 'backup' || kind === 'none'
+  }
+
+  /** If other data has survived, a node that is offline may have survived too. */
+  #isGivenUp(nodeId: NodeId): boolean {
+    const { recovery, records } = this.#needs
+    if (this.#needs.isOnline(nodeId)) return false
+    return !records.all.values().some(({ seen }) => seen?.recovery === recovery.backupNumber && seen.hasSurvived)
+  }
+
+  /** Says how to use a standby instead of a backup, if a database has lost its primary and a standby may be better. */
+  standbyAdvice(plan: ServicePlan | undefined, all: readonly BackedUpData[]): string | undefined {
+    const { reconciler } = this.#needs
+    if (!plan?.replication || !plan.data?.some(({ nodeId, isLost }) => isLost ?? !this.#needs.isOnline(nodeId)))
+      return undefined
+    const data = all.find(({ name }) => name === plan.service)
+    const { state, latest } = data ? backupCover(data, reconciler.planNodes()) : {}
+    const backupMs = latest === undefined || state === 'unavailable' ? undefined : Date.parse(latest)
+    const source = dataSource(plan, { reports: reconciler.reports(), isGivenUp: () => false, backupMs })
+    return standbyAdvice(plan.service, source)
+  }
+
+  /** Records the data that is in its place, so that no later outage counts as part of the disaster. */
+  async observe(directories: () => ReadonlyMap<string, DataDirectory>): Promise<void> {
+    const { recovery, reconciler, records } = this.#needs
+    const unseen = [...records.all].filter(([name]) => this.isUnseen(name))
+    const deployed = unseen.length > 0 ? directories() : undefined
+    for (const [name, { sinceMs }] of unseen) {
+      const { data = [], hold } = deployed?.get(name)?.plan ?? {}
+      const isThere = data.some(
+        ({ nodeId, installation }) => installation !== undefined && installation === reconciler.installationOf(nodeId),
+      )
+      if (isThere && !hold) await this.markSeen(name, sinceMs < (recovery.restoredAtMs ?? 0))
+    }
+  }
+
+  async markSeen(name: string, hasSurvived = false): Promise<void> {
+    const { recovery, records } = this.#needs
+    if (records.all.has(name) && this.isUnseen(name))
+      await records.update(name, { seen: { recovery: recovery.backupNumber, hasSurvived } })
+  }
+}

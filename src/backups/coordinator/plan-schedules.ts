@@ -1,0 +1,48 @@
+import { isDeepStrictEqual } from 'node:util'
+import { settingsOfDirectory } from '../contract/shared-backups.ts'
+import type { ProjectRequest } from '../../deploy/contract/project.ts'
+import type { ServicePlan } from '../../deploy/plan/index.ts'
+import type { BackupRecord } from './backup-records.ts'
+import { dataDirectories } from './data-directories.ts'
+import type { Action } from '../../deploy/coordinator/operations/operation.ts'
+
+export interface ScheduleChange extends Omit<Extract<Action, { action: 'schedule' }>, 'action'> {
+  /** The services whose rollouts must end first, because they create the directory. */
+  waitsFor: readonly string[]
+}
+
+/**
+ * Compares a file's backup settings with the cluster's. A schedule that was set by hand stays unless the file replaces it. Only an admin may
+ * change one, so for anyone else the schedule of a pruned service resumes as it was when the service returns.
+ * @param plans the project's services, as they would be after the deploy
+ * @param before the services whose directories need not wait for a rollout
+ */
+export function planSchedules(
+  { project, services, rights, push }: ProjectRequest,
+  plans: readonly ServicePlan[],
+  before: readonly ServicePlan[],
+  recordOf: (directory: string) => BackupRecord | undefined,
+): { changes: ScheduleChange[]; warnings: string[] } {
+  const [changes, denied] = [[] as ScheduleChange[], [] as string[]]
+  const isAllowed = rights === 'admin' || push?.setsBackups
+  const existing = dataDirectories(before)
+  for (const { name: directory, services: users } of dataDirectories(plans).values()) {
+    const listed = services.filter(({ service }) => users.includes(service))
+    const record = recordOf(directory)
+    const isPaused = record?.pausedFor === project && !record.isScheduled
+    const current = record?.isScheduled || isPaused ? record : undefined
+    const wanted = settingsOfDirectory(directory, listed)
+    const isDescribed = listed.some(({ backup }) => backup !== undefined)
+    const isDeclined = current?.isDefault && listed.length > 0 && listed.every(({ backup }) => backup === false)
+    const differs = wanted
+      ? !isDeepStrictEqual(wanted, current?.settings)
+      : isDeclined || (isDescribed && current?.isFromFile)
+    // After a disaster, the rollouts wait for a restore, which needs the new destination.
+    const waitsFor = existing.has(directory) ? [] : users
+    if (differs && isAllowed) changes.push({ directory, waitsFor, settings: wanted ?? 'none' })
+    else if (isPaused) changes.push({ directory, waitsFor, settings: 'resumed' })
+    if (differs && !isAllowed) denied.push(directory)
+  }
+  const warning = `the backup settings of ${denied.join(', ')} are NOT applied, because only an admin may change them. ${push ? `Ask one to run: p2p repos approve ${project}` : 'Deploy this file once as an admin'}`
+  return { changes, warnings: denied.length > 0 ? [warning] : [] }
+}

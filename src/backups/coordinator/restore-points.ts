@@ -1,0 +1,45 @@
+import { hash } from 'node:crypto'
+import type { RestorePoint } from '../contract/restores.ts'
+import type { ServiceBackup } from '../contract/service-backups.ts'
+
+/** The backups of several data directories, each newest first. */
+export type BackupsByName = ReadonlyMap<string, readonly ServiceBackup[]>
+
+/** Directories whose schedules are due at the same time get the same ID without knowing of each other. */
+export function scheduledPointId(owner: string, dueMs: number): string {
+  return hash('sha256', `${owner} ${dueMs}`).slice(0, 8)
+}
+
+/** Groups the backups that were started together, newest first. Any other backup is a restore point by itself. */
+export function restorePoints(byName: BackupsByName): RestorePoint[] {
+  const all = [...byName].flatMap(([name, backups]) => backups.map((backup) => ({ ...backup, name })))
+  const groups = Map.groupBy(all, ({ id, restore_point: point = id }) => point)
+  const points = [...groups].map(([id, backups]): RestorePoint => {
+    const [time = ''] = backups.map((backup) => backup.time).sort()
+    const isMissing = (name: string): boolean => backups.every((backup) => backup.name !== name)
+    return { id, time, backups, missing: [...byName.keys()].filter(isMissing) }
+  })
+  return points.sort((a, b) => b.time.localeCompare(a.time))
+}
+
+/**
+ * Chooses a backup for each directory: that of the restore point, or else the one nearest to it in time.
+ * @param id a restore point or one of its backups. Without one, each directory gets its newest backup
+ * @returns undefined if the ID is unknown
+ */
+export function chooseBackups(
+  byName: BackupsByName,
+  id: string | undefined,
+): Map<string, { backup: ServiceBackup; isGuess: boolean }> | undefined {
+  const isNamed = (each: { id: string }): boolean => each.id === id
+  const point = restorePoints(byName).find((each) => isNamed(each) || each.backups.some(isNamed))
+  if (id !== undefined && !point) return undefined
+  const distance = ({ time }: ServiceBackup): number =>
+    point ? Math.abs(Date.parse(time) - Date.parse(point.time)) : 0
+  const chosen = [...byName].flatMap(([name, backups]) => {
+    const own = backups.find(isNamed) ?? point?.backups.find((backup) => backup.name === name)
+    const backup = own ?? backups.toSorted((a, b) => distance(a) - distance(b))[0]
+    return backup ? [[name, { backup, isGuess: point !== undefined && !own }] as const] : []
+  })
+  return new Map(chosen)
+}

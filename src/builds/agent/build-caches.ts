@@ -1,0 +1,64 @@
+import { execFile } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { DAY_MS } from '../../base/time.ts'
+import type { EngineBuilds } from './engine/engine-builds.ts'
+
+const run = promisify(execFile)
+
+/** The limits of all build directories on a node, apart from the one in use. */
+const CACHE_BYTES_MAX = 10 * 1_024 ** 3
+const UNUSED_MS_MAX = 14 * DAY_MS
+/** Holds a directory's size. It is written when a build ends. */
+const SIZE_FILE = 'size'
+/** Holds the name of the project that a directory belongs to. */
+const PROJECT_FILE = 'project'
+
+export async function removeCache(directory: string): Promise<void> {
+  const remove = (): Promise<void> => rm(directory, { recursive: true, force: true })
+  // Go makes its directories read-only.
+  await remove().catch(() => run('chmod', ['-R', 'u+rwX', directory]).then(remove))
+}
+
+export async function removeCachesOf(root: string, project: string): Promise<void> {
+  for (const name of await readdir(root).catch(() => [])) {
+    const owner = await readFile(join(root, name, PROJECT_FILE), 'utf8').catch(() => undefined)
+    if (owner === project) await removeCache(join(root, name))
+  }
+}
+
+export async function recordOwner(directory: string, project: string): Promise<void> {
+  await mkdir(directory, { recursive: true, mode: 0o700 })
+  await writeFile(join(directory, PROJECT_FILE), project)
+}
+
+/** @param engineBytes the size of what belongs to the cache in the container engine */
+export async function recordSize(directory: string, engineBytes = 0): Promise<void> {
+  const { stdout } = await run('nice', ['du', '-sk', directory])
+  await writeFile(join(directory, SIZE_FILE), String(Number.parseInt(stdout, 10) * 1_024 + engineBytes))
+}
+
+/** Removes the directories that were used least recently, and those whose first build was interrupted, each with its images. */
+export async function pruneCaches(
+  root: string,
+  nowMs: number,
+  bytesMax = CACHE_BYTES_MAX,
+  engine?: EngineBuilds,
+): Promise<void> {
+  const measured = async (name: string) => {
+    const file = join(root, name, SIZE_FILE)
+    const [size, facts] = await Promise.all([readFile(file, 'utf8'), stat(file)]).catch(() => [])
+    return { directory: join(root, name), bytes: Number(size), usedAtMs: facts?.mtimeMs ?? 0 }
+  }
+  const caches = await Promise.all((await readdir(root).catch(() => [])).map(measured))
+  let keptBytes = 0
+  for (const { directory, bytes, usedAtMs } of caches.sort((a, b) => b.usedAtMs - a.usedAtMs)) {
+    if (keptBytes + bytes <= bytesMax && nowMs - usedAtMs < UNUSED_MS_MAX) keptBytes += bytes
+    else await removeCache(directory)
+  }
+  if (!engine || !existsSync(root)) return
+  const kept = await readdir(root)
+  await engine.keepOnly((cache) => kept.includes(cache))
+}

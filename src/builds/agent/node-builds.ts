@@ -1,0 +1,224 @@
+import { constants, realpathSync } from 'node:fs'
+import { open } from 'node:fs/promises'
+import { join } from 'node:path'
+import { z } from 'zod'
+import { cutText } from '../../base/cut-text.ts'
+import { DeployError, messageOf } from '../../base/errors.ts'
+import type { Logger } from '../../base/log.ts'
+import type { Membership } from '../../base/member.ts'
+import { Semaphore } from '../../base/semaphore.ts'
+import { DAY_MS, type Timer } from '../../base/time.ts'
+import { CHUNK_BYTES_MAX, inPieces } from '../../bundles/index.ts'
+import { type Call, method, requireLeader, type ServiceDefinition } from '../../service/index.ts'
+import { BUILD_JOB, BUILD_OUTPUT, BUILD_PROGRESS, type BuildJob, type BuildProgress } from '../contract/build.ts'
+import { OutputTail } from '../../deploy/agent/output-tail.ts'
+import { pruneCaches, recordSize, removeCachesOf } from './build-caches.ts'
+import { type BuildNeeds, outputDirectoryOf, runBuild } from './run-build.ts'
+
+/** A build continues without a leader for this long, so that the next leader finds it. */
+const ABANDONED_MS = 120_000
+/** How long a request for progress waits for the build to end. */
+const FOLLOW_MS = 500
+const CALL_TIMEOUT_MS = 30_000
+/** BuildKit needs about 100 MB while it waits, and seconds to start again. */
+const IDLE_MS = 600_000
+const BUILDS_MAX = 256
+
+export interface NodeBuildsNeeds extends BuildNeeds {
+  log: Logger
+  membership: Membership
+  stateDirectory: string
+}
+
+interface RunningBuild {
+  project: string
+  directory: string
+  progress: Omit<BuildProgress, 'log'>
+  log: OutputTail
+  /** Aborted once the leader has no more use for the build or its files. */
+  ended: AbortController
+  expiry?: Timer
+  /** Responds to the request that is waiting. */
+  wake?: () => void
+}
+
+/** Runs the builds that the leader asks for, one at a time. See docs/adr/0045-builds.md. */
+export class NodeBuilds {
+  readonly name = 'builds'
+  readonly #needs: NodeBuildsNeeds
+  readonly #root: string
+  readonly #turn = new Semaphore(1)
+  readonly #builds = new Map<string, RunningBuild>()
+  readonly #stopped = new AbortController()
+  #idle: Timer | undefined
+  #pruning: Timer | undefined
+  /** The project whose build has the turn. */
+  #building: string | undefined
+
+  constructor(needs: NodeBuildsNeeds) {
+    this.#needs = needs
+    this.#root = join(realpathSync(needs.stateDirectory), 'builds')
+  }
+
+  async start(): Promise<void> {
+    this.#pruning = this.#needs.clock.every(DAY_MS, () => void this.#turn.run(() => this.#prune()))
+  }
+
+  async stop(): Promise<void> {
+    this.#pruning?.cancel()
+    this.#pruning = undefined
+    for (const id of this.#builds.keys()) this.#end(id)
+    this.#stopped.abort()
+    await this.#stopBuildKit()
+    this.#idle?.cancel()
+  }
+
+  /** @throws {DeployError} P2P_DEPLOY_BUSY until its last build has ended */
+  async removeCaches(project: string): Promise<void> {
+    this.#endBuildsOf(project)
+    if (this.#building === project) throw new DeployError('P2P_DEPLOY_BUSY', `A build of ${project} has not ended yet`)
+    await removeCachesOf(this.#root, project)
+    // Their images follow once no build uses the engine.
+    if (this.#needs.engine) void this.#turn.run(() => this.#prune())
+  }
+
+  /** The methods of `deploy_agent` that concern builds. */
+  get methods(): ServiceDefinition['methods'] {
+    const common = { public: true, requiredRole: 'admin', timeoutMs: CALL_TIMEOUT_MS } as const
+    const check = ({ caller }: Call, name: string): void =>
+      requireLeader(caller, `deploy_agent/${name}`, 'orchestrator', this.#needs.membership)
+    const { id } = BUILD_JOB.shape
+    return {
+      run_build: method({
+        ...common,
+        description: 'Starts a build unless it has begun, and returns its progress; called by the leader',
+        params: z.strictObject({ job: BUILD_JOB, known_lines: z.int() }),
+        result: BUILD_PROGRESS,
+        handler: ({ job, known_lines: known }, call) => {
+          check(call, 'run_build')
+          return this.#follow(job, known)
+        },
+      }),
+      read_build: method({
+        ...common,
+        description: 'Streams a layer or the bundle of a finished build; called by the leader',
+        stream: true,
+        params: z.strictObject({ id, digest: BUILD_JOB.shape.source, offset: z.int().min(0) }),
+        handler: (params, call) => {
+          check(call, 'read_build')
+          return inPieces(this.#read(params), this.#needs.clock)
+        },
+      }),
+      end_build: method({
+        ...common,
+        description: 'Kills a build if it still runs, and lets the next one begin; called by the leader',
+        params: z.strictObject({ id }),
+        result: z.object({}),
+        handler: (params, call) => {
+          check(call, 'end_build')
+          this.#end(params.id)
+          return {}
+        },
+      }),
+    }
+  }
+
+  async #follow(job: BuildJob, known: number): Promise<BuildProgress> {
+    const build = this.#builds.get(job.id) ?? this.#begin(job)
+    this.#keep(job.id, build)
+    if (build.progress.state === 'waiting' || build.progress.state === 'running') {
+      const { promise, resolve } = Promise.withResolvers<void>()
+      const timer = this.#needs.clock.after(FOLLOW_MS, resolve)
+      build.wake = resolve
+      await promise
+      timer.cancel()
+    }
+    const { lines, total } = build.log
+    // The leader knows more lines than there are if this node has restarted.
+    const first = known > total ? 0 : Math.max(0, lines.length - (total - known))
+    return { ...build.progress, log: { lines: lines.slice(first), total } }
+  }
+
+  #begin(job: BuildJob): RunningBuild {
+    const { clock, log: nodeLog } = this.#needs
+    // A project has one build at a time, so an earlier one belongs to a deploy that was replaced.
+    this.#endBuildsOf(job.project)
+    if (this.#builds.size >= BUILDS_MAX || !this.#pruning)
+      throw new DeployError('P2P_DEPLOY_BUSY', 'The node cannot accept a build now')
+    const cache = job.cache.slice(0, 16)
+    const directory = join(this.#root, cache)
+    const [log, ended] = [new OutputTail(clock, BUILD_OUTPUT, () => {}), new AbortController()]
+    const build: RunningBuild = { project: job.project, directory, log, ended, progress: { state: 'waiting' } }
+    this.#builds.set(job.id, build)
+    const released = new Promise((resolve) => ended.signal.addEventListener('abort', resolve))
+    const run = async (): Promise<void> => {
+      this.#building = job.project
+      build.progress = { state: 'running' }
+      nodeLog.info('Build started', { service: job.service })
+      build.progress = await runBuild(this.#needs, job, { directory, log, cancelled: ended.signal }).then(
+        (files) => ({ state: 'succeeded', files }),
+        (error: unknown) => ({ state: 'failed', reason: cutText(messageOf(error), 1_000) }),
+      )
+      log.stop()
+      build.wake?.()
+      nodeLog.info('Build ended', { service: job.service, state: build.progress.state })
+      // The next build may replace the files that the leader has yet to read.
+      await released
+      // A build that filled the disk has no directory any more.
+      const engineBytes = job.image && (await this.#needs.engine?.prune(cache, this.#stopped.signal).catch(() => 0))
+      if (job.image) this.#stopBuildKitLater()
+      await recordSize(directory, engineBytes).catch(() => {})
+      this.#building = undefined
+      await this.#prune()
+    }
+    // It rejects only if the build is ended while it waits.
+    this.#turn.run(run, ended.signal).catch(() => {})
+    return build
+  }
+
+  #stopBuildKitLater(): void {
+    this.#idle?.cancel()
+    this.#idle = this.#needs.clock.after(IDLE_MS, () => void this.#stopBuildKit())
+  }
+
+  #stopBuildKit(): Promise<void> {
+    return this.#turn.run(async () => this.#needs.engine?.stopBuildKit())
+  }
+
+  async #prune(): Promise<void> {
+    const { clock, log } = this.#needs
+    // A node that is stopping does not wait for its engine.
+    const engine = this.#pruning && this.#needs.engine
+    await pruneCaches(this.#root, clock.wallMs(), undefined, engine).catch((error: unknown) =>
+      log.warning('Failed to remove old build caches', { reason: messageOf(error) }),
+    )
+  }
+
+  async *#read({ id, digest, offset }: { id: string; digest: string; offset: number }): AsyncGenerator<Uint8Array> {
+    const build = this.#builds.get(id)
+    if (!build?.progress.files?.some((file) => file.digest === digest))
+      throw new DeployError('P2P_DEPLOY_BUSY', 'The node no longer has the files of this build')
+    const flags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK
+    const file = await open(join(outputDirectoryOf(build.directory), digest), flags)
+    for await (const chunk of file.createReadStream({ start: offset, highWaterMark: CHUNK_BYTES_MAX })) {
+      this.#keep(id, build)
+      yield chunk as Buffer
+    }
+  }
+
+  #keep(id: string, build: RunningBuild): void {
+    build.expiry?.cancel()
+    if (!build.ended.signal.aborted) build.expiry = this.#needs.clock.after(ABANDONED_MS, () => this.#end(id))
+  }
+
+  #endBuildsOf(project: string): void {
+    for (const [id, build] of this.#builds) if (build.project === project) this.#end(id)
+  }
+
+  #end(id: string): void {
+    const build = this.#builds.get(id)
+    this.#builds.delete(id)
+    build?.expiry?.cancel()
+    build?.ended.abort(new Error('it was cancelled'))
+  }
+}

@@ -1,0 +1,198 @@
+import { hash } from 'node:crypto'
+import { constants } from 'node:fs'
+import { mkdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
+import { pipeline } from 'node:stream/promises'
+import { formatBytes } from '../../base/bytes.ts'
+import { cutText } from '../../base/cut-text.ts'
+import { spanText } from '../../base/relative-time.ts'
+import { SecretMask } from '../../base/secret-mask.ts'
+import type { Clock } from '../../base/time.ts'
+import { BUILT_FILE, BUILT_LIST_NAME, type BuiltFile, KEPT_PACKAGES } from '../../bundles/contract/build.ts'
+import type { ArtifactStore } from '../../bundles/index.ts'
+import { readSourceBundle } from '../tool/read-source.ts'
+import { type BuildProcess, builtPath, PYTHON_PACKAGES, type ServiceHost } from '../../service/index.ts'
+import type { EngineBuilds } from './engine/engine-builds.ts'
+import { type BuildJob, STRICT_VERSIONS } from '../contract/build.ts'
+import type { OutputTail } from '../../deploy/agent/output-tail.ts'
+import { pruneCaches, recordOwner, removeCache } from './build-caches.ts'
+import { buildImage } from './build-image.ts'
+
+export interface BuildNeeds {
+  clock: Clock
+  host: Pick<ServiceHost, 'runBuildProcess'>
+  engine?: EngineBuilds | undefined
+  store: Pick<ArtifactStore, 'get' | 'read'>
+  fetchBundle: (digest: string, signal: AbortSignal) => Promise<void>
+  /** The command that starts the build tool, and the files that it needs. */
+  tool: { command: readonly string[]; readable: readonly string[] }
+  disk: (path: string) => Promise<{ totalBytes: number; freeBytes: number }>
+  memoryBytes: number
+}
+
+const DISK_CHECK_MS = 100
+/** A build is stopped before it takes the last of the disk from the services: this much, or a tenth of a small disk. */
+const RESERVED_BYTES = 1_024 ** 3
+/** The shell's exit code for a missing program. */
+const NOT_FOUND = 127
+const NO_COMPILER = /gyp ERR!.*(not found: make|find any Python)|make: (g\+\+|cc): No such file/
+
+/** Returns where a build's bundle and layers are, each named after its digest. */
+export function outputDirectoryOf(directory: string): string {
+  return join(directory, 'output')
+}
+
+/**
+ * Builds a service in the directory of its cache. The build controls everything in `work`, so this process never opens a file there.
+ * @param directory a real path
+ * @throws {Error} with the cause and the fix; the abort reason
+ */
+export async function runBuild(
+  needs: BuildNeeds,
+  job: BuildJob,
+  { directory, log, cancelled }: { directory: string; log: OutputTail; cancelled: AbortSignal },
+): Promise<BuiltFile[]> {
+  const { clock } = needs
+  if (process.platform === 'win32') throw new Error('Windows nodes cannot build. Choose others with "build.label"')
+  const disks = [dirname(dirname(directory)), ...(job.image && needs.engine ? [await needs.engine.directory()] : [])]
+  const limits = new AbortController()
+  const late = `it timed out after ${spanText(job.timeoutMs)} and was killed. To allow more time, set "build.timeout"`
+  const timeout = clock.after(job.timeoutMs, () => limits.abort(new Error(late)))
+  const diskProblem = async (): Promise<Error | undefined> => {
+    // The node may not see the engine's directory.
+    const all = await Promise.all(disks.map((path) => needs.disk(path).catch(() => [])))
+    const { freeBytes } =
+      all.flat().find((disk) => disk.freeBytes < Math.min(RESERVED_BYTES, disk.totalBytes / 10)) ?? {}
+    if (freeBytes === undefined) return undefined
+    const fix = 'Free up space, make the build write less, or choose another node with "build.label"'
+    return new Error(`the disk is almost full (${formatBytes(freeBytes)} free), so the build was stopped. ${fix}`)
+  }
+  let full: Error | undefined
+  const checkDisk = async (): Promise<void> => {
+    full ??= await diskProblem()
+    if (full) limits.abort(full)
+  }
+  if (await diskProblem()) await pruneCaches(dirname(directory), clock.wallMs(), 0, needs.engine).catch(() => {})
+  const watch = clock.every(DISK_CHECK_MS, () => void checkDisk())
+  try {
+    return await build(needs, job, { directory, log, signal: AbortSignal.any([cancelled, limits.signal]) })
+  } catch (error) {
+    await checkDisk()
+    if (full) await removeCache(directory)
+    throw full ?? error
+  } finally {
+    timeout.cancel()
+    watch.cancel()
+  }
+}
+
+async function build(
+  { host, engine, store, fetchBundle, tool, memoryBytes }: BuildNeeds,
+  job: BuildJob,
+  { directory, log, signal }: { directory: string; log: OutputTail; signal: AbortSignal },
+): Promise<BuiltFile[]> {
+  const [work, output, keyFile] = [join(directory, 'work'), outputDirectoryOf(directory), join(directory, 'key')]
+  const [root, home] = [join(work, 'app'), join(work, 'home')]
+  const folder = join(root, job.folder)
+  await recordOwner(directory, job.project)
+  for (const path of [work, output]) await mkdir(path, { recursive: true, mode: 0o700 })
+  const memoryMb = job.memoryMb ?? Math.floor(memoryBytes / 2 / 2 ** 20)
+  const mask = new SecretMask(Object.values(job.secrets))
+  const own = { npm_config_update_notifier: 'false', HOME: home, TMPDIR: join(work, 'tmp') }
+  const run = async (process: Pick<BuildProcess, 'command'> & Partial<BuildProcess>): Promise<number | string> => {
+    const exit = await host.runBuildProcess({
+      cwd: work,
+      env: own,
+      path: [],
+      writable: [work],
+      readable: [],
+      memoryMb,
+      signal,
+      takeOutput: (...streams) => streams.forEach((stream) => log.follow(stream, mask)),
+      ...process,
+    })
+    if (exit.isMemoryShortage) throw new Error('the node ran out of memory. Choose a larger one with "build.label"')
+    if (exit.ranOutOfMemory) throw new Error(`it ran out of memory: its limit is ${memoryMb} MB. Raise "build.memory"`)
+    return exit.code ?? String(exit.signal)
+  }
+  const runTool = async (
+    args: string[],
+    input: () => AsyncIterable<unknown> | unknown[],
+    more: Partial<BuildProcess>,
+  ) => {
+    // The tool notices input that ends early.
+    const takeInput: BuildProcess['takeInput'] = (stdin) => void pipeline(input(), stdin).catch(() => {})
+    const result = await run({ command: [...tool.command, ...args], readable: tool.readable, takeInput, ...more })
+    if (result === 0 || result === KEPT_PACKAGES) return result
+    throw new Error(log.lines.at(-1)?.replace(/\.$/, '') ?? `the build tool ended with ${result}`)
+  }
+
+  await fetchBundle(job.source, signal)
+  const sizeBytes = store.get(job.source)?.sizeBytes ?? 0
+  if (job.image) {
+    if (!engine) throw new Error('it has no container engine. Choose another node with "build.label"')
+    const read = (digest: string, reading: AbortSignal) => store.read(digest, 0, reading)
+    const place = { cache: basename(directory), work, output, source: { digest: job.source, sizeBytes } }
+    const { secrets, salt } = job
+    // BuildKit would reuse a step whose secret has changed.
+    const isStale = Object.keys(secrets).length > 0 && (await readFile(keyFile, 'utf8').catch(() => salt)) !== salt
+    if (isStale) await engine.removeVolume(place.cache)
+    await writeFile(keyFile, salt)
+    await buildImage(engine, { ...place, read, runTool, secrets, memoryMb, log, signal }, job.image)
+    return builtFiles(output)
+  }
+  const source = (): AsyncIterable<Uint8Array> => store.read(job.source, 0, signal)
+  const { filesId, settings } = await readSourceBundle(source(), { digest: job.source, sizeBytes, signal })
+  const { [STRICT_VERSIONS]: strict, ...requested } = job.env
+  const key = hash('sha256', JSON.stringify([filesId, job.commands, job.folder, requested, job.salt]))
+  const packagesKey = hash('sha256', JSON.stringify([job.commands, requested, job.salt]))
+  const [lastKey, lastPackagesKey] = (await readFile(keyFile, 'utf8').catch(() => '')).split(' ')
+  if (lastKey === key) log.add(['Reusing the previous build, which is the same'])
+  else {
+    await rm(keyFile, { force: true })
+    const variables = { ...requested, ...job.secrets }
+    const ofNpm = Object.entries(variables).filter(([name]) => /^(npm_config_.*|https?_proxy)$/i.test(name))
+    const mayKeep = lastPackagesKey === packagesKey && job.commands.some(({ inputs }) => inputs !== undefined)
+    const prepared = await runTool(
+      ['prepare', work, job.source, String(sizeBytes), mayKeep ? 'keep' : 'install', strict ? 'strict' : 'lenient'],
+      source,
+      {
+        env: { ...Object.fromEntries(ofNpm), ...own },
+      },
+    )
+    const pythonPath = [join(folder, PYTHON_PACKAGES), job.env['PYTHONPATH']].filter(Boolean).join(':')
+    const env = { CI: 'true', NO_COLOR: '1', ...variables, ...own, PYTHONPATH: pythonPath }
+    const path = [...builtPath(folder, root), join(home, '.local/bin')]
+    if (prepared === KEPT_PACKAGES) log.add(['Keeping node_modules, because the packages have not changed'])
+    for (const { line, folder: within, inputs, advice } of job.commands) {
+      if (inputs !== undefined && prepared === KEPT_PACKAGES) continue
+      log.add([mask.text(`${within}$ ${line}`)])
+      const command = ['/bin/sh', '-c', 'cd "$1" && exec /bin/sh -c "$2" 2>&1', 'sh', join(root, within), line]
+      const result = await run({ command, env, path })
+      if (result !== 0) throw new Error(failureText(mask.text(line), result, advice, log.lines))
+    }
+    await writeFile(keyFile, `${key} ${packagesKey}`)
+  }
+  await runTool(['pack', work, output], () => [settings], { writable: [work, output] })
+  return builtFiles(output)
+}
+
+async function builtFiles(output: string): Promise<BuiltFile[]> {
+  const flag = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK
+  return BUILT_FILE.array().parse(JSON.parse(await readFile(join(output, BUILT_LIST_NAME), { encoding: 'utf8', flag })))
+}
+
+function failureText(
+  line: string,
+  result: number | string,
+  advice: string | undefined,
+  lines: readonly string[],
+): string {
+  const failure = `"${cutText(line, 200)}" ${typeof result === 'number' ? `exited with code ${result}` : `was killed by ${result}`}`
+  const [, name = 'a program that it needs'] = /([^\s:]+): (?:command )?not found$/.exec(lines.at(-1) ?? '') ?? []
+  if (lines.some((each) => NO_COMPILER.test(each)))
+    return `${failure}, because a package needs a compiler. Run p2p setup for this node again, or install g++, make and python3 on it`
+  const missing = lines.at(-1)?.endsWith('No module named pip') ? 'pip' : result === NOT_FOUND ? name : undefined
+  if (missing === undefined) return [failure, advice].filter(Boolean).join('. ')
+  return `${failure}, because ${missing} is not installed. Install it on the node or add it to the project's packages, choose another node with "build.label", or add a Dockerfile`
+}

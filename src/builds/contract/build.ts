@@ -1,0 +1,105 @@
+import { z } from 'zod'
+import type { Internal } from '../../base/field-names.ts'
+import { describe } from '../../base/schema-docs.ts'
+import { DAY_MS } from '../../base/time.ts'
+import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/variables.ts'
+import { BUILD_COMMAND, BUILT_FILE, IMAGE_BUILD, INNER_FOLDER } from '../../bundles/contract/build.ts'
+import { DIGEST, LABELS, SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
+
+export const BUILD_TIMEOUT_MS = 30 * 60_000
+export const BUILD_MEMORY_MB = z.int().min(64).max(1_048_576)
+/** How much of a build's log its node keeps for the leader. */
+export const BUILD_OUTPUT = { linesMax: 1_000, charactersMax: 500 } as const
+
+/** How a service's source becomes its bundle. */
+export const BUILD = z.strictObject({
+  commands: z.array(BUILD_COMMAND).max(64),
+  image: describe(
+    IMAGE_BUILD.optional(),
+    "Set instead of `commands` if the source has a Dockerfile for the node's engine",
+  ),
+  variables: describe(
+    z.array(z.string().max(256)).max(512).optional(),
+    "The arguments of the Dockerfile that get the values of the service's variables",
+  ),
+  folder: describe(INNER_FOLDER, "The service's folder within the source"),
+  env: describe(
+    z
+      .record(z.string().regex(VARIABLE_NAME, VARIABLE_NAME_RULE), z.string().max(4_096))
+      .refine((names) => Object.keys(names).length <= 64, 'must have at most 64 variables')
+      .optional(),
+    "Variables for the build alone, which override the service's",
+  ),
+  secrets: describe(
+    z
+      .record(z.string().regex(VARIABLE_NAME, VARIABLE_NAME_RULE), z.string().min(1).max(128))
+      .refine((names) => Object.keys(names).length <= 8, 'must have at most 8 secrets')
+      .optional(),
+    'The secrets that the build gets, by variable',
+  ),
+  labels: describe(LABELS.optional(), "Labels of the nodes that may build it, instead of the service's placement"),
+  memory_mb: describe(BUILD_MEMORY_MB.optional(), "By default, half of the node's memory"),
+  timeout_ms: describe(z.int().min(1_000).max(DAY_MS).optional(), '30 minutes by default'),
+})
+
+export type Build = Internal<typeof BUILD>
+
+export const BUILD_LOG = describe(
+  z.object({ lines: z.array(z.string()), total: z.int() }),
+  'The last lines of a build, and the number of lines that it has printed',
+)
+
+export type BuildLog = Internal<typeof BUILD_LOG>
+
+export const REVISION_BUILDS = z.object({
+  builds: z.array(
+    z.object({
+      service: z.string(),
+      state: describe(
+        z.enum(['waiting', 'running', 'succeeded', 'failed', 'skipped', 'reused']),
+        'In the state `reused`, an earlier revision had already built the same',
+      ),
+      node_id: z.string().optional(),
+      message: z.string().optional(),
+      log: BUILD_LOG.optional(),
+    }),
+  ),
+})
+
+export type RevisionBuild = Internal<typeof REVISION_BUILDS>['builds'][number]
+
+/**
+ * Set in a job's `env` if the node must refuse a runtime version that it cannot provide. It is not a field, which a node of 3.9 would reject.
+ */
+export const STRICT_VERSIONS = 'P2P_STRICT_VERSIONS'
+
+/** What the leader asks a node to build. */
+export const BUILD_JOB = z.strictObject({
+  id: z.string().max(200),
+  project: SERVICE_NAME,
+  service: SERVICE_NAME,
+  /** Builds with the same value share their caches, and so must trust each other. */
+  cache: DIGEST,
+  source: DIGEST,
+  commands: BUILD.shape.commands,
+  image: IMAGE_BUILD.optional(),
+  folder: INNER_FOLDER,
+  env: z.record(z.string(), z.string()),
+  secrets: z.record(z.string(), z.string()),
+  memoryMb: BUILD_MEMORY_MB.optional(),
+  timeoutMs: z.int(),
+  /** The output of an earlier job is reused only if this is equal too. */
+  salt: z.string().max(200),
+})
+
+export type BuildJob = z.infer<typeof BUILD_JOB>
+
+export const BUILD_PROGRESS = z.object({
+  state: z.enum(['waiting', 'running', 'succeeded', 'failed']),
+  log: BUILD_LOG,
+  reason: z.string().optional(),
+  /** The layers, and then the bundle. */
+  files: z.array(BUILT_FILE).optional(),
+})
+
+export type BuildProgress = z.infer<typeof BUILD_PROGRESS>

@@ -1,0 +1,53 @@
+import type { Deployment, DeployRequest } from '../../deploy/contract/deployment.ts'
+import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
+import { type Step, stepsOf, type StoredOperation } from '../../deploy/coordinator/operations/operation.ts'
+import type { Revision, StoredBuild } from '../../deploy/coordinator/projects/project-store.ts'
+
+/* A deploy is planned with the source in place of the bundle. These functions put in what its builds have produced. */
+
+function buildOf(operation: StoredOperation, service: string): Step<'build'> | undefined {
+  return stepsOf(operation, 'build').find(({ built }) => built === service)
+}
+
+export function withBuiltBundle(operation: StoredOperation, request: DeployRequest): DeployRequest {
+  const artifact = buildOf(operation, request.service)?.artifact
+  return artifact === undefined ? request : { ...request, artifact }
+}
+
+export function builtDefinitions(
+  operation: StoredOperation,
+  definitions: Revision['definitions'],
+): Revision['definitions'] {
+  return definitions.map((each) => ({ ...each, artifact: buildOf(operation, each.service)?.artifact ?? each.artifact }))
+}
+
+export function buildsOf(operation: StoredOperation, { builds = [] }: Revision): StoredBuild[] {
+  return builds.map((build) => {
+    const step = buildOf(operation, build.service)
+    if (!step) return build
+    const { state, artifact, nodeId, message, log } = step
+    return { ...build, state, artifact, nodeId, message, log }
+  })
+}
+
+export function withBuilds(
+  state: Pick<DesiredState, 'plan'>,
+  operation: StoredOperation,
+  revision: Revision,
+): Revision {
+  if (!revision.builds) return revision
+  const built = (planned: Deployment): Deployment => {
+    const artifact = buildOf(operation, planned.service)?.artifact
+    if (artifact === undefined) return planned
+    // The bundle's manifest may have added to the deployment.
+    const { generation } = stepsOf(operation, 'deploy').find(({ service }) => service === planned.service) ?? {}
+    const actual = state.plan(planned.service)?.deployments.find((each) => each.generation === generation)
+    return actual?.artifact === artifact ? actual : { ...planned, artifact }
+  }
+  return {
+    ...revision,
+    builds: buildsOf(operation, revision),
+    deployments: revision.deployments.map(built),
+    definitions: builtDefinitions(operation, revision.definitions),
+  }
+}

@@ -1,0 +1,249 @@
+import { assert } from '../../base/assert.ts'
+import { codeOf, DeployError, messageOf } from '../../base/errors.ts'
+import type { NodeId, NodeIdentity } from '../../base/identity.ts'
+import type { Random } from '../../base/random.ts'
+import { spanText } from '../../base/relative-time.ts'
+import { Semaphore } from '../../base/semaphore.ts'
+import { type Clock, delay, HOUR_MS } from '../../base/time.ts'
+import type { BuiltFile } from '../../bundles/contract/build.ts'
+import { type Caller, contextOfNode } from '../../service/index.ts'
+import { BUILD_PROGRESS, BUILD_TIMEOUT_MS, type BuildJob, type BuildLog } from '../contract/build.ts'
+import { isGone } from '../../deploy/plan/plan-node.ts'
+import type { SecretStore } from '../../deploy/secrets/secret-store.ts'
+import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
+import {
+  type Step,
+  type StepContext,
+  type StepResult,
+  type StepRunner,
+  stepsOf,
+} from '../../deploy/coordinator/operations/operation.ts'
+import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrator-artifacts.ts'
+import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
+import { builderProblem, chooseBuilder } from './plan-build.ts'
+
+export interface BuildStepNeeds {
+  clock: Clock
+  random: Random
+  calls: Caller
+  identity: NodeIdentity
+  state: Pick<DesiredState, 'plans'>
+  reconciler: Pick<Reconciler, 'planNodes'>
+  secrets: Pick<SecretStore, 'value'>
+  artifacts: Pick<OrchestratorArtifacts, 'uploads' | 'replicate'>
+  isPreview: (project: string) => boolean
+}
+
+const CALL_TIMEOUT_MS = 30_000
+const RETRY_MS = 1_000
+/** Verifying a layer takes longer than receiving it, and uses one core. The coordinator allows 16 uploads in all. */
+const COPIES_MAX = 3
+/** A build fails if its node responds with nothing but errors for this long. */
+const ERRORS_MS_MAX = 90_000
+/** The time for waiting behind other builds and for interrupted attempts, in addition to the build's own limit. */
+const WAITING_MS_MAX = HOUR_MS
+/** The logs of all builds of one deploy are stored with its operation and its revision. */
+const LOG_CHARACTERS_MAX = 96 * 1_024
+
+/** The step that has a node build a service, and stores the result like an upload. See docs/adr/0045-builds.md. */
+export function buildStep(needs: BuildStepNeeds): StepRunner<'build'> {
+  const running = new Set<BuildFollower>()
+  return { run: async (step, context) => new BuildFollower(needs, running, step, context).run() }
+}
+
+class BuildFollower {
+  readonly #needs: BuildStepNeeds
+  /** The current builds of all projects. */
+  readonly #running: Set<BuildFollower>
+  readonly #isPreview: boolean
+  readonly #step: Step<'build'>
+  readonly #context: StepContext<'build'>
+  readonly #job: BuildJob
+  #nodeId: NodeId | undefined
+  #log: BuildLog = { lines: [], total: 0 }
+  /** The number of lines that have arrived from the current attempt. */
+  #known = 0
+  #isWaiting = false
+
+  constructor(needs: BuildStepNeeds, running: Set<BuildFollower>, step: Step<'build'>, context: StepContext<'build'>) {
+    this.#needs = needs
+    this.#running = running
+    this.#isPreview = needs.isPreview(context.operation().subject)
+    this.#step = step
+    this.#context = context
+    this.#nodeId = step.nodeId
+    const { id, atMs, subject: project } = context.operation()
+    const { built: service, cache, source, env, secrets, build } = step
+    this.#job = {
+      id: `${id}.${atMs}.${service}`,
+      project,
+      service,
+      cache,
+      source,
+      env,
+      commands: [...build.commands],
+      ...(build.image && { image: step.isFresh ? { ...build.image, cache: false } : build.image }),
+      folder: build.folder,
+      secrets: Object.fromEntries(secrets.map((each) => [each.variable, this.#valueOf(each)])),
+      memoryMb: build.memoryMb,
+      timeoutMs: build.timeoutMs ?? BUILD_TIMEOUT_MS,
+      salt: JSON.stringify([step.isFresh && atMs, secrets.map(({ version }) => version)]),
+    }
+  }
+
+  async run(): Promise<StepResult> {
+    const { clock } = this.#needs
+    const context = this.#context
+    const startedAtMs = this.#step.startedAtMs ?? clock.wallMs()
+    await context.save({ startedAtMs })
+    this.#running.add(this)
+    try {
+      const result = await this.#follow(startedAtMs)
+      this.#release()
+      return result
+    } catch (error) {
+      // The next leader continues with the same build.
+      if (!context.signal.aborted || context.operation().cancellation) this.#release()
+      throw error
+    } finally {
+      this.#running.delete(this)
+    }
+  }
+
+  async #follow(startedAtMs: number): Promise<StepResult> {
+    const { clock } = this.#needs
+    const context = this.#context
+    const { service, timeoutMs } = this.#job
+    for (let respondedAtMs = clock.nowMs(); clock.wallMs() - startedAtMs < timeoutMs + WAITING_MS_MAX; ) {
+      const nodeId = await this.#builder()
+      if (this.#mustGiveWay()) {
+        await this.#giveWay()
+        respondedAtMs = clock.nowMs()
+        continue
+      }
+      try {
+        const params = { job: this.#job, known_lines: this.#known }
+        const { state, log, reason, files } = BUILD_PROGRESS.parse(
+          await context.waitFor(this.#call('run_build', params)),
+        )
+        this.#addLines(log)
+        this.#isWaiting = state === 'waiting'
+        const message =
+          state === 'waiting' ? `Waiting for another build on ${nodeId}` : `Building ${service} on ${nodeId}`
+        context.report(message, this.#log)
+        if (state === 'failed')
+          return { state, message: [`on ${nodeId}, ${reason}`, ...(this.#step.differences ?? [])].join('. ') }
+        if (files) {
+          await context.save({ artifact: await context.waitFor(this.#collect(files)) })
+          return { state: 'succeeded', message: `Built ${service} in ${spanText(clock.wallMs() - startedAtMs)}` }
+        }
+        respondedAtMs = clock.nowMs()
+      } catch (error) {
+        context.signal.throwIfAborted()
+        const isFinal = /^P2P_(BUNDLE_|ARTIFACT_(NO_ROOM|TOO_LARGE))/.test(codeOf(error) ?? '')
+        if (isFinal || clock.nowMs() - respondedAtMs > ERRORS_MS_MAX)
+          return { state: 'failed', message: `the build on ${nodeId} did not arrive: ${messageOf(error)}` }
+        await context.waitFor(delay(clock, RETRY_MS, context.signal))
+      }
+    }
+    const waited = spanText(timeoutMs + WAITING_MS_MAX)
+    return { state: 'failed', message: `it had not ended after ${waited}. Add nodes that may build, or deploy later` }
+  }
+
+  /** A node runs one build at a time, and no branch may delay production. */
+  #mustGiveWay(): boolean {
+    return (
+      this.#isPreview && this.#running.values().some((other) => !other.#isPreview && other.#nodeId === this.#nodeId)
+    )
+  }
+
+  /** Ends the attempt and waits a moment. The next attempt starts from the beginning, with the caches. */
+  async #giveWay(): Promise<void> {
+    const context = this.#context
+    this.#release()
+    if (this.#known > 0)
+      this.#addLines({ lines: ['Interrupted for the build of another project'], total: this.#known + 1 })
+    this.#known = 0
+    this.#isWaiting = true
+    context.report(`Waiting for another build on ${this.#nodeId}`, this.#log)
+    await context.waitFor(delay(this.#needs.clock, RETRY_MS, context.signal))
+  }
+
+  /** Keeps the node until it counts as lost, or until another becomes idle while this build waits. */
+  async #builder(): Promise<NodeId> {
+    const { reconciler, state } = this.#needs
+    const nodes = reconciler.planNodes()
+    const current = nodes.find((node) => node.nodeId === this.#nodeId && !isGone(node))?.nodeId
+    // A preview gives way, so nothing else waits for it.
+    const busy = [...this.#running]
+      .filter((other) => other !== this && (this.#isPreview || !other.#isPreview))
+      .map((other) => other.#nodeId)
+    if (current !== undefined && !(this.#isWaiting && busy.includes(current))) return current
+    const nodeId = chooseBuilder(nodes, state.plans(), this.#step, busy)
+    if (current !== undefined && (nodeId === undefined || busy.includes(nodeId))) return current
+    if (nodeId === undefined)
+      throw new DeployError('P2P_DEPLOY_REFUSED', builderProblem(nodes, this.#step.labels, this.#step.build) ?? '')
+    this.#release()
+    this.#known = 0
+    // Builds that start while this is saved must see that the node is taken.
+    this.#nodeId = nodeId
+    await this.#context.save({ nodeId })
+    return nodeId
+  }
+
+  #addLines({ lines, total }: BuildLog): void {
+    const added = total < this.#known ? total : total - this.#known
+    this.#known = total
+    if (added === 0) return
+    const all = added > lines.length ? [...lines] : [...this.#log.lines, ...lines]
+    let left = LOG_CHARACTERS_MAX / stepsOf(this.#context.operation(), 'build').length
+    const tooOld = all.findLastIndex((line) => (left -= Buffer.byteLength(line) + 3) < 0)
+    this.#log = { lines: all.slice(tooOld + 1), total: this.#log.total + added }
+  }
+
+  /** Copies the files that this coordinator lacks, which verifies them and signs the bundle. @returns the bundle's digest */
+  async #collect(files: readonly BuiltFile[]): Promise<string> {
+    const { uploads, replicate } = this.#needs.artifacts
+    assert(uploads, 'a coordinator whose nodes build accepts uploads')
+    const { id, service } = this.#job
+    const authorise = (named: string): void => {
+      if (named !== service) throw new DeployError('P2P_BUNDLE_INVALID', `it is a bundle of ${named}`)
+    }
+    uploads.findLayers(files.flatMap(({ diffId }) => diffId ?? []))
+    const copy = async (file: BuiltFile): Promise<void> => {
+      const { digest, sizeBytes } = file
+      const { offset } = await uploads.begin(file)
+      if (offset < sizeBytes) {
+        const chunks = await this.#call('read_build', { id, digest, offset })
+        await uploads.append(digest, offset, chunks as AsyncIterable<Uint8Array>)
+      }
+      await uploads.commit(digest, authorise)
+    }
+    const [layers, bundle] = [files.slice(0, -1), files.at(-1) as BuiltFile]
+    const [slots, failed] = [new Semaphore(COPIES_MAX), new AbortController()]
+    const copyLayer = (layer: BuiltFile): Promise<void> => copy(layer).catch((error: unknown) => failed.abort(error))
+    // A retry would find an upload busy unless all have ended.
+    await Promise.allSettled(layers.map((layer) => slots.run(() => copyLayer(layer), failed.signal)))
+    failed.signal.throwIfAborted()
+    await copy(bundle)
+    await replicate?.(bundle.digest)
+    return bundle.digest
+  }
+
+  /** A node that misses this ends the build by itself, a little later. */
+  #release(): void {
+    if (this.#nodeId !== undefined)
+      this.#call('end_build', { id: this.#job.id }, new AbortController().signal).catch(() => {})
+  }
+
+  #call(method: string, params: object, signal = this.#context.signal): Promise<unknown> {
+    const context = contextOfNode(this.#needs, this.#needs.identity, 'orchestrator', CALL_TIMEOUT_MS, signal)
+    return this.#needs.calls.call(`deploy_agent/${method}`, params, context, this.#nodeId)
+  }
+
+  #valueOf({ name, version }: { name: string; version: number }): string {
+    const value = this.#needs.secrets.value(name, version)
+    if (value !== undefined) return value
+    throw new DeployError('P2P_DEPLOY_SECRET_UNKNOWN', `secret ${name} is not set: run p2p secrets set ${name}`)
+  }
+}

@@ -1,0 +1,151 @@
+import { hash } from 'node:crypto'
+import { ENGINE_LABEL, NODE_FEATURES, type NodeFeature } from '../../base/member.ts'
+import { type Build, STRICT_VERSIONS } from '../contract/build.ts'
+import type { DeployPlan, DeployRequest } from '../../deploy/contract/deployment.ts'
+import type { ProjectRequest } from '../../deploy/contract/project.ts'
+import { deploymentOf, isEligible, outdatedText, type PlanNode, type ServicePlan } from '../../deploy/plan/index.ts'
+import type { PlannedStep } from '../../deploy/coordinator/operations/operation.ts'
+import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrator-artifacts.ts'
+import type { ProjectStore, StoredBuild } from '../../deploy/coordinator/projects/project-store.ts'
+import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
+import type { StoredOrchestrator } from '../../deploy/coordinator/stored-orchestrator.ts'
+import { buildVariables } from './build-variables.ts'
+
+interface PlanBuildNeeds {
+  records: Pick<ProjectStore, 'revisions'>
+  artifacts: Pick<OrchestratorArtifacts, 'get'>
+  orchestrator: Pick<StoredOrchestrator, 'prepare'>
+  reconciler: Pick<Reconciler, 'planNodes'>
+}
+
+type Assumed = NonNullable<Parameters<StoredOrchestrator['prepare']>[1]>
+
+export interface PlannedBuild {
+  /** It has `artifact` if an earlier revision has built the same. */
+  record: StoredBuild
+  step?: PlannedStep
+  refusals: DeployPlan['refusals']
+  notes: string[]
+}
+
+/** Plans the build of one service. @param own its request, whose bundle is the source */
+export async function planBuild(
+  { records, artifacts, orchestrator, reconciler }: PlanBuildNeeds,
+  { project, rights, force, preview: ofPreview }: ProjectRequest,
+  { own, build, assumed }: { own: DeployRequest; build: Build; assumed: Assumed },
+): Promise<PlannedBuild> {
+  const { service, artifact: source = '' } = own
+  const { commands, folder, image, secrets = {} } = build
+  const { platform } = artifacts.get(source)?.image ?? {}
+  const labels = { ...(build.labels ?? own.placement?.labels), ...(platform && { [ENGINE_LABEL]: platform }) }
+  const isDatabase = (name: string): boolean =>
+    assumed.plans.some((plan) => plan.service === name && deploymentOf(plan).database !== undefined)
+  const { env, differences } = buildVariables(own, artifacts.get(source)?.manifest ?? {}, build, isDatabase)
+  const pinned = Object.entries(secrets).map(([variable, name]) => ({
+    variable,
+    name,
+    version: assumed.secretVersion(name) ?? 0,
+  }))
+  const key = idOf([source, commands, folder, env, pinned, labels, ...(image ? [image] : [])])
+  const earlier = records
+    .revisions(project)
+    .flatMap(({ builds = [] }) => builds)
+    .find((each) => each.key === key && artifacts.get(each.artifact ?? ''))
+  const record = { service, key, source }
+  const refusals: DeployPlan['refusals'][number][] = []
+  if (image ? platform === undefined || commands.length > 0 : (platform ?? commands.length === 0)) {
+    const message = 'a program is built with commands, and an image without: correct "build"'
+    refusals.push({ code: 'P2P_DEPLOY_INVALID', message, key: 'build' })
+  }
+  if (pinned.length > 0) {
+    // A build may read exactly those secrets that the service itself could be given.
+    const { preview } = await orchestrator.prepare({ ...own, secrets }, assumed)
+    const denied = preview.refusals.filter(({ code }) => /_(ACCESS_DENIED|SECRET_UNKNOWN)$/.test(code))
+    refusals.push(...denied.map((refusal) => ({ ...refusal, key: 'build' })))
+  }
+  if (earlier && !force)
+    return { record: { ...record, artifact: earlier.artifact, state: 'reused' }, refusals, notes: [] }
+  const problem = builderProblem(reconciler.planNodes(), labels, build)
+  if (problem !== undefined) refusals.push({ code: 'P2P_DEPLOY_REFUSED', message: problem, key: 'build' })
+  // A build can leave anything in its caches, and read what others have left there.
+  const owner = typeof rights === 'object' && rights.project === undefined ? service : ''
+  // A server and its worker have the same generated Dockerfile.
+  const ofImage = build.variables ? artifacts.get(source)?.baseLayers?.map(({ diffId }) => diffId) : service
+  const recipe = image ? ofImage : commands.map(({ line }) => line)
+  const cache = idOf([project, owner, Object.values(secrets).sort(), recipe, folder])
+  // An app that already runs on another version than it asks for must stay deployable. One with its own PATH chooses its runtime.
+  const isStrict = !image && !ofPreview && !('PATH' in env) && !assumed.plans.some((plan) => plan.service === service)
+  const step = {
+    action: 'build',
+    title: `Build ${service}`,
+    built: service,
+    source,
+    build: image ? { ...build, image: { ...image, args: { ...env, ...image.args } } } : build,
+    labels,
+    env: isStrict ? { ...env, [STRICT_VERSIONS]: '1' } : env,
+    differences,
+    cache,
+  } as const
+  return {
+    record: { ...record, state: 'waiting' },
+    step: { ...step, secrets: pinned, ...(force && { isFresh: true }) },
+    refusals,
+    notes: image
+      ? ['A node will build the image']
+      : commands.map(({ line, folder: within }) => `A node will run${within && ` in ${within}`}: ${line}`),
+  }
+}
+
+function idOf(value: unknown): string {
+  return hash('sha256', JSON.stringify(value))
+}
+
+type BuildKind = Pick<Build, 'image' | 'secrets'>
+
+function featureOf({ image, secrets = {} }: BuildKind): NodeFeature {
+  return !image ? 'builds' : Object.keys(secrets).length > 0 ? 'buildKit' : 'imageBuilds'
+}
+
+function labelled(nodes: readonly PlanNode[], labels: Record<string, string>): PlanNode[] {
+  return nodes.filter((node) => node.status === 'alive' && isEligible(node, { placement: { labels } }))
+}
+
+/** Explains why no node can build. Every coordinator must know builds, because it may have to take over. */
+export function builderProblem(
+  nodes: readonly PlanNode[],
+  labels: Record<string, string>,
+  build: BuildKind = {},
+): string | undefined {
+  const requires = [featureOf(build)]
+  const outdated = (some: readonly PlanNode[]): string[] =>
+    some.flatMap((node) => outdatedText(node, { requires }) ?? [])
+  const matching = labelled(nodes, labels)
+  const texts = outdated(nodes.filter(({ role, status }) => role === 'coordinator' && status === 'alive'))
+  if (outdated(matching).length === matching.length) texts.push(...outdated(matching))
+  if (texts.length > 0) return `${[...new Set(texts)].join('; ')}: run p2p upgrade`
+  if (matching.length > 0) return undefined
+  const wanted = Object.entries(labels).map((pair) => pair.join('='))
+  return `no node is available for ${NODE_FEATURES[featureOf(build)]}${wanted.length > 0 ? ` with the labels ${wanted.join(', ')}: correct "build.label" or "label"` : ': see p2p nodes'}`
+}
+
+/**
+ * Prefers the node with the fewest builds, then one without data, then a worker, and otherwise always the same one, which has the caches.
+ * @param busy the node of each build that this one would have to wait for
+ */
+export function chooseBuilder(
+  nodes: readonly PlanNode[],
+  plans: readonly ServicePlan[],
+  { labels, cache, build = {} }: { labels: Record<string, string>; cache: string; build?: BuildKind },
+  busy: readonly (string | undefined)[] = [],
+): string | undefined {
+  const withData = new Set(plans.flatMap(({ data = [] }) => data.map(({ nodeId }) => nodeId)))
+  const rank = ({ nodeId, role }: PlanNode): string =>
+    `${Number(withData.has(nodeId))}${Number(role === 'coordinator')}${idOf([cache, nodeId])}`
+  const queueOf = ({ nodeId }: PlanNode): number => busy.filter((each) => each === nodeId).length
+  // An earlier release refuses many Dockerfiles.
+  const ageOf = (node: PlanNode): number =>
+    Number(Boolean(build.image && outdatedText(node, { requires: ['buildKit'] })))
+  return labelled(nodes, labels)
+    .filter((node) => outdatedText(node, { requires: [featureOf(build)] }) === undefined)
+    .sort((a, b) => ageOf(a) - ageOf(b) || queueOf(a) - queueOf(b) || (rank(a) < rank(b) ? -1 : 1))[0]?.nodeId
+}

@@ -1,0 +1,56 @@
+import { readPackageJson } from '../packing/installed-packages.ts'
+import { dependencyNames } from './dependencies.ts'
+import { prismaMigration } from './prisma.ts'
+import { expandScript } from './procfile.ts'
+import { has, names, text } from './project.ts'
+
+/** Matches a command that migrates a database. */
+export const MIGRATES =
+  /\bmigrat(e|ions?:(run|up))\b|\bdb:prepare\b|\bprisma db push\b|\b(db|alembic) upgrade\b|\bflask deploy\b/
+const SCRIPTS = [
+  'migrate:deploy',
+  'db:deploy',
+  'migrate:prod',
+  'db:migrate',
+  'migrate',
+  'migration:run',
+  'migrate:latest',
+  'migrate:up',
+  'migration:up',
+  'migrations:run',
+  'prestart',
+]
+/** These may drop data, ask questions, or need a file that is not deployed. */
+const FOR_DEVELOPMENT =
+  /\b(dev|development|reset|fresh|push|seed|generate|make|rollback|undo|down|dotenv|docker|build)\b|--env-file\b/
+
+/** Finds how an app migrates its database if its framework does not. @returns a command, or what the user has to do */
+export function migrationOf(folder: string): { command: string } | { advice: string } | undefined {
+  const { scripts = {}, devDependencies = {} } = readPackageJson(folder)
+  const packages = [...dependencyNames(folder), ...Object.keys(devDependencies)]
+  const fileNamed = (start: string): string | undefined => names(folder, '.').find((name) => name.startsWith(start))
+  const drizzle = fileNamed('drizzle.config.')
+  if (drizzle !== undefined && !has(folder, /\bout:\s*["']([^"']+)/.exec(text(folder, drizzle))?.[1] ?? 'drizzle'))
+    return { advice: 'Run "drizzle-kit generate", commit its files, and set "release: drizzle-kit migrate"' }
+  const own = SCRIPTS.filter((name) => name in scripts && (name !== 'prestart' || MIGRATES.test(String(scripts[name]))))
+    .map((name) => expandScript(folder, `npm run ${name}`))
+    .find((line) => !FOR_DEVELOPMENT.test(line))
+  const prisma = prismaMigration(folder)
+  const tools: [isUsed: unknown, command: string][] = [
+    [prisma, prisma ?? ''],
+    [drizzle, 'drizzle-kit migrate'],
+    [fileNamed('knexfile.'), 'knex migrate:latest'],
+    [packages.includes('sequelize-cli'), 'sequelize-cli db:migrate'],
+    [packages.includes('node-pg-migrate'), 'node-pg-migrate up'],
+    [packages.includes('payload') && has(folder, 'src/migrations'), 'payload migrate'],
+    [has(folder, 'Rakefile') && has(folder, 'db/migrate'), 'bundle exec rake db:migrate'],
+    [packages.includes('robmorgan/phinx'), 'php vendor/bin/phinx migrate'],
+    [packages.includes('flask-migrate') && has(folder, 'migrations'), 'python3 -m flask db upgrade'],
+    [has(folder, 'alembic.ini'), 'python3 -m alembic upgrade head'],
+  ]
+  const ofBuild = scripts['build']
+    ?.split(' && ')
+    .find((step) => MIGRATES.test(step) && !/^(run-[sp]|npm-run-all) /.test(step) && !FOR_DEVELOPMENT.test(step))
+  const command = own ?? ofBuild ?? tools.find(([isUsed]) => isUsed)?.[1]
+  return command === undefined ? undefined : { command }
+}

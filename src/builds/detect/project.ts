@@ -1,0 +1,103 @@
+import { readdirSync, readFileSync, type Stats, statSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Manifest } from '../../service/index.ts'
+import { wordsOf } from '../packing/ignored-files.ts'
+
+/** How to run a folder whose manifest has no start command. */
+export interface KnownProgram {
+  /** The kind of app, as in "shop is a Nuxt app". */
+  name: string
+  /** The evidence, as in "because it has manage.py". */
+  why: string
+  exec: { command: string; args: string[]; env?: Record<string, string> }
+  /** The command line, if `exec` runs it in a shell. */
+  line?: string
+  /** The files to pack, if not the entire folder. */
+  files?: string[]
+  /** Folders to copy, as destination → source. A copy is needed when the build puts a folder where the program does not look for it. */
+  copies?: Record<string, string>
+  /** Extra advice for the user, as a sentence without a final full stop. */
+  hint?: string
+}
+
+/** A recognised project that cannot run yet. */
+export interface UnreadyProgram {
+  name: string
+  /** What the user must do first, as a sentence without a final full stop. */
+  first: string
+}
+
+export type LookupResult = KnownProgram | UnreadyProgram | undefined
+
+export function isRunnable(found: LookupResult): found is KnownProgram {
+  return found !== undefined && 'exec' in found
+}
+
+/** Returns the file's stats, or undefined if the path is missing or unreadable. */
+export function statsOf(folder: string, path: string): Stats | undefined {
+  try {
+    return statSync(join(folder, path))
+  } catch {
+    return undefined
+  }
+}
+
+export function has(folder: string, path: string): boolean {
+  return statsOf(folder, path) !== undefined
+}
+
+/** Reads a source file, handling any byte order mark and line ending. Returns an empty string if the file does not exist. */
+export function text(folder: string, path: string): string {
+  if (!statsOf(folder, path)?.isFile()) return ''
+  const bytes = readFileSync(join(folder, path))
+  const encoding = { fffe: 'utf-16le', feff: 'utf-16be' }[bytes.toString('hex', 0, 2)]
+  return new TextDecoder(encoding).decode(bytes).replaceAll(/\r\n?/g, '\n')
+}
+
+/** Returns the sorted names in a subfolder, excluding hidden files. Returns an empty array if the folder is missing or unreadable. */
+export function names(folder: string, path: string): string[] {
+  if (!statsOf(folder, path)?.isDirectory()) return []
+  try {
+    return readdirSync(join(folder, path))
+      .filter((name) => !name.startsWith('.'))
+      .sort()
+  } catch {
+    // A development database's folder often belongs to another user.
+    return []
+  }
+}
+
+const SCRIPT_BYTES_MAX = 64 * 1_024
+
+/** Returns a service's commands, and the text of the folder's shell scripts that they name. */
+export function commandTexts(folder: string, { exec, release }: Manifest): string[] {
+  const commands = [...(exec ? [[exec.command, ...(exec.args ?? [])].join(' ')] : []), ...(release ? [release] : [])]
+  return [...commands, ...shellScripts(folder, wordsOf(commands))]
+}
+
+/** Returns the text of the folder's shell scripts among the words of a command. */
+export function shellScripts(folder: string, words: readonly string[]): string[] {
+  return words
+    .filter((path) => !path.startsWith('/') && (statsOf(folder, path)?.size ?? Infinity) <= SCRIPT_BYTES_MAX)
+    .map((path) => ({ path, source: text(folder, path) }))
+    .filter(({ path, source }) => path.endsWith('.sh') || /^#!.*sh\b/.test(source))
+    .map(({ source }) => source)
+}
+
+/** Characters that only a shell can interpret. */
+const SHELL_SYNTAX = /[|&;<>()$`"'\\*?#~%]/
+
+/** Splits a command line of package.json or a Procfile. `$PORT` becomes `{port}`. The command is empty if the line needs a shell. */
+export function parseCommand(line: string): Required<KnownProgram['exec']> {
+  const plain = line.replace(/^\s*((cross-env|env|exec)\s+)?/, '').replaceAll(/\$PORT\b|\$\{PORT(:?-\d+)?\}/g, '{port}')
+  const quoted = /"([^"$`\\]*)"|'([^']*)'/g
+  const parts = SHELL_SYNTAX.test(plain.replaceAll(quoted, '')) ? null : plain.match(/("[^"]*"|'[^']*'|\S)+/g)
+  const words = (parts ?? []).map((word) => word.replaceAll(quoted, '$1$2'))
+  const assignments = words.slice(
+    0,
+    words.findIndex((word) => !/^\w+=/.test(word)),
+  )
+  const [command = '', ...args] = words.slice(assignments.length)
+  const env = Object.fromEntries(assignments.map((word) => [word.replace(/=.*/, ''), word.replace(/^\w+=/, '')]))
+  return { command, args, env }
+}

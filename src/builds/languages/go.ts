@@ -1,0 +1,37 @@
+import { goTargets } from '../tool/commands.ts'
+import { goModuleName } from '../detect/compiled-apps.ts'
+import { procfileOf } from '../detect/procfile.ts'
+import { APP_FOLDER, APP_HOME, type Template, type TemplateApp } from './template.ts'
+
+/** The final image has the source too, because many programs read their templates and migrations from it. */
+export const go: Template = (app) => [
+  `FROM golang:${app.version('go')} AS build`,
+  ...app.packages(),
+  ...app.node(),
+  ...app.user(),
+  `ENV GOMODCACHE=${APP_HOME}/.cache/modules GOTOOLCHAIN=auto`,
+  ...app.steps({
+    install: [],
+    build: targetsOf(app).map(({ name, from }) => `go build -trimpath -o bin/${name} ${from}`),
+  }),
+  '',
+  'FROM debian:stable-slim',
+  ...app.packages(),
+  'COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/',
+  ...app.user(),
+  `COPY --from=build --chown=app:app ${APP_FOLDER} .`,
+  `ENV PATH=${APP_FOLDER}/bin:$PATH`,
+]
+
+/** A command may know the server by the name of its folder, as `go install` would name it. */
+function targetsOf({ source, folder, settings, notes }: TemplateApp): ReturnType<typeof goTargets> {
+  const targets = goTargets(source, folder)
+  const server = targets.find(({ name }) => name === goModuleName(folder))
+  const line = settings.start ?? procfileOf(folder).get('web')
+  if (!server && line === undefined)
+    notes.push(
+      `Warning: the server is not known. Set "command" to one of ${targets.map(({ name }) => `bin/${name}`).join(', ')}`,
+    )
+  const name = /\/([^/]+)$/.exec(server?.from ?? '')?.[1]
+  return server && name && name !== server.name && line?.includes(name) ? [...targets, { ...server, name }] : targets
+}

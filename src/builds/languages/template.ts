@@ -1,0 +1,158 @@
+/* What the Dockerfiles of all languages share. They use nothing that Docker's classic builder lacks, apart from secrets. */
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { quoteForShell } from '../../base/shell-words.ts'
+import { javascript } from '../tool/javascript-commands.ts'
+import type { Source } from '../tool/source-files.ts'
+import { frameworkOf } from '../detect/frameworks.ts'
+import { has, statsOf, text } from '../detect/project.ts'
+import type { Runtime } from '../detect/runtime-pins.ts'
+import { WANTS_VARIABLES } from '../dockerfile/syntax.ts'
+import { imageVersion, lacksPackageSources } from './image-versions.ts'
+
+export const APP_FOLDER = '/app'
+export const APP_HOME = '/home/app'
+export const APP_PORT = 8_080
+/** It stays the same in every release, because it owns the files in volumes. */
+const APP_UID = 10_001
+
+/** What `p2p.yaml` says about a build. */
+export interface TemplateSettings {
+  /** Shell commands that replace the detected ones; false for none. */
+  install?: string | false | undefined
+  command?: string | false | undefined
+  packages?: readonly string[] | undefined
+  /** The names of the build's variables and secrets. */
+  variables: readonly string[]
+  secrets: readonly string[]
+  /** The absolute paths of volumes. A new volume gets their owner. */
+  volumes: readonly string[]
+  /** The shell command that starts the service, if the file has one. */
+  start?: string | undefined
+}
+
+/** @returns the lines of a Dockerfile, up to its CMD */
+export type Template = (app: TemplateApp) => string[]
+
+/** Writes the instructions for one app. Text from its repository only ever becomes part of a shell command or of a JSON string. */
+export class TemplateApp {
+  readonly source: Source
+  readonly folder: string
+  readonly settings: TemplateSettings
+  /** The guesses, as sentences without final full stops. */
+  readonly notes: string[] = []
+  #isOutdated = false
+
+  constructor(source: Source, settings: TemplateSettings) {
+    this.source = source
+    this.folder = join(source.root, source.folder)
+    this.settings = settings
+  }
+
+  has(path: string): boolean {
+    return has(this.folder, path)
+  }
+
+  /** Returns the version in the tag of a runtime's image. @throws {DeployError} */
+  version(runtime: Runtime): string {
+    const { version, note } = imageVersion(this.folder, runtime)
+    this.notes.push(note)
+    this.#isOutdated ||= lacksPackageSources(runtime, version)
+    return version
+  }
+
+  /** Installs these Debian packages and the user's. */
+  packages(needed: readonly string[] = []): string[] {
+    const all = [...new Set([...needed, ...(this.settings.packages ?? [])])].sort().join(' ')
+    if (all !== '' && this.#isOutdated)
+      this.notes.push(
+        `Warning: installing ${all} will probably fail, because this version's image has a Debian that is no longer maintained. Pin a newer version`,
+      )
+    const install = `DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends ${all}`
+    return all === '' ? [] : [`RUN apt-get update && ${install} && rm -rf /var/lib/apt/lists/*`]
+  }
+
+  /** Creates the app's user with its folders, and continues as that user. */
+  user(...folders: string[]): string[] {
+    const { scratch = [] } = frameworkOf(this.folder) ?? {}
+    const own = [...folders, ...scratch.map((path) => `${APP_FOLDER}/${path}`), ...this.settings.volumes]
+    const outside = own.filter((path) => !path.startsWith(`${APP_FOLDER}/`))
+    const words = (paths: string[]): string => [APP_FOLDER, ...paths].map(shellWord).join(' ')
+    return [
+      `RUN useradd --uid ${APP_UID} --create-home app`,
+      runLine(`mkdir -p ${words(own)} ${APP_HOME}/.cache && chown -R app:app ${words(outside)} ${APP_HOME}`),
+      'USER app',
+      `WORKDIR ${APP_FOLDER}`,
+    ]
+  }
+
+  /** Adds Node.js, which builds assets. It goes before {@link user}. */
+  node(isNeeded = this.has('package.json')): string[] {
+    if (!isNeeded) return []
+    const version = this.version('node')
+    if (
+      Number.parseInt(version, 10) > 16 &&
+      /"(@rails\/webpacker|laravel-mix)": *"\D*[1-5]\./.test(text(this.folder, 'package.json'))
+    )
+      this.notes.push('Warning: webpack 4 fails on Node.js 17 or later. Write 16 in .node-version')
+    return [
+      `COPY --from=node:${version}-slim /usr/local /opt/node`,
+      `ENV PATH=$PATH:${APP_HOME}/.local/bin:/opt/node/bin npm_config_cache=${APP_HOME}/.cache/npm`,
+    ]
+  }
+
+  /**
+   * Copies the source, installs and builds.
+   * @param steps.inputs the files that `install` needs, so that other changes do not repeat it. By default, all
+   */
+  steps(steps: { inputs?: string[] | false; install: string[]; build: string[] }): string[] {
+    const { install, command, variables } = this.settings
+    const assets = javascript(this.source, this.folder)
+    const linesOf = (commands: { line: string }[] = []): string[] => commands.map(({ line }) => line)
+    const run = (own: string | false | undefined, detected: string[]): string[] =>
+      (own === undefined ? detected : own === false ? [] : [own]).map((line) => this.#run(line))
+    const inputs = (install === undefined && steps.inputs) || []
+    const early = inputs.filter((file) => this.source.paths.includes(file))
+    if (install === undefined) this.notes.push(...(assets?.notes ?? []))
+    const rest = [...(early.length > 0 ? [] : steps.install), ...linesOf(assets?.install)]
+    return [
+      '',
+      WANTS_VARIABLES,
+      ['ARG CI=true', ...variables.filter((name) => name !== 'CI')].join(' '),
+      ...(early.length > 0 ? [`COPY --chown=app:app ${early.join(' ')} ./`, ...run(undefined, steps.install)] : []),
+      'COPY --chown=app:app . .',
+      ...this.#withUnixLines(/^(bin\/[^/]+|gradlew|mvnw)$/).map((line) => runLine(line)),
+      ...run(install, rest),
+      ...run(command, [...linesOf(assets?.build), ...steps.build]),
+    ]
+  }
+
+  /** Returns a command that repairs those of these scripts that a checkout on Windows has given its line endings. */
+  #withUnixLines(pattern: RegExp): string[] {
+    const scripts = this.source.paths.filter(
+      (path) =>
+        pattern.test(path) &&
+        statsOf(this.folder, path)?.isFile() &&
+        /^#!.*\r/.test(readFileSync(join(this.folder, path), 'latin1')),
+    )
+    const words = scripts.map(shellWord).join(' ')
+    return words === '' ? [] : [`sed -i 's/\\r$//' ${words} && chmod +x ${words}`]
+  }
+
+  #run(line: string): string {
+    const { secrets } = this.settings
+    const mounts = [`cache,target=${APP_HOME}/.cache`, ...secrets.map((name) => `secret,id=${name}`)]
+    const exports = secrets.map((name) => `export ${name}="$(cat /run/secrets/${name})"; `).join('')
+    return runLine(exports + line, mounts.map((mount) => `--mount=type=${mount},uid=${APP_UID} \\\n    `).join(''))
+  }
+}
+
+/** A command that a Dockerfile's parser might read differently from a shell is written as JSON. */
+function runLine(line: string, options = ''): string {
+  const isPlain = /^[\w./][ -~]*$/.test(line) && !/<<|\\\s*$/.test(line)
+  return `RUN ${options}${isPlain ? line : JSON.stringify(['/bin/sh', '-c', line])}`
+}
+
+export function shellWord(word: string): string {
+  return /^[\w./:=@+-]+$/.test(word) ? word : quoteForShell(word)
+}

@@ -1,0 +1,100 @@
+import { type Dirent, lstatSync, readdirSync } from 'node:fs'
+import { readFile, realpath } from 'node:fs/promises'
+import { join, posix } from 'node:path'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { bundleError } from '../../bundles/archive/bundle-error.ts'
+import { CHECKOUT_GAPS, isLfsPointer, missingSubmodules } from './incomplete-checkout.ts'
+import { fileOnDisk } from '../../bundles/archive/packed-file.ts'
+
+interface IgnoreRule {
+  /** Matches a path and everything below it. */
+  pattern: RegExp
+  isException: boolean
+}
+
+/**
+ * Checks that the files that an engine would build an image from are checked out. A context that does not exist is left to the engine.
+ * @param dockerfile its path, because it may have an ignore file of its own
+ * @throws {DeployError} P2P_BUNDLE_FOLDER_INVALID
+ */
+export async function checkBuildContext(context: string, dockerfile?: string): Promise<void> {
+  const root = await realpath(context).catch(() => undefined)
+  if (root === undefined) return
+  const { isIgnored, hasExceptions } = await contextRules(root, dockerfile)
+  const refusal = (gap: keyof typeof CHECKOUT_GAPS, path: string): Error => {
+    const sentence = `${CHECKOUT_GAPS[gap]}${path === '.' ? '' : ', or add it to .dockerignore'}.`
+    return bundleError('P2P_BUNDLE_FOLDER_INVALID', 'build-context', join(context, path), sentence)
+  }
+  const submodule = (await missingSubmodules(root)).find(
+    (path) => path === '.' || !(path.startsWith('../') || isIgnored(path)),
+  )
+  if (submodule !== undefined) throw refusal('missing-submodule', submodule)
+  const checkFolder = async (folder: string): Promise<void> => {
+    await nextTurn()
+    for (const entry of entriesOf(join(root, folder))) {
+      const path = posix.join(folder, entry.name)
+      if (entry.name === '.git' || entry.name === 'node_modules') continue
+      if (entry.isDirectory() && (hasExceptions || !isIgnored(path))) await checkFolder(path)
+      if (entry.isFile() && !isIgnored(path) && isPointerAt(join(root, path), path)) throw refusal('lfs-pointer', path)
+    }
+  }
+  await checkFolder('.')
+}
+
+/** Reads the ignore file of a Dockerfile, or else that of its context. */
+export async function contextRules(
+  root: string,
+  dockerfile: string | undefined,
+): Promise<{ isIgnored: (path: string) => boolean; hasExceptions: boolean }> {
+  const rules = await ignoreRules([
+    ...(dockerfile === undefined ? [] : [`${dockerfile}.dockerignore`]),
+    join(root, '.dockerignore'),
+    join(root, '.containerignore'),
+  ])
+  return {
+    isIgnored: (path) => rules.findLast(({ pattern }) => pattern.test(path))?.isException === false,
+    hasExceptions: rules.some(({ isException }) => isException),
+  }
+}
+
+/** What cannot be read is left to the engine too, which fails only if the build needs it. */
+function entriesOf(folder: string): Dirent[] {
+  try {
+    return readdirSync(folder, { withFileTypes: true })
+  } catch {
+    return []
+  }
+}
+
+function isPointerAt(absolute: string, path: string): boolean {
+  try {
+    return isLfsPointer(fileOnDisk(path, absolute, lstatSync(absolute)))
+  } catch {
+    return false
+  }
+}
+
+/** Reads the first of the files that exists. */
+async function ignoreRules(files: readonly string[]): Promise<IgnoreRule[]> {
+  const texts = await Promise.all(files.map((file) => readFile(file, 'utf8').catch(() => undefined)))
+  return (texts.find((text) => text !== undefined) ?? '')
+    .split('\n')
+    .map((line) => line.trim())
+    .filter((line) => line !== '' && !line.startsWith('#'))
+    .flatMap((line) => {
+      const glob = posix.join('.', line.replace(/^!\s*/, ''), '.')
+      const source = glob.replaceAll(/\*\*\/?|\[[^\]]+\]|\\.|[^\w/]/gu, (token) => WILDCARDS[token] ?? literal(token))
+      try {
+        return { pattern: new RegExp(`^${source}(/|$)`), isException: line.startsWith('!') }
+      } catch {
+        return []
+      }
+    })
+}
+
+const WILDCARDS: Readonly<Record<string, string>> = { '**/': '(.*/)?', '**': '.*', '*': '[^/]*', '?': '[^/]' }
+
+/** A character class is the same in a regular expression. */
+function literal(token: string): string {
+  return /^\[.+\]$/.test(token) ? token : token.replace(/^\\(?=.)/, '').replace(/[.*+?^${}()|[\]\\]/, '\\$&')
+}

@@ -1,0 +1,64 @@
+import { tryParseJson } from '../../base/parse-json.ts'
+import { findPackage, readPackageJson } from './installed-packages.ts'
+import { has, text } from '../detect/project.ts'
+import { type Finding, importedPackages, type LocalBuild, runsNode, someOf } from './local-build.ts'
+
+/** Finds packages that a program needs and that are not in its bundle. None is fatal, because the nodes may have them. */
+export async function requirementFindings(build: LocalBuild): Promise<Finding[]> {
+  const { folder, manifest, files } = build
+  if (!manifest.exec) return []
+  const findings: Finding[] = []
+  const add = (file: string, missing: readonly string[], fix: string, isUsual = false): void => {
+    if (missing.length > 0)
+      findings.push({ problem: `${file} needs packages that are not in the bundle: ${someOf(missing)}`, fix, isUsual })
+  }
+  const packs = (pattern: RegExp): boolean => files.some(({ path }) => pattern.test(path))
+  if (runsNode(build)) {
+    const absent = Object.keys(readPackageJson(folder).dependencies ?? {}).filter(
+      (name) =>
+        !findPackage(folder, name) && !files.some(({ path }) => path.endsWith(`node_modules/${name}/package.json`)),
+    )
+    const imported = absent.length > 0 ? await importedPackages(build) : undefined
+    add(
+      'package.json',
+      absent.filter((name) => imported?.has(name)),
+      'run "npm install" and deploy again',
+    )
+    return findings
+  }
+  const python = ['requirements.txt', 'pyproject.toml', 'Pipfile'].find((file) => has(folder, file))
+  if (python !== undefined && packs(/\.py$/)) {
+    const packed = new Set(files.map(({ path }) => normalised(/([^/]+)-[^/-]+\.dist-info\//.exec(path)?.[1] ?? '')))
+    const missing = pythonRequirements(folder, python).filter((name) => !packed.has(normalised(name)))
+    add(python, missing, 'install them on every node that may run the service')
+  }
+  if (packs(/\.php$/) && !packs(/(^|\/)autoload\.php$/)) {
+    const { require: required } = (tryParseJson(text(folder, 'composer.json')) ?? {}) as { require?: object }
+    const missing = Object.keys(required ?? {}).filter((name) => name.includes('/'))
+    add('composer.json', missing, 'run "composer install --no-dev" and deploy again')
+  }
+  if (packs(/\.r[bu]$/) && !packs(/\/specifications\/[^/]+\.gemspec$/)) {
+    const gems = Array.from(text(folder, 'Gemfile').matchAll(/^gem\s+["']([\w.-]+)/gm), ([, name = '']) => name)
+    // Bundler installs gems for the whole machine by default.
+    add('Gemfile', gems, 'install them on every node that may run the service', true)
+  }
+  return findings
+}
+
+function normalised(name: string): string {
+  return name.toLowerCase().replaceAll(/[-_.]+/g, '-')
+}
+
+/** Follows the includes of a requirements file one level deep. */
+function pythonRequirements(folder: string, file: string): string[] {
+  const namesIn = (source: string, pattern: RegExp): string[] =>
+    Array.from(source.matchAll(pattern), ([, name = '']) => name)
+  const source = text(folder, file)
+  if (file === 'requirements.txt') {
+    const included = namesIn(source, /^-r\s*(\S+)/gm).map((path) => text(folder, path))
+    return namesIn([source, ...included].join('\n'), /^(\w[\w.-]*)(?=[\s[<>=!~;@]|$)/gm)
+  }
+  const list = /^dependencies\s*=\s*\[((?:"[^"]*"|'[^']*'|[^\]"'])*)\]/m.exec(source)?.[1] ?? ''
+  const table = /^\[(?:packages|tool\.poetry\.dependencies)\]\n((?:(?!\[).*\n?)*)/m.exec(source)?.[1] ?? ''
+  return [...namesIn(list, /(?:^|,)\s*["'](\w[\w.-]*)/gm), ...namesIn(table, /^(?!python\b(?!-))(\w[\w.-]*)\s*=/gm)]
+}

@@ -1,0 +1,71 @@
+/*
+ * The build tool, a process that does a node's file work for builds. All tasks but unpacking run in the build's sandbox, because the build
+ * controls the files that they read. Notes go to standard output, and the cause of a failure to standard error.
+ */
+import { execFile } from 'node:child_process'
+import { join } from 'node:path'
+import { Readable } from 'node:stream'
+import { json, text } from 'node:stream/consumers'
+import { promisify } from 'node:util'
+import { createGunzip } from 'node:zlib'
+import { messageOf } from '../../base/errors.ts'
+import { ByteReader } from '../../bundles/archive/byte-reader.ts'
+import { BUILD_NOTE_PREFIX, type BuiltImage, type ContextRequest, KEPT_PACKAGES } from '../../bundles/contract/build.ts'
+import type { SourceSettings } from './pack-source.ts'
+
+/** The disk is flushed in the background after this much of compressed layers, so that little is left for the last flush. */
+const UNFLUSHED_BYTES_MAX = 16 * 1_024 * 1_024
+
+const [task, directory = '', ...rest] = process.argv.slice(2)
+
+try {
+  if (task === 'prepare') {
+    const { prepareFolder } = await import('./prepare-folder.ts')
+    const source = { content: process.stdin, digest: rest[0] ?? '', sizeBytes: Number(rest[1]) }
+    if (await prepareFolder(directory, source, rest[2] === 'keep', rest[3] === 'strict'))
+      process.exitCode = KEPT_PACKAGES
+  } else if (task === 'pack') {
+    const { packOutput } = await import('./pack-output.ts')
+    const settings = JSON.parse(await text(process.stdin)) as SourceSettings
+    for (const note of await packOutput(join(directory, 'app'), settings, rest[0] ?? ''))
+      process.stdout.write(`${BUILD_NOTE_PREFIX}${note}\n`)
+  } else if (task === 'context') {
+    const { prepareContext } = await import('../dockerfile/build-tasks.ts')
+    const source = { content: process.stdin, digest: rest[0] ?? '', sizeBytes: Number(rest[1]) }
+    // Build arguments may be confidential, and other users can see a command line.
+    await prepareContext(directory, source, JSON.parse(process.env['P2P_CONTEXT'] ?? '') as ContextRequest)
+  } else if (task === 'image' || task === 'saved-image') {
+    const { extractLayers, packBuiltImage } = await import('../dockerfile/build-tasks.ts')
+    const [output = ''] = rest
+    const built = await (task === 'image' ? json(process.stdin) : extractLayers(directory, process.stdin, output))
+    await packBuiltImage(directory, built as BuiltImage, output)
+  } else {
+    const { unpackLayers } = await import('./layers.ts')
+    const input = new ByteReader(process.stdin)
+    // Each layer comes from the earlier directory, or else as that many bytes of the input.
+    const [earlier = '', ...listed] = rest
+    let [flushing, unflushedBytes] = [Promise.resolve(), 0]
+    const layers = listed.map((each) => {
+      const [digest = '', size] = each.split(':')
+      const content = (): AsyncIterable<Uint8Array> => {
+        if (unflushedBytes > UNFLUSHED_BYTES_MAX) {
+          ;[flushing, unflushedBytes] = [flushing.then(flush), 0]
+          // Its error is thrown at the end.
+          flushing.catch(() => {})
+        }
+        unflushedBytes += Number(size)
+        return Readable.from(input.stream(Number(size), undefined)).compose(createGunzip({ chunkSize: 1_024 * 1_024 }))
+      }
+      return { digest, from: size === undefined ? earlier : content }
+    })
+    await unpackLayers(layers, directory)
+    await Promise.all([flushing, flush()])
+  }
+} catch (error) {
+  process.stderr.write(`${messageOf(error)}\n`, () => process.exit(1))
+}
+
+async function flush(): Promise<void> {
+  if (process.platform !== 'win32')
+    await promisify(execFile)('sync', process.platform === 'linux' ? ['-f', directory] : [])
+}

@@ -1,0 +1,210 @@
+import {
+  cpSync,
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
+import { writeFile } from 'node:fs/promises'
+import { dirname, join, posix } from 'node:path'
+import { DeployError } from '../../base/errors.ts'
+import { isWebAppManifest, type Manifest, PYTHON_PACKAGES } from '../../service/index.ts'
+import { bundleError } from '../../bundles/archive/bundle-error.ts'
+import { type BuiltProgram, packBundle, type PackOptions, readJsonFile } from '../packing/pack-bundle.ts'
+import { fileOnDisk, type PackedFile } from '../../bundles/archive/packed-file.ts'
+import { protectPrivateFiles } from '../packing/private-files.ts'
+import { isAtOrBelow } from '../packing/reserved-files.ts'
+import { type PackedBundle, packFiles } from '../../bundles/archive/write-bundle.ts'
+import { BUILT_LIST_NAME, type BuiltFile, type BundleOutput } from '../../bundles/contract/build.ts'
+import { APP_SHELL, usesSdk } from '../detect/detect-service.ts'
+import { knownProgram } from '../detect/known-program.ts'
+import { shellStartScript, siteFolder, startScriptName, startsPreview } from '../detect/node-apps.ts'
+import { hasRouter } from '../detect/php-site.ts'
+import { has, isRunnable, text } from '../detect/project.ts'
+import { checkLimits, type Entry, packLayers, STAMPS_NAME } from './layers.ts'
+import { innerTarget } from './links.ts'
+import type { SourceSettings } from './pack-source.ts'
+import { CACHE_FOLDERS } from './prepare-folder.ts'
+import { checkSite } from './check-site.ts'
+
+/**
+ * Detects what a finished build runs, and packs it into a directory that then holds nothing else. A program gets layers. A static site and an
+ * SDK service get an ordinary bundle.
+ * @param root a real path
+ * @returns notes for the user
+ */
+export async function packOutput(
+  root: string,
+  settings: SourceSettings,
+  directory: string,
+): Promise<readonly string[]> {
+  const { service: name, secrets, release } = settings
+  const folder = join(root, settings.folder)
+  const list = join(directory, BUILT_LIST_NAME)
+  const earlier = existsSync(list) ? (JSON.parse(readFileSync(list, 'utf8')) as BuiltFile[]) : []
+  const existing = earlier.flatMap(({ diffId, ...file }) => (diffId === undefined ? [] : { diffId, ...file }))
+  const output = join(directory, 'bundle.new')
+  for (const path of [list, output]) rmSync(path, { force: true })
+  const options: PackOptions = {
+    name,
+    reserved: settings.reserved.map((path) => ({ path: join(folder, path) })),
+    secretsOf: async () => secrets,
+    releaseOf: async () => release,
+    packBuilt: (program) => packProgram(root, settings, program, { output, directory, existing }),
+  }
+  const packed = await packDetected(folder, output, settings, options)
+  const { digest, sizeBytes, manifest, notes = [] } = packed
+  renameSync(output, join(directory, digest))
+  const files: BuiltFile[] = [...(manifest.output?.layers ?? []), { digest, sizeBytes }]
+  const kept = [STAMPS_NAME, ...files.map((file) => file.digest)]
+  for (const old of readdirSync(directory)) if (!kept.includes(old)) rmSync(join(directory, old))
+  writeFileSync(list, JSON.stringify(files))
+  return notes
+}
+
+/** Adds what can only be detected in a built folder: its pages, and a start script that needs its packages' commands. */
+async function packDetected(
+  folder: string,
+  output: string,
+  settings: SourceSettings,
+  options: PackOptions,
+): Promise<PackedBundle> {
+  const { service, project } = settings
+  const found = await readJsonFile(folder, 'manifest.json')
+  const { kind, exec, web } = { ...(isWebAppManifest(found) ? {} : found), ...project.manifest } as Manifest
+  const program = knownProgram(folder)
+  if ((project.command ?? kind ?? exec ?? web?.files) || isRunnable(program))
+    return packBundle(folder, output, { ...options, project })
+  const script = program || usesSdk(folder) ? undefined : startScriptName(folder)
+  const packScript = async (): Promise<PackedBundle> => {
+    const started = { ...project, command: `npm run ${script}`, listens: true }
+    const packed = await packBundle(folder, output, { ...options, project: started })
+    const note = `${service} runs the script "${script}" of package.json in a shell (override with "command" in p2p.yaml)`
+    return { ...packed, notes: [note, ...(packed.notes ?? [])] }
+  }
+  if (script !== undefined && shellStartScript(folder)) return packScript()
+  const site = siteFolder(folder)
+  if (site !== undefined) return packSite(folder, output, { ...settings, site, web }, options)
+  return packBundle(folder, output, { ...options, project }).catch((error: unknown) => {
+    if (!(error instanceof DeployError) || !/^(not-built|no-service)$/.test(String(error.details['reason'])))
+      throw error
+    if (script !== undefined && error.details['reason'] === 'no-service' && !startsPreview(folder)) return packScript()
+    throw new Error(
+      `the build has produced nothing to run, so correct it or set "command" or "web.files". ${error.message}`,
+    )
+  })
+}
+
+async function packSite(
+  folder: string,
+  output: string,
+  { service, version, project, site, web }: SourceSettings & { site: string; web: Manifest['web'] },
+  options: PackOptions,
+): Promise<PackedBundle> {
+  await checkSite(folder, site)
+  const pages = join(folder, site)
+  const isSinglePage = APP_SHELL.test(text(pages, 'index.html')) && !has(pages, '404.html')
+  const served = { ...(isSinglePage && { fallback: 'index.html' }), ...web, files: '.' }
+  const { files: _files, ...rest } = project.manifest
+  const manifest = { version, ...rest, web: served }
+  const packed = await packBundle(pages, output, { ...options, project: { ...project, manifest } })
+  const note = `${service} is a static site, because the build has written ${site}/index.html (override with "command" or "web.files" in p2p.yaml)`
+  const fallback = served.fallback === undefined ? [] : [`Unknown paths get ${served.fallback}`]
+  const script = startsPreview(folder) ? undefined : startScriptName(folder)
+  const unused =
+    script === undefined
+      ? []
+      : [`The script "${script}" does not run. If it starts a server, set "command: npm run ${script}"`]
+  return { ...packed, notes: [note, ...unused, ...fallback, ...(packed.notes ?? [])] }
+}
+
+async function packProgram(
+  root: string,
+  settings: SourceSettings,
+  { manifest, program, notes, hasOwnManifest }: BuiltProgram,
+  { output, directory, existing }: { output: string; directory: string; existing: BundleOutput['layers'] },
+): Promise<PackedBundle> {
+  const folder = join(root, settings.folder)
+  for (const [to, from] of Object.entries(program?.copies ?? {}))
+    if (has(folder, from)) cpSync(join(folder, from), join(folder, to), { recursive: true })
+  const { exec } = manifest
+  if (exec && has(folder, PYTHON_PACKAGES)) exec.env = { PYTHONPATH: `{folder}/${PYTHON_PACKAGES}`, ...exec.env }
+  // A workspace may keep the command at its root, which is in the PATH.
+  if (exec && !has(folder, exec.command)) exec.command = exec.command.replace(/^\.\/node_modules\/\.bin\//, '')
+  const hasRelease = (settings.release ?? manifest.release) !== undefined
+  // A release command may need more than the server does, and a Go program may open any file.
+  const listed =
+    (hasRelease || has(folder, 'go.mod')) && program?.files === manifest['files'] ? undefined : manifest['files']
+  const select = (): Entry[] => entriesOf(root, settings.folder, Array.isArray(listed) ? listed.map(String) : [])
+  let entries = select()
+  if (exec && (hasRouter(exec) || manifest.web?.files !== undefined)) {
+    const files = new Map<string, PackedFile>()
+    for (const { path: inRoot, type } of entries) {
+      const [path, absolute] = [posix.relative(settings.folder, inRoot), join(root, inRoot)]
+      if (type === 'file') files.set(path, fileOnDisk(path, absolute, lstatSync(absolute)))
+    }
+    const selection = { files, leftOut: new Set<string>(), packages: [] }
+    notes.push(...(await protectPrivateFiles(selection, manifest, { hasOwnManifest, reserved: settings.reserved })))
+    for (const generated of files.values().filter(({ absolute }) => absolute === undefined)) {
+      mkdirSync(dirname(join(folder, generated.path)), { recursive: true })
+      await writeFile(join(folder, generated.path), generated.content())
+    }
+    entries = select().filter(({ path }) => !selection.leftOut.has(posix.relative(settings.folder, path)))
+  }
+  const { layers, hasNativeCode } = await packLayers(root, entries, directory, existing)
+  const built = {
+    layers,
+    folder: settings.folder,
+    ...(hasNativeCode && { platform: `${process.platform}/${process.arch}` }),
+  }
+  const metadata = { service: settings.service, version: manifest.version as string, kind: 'exec', manifest } as const
+  return { ...(await packFiles([], { ...metadata, output: built }, output, undefined)), notes }
+}
+
+/** @param listed the manifest's `files`, which are relative to `folder` */
+function entriesOf(root: string, folder: string, listed: readonly string[]): Entry[] {
+  const inRoot = (path: string): string => posix.join(folder, path).replace(/\/$/, '')
+  const named = listed.filter((each) => !each.startsWith('!'))
+  const missing = named.find((path) => !has(root, inRoot(path)))
+  if (missing !== undefined) throw refusal(missing, 'is listed in "files", but the build has not produced it')
+  const tops = named.length === 0 || named.includes('.') ? [''] : [...named, '.p2p', 'package.json'].map(inRoot)
+  const excluded = [...listed.flatMap((each) => (each.startsWith('!') ? each.slice(1) : [])), ...CACHE_FOLDERS].map(
+    inRoot,
+  )
+  const entries: Entry[] = []
+  let bytes = 0
+  const visit = (path: string): void => {
+    if (excluded.includes(path) || /(^|\/)(\.git|node_modules\/\.cache)$/.test(path)) return
+    if (!tops.some((top) => isAtOrBelow(path, top) || isAtOrBelow(top, path))) return
+    const stats = lstatSync(join(root, path))
+    if (stats.isDirectory()) {
+      const names = readdirSync(join(root, path)).sort()
+      if (names.length === 0 && path !== '') entries.push({ type: 'folder', path })
+      for (const name of names) visit(path === '' ? name : `${path}/${name}`)
+    } else if (stats.isSymbolicLink()) {
+      const target = innerTarget(root, path)
+      if (target !== undefined) entries.push({ type: 'link', path, target })
+      // node-gyp leaves a link to the Python that it used.
+      else if (!path.includes('/node_gyp_bins/'))
+        throw refusal(
+          path,
+          `is a symbolic link that leaves the folder, to ${readlinkSync(join(root, path))}. Make the build copy the file, or delete the link`,
+        )
+    } else if (stats.isFile()) {
+      entries.push({ type: 'file', path, sizeBytes: stats.size, isExecutable: (stats.mode & 0o100) !== 0 })
+      bytes += stats.size
+    }
+    checkLimits(entries.length, bytes)
+  }
+  visit('')
+  return entries
+}
+
+function refusal(path: string, sentence: string): Error {
+  return bundleError('P2P_BUNDLE_FOLDER_INVALID', 'build', path, `${sentence}.`)
+}

@@ -1,0 +1,162 @@
+import { lstatSync } from 'node:fs'
+import { realpath } from 'node:fs/promises'
+import { join, posix, relative } from 'node:path'
+import { utf8 } from '../../base/bytes.ts'
+import { isWebAppManifest, MAIN_FILES, type Manifest } from '../../service/index.ts'
+import { bundleError } from '../../bundles/archive/bundle-error.ts'
+import { checkSubmodules, missingSubmodules, refuseLfsPointers } from '../packing/incomplete-checkout.ts'
+import { addSecretVariables, packBundle, type PackOptions, readJsonFile, readService } from '../packing/pack-bundle.ts'
+import { fileOnDisk, generatedFile, type PackedFile } from '../../bundles/archive/packed-file.ts'
+import type { ProjectSettings } from '../packing/project-settings.ts'
+import { applyReserved, isAtOrBelow } from '../packing/reserved-files.ts'
+import { type PackedBundle, packFiles } from '../../bundles/archive/write-bundle.ts'
+import type { BuildCommand } from '../../bundles/contract/build.ts'
+import { DOCKERFILES } from '../detect/detect-service.ts'
+import { has } from '../detect/project.ts'
+import { buildCommands } from './commands.ts'
+import { innerTarget } from './links.ts'
+import { findSource, slashed } from './source-files.ts'
+import { pinProblem, runtimePins, runtimesOf } from '../detect/runtime-pins.ts'
+import { wantedNode } from './runtimes.ts'
+import { readPackageJson } from '../packing/installed-packages.ts'
+
+/** The file in a source bundle that holds its {@link SourceSettings}. */
+export const SOURCE_SETTINGS_PATH = '.p2p/source.json'
+
+/** What the build tool needs in order to restore the source, and to pack the output as the client would have. */
+export interface SourceSettings {
+  service: string
+  version: string
+  folder: string
+  project: ProjectSettings
+  secrets: readonly string[]
+  release: string | null | undefined
+  /** Paths in the service's folder that no site may serve. */
+  reserved: string[]
+  /** Targets by path, because a bundle cannot hold links. */
+  links: Record<string, string>
+}
+
+/**
+ * Packs the source of a service that a node will build. What it runs is only known afterwards, so the manifest has a stand-in for its command.
+ * The source of a container comes from `options.imageOf`.
+ * @param own commands that replace the detected ones; false for none
+ * @throws {DeployError} the errors of `packBundle`; those about the key `build` have that as their reason
+ */
+export async function packSource(
+  folder: string,
+  output: string,
+  options: PackOptions & { name: string; project: ProjectSettings },
+  own: { install?: string | false | undefined; command?: string | false | undefined },
+): Promise<PackedBundle> {
+  const { name: service, project } = options
+  const absolute = await realpath(folder)
+  if (await isContainer(absolute, options)) {
+    const key = (['install', 'command'] as const).find((each) => own[each] !== undefined)
+    if (key === undefined) return packBundle(folder, output, options)
+    const fix = 'Remove it, or set "container: false" to build without the Dockerfile'
+    throw refusal(`build.${key}`, `does not apply to ${service}, which is a container. ${fix}`)
+  }
+  const { manifest } = await readService(absolute, { name: service, project: await standIn(absolute, project) })
+  await addSecretVariables(manifest, options, true)
+  const source = await findSource(absolute)
+  const { root } = source
+  const notes = await checkSubmodules(root, await missingSubmodules(root), manifest['files'])
+  const listed = Array.isArray(manifest['files']) ? manifest['files'].map(String) : []
+  const excluded = listed.flatMap((each) =>
+    each.startsWith('!') ? posix.join(source.folder, each.slice(1)).replace(/\/$/, '') : [],
+  )
+  const links: SourceSettings['links'] = {}
+  const selection = { files: new Map<string, PackedFile>(), leftOut: new Set(source.leftOut), packages: [] }
+  for (const path of source.paths.filter((each) => !excluded.some((top) => isAtOrBelow(each, top)))) {
+    const stats = lstatSync(join(root, path))
+    const name = path.normalize('NFC')
+    if (stats.isFile()) selection.files.set(name, fileOnDisk(name, join(root, path), stats))
+    else links[name] = innerTarget(root, path) ?? refuseLink(path, source.folder)
+  }
+  const reserved = applyReserved(root, selection, manifest, options.reserved ?? [])
+  const settings: SourceSettings = {
+    service,
+    version: manifest.version as string,
+    folder: source.folder,
+    project,
+    secrets: (await options.secretsOf?.(service)) ?? [],
+    release: await options.releaseOf?.(service),
+    reserved: reserved.map((path) => slashed(relative(absolute, join(root, path)))),
+    links,
+  }
+  const files = [...selection.files.values(), generatedFile(SOURCE_SETTINGS_PATH, utf8(JSON.stringify(settings)))]
+  refuseLfsPointers(files.sort((a, b) => (a.path < b.path ? -1 : 1)))
+
+  const detected = buildCommands(source)
+  const chosen = (line: string | false | undefined, usual: BuildCommand[]): BuildCommand[] =>
+    line === undefined ? usual : line === false ? [] : [{ line, folder: source.folder }]
+  const commands = [...chosen(own.install, detected.install), ...chosen(own.command, detected.build)]
+  if (commands.length === 0) {
+    // Plain PHP has "build" only in order to get an image.
+    if (runtimesOf(absolute).includes('php')) return packBundle(folder, output, options)
+    const files =
+      'package.json, requirements.txt, pyproject.toml, Pipfile, composer.json, Gemfile, go.mod, pom.xml or build.gradle'
+    throw refusal(
+      service,
+      `has nothing to build: it has no ${files}. Add a Dockerfile, set "build" to a command, or remove it`,
+    )
+  }
+  if (own.command === undefined && readPackageJson(absolute).scripts?.['heroku-postbuild'])
+    notes.push('The script "heroku-postbuild" does not run. If the app needs it, set "build: npm run heroku-postbuild"')
+  if (own.install === undefined) notes.push(...detected.notes)
+  for (const runtime of runtimesOf(absolute)) {
+    const problem = pinProblem(runtime, runtimePins(absolute, runtime))
+    if (problem !== undefined) notes.push(`Warning: ${problem}`)
+  }
+  const node = wantedNode([absolute, root])
+  if (node) notes.push(`Using Node.js ${node.range}, because ${node.origin} asks for it`)
+  if (source.folder !== '') notes.push(`Packing the workspace ${root}, which ${source.folder} belongs to`)
+  if (selection.leftOut.size > 0) {
+    const names = [...selection.leftOut].slice(0, 8).join(', ')
+    notes.push(`The build does not get ${names}, which may hold credentials. Use "env" and "build.secrets"`)
+  }
+  const metadata = { service, version: settings.version, kind: 'exec', manifest, isSource: true } as const
+  const packed = await packFiles(files, metadata, output, options.signal, options)
+  return { ...packed, notes, build: { folder: source.folder, commands } }
+}
+
+export async function writtenManifest(folder: string, project: ProjectSettings): Promise<Manifest> {
+  const found = await readJsonFile(folder, 'manifest.json')
+  return { ...(isWebAppManifest(found) ? {} : found), ...project.manifest } as Manifest
+}
+
+/** @throws {DeployError} if nothing would be built */
+async function isContainer(
+  folder: string,
+  { name, project }: { name: string; project: ProjectSettings },
+): Promise<boolean> {
+  const { container, kind, exec, web } = await writtenManifest(folder, project)
+  if (container?.image !== undefined)
+    throw refusal('container.image', 'names an image that is already built. Remove it or "build"')
+  if (container !== undefined) return Boolean(container)
+  if (!DOCKERFILES.some((file) => has(folder, file))) return false
+  // A TypeScript service, `exec` and `web.files` take precedence over a Dockerfile, and may not have been built yet.
+  if (kind ?? exec ?? web?.files) return false
+  return (await readService(folder, { name, project })).detection.kind === 'dockerfile'
+}
+
+/** Returns settings that ask for the same ports and permissions as the built service will, but need none of its files. */
+async function standIn(folder: string, project: ProjectSettings): Promise<ProjectSettings> {
+  const { kind, exec, web } = await writtenManifest(folder, project)
+  const isDescribed = kind ?? exec ?? web?.files
+  if (exec && project.command === undefined) return project
+  const { files: _files, fallback: _fallback, ...rest } = web ?? {}
+  const isDetected = project.command === undefined && !isDescribed && !has(folder, MAIN_FILES[0])
+  const manifest = { ...project.manifest, container: false, kind: 'exec', ...(web && { web: rest }) }
+  return { ...project, manifest, command: 'false', listens: project.listens || isDetected }
+}
+
+function refuseLink(path: string, folder: string): never {
+  const fix = `Replace it with what it points to, or exclude it with "files": ["!${posix.relative(folder, path)}"]`
+  throw refusal(path, `is a symbolic link that leaves the folder. ${fix}`)
+}
+
+function refusal(entry: string, sentence: string): Error {
+  return bundleError('P2P_BUNDLE_FOLDER_INVALID', 'build', entry, `${sentence}.`)
+}

@@ -1,0 +1,89 @@
+import { execFileSync } from 'node:child_process'
+import { mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { appendFile } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
+import { RUNTIME_PROGRAMS } from '../../service/index.ts'
+import { readBundle } from '../../bundles/archive/read-bundle.ts'
+import { has, text } from '../detect/project.ts'
+import { staysInside } from './links.ts'
+import { SOURCE_SETTINGS_PATH, type SourceSettings } from './pack-source.ts'
+import { checkRuntimes, provideNode } from './runtimes.ts'
+import { messageOf } from '../../base/errors.ts'
+import { BUILD_NOTE_PREFIX } from '../../bundles/contract/build.ts'
+
+/** Folders that make the next build faster. Apart from packages, everything else starts afresh, so that no deleted file survives. */
+export const CACHE_FOLDERS = [
+  '.next/cache',
+  '.angular/cache',
+  '.parcel-cache',
+  'tmp/cache/assets',
+  'tmp/cache/bootsnap',
+]
+
+export interface SourceBundle {
+  content: AsyncIterable<Uint8Array>
+  digest: string
+  sizeBytes: number
+}
+
+/**
+ * Replaces the previous build in `work/app` with a bundle's source, and adds the Node.js that it asks for.
+ * @param mayKeep whether the previous build has installed the same packages
+ * @param isStrict whether a version that cannot be honoured is an error
+ * @returns whether its node_modules were kept
+ */
+export async function prepareFolder(
+  work: string,
+  { content, ...bundle }: SourceBundle,
+  mayKeep: boolean,
+  isStrict: boolean,
+): Promise<boolean> {
+  const [root, previous] = [join(work, 'app'), join(work, 'previous')]
+  for (const path of [previous, join(work, 'tmp')]) removeTree(path)
+  if (has(work, 'app')) renameSync(root, previous)
+  for (const name of ['app', 'tmp', 'home']) mkdirSync(join(work, name), { recursive: true })
+  const place = (path: string): string => {
+    mkdirSync(dirname(join(root, path)), { recursive: true })
+    return join(root, path)
+  }
+  const { files } = await readBundle(content, {
+    ...bundle,
+    signal: new AbortController().signal,
+    async onFile({ path, isExecutable }, parts) {
+      writeFileSync(place(path), '', { mode: isExecutable ? 0o755 : 0o644 })
+      for await (const part of parts) await appendFile(join(root, path), part)
+    },
+  })
+  const { folder, links } = JSON.parse(readFileSync(join(root, SOURCE_SETTINGS_PATH), 'utf8')) as SourceSettings
+  rmSync(join(root, SOURCE_SETTINGS_PATH))
+  for (const [path, target] of Object.entries(links)) if (staysInside(path, target)) symlinkSync(target, place(path))
+  for (const path of CACHE_FOLDERS.map((each) => join(folder, each)))
+    if (has(previous, path) && !has(root, path)) renameSync(join(previous, path), place(path))
+  try {
+    checkRuntimes(join(root, folder))
+  } catch (error) {
+    if (isStrict) throw error
+    process.stdout.write(`${BUILD_NOTE_PREFIX}Warning: ${messageOf(error)}\n`)
+  }
+  provideNode([join(root, folder), root], join(work, 'home'))
+  const own = join(root, folder, RUNTIME_PROGRAMS, 'node')
+  const version = execFileSync(has('', own) ? own : 'node', ['--version'], { encoding: 'utf8' })
+  const keeps = mayKeep && text(work, 'node-version') === version
+  writeFileSync(join(work, 'node-version'), version)
+  for (const { path } of keeps ? files.filter((file) => basename(file.path) === 'package.json') : []) {
+    const packages = join(dirname(path), 'node_modules')
+    if (has(previous, packages)) renameSync(join(previous, packages), join(root, packages))
+  }
+  removeTree(previous)
+  return keeps
+}
+
+function removeTree(path: string): void {
+  try {
+    rmSync(path, { recursive: true, force: true })
+  } catch {
+    // Go makes its directories read-only.
+    execFileSync('chmod', ['-R', 'u+rwX', path])
+    rmSync(path, { recursive: true, force: true })
+  }
+}

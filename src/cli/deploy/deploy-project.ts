@@ -1,0 +1,310 @@
+import { basename } from 'node:path'
+import type { DeployPlan, ProjectPlan, ProjectRequest } from '../../api/types.ts'
+import { CliError, codeOf, messageOf, P2PError } from '../../base/errors.ts'
+import { isForceable } from '../../deploy/contract/deployment.ts'
+import type { CliContext } from '../../client/context.ts'
+import type { FlagsOf, withChange, withConnection, withOutput } from '../../client/options.ts'
+import { canRedraw } from '../../client/terminal/live-text.ts'
+import { briefPlanText, changesAnything, planText, remarkLines } from '../output/plan-text.ts'
+import { show } from '../../client/terminal/show.ts'
+import { plain, styler } from '../../client/terminal/style.ts'
+import { reportNewBackups } from '../../client/session/backup-directories.ts'
+import { connect, type Session } from '../../client/session/connect.ts'
+import { PREPARATION_MS_MAX } from '../../client/session/deployment-path.ts'
+import { reportOperation } from '../../client/session/follow/follow-operation.ts'
+import { followPreview, requirePreviews } from '../../client/session/follow/follow-preview.ts'
+import { INTERRUPTED } from '../../client/session/follow/follow-rollout.ts'
+import { addressLines, hostAdvice } from '../../client/session/host-advice.ts'
+import { askGrants } from './ask-grants.ts'
+import { checkProjectSource } from './check-source.ts'
+import { deployOneByOne, planOneByOne } from '../older-coordinators/compose-deploy.ts'
+import { withKeys } from '../older-coordinators/flag-keys.ts'
+import { confirmPlans, wantsEmptyVolumes } from './confirm-plan.ts'
+import { grantedOf } from '../../project-file/service/service-spec.ts'
+import { SpecError } from '../../project-file/service/spec-keys.ts'
+import { readSource } from '../../project-file/service/folder-source.ts'
+import { outdatedCoordinator } from '../../project-file/project/database-service.ts'
+import { withGrantCommand } from '../../project-file/project/grant-command.ts'
+import { isImageError } from '../../project-file/images/image-reference.ts'
+import { prepareMembers } from '../../project-file/project/prepare-members.ts'
+import { applyBackups, backupChanges } from '../older-coordinators/project-backups.ts'
+import { followDeploy } from '../older-coordinators/project-commands.ts'
+import { unlessMissing } from '../../client/session/unless-missing.ts'
+import type { ProjectFlags } from '../../project-file/project/project-flags.ts'
+import type { Member, Project } from '../../project-file/project/project.ts'
+import { withSharedLists } from '../../project-file/project/uploads.ts'
+
+type PlanFlags = ProjectFlags & FlagsOf<typeof withConnection> & FlagsOf<typeof withOutput>
+
+/** `p2p plan` of a project. @returns undefined if the user interrupted it */
+export async function planProject(
+  cli: CliContext,
+  project: Project,
+  flags: PlanFlags,
+): Promise<{ isRefused: boolean; hasChanges: boolean } | undefined> {
+  const session = await connect(cli, flags)
+  const prepared = await prepare(cli, session, project, flags)
+  if (!prepared) return undefined
+  let plan = await requestPlan(session, project, prepared)
+  if (await wantsEmptyVolumes(cli, plan.services, flags, false)) {
+    prepared.body.empty_volumes = true
+    plan = await requestPlan(session, project, prepared)
+  }
+  if (!prepared.hasOldCoordinator) plan.backups ??= await backupChanges(session, prepared.members)
+  await show(cli, flags.output, plan.services, () => projectText(cli, cli.output, plan, prepared))
+  if (flags.output !== 'table') cli.stderr.write(projectText(cli, cli.stderr, { ...plan, services: [] }, prepared))
+  const isPruned = prepared.body.prune === true && plan.unlisted.length > 0
+  return {
+    isRefused: refusalsOf(plan).length > 0,
+    hasChanges: isPruned || Boolean(plan.backups?.length) || plan.services.some(changesAnything),
+  }
+}
+
+/** `p2p deploy` of a project: builds and checks every service, and only then changes anything. @returns the exit code */
+export async function deployProject(
+  cli: CliContext,
+  project: Project,
+  flags: ProjectFlags & FlagsOf<typeof withChange>,
+): Promise<number> {
+  const session = await connect(cli, flags)
+  const prepared = await prepare(cli, session, project, flags, true)
+  if (!prepared) return INTERRUPTED
+  const { body } = prepared
+  let plan = await requestPlan(session, project, prepared)
+  if (plan.is_skipped) {
+    cli.stderr.write('The commit changes nothing of the project, so it is not deployed\n')
+    return 0
+  }
+  if (!project.isComplete && (await addGrants(cli, body, plan))) plan = await requestPlan(session, project, prepared)
+  if (await wantsEmptyVolumes(cli, plan.services, flags, true)) {
+    body.empty_volumes = true
+    plan = await requestPlan(session, project, prepared)
+  }
+  const isBrief = canRedraw(cli)
+  cli.stderr.write(projectText(cli, cli.stderr, plan, prepared, isBrief ? briefPlanText : planText))
+  const refusals = refusalsOf(plan)
+  if (refusals.length > 0) {
+    const mayForce = !cli.pushVariables && refusals.every(isForceable)
+    cli.stderr.write(`Nothing was changed${mayForce ? '. Use --force to deploy anyway' : ''}\n`)
+    return 1
+  }
+  await confirmPlans(cli, session, plan.services, flags)
+  if (prepared.hasOldCoordinator) return deployOneByOne(cli, session, body, plan, flags)
+  const params = { project: project.name }
+  const started = await session.call('PUT /api/projects/{project}', { params, body, timeoutMs: PREPARATION_MS_MAX })
+  let exitCode = 0
+  if (started.operation) exitCode = await reportOperation(cli, session, started.operation, flags, { isBrief })
+  else if (!prepared.hasOperations) {
+    if (started.deploy?.state === 'running') exitCode = await followDeploy(cli, session, started, flags)
+    if (exitCode !== INTERRUPTED) exitCode = (await applyBackups(cli, session, prepared.members)) || exitCode
+  }
+  if (exitCode !== 0 || flags.detach) return exitCode
+  const withVolumes = body.services.flatMap(({ service, request: { volumes = {} } }) =>
+    Object.keys(volumes).length > 0 ? service : [],
+  )
+  if (project.preview) exitCode = await waitUntilSeeded(cli, session, project.name)
+  else if (plan.services.some(addsData)) await reportNewBackups(cli, session, project.name, withVolumes)
+  const routed = plan.services.flatMap(({ service, changes }) =>
+    changes.some(({ path, to }) => path === 'host' && to) ? service : [],
+  )
+  if (exitCode === 0 && isBrief)
+    cli.stderr.write(
+      await addressLines(
+        session,
+        body.services.map(({ service }) => service),
+      ),
+    )
+  if (exitCode !== 0 || routed.length === 0) return exitCode
+  const { hosts } = await session.call('GET /api/hosts')
+  cli.stderr.write(
+    await hostAdvice(
+      cli,
+      session,
+      hosts.filter(({ service = '' }) => routed.includes(service)),
+    ),
+  )
+  return 0
+}
+
+/** @returns the exit code */
+async function waitUntilSeeded(cli: CliContext, session: Session, project: string): Promise<number> {
+  let isSeeding = false
+  const last = await followPreview(cli, session, project, ({ state }) => {
+    if (state === 'seeding' && !isSeeding) cli.stderr.write('Seeding the preview with data\n')
+    isSeeding = state === 'seeding'
+    return !isSeeding
+  })
+  if (last === 'interrupted') return INTERRUPTED
+  const problem = last === 'gone' ? 'The preview has been removed meanwhile' : last.problem
+  if (problem !== undefined) cli.stderr.write(`${plain(problem)}\n`)
+  return problem === undefined ? 0 : 1
+}
+
+function addsData({ from_version: from, changes }: DeployPlan): boolean {
+  return from === undefined || changes.some(({ path, to }) => path.startsWith('volumes.') && to !== undefined)
+}
+
+interface Prepared {
+  body: ProjectRequest
+  members: readonly Member[]
+  hasOldCoordinator: boolean
+  hasOperations: boolean
+}
+
+/** Uploads every service. Nothing that runs is changed. @returns undefined if the user interrupted it */
+async function prepare(
+  cli: CliContext,
+  session: Session,
+  project: Project,
+  flags: ProjectFlags,
+  mayPrompt = false,
+): Promise<Prepared | undefined> {
+  // A Compose file always needs all the lists.
+  const shared = withSharedLists(session, !project.isComplete)
+  const [known, source, operations] = await Promise.all([
+    session.call('GET /api/projects').catch((error: unknown) => unlessOldRelease(error, project)),
+    readSource(project.folder),
+    session.call('GET /api/operations', { query: { subject: project.name } }).catch(unlessMissing),
+    project.preview && requirePreviews(session),
+  ])
+  const hasOldCoordinator = known === undefined
+  const file = basename(project.file)
+  await checkProjectSource(
+    cli,
+    known?.projects ?? [],
+    { name: project.name, file, folder: project.folder, source },
+    // The admin who connected a repository has already chosen it as the project's source.
+    { ...flags, force: flags.force === true || !mayPrompt || cli.pushVariables !== undefined },
+  )
+  const members = await project.members(shared, hasOldCoordinator)
+  const problems: { member: Member; error: P2PError }[] = []
+  const services = await prepareMembers(cli, shared, project.name, members, (member, error) => {
+    if (!member.placeOf || !(error instanceof P2PError)) throw error
+    if (!isImageError(error) && !/^P2P_(BUNDLE_|CLI_USAGE)/.test(error.code)) throw error
+    problems.push({ member, error })
+  })
+  if (!services) return undefined
+  const [first] = problems
+  if (first) {
+    const keyOf = (error: P2PError) =>
+      error instanceof SpecError ? error.key : isImageError(error) ? 'image' : undefined
+    const lines = problems.map(({ member, error }) => `${member.placeOf?.(keyOf(error))}: ${messageOf(error)}`)
+    throw new CliError(first.error.code, lines.join('\n'), {}, { cause: first.error })
+  }
+  const { force, reason } = flags
+  const { preview } = project
+  const prune = preview ? true : flags.prune
+  // A coordinator before 3.7 has no default to decline, and would reject `false`.
+  const hasDefault =
+    !preview &&
+    members.some(({ backup }) => backup === false) &&
+    (await session.call('GET /api/default-backups').catch(unlessMissing))
+  for (const each of operations ? services : []) {
+    const { backup = null } = members.find(({ name }) => name === each.service) ?? {}
+    each.backup = backup === false && !hasDefault ? null : backup
+  }
+  return {
+    members,
+    hasOldCoordinator,
+    hasOperations: operations !== undefined,
+    body: { services, is_complete: project.isComplete, prune, force, reason, file, source, preview },
+  }
+}
+
+/** A coordinator before 3.2 has no projects, but can deploy the services of a Compose file. */
+function unlessOldRelease(error: unknown, { isComplete }: Project): undefined {
+  if (codeOf(error) !== 'P2P_HTTP_NOT_FOUND') throw error
+  if (!isComplete) return undefined
+  const message = 'The coordinator runs an earlier release, which does not support projects. Run p2p upgrade first'
+  throw new CliError('P2P_DEPLOY_REFUSED', message, {}, { cause: error })
+}
+
+/** The key of a project file that a refusal is about, by its code. */
+const KEYS: Readonly<Record<string, string>> = {
+  P2P_DEPLOY_SECRET_UNKNOWN: 'secrets',
+  DEPENDENCY_UNKNOWN: 'after',
+  DEPENDENCY_CYCLE: 'after',
+  SCHEDULE_INVALID: 'cron',
+  NO_PLACE: 'label',
+}
+
+/** Asks the coordinator for the plan, and adds the file and line to each refusal. */
+async function requestPlan(
+  session: Session,
+  project: Project,
+  { body, members, hasOldCoordinator, hasOperations }: Prepared,
+): Promise<ProjectPlan> {
+  if (hasOldCoordinator) return planOneByOne(session, project.name, body)
+  const request = { params: { project: project.name }, body, timeoutMs: PREPARATION_MS_MAX }
+  const plan = await session.call('POST /api/projects/{project}/plan', request).catch((error: unknown) => {
+    // An earlier release names the unknown field only in its message.
+    const isUnknown =
+      codeOf(error) === 'P2P_HTTP_BODY_INVALID' && /Unrecognized key.*"generated_secrets"/.test(messageOf(error))
+    throw isUnknown ? outdatedCoordinator('generated secrets') : error
+  })
+  const worded = (text: string): string => (hasOperations ? text : withKeys(text))
+  const located = (each: DeployPlan): DeployPlan => {
+    const member = members.find(({ name }) => name === each.service)
+    if (!member?.placeOf) return each
+    const refusals = each.refusals.map((refusal) => {
+      const { code, key, grant } = refusal
+      const place = member.placeOf?.(grant ? 'grant' : (key?.replace(/\W.*/s, '') ?? KEYS[code]))
+      const message = grant
+        ? `it needs permissions that are not granted: set "grant: [${grant.join(', ')}]"`
+        : worded(refusal.message)
+      return { ...refusal, message: `${place}: ${message}` }
+    })
+    return {
+      ...each,
+      refusals,
+      warnings: each.warnings.map(worded),
+      ...(each.notes && { notes: each.notes.map(worded) }),
+    }
+  }
+  return { ...plan, services: plan.services.map(located) }
+}
+
+/** Offers to grant what the services request. @returns whether the user granted something */
+async function addGrants(cli: CliContext, body: ProjectRequest, plan: ProjectPlan): Promise<boolean> {
+  let hasGranted = false
+  for (const each of plan.services) {
+    const grant = await askGrants(cli, each.service, each)
+    const wanted = body.services.find(({ service }) => service === each.service)
+    if (!grant || !wanted) continue
+    wanted.request.granted = grantedOf(grant)
+    hasGranted = true
+  }
+  return hasGranted
+}
+
+function refusalsOf({ refusals, services }: ProjectPlan): DeployPlan['refusals'] {
+  return [...refusals, ...services.flatMap((plan) => plan.refusals)]
+}
+
+function projectText(
+  cli: CliContext,
+  stream: CliContext['output'],
+  planned: ProjectPlan,
+  { members, body: { prune } }: Prepared,
+  serviceText = planText,
+): string {
+  const { plan, advice } = withGrantCommand(planned, members, cli.argv)
+  const style = styler(stream, cli.environment)
+  const unlisted = plain(plan.unlisted.join(', '))
+  const pruned = prune
+    ? plan.unlisted.map((service) => style('red', `${plain(service)}: will be removed; its data stays`))
+    : unlisted === ''
+      ? []
+      : [`No longer in the file, but still deployed: ${unlisted}. To remove them, deploy with --prune`]
+  const backups = (plan.backups ?? []).map(({ name, settings }) => {
+    const keys = Object.entries(settings ?? {}).map(([key, value]) => (value === true ? key : `${key} ${value}`))
+    return plain(`${name}: backup ${settings ? keys.join(', ') : 'is no longer scheduled'}`)
+  })
+  const lines = [
+    ...pruned,
+    ...backups,
+    ...remarkLines({ ...plan, incompatible: [] }, style),
+    ...(advice ? [plain(advice)] : []),
+  ]
+  return [...plan.services.map((each) => serviceText(each, style)), ...lines.map((line) => `${line}\n`)].join('')
+}

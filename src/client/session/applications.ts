@@ -1,0 +1,108 @@
+import type { NodeStatus, Project } from '../../api/types.ts'
+import { isBuiltInService } from '../../base/service-name.ts'
+import { unlessMissing } from './unless-missing.ts'
+import { combinedStatus, SERVICE_STATUSES, summarizeServices } from './all-services.ts'
+import type { Session } from './connect.ts'
+
+/** A project, or a service that belongs to none. */
+export interface Application {
+  name: string
+  kind: 'project' | 'service'
+  status: string
+  /** Instances, without those of jobs and stopped services. */
+  healthy: number
+  wanted: number
+  services: string[]
+  hosts: string[]
+}
+
+/** The part of a status that only the leader has. */
+type ClusterProblems = Pick<
+  NodeStatus,
+  | 'attention'
+  | 'problems'
+  | 'notices'
+  | 'cluster_status'
+  | 'data_without_backup'
+  | 'data_beside_backup'
+  | 'nodes_without_sandbox'
+  | 'nodes_needing_reboot'
+  | 'stale_installations'
+  | 'waiting_nodes'
+>
+
+/**
+ * Asks the leader for every application, worst first. A worker's own view is not used, because it lacks services that run nowhere.
+ * @param node the status of the session's node
+ * @throws {P2PError} if no leader responds
+ */
+export async function readApplications(
+  session: Session,
+  node: NodeStatus,
+  signal: AbortSignal,
+): Promise<ClusterProblems & { applications: Application[] }> {
+  const { url } = session
+  // This request comes first, because it moves the session to the leader.
+  const { deployments } = await session.call('GET /api/deployments', { signal })
+  const [leader, { nodes }, listed, routed] = await Promise.all([
+    session.url === url ? node : session.call('GET /api/status', { signal }),
+    session.call('GET /cluster/nodes', { signal }),
+    session.call('GET /api/projects', { signal }).catch(unlessMissing),
+    session.call('GET /api/hosts', { signal }).catch(unlessMissing),
+  ])
+  const summaries = summarizeServices(nodes, deployments).filter(({ service }) => !isBuiltInService(service))
+  const describe = (name: string, services: string[], project?: Project): Application => {
+    const own = summaries.filter(({ service }) => services.includes(service))
+    const running = own.filter(({ status }) => status !== 'job' && status !== 'stopped')
+    const hosts = (routed?.hosts ?? []).flatMap(({ host, service = '' }) => (services.includes(service) ? host : []))
+    const related = [...(leader.attention ?? []), ...(leader.notices ?? [])].filter(
+      ({ service = '', host = '' }) => services.includes(service) || hosts.includes(host),
+    )
+    return {
+      name,
+      kind: project ? 'project' : 'service',
+      status: withProblems(
+        combinedStatus(
+          own.map(({ status }) => status),
+          project,
+        ),
+        related,
+      ),
+      healthy: running.reduce((sum, { healthy }) => sum + healthy, 0),
+      wanted: running.reduce((sum, { wanted }) => sum + wanted, 0),
+      services,
+      hosts,
+    }
+  }
+  const projects = listed?.projects ?? []
+  const members = new Set(projects.flatMap(({ services }) => services))
+  const applications = [
+    ...projects.map((project) => describe(project.name, project.services, project)),
+    ...summaries.flatMap(({ service }) => (members.has(service) ? [] : describe(service, [service]))),
+  ].toSorted((one, other) => rankOf(one.status) - rankOf(other.status) || one.name.localeCompare(other.name))
+  const { attention, problems, cluster_status, data_without_backup, nodes_without_sandbox, waiting_nodes } = leader
+  return {
+    attention,
+    problems,
+    cluster_status,
+    data_without_backup,
+    notices: leader.notices,
+    data_beside_backup: leader.data_beside_backup,
+    nodes_without_sandbox,
+    nodes_needing_reboot: leader.nodes_needing_reboot,
+    stale_installations: leader.stale_installations,
+    waiting_nodes,
+    applications,
+  }
+}
+
+/** Healthy instances do not make an application well while its site is down or its job fails. */
+function withProblems(status: string, problems: NonNullable<NodeStatus['attention']>): string {
+  if (status === 'stopped' || rankOf(status) < rankOf('degraded') || problems.length === 0) return status
+  const isDown = problems.some(({ impact }) => impact === 'site-down' || impact === 'service-down')
+  return isDown ? 'failing' : 'degraded'
+}
+
+function rankOf(status: string): number {
+  return SERVICE_STATUSES.indexOf(status)
+}

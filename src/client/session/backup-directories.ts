@@ -1,0 +1,67 @@
+import { CliError, codeOf, DeployError } from '../../base/errors.ts'
+import { earlierBackupsText, type ServiceBackupStatus } from '../../backups/contract/service-backups.ts'
+import type { CliContext } from '../context.ts'
+import { plain } from '../terminal/style.ts'
+import type { Session } from './connect.ts'
+import { followBackup } from './follow/follow-backup.ts'
+
+/** Lists all data directories with the state of their backups. */
+export async function backupDirectories(session: Session): Promise<ServiceBackupStatus[]> {
+  const { directories } = await session.call('GET /api/backups').catch((error: unknown) => {
+    if (codeOf(error) !== 'P2P_HTTP_NOT_FOUND') throw error
+    throw new CliError(
+      'P2P_CLI_USAGE',
+      'The coordinator runs an earlier release, which has no service backups. Run p2p upgrade first',
+    )
+  })
+  return directories
+}
+
+/** Returns the data directories of a service or, if no service has that name, of a project. */
+export async function findDirectories(session: Session, name: string): Promise<ServiceBackupStatus[]> {
+  const all = await backupDirectories(session)
+  const ofService = all.filter((each) => each.services.includes(name) || each.name === name)
+  const found = ofService.length > 0 ? ofService : all.filter(({ project }) => project === name)
+  if (found.length > 0) return found
+  throw new DeployError(
+    'P2P_DEPLOY_UNKNOWN_SERVICE',
+    `No service or project is named ${name}. List them with: p2p services`,
+  )
+}
+
+/**
+ * After the first deploy of a service or volume, reports the default backups that it has begun, and the data without backups. Never rejects, because the deploy has succeeded.
+ * @param withVolumes the services that mount volumes, which count even while they are empty
+ */
+export async function reportNewBackups(
+  cli: CliContext,
+  session: Session,
+  name: string,
+  withVolumes: readonly string[] = [],
+): Promise<void> {
+  const directories = await findDirectories(session, name).catch(() => [])
+  for (const {
+    name: each,
+    is_default: isDefault,
+    operations,
+    last_good: good,
+    has_unrestored: hasUnrestored,
+  } of directories) {
+    const opening = operations.find(({ kind }) => kind === 'set')
+    if (isDefault && opening && (opening.state !== 'succeeded' || !good))
+      await followBackup(cli, session, each, opening).catch(() => {})
+    else if (isDefault && hasUnrestored) cli.stderr.write(`${earlierBackupsText(plain(each))}\n`)
+  }
+  const covered = new Set(directories.flatMap(({ settings, services }) => (settings ? services : [])))
+  // A service's own directory stays empty if its volumes are in another one.
+  const expectsData = ({ name: directory, services }: ServiceBackupStatus): boolean =>
+    services.some((service) => withVolumes.includes(service) && (service !== directory || !covered.has(service)))
+  const missing = directories
+    .filter((each) => !each.settings && (each.has_data || each.format !== 'files' || expectsData(each)))
+    .map((each) => each.name)
+  if (missing.length === 0) return
+  for (const subject of covered.size === 0 ? [plain(name)] : missing.map(plain))
+    cli.stderr.write(
+      `The data of ${subject} is not backed up. To change that: p2p backups set ${subject} --to DESTINATION\n`,
+    )
+}

@@ -1,0 +1,49 @@
+import type { Rollout } from '../../../api/types.ts'
+import { messageOf, P2PError } from '../../../base/errors.ts'
+import type { CliContext } from '../../context.ts'
+import { outcomeText } from '../../terminal/rollout-text.ts'
+import { styler } from '../../terminal/style.ts'
+import { callMethod } from '../call-method.ts'
+import type { Session } from '../connect.ts'
+import { type FollowResult, INTERRUPTED, rolloutView } from './follow-rollout.ts'
+
+/** Delay before reconnecting. The coordinator is unavailable for a few seconds during its own upgrade. */
+const RETRY_MS = 2_000
+
+/** Shows an upgrade's progress until it finishes or the user interrupts. Interrupting does not cancel the upgrade. */
+export async function followUpgrade(cli: CliContext, session: Session, started: Rollout): Promise<FollowResult> {
+  const view = rolloutView(cli)
+  const interruption = cli.interruption()
+  const { signal } = interruption
+  let rollout = started
+  const onStatus = (item: unknown): void => {
+    const update = item as Rollout
+    if (update.generation < started.generation) return
+    // If a newer upgrade has started, we missed the end of the upgrade that we were following.
+    rollout = update.generation > started.generation ? { ...rollout, state: 'superseded' } : update
+    view.show(rollout)
+  }
+  try {
+    view.show(rollout)
+    while (rollout.state === 'running' && !signal.aborted) {
+      try {
+        await callMethod(
+          session,
+          { method: 'upgrades/follow', params: {}, node: session.leaderTarget, signal },
+          onStatus,
+        )
+      } catch (error) {
+        if (signal.aborted) break
+        if (!(error instanceof P2PError) || !error.facts.retryable) throw error
+        view.lost(messageOf(error))
+      }
+      if (rollout.state === 'running') await cli.pause(RETRY_MS, signal).catch(() => {})
+    }
+  } finally {
+    interruption.dispose()
+  }
+  cli.stderr.write(`${outcomeText(rollout, styler(cli.stderr, cli.environment))}\n`)
+  if (rollout.state !== 'running') return { rollout, exitCode: rollout.state === 'succeeded' ? 0 : 1 }
+  cli.stderr.write('The operation continues in the background. Check progress: p2p call upgrades/get_upgrade\n')
+  return { rollout, exitCode: INTERRUPTED }
+}

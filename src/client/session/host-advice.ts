@@ -1,0 +1,106 @@
+import type { Host } from '../../api/types.ts'
+import { addressForDns, isPrivateAddress } from '../../base/private-address.ts'
+import type { CliContext } from '../context.ts'
+import { plain } from '../terminal/style.ts'
+import type { Session } from './connect.ts'
+import { confirmedGateways, gatewayWarnings } from './host-coverage.ts'
+
+/** Describes the target of each host's route or redirect, how to test the hosts, and which setup steps remain. */
+export async function hostAdvice(cli: CliContext, session: Session, hosts: readonly Host[]): Promise<string> {
+  const { gateways } = await confirmedGateways(cli, session)
+  const lines = hosts.map(({ host, service, redirect }) =>
+    service === undefined
+      ? `${plain(host)} redirects to ${plain(redirect ?? '')}`
+      : `${plain(host)} routes to ${plain(service)}`,
+  )
+  if (hosts.some(({ is_dashboard: isDashboard }) => isDashboard)) {
+    lines.push(
+      "The dashboard's old address still works. Passkeys are tied to the address where they were created, so add a passkey for the new address",
+    )
+  }
+  if (hosts.some(({ login }) => login !== undefined)) {
+    lines.push(
+      'Users sign in through the dashboard. If they cannot reach the dashboard, publish it with: p2p hosts set p2p.example --service dashboard',
+    )
+    if (await havePorts(session, hosts)) {
+      lines.push(
+        "The app receives the user's name in X-P2P-User. Anyone who can reach the app's port can forge that header, so make the app listen on 127.0.0.1",
+      )
+    }
+  }
+  lines.push(...gatewayWarnings({ gateways }))
+  if (gateways.length === 0) {
+    return `${[...lines, 'No gateway accepts external requests yet. Add one: p2p gateways add NODE'].join('\n')}\n`
+  }
+  const { nodes } = await session.call('GET /cluster/nodes')
+  const [gateway] = gateways
+  const known = gateways.map(({ node_id: id }) => nodes.find((node) => node.node_id === id)?.addresses ?? [])
+  const addresses = known.flatMap((each) => addressForDns(each) ?? [])
+  const [address] = addresses
+  const named = hosts.filter(({ host }) => !known.flat().includes(host.split('/')[0] as string))
+  if (named.length > 0 && address !== undefined) {
+    const isBehindProxy = gateways.every((each) => each.trusted_proxies.length > 0 || each.proxy_protocol)
+    const managed = named.flatMap(({ dns }) => dns ?? [])
+    const warnings = new Set(managed.flatMap(({ problem }) => (problem ? `warning: ${plain(problem)}` : [])))
+    lines.push(...warnings)
+    if (managed.length === named.length && warnings.size === 0) lines.push('DNS records are managed automatically')
+    if (managed.length < named.length) lines.push(...dnsAdvice(addresses, isBehindProxy))
+    const port = gateway?.http_port === 80 ? '' : `:${gateway?.http_port}`
+    // Hosts that require sign-in only work in a browser.
+    const open = named.find(({ is_dashboard: isDashboard, login }) => !isDashboard && login === undefined)
+    if (open !== undefined) {
+      const [name = '', ...segments] = plain(open.host).replace(/^\*/, 'any').split('/')
+      const path = segments.map(encodeURIComponent).join('/')
+      lines.push(`Test it now: curl -H 'Host: ${name}' http://${plain(address)}${port}/${path}`)
+    }
+  }
+  return `${lines.join('\n')}\n`
+}
+
+/** Lists the URLs of these services. Never rejects, because their deploy has succeeded. */
+export async function addressLines(session: Session, services: readonly string[]): Promise<string> {
+  try {
+    const [{ hosts }, { gateways }] = await Promise.all([
+      session.call('GET /api/hosts'),
+      session.call('GET /api/gateways'),
+    ])
+    const { http_port: httpPort = 80, https_port: httpsPort = 443 } = gateways[0] ?? {}
+    const lineOf = ({ host, certificate, login }: Host): string => {
+      const [scheme, port] = certificate?.is_public || login ? ['https', httpsPort] : ['http', httpPort]
+      return `Address: ${new URL(`${scheme}://${host.replace(/\/|$/, `:${port}/`)}`).href}\n`
+    }
+    return hosts
+      .filter(({ service = '' }) => services.includes(service))
+      .map(lineOf)
+      .join('')
+  } catch {
+    return 'To see its address, run: p2p hosts\n'
+  }
+}
+
+function dnsAdvice(addresses: readonly string[], isBehindProxy: boolean): string[] {
+  if (isBehindProxy) return ["Point the hostname's DNS records at the proxy or load balancer in front of your gateways"]
+  const list = (some: readonly string[]): string => some.map(plain).join(', ')
+  const [hidden, open] = [addresses.filter(isPrivateAddress), addresses.filter((each) => !isPrivateAddress(each))]
+  const advice = `Point the hostname's DNS records at your gateways: ${list(open.length > 0 ? open : hidden)}`
+  if (hidden.length === 0) return [advice]
+  return [
+    advice,
+    `Only the local network can reach ${list(hidden)}. For clients on the internet, use the public address of the machine or its router instead`,
+  ]
+}
+
+/**
+ * Whether any service that requires sign-in listens on its own port. If a service was not installed with `p2p deploy`, its ports are unknown
+ * and it is assumed to have one.
+ */
+async function havePorts(session: Session, hosts: readonly Host[]): Promise<boolean> {
+  const behindLogin = hosts.flatMap(({ login, service, is_dashboard: isDashboard }) =>
+    login === undefined || service === undefined || isDashboard ? [] : service,
+  )
+  const { deployments } = await session.call('GET /api/deployments')
+  return behindLogin.some((service) => {
+    const found = deployments.find(({ deployment }) => deployment.service === service)
+    return !found || found.instances.some(({ ports = {} }) => Object.keys(ports).length > 0)
+  })
+}

@@ -1,0 +1,31 @@
+import type { ApiResult, Operation } from '../../api/types.ts'
+import type { CliContext } from '../context.ts'
+import { unlessMissing } from '../session/unless-missing.ts'
+import type { Session } from '../session/connect.ts'
+import { plain } from './style.ts'
+
+type Revision = ApiResult<'GET /api/projects/{project}/revisions'>['revisions'][number]
+
+/** Offers the restore that undoes the release command of a revision or of one service's change, if there is one. */
+export function offerUndoRelease(cli: CliContext, change: Revision | Operation | undefined): void {
+  if (!change?.undo_release) return
+  const commands = change.undo_release.map((command) => `  ${plain(command)}\n`).join('')
+  const name = 'number' in change ? `revision ${change.number}` : plain(`${change.service} (operation ${change.id})`)
+  cli.stderr.write(`To undo the release command of ${name}, and lose every later change of the database:\n${commands}`)
+}
+
+/** Offers to undo the latest release command that ran outside a project's deploy, as for `p2p env set`. */
+export async function offerUndoServiceRelease(
+  cli: CliContext,
+  session: Session,
+  name: string,
+  generation?: number,
+): Promise<void> {
+  const { operations = [] } = (await session.call('GET /api/operations').catch(unlessMissing)) ?? {}
+  const isMeant = ({ subject, service, steps: [first] }: Operation): boolean =>
+    [subject, service].includes(name) && (generation === undefined || first?.rollout?.generation === generation)
+  offerUndoRelease(
+    cli,
+    operations.find((operation) => operation.undo_release && isMeant(operation)),
+  )
+}

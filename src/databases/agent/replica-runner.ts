@@ -1,0 +1,257 @@
+import { cutReason } from '../../base/cut-text.ts'
+import { DATABASE_SECRETS } from '../../base/databases.ts'
+import { assert } from '../../base/assert.ts'
+import type { Logger } from '../../base/log.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
+import { type Clock, type Timer, withDeadline } from '../../base/time.ts'
+import { callLibrary } from './node-databases.ts'
+import type { DataSurvey, ReplicaServer, ServerConnection } from '../engines/replication.ts'
+import { replicaSpec } from './replica-spec.ts'
+import { serverOf } from '../engines/engines.ts'
+import type { ServiceData } from '../../data/index.ts'
+import type { InstanceFacts, ServiceHost, ServiceSpec } from '../../service/index.ts'
+import type { ReplicaReport } from '../contract/replication.ts'
+import { ReplicaDisk } from './replica-disk.ts'
+import { Replica, type ReplicaFiles, type ReplicaNeeds } from './replica.ts'
+
+/** After a change, the delay between two looks at the server grows with the time since. */
+const POLL = { minMs: 40, maxMs: 1_000, divisor: 10 }
+const QUERY_MS_MAX = 5_000
+/** For work that includes a checkpoint. */
+const CHANGE_MS_MAX = 120_000
+const LAST_CHECKPOINT_MS_MAX = 10_000
+/** A server may answer on an old connection although it accepts no new ones. */
+const RECONNECT_MS = 10_000
+/** Each report costs the leader a pass. */
+const LAG_REPORT_MS = 5_000
+/** A survey reads the list of the database's files, so it gets at most this share of the time. */
+const SURVEY = { minMs: 2_000, share: 0.02 }
+const TABLES_NAMED_MAX = 10
+
+export interface ReplicaRunnerNeeds extends Omit<ReplicaNeeds, 'nowMs' | 'runId'> {
+  clock: Clock
+  log: Logger
+  host: ServiceHost
+  data: ServiceData
+  /** Whether the node has stopped the server for a while, as for an export. */
+  isPaused(): boolean
+  isShuttingDown(): boolean
+  /** Called when the report or a route may have changed. */
+  onChange(): void
+  /** Asks for another call of {@link ReplicaRunner.prepare}. */
+  wake(): void
+}
+
+/** Connects a {@link Replica} to the real server and the clock. */
+export class ReplicaRunner {
+  readonly replica: Replica
+  readonly disk: ReplicaDisk
+  readonly #service: string
+  readonly #needs: ReplicaRunnerNeeds
+  readonly #queue = new SerialQueue()
+  readonly #server: ReplicaServer
+  #spec: ServiceSpec | undefined
+  #open:
+    | { connection: Promise<ServerConnection>; closing: AbortController; runId: string | undefined; atMs: number }
+    | undefined
+  #timer: Timer | undefined
+  #changed = { key: '', atMs: 0 }
+  #published: { key: string; atMs: number; report: ReplicaReport | undefined } | undefined
+  #endPause: (() => void) | undefined
+  #surveyed: { survey: DataSurvey | undefined; dueMs: number } = { survey: undefined, dueMs: 0 }
+  #isLookDue = false
+  #isStopped = false
+
+  constructor(service: string, needs: ReplicaRunnerNeeds) {
+    this.#service = service
+    this.#needs = needs
+    this.replica = new Replica({ ...needs, nowMs: () => needs.clock.nowMs(), runId: () => this.#runId() })
+    this.disk = new ReplicaDisk(service, needs)
+    this.#server = {
+      inspect: () => this.#ask(QUERY_MS_MAX, (server) => server.inspect()),
+      finalPosition: () => this.#ask(QUERY_MS_MAX, (server) => server.finalPosition()),
+      oldestOffset: () => this.#ask(QUERY_MS_MAX, (server) => server.oldestOffset()),
+      keepLogFor: (names) => this.#ask(QUERY_MS_MAX, (server) => server.keepLogFor(names)),
+      promote: () => this.#ask(CHANGE_MS_MAX, (server) => server.promote()),
+      setSynchronous: (isOn) => this.#ask(CHANGE_MS_MAX, (server) => server.setSynchronous(isOn)),
+      recordHistory: (...record) => this.#ask(QUERY_MS_MAX, async (server) => server.recordHistory?.(...record)),
+      restart: () => needs.host.restart(service),
+    }
+  }
+
+  /** @returns the spec to run, unless the server must stay stopped */
+  async prepare(plain: ServiceSpec, signal: AbortSignal): Promise<ServiceSpec | undefined> {
+    const spec = replicaSpec(plain, this.#needs.nodeId)
+    this.#spec = spec
+    // A former primary that is about to be switched off becomes a standby when it returns.
+    if (this.#needs.isShuttingDown() && this.replica.report()?.state === 'stopped') return undefined
+    const mayRun = await this.#queue
+      .run(() => this.replica.prepare(this.#files(spec, signal)))
+      .finally(() => this.#lookAfter(0))
+    signal.throwIfAborted()
+    return mayRun ? spec : undefined
+  }
+
+  /** Call this when the plan or the instances may have changed. */
+  refresh(): void {
+    const key = `${this.#needs.replication()?.revision} ${this.#runId()}`
+    if (key === this.#changed.key) return
+    this.#changed = { key, atMs: this.#needs.clock.nowMs() }
+    this.#lookAfter(0)
+  }
+
+  report(): ReplicaReport | undefined {
+    const found = this.replica.report()
+    const isPaused = found?.state === 'down' && !this.#endPause && this.#needs.isPaused()
+    const { dataBytes, unloggedTables: tables = [] } = this.#surveyed.survey ?? {}
+    const names = tables.slice(0, TABLES_NAMED_MAX).map((name) => name.slice(0, 200))
+    const report = found && {
+      ...found,
+      problem: found.problem && cutReason(found.problem),
+      disk: this.disk.report(dataBytes),
+      ...(found.state === 'primary' && names.length > 0 && { unloggedTables: { count: tables.length, names } }),
+      ...(isPaused && { state: 'paused' as const }),
+      ...(this.#needs.isShuttingDown() && { isShuttingDown: true }),
+    }
+    const key = JSON.stringify(report, roughly)
+    const atMs = this.#needs.clock.nowMs()
+    if (!this.#published || this.#published.key !== key || atMs - this.#published.atMs >= LAG_REPORT_MS)
+      this.#published = { key, atMs, report }
+    return this.#published.report
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#timer?.cancel()
+    this.#disconnect()
+    this.#resume()
+  }
+
+  #lookAfter(delayMs: number): void {
+    if (this.#isStopped || this.#isLookDue) return
+    this.#timer?.cancel()
+    this.#timer = this.#needs.clock.after(delayMs, () => {
+      this.#isLookDue = true
+      void this.#queue.run(() => this.#look())
+    })
+  }
+
+  async #look(): Promise<void> {
+    this.#isLookDue = false
+    if (this.#isStopped) return
+    const before = this.replica.report()?.state
+    if (this.#spec) await this.replica.observe(this.#server)
+    const state = this.replica.report()?.state
+    if (state === 'missing' && before !== state) this.#needs.wake()
+    if (state === 'streaming' || this.replica.admitsApps()) this.#resume()
+    this.#needs.onChange()
+    if (!this.#needs.replication()?.change) await this.#measure(state)
+    const sinceMs = this.#needs.clock.nowMs() - this.#changed.atMs
+    this.#lookAfter(Math.min(POLL.maxMs, Math.max(POLL.minMs, sinceMs / POLL.divisor)))
+  }
+
+  /** Never rejects. */
+  async #measure(state: ReplicaReport['state'] | undefined): Promise<void> {
+    const { clock } = this.#needs
+    const beganMs = clock.nowMs()
+    // The first seconds after a change belong to the writes that are waiting.
+    if (beganMs < Math.max(this.#surveyed.dueMs, this.#surveyed.survey ? this.#changed.atMs + SURVEY.minMs : 0)) return
+    const isRunning = state === 'primary' || state === 'streaming'
+    const survey = isRunning ? await this.#ask(QUERY_MS_MAX, (server) => server.survey()).catch(() => {}) : undefined
+    const delayMs = Math.max(SURVEY.minMs, (clock.nowMs() - beganMs) / SURVEY.share)
+    this.#surveyed = { survey: survey ?? this.#surveyed.survey, dueMs: beganMs + (isRunning ? delayMs : 0) }
+    await this.disk.refresh(isRunning)
+    this.#needs.onChange()
+  }
+
+  #resume(): void {
+    const end = this.#endPause
+    this.#endPause = undefined
+    end?.()
+  }
+
+  #files(spec: ServiceSpec, signal: AbortSignal): ReplicaFiles {
+    const { host, data } = this.#needs
+    const service = this.#service
+    const offline = (...words: string[]): Promise<string> =>
+      callLibrary((command) => host.runCommand(service, command, spec), spec, words, signal)
+    return {
+      exist: () => data.has(service),
+      drain: async () => {
+        if (!this.#instance()) return
+        // This only shortens the shutdown.
+        await this.#ask(LAST_CHECKPOINT_MS_MAX, async (server) => server.checkpoint?.()).catch(() => {})
+        this.#endPause ??= host.pause(service)
+        await host.drained(service)
+      },
+      endLog: () => this.#ask(QUERY_MS_MAX, async (server) => server.endLog?.()).catch(() => undefined),
+      stop: () => host.remove(service),
+      setAside: () => this.disk.setAside(),
+      clone: async () => {
+        this.#needs.onChange()
+        await this.disk.makeRoom(Number(await offline('prepare_clone')) || 0)
+        await offline('clone')
+      },
+      demote: async ({ timeline, offset }) =>
+        (await offline('demote', String(timeline), String(offset))).includes('demoted'),
+    }
+  }
+
+  async #ask<T>(limitMs: number, question: (server: ServerConnection) => Promise<T>): Promise<T> {
+    const { clock } = this.#needs
+    const [runId, atMs] = [this.#runId(), clock.nowMs()]
+    if (!this.#open || this.#open.runId !== runId || atMs - this.#open.atMs > RECONNECT_MS) {
+      this.#disconnect()
+      const closing = new AbortController()
+      this.#open = { connection: this.#connect(closing.signal), closing, runId, atMs }
+    }
+    const { connection, closing } = this.#open
+    try {
+      return await withDeadline(clock, limitMs, { signal: closing.signal, late }, () => connection.then(question))
+    } catch (error) {
+      this.#disconnect()
+      throw error
+    }
+  }
+
+  async #connect(signal: AbortSignal): Promise<ServerConnection> {
+    const spec = this.#spec
+    assert(spec, 'prepare comes first')
+    const { manifest, secrets, image } = spec
+    const database = manifest.managedDatabase
+    const replication = database && serverOf(database.kind).replication
+    const port = this.#instance()?.ports?.[database?.port ?? '']
+    if (!replication || port === undefined || this.#isStopped) throw new Error('it is not running')
+    const call = (...words: string[]): Promise<string> =>
+      callLibrary((command) => this.#needs.host.runCommand(this.#service, command), spec, words, signal)
+    const env = { ...image?.program?.env, ...manifest.container?.env, ...secrets, ...spec.env }
+    // The library reads the password as a shell does.
+    const password = secrets[DATABASE_SECRETS.admin]?.replace(/\n+$/, '') ?? ''
+    return replication.connect({ port, env, password, call, signal })
+  }
+
+  #disconnect(): void {
+    this.#open?.closing.abort(new Error('the connection was closed'))
+    this.#open = undefined
+  }
+
+  #instance(): InstanceFacts | undefined {
+    const own = this.#needs.host.states().find(({ name }) => name === this.#service)
+    return own?.instances.find(({ state, generation }) => state === 'running' && generation === this.#spec?.generation)
+  }
+
+  #runId(): string | undefined {
+    const instance = this.#instance()
+    return instance && `${instance.id} ${instance.startedAtMs} ${instance.pid}`
+  }
+}
+
+/** Hides the changes of a report that can wait for the next one. */
+function roughly(name: string, value: unknown): unknown {
+  if (name === 'lagMs') return Math.min(2, Math.floor((2 * Number(value)) / LAG_REPORT_MS))
+  return name === 'lagBytes' ? 0 : name === 'waitingMs' ? value !== undefined : value
+}
+
+function late(): Error {
+  return new Error('it does not respond')
+}

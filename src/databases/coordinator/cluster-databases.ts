@@ -1,0 +1,195 @@
+import { DATABASE_SECRETS, databaseTitle, SERVER_LABEL_PREFIX, serverLabel } from '../../base/databases.ts'
+import { DeployError } from '../../base/errors.ts'
+import { toCamelCase } from '../../base/field-names.ts'
+import type { NodeId } from '../../base/identity.ts'
+import { ENGINE_LABEL } from '../../base/member.ts'
+import type { ArtifactStore } from '../../bundles/index.ts'
+import type { Manifest } from '../../service/index.ts'
+import { DATABASE_FACTS, type DatabaseFacts, type DatabaseFormRequest } from '../contract/database-schemas.ts'
+import type { Databases } from '../contract/database.ts'
+import type { Deployment } from '../../deploy/contract/deployment.ts'
+import { type OperationStatus, targetOf } from '../../deploy/contract/operation.ts'
+import { databaseManifest } from '../engines/manifest.ts'
+import { databaseUrl, serverOf } from '../engines/engines.ts'
+import { withLibrary } from '../engines/library.ts'
+import { deploymentOf, isEligible } from '../../deploy/plan/index.ts'
+import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
+import type { OperationRunner } from '../../deploy/coordinator/operations/operation-runner.ts'
+import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
+import type { StoredOrchestrator } from '../../deploy/coordinator/stored-orchestrator.ts'
+import { CollationWatch } from './collation-watch.ts'
+import { callDatabase, callOnNode, runningWriter } from './database-calls.ts'
+import { databaseOfData, hasData } from './database-checks.ts'
+import { type RotationNeeds, rotationSteps } from './rotation.ts'
+import { busyError } from '../../deploy/coordinator/operations/operation-text.ts'
+import { RoleChanges } from './role-changes.ts'
+
+export interface ClusterDatabasesNeeds extends RotationNeeds {
+  state: DesiredState
+  artifacts: Pick<ArtifactStore, 'get'>
+  reconciler: Reconciler
+  orchestrator: StoredOrchestrator
+  operations: OperationRunner
+}
+
+export class ClusterDatabases implements Databases {
+  readonly collations: Pick<CollationWatch, 'findings'>
+  readonly #needs: ClusterDatabasesNeeds
+  readonly #roles: RoleChanges
+  /** Viewers who ask at the same time share one query. */
+  readonly #queries = new Map<string, Promise<DatabaseFacts>>()
+
+  constructor(needs: ClusterDatabasesNeeds) {
+    this.#needs = needs
+    this.#roles = new RoleChanges(needs)
+    this.collations = new CollationWatch({
+      clock: needs.clock,
+      deployed: () =>
+        needs.state
+          .plans()
+          .flatMap((plan) => (deploymentOf(plan).database ? needs.orchestrator.get(plan.service) : [])),
+      ask: (service, nodeId) => callOnNode(needs, nodeId, { service_name: service, call: 'collations' }),
+    })
+  }
+
+  formOf(request: DatabaseFormRequest): ReturnType<Databases['formOf']> {
+    const { state, artifacts } = this.#needs
+    const chosen = this.#chooseForm(request)
+    const plan = state.plan(request.service)
+    const deployed = plan && artifacts.get(deploymentOf(plan).artifact)?.manifest
+    return {
+      ...chosen,
+      ...(request.options && { manifest: databaseManifest({ ...request, ...request.options, ...chosen }, deployed) }),
+    }
+  }
+
+  #chooseForm(request: DatabaseFormRequest): ReturnType<Databases['formOf']> {
+    const { state, reconciler, artifacts } = this.#needs
+    const { service, kind, labels, form } = request
+    const history = { plan: state.plan(service), directories: state.directories() }
+    const running = history.plan && hasData(service, history) && artifacts.get(deploymentOf(history.plan).artifact)
+    const kept =
+      databaseOfData(service, history)?.form ?? (running && (running.manifest.container ? 'container' : 'program'))
+    if (kept) return { form: form ?? kept }
+    const nodes = reconciler.planNodes().filter((node) => isEligible(node, { placement: { labels } }))
+    const title = databaseTitle(request)
+    const hasEngine = nodes.some((node) => ENGINE_LABEL in node.labels)
+    if (form === 'container') return { form }
+    if (form === undefined && hasEngine) return { form: 'container', reason: `${title} runs as a container` }
+    if (nodes.some((node) => serverLabel(request) in node.labels))
+      return {
+        form: 'program',
+        ...(!form && {
+          reason: `${title} runs as the installed server, because no node for it has a container engine`,
+        }),
+      }
+    const prefix = `${SERVER_LABEL_PREFIX}${kind}:`
+    const versions = nodes.flatMap((node) => Object.keys(node.labels).filter((label) => label.startsWith(prefix)))
+    const majors = [...new Set(versions.map((label) => `"${kind}:${Number.parseInt(label.slice(prefix.length), 10)}"`))]
+    const which = Object.keys(labels).length > 0 ? 'no node with its labels' : 'no node'
+    throw new DeployError(
+      'P2P_DEPLOY_REFUSED',
+      `${which} has ${form ? '' : 'a container engine or '}${title}. Install ${form ? 'it' : 'either'} and restart the node${majors.length > 0 ? `, or use a version that is installed: ${majors.join(', ')}` : ''}`,
+      { service },
+    )
+  }
+
+  facts(service: string): Promise<DatabaseFacts> {
+    const query = this.#queries.get(service) ?? this.#query(service).finally(() => this.#queries.delete(service))
+    this.#queries.set(service, query)
+    return query
+  }
+
+  async #query(service: string): Promise<DatabaseFacts> {
+    this.#known(service)
+    const lines = (await callDatabase(this.#needs, service, 'facts')).matchAll(/^(\w+)=(.*)$/gm)
+    const fields = [...lines].map(([, name, text = '']) => [
+      name,
+      name === 'version' ? text : name === 'is_empty' ? text === 'true' : Number(text),
+    ])
+    const { data } = DATABASE_FACTS.safeParse(Object.fromEntries(fields))
+    if (data) return toCamelCase(data)
+    throw new DeployError('P2P_DEPLOY_REFUSED', `${service} did not describe itself. See p2p logs ${service}`, {
+      service,
+    })
+  }
+
+  url(service: string, port: number): ReturnType<Databases['url']> {
+    const { deployment, kind, name, port: portName } = this.#known(service)
+    const valueOf = (local: string): string | undefined => {
+      const secret = deployment.secrets[local] ?? ''
+      const value = this.#needs.secrets.value(secret, deployment.secretVersions?.[secret] ?? 0)
+      return value && encodeURIComponent(value)
+    }
+    const [user = serverOf(kind).fixedUser ?? '', password = ''] = [
+      valueOf(DATABASE_SECRETS.user),
+      valueOf(DATABASE_SECRETS.password),
+    ]
+    return {
+      url: databaseUrl(kind, { user, password, address: `127.0.0.1:${port}`, name }),
+      target: `${service}:${portName}`,
+    }
+  }
+
+  shellCommand(service: string, args: readonly string[], isAdmin: boolean): string[] {
+    const line = `${isAdmin ? 'as_admin' : 'as_app'} shell "$@"`
+    return ['sh', '-c', withLibrary(this.#known(service).manifest, line), 'sh', ...args]
+  }
+
+  reindexCommand(service: string): string[] {
+    const known = this.#known(service)
+    const { collations } = serverOf(known.kind)
+    if (collations === undefined) {
+      const message = `${service} needs no reindex, because the indexes of ${databaseTitle(known)} do not depend on the machine's collations`
+      throw new DeployError('P2P_DEPLOY_INVALID', message, { service })
+    }
+    runningWriter(this.#needs, service)
+    return ['sh', '-c', withLibrary(known.manifest, `${collations}as_admin reindex`)]
+  }
+
+  transferPlace(service: string): ReturnType<Databases['transferPlace']> {
+    const isWithinServer = serverOf(this.#known(service).kind).staging !== undefined
+    return { node: runningWriter(this.#needs, service), isWithinServer }
+  }
+
+  async rotate(service: string, by: string): Promise<OperationStatus> {
+    const { operations, orchestrator } = this.#needs
+    const target = targetOf(this.#known(service).deployment)
+    return operations.enter(target, async () => {
+      if (orchestrator.get(service).healthy === 0) {
+        const message = `The password of ${service} was not changed, because it is not healthy. See p2p why ${service}`
+        throw new DeployError('P2P_DEPLOY_REFUSED', message, { service })
+      }
+      const steps = rotationSteps(this.#known(service).deployment, (secret) => orchestrator.usersOf(secret))
+      return operations.begin({ ...target, kind: 'rotate', by, steps })
+    })
+  }
+
+  async switchover(service: string, to: NodeId | undefined): Promise<void> {
+    // It would interrupt an import or a migration.
+    const running = this.#needs.operations.workingOn(targetOf(this.#known(service).deployment))
+    if (running) throw busyError(running)
+    await this.#roles.switchover(service, to)
+  }
+
+  async failover(service: string, acceptsLoss: boolean): Promise<void> {
+    this.#known(service)
+    await this.#roles.failover(service, acceptsLoss)
+  }
+
+  async rebuild(service: string, nodeId: NodeId): Promise<void> {
+    this.#known(service)
+    await this.#roles.rebuild(service, nodeId)
+  }
+
+  #known(service: string): NonNullable<Manifest['managedDatabase']> & { deployment: Deployment; manifest: Manifest } {
+    const { state, artifacts } = this.#needs
+    const plan = state.plan(service)
+    const deployment = plan && deploymentOf(plan)
+    const manifest = deployment && artifacts.get(deployment.artifact)?.manifest
+    if (deployment && manifest?.managedDatabase) return { ...manifest.managedDatabase, deployment, manifest }
+    const names = state.plans().flatMap((each) => (deploymentOf(each).database ? each.service : []))
+    const message = `${service} is not a service with the key "database". Databases: ${names.join(', ') || 'none'}`
+    throw new DeployError(plan ? 'P2P_DEPLOY_INVALID' : 'P2P_DEPLOY_UNKNOWN_SERVICE', message, { service })
+  }
+}

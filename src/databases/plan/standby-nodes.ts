@@ -1,0 +1,51 @@
+import type { NodeId } from '../../base/identity.ts'
+import { isOnline } from '../../base/member.ts'
+import type { Deployment } from '../../deploy/contract/deployment.ts'
+import { NodeCapacity } from '../../deploy/plan/node-capacity.ts'
+import { isEligible, isPreview, lacksEngine, type PlanNode } from '../../deploy/plan/plan-node.ts'
+import { deploymentOf, runningStandbys, type ServicePlan } from '../../deploy/plan/service-plan.ts'
+
+/**
+ * Lists the nodes that could take another copy of a database, best first.
+ * @param taken the nodes that have one, beginning with the primary's
+ */
+export function standbyNodes(
+  deployment: Deployment,
+  taken: readonly NodeId[],
+  { nodes, plans }: { nodes: readonly PlanNode[]; plans: readonly ServicePlan[] },
+): NodeId[] {
+  const capacities = new Map(nodes.map((node) => [node.nodeId, new NodeCapacity(node)]))
+  for (const plan of plans.filter((each) => !isPreview(deploymentOf(each))))
+    for (const { nodeId, instances } of [...plan.nodes, ...runningStandbys(plan)])
+      for (let i = 0; i < instances; i++) capacities.get(nodeId)?.take(deploymentOf(plan))
+  // The files of a database depend on the processor.
+  const platform = capacities.get(taken[0] ?? '')?.node.platform
+  const zoneOf = (capacity: NodeCapacity | undefined): string | undefined =>
+    capacity?.label(deployment.placement.spreadBy ?? 'node')
+  const neighbours = (capacity: NodeCapacity): number =>
+    taken.filter((nodeId) => zoneOf(capacities.get(nodeId)) === zoneOf(capacity)).length
+  return [...capacities.values()]
+    .filter(({ node }) => node.status === 'alive' && !taken.includes(node.nodeId) && node.platform === platform)
+    .filter((each) => isEligible(each.node, deployment) && !lacksEngine(each.node, deployment) && each.fits(deployment))
+    .sort((a, b) => neighbours(a) - neighbours(b) || a.load - b.load)
+    .map(({ node }) => node.nodeId)
+}
+
+export function onlyCoordinator(nodes: readonly PlanNode[]): NodeId | undefined {
+  const [first, other] = nodes.filter(({ role }) => role === 'coordinator')
+  return other ? undefined : first?.nodeId
+}
+
+/** Says why the copy on a node should not be the primary. */
+export function primaryObstacle(
+  nodeId: NodeId,
+  deployment: Deployment,
+  nodes: readonly PlanNode[],
+): string | undefined {
+  const node = nodes.find((each) => each.nodeId === nodeId)
+  if (!node || !isOnline(node)) return `${nodeId} is offline`
+  if (!isEligible(node, deployment)) return `${nodeId} ${node.isDraining ? 'is drained' : 'lacks its labels'}`
+  return onlyCoordinator(nodes) === nodeId
+    ? `${nodeId} is the only coordinator, so nothing could fail over from there`
+    : undefined
+}

@@ -1,0 +1,52 @@
+import { HTTP2_DEADLOCK, hasHttp2Deadlock } from '../../../base/node-version.ts'
+import { APPARMOR_REMEDY, confinementGap } from '../../../service/index.ts'
+import { type Finding, ok, problem, warning } from './finding.ts'
+import type { NodeTools } from './node-tools.ts'
+
+const NODE_MAJOR_MIN = 24
+
+/** @param version as in `process.versions.node` */
+export function checkNodeVersion(version: string): Finding {
+  const major = Number.parseInt(version, 10)
+  if (major < NODE_MAJOR_MIN)
+    return problem('Node.js', `${version} is too old`, `install Node.js ${NODE_MAJOR_MIN} or later (nodejs.org)`)
+  if (hasHttp2Deadlock(version)) return warning('Node.js', `${version} ${HTTP2_DEADLOCK.effect}`, HTTP2_DEADLOCK.fix)
+  return ok('Node.js', version)
+}
+
+/** Warns about unknown `P2P_` environment variables, because a misspelt secret would be silently ignored. */
+export function checkEnvironment(
+  environment: Readonly<Record<string, string | undefined>>,
+  known: readonly string[],
+): Finding {
+  const unknown = Object.keys(environment).filter((name) => name.startsWith('P2P_') && !known.includes(name))
+  if (unknown.length === 0) return ok('Environment', 'no unknown P2P_ variables')
+  return warning('Environment', `${unknown.join(', ')} has no effect`, `supported variables: ${known.join(', ')}`)
+}
+
+/** Checks whether this machine can enforce service permissions, assuming that the node runs on this Node.js. */
+export function checkConfinement(platform: NodeJS.Platform, tools: NodeTools): Finding[] {
+  const check = 'Permissions'
+  const ofServices = confinementGap('process', tools, platform)
+  const ofPrograms = confinementGap('exec', tools, platform)
+  if (!ofServices || !ofPrograms) {
+    return [
+      ok(
+        check,
+        'enforced by bubblewrap. Since 3.1.0, a program sees only system directories, its installation, its folder, its data and its grants',
+      ),
+      // From 25.04 on, Ubuntu has a profile for bubblewrap, but none for unshare.
+      ...(tools.isBlocked
+        ? [warning('AppArmor', 'it may deny unshare the private networks in which backups are tested', APPARMOR_REMEDY)]
+        : []),
+    ]
+  }
+  const cause = tools.sandboxFailure ? `, because ${tools.sandboxFailure.reason}` : ''
+  return [
+    warning(
+      check,
+      `services are not sandboxed${cause}: ${ofServices.gap}.\nFor programs and commands, ${ofPrograms.gap}`,
+      ofServices.remedy,
+    ),
+  ]
+}

@@ -1,0 +1,26 @@
+import { accessSync } from 'node:fs'
+import { join } from 'node:path'
+import { systemCode } from '../../../base/system-errors.ts'
+import { loadConfig } from '../../../config/index.ts'
+import type { CliContext } from '../../../client/context.ts'
+import { installedService } from './machine-manager.ts'
+
+/** Where the Debian package and the one-line installer put the configuration. */
+const PACKAGED_CONFIGURATION = '/etc/p2p-core/node.yaml'
+
+/** Returns the credential file of the coordinator installed on this machine, even if this user cannot read it. */
+export function machineCredentialFile(
+  cli: Pick<CliContext, 'platform' | 'environment'>,
+  file = installedService(cli)?.state.configurationFile ?? PACKAGED_CONFIGURATION,
+): string | undefined {
+  let path: string | undefined
+  try {
+    const { role, stateDirectory } = loadConfig({ file, environment: cli.environment })
+    if (role !== 'coordinator') return undefined
+    path = join(stateDirectory, 'operator.json')
+    accessSync(path)
+    return path
+  } catch (error) {
+    return systemCode(error) === 'EACCES' ? path : undefined
+  }
+}

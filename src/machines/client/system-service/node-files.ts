@@ -1,0 +1,31 @@
+import { existsSync, lstatSync, readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { dataDirectoryOf, servicesStateOf, volumesFileOf } from '../../../service/index.ts'
+
+/**
+ * Returns the arguments with which `find` selects the files of a state directory that `uid` should own and does not. Containers choose the
+ * owners of their files, and fail if those change. So the contents of their data directories are left out, and so are the copies beside them.
+ */
+export function findForeignFiles(stateDirectory: string, uid: number): string[] {
+  const services = servicesStateOf(stateDirectory)
+  const skipped = (rest: string): string[] => [
+    '-path',
+    `${services.replace(/[\\*?[]/g, '\\$&')}/${rest}`,
+    '-prune',
+    '-o',
+  ]
+  const skipsOf = (name: string): string[] => {
+    if (existsSync(volumesFileOf(dataDirectoryOf(stateDirectory, name)))) return skipped(`${name}/data*/*`)
+    // Volumes that are still arriving are not marked yet. The node has put them there itself.
+    const folder = lstatSync(join(services, name), { throwIfNoEntry: false })
+    return folder?.isDirectory() && folder.uid === uid ? skipped(`${name}/data-*/*`) : []
+  }
+  let skips: string[]
+  try {
+    skips = readdirSync(services).flatMap(skipsOf)
+  } catch {
+    // This user cannot tell which services are containers.
+    skips = skipped('*/data*/*')
+  }
+  return [stateDirectory, ...skips, '!', '-user', String(uid)]
+}

@@ -1,0 +1,145 @@
+import { CliError } from '../../../base/errors.ts'
+
+/** Name of the systemd service: `systemctl status p2p`. */
+export const SERVICE_NAME = 'p2p'
+/** System user that runs the node when its directory is owned by root. */
+export const SERVICE_USER = 'p2p'
+/** The AppArmor profile that the unit selects. */
+export const PROFILE_NAME = 'p2p-core'
+/** Tells the node which unit it was started with, because a changed unit takes effect only at the next start. */
+export const UNIT_VARIABLE = 'P2P_UNIT_REVISION'
+/** Raise this whenever a setting of the unit changes. */
+export const UNIT_REVISION = '1'
+
+/** Their values depend on the machine. */
+const LOCAL_SETTINGS =
+  /^(Description|ConditionFileNotEmpty|ExecStart|ExecReload|WorkingDirectory|User|ReadWritePaths|TimeoutStopSec)=/
+/** Earlier releases wrote these. */
+const REMOVED_SETTINGS = ['RestrictSUIDSGID=yes']
+
+export interface SystemdUnitOptions {
+  /** @default "P2P Core node" */
+  description?: string
+  /** Absolute path of the executable and its arguments, without `--config`. */
+  command: readonly string[]
+  /** Absolute path. systemd skips the unit while this file is missing or empty. */
+  configurationFile: string
+  user: string
+  /** @default the user's primary group */
+  group?: string | undefined
+  /** Absolute paths that the node writes to: its state directory, and the directory of its key file. The paths need not exist. */
+  writablePaths: readonly string[]
+  /** @default "/" */
+  workingDirectory?: string
+  /** Optional file with secrets such as `P2P_PASSWORD=…`. It has mode 0600 and is read by systemd itself. */
+  environmentFile?: string | undefined
+  /** How long the node may take to stop, its services included. @default 300000 */
+  stopTimeoutMs?: number
+}
+
+/**
+ * Returns the systemd unit for a node. Some systemd hardening options are deliberately omitted: the node runs each service in its own user
+ * namespace, with its own `/proc`, and in a child cgroup of the unit. Options that forbid namespaces or cgroups, or that mask parts of
+ * `/proc`, would break that. So would `RestrictSUIDSGID`, which disables the `openat2` that bubblewrap needs.
+ * @throws {CliError} P2P_CLI_USAGE if a path contains a control character
+ * @see systemd.exec(5), systemd.service(5), systemd.resource-control(5)
+ */
+export function systemdUnit(options: SystemdUnitOptions): string {
+  const { command, configurationFile, user, group, writablePaths, environmentFile } = options
+  const { description = 'P2P Core node', workingDirectory = '/', stopTimeoutMs = 300_000 } = options
+  const secrets = environmentFile === undefined ? '' : `EnvironmentFile=-${specifierFree(environmentFile)}\n`
+  return `[Unit]
+Description=${specifierFree(description)}
+Wants=network-online.target
+# A container engine, if there is one, starts before the node and stops after it.
+After=network-online.target time-sync.target docker.service podman.socket podman.service
+ConditionFileNotEmpty=${specifierFree(configurationFile)}
+# Keep restarting, however often the node fails.
+StartLimitIntervalSec=0
+
+[Service]
+Type=exec
+ExecStart=${[...command, '--config', configurationFile].map(commandWord).join(' ')}
+ExecReload=${[...command, 'service', 'reload', '--config', configurationFile].map(commandWord).join(' ')}
+WorkingDirectory=${specifierFree(workingDirectory)}
+Environment=${UNIT_VARIABLE}=${UNIT_REVISION}
+User=${user}
+${group === undefined ? '' : `Group=${group}\n`}${secrets}
+# Do not restart after a requested stop (0, 130), a configuration error (2) or corrupt data (78).
+Restart=on-failure
+RestartSec=5
+SuccessExitStatus=130
+RestartPreventExitStatus=2 78
+# The node stops its services itself.
+KillMode=mixed
+# Containers are outside this cgroup. The node leaves a script that stops them if it dies.
+RuntimeDirectory=%N
+ExecStopPost=-/bin/sh -c '[ ! -e %t/%N/stop-containers ] || exec timeout -s KILL 30 sh %t/%N/stop-containers'
+TimeoutStopSec=${Math.ceil(stopTimeoutMs / 1_000)}
+
+# Service limits use child cgroups. A service that exceeds its memory limit must not stop the node.
+Delegate=yes
+OOMPolicy=continue
+# When the machine runs out of memory, the kernel must kill an app and not the node, through which every request passes.
+OOMScoreAdjust=-900
+TasksMax=infinity
+
+# Where AppArmor restricts user namespaces, this profile allows those of the sandboxes. Elsewhere it does not exist.
+AppArmorProfile=-${PROFILE_NAME}
+NoNewPrivileges=yes
+# Ports below 1024, for a gateway. Services do not inherit it.
+CapabilityBoundingSet=CAP_NET_BIND_SERVICE
+AmbientCapabilities=CAP_NET_BIND_SERVICE
+ProtectSystem=full
+ReadWritePaths=${writablePaths.map((path) => `-${pathWord(path)}`).join(' ')}
+PrivateTmp=yes
+ProtectKernelModules=yes
+LockPersonality=yes
+SystemCallArchitectures=native
+# @pkey is for Node.js, @mount for the sandboxes.
+SystemCallFilter=@system-service @pkey @mount
+SystemCallErrorNumber=EPERM
+
+[Install]
+WantedBy=multi-user.target
+`
+}
+
+/** Extracts the config file path from a unit generated by {@link systemdUnit}. Returns undefined for other units. */
+export function configurationOfUnit(unit: string): string | undefined {
+  return /^ConditionFileNotEmpty=(.+)$/m.exec(unit)?.[1]?.replaceAll('%%', '%')
+}
+
+/** Returns the names of the settings in which a generated unit differs from this release's. Settings that the user has added are ignored. */
+export function outdatedSettings(unit: string): string[] {
+  const settingsOf = (text: string): string[] =>
+    (text.match(/^\w+=.*/gm) ?? []).map((line) => LOCAL_SETTINGS.exec(line)?.[0] ?? line)
+  const actual = settingsOf(unit)
+  const expected = settingsOf(systemdUnit({ command: [], configurationFile: '', user: '', writablePaths: [] }))
+  return [
+    ...expected.filter((line) => !actual.includes(line)),
+    ...REMOVED_SETTINGS.filter((line) => actual.includes(line)),
+  ].map((line) => line.slice(0, line.indexOf('=')))
+}
+
+/** Escapes `%`, which starts a systemd specifier. */
+function specifierFree(text: string): string {
+  if (/\p{Cc}/u.test(text)) {
+    throw new CliError(
+      'P2P_CLI_USAGE',
+      `${JSON.stringify(text)} contains a control character. Rename it to use it in a system service`,
+    )
+  }
+  return text.replaceAll('%', '%%')
+}
+
+/** Quotes one entry of a path list. */
+function pathWord(path: string): string {
+  const text = specifierFree(path)
+  return /[\s"'\\]/.test(text) ? `"${text.replace(/["\\]/g, '\\$&')}"` : text
+}
+
+/** Quotes one command-line argument, escaping `$` to prevent variable expansion. */
+function commandWord(word: string): string {
+  return pathWord(word).replaceAll('$', '$$$$')
+}

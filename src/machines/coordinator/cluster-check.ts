@@ -1,0 +1,170 @@
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { StorageError } from '../../base/errors.ts'
+import type { NodeId } from '../../base/identity.ts'
+import { isOnline } from '../../base/member.ts'
+import { nodeList } from '../../base/peer-paths.ts'
+import type { Clock } from '../../base/time.ts'
+import type { DeployPlan } from '../../deploy/contract/deployment.ts'
+import type { HostRouter } from '../../deploy/contract/host-steps.ts'
+import type { NodeCheck, NodeLoss } from '../contract/node-check.ts'
+import type { AssignmentReport } from '../../deploy/model.ts'
+import { storesData } from '../../deploy/plan/data-affinity.ts'
+import { deploymentOf, type ServicePlan } from '../../deploy/plan/index.ts'
+import { isPreview } from '../../deploy/plan/plan-node.ts'
+import { type LossInput, LossPredictor } from '../plan/predict-loss.ts'
+import type { ClusterBackups } from '../../backups/coordinator/cluster-backups.ts'
+import type { DefaultBackups } from '../../backups/coordinator/default-backups.ts'
+import { replicationStatus } from '../../databases/coordinator/replication-status.ts'
+import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
+import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrator-artifacts.ts'
+import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
+import { describeLoss } from './describe-loss.ts'
+
+/** The check yields to the event loop once it has run for this long. */
+const SLICE_MS = 2
+
+export interface ClusterCheckNeeds {
+  clock: Pick<Clock, 'nowMs' | 'wallMs'>
+  state: Pick<DesiredState, 'plans' | 'leases'>
+  reconciler: Pick<Reconciler, 'planNodes' | 'holdersOf' | 'hasHeardFromNodes' | 'reports'>
+  artifacts: Pick<OrchestratorArtifacts, 'get'>
+  backups: () => Pick<ClusterBackups, 'backedUpData'> & { defaults: Pick<DefaultBackups, 'settings'> }
+  router: () => Pick<HostRouter, 'list' | 'gateways' | 'zones'> | undefined
+  neededForControl: () => readonly NodeId[]
+}
+
+/** Predicts the loss of each node from the leader's current state. */
+export class ClusterCheck implements NodeCheck {
+  readonly #needs: ClusterCheckNeeds
+  #running: Promise<NodeLoss[]> | undefined
+
+  constructor(needs: ClusterCheckNeeds) {
+    this.#needs = needs
+  }
+
+  /** Concurrent requests share one run. */
+  run(): Promise<NodeLoss[]> {
+    this.#running ??= this.#check().finally(() => (this.#running = undefined))
+    return this.#running
+  }
+
+  async #check(): Promise<NodeLoss[]> {
+    const { clock, reconciler, router } = this.#needs
+    if (!reconciler.hasHeardFromNodes() || !router())
+      throw new StorageError(
+        'P2P_CLUSTER_NO_LEADER',
+        'The leader has just started, and has not heard from all nodes yet. Try again in 30 s',
+      )
+    const [input, backups] = [this.#input(), this.#needs.backups()]
+    const deployments = new Map(input.plans.map((plan) => [plan.service, deploymentOf(plan)]))
+    const reports = reconciler.reports()
+    const reportOf = (service: string, nodeId: NodeId): AssignmentReport | undefined =>
+      reports.get(nodeId)?.assignments.find((each) => each.service === service)
+    const statusOf = (plan: ServicePlan) =>
+      replicationStatus(
+        plan,
+        (nodeId) => reportOf(plan.service, nodeId),
+        (nodeId) => reports.has(nodeId),
+      )
+    const facts = {
+      ...input,
+      copies: new Map(
+        input.plans.filter(({ replication }) => replication).map((plan) => [plan.service, statusOf(plan)]),
+      ),
+      deployments,
+      wallMs: clock.wallMs(),
+      data: backups
+        .backedUpData()
+        .filter(({ hasData, services: [user = ''] }) => hasData && !isPreview(deployments.get(user) ?? {})),
+      defaultDestination: backups.defaults.settings?.to,
+    }
+    const predictor = new LossPredictor({
+      ...input,
+      copyReports: (service) => ({ report: (nodeId) => reportOf(service, nodeId)?.replica }),
+    })
+    const rows = await this.#inSlices(input.nodes, ({ nodeId }) => {
+      const row = describeLoss(predictor.predict(nodeId), facts)
+      const visitors = router()?.zones?.visitorsWithout(nodeId, row.loses_control) ?? []
+      return visitors.length > 0 ? { ...row, visitors } : row
+    })
+    return rows.filter((row) => !row.is_offline || row.stays_down.length + row.data_at_risk.length > 0)
+  }
+
+  /**
+   * Adds one note to a deploy's plans if more of production would then stay down after the loss of a node.
+   * @param plans all services, as they would be after the deploy
+   */
+  async withNote(previews: readonly DeployPlan[], plans: readonly ServicePlan[]): Promise<DeployPlan[]> {
+    const input = this.#input()
+    const online = input.nodes.filter(isOnline)
+    const current = new Map(input.plans.map((plan) => [plan.service, plan]))
+    const production = plans.filter((plan) => !isPreview(deploymentOf(plan)))
+    const last = production.findLast((plan) => {
+      const old = current.get(plan.service)
+      return previews.some(({ service }) => service === plan.service) && (!old || layoutOf(old) !== layoutOf(plan))
+    })
+    if (!last || online.length < 2 || previews.some(({ refusals }) => refusals.length > 0)) return [...previews]
+    const predictorOf = (all: readonly ServicePlan[]): LossPredictor =>
+      new LossPredictor({ ...input, plans: all.filter((plan) => !isPreview(deploymentOf(plan))).map(withExpectedData) })
+    const [before, after] = [predictorOf(input.plans), predictorOf(plans)]
+    const losses = await this.#inSlices(online, ({ nodeId }) => {
+      const down = [...after.predict(nodeId).down.keys()]
+      const known = down.length > 0 ? before.predict(nodeId).down : undefined
+      return down.filter((service) => !known?.has(service)).map((service) => ({ nodeId, service }))
+    })
+    const worse = losses.flat()
+    if (worse.length === 0) return [...previews]
+    const [nodeIds, services] = [
+      new Set(worse.map(({ nodeId }) => nodeId)),
+      new Set(worse.map(({ service }) => service)),
+    ]
+    const lost = `${nodeIds.size > 1 ? 'one of ' : ''}${nodeList([...nodeIds])}`
+    const lossNote = `Losing ${lost} would now leave ${nodeIds.size > 1 && services.size > 1 ? 'some of ' : ''}${nodeList([...services].sort())} down until you act. See: p2p nodes check`
+    return previews.map((each) => (each.service === last.service ? { ...each, lossNote } : each))
+  }
+
+  #input(): LossInput {
+    const { state, reconciler, artifacts, router, neededForControl } = this.#needs
+    const [plans, nodes] = [state.plans(), reconciler.planNodes()]
+    const withoutCode = plans.map((plan) => deploymentOf(plan)).filter(({ artifact }) => !artifacts.get(artifact))
+    return {
+      plans,
+      nodes,
+      leases: state.leases().leases,
+      neededForControl: neededForControl(),
+      gateways: router()?.gateways() ?? [],
+      routed: new Set(
+        router()
+          ?.list()
+          .map(({ service }) => service),
+      ),
+      codeHolders: new Map(withoutCode.map(({ service, artifact }) => [service, reconciler.holdersOf(artifact)])),
+    }
+  }
+
+  async #inSlices<Item, Result>(items: readonly Item[], compute: (item: Item) => Result): Promise<Result[]> {
+    const { clock } = this.#needs
+    const results: Result[] = []
+    let sinceMs = clock.nowMs()
+    for (const item of items) {
+      results.push(compute(item))
+      if (clock.nowMs() - sinceMs < SLICE_MS) continue
+      await nextTurn()
+      sinceMs = clock.nowMs()
+    }
+    return results
+  }
+}
+
+/** What a prediction depends on. Most deploys change only the code, and need none. */
+function layoutOf(plan: ServicePlan): string {
+  const deployment = deploymentOf(plan)
+  const { placement, reserve, ports, network, uses, dependsOn, job } = deployment
+  const nodes = plan.nodes.map(({ nodeId, instances }) => [nodeId, instances])
+  return JSON.stringify([nodes, placement, reserve, ports, network, uses, dependsOn, job, storesData(deployment)])
+}
+
+/** A service is pinned only once it has started, so the plan of a deploy has no data yet. */
+function withExpectedData(plan: ServicePlan): ServicePlan {
+  return plan.data || !storesData(deploymentOf(plan)) ? plan : { ...plan, data: plan.nodes }
+}

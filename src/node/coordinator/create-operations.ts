@@ -1,0 +1,132 @@
+import type { Drains, OperationKind, Operations, ServiceRoutes } from '../../deploy/contract/operation.ts'
+import type { HostRouter } from '../../deploy/contract/host-steps.ts'
+import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
+import type { ClusterBackups } from '../../backups/coordinator/cluster-backups.ts'
+import { rotationRules } from '../../databases/coordinator/rotation.ts'
+import { servicesOf } from '../../deploy/coordinator/projects/plan-project.ts'
+import { projectRules } from '../../deploy/coordinator/projects/project-results.ts'
+import type { ProjectStore } from '../../deploy/coordinator/projects/project-store.ts'
+import type { StoredOrchestrator } from '../../deploy/coordinator/stored-orchestrator.ts'
+import type { Repairs, Restores } from '../../backups/contract/restore-operations.ts'
+import { createRestores } from '../../backups/coordinator/cluster-restores.ts'
+import { planRepair } from '../../backups/coordinator/plan-repair.ts'
+import { DataReplacements } from '../../deploy/coordinator/operations/data-replacements.ts'
+import { restoreRules, upgradeRules } from '../../deploy/coordinator/operations/data-rules.ts'
+import { type DataStepNeeds, dataSteps } from '../../deploy/coordinator/operations/data-steps.ts'
+import { createDrains, drainRules } from '../../deploy/coordinator/operations/drains.ts'
+import { Holds } from '../../deploy/coordinator/operations/holds.ts'
+import { hostSteps } from '../../deploy/coordinator/operations/host-steps.ts'
+import { Imports } from '../../deploy/coordinator/operations/imports.ts'
+import { moveSteps } from '../../deploy/coordinator/operations/move-steps.ts'
+import { OperationRunner, type OperationRunnerNeeds } from '../../deploy/coordinator/operations/operation-runner.ts'
+import { serviceText } from '../../deploy/coordinator/operations/operation-text.ts'
+import type { OperationRules, StepRunner } from '../../deploy/coordinator/operations/operation.ts'
+import { recoverStep } from '../../backups/coordinator/recover-step.ts'
+import { ServiceChanges } from '../../deploy/coordinator/operations/service-changes.ts'
+import { serviceRules } from '../../deploy/coordinator/operations/service-rules.ts'
+import { type ServiceStepNeeds, serviceSteps } from '../../deploy/coordinator/operations/service-steps.ts'
+import { handOver } from '../../databases/coordinator/copy-steps.ts'
+
+export interface OperationsNeeds
+  extends Omit<OperationRunnerNeeds, 'holds' | 'runners' | 'rulesOf' | 'describe' | 'restoreCommands'>,
+    Pick<DataStepNeeds, 'mover' | 'copies'>,
+    Pick<ServiceStepNeeds, 'artifacts'> {
+  orchestrator: StoredOrchestrator
+  records: ProjectStore
+  backups: ClusterBackups
+  router: () => HostRouter
+  isPreview: (project: string) => boolean
+  build: StepRunner<'build'>
+  accounts: StepRunner<'accounts'>
+}
+
+/** Gives the runner every kind of step and operation. */
+export function createOperations(needs: OperationsNeeds): {
+  runner: OperationRunner
+  replacements: DataReplacements
+  changes: ServiceChanges
+  operations: Operations & Drains & ServiceRoutes & Restores & Repairs
+} {
+  const { orchestrator, records, backups, router } = needs
+  const holds = new Holds(needs)
+  const imports = new Imports(backups)
+  const ofService = serviceRules(needs)
+  const ofTarget: Partial<Record<OperationKind, OperationRules>> = {
+    ...projectRules(needs),
+    drain: drainRules(orchestrator),
+    restore: restoreRules(needs.state),
+    upgrade: upgradeRules,
+    rotate: rotationRules,
+  }
+  const runner = new OperationRunner({
+    ...needs,
+    holds,
+    runners: {
+      ...serviceSteps({ ...needs, holds }),
+      ...moveSteps(needs),
+      ...dataSteps({ ...needs, holds }),
+      ...hostSteps(router, records),
+      recover: recoverStep({ ...needs, holds }),
+      build: needs.build,
+      accounts: needs.accounts,
+      'hand-over': { run: (step, context) => handOver(needs, step, context) },
+      schedule: { run: (step, context) => backups.schedule(step, context) },
+      import: { run: (step, context) => imports.run(step, context) },
+    },
+    rulesOf: ({ kind, service }) => (service === undefined ? ofTarget[kind] : undefined) ?? ofService,
+    describe({ scope, subject }) {
+      const services =
+        scope === 'project' ? servicesOf(subject, needs.state.plans()) : scope === 'service' ? [subject] : []
+      const texts = orchestrator.list(services).map(serviceText)
+      return texts.length > 0 ? `Now ${texts.join('; ')}` : undefined
+    },
+    restoreCommands: (project, atMs) => backups.restoreCommands(project, atMs),
+  })
+  const replacements = new DataReplacements({ ...needs, runner })
+  const changes = new ServiceChanges({ ...needs, runner, imports })
+  const operations = {
+    list: () => runner.list(),
+    get: (id) => runner.get(id),
+    ended: (id) => runner.ended(id),
+    cancel: (id, cancellation) => runner.cancel(id, cancellation),
+    routeAfter: (...request) => changes.routeAfter(...request),
+    ...createDrains(needs, runner),
+    ...createRestores(backups, replacements),
+    planRepair: (request) =>
+      planRepair(
+        { plans: needs.state.plans(), directories: backups.list(), reports: needs.reconciler.reports() },
+        request,
+      ),
+  } satisfies Operations & ServiceRoutes & Repairs
+  return { runner, replacements, changes, operations }
+}
+
+/** Returns the orchestrator that routes and built-in methods get, in which every change of a service is an operation. */
+export function withOperations(stored: StoredOrchestrator, changes: ServiceChanges): Orchestrator {
+  return {
+    copies: stored.copies,
+    list: (services) => stored.list(services),
+    wanted: () => stored.wanted(),
+    get: (service) => stored.get(service),
+    variables: (service) => stored.variables(service),
+    history: (service) => stored.history(service),
+    follow: (service, signal) => stored.follow(service, signal),
+    onChange: (listener) => stored.onChange(listener),
+    previewRollback: (service, request) => stored.previewRollback(service, request),
+    drains: () => stored.drains(),
+    drain: (nodeId, by) => stored.drain(nodeId, by),
+    undrain: (nodeId, by) => stored.undrain(nodeId, by),
+    plan: (request) => changes.plan(request),
+    deploy: (request, by) => changes.deploy(request, by),
+    scale: (service, count, by) => changes.scale(service, count, by),
+    start: (service, by, runsJob) => changes.start(service, by, runsJob),
+    stop: (service, by) => changes.stop(service, by),
+    restart: (service, by) => changes.restart(service, by),
+    rollback: (service, by, request) => changes.rollback(service, by, request),
+    remove: (service, by) => changes.remove(service, by),
+    move: (service, request, by) => changes.move(service, request, by),
+    prepareCommand: async (service, node) => changes.prepareCommand(service, node),
+    prepareImport: (service, place, by) => changes.prepareImport(service, place, by),
+    requireStableData: (service) => changes.requireStableData(service),
+  }
+}

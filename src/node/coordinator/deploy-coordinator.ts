@@ -1,0 +1,367 @@
+import { hash } from 'node:crypto'
+import { assert } from '../../base/assert.ts'
+import type { Component } from '../../base/component.ts'
+import type { ControlStore } from '../../base/control-store.ts'
+import type { NodeSigner, NodeVerifier } from '../../base/credentials.ts'
+import type { NodeId, NodeIdentity } from '../../base/identity.ts'
+import type { Logger } from '../../base/log.ts'
+import type { Membership } from '../../base/member.ts'
+import type { Random } from '../../base/random.ts'
+import type { Recovery } from '../../base/recovery.ts'
+import type { Clock, Timer } from '../../base/time.ts'
+import type { Caller, ServiceDefinition } from '../../service/index.ts'
+import { fixedPorts } from '../../bundles/index.ts'
+import type { Databases } from '../../databases/contract/database.ts'
+import { ClusterBackups } from '../../backups/coordinator/cluster-backups.ts'
+import type { DefaultBackups } from '../../backups/coordinator/default-backups.ts'
+import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
+import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
+import type { Drains, Operations, OperationStatus, ServiceRoutes } from '../../deploy/contract/operation.ts'
+import type { Repairs, Restores } from '../../backups/contract/restore-operations.ts'
+import type { HostRouter } from '../../deploy/contract/host-steps.ts'
+import type { Previews } from '../../pushes/contract/previews.ts'
+import type { Projects } from '../../deploy/contract/project.ts'
+import type { PushVariables } from '../../pushes/contract/repository.ts'
+import type { ServiceBackups } from '../../backups/contract/service-backups.ts'
+import { SecretStore } from '../../deploy/secrets/secret-store.ts'
+import type { Secrets } from '../../deploy/contract/secrets.ts'
+import type { ClusterRecovery } from '../../deploy/contract/recovery.ts'
+import { CallerLedger } from '../../deploy/coordinator/caller-ledger.ts'
+import { ClusterCopies, type ClusterCopiesNeeds } from '../../deploy/coordinator/cluster-copies.ts'
+import { PlanRecovery } from '../../deploy/coordinator/cluster-recovery.ts'
+import { ClusterDatabases } from '../../databases/coordinator/cluster-databases.ts'
+import { accountsStep } from '../../databases/coordinator/rotation.ts'
+import { DesiredState } from '../../deploy/coordinator/desired-state.ts'
+import { engineCheck } from '../../deploy/coordinator/engine-check.ts'
+import { ManagedSecrets } from '../../deploy/coordinator/managed-secrets.ts'
+import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrator-artifacts.ts'
+import { createOrchestratorService } from '../../deploy/coordinator/orchestrator-service.ts'
+import { ClusterCheck } from '../../machines/coordinator/cluster-check.ts'
+import type { NodeCheck } from '../../machines/contract/node-check.ts'
+import { createOperations, withOperations } from './create-operations.ts'
+import { OperationStore } from '../../deploy/coordinator/operations/operation-store.ts'
+import { PreviewStore } from '../../pushes/coordinator/previews/preview-store.ts'
+import { StoredPreviews } from '../../pushes/coordinator/previews/stored-previews.ts'
+import { bundlesOf } from '../../deploy/coordinator/projects/revisions.ts'
+import { ProjectStore } from '../../deploy/coordinator/projects/project-store.ts'
+import { StoredProjects } from '../../deploy/coordinator/projects/stored-projects.ts'
+import type { BackedUpData } from '../../backups/plan/backup-cover.ts'
+import { Reconciler } from '../../deploy/coordinator/reconciler.ts'
+import { RetainedBundles } from '../../deploy/coordinator/retained-versions.ts'
+import { secretsForNode } from '../../deploy/coordinator/secrets-for-node.ts'
+import { ServiceMover } from '../../deploy/coordinator/service-mover.ts'
+import { siteHostnames } from '../../deploy/coordinator/site-hostnames.ts'
+import { StoredOrchestrator } from '../../deploy/coordinator/stored-orchestrator.ts'
+import { createUpdateManagerService } from '../../deploy/coordinator/update-manager-service.ts'
+import { withNetwork } from '../../deploy/coordinator/volume-checks.ts'
+import { buildStep } from '../../builds/coordinator/build-step.ts'
+import { pushVariables } from '../../pushes/coordinator/repositories/push-variables.ts'
+
+export interface DeployCoordinatorNeeds {
+  clock: Clock
+  random: Random
+  log: Logger
+  store: ControlStore
+  /** Signs with the key of this coordinator's certificate. */
+  signer: NodeSigner
+  /** Verifies the plans that this coordinator signed before its state was restored. */
+  verifier: NodeVerifier
+  recovery: Recovery
+  membership: Membership
+  calls: Caller
+  artifacts: OrchestratorArtifacts
+  /** Returns the nodes without which there would be no leader. Omitted for a single coordinator. */
+  neededForControl?: (() => NodeId[]) | undefined
+  /** Whether the name is reserved for a built-in service. */
+  isReserved: (service: string) => boolean
+}
+
+export interface DeployCoordinatorOptions {
+  identity: NodeIdentity
+  softwareVersion: string
+  /** Number of versions of each service for which the bundle is retained. */
+  versionsKept: number
+}
+
+/** Manages all deployments; coordinators only. */
+export interface DeployCoordinator extends Component {
+  readonly orchestrator: Orchestrator
+  readonly projects: Projects
+  readonly previews: Previews
+  readonly operations: Operations & Drains & ServiceRoutes & Restores & Repairs
+  /** Resumes the stored operations and accepts new ones. They need the hosts, which are loaded after this component has started. */
+  startOperations(router: HostRouter): void
+  readonly nodeCheck: NodeCheck
+  readonly secrets: Secrets
+  readonly databases: Databases & Pick<ClusterDatabases, 'collations'>
+  readonly serviceBackups: ServiceBackups & Pick<ClusterBackups, 'usesSecret'>
+  readonly recovery: ClusterRecovery
+  /** Returns a secret's current value for the coordinator's own use, or undefined if it does not exist. */
+  secretValue(name: string): string | undefined
+  /** The only access to the credentials of DNS zones. */
+  readonly zoneSecrets: {
+    has(name: string): boolean
+    value(name: string): string | undefined
+    usersOf(name: string): string[]
+  }
+  /** Also true before the service is deployed. */
+  readonly isPreviewService: (service: string) => boolean
+  /** @param project for a preview, the original */
+  pushVariables(project: string, isPreview: boolean): PushVariables
+  /**
+   * The built-in services `orchestrator` and `update_manager`. Register them before the node starts its services, because the stored state is
+   * loaded when these two services start.
+   */
+  readonly services: readonly ServiceDefinition[]
+  /** Returns the nodes that reported having the artifact. */
+  holdersOf(digest: ArtifactDigest): NodeId[]
+  /** Returns the services whose bundle exists only on this node. */
+  servicesOnlyHere(): string[]
+  /** Returns a hash of what a restore of the cluster cannot do without: secrets, projects, and the places of data and its backups. */
+  essentials(): string
+  /** Returns the bundles of all running and retained versions. */
+  retainedBundles(): Promise<ReadonlySet<ArtifactDigest>>
+}
+
+/**
+ * Delay between startup and the first removal of old bundles. That removal is needed in case the store is full or the retention setting has
+ * changed.
+ */
+const OLD_VERSIONS_AFTER_MS = 10 * 60_000
+/** The revision that runs, and the one before it. */
+const REVISIONS_NEEDED = 2
+
+/** Creates the component that stores the desired state and sends each node its signed plan. */
+export function createDeployCoordinator(
+  needs: DeployCoordinatorNeeds,
+  { identity, softwareVersion, versionsKept }: DeployCoordinatorOptions,
+): DeployCoordinator {
+  const { clock, random, store, signer, verifier, membership, calls, artifacts, isReserved, recovery } = needs
+  const log = needs.log.child('Orchestrator')
+  const state = new DesiredState(store)
+  const callers = new CallerLedger(store, clock)
+  const secretStore = new SecretStore({ store, clock, log, zoneUsing: (name) => hosts?.zones?.zoneUsing(name) })
+  const records = new ProjectStore(store)
+  const previewStore = new PreviewStore(store)
+  const operationStore = new OperationStore(store)
+  let hosts: HostRouter | undefined
+  const reconciler = new Reconciler(
+    {
+      clock,
+      random,
+      log,
+      membership,
+      calls,
+      signer,
+      verifier,
+      state,
+      recovery,
+      backupNodes: (): Map<NodeId, string[]> => serviceBackups.byNode(),
+      backedUpData: (): BackedUpData[] => serviceBackups.backedUpData(),
+      upcomingBundles: () => operationStore.upcomingBundles(),
+      sites: () => siteHostnames(hosts?.list() ?? [], operationStore.running(), artifacts),
+    },
+    identity,
+  )
+  const retained = new RetainedBundles(state, versionsKept, () => {
+    const ofRevisions = (count: number): ArtifactDigest[] =>
+      records.all().flatMap(({ name }) => bundlesOf(records.revisions(name), count))
+    const needed = [...operationStore.waitingBundles(), ...ofRevisions(REVISIONS_NEEDED)]
+    // The next upload is sent as a patch of the last source.
+    const sources = records
+      .all()
+      .flatMap(({ name }) => records.revisions(name)[0]?.builds ?? [])
+      .map(({ source }) => source)
+    return { needed, kept: [...needed, ...sources, ...ofRevisions(versionsKept)] }
+  })
+  const moverNeeds = { clock, random, log, calls, state, reconciler }
+  const mover = new ServiceMover(moverNeeds, identity)
+  const lastBackupOf = (directory: string): string | undefined => serviceBackups.record(directory)?.backups[0]?.time
+  const replace: ClusterCopiesNeeds['replace'] = async (replacement, by): Promise<OperationStatus> =>
+    runner.ended((await replacements.begin(() => [replacement], by)).id)
+  const requireStableData = (service: string): void => changes.requireStableData(service)
+  const copies = new ClusterCopies({ ...moverNeeds, mover, lastBackupOf, replace, requireStableData }, identity)
+  const nodeCheck = new ClusterCheck({
+    ...moverNeeds,
+    artifacts,
+    backups: (): ClusterBackups => serviceBackups,
+    router: () => hosts,
+    neededForControl: needs.neededForControl ?? (() => [identity.nodeId]),
+  })
+  const orchestrator = new StoredOrchestrator({
+    nodeCheck,
+    clock,
+    log,
+    membership,
+    state,
+    reconciler,
+    secrets: secretStore,
+    artifacts,
+    callers,
+    retained,
+    mover,
+    copies,
+    checkEngines: engineCheck({ clock, random, calls }, identity),
+    isReserved,
+    isBackupSecret: (name): boolean => serviceBackups.usesSecret(name),
+    backupWarnings: (service): string[] => serviceBackups.moveWarnings(service),
+    isRestoredByDeploy: (service): boolean => serviceBackups.isRestoredByDeploy(service),
+    restoreAdvice(service): string[] {
+      const standby = serviceBackups.lost.standbyAdvice(state.plan(service), serviceBackups.backedUpData())
+      return standby === undefined ? serviceBackups.restoreAdvice(service) : [standby]
+    },
+    lastBackupOf,
+    defaultBackups: (): DefaultBackups => serviceBackups.defaults,
+    releaseBackups: (service, isPruned): Promise<void> => serviceBackups.release(service, isPruned),
+    versionsKept,
+  })
+  const secretValue = (name: string): string | undefined => {
+    const version = secretStore.version(name)
+    return version === undefined ? undefined : secretStore.value(name, version)
+  }
+  const serviceBackups = new ClusterBackups({
+    ...needs,
+    ...moverNeeds,
+    identity,
+    operations: operationStore,
+    secretValue,
+  })
+  const router = (): HostRouter => {
+    assert(hosts, 'the hosts must be provided before an operation changes them')
+    return hosts
+  }
+  const shared = { clock, log, state, reconciler, recovery, orchestrator, records, router }
+  const isPreview = (project: string): boolean => previewStore.previews.get(project) !== undefined
+  const databaseNeeds = { ...moverNeeds, membership, identity, artifacts, orchestrator, secrets: secretStore }
+  const { runner, replacements, changes, operations } = createOperations({
+    ...shared,
+    mover,
+    copies,
+    artifacts,
+    isPreview,
+    store: operationStore,
+    backups: serviceBackups,
+    accounts: accountsStep(databaseNeeds),
+    build: buildStep({ ...moverNeeds, identity, artifacts, isPreview, secrets: secretStore }),
+  })
+  const databases = new ClusterDatabases({ ...databaseNeeds, operations: runner })
+  const projects = new StoredProjects({
+    ...shared,
+    nodeCheck,
+    random,
+    secrets: secretStore,
+    artifacts,
+    operations: runner,
+    admit: (request, by): Promise<void> => previews.admit(request, by),
+    backups: serviceBackups,
+    backupRecord: (directory) => serviceBackups.record(directory),
+    isEmptyDatabase: async (service) => (await databases.facts(service).catch(() => undefined))?.isEmpty ?? true,
+    restoreCommands: (project, atMs) => serviceBackups.restoreCommands(project, atMs),
+  })
+  const previews = new StoredPreviews({
+    ...shared,
+    ...moverNeeds,
+    identity,
+    projects,
+    runner,
+    changes,
+    store: previewStore,
+    secrets: secretStore,
+    restores: operations,
+  })
+  const entrance = withOperations(orchestrator, changes)
+  let removal: Timer | undefined
+  return {
+    name: 'orchestrator',
+    orchestrator: entrance,
+    projects,
+    previews,
+    operations,
+    nodeCheck,
+    startOperations(provided) {
+      hosts = provided
+      hosts.onChange(() => reconciler.requestPass())
+      reconciler.requestPass()
+      runner.start()
+      void projects.start()
+      previews.start()
+    },
+    recovery: new PlanRecovery(
+      { clock, random, log, calls, verifier, recovery, state, reconciler, artifacts, secrets: secretStore },
+      identity,
+    ),
+    secrets: new ManagedSecrets({
+      store: secretStore,
+      orchestrator,
+      reconciler,
+      state,
+      artifacts,
+      renew: (names, by) => changes.renewSecrets(names, by),
+    }),
+    databases,
+    secretValue,
+    zoneSecrets: {
+      has: (name) => secretStore.zoneUsing(name) !== undefined,
+      value: (name) => secretStore.zoneCredential(name),
+      usersOf: (name) => [...orchestrator.usersOf(name), ...(serviceBackups.usesSecret(name) ? ['backups'] : [])],
+    },
+    isPreviewService: (service) =>
+      [...service.matchAll(/-|$/g)].some(({ index }) => isPreview(service.slice(0, index))),
+    pushVariables: (...target) => pushVariables({ secrets: secretStore, backups: serviceBackups, previews }, ...target),
+    serviceBackups,
+    services: [
+      createOrchestratorService(
+        {
+          orchestrator: { ...entrance, confirmLost: (nodeId, by) => reconciler.confirmLost(nodeId, by) },
+          load: async () => {
+            await state.load((deployment) => {
+              const facts = artifacts.get(deployment.artifact)
+              const ports = deployment.ports ?? fixedPorts(facts)
+              return withNetwork(ports.length === 0 ? deployment : { ...deployment, ports }, facts?.manifest)
+            })
+            await secretStore.load()
+            await records.load()
+            await previewStore.load()
+            await operationStore.load()
+            await callers.load()
+            await serviceBackups.load()
+          },
+          async takeReport(report, startedAtMs) {
+            await reconciler.takeReport(report, startedAtMs)
+            await callers.note(report)
+          },
+          secretsFor: (nodeId, requested) => secretsForNode({ reconciler, secrets: secretStore }, nodeId, requested),
+        },
+        { softwareVersion },
+      ),
+      createUpdateManagerService({ orchestrator: entrance }, { softwareVersion }),
+    ],
+    holdersOf: (digest) => reconciler.holdersOf(digest),
+    servicesOnlyHere: () => reconciler.servicesOnlyOn(identity.nodeId),
+    essentials: () =>
+      hash(
+        'sha256',
+        JSON.stringify([
+          secretStore.facts(),
+          records.all().map(({ name, deploy }) => [name, deploy?.number]),
+          state
+            .plans()
+            .map(({ service, data = [] }) => [service, data.map((at) => [at.nodeId, at.installation, at.hasOwnData])]),
+          serviceBackups.destinations(),
+        ]),
+      ),
+    retainedBundles: async () => (await retained.all()).kept,
+    async start() {
+      reconciler.start()
+      serviceBackups.start()
+      // Wait for the nodes' reports, which reveal whether this coordinator's state is stale. With stale state, the coordinator might remove
+      // bundles that the nodes are still running.
+      removal = clock.after(OLD_VERSIONS_AFTER_MS, () => void orchestrator.removeOldVersions())
+    },
+    async stop() {
+      removal?.cancel()
+      await Promise.all([previews.stop(), runner.stop(), serviceBackups.stop()])
+      await reconciler.stop()
+    },
+  }
+}

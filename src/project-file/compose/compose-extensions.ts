@@ -1,0 +1,64 @@
+import { parse } from 'yaml'
+import { z } from 'zod'
+import type { BackupSettings } from '../../backups/contract/service-backups.ts'
+import { PROJECT_BACKUP, resolveBackup, SERVICE_BACKUP_KEYS } from '../project/project-backups.ts'
+
+const PREFIX = 'x-p2p-'
+const BACKUP = 'x-p2p-backup'
+/** A file that matches may have our keys, or name another file that has them. */
+export const MAY_HAVE_EXTENSIONS = /x-p2p-|\b(?:include|extends)["']?\s*:/
+
+const LIST = z.preprocess((value) => [value].flat(), z.array(z.string().min(1)).max(64)).optional()
+const SERVICE_KEYS = {
+  [BACKUP]: SERVICE_BACKUP_KEYS.optional(),
+  'x-p2p-hosts': LIST,
+  'x-p2p-preview-hosts': LIST,
+  'x-p2p-old-key': z.string().optional(),
+  'x-p2p-start-empty': LIST,
+}
+const KEYS = z.object({
+  [BACKUP]: PROJECT_BACKUP.optional(),
+  services: z.record(z.string(), z.looseObject(SERVICE_KEYS)).default({}),
+})
+
+export interface ComposeExtensions {
+  /** The maps are keyed by Compose service. */
+  backups: Map<string, BackupSettings | false>
+  hosts: Map<string, string[]>
+  oldKeys: Map<string, string>
+  startEmpty: Map<string, string[]>
+  problems: string[]
+}
+
+/**
+ * Reads the keys that start with `x-p2p-`.
+ * @param yaml the output of `compose config`, whose JSON format omits the extension keys of services
+ */
+export function composeExtensions(project: string, yaml = '{}', isPreview = false): ComposeExtensions {
+  const unescaped = (_key: unknown, value: unknown): unknown =>
+    typeof value === 'string' ? value.replaceAll('$$', '$') : value
+  const { data, error } = KEYS.safeParse(parse(yaml, unescaped))
+  const problems = (error?.issues ?? []).map((issue) => {
+    const inner = issue.code === 'invalid_union' ? issue.errors.at(-1)?.[0] : undefined
+    return `${[...issue.path, ...(inner?.path ?? [])].join('.')}: ${(inner ?? issue).message}`
+  })
+  const found: ComposeExtensions = {
+    backups: new Map(),
+    hosts: new Map(),
+    oldKeys: new Map(),
+    startEmpty: new Map(),
+    problems,
+  }
+  for (const [key, service] of Object.entries(data?.services ?? {})) {
+    const settings = resolveBackup(project, data?.[BACKUP], service[BACKUP])
+    if (typeof settings === 'string') problems.push(`services.${key}.${BACKUP}: ${settings}`)
+    else if (settings !== undefined) found.backups.set(key, settings)
+    const hosts = service[isPreview ? 'x-p2p-preview-hosts' : 'x-p2p-hosts']
+    if (hosts) found.hosts.set(key, hosts)
+    if (service['x-p2p-old-key']) found.oldKeys.set(key, service['x-p2p-old-key'])
+    if (service['x-p2p-start-empty']) found.startEmpty.set(key, service['x-p2p-start-empty'])
+    for (const name of Object.keys(service).filter((each) => each.startsWith(PREFIX) && !(each in SERVICE_KEYS)))
+      problems.push(`services.${key}.${name}: unknown key; use ${Object.keys(SERVICE_KEYS).join(', ')}`)
+  }
+  return found
+}

@@ -1,0 +1,212 @@
+import { dirname, resolve } from 'node:path'
+import type { Deployment, DeployRequest } from '../../api/types.ts'
+import { CliError } from '../../base/errors.ts'
+import { ENGINE_LABEL } from '../../base/member.ts'
+import { missingGrants, NO_PERMISSIONS } from '../../bundles/index.ts'
+import { packContainer } from '../../builds/packing/pack-container.ts'
+import { previewProjectOf } from '../../pushes/contract/previews.ts'
+import type { CliContext } from '../../client/context.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { deployBody } from '../service/deploy-flags.ts'
+import { imageError, isImageError } from '../images/image-reference.ts'
+import { grantedOf } from '../service/service-spec.ts'
+import { loginBody } from '../service/host-login.ts'
+import { previewNameFrom, withPreviewName } from '../project/preview.ts'
+import { type ProjectFlags, refuseServiceFlags } from '../project/project-flags.ts'
+import type { Member, Project } from '../project/project.ts'
+import { composeExtensions } from './compose-extensions.ts'
+import { type ComposeProject, placeInFiles, readComposeFile, refusal } from './compose-file.ts'
+import { type ProjectService, projectServices } from './compose-services.ts'
+import { deployedServices } from './deployed-services.ts'
+import { forOutdatedNodes, keysOfLaterReleases } from './outdated-nodes.ts'
+import { asMountError, CREDENTIAL_FIX } from './mount-advice.ts'
+
+/** A database may initialise its volume at the first start, and Compose itself would wait indefinitely. */
+const DEADLINE_MS_MIN = 120_000
+
+/** Reads a Compose file as a project. @throws {CliError} P2P_CLI_USAGE naming everything that is not supported */
+export async function readComposeProject(
+  cli: CliContext,
+  [file, ...others]: readonly [string, ...string[]],
+  flags: ProjectFlags,
+): Promise<Project> {
+  refuseServiceFlags(flags, ['host', 'login', 'merge'], 'a Compose file')
+  const { force: _force, reason: _reason, ...requested } = await deployBody(cli, flags)
+  const found = await readComposeFile(cli, file, ...others)
+  const original = flags.name ?? found.name
+  const preview =
+    flags.preview === undefined
+      ? undefined
+      : { project: original, name: await previewNameFrom(cli, original, flags.preview, flags) }
+  const project = { ...found, name: preview ? previewProjectOf(original, preview.name) : original }
+  const folder = dirname(resolve(cli.workingDirectory, file))
+  const {
+    backups,
+    hosts: written,
+    oldKeys,
+    startEmpty,
+    problems,
+  } = composeExtensions(project.name, project.yaml, preview !== undefined)
+  project.problems.push(...problems)
+  if (preview) unpublishPorts(cli, project)
+  if (preview) warnOfEnvFiles(cli, project)
+  const { services, notes } = projectServices(file, { project, oldKeys, folder, environment: cli.environment })
+  for (const note of notes) cli.stderr.write(`${plain(note)}\n`)
+  const other = services.find(
+    ({ platform = flags.platform }) => flags.platform !== undefined && platform !== flags.platform,
+  )
+  if (other) throw refusal(file, [`services.${other.key}.platform: it contradicts --platform; remove one of them`])
+  const listed = [...hostsOf(file, services, written, flags.host ?? [])]
+  const hosts = new Map(preview ? withPreviewName(listed, preview.name) : listed)
+  if (preview && hosts.size === 0)
+    cli.stderr.write('warning: The file gives the preview no host. Add "x-p2p-preview-hosts" to a service\n')
+  const placeOf = (path: readonly string[]): string => placeInFiles(cli, [file, ...others], path)
+  return {
+    name: project.name,
+    preview,
+    file,
+    folder,
+    isComplete: false,
+    async members(session, hasOldCoordinator = false) {
+      const [statuses, { nodes }] = await Promise.all([
+        deployedServices(session, project.name),
+        session.call('GET /cluster/nodes'),
+      ])
+      const deployed = statuses.map(({ deployment }) => deployment)
+      const adapted = forOutdatedNodes(services, project.services, {
+        hasOldCoordinator,
+        nodes,
+        labels: labelsOf(requested, deployed[0]),
+        current: statuses.flatMap(({ instances }) => instances.map((instance) => instance.node_id)),
+      })
+      if (adapted && hasOldCoordinator) {
+        const hasBackups = [...backups.values()].some(Boolean)
+        const later = [
+          ...keysOfLaterReleases(adapted.services),
+          ...(hasBackups ? ['x-p2p-backup'] : []),
+          ...(flags.prune ? ['--prune'] : []),
+        ]
+        const needs = later.map((key) => `${key}: this needs release 3.2 on the coordinator; run p2p upgrade first`)
+        if (needs.length > 0) throw refusal(file, needs)
+      }
+      if (adapted) cli.stderr.write(`${plain(adapted.note)}\n`)
+      return (adapted?.services ?? services).map((service) => ({
+        ...memberOf(service, {
+          placeOf,
+          folder,
+          flags,
+          requested,
+          deployed,
+          startEmpty,
+          hosts: hosts.get(service.key) ?? [],
+        }),
+        backup: backups.get(service.key),
+      }))
+    },
+  }
+}
+
+/** Production and other previews would want the same ports of the node, so a preview gets free ones on loopback. */
+function unpublishPorts(cli: CliContext, { services }: ComposeProject): void {
+  for (const [key, service] of Object.entries(services)) {
+    if (!service.ports.some(({ published, host_ip: address }) => published ?? address)) continue
+    cli.stderr.write(`warning: Left out of the preview: the node's ports and addresses in ${plain(key)}.ports\n`)
+    service.ports = service.ports.map(({ target, protocol }) => ({ target, protocol }))
+  }
+}
+
+/** A Compose file has no section for previews, so its files cannot be left out. A push fills `.env` with the previews' own secrets. */
+function warnOfEnvFiles(cli: CliContext, { envFiles }: ComposeProject): void {
+  for (const path of envFiles?.() ?? []) {
+    if (path.includes('$') || (cli.pushVariables && /^(\.\/)?\.env$/.test(path))) continue
+    cli.stderr.write(
+      `warning: The preview reads the env_file ${plain(path)}, as production does. To give it another, write the path as a variable\n`,
+    )
+  }
+}
+
+interface MemberContext {
+  placeOf: (path: readonly string[]) => string
+  folder: string
+  flags: ProjectFlags
+  /** What the flags ask of every service. */
+  requested: DeployRequest
+  /** The project's current services. */
+  deployed: readonly Deployment[]
+  hosts: readonly string[]
+  startEmpty: ReadonlyMap<string, string[]>
+}
+
+function memberOf(
+  service: ProjectService,
+  { placeOf, folder, flags, requested, deployed, hosts, startEmpty }: MemberContext,
+): Member {
+  const { name, manifest, texts, platform = flags.platform } = service
+  const current = deployed.find((deployment) => deployment.service === name)
+  const labels = labelsOf(requested, current ?? deployed[0])
+  const label = Object.entries(labels).map((pair) => pair.join('='))
+  return {
+    name,
+    grants: missingGrants({ ...NO_PERMISSIONS, ...manifest.permissions }, NO_PERMISSIONS),
+    namesImage: manifest.container?.image !== undefined,
+    async prepare(uploads) {
+      const bundle = await uploads.upload({ ...flags, label, ...(platform && { platform }) }, (file, shared) =>
+        packContainer(folder, manifest, file, { ...shared, texts, credentialFix: CREDENTIAL_FIX }).catch(
+          (error: unknown) => {
+            if (!isImageError(error)) throw asMountError(service.key, error)
+            throw imageError(`${placeOf(['services', service.key, 'image'])}: ${error.message}`)
+          },
+        ),
+      )
+      if (!bundle) return undefined
+      const request: DeployRequest = {
+        deadline_ms: current?.deadline_ms ?? Math.max(DEADLINE_MS_MIN, bundle.manifest.startTimeoutMs ?? 0),
+        // A service that is new in the file gets the network access that the project already has.
+        ...(!current && deployed.some(({ granted }) => granted.net) && { granted: grantedOf(['net']) }),
+        ...requested,
+        ...service.request,
+        artifact: bundle.digest,
+        placement: { labels },
+        secrets: Object.fromEntries(Object.keys(service.secrets).map((own) => [own, `${name}/${own}`])),
+      }
+      return {
+        service: name,
+        request,
+        ...(bundle.build && { build: bundle.build }),
+        start_empty: startEmpty.get(service.key),
+        secret_values: Object.entries(service.secrets).map(([own, value]) => ({ name: `${name}/${own}`, value })),
+        hosts: hosts.map((host) => ({ host, ...loginBody(flags.login) })),
+      }
+    },
+  }
+}
+
+function labelsOf(requested: DeployRequest, current: Deployment | undefined): Record<string, string> {
+  const { [ENGINE_LABEL]: _engine, ...existing } = current?.placement.labels ?? {}
+  return requested.placement?.labels ?? existing
+}
+
+/** Adds each `--host SERVICE=NAME` to the hosts that are written in the file. @returns the hosts by Compose service */
+function hostsOf(
+  file: string,
+  services: readonly ProjectService[],
+  written: ReadonlyMap<string, string[]>,
+  provided: readonly string[],
+): Map<string, string[]> {
+  const routable = services.filter(({ manifest, request }) => manifest.web && !request.job).map(({ key }) => key)
+  const problems = [...written]
+    .filter(([key, hosts]) => hosts.length > 0 && !routable.includes(key))
+    .map(([key]) => `services.${key}: a service with hosts needs a TCP port; add "expose" or "ports"`)
+  if (problems.length > 0) throw refusal(file, problems)
+  const hosts = new Map(written)
+  for (const text of provided) {
+    const [, key = routable.length === 1 ? routable[0] : undefined, host = ''] =
+      /^(?:([\w.-]+)=)?(.*)$/s.exec(text) ?? []
+    if (key === undefined || !routable.includes(key)) {
+      const message = `Invalid --host "${text}": expected SERVICE=NAME for a service with "ports" or "expose" (${routable.join(', ') || 'the file has none'})`
+      throw new CliError('P2P_CLI_USAGE', message)
+    }
+    hosts.set(key, [...new Set([...(hosts.get(key) ?? []), host])])
+  }
+  return hosts
+}

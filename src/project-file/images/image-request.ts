@@ -1,0 +1,45 @@
+import type { ImageConfig } from '../../bundles/index.ts'
+import type { ContainerProgram } from '../../service/index.ts'
+
+/** The image that a service is deployed with. */
+export interface DeployedImage {
+  service: string
+  config: string
+  facts: ImageConfig
+}
+
+export interface ImageRequest {
+  container: ContainerProgram
+  service: string
+  folder: string
+  /** Such as `linux/arm64`, optionally followed by a variant. */
+  platform: string
+  pull: boolean
+  /** What the name means to the cluster. Absent with `pull`, and for a name that is new. */
+  deployed?: DeployedImage | undefined
+  /** Set if the coordinator runs an earlier release, which cannot say what a name means. This machine then remembers that. */
+  remembersLocally?: boolean
+  /** An empty directory for the image's layers. */
+  directory: string
+  /** Whether the cluster has all layers of an image, which then need not be exported. */
+  isStored: (diffIds: readonly string[]) => Promise<boolean>
+  signal: AbortSignal
+}
+
+/** An image from the user's engine or from a registry. */
+export interface ObtainedImage {
+  config: string
+  facts: ImageConfig
+  /** Provides a layer, compressed or not. Call it at most once for each. @param index 0 for the base layer */
+  layerFile(
+    index: number,
+    signal: AbortSignal,
+    onProgress: (receivedBytes: number, sizeBytes: number) => void,
+  ): Promise<string>
+  /** Call it when the cluster has all layers. */
+  onStored?(): Promise<void>
+}
+
+export function withoutVariant(platform: string): string {
+  return platform.split('/', 2).join('/')
+}

@@ -1,0 +1,341 @@
+import { existsSync } from 'node:fs'
+import { join, posix } from 'node:path'
+import { messageOf } from '../../base/errors.ts'
+import { appFacts, type AppFacts } from '../../builds/detect/app-facts.ts'
+import { generateDockerfile, languageOf } from '../../builds/languages/generate-dockerfile.ts'
+import { imageLayout, type ImageLayout, installsOnOldDebian } from '../../builds/detect/image-layout.ts'
+import { MIGRATES } from '../../builds/detect/migrations.ts'
+import { singleInstanceReason } from '../../builds/detect/local-state.ts'
+import { text as sourceText } from '../../builds/detect/project.ts'
+import { HOME_PATH } from '../../service/index.ts'
+import { addToBuild, addVariables, addVolume, type Draft, isContainer, isSet, type Proposal } from './proposal.ts'
+import { connectDatabases } from './propose-databases.ts'
+import { proposeImagePort, proposeOwnPort } from './propose-port.ts'
+import { nameVariables, proposeVariables } from './propose-variables.ts'
+
+const BUILD_SECRETS_MAX = 8
+/** Packages that need something which p2p init does not provide. */
+const OTHER_NEEDS: readonly [RegExp, advice: string][] = [
+  [
+    /^@(vercel\/(postgres|kv|blob)|neondatabase\/serverless|planetscale\/database|upstash\/redis)$/,
+    "It works only with its provider's service. Pass that service's credentials, or change to an ordinary driver",
+  ],
+  [
+    /^(.*elasticsearch|opensearch-py|searchkick|amqplib|pika|kafkajs|.*-starter-amqp|spring-kafka|dalli|pymemcache|mssql|mssql-jdbc|ojdbc\d+)$/,
+    'If it needs that server, add it as a service with "image"',
+  ],
+  [/^(whenever|django-crontab)$/, 'Add its jobs as services with "cron"'],
+  [/^(h2|hsqldb)$/, 'If it uses that database in production, put its file in a volume'],
+  [/^(puppeteer|playwright)$/, 'Its browser needs a Dockerfile'],
+  [
+    /^@sveltejs\/adapter-(vercel|netlify|cloudflare)$|^@astrojs\/(vercel|netlify|cloudflare)$/,
+    'Build it with the adapter for Node.js instead',
+  ],
+]
+
+const UPLOADERS =
+  /^(multer|formidable|express-fileupload|carrierwave|paperclip|shrine|flask-(re)?uploads?(ed)?|payload)$/
+
+/** Adds what the frameworks and drivers of the services need, without changing what the project's own files have said. */
+export async function completeServices(proposal: Proposal): Promise<void> {
+  for (const [path, drafts] of Map.groupBy(proposal.drafts, ({ keys }) => keys.path)) {
+    if (path === undefined) continue
+    const folder = join(proposal.folder, path)
+    if (!existsSync(folder)) {
+      proposal.warnings.add(`the folder ${path} does not exist. Correct "path"`)
+      continue
+    }
+    const app = await appFacts(folder)
+    const main = drafts.find(({ hosts, isSite }) => hosts && !isSite) ?? (drafts[0] as Draft)
+    if (main.hosts && !main.isSite && drafts.length === 1) drafts.push(...addWorkers(proposal, main, app, folder))
+    const host = main.hosts && proposal.hostOf(main)
+    for (const draft of drafts) {
+      if (!draft.isSite) {
+        const image = draft.dockerfile === undefined ? undefined : imageLayout(folder, draft.dockerfile)
+        const own = Object.entries(app.framework?.env ?? {}).filter(([name]) => !image?.variables.has(name))
+        addVariables(draft, Object.fromEntries(own))
+        addVolumes(proposal, draft, app, image)
+        if (image) checkImage(proposal, draft, image, folder)
+        if (image && draft.hosts) proposeImagePort(proposal, draft, app, image)
+        const hasDatabase = connectDatabases(proposal, draft, app, image)
+        proposeVariables(proposal, draft, app, host)
+        const isMigrated =
+          drafts.some(({ keys }) => keys.release) || /"release"\s*:/.test(sourceText(folder, 'manifest.json'))
+        if (hasDatabase && draft === main && !isMigrated) addMigration(proposal, draft, app, image)
+      }
+      completeBuild(proposal, draft, app)
+      if (draft.hosts) chooseCount(proposal, draft, folder)
+    }
+    await describeImage(proposal, main, app, folder)
+    nameGaps(proposal, main, app)
+  }
+}
+
+function checkImage({ warnings }: Proposal, { dockerfile }: Draft, image: ImageLayout, folder: string): void {
+  if (installsOnOldDebian(image))
+    warnings.add(
+      `${dockerfile} will probably fail to install packages, because ${image.base} has a Debian that is no longer maintained. Use a newer image`,
+    )
+  const [, listed = ''] = /\bpip3? install.* -r (?:\.?\/)?(\S+)/.exec(image.steps) ?? []
+  if (listed !== 'requirements.txt' && [listed, 'requirements.txt'].every((file) => sourceText(folder, file) !== ''))
+    warnings.add(
+      `${dockerfile} installs ${listed}, but these guesses follow requirements.txt. Check that it has the same database drivers`,
+    )
+}
+
+function addWorkers(proposal: Proposal, main: Draft, { framework }: AppFacts, folder: string): Draft[] {
+  const image = main.dockerfile === undefined ? undefined : imageLayout(folder, main.dockerfile)
+  const kinds = [
+    ['worker', 'background jobs', framework?.worker],
+    ['scheduler', 'periodic jobs', framework?.scheduler],
+  ] as const
+  return kinds.flatMap(([key, jobs, command]) => {
+    if (command === undefined) return []
+    if (isContainer(main) && !(image && runsOnlyServer(image) && !command.includes('--workdir'))) {
+      proposal.warnings.add(`unless the image runs the ${jobs}, add a service with "command: ${command}"`)
+      return []
+    }
+    const { path, build, container, grant, env, secrets, volumes } = structuredClone(main.keys)
+    proposal.guesses.add(`A ${key} runs the ${jobs} of ${framework?.name}: ${command}`)
+    return proposal.add(
+      key,
+      { path, build, container, grant, env, secrets, volumes, command },
+      { dockerfile: main.dockerfile },
+    )
+  })
+}
+
+/** Whether an image starts nothing but a web server, and runs any other command in its place. */
+function runsOnlyServer({ startup, hasEntryPoint }: ImageLayout): boolean {
+  return (
+    /\b(rails s|puma|gunicorn|uvicorn|daphne|apache2-foreground)/.test(startup) &&
+    !/supervisor|foreman|sidekiq|celery|\/activate\b|\b(poetry|pipenv|uv) run | &(?!&)/.test(startup) &&
+    (!hasEntryPoint || /\$\{?@/.test(startup))
+  )
+}
+
+function addVolumes(
+  { guesses, warnings }: Proposal,
+  draft: Draft,
+  app: AppFacts,
+  image: ImageLayout | undefined,
+): void {
+  const { framework, signs } = app
+  const { uploads } = signs
+  const folders = framework?.volumes ?? (uploads && !app.holdsCode(uploads.value) ? { uploads: uploads.value } : {})
+  const owner = framework?.volumes ? framework.name : uploads?.file
+  for (const [name, path] of Object.entries(folders)) {
+    if (draft.keys.volumes?.some((each) => each.startsWith(`${name}:`) || each.endsWith(path))) continue
+    if (image && (image.directory === undefined || path === HOME_PATH))
+      warnings.add(
+        `${owner} saves files in ${path}. Add "volumes: [${name}:/PATH]", with that folder's path in the image`,
+      )
+    else
+      guesses.add(
+        `${owner} keeps the files that its users save in the volume ${addVolume(draft, name, path, image?.directory)}`,
+      )
+  }
+}
+
+function addMigration(
+  { guesses, warnings }: Proposal,
+  draft: Draft,
+  app: AppFacts,
+  image: ImageLayout | undefined,
+): void {
+  const { key, keys } = draft
+  const { framework, migration, signs } = app
+  const startup = keys.command ?? image?.startup ?? app.startup
+  const ofImage = image && migration && 'command' in migration ? commandInImage(migration.command, image) : undefined
+  if (framework?.migratesAtStart || MIGRATES.test(startup) || (!migration && signs.createsTables))
+    draft.singleReason ??= 'it migrates its database when it starts'
+  else if (!migration || 'advice' in migration)
+    warnings.add(
+      `no migration was found for ${key}. ${migration?.advice ?? 'Unless the app creates its own tables, set "release"'}`,
+    )
+  else if (image && ofImage === undefined)
+    warnings.add(`unless the image of ${key} migrates when it starts, set "release" to run: ${migration.command}`)
+  else {
+    keys.release = ofImage ?? migration.command
+    guesses.add(`The migration runs before each new version of ${key} starts: ${keys.release}`)
+  }
+}
+
+/** Returns undefined if the image may lack the command, as it often lacks the development packages of Node.js. */
+function commandInImage(written: string, { startup, steps, directory }: ImageLayout): string | undefined {
+  // The image may already be in the subfolder with manage.py.
+  const command = written.replace(` ${posix.basename(directory ?? '')}/manage.py`, ' manage.py')
+  if (/\/activate\b|venv\/bin\//.test(startup)) return undefined
+  if (/^(ruby|bundle|php|python3) /.test(command))
+    return (/\b(poetry|pipenv|uv|pdm) run /.exec(startup)?.[0] ?? '') + command
+  const hasAllPackages =
+    /\b(npm (ci|i|install)|yarn|pnpm i\w*)\b/.test(steps) && !/--(omit|only|prod)|prune/.test(steps)
+  return hasAllPackages && /^[\w-]+ [^&|;(]*$/.test(command)
+    ? command.replace(/^(?!(node|npx|npm) )/, 'npx ')
+    : undefined
+}
+
+function completeBuild(proposal: Proposal, draft: Draft, app: AppFacts): void {
+  const { scripts, framework, followsNewestNode, datedPackage } = app
+  const { build, secrets = {}, path = '.', command } = draft.keys
+  if (!build || isContainer(draft)) return
+  proposal.guesses.add('A node installs the packages and runs the build')
+  if (followsNewestNode) proposal.unpinned.set(path, datedPackage)
+  const line = buildCommand(proposal, draft, app)
+  if (line !== undefined) addToBuild(draft, { command: line })
+  if (framework?.buildEnv) addToBuild(draft, { env: framework.buildEnv })
+  if (
+    MIGRATES.test(
+      `${line === undefined || / run build( |$)/.test(line) ? scripts['build'] : ''} ${scripts['postinstall']}`,
+    )
+  )
+    proposal.warnings.add(
+      'the build script migrates the database, which a build cannot reach. Leave that step to "release"',
+    )
+  // godotenv fails without its file, although the variables are set.
+  if (app.signs.needsEnvFile?.value === 'godotenv' && !app.runtimes.includes('node')) {
+    addToBuild(draft, { install: 'touch .env' })
+    proposal.guesses.add(`The build creates an empty .env, because ${app.signs.needsEnvFile.file} insists on one`)
+  }
+  if (
+    !draft.isSite &&
+    /collectstatic|assets:precompile|run build\b/.test(command ?? app.startup) &&
+    !languageOf(join(proposal.folder, path), command)
+  )
+    proposal.warnings.add(
+      `${draft.key} builds files when it starts, but outside a container its folder is read-only. Set "command" without that step`,
+    )
+  const generated = Object.keys(secrets).filter((name) => typeof secrets[name] === 'object')
+  if (framework?.loadsInBuild && generated.length > 0)
+    addToBuild(draft, { secrets: generated.slice(0, BUILD_SECRETS_MAX) })
+}
+
+/** Returns a command for a build that detection would leave incomplete. It replaces all detected steps. */
+function buildCommand(proposal: Proposal, draft: Draft, app: AppFacts): string | undefined {
+  const { framework, runtimes, scripts, packageManager } = app
+  const compiles = runtimes.includes('go') || runtimes.includes('java')
+  if (framework?.build !== undefined)
+    return `${'build' in scripts && !compiles ? `${packageManager} run build && ` : ''}${framework.build}`
+  return runtimes.includes('node') && !compiles && !framework?.migration ? nodeBuild(proposal, draft, app) : undefined
+}
+
+/** Returns a build command if the script "build" would leave something out. */
+function nodeBuild(
+  { folder }: Proposal,
+  { keys: { path = '.' }, buildSteps = [] }: Draft,
+  app: AppFacts,
+): string | undefined {
+  const { scripts, packageManager, prismaProvider, signs } = app
+  const own = ['heroku-postbuild', 'build'].find((name) => name in scripts)
+  const existing = [own ?? '', 'prebuild', 'postinstall'].map((name) => scripts[name]).join('\n')
+  const client = signs.servedFolder?.value ?? ''
+  const hasClient = client !== '' && /"build"/.test(sourceText(join(folder, path), `${client}/package.json`))
+  const isBuiltAlready = existing.includes(client) && /\b(install|ci|yarn)\b/.test(existing)
+  const before = [
+    ...(prismaProvider !== undefined && !/generate/.test(existing) ? ['npx prisma generate'] : []),
+    ...(hasClient && !isBuiltAlready
+      ? [`(cd ${client} && npm install --include=dev${existing.includes(client) ? '' : ' && npm run build'})`]
+      : []),
+  ]
+  // A build cannot reach the database.
+  const steps = (scripts[own ?? '']?.split(' && ') ?? []).flatMap(
+    (step) =>
+      /^(?:run-s|npm-run-all)((?: \w[\w:-]*)+)$/
+        .exec(step)?.[1]
+        ?.trim()
+        .split(' ')
+        .map((name) => `${packageManager} run ${name}`) ?? step,
+  )
+  const kept = steps.filter((step) => !MIGRATES.test(step))
+  const isSplit = kept.length > 0 && kept.length < steps.length && !/[("'|;=]|\bcd /.test(steps.join(' '))
+  // A workspace's other packages would no longer be built first.
+  const isUsual = app.isInWorkspace || (before.length === 0 && !isSplit)
+  if (isUsual && own !== 'heroku-postbuild' && buildSteps.length === 0) return undefined
+  const main = isSplit ? kept : own === undefined ? [] : [`${packageManager} run ${own}`]
+  const all = [...before, ...main, ...buildSteps].map((step) =>
+    step.replace(/^(?!\(|(npm|npx|yarn|pnpm|bun|node) )/, 'npx '),
+  )
+  return [...new Set(all)].join(' && ')
+}
+
+async function describeImage(proposal: Proposal, draft: Draft, app: AppFacts, folder: string): Promise<void> {
+  const { guesses, warnings, unpinned } = proposal
+  const { key, keys } = draft
+  if (isContainer(draft) || draft.isSite) return
+  const language = keys.build && keys.container === undefined ? languageOf(folder, keys.command) : undefined
+  if (language === undefined) {
+    const { writesFiles } = app.signs
+    if (draft.hosts && app.runtimes.includes('node')) proposeOwnPort(proposal, draft, app, false)
+    if (writesFiles && !keys.volumes && app.runtimes.includes('node'))
+      warnings.add(
+        `${writesFiles.file} writes files, but the app's folder is read-only. If it does so in production, add their folder to "volumes" or "scratch"`,
+      )
+    return
+  }
+  const { serveCommand } = app.signs
+  if (language === 'go' && serveCommand && keys.command === undefined && app.startup.trim() === '')
+    warnings.add(
+      `${serveCommand.file} defines the command "${serveCommand.value}". If that starts the server, set "command"`,
+    )
+  // An image's default version of Node.js never changes.
+  unpinned.delete(keys.path ?? '.')
+  guesses.add(`On nodes with Docker, ${key} runs in a container with a generated Dockerfile`)
+  const settings = { variables: Object.keys(keys.env ?? {}), secrets: [], volumes: [], start: keys.command }
+  const { notes } = await generateDockerfile(folder, language, settings).catch((error: unknown) => ({
+    notes: [`Warning: ${messageOf(error)}`],
+  }))
+  for (const note of notes)
+    if (note.startsWith('Warning: ')) warnings.add(note.replace('Warning: ', ''))
+    else guesses.add(note)
+  const choosesPort =
+    language === 'go' ||
+    (language === 'java' && !app.framework) ||
+    /^python3? (?!-|manage)/.test(keys.command ?? app.startup)
+  if (choosesPort && draft.hosts) proposeOwnPort(proposal, draft, app, true)
+}
+
+function chooseCount({ guesses }: Proposal, { key, keys, singleReason }: Draft, folder: string): void {
+  if (keys.count !== undefined) return
+  const reason = singleReason ?? (keys.volumes ? 'it stores files' : singleInstanceReason(folder))
+  if (reason === undefined) keys.count = 2
+  guesses.add(
+    reason === undefined
+      ? `${key} runs 2 instances, so that it survives the loss of a machine. Remove "count" if it keeps sessions or other state in memory or in files`
+      : `${key} runs 1 instance, because ${reason}`,
+  )
+}
+
+function nameGaps(proposal: Proposal, main: Draft, app: AppFacts): void {
+  const { warnings } = proposal
+  const { framework, dependencies, signs } = app
+  for (const warning of framework?.warnings ?? []) warnings.add(warning)
+  const foreign = isContainer(main)
+    ? undefined
+    : ['deno.json', 'deno.jsonc', 'mix.exs', 'Cargo.toml'].find((file) =>
+        existsSync(join(proposal.folder, main.keys.path ?? '.', file)),
+      )
+  if (foreign !== undefined) warnings.add(`no build uses ${foreign}. If the server is written for it, add a Dockerfile`)
+  for (const [pattern, advice] of OTHER_NEEDS) {
+    const name = dependencies.find((each) => pattern.test(each))
+    if (name !== undefined) warnings.add(`${main.key} depends on ${name}. ${advice}`)
+  }
+  const uploader = dependencies.find((each) => UPLOADERS.test(each))
+  if (uploader !== undefined && !main.keys.volumes?.some((each) => each.includes('uploads')))
+    warnings.add(`${main.key} depends on ${uploader}. If it saves uploads to a folder, add that to "volumes"`)
+  if (signs.absolutePath && !isContainer(main))
+    warnings.add(
+      `${signs.absolutePath.file} uses ${signs.absolutePath.value}, which the service does not have. Use a folder from "volumes" instead`,
+    )
+  const isEnvCreated = JSON.stringify(main.keys.build ?? '').includes('touch .env')
+  if (signs.needsEnvFile && !isEnvCreated && app.variables.exampleFile !== '.env')
+    warnings.add(
+      `${signs.needsEnvFile.file} may fail without a file .env, which is not deployed. Make that file optional`,
+    )
+  if (signs.emptiesTables)
+    warnings.add(`${signs.emptiesTables.file} may empty the database at every start. Remove "force: true"`)
+  if (signs.platform && !isSet(main, signs.platform.value))
+    warnings.add(
+      `${signs.platform.file} uses ${signs.platform.value} to recognise another platform. If it needs that variable to use its settings for production, set it`,
+    )
+  nameVariables(proposal, main, app)
+}

@@ -1,0 +1,87 @@
+import { parse } from 'smol-toml'
+import { z } from 'zod'
+import { dockerfileOf } from '../../builds/detect/detect-service.ts'
+import { text as sourceText } from '../../builds/detect/project.ts'
+import { volumeName } from '../../builds/packing/image-defaults.ts'
+import { addFromFolder } from './from-folder.ts'
+import { readPlatformFile, replaceDisk, SCALAR } from './platform-file.ts'
+import { isContainer, type Proposal } from './proposal.ts'
+
+const PROCESSES = z.array(z.string()).optional()
+const CHECKS = z.array(z.object({ path: z.string().optional() }))
+const SERVICE = z
+  .object({ internal_port: z.coerce.number(), processes: PROCESSES, checks: CHECKS, http_checks: CHECKS })
+  .partial()
+const MOUNT = z.object({ source: z.string(), destination: z.string(), processes: PROCESSES })
+const FLY = z
+  .object({
+    build: z
+      .object({
+        image: z.string(),
+        dockerfile: z.string(),
+        'build-target': z.string(),
+        args: z.record(z.string(), z.coerce.string()),
+      })
+      .partial(),
+    deploy: z.object({ release_command: z.string().optional() }),
+    env: z.record(z.string(), SCALAR),
+    processes: z.union([z.record(z.string(), z.string()), z.tuple([])]),
+    http_service: SERVICE,
+    services: z.array(SERVICE),
+    mounts: z.union([MOUNT, z.array(MOUNT)]),
+  })
+  .partial()
+
+/** Adds the services of fly.toml. */
+export async function addFromFly(proposal: Proposal): Promise<void> {
+  const { folder, warnings } = proposal
+  const fly = readPlatformFile(proposal, 'fly.toml', parse, FLY) ?? {}
+  const { image, args, 'build-target': target } = fly.build ?? {}
+  const named = fly.build?.dockerfile?.replace(/^\.?\//, '')
+  const dockerfile = image === undefined ? (named ?? dockerfileOf(folder)) : undefined
+  const source =
+    image !== undefined
+      ? { image }
+      : {
+          path: '.',
+          grant: ['net'],
+          ...(dockerfile === undefined
+            ? { build: true }
+            : (named ?? args ?? target) && { container: { build: { dockerfile: named, args, target } } }),
+        }
+  const listeners = [...(fly.http_service ? [fly.http_service] : []), ...(fly.services ?? [])]
+  const processes = Object.entries<string>(fly.processes ?? {})
+  for (const [name, command] of processes)
+    proposal.add(name, { ...source, command: command || undefined }, { dockerfile })
+  if (processes.length === 0) {
+    if ((image ?? dockerfile) === undefined) await addFromFolder(proposal)
+    else proposal.add('web', source, { dockerfile, hosts: [] })
+  }
+  for (const [index, draft] of proposal.drafts.entries()) {
+    const { keys } = draft
+    const isOwn = (each: { processes?: string[] | undefined }): boolean | undefined =>
+      processes.length === 0 ? undefined : each.processes?.includes(draft.key)
+    const [listener, ...further] = listeners.filter((each) => isOwn(each) ?? index === 0)
+    if (listener) {
+      draft.hosts = []
+      if (isContainer(draft)) keys.port = listener.internal_port ?? 8_080
+      const path = (listener.checks ?? listener.http_checks)?.[0]?.path
+      if (path?.startsWith('/')) keys.health = { kind: 'http', path }
+    }
+    for (const each of further)
+      warnings.add(`${draft.key} also listens on port ${each.internal_port}. Add it to "ports"`)
+    for (const [name, value] of Object.entries(fly.env ?? {})) proposal.importVariable(draft, name, value)
+    for (const mount of [fly.mounts ?? []].flat().filter((each) => isOwn(each) ?? true)) {
+      if (isContainer(draft))
+        keys.volumes = [...(keys.volumes ?? []), `${volumeName(mount.source)}:${mount.destination}`]
+      else replaceDisk(proposal, draft, volumeName(mount.source), mount.destination)
+    }
+  }
+  const main = proposal.drafts.find(({ hosts }) => hosts) ?? proposal.drafts[0]
+  if (main) main.keys.release = fly.deploy?.release_command ?? main.keys.release
+  proposal.guesses.add('fly.toml lists no secrets. Add those from "fly secrets list" to "secrets"')
+  if (/\blitefs\b/.test(sourceText(folder, dockerfile ?? '')))
+    warnings.add(
+      "the image uses LiteFS, which needs Fly's Consul. Start the app directly, with its database in the volume",
+    )
+}

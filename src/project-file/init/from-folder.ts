@@ -1,0 +1,120 @@
+import { basename, join } from 'node:path'
+import { DeployError } from '../../base/errors.ts'
+import { dockerfileOf } from '../../builds/detect/detect-service.ts'
+import { dockerfileProblem, imageLayout } from '../../builds/detect/image-layout.ts'
+import { folderProcesses } from '../../builds/detect/folder-processes.ts'
+import { languageOf } from '../../builds/languages/generate-dockerfile.ts'
+import { partsBelow, runsOnlyParts } from '../../builds/detect/app-facts.ts'
+import type { Draft, Proposal } from './proposal.ts'
+
+type Processes = Awaited<ReturnType<typeof folderProcesses>> & { ignoresDockerfile?: boolean }
+
+/** Process types that Procfiles define for interactive use. They would exit immediately as services. */
+const INTERACTIVE = new Set(['console', 'rake', 'shell'])
+/** A folder with more is a collection of unrelated apps. */
+const PARTS_MAX = 4
+
+/**
+ * Adds the services that detection and the Procfile find, in the folder or else in its subfolders.
+ * @throws {DeployError} if the folder has nothing to run
+ */
+export async function addFromFolder(proposal: Proposal): Promise<void> {
+  const { folder, guesses, warnings } = proposal
+  const own = await processesOf(proposal, '.')
+  if (own instanceof DeployError || (!own.apps && runsOnlyParts(folder))) {
+    const paths = partsBelow(folder)
+    for (const path of paths.length > PARTS_MAX ? [] : paths) {
+      const part = await processesOf(proposal, path)
+      if (!(part instanceof DeployError) && part.main) addProcesses(proposal, path, basename(path), part)
+    }
+    const sites = proposal.drafts.filter(({ hosts }) => hosts).map(({ key }) => key)
+    if (sites.length > 1)
+      warnings.add(
+        `${sites.join(' and ')} are separate services. Give each the other's address where it needs one, or route a path such as HOST/api to the API`,
+      )
+    if (proposal.drafts.length > 0) return
+  }
+  if (own instanceof DeployError) throw own
+  const { apps = [] } = own
+  for (const path of apps) {
+    const isUnique = apps.filter((other) => basename(other) === basename(path)).length === 1
+    const part = await processesOf(proposal, path)
+    const known =
+      part instanceof DeployError || !part.main ? { main: { notes: [], needsNetwork: true }, others: new Map() } : part
+    const [main] = addProcesses(proposal, path, isUnique ? basename(path) : path, { ...known, isBuilt: true })
+    guesses.add(`${main?.key} is the workspace's app in ${path}`)
+  }
+  // A workspace lists only the apps in JavaScript.
+  for (const path of apps.length > 0 ? partsBelow(folder).filter((each) => languageOf(join(folder, each))) : []) {
+    const part = apps.includes(path) ? undefined : await processesOf(proposal, path)
+    if (part && !(part instanceof DeployError)) addProcesses(proposal, path, basename(path), part)
+  }
+  addProcesses(proposal, '.', 'web', own)
+}
+
+/** Passes over a Dockerfile that cannot work in production, if the folder can be built without it. */
+async function processesOf({ folder, guesses, warnings }: Proposal, path: string): Promise<Processes | DeployError> {
+  const absolute = join(folder, path)
+  const attempt = (ignoresDockerfile: boolean): Promise<Processes | DeployError> =>
+    folderProcesses(absolute, ignoresDockerfile).catch((error: unknown) => {
+      if (error instanceof DeployError) return error
+      throw error
+    })
+  const dockerfile = dockerfileOf(absolute)
+  const problem = dockerfile && (await dockerfileProblem(absolute, dockerfile))
+  if (!problem) return attempt(false)
+  const other = await attempt(true)
+  const file = join(path, dockerfile)
+  if (!(other instanceof DeployError) && (other.apps ?? other.isBuilt)) {
+    guesses.add(`${file} is not used, because ${problem}`)
+    return { ...other, ignoresDockerfile: true }
+  }
+  warnings.add(`${file} may not work in production, because ${problem}. Correct it`)
+  return attempt(false)
+}
+
+function addProcesses(proposal: Proposal, path: string, name: string, processes: Processes): Draft[] {
+  const { folder, guesses, warnings } = proposal
+  const { main, others, isBuilt, singleReason, ignoresDockerfile } = processes
+  const source = () => ({ path, build: ignoresDockerfile ? { dockerfile: false as const } : isBuilt || undefined })
+  const { dockerfile, isSite, start } = main ?? {}
+  const drafts: Draft[] = []
+  if (main) {
+    const keys = { ...source(), command: start?.command, ...(main.needsNetwork && { grant: ['net'] }) }
+    const draft = proposal.add(name, keys, { hosts: [], dockerfile, isSite, singleReason, buildSteps: start?.steps })
+    const notes = main.notes.map((note) => note.replace(/(?<=^|^What )web\b/, draft.key))
+    for (const note of notes) guesses.add(note)
+    if (start?.warning !== undefined) warnings.add(path === '.' ? start.warning : `in ${path}, ${start.warning}`)
+    draft.comment = notes[0]?.replace(/ \(override .*/, '')
+    drafts.push(draft)
+  }
+  addRelease(proposal, drafts, others.get('release'))
+  for (const [type, command] of others) {
+    if (type === 'release') continue
+    if (INTERACTIVE.has(type))
+      guesses.add(`Skipped the Procfile's "${type}" line, which looks interactive. Run it with p2p exec`)
+    else if (/(:|--)watch\b/.test(command))
+      warnings.add(
+        `the Procfile's "${type}" line was skipped, because it watches files. Check that its other lines are for production`,
+      )
+    else if (/^(redis|valkey)-server\b/.test(command))
+      warnings.add(`the Procfile's "${type}" line was skipped. Run that server with "database"`)
+    else {
+      const draft = proposal.add(type, { ...source(), command, grant: ['net'] }, { dockerfile })
+      drafts.push(draft)
+      guesses.add(`${draft.key} is a long-running process from the Procfile: ${command}`)
+      const image = dockerfile === undefined ? undefined : imageLayout(join(folder, path), dockerfile)
+      // Such an entry point would start the server again.
+      if (image?.hasEntryPoint && !/\$\{?@|\b(tini|dumb-init)\b/.test(image.startup))
+        draft.keys.container = { command: 'env' }
+    }
+    if (drafts.length === 1) addRelease(proposal, drafts, others.get('release'))
+  }
+  return drafts
+}
+
+function addRelease({ guesses }: Proposal, [first]: Draft[], release: string | undefined): void {
+  if (!first || release === undefined) return
+  first.keys.release = release
+  guesses.add(`The Procfile's release command runs before each new version of ${first.key} starts: ${release}`)
+}

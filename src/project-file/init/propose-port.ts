@@ -1,0 +1,88 @@
+import type { AppFacts } from '../../builds/detect/app-facts.ts'
+import { fixedPort } from '../../builds/languages/start-line.ts'
+import type { ImageLayout } from '../../builds/detect/image-layout.ts'
+import { addVariables, type Draft, type Proposal } from './proposal.ts'
+
+const PORT_VARIABLE = /^(APP|SERVER|HTTP|API|WEB|LISTEN)_PORT$/
+const SERVER_LINE =
+  /\b(gunicorn|uvicorn|hypercorn|daphne|puma|rails s\w*|flask|fastapi|streamlit|next|serve)\b[^;&|\n]*/g
+const ADDRESS_VARIABLE = /^((APP|SERVER|HTTP|LISTEN|BIND|HTTP_SERVER)_)?ADDR(ESS)?$/
+
+/** Returns the variable with its value, if it sets where an app listens. Only a container may listen on all addresses. */
+function portVariable(name: string, isContainer: boolean): Record<string, string> {
+  if (PORT_VARIABLE.test(name)) return { [name]: '{port}' }
+  return isContainer && ADDRESS_VARIABLE.test(name) ? { [name]: ':{port}' } : {}
+}
+
+/** Finds the port of an app with its own Dockerfile. */
+export function proposeImagePort(
+  { guesses, warnings }: Proposal,
+  draft: Draft,
+  app: AppFacts,
+  image: ImageLayout,
+): void {
+  const { key, keys } = draft
+  if (keys.port !== undefined) return
+  const { startup, ports, base } = image
+  const isProxy = /nginx|caddy|apache|httpd|thrust|supervisor/.test(startup + base)
+  // A script may name other ports, such as that of the database for which it waits.
+  const server = isProxy ? '' : ((keys.command ?? startup).match(SERVER_LINE)?.at(-1) ?? '')
+  const declared = fixedPort(server) ?? ports[0]
+  if (ports.length === 1 && declared === ports[0]) return
+  keys.port = declared ?? (isProxy || startup === '' ? undefined : undeclaredPort(draft, app, startup))
+  if (keys.port === undefined)
+    warnings.add(`${draft.dockerfile} exposes no port. Unless its base image does, set "port" for ${key}`)
+  else guesses.add(`${key} serves HTTP on port ${keys.port} in its container`)
+}
+
+/** Any port suits an app that reads it from a variable. The node itself sets PORT. */
+function undeclaredPort(draft: Draft, { variables, signs }: AppFacts, startup: string): number | undefined {
+  const isJava = /\bjava\b/.test(startup)
+  const own = [...variables.read, ...(isJava ? ['SERVER_PORT'] : [])].flatMap((name) =>
+    Object.entries(portVariable(name, true)),
+  )
+  addVariables(draft, Object.fromEntries(own))
+  if (own.length > 0 || variables.read.has('PORT')) return isJava ? 8_080 : 3_000
+  return Number(signs.port?.value) || (/\b(npm|pnpm|yarn)\b|\$\{?PORT/.test(startup) ? 3_000 : undefined)
+}
+
+/**
+ * Makes the port of an app that starts its own server agree with the node's.
+ * @param isGenerated whether it gets a generated Dockerfile
+ */
+export function proposeOwnPort(
+  { guesses, warnings }: Proposal,
+  draft: Draft,
+  app: AppFacts,
+  isGenerated: boolean,
+): void {
+  const { key, keys } = draft
+  const { port, listensOnLoopback } = app.signs
+  const read = [...app.variables.read]
+  if (isGenerated && listensOnLoopback)
+    warnings.add(
+      `${listensOnLoopback.file} listens on localhost, which is not reachable in a container. Make it listen on 0.0.0.0`,
+    )
+  if (
+    !isGenerated &&
+    !app.signs.listens &&
+    app.dependencies.includes('express') &&
+    (keys.command ?? app.startup).startsWith('node ')
+  )
+    warnings.add(
+      `no code was found that starts a server, so ${key} may be a serverless function. Make it listen on process.env.PORT`,
+    )
+  if (read.includes('PORT') || (keys.command ?? app.startup).includes('PORT')) return
+  const [variable] = read.flatMap((name) => Object.entries(portVariable(name, isGenerated)))
+  if (variable) {
+    addVariables(draft, Object.fromEntries([variable]))
+    guesses.add(`${key} gets its port as ${variable[0]}`)
+  } else if (isGenerated && port) {
+    keys.port = Number(port.value)
+    guesses.add(`${key} serves HTTP on port ${keys.port} in its container, as ${port.file} says`)
+  } else if (isGenerated)
+    warnings.add(
+      `no code was found that reads PORT. ${key} must listen on all addresses, on port 8080 unless you set "port"`,
+    )
+  else if (port) warnings.add(`${port.file} listens on port ${port.value}. Make it listen on process.env.PORT`)
+}

@@ -1,0 +1,88 @@
+import { z } from 'zod'
+import type { ProjectRequest } from '../../api/types.ts'
+import { CliError, codeOf } from '../../base/errors.ts'
+import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/variables.ts'
+import type { PackedBundle } from '../../bundles/index.ts'
+import { parseDuration } from '../../config/duration.ts'
+import { DAY_MS } from '../../base/time.ts'
+import { BUILD_MEMORY_MB } from '../../builds/contract/build.ts'
+import type { Session } from '../../client/session/connect.ts'
+
+const COMMAND = z.string().trim().min(1).max(4_096)
+const VARIABLE = z.string().regex(VARIABLE_NAME, VARIABLE_NAME_RULE)
+const SECRET = z.string().regex(/^\/?[A-Za-z0-9][\w./-]*$/, "must be a secret's name, not its value")
+
+const SETTINGS = z
+  .strictObject({
+    install: z.union([COMMAND, z.literal(false)]).describe('Shell command that replaces the detected installation'),
+    command: z.union([COMMAND, z.literal(false)]).describe('Shell command that replaces the detected build'),
+    dockerfile: z.literal(false).describe('Builds the folder as if it had no Dockerfile'),
+    packages: z
+      .array(z.string().regex(/^[a-z\d][a-z\d+.-]*[a-z\d+]$/, 'must be the name of a Debian package, such as ffmpeg'))
+      .max(64)
+      .describe('Debian packages for a generated Dockerfile'),
+    env: z
+      .record(VARIABLE, z.union([z.string().max(4_096), z.number(), z.boolean()]))
+      .describe("Variables for the build alone, which override the service's"),
+    secrets: z
+      .union([VARIABLE, z.array(VARIABLE), z.record(VARIABLE, SECRET)])
+      .describe("Secrets that the build gets: by variable, or a list of the service's variables"),
+    label: z
+      .record(z.string(), z.union([z.string(), z.number(), z.boolean()]))
+      .describe("Labels of the nodes that may build, instead of the service's"),
+    memory: BUILD_MEMORY_MB.describe("Memory limit in megabytes; by default half of the node's"),
+    timeout: z
+      .string()
+      .refine((text) => {
+        const ms = parseDuration(text) ?? 0
+        return ms >= 1_000 && ms <= DAY_MS
+      }, 'must be a duration from 1s to 24h, such as 45m')
+      .describe('The build is killed after this time; 30m by default'),
+  })
+  .partial()
+
+export const BUILD_KEY = z.union([z.boolean(), COMMAND, SETTINGS])
+
+export type BuildSettings = z.input<typeof SETTINGS>
+
+/** @returns undefined if the service is not built on a node */
+export function buildSettings(key: z.input<typeof BUILD_KEY> | undefined): BuildSettings | undefined {
+  return key === true ? {} : typeof key === 'string' ? { command: key } : key || undefined
+}
+
+export function buildSecretNames({ secrets = [] }: BuildSettings): string[] {
+  return typeof secrets === 'string' || Array.isArray(secrets) ? [secrets].flat() : Object.keys(secrets)
+}
+
+/** @param secrets `ofService` has the service's own, by variable. `inCluster` resolves a name in the file */
+export function buildRequest(
+  { secrets: listed = {}, env, label, memory, timeout }: BuildSettings,
+  detected: NonNullable<PackedBundle['build']>,
+  { ofService, inCluster }: { ofService: Readonly<Record<string, string>>; inCluster: (name: string) => string },
+): ProjectRequest['services'][number]['build'] {
+  const named =
+    typeof listed === 'string' || Array.isArray(listed)
+      ? [listed].flat().map((variable) => [variable, ofService[variable] ?? variable] as const)
+      : Object.entries(listed)
+  return {
+    ...detected,
+    secrets: Object.fromEntries(named.map(([variable, name]) => [variable, inCluster(name)])),
+    env: env && asStrings(env),
+    labels: label && asStrings(label),
+    memory_mb: memory,
+    timeout_ms: timeout === undefined ? undefined : parseDuration(timeout),
+  }
+}
+
+function asStrings(values: object): Record<string, string> {
+  return Object.fromEntries(Object.entries(values).map(([name, value]) => [name, String(value)]))
+}
+
+/** An earlier release is recognised by a route that it lacks. */
+export async function requireBuilds(session: Session, project: string): Promise<void> {
+  const params = { project, revision: '1' }
+  const route = 'GET /api/projects/{project}/revisions/{revision}/builds'
+  if ((await session.call(route, { params }).then(() => undefined, codeOf)) !== 'P2P_HTTP_NOT_FOUND') return
+  const message = 'The coordinator runs an earlier release, which does not support "build". Run p2p upgrade first'
+  throw new CliError('P2P_DEPLOY_REFUSED', message)
+}

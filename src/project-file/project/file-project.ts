@@ -1,0 +1,499 @@
+import { createReadStream } from 'node:fs'
+import { dirname, resolve } from 'node:path'
+import { buffer } from 'node:stream/consumers'
+import type { DeployRequest } from '../../api/types.ts'
+import { CliError, DeployError, messageOf } from '../../base/errors.ts'
+import { isServiceName } from '../../base/service-name.ts'
+import { decodeText } from '../../base/text-encoding.ts'
+import { parseUse } from '../../base/uses.ts'
+import { packBundle, packImage, packInstalled } from '../../builds/packing/pack-bundle.ts'
+import type { ProjectSettings } from '../../builds/packing/project-settings.ts'
+import type { ReservedFile } from '../../builds/packing/reserved-files.ts'
+import { startOrder } from '../../deploy/index.ts'
+import { escapePlaceholders, type Manifest } from '../../service/index.ts'
+import type { CliContext } from '../../client/context.ts'
+import { plain } from '../../client/terminal/style.ts'
+import { checkLocalBuild } from '../service/check-local-build.ts'
+import { checkOptions } from '../service/check-options.ts'
+import { deployBody, specOf } from '../service/deploy-flags.ts'
+import { loginBody } from '../service/host-login.ts'
+import { isFolder } from '../service/service-folder.ts'
+import { grantedOf, requestOf, type ServiceSettings } from '../service/service-spec.ts'
+import { asFileKey } from '../../deploy/contract/setting-text.ts'
+import { PREVIEW_ENVIRONMENT } from '../../pushes/contract/previews.ts'
+import { SpecError } from '../service/spec-keys.ts'
+import { withoutListenAddress } from '../service/variable-flags.ts'
+import { databaseProblems, expandedKeys, type FileDatabase, manifestOf } from './database-service.ts'
+import { hintWording } from './hint-wording.ts'
+import { packForBuild } from './pack-for-build.ts'
+import { previewFile, previewNameFrom } from './preview.ts'
+import { resolveBackup } from './project-backups.ts'
+import { fileError, type ParsedFile, parseProjectFile } from './project-file.ts'
+import { type ProjectFlags, refuseServiceFlags } from './project-flags.ts'
+import type { Member, Project } from './project.ts'
+import { reservedFiles } from './reserved-files.ts'
+import { resolveServices } from './resolve-keys.ts'
+import { MANIFEST_KEYS, type ResolvedKeys, type ServiceKeys } from './service-keys.ts'
+import { buildRequest, buildSettings, requireBuilds } from './build-key.ts'
+import { COMMIT_PLACEHOLDER, withCommit } from './commit-placeholder.ts'
+
+const FILE_BYTES_MAX = 1_024 * 1_024
+
+type ResolvedFile = Omit<ParsedFile, 'services'> & { services: Record<string, ResolvedKeys> }
+
+interface FileContext {
+  /** Its working directory is that of the file. */
+  cli: CliContext
+  file: ResolvedFile
+  flags: ProjectFlags
+  /** Each service's name in the cluster, by its key. */
+  names: ReadonlyMap<string, string>
+  reserved: readonly ReservedFile[]
+  /** The keys of the services whose hosts a preview leaves out. */
+  unrouted: readonly string[]
+  /** The keys of the services that have turned out not to be containers. */
+  programs: Set<string>
+}
+
+/** Reads `p2p.yaml`. @throws {CliError} P2P_CLI_USAGE with the file, line and fix of every problem */
+export async function readFileProject(cli: CliContext, path: string, provided: ProjectFlags): Promise<Project> {
+  const flags = provided.preview === undefined ? provided : { ...provided, environment: PREVIEW_ENVIRONMENT }
+  refuseServiceFlags(flags, ['environment'], 'p2p.yaml')
+  await deployBody(cli, flags)
+  const absolute = resolve(cli.workingDirectory, path)
+  const parsed = parseProjectFile(await readText(absolute, path), path, flags.environment)
+  const original = flags.name ?? (parsed.variants[0] ?? parsed).name
+  const preview =
+    flags.preview === undefined
+      ? undefined
+      : { project: original, name: await previewNameFrom(cli, original, flags.preview, flags) }
+  const { file: written, unrouted } = preview
+    ? previewFile(cli, parsed, preview)
+    : { file: { ...parsed, name: flags.name ?? parsed.name }, unrouted: [] }
+  const resolved = resolveServices(written.services)
+  const services = Object.fromEntries([...resolved].map(([key, { keys }]) => [key, keys]))
+  const file = { ...written, services }
+  const folder = dirname(absolute)
+  const entries = Object.entries(file.services)
+  const names = new Map(entries.map(([key, { name }]) => [key, name ?? `${file.name}-${key}`]))
+  const reserved = reservedFiles(absolute, file.variants)
+  const context = {
+    cli: { ...cli, workingDirectory: folder },
+    file,
+    flags,
+    names,
+    reserved,
+    unrouted,
+    programs: new Set<string>(),
+  }
+  const problems = [...nameProblems(context), ...cycleProblems(file)]
+  const members: Member[] = []
+  for (const [key, { keys, database, problems: unexpanded }] of resolved) {
+    const found = [...unexpanded, ...(database ? databaseProblems(keys, database) : []), ...keyProblems(context, keys)]
+    const own = found.map(([name, text]) => problemAt(file, key, name, text))
+    const backup = resolveBackup(file.name, file.backup, keys.backup)
+    if (typeof backup === 'string') own.push(problemAt(file, key, 'backup', `backup: ${backup}`))
+    problems.push(...own)
+    try {
+      if (own.length === 0 && typeof backup !== 'string')
+        members.push({
+          ...(await (database
+            ? databaseMember(context, key, keys, database)
+            : memberOf(context, key, await withCommit(keys, folder)))),
+          backup,
+        })
+    } catch (error) {
+      if (!(error instanceof CliError)) throw error
+      problems.push(problemAt(file, key, error instanceof SpecError ? error.key : undefined, error.message))
+    }
+  }
+  if (problems.length > 0) throw fileError(problems)
+  for (const warning of preview ? [] : inheritanceWarnings(context)) cli.stderr.write(`warning: ${plain(warning)}\n`)
+  return { name: file.name, preview, file: path, folder, isComplete: true, members: async () => members }
+}
+
+async function readText(absolute: string, path: string): Promise<string> {
+  try {
+    const bytes = await buffer(createReadStream(absolute, { end: FILE_BYTES_MAX }))
+    if (bytes.length > FILE_BYTES_MAX) throw new Error('it is larger than 1 MiB. Move large values into files')
+    return decodeText(bytes)
+  } catch (error) {
+    throw fileError([`Cannot read ${path}: ${messageOf(error)}`])
+  }
+}
+
+function problemAt(file: ResolvedFile, service: string, key: string | undefined, text: string): string {
+  const path = ['services', service, ...(key === undefined ? [] : [key])]
+  return `${file.placeOf(path)}: services.${service}: ${text}`
+}
+
+function listOf(value: string | readonly string[] | undefined): string[] {
+  return [value ?? []].flat()
+}
+
+function nameProblems({ file, names }: FileContext): string[] {
+  return [...names].flatMap(([key, name]) => {
+    const [first] = [...names].find(([, other]) => other === name) ?? []
+    if (first !== key) return problemAt(file, key, 'name', `${first} also has the name ${name}; choose another`)
+    return isServiceName(name)
+      ? []
+      : problemAt(file, key, undefined, `its name ${name} is longer than 63 characters; shorten it`)
+  })
+}
+
+function neededKeys({ after, uses = {}, dependsOn = [] }: ResolvedKeys): string[] {
+  return [
+    ...listOf(after).map((text) => text.replace(/=.*/s, '')),
+    ...dependsOn.map((each) => (typeof each === 'string' ? each : each.service)),
+    ...Object.values(uses).map((target) => parseUse(target).service),
+  ]
+}
+
+function cycleProblems(file: ResolvedFile): string[] {
+  const found = startOrder(
+    Object.entries(file.services).map(([service, keys]) => ({
+      service,
+      dependsOn: neededKeys(keys).map((other) => ({ service: other, healthy: false })),
+    })),
+  )
+  if (!('cycle' in found)) return []
+  const [first = ''] = found.cycle
+  const key = (['after', 'uses', 'dependsOn'] as const).find((name) => file.services[first]?.[name])
+  return [problemAt(file, first, key, `dependency cycle: ${found.cycle.join(' → ')}; remove one of the dependencies`)]
+}
+
+/**
+ * A host or a name belongs to one project, so an environment that is deployed first would take it from production. Its backups would fill
+ * production's destination.
+ */
+function inheritanceWarnings({ file, flags }: FileContext): string[] {
+  const destinations = Object.entries(file.services).flatMap(([service, { backup }]) => {
+    const to = backup === false ? undefined : (backup?.to ?? file.backup?.to)
+    const path = [...(backup && backup.to !== undefined ? ['services', service] : []), 'backup', 'to']
+    return to !== undefined && file.inherits(path)
+      ? `${file.placeOf(path)}: ${flags.environment} inherits "backup", so its data goes to ${to} too; set "backup" in the environment, or remove it there with null`
+      : []
+  })
+  const exclusive = Object.entries(file.services).flatMap(([service, keys]) =>
+    (['hosts', 'name'] as const)
+      .filter((key) => listOf(keys[key]).length > 0 && file.inherits(['services', service, key]))
+      .map((key) =>
+        problemAt(
+          file,
+          service,
+          key,
+          `${flags.environment} inherits "${key}", which only one project can have; set it in the environment`,
+        ),
+      ),
+  )
+  return [...exclusive, ...new Set(destinations)]
+}
+
+/** Returns the names in a service's placeholders of one kind. */
+function placeholdersOf({ command, env, exec, container }: ResolvedKeys, kind: 'volume' | 'secret'): string[] {
+  const found = JSON.stringify([command, env, exec, container]).matchAll(/\{(\w+):([\w.-]+)(?:\|url)?\}/g)
+  return [...found].flatMap(([, each, name = '']) => (each === kind ? name : []))
+}
+
+/** Returns the keys that contradict each other or the disk, each with the fix. */
+function keyProblems({ cli, file, flags }: FileContext, keys: ResolvedKeys): [key: string, text: string][] {
+  const { path, image, command, exec, login, hosts, after, dependsOn } = keys
+  const volumes = listOf(keys.volumes).map((text) => text.replace(/[:=].*/s, ''))
+  const unknown = placeholdersOf(keys, 'volume').find((name) => !volumes.includes(name))
+  // Otherwise the name would refer to a service of the cluster.
+  const removed = neededKeys(keys).find((key) => file.removed.includes(key))
+  const both = Object.keys(keys.secrets ?? {}).find((name) => Object.hasOwn(keys.env ?? {}, name))
+  const outside = listOf(keys.volumes).find((text) => /[:/\\]\.\.([:/\\]|$)|:\.\/?$/.test(text))
+  const problems: [isProblem: unknown, key: string, text: string][] = [
+    [path !== undefined && image !== undefined, 'image', '"path" and "image" cannot be combined; remove one'],
+    [
+      (path ?? image ?? keys.database) === undefined,
+      'path',
+      'it needs "path", such as "path: .", or "image" or "database"',
+    ],
+    [
+      keys.settings && keys.database === undefined,
+      'settings',
+      '"settings" is for a service with "database"; use "env" or "config"',
+    ],
+    [keys.copies && keys.database === undefined, 'copies', '"copies" is for a service with "database"; use "count"'],
+    [path !== undefined && !isFolder(cli, path), 'path', `the folder ${path} does not exist; correct "path"`],
+    [
+      command !== undefined && (exec?.command ?? exec?.args),
+      'exec',
+      '"command" replaces "exec.command" and "exec.args"; remove it or them',
+    ],
+    [
+      command === undefined && exec && exec.command === undefined,
+      'exec',
+      '"exec" needs a command; set "command" or "exec.command"',
+    ],
+    [
+      image !== undefined && exec,
+      'exec',
+      '"exec" is not for a container; use "container.files", "container.env" or "container.cwd"',
+    ],
+    [image !== undefined && keys.build, 'build', '"build" is for a folder, and an image is already built; remove one'],
+    [
+      /\{(url|secret|uses|volume):/.test(JSON.stringify(buildSettings(keys.build)?.env ?? {})),
+      'build',
+      '"build.env" cannot refer to databases, secrets, services or volumes; use a plain value, or "build.secrets"',
+    ],
+    [login !== undefined && listOf(hosts).length === 0, 'login', '"login" requires "hosts"'],
+    [after && dependsOn, 'dependsOn', '"after" and "dependsOn" cannot be combined; remove one'],
+    [
+      outside,
+      'volumes',
+      `${outside} is not inside the program's folder; name a subfolder, as in uploads:public/uploads`,
+    ],
+    [unknown, 'env', `{volume:${unknown}} has no value; add ${unknown} to "volumes"`],
+    [
+      removed,
+      listOf(after).some((text) => text.replace(/=.*/s, '') === removed) ? 'after' : 'uses',
+      `it needs ${removed}, which ${flags.environment} removes; change "uses" or "after" there too`,
+    ],
+    [both, 'env', `${both} is in both "env" and "secrets"; remove one`],
+  ]
+  return problems.flatMap(([isProblem, key, text]) => (isProblem ? [[key, text] as [string, string]] : []))
+}
+
+function secretName(project: string, name: string): string {
+  return name.includes('/') ? name.replace(/^\//, '') : `${project}/${name}`
+}
+
+/** Resolves the names in a service's keys. Flags on the command line apply to every service. */
+function specOfKeys(
+  { file, flags, names }: FileContext,
+  keys: ResolvedKeys,
+  env: [string, unknown][],
+): ServiceSettings {
+  const mapped = (entries: [string, unknown][], map = (text: string) => text) =>
+    entries.length > 0 ? Object.fromEntries(entries.map(([name, value]) => [name, map(String(value))])) : undefined
+  const unlessEmpty = (list: string[]) => (list.length > 0 ? list : undefined)
+  const inCluster = (text: string): string => text.replace(/^[^:=]+/, (key) => names.get(key) ?? key)
+  const dependencies = keys.dependsOn?.map((each) =>
+    typeof each === 'string' ? each : `${each.service}${each.healthy ? '=healthy' : ''}`,
+  )
+  const job = keys.once === true || keys.cron !== undefined
+  return {
+    ...keys,
+    // The file is the whole truth, so a service never keeps its current kind of job.
+    job,
+    pull: flags.pull ?? (keys.pull || undefined),
+    platform: flags.platform ?? keys.platform,
+    hosts: unlessEmpty(listOf(keys.hosts)),
+    label: mapped(Object.entries({ ...keys.label, ...specOf(flags).label })),
+    env: mapped(env),
+    'env-file': unlessEmpty(listOf(keys['env-file'])),
+    secrets: mapped(Object.entries(keys.secrets ?? {}), (name) => secretName(file.name, name)),
+    uses: mapped(Object.entries(keys.uses ?? {}), inCluster),
+    grant: unlessEmpty([...listOf(keys.grant), ...(flags.grant ?? [])]),
+    'healthy-for': (job ? undefined : flags.healthyFor) ?? keys['healthy-for'],
+    deadline: flags.deadline ?? keys.deadline,
+    after: unlessEmpty(listOf(keys.after ?? dependencies).map(inCluster)),
+  }
+}
+
+/** Points an error of the packer at the key that caused it. */
+function withKey(error: unknown): never {
+  const reason = error instanceof DeployError ? error.details['reason'] : undefined
+  throw reason === 'volumes' || reason === 'scratch' || reason === 'build'
+    ? new SpecError(reason, messageOf(error), { cause: error })
+    : error
+}
+
+/** The coordinator decides how a database runs. Until then, only the user's own keys are checked. @throws {SpecError} */
+async function databaseMember(
+  context: FileContext,
+  key: string,
+  keys: ResolvedKeys,
+  database: FileDatabase,
+): Promise<Member> {
+  const memberAs = (manifest: Manifest): Promise<Member> =>
+    memberOf(context, key, expandedKeys(keys, database, manifest))
+  const member = await memberAs({ container: {} })
+  const request = {
+    project: context.file.name,
+    service: member.name,
+    labels: specOfKeys(context, keys, []).label ?? {},
+  }
+  return {
+    ...member,
+    async prepare(uploads) {
+      const note = (text: string): void => uploads.note(`${member.name}: ${text}`)
+      return (await memberAs(await manifestOf(uploads.session, request, { keys, database }, note))).prepare(uploads)
+    },
+  }
+}
+
+/** @throws {SpecError} */
+async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): Promise<Member> {
+  const { cli, file, names, reserved } = context
+  const name = names.get(key) as string
+  // A deployment's variables are passed as written. Those with placeholders go into the manifest, where the node expands them.
+  const { expanded = [], literal = [] } = Object.groupBy(Object.entries(keys.env ?? {}), ([, value]) =>
+    escapePlaceholders(String(value)) !== value ? 'expanded' : 'literal',
+  )
+  const spec = specOfKeys(context, keys, literal)
+  const { job, ...body } = await requestOf(cli, spec, asFileKey)
+  for (const [variable] of expanded) delete body.env?.[variable]
+  const manifest: Record<string, unknown> = Object.fromEntries(
+    Object.entries(keys).filter(
+      ([each]) => (each in MANIFEST_KEYS && each !== 'dependsOn') || each === 'managedDatabase',
+    ),
+  )
+  if (expanded.length > 0) manifest['env'] = Object.fromEntries(expanded)
+  const listens = (spec.hosts ?? keys.port ?? keys.ports ?? keys.web) !== undefined
+  const { child_process: childProcess, ...granted } = grantedOf(listOf(keys.grant))
+  const volumes = listOf(keys.volumes).map((text) => {
+    const [written = '', path, mode] = text.split(':')
+    const [local = '', inProject = local] = written.split('=')
+    return { local, inProject, path, mode }
+  })
+  const settings: ProjectSettings = {
+    manifest,
+    command: keys.command,
+    listens,
+    hasHosts: spec.hosts !== undefined,
+    permissions: {
+      ...granted,
+      childProcess,
+      net: granted.net || spec.uses !== undefined || Object.keys(keys.ports ?? {}).length > 0,
+    },
+    volumes: volumes.map(({ local, path, mode }) => ({ name: local, path, isReadOnly: mode === 'ro' })),
+  }
+  const folder = keys.path === undefined ? undefined : resolve(cli.workingDirectory, keys.path)
+  const { image, port, pull, platform } = keys
+  const build = buildSettings(keys.build)
+  const forBuild = {
+    variables: Object.keys({ ...body.env, ...keys.env }),
+    labels: spec.label ?? {},
+    siblings: Object.entries(file.services).flatMap(([other, { path, web }]) =>
+      path === keys.path && web?.files === undefined ? (names.get(other) ?? []) : [],
+    ),
+  }
+  const isShared = (variable: string): boolean => Object.hasOwn(file.env ?? {}, variable)
+  return {
+    name,
+    placeOf: (own) => file.placeOf(['services', key, ...(own === undefined ? [] : [own])]),
+    namesImage: folder === undefined,
+    async prepare(uploads) {
+      const secretsOf = async (): Promise<string[]> => Object.keys(body.secrets ?? {})
+      if (build) await requireBuilds(uploads.session, file.name)
+      const bundle = await uploads.upload(
+        {
+          job: spec.job ?? false,
+          once: spec.once || undefined,
+          cron: spec.cron,
+          name,
+          image,
+          port,
+          pull: spec.pull || undefined,
+          platform: spec.platform,
+          host: spec.hosts,
+          buildsOnNode: build !== undefined,
+          reserved,
+          label: spec.label && Object.entries(spec.label).map((pair) => pair.join('=')),
+        },
+        async (output, shared) => {
+          const options = {
+            ...shared,
+            name,
+            project: settings,
+            reserved,
+            secretsOf,
+            releaseOf: async () => body.release,
+          }
+          const packed = await (folder !== undefined
+            ? build
+              ? packForBuild({ ...forBuild, session: uploads.session, folder, build }, output, options)
+              : packBundle(folder, output, options)
+            : image !== undefined
+              ? packImage(image, output, options, cli.workingDirectory)
+              : packInstalled(output, options)
+          ).catch(withKey)
+          // A static site has no use for the variables of the whole project, which is not a mistake.
+          const isUnused = packed.runs === 'files' && Object.keys(spec.env ?? {}).every(isShared)
+          if (!packed.manifest.manifest.container) context.programs.add(key)
+          // `--pull` and `--platform` are for the project's containers, and a mistake only if it has none.
+          const own = context.programs.size < names.size ? { ...spec, pull: pull || undefined, platform } : spec
+          await checkOptions(uploads.session, packed, isUnused ? { ...own, env: undefined } : own, asFileKey)
+          const { env } = body
+          if (isUnused) delete body.env
+          if (folder === undefined) return packed
+          const labels = async () => spec.label ?? {}
+          const local = { folder, env, labels, force: context.flags.force, isInProject: true }
+          return checkLocalBuild(cli, uploads.session, packed, local)
+        },
+        folder,
+        await hintWording(folder),
+      )
+      if (!bundle) return undefined
+      const { secrets = [], uses = {}, dependsOn, permissions, web, exec, container } = bundle.manifest
+      const impliesNet = permissions?.net && (listens || spec.uses || image !== undefined)
+      const ownUses = Object.entries(uses).flatMap(([use, target]) => {
+        const { service, port: targetPort } = parseUse(target)
+        return names.has(service) ? [[use, `${names.get(service)}:${targetPort}`] as const] : []
+      })
+      const ownSecrets = [...secrets, ...placeholdersOf(keys, 'secret')].map((own) => [own, `${file.name}/${own}`])
+      const request: DeployRequest = {
+        ...(dependsOn && {
+          depends_on: dependsOn
+            .map((each) => (typeof each === 'string' ? { service: each, healthy: false } : each))
+            .map(({ service, healthy }) => ({ service: names.get(service) ?? service, healthy })),
+        }),
+        ...body,
+        ...(job && { job }),
+        ...(body.env && (exec ?? container) && web && { env: withoutListenAddress(cli, body.env, spec.env) }),
+        artifact: bundle.digest,
+        granted: { ...grantedOf(spec.grant ?? []), ...(impliesNet && { net: true }) },
+        // What the folder's manifest needs comes from the project too, so that staging never receives what belongs to production.
+        secrets: { ...Object.fromEntries(ownSecrets), ...body.secrets },
+        uses: { ...Object.fromEntries(ownUses), ...body.uses },
+        volumes: Object.fromEntries(volumes.map(({ local, inProject }) => [local, inProject])),
+      }
+      return {
+        service: name,
+        request,
+        build:
+          bundle.build &&
+          buildRequest(build ?? {}, bundle.build, {
+            ofService: keys.secrets ?? {},
+            inCluster: (own) => secretName(file.name, own),
+          }),
+        ...(keys.generated.length > 0 && {
+          generated_secrets: keys.generated.map((each) => ({ ...each, name: secretName(file.name, each.name) })),
+        }),
+        hosts: (context.unrouted.includes(key) ? [] : (spec.hosts ?? [])).map((host) => ({
+          host,
+          ...loginBody(keys.login ?? web?.login),
+        })),
+        ...(keys['start-empty'] && { start_empty: listOf(keys['start-empty']) }),
+        // An environment must not take over a service that the file names for production.
+        adopts: keys.name !== undefined && !file.inherits(['services', key, 'name']),
+        definition: JSON.stringify(definitionOf(keys.written)),
+      }
+    },
+  }
+}
+
+/** Returns the keys that `p2p export` cannot read from a deployment. */
+function definitionOf(keys: ServiceKeys): object {
+  const { path, build, image, database, copies, settings, command, port, pull, platform, volumes } = keys
+  const manifest = Object.entries(keys).filter(([key]) => key in MANIFEST_KEYS && key !== 'dependsOn')
+  const env = Object.entries(keys.env ?? {}).filter(([, value]) => hasPlaceholders(String(value)))
+  const secrets = Object.entries(keys.secrets ?? {}).filter(
+    ([, value]) => database !== undefined || typeof value !== 'string',
+  )
+  const own = { path, build, image, database, copies, settings, command, port, pull, platform, volumes }
+  return {
+    ...own,
+    ...Object.fromEntries(manifest),
+    ...(env.length > 0 && { env: Object.fromEntries(env) }),
+    ...(secrets.length > 0 && { secrets: Object.fromEntries(secrets) }),
+  }
+}
+
+function hasPlaceholders(text: string): boolean {
+  return escapePlaceholders(text) !== text || text.includes('{url:') || text.includes(COMMIT_PLACEHOLDER)
+}

@@ -1,0 +1,109 @@
+import { messageOf } from '../../base/errors.ts'
+import { ENGINE_LABEL } from '../../base/member.ts'
+import { generatedForm } from '../../builds/languages/generated-form.ts'
+import type { PackedBundle } from '../../bundles/index.ts'
+import { packBundle } from '../../builds/packing/pack-bundle.ts'
+import { packSource } from '../../builds/tool/pack-source.ts'
+import { allDeployments } from '../../client/session/all-services.ts'
+import type { Session } from '../../client/session/connect.ts'
+import { imageError, isImageError } from '../images/image-reference.ts'
+import { SpecError } from '../service/spec-keys.ts'
+import { type BuildSettings, buildSecretNames } from './build-key.ts'
+
+/** The releases before 3.11, which give a Dockerfile neither variables nor secrets. */
+const OUTDATED_VERSION = /^3\.(\d|10)\./
+
+interface BuiltService {
+  session: Session
+  folder: string
+  build: BuildSettings
+  /** The names of its variables. */
+  variables: readonly string[]
+  labels: Readonly<Record<string, string>>
+  /** The project's services with the same folder, which share their form because they may share files. */
+  siblings: readonly string[]
+}
+
+/**
+ * Packs the source of a service with `build`. A new service in Python, Ruby, PHP, Go or Java gets a generated Dockerfile if its nodes have an
+ * engine. See docs/adr/0059-generated-dockerfiles.md.
+ */
+export async function packForBuild(
+  service: BuiltService,
+  output: string,
+  options: Parameters<typeof packSource>[2],
+): Promise<PackedBundle> {
+  const { folder, build } = service
+  const variables = [...new Set([...service.variables, ...Object.keys(build.env ?? {})])].sort()
+  const form = await generatedForm(folder, options.project, { ...build, variables, secrets: buildSecretNames(build) })
+  const withNotes = (packed: PackedBundle, notes: string[]) => ({
+    ...packed,
+    notes: [...notes, ...(packed.notes ?? [])],
+  })
+  const withoutImage = async (note?: string): Promise<PackedBundle> => {
+    if (build.packages?.length) {
+      const cause =
+        note ?? `${options.name} has none. Install the packages in a Dockerfile of your own, or on the nodes`
+      throw new SpecError('build', `"build.packages" is for a generated Dockerfile. ${cause}`)
+    }
+    const { project } = options
+    if (build.dockerfile === false && project.manifest['container'])
+      throw new SpecError(
+        'build',
+        `"build.dockerfile" is false, so "container" needs an app in Python, Ruby, PHP, Go or Java, and no "image" or "build". Remove one of the two`,
+      )
+    const manifest = { ...project.manifest, ...(build.dockerfile === false && { container: false }) }
+    return withNotes(
+      await packSource(folder, output, { ...options, project: { ...project, manifest } }, build),
+      note === undefined ? [] : [note],
+    )
+  }
+  if (!form) return withoutImage()
+  const ofNode = `${options.name} uses the nodes' own ${form.title}, because`
+  const { deployedAs, obstacle, runtimes } = await clusterFacts(service, options.name)
+  const isSettled = form.isRequested || deployedAs === 'container'
+  if (form.obstacle !== undefined) {
+    if (!isSettled) return withoutImage(`${ofNode} it has ${form.obstacle}`)
+    throw new SpecError(
+      'build',
+      `${options.name} is a container, so it cannot have ${form.obstacle}. Remove that, or set "container: false"`,
+    )
+  }
+  if (!isSettled && deployedAs === 'program')
+    return withoutImage(`${ofNode} its folder is deployed that way. For a generated Dockerfile, set "container: {}"`)
+  if (!isSettled && obstacle !== undefined) return withoutImage(`${ofNode} ${obstacle}`)
+  const { project, notes } = await form.generate()
+  const chosen = `${options.name} is a container with a generated Dockerfile for ${form.title} (to edit it, run p2p init --dockerfile). Files outside its volumes are lost at each restart`
+  try {
+    return withNotes(await packBundle(folder, output, { ...options, project }), [chosen, ...notes])
+  } catch (error) {
+    if (!isImageError(error)) throw error
+    if (!isSettled && error.details['isUnreachable'] && runtimes.includes(form.language))
+      return withoutImage(`Warning: ${ofNode} its image is unavailable. ${messageOf(error)}`)
+    throw imageError([messageOf(error), ...notes.filter((note) => note.startsWith('Using '))].join('. '))
+  }
+}
+
+async function clusterFacts({ session, labels, build, siblings }: BuiltService, name: string) {
+  const [{ nodes }, deployments] = await Promise.all([session.call('GET /cluster/nodes'), allDeployments(session)])
+  const deployed = [name, ...siblings].flatMap(
+    (each) => deployments.find(({ deployment }) => deployment.service === each) ?? [],
+  )[0]?.deployment
+  const { artifacts = [] } = deployed ? await session.call('GET /api/artifacts') : {}
+  const artifact = artifacts.find(({ digest }) => digest === deployed?.artifact)
+  const isContainer = artifact ? artifact.container !== undefined : ENGINE_LABEL in (deployed?.placement.labels ?? {})
+  const matching = (required: object) =>
+    nodes.filter(({ node_id: node, role, status, metadata }) => {
+      const own: Record<string, string> = { ...metadata.labels, role, node }
+      return status !== 'left' && Object.entries(required).every(([key, value]) => own[key] === String(value))
+    })
+  const hasEngine = [labels, build.label ?? labels].every((each) =>
+    matching(each).some(({ metadata }) => ENGINE_LABEL in metadata.labels),
+  )
+  const outdated = nodes.find(({ status, metadata }) => status === 'alive' && OUTDATED_VERSION.test(metadata.version))
+  return {
+    deployedAs: deployed && (isContainer ? 'container' : 'program'),
+    obstacle: hasEngine ? outdated && `${outdated.node_id} runs an earlier release` : 'they have no container engine',
+    runtimes: matching(labels).flatMap(({ metadata }) => Object.keys(metadata.runtimes ?? {})),
+  }
+}

@@ -1,0 +1,25 @@
+import { CliError } from '../../base/errors.ts'
+import type { UserRole } from '../../base/identity.ts'
+import type { PackFlags } from '../service/check-options.ts'
+
+export type ProjectFlags = PackFlags & {
+  url?: string
+  profile?: string
+  yes?: boolean
+  merge?: string[]
+  login?: UserRole | 'none'
+}
+
+/** The flags that mean something for every kind of project. The others describe a single service. */
+const COMMON_FLAGS =
+  'name label grant pull platform force yes emptyVolumes reason deadline healthyFor prune preview detach output url profile'
+
+/** @throws {CliError} P2P_CLI_USAGE if a flag describes a single service */
+export function refuseServiceFlags(flags: ProjectFlags, allowed: readonly string[], kind: string): void {
+  const known = [...COMMON_FLAGS.split(' '), ...allowed]
+  const [flag] =
+    Object.entries(flags).find(([name, value]) => !known.includes(name) && !(name === 'job' && value)) ?? []
+  if (flag === undefined) return
+  const written = flag === 'job' ? 'no-job' : flag.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)
+  throw new CliError('P2P_CLI_USAGE', `--${written} cannot be used with ${kind}. Configure each service in the file`)
+}

@@ -1,0 +1,61 @@
+import type { ProjectRequest } from '../../api/types.ts'
+import type { BackupSettings } from '../../backups/contract/service-backups.ts'
+import type { ContainerOptions } from '../../builds/packing/pack-container.ts'
+import type { PackedBundle } from '../../bundles/index.ts'
+import type { PackOptions } from '../../builds/packing/pack-bundle.ts'
+import type { Session } from '../../client/session/connect.ts'
+import type { PackFlags } from '../service/check-options.ts'
+import type { UploadedBundle } from '../service/pack-and-upload.ts'
+import type { PreviewChoice } from './preview.ts'
+
+/** An application as `p2p.yaml` or a Compose file describes it. */
+export interface Project {
+  name: string
+  preview?: PreviewChoice | undefined
+  /** The file as the user named it. */
+  file: string
+  /** Absolute path of the file's directory. */
+  folder: string
+  /** Whether the file says everything. A Compose file does not: the project keeps the hosts, grants and labels that it has. */
+  isComplete: boolean
+  /** @param hasOldCoordinator whether the coordinator predates projects, which only a Compose file can cope with */
+  members(session: Session, hasOldCoordinator?: boolean): Promise<Member[]>
+}
+
+/** One service of a project. */
+export interface Member {
+  /** Its name in the cluster. */
+  name: string
+  /** False declines the default for new databases. */
+  backup?: BackupSettings | false | undefined
+  /** What it needs from `--grant`. Undefined if the file holds the grants. */
+  grants?: readonly string[]
+  /** Whether it runs a finished image, so that preparing it builds nothing. */
+  namesImage?: boolean
+  /** Packs and uploads it. @returns undefined if the user interrupted that */
+  prepare(uploads: Uploads): Promise<WantedService | undefined>
+  /** Returns the file and line of one of its keys, or of the service. */
+  placeOf?(key?: string): string
+}
+
+export type WantedService = ProjectRequest['services'][number]
+
+/** Uploads the bundles of one project, without building or sending anything twice. */
+export interface Uploads {
+  session: Session
+  /** Tells the user of a decision. */
+  note(text: string): void
+  /**
+   * @param flags the service's own settings, which choose its image's platform and port
+   * @param worded rewords the packer's notes and errors
+   */
+  upload(
+    flags: PackFlags,
+    pack: (file: string, options: SharedOptions) => Promise<PackedBundle>,
+    folder?: string,
+    worded?: (text: string) => string,
+  ): Promise<UploadedBundle | undefined>
+}
+
+export type SharedOptions = Pick<ContainerOptions, 'imageOf'> &
+  Pick<PackOptions, 'baseOf' | 'hashes'> & { signal: AbortSignal }

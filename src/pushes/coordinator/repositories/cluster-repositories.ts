@@ -1,0 +1,358 @@
+import { toBase64Url } from '../../../base/bytes.ts'
+import type { Component } from '../../../base/component.ts'
+import { jsonValue, parseJsonValue, put, type StoreWrite } from '../../../base/control-store.ts'
+import { DeployError, RpcError } from '../../../base/errors.ts'
+import type { Random } from '../../../base/random.ts'
+import { requireConfirmed } from '../../../base/recovery.ts'
+import { Semaphore } from '../../../base/semaphore.ts'
+import { SerialQueue } from '../../../base/serial-queue.ts'
+import { isServiceName } from '../../../base/service-name.ts'
+import type { RevisionStatus } from '../../../deploy/contract/project.ts'
+import type {
+  ApprovePush,
+  Approver,
+  ConnectedRepository,
+  PushLog,
+  PushPlanner,
+  PushStatus,
+  Repositories,
+  RepositoryRequest,
+  RepositoryStatus,
+  Webhook,
+} from '../../contract/repository.ts'
+import type { Push } from '../../plan/pushes.ts'
+import { fingerprintOf, type Remote, scanHostKeys } from './git-remote.ts'
+import { generateDeployKey, publicKeyLine } from './deploy-key.ts'
+import { type findForge, isAuthentic, siteOf } from './forge.ts'
+import { branchKey, REPOSITORIES_PREFIX, type RepositoryRecord } from './repository-record.ts'
+import { parseRepositoryUrl, withoutUser } from './repository-url.ts'
+import { POLL_MS, RepositoryWatcher, statusOfPush, type Turns, type WatcherNeeds } from './repository-watcher.ts'
+
+const REPOSITORIES_MAX = 200
+/** A new leader spreads its first polls by this much per repository. */
+const SPREAD_MS = 500
+
+export interface RepositoriesNeeds extends WatcherNeeds {
+  random: Random
+  findForge: typeof findForge
+  /** Whether jobs on this node run in a sandbox. */
+  hasSandbox: () => Promise<boolean>
+}
+
+/** The connected repositories. See docs/adr/0049-repositories.md. */
+export class ClusterRepositories implements Repositories, Component {
+  readonly name = 'repositories'
+  readonly #needs: RepositoriesNeeds
+  readonly #watchers = new Map<string, RepositoryWatcher>()
+  readonly #turns: Turns = { polls: new Semaphore(8), deploys: new Semaphore(3), previews: new Semaphore(2) }
+  readonly #changes = new SerialQueue()
+  readonly #stopped = new AbortController()
+
+  constructor(needs: RepositoriesNeeds) {
+    this.#needs = needs
+  }
+
+  async start(): Promise<void> {
+    for (const [index, { value }] of (await this.#needs.store.range(REPOSITORIES_PREFIX)).entries())
+      await this.#watch(parseJsonValue(value) as RepositoryRecord, (index * SPREAD_MS) % POLL_MS)
+  }
+
+  async stop(): Promise<void> {
+    this.#stopped.abort(new Error('this node no longer leads'))
+    await this.#changes.settled
+    await Promise.all([...this.#watchers.values()].map((watcher) => watcher.stop()))
+  }
+
+  list(): RepositoryStatus[] {
+    return [...this.#watchers.keys()].sort().map((name) => this.#statusOf(this.#require(name)))
+  }
+
+  /** Returns why each repository cannot be read, and its push, unless another deploy has succeeded since. */
+  conditions(): {
+    name: string
+    failure: RepositoryWatcher['failure']
+    push: PushStatus | undefined
+    replacedBy: string | undefined
+  }[] {
+    return [...this.#watchers].map(([name, { record, failure, pushes }]) => {
+      const push = pushes.get(record.branch)
+      return {
+        name,
+        failure,
+        push: push && this.#revisionAfter(push) ? undefined : push,
+        replacedBy: this.#replacementOf(push),
+      }
+    })
+  }
+
+  async add(request: RepositoryRequest, by: string): Promise<ConnectedRepository> {
+    const { recovery, log, hasSandbox } = this.#needs
+    requireConfirmed(recovery, 'No repository can be connected')
+    const watcher = await this.#changes.run(async () => {
+      const record = await this.#recordOf(request, by)
+      this.#stopped.signal.throwIfAborted()
+      const saved = await this.#save(record)
+      log.info('Repository connected', { project: record.name, url: record.url, branch: record.branch, by })
+      return saved
+    })
+    const { name, project, branch, previews, token, forge, webhookSecret } = watcher.record
+    // The new settings may fix a push that has failed. The status shows a failure to read the branch.
+    await (watcher.pushes.get(branch)?.state === 'failed' ? watcher.redeploy(branch).catch(() => {}) : watcher.poll())
+    const allowsPreviews = this.#needs.previews.settings().some((settings) => settings.project === project)
+    const notes = [
+      `Whoever can push to ${branch} now has the rights of a deploy token for ${name}: to run its services with network access, use the secrets under ${name}/, and claim hosts that no other service has`,
+      `A push removes the services that have left the file, and keeps their data. If it needs more rights or would start with empty data, it waits for: p2p repos approve ${name}`,
+      previews !== undefined &&
+        (allowsPreviews
+          ? `Each branch that matches ${previews} gets a preview`
+          : `warning: branches get no preview until you run: p2p previews allow ${project} --hosts PATTERN`),
+      token !== undefined &&
+        !forge &&
+        'warning: no commit statuses are sent, because no API of GitHub, GitLab, Gitea or Bitbucket Cloud accepted the token. That is normal for a deploy token. If the forge has another address, add --forge-url',
+      !(await hasSandbox()) &&
+        "warning: the leader has no sandbox, so a commit can read that node's files, including the cluster's keys. Run p2p doctor there",
+    ]
+    return { repository: this.#statusOf(watcher), webhookSecret, notes: notes.filter((note) => note !== false) }
+  }
+
+  remove(name: string): Promise<void> {
+    const { store, log } = this.#needs
+    return this.#changes.run(async () => {
+      const watcher = this.#require(name)
+      await store.transact({ operations: [{ type: 'delete', key: REPOSITORIES_PREFIX + name }] })
+      this.#watchers.delete(name)
+      await watcher.stop()
+      await this.#deletePushes(name)
+      log.info('Repository disconnected', { project: name })
+    })
+  }
+
+  async deploy(name: string, branch: string | undefined): Promise<RepositoryStatus> {
+    requireConfirmed(this.#needs.recovery, 'No push can be deployed')
+    const watcher = this.#require(name)
+    await watcher.redeploy(branch ?? watcher.record.branch)
+    return this.#statusOf(watcher)
+  }
+
+  async approve(name: string, choice: ApprovePush, user: { by: string; rank: Approver }): Promise<RepositoryStatus> {
+    requireConfirmed(this.#needs.recovery, 'No push can be approved')
+    const watcher = this.#require(name)
+    await watcher.approve(choice, user)
+    this.#needs.log.info('Push approved', { project: name, commit: choice.commit, by: user.by })
+    return this.#statusOf(watcher)
+  }
+
+  plannerOf(by: string): PushPlanner | undefined {
+    return this.#watchers
+      .values()
+      .map((watcher) => watcher.reviewOf(by))
+      .find(Boolean)
+  }
+
+  log(name: string, branch: string | undefined, pollsFirst: boolean): Promise<PushLog> {
+    const watcher = this.#require(name)
+    return watcher.log(branch ?? watcher.record.branch, pollsFirst)
+  }
+
+  async notify(name: string, webhook: Webhook): Promise<void> {
+    const watcher = this.#watchers.get(name)
+    if (!(await isAuthentic(webhook, watcher?.record.webhookSecret ?? 'none')) || !watcher) {
+      const message = 'The URL or the secret of the webhook is wrong. Use those that "p2p repos add" prints'
+      throw new RpcError('P2P_AUTH_CREDENTIAL_INVALID', message)
+    }
+    void watcher.poll()
+  }
+
+  async #save(record: RepositoryRecord): Promise<RepositoryWatcher> {
+    const { store } = this.#needs
+    const { name } = record
+    const [key, value] = [REPOSITORIES_PREFIX + name, jsonValue(record)]
+    const known = this.#watchers.get(name)
+    if (!known || known.record.branch === record.branch) {
+      await put(store, key, value)
+      known?.update(record)
+      return known ?? this.#watch(record, POLL_MS)
+    }
+    // Both branches now deploy another project, so their jobs must end, and their pushes no longer count.
+    await known.stop()
+    const forgotten = [known.record.branch, record.branch].flatMap((branch) => pushDeletions(name, branch))
+    await store.transact({ operations: [{ type: 'put', key, value }, ...forgotten] }).catch(async (error: unknown) => {
+      await this.#watch(known.record, POLL_MS)
+      throw error
+    })
+    return this.#watch(record, POLL_MS)
+  }
+
+  async #watch(record: RepositoryRecord, firstPollMs: number): Promise<RepositoryWatcher> {
+    const watcher = new RepositoryWatcher(this.#needs, this.#turns, record, ({ project }) =>
+      [...this.#watchers.values()].flatMap((other) => (other.record.project === project ? other.record.branch : [])),
+    )
+    await watcher.start(firstPollMs)
+    this.#watchers.set(record.name, watcher)
+    return watcher
+  }
+
+  /** Checks a request against the repository. The settings that it omits are kept. @throws {DeployError} */
+  async #recordOf(request: RepositoryRequest, by: string): Promise<RepositoryRecord> {
+    const { random, listBranches, findForge } = this.#needs
+    const { signal } = this.#stopped
+    const { token: newToken, forgeUrl, hostKey, switchBranch, name: ownName, ...settings } = request
+    const { project, environment, branch } = settings
+    const name = ownName ?? (environment === undefined ? project : `${project}-${environment}`)
+    const site = forgeUrl === undefined ? undefined : parseRepositoryUrl(forgeUrl)
+    const known = this.#watchers.get(name)?.record
+    const token = newToken ?? known?.token
+    const url = parseRepositoryUrl(settings.url, token)
+    const previews = settings.previews === null ? undefined : (settings.previews ?? known?.previews)
+    const isSsh = url.protocol === 'ssh:'
+    const rival = [...this.#watchers.values()].find(
+      ({ record }) => record !== known && record.project === project && record.previews !== undefined,
+    )
+    const problem = [
+      !isServiceName(name) && `The name ${name} is longer than 63 characters. Shorten it`,
+      ownName !== undefined && environment === undefined && '--name requires --environment',
+      known &&
+        (withoutUser(known.url) !== withoutUser(settings.url) || known.project !== project) &&
+        `${name} already follows ${known.url}. To change that, first run: p2p repos remove ${name}`,
+      known &&
+        known.branch !== branch &&
+        !switchBranch &&
+        `${name} follows the branch ${known.branch}. To deploy ${branch} in its place, add --switch-branch. To deploy it as a copy, add --environment NAME`,
+      !known && this.#watchers.size >= REPOSITORIES_MAX && `The limit is ${REPOSITORIES_MAX} repositories. Remove one`,
+      previews !== undefined && rival && `${rival.record.name} already has the previews of ${project}. Omit --previews`,
+      hostKey !== undefined && !isSsh && '--host-key requires an SSH URL',
+      site && token === undefined && '--forge-url requires --token',
+      site && !site.protocol.startsWith('http') && '--forge-url must be an HTTPS URL',
+    ].find((text) => typeof text === 'string')
+    if (problem !== undefined) throw new DeployError('P2P_DEPLOY_INVALID', problem)
+
+    const remote: Remote = {
+      url: settings.url,
+      token,
+      deployKey: isSsh ? (known?.deployKey ?? generateDeployKey()) : undefined,
+      hostKeys: isSsh ? await hostKeysFor(url, hostKey, known, signal) : [],
+    }
+    const branches = await listBranches(remote, [branch], signal).catch((error: unknown) => {
+      // Nobody can have added a key that has yet to be shown.
+      if (!isSsh || !(error instanceof DeployError) || error.details['reason'] !== 'access') throw error
+    })
+    if (branches?.has(branch) === false)
+      throw refused(`The repository has no branch ${branch}. Push it, or choose another with --branch`)
+    const isChanged = token !== undefined && (newToken !== undefined || site !== undefined)
+    const forge = isChanged
+      ? await findForge(url, site ?? (known?.forge && siteOf(known.forge)), token, signal)
+      : known?.forge
+    if (isChanged && !forge && (site || !url.protocol.startsWith('http')))
+      throw refused(
+        "No API of GitHub, GitLab, Gitea or Bitbucket Cloud accepted the token. Check it, and give the forge's address with --forge-url",
+      )
+    // A removal may have been interrupted.
+    if (!known) await this.#deletePushes(name)
+    const webhookSecret = known?.webhookSecret ?? toBase64Url(random.bytes(32))
+    return { ...known, ...settings, ...remote, name, previews, forge, webhookSecret, by }
+  }
+
+  async #deletePushes(name: string): Promise<void> {
+    const { store } = this.#needs
+    for (const { value } of await store.range(branchKey('push', name))) {
+      const { branch } = parseJsonValue(value) as { branch: string }
+      await store.transact({ operations: pushDeletions(name, branch) })
+    }
+  }
+
+  /** Returns the latest revision that has succeeded since a push, or for an unchanged one, since the push that it repeats. */
+  #revisionAfter({ project, deployedAtMs, ...push }: Push): RevisionStatus | undefined {
+    const sinceMs = deployedAtMs ?? push.atMs
+    return this.#needs.projects.revisions(project).find(({ state, atMs }) => state === 'succeeded' && atMs > sinceMs)
+  }
+
+  #replacementOf(push: Push | undefined): string | undefined {
+    if (!push || push.state === 'waiting' || push.state === 'running') return undefined
+    if (push.state === 'failed' && !this.#revisionAfter(push)) return undefined
+    const { projects, operations } = this.#needs
+    const { project } = push
+    const fix = `until the next push that changes the project, or until you run: p2p repos deploy ${project}`
+    if (push.isSkipped && push.digest === undefined)
+      return `${push.commit.slice(0, 7)} was skipped, as its message asks. It is not deployed ${fix}`
+    if (projects.servicesOf(project).length === 0) return `The project stays removed ${fix}`
+    const revision = this.#revisionAfter(push)
+    if (!revision) {
+      const running = projects.get(project)?.revision
+      // A rollback of one service creates no revision, but may restore an earlier one exactly.
+      const latest = projects.revisions(project).find(({ state }) => state === 'succeeded')
+      if (running?.differingServices.length === 0 && latest && running.number < latest.number)
+        return `Revision ${running.number}, restored by hand, has replaced the last push. It stays ${fix}`
+      // A revision ignores the count.
+      const sinceMs = push.deployedAtMs ?? push.atMs
+      const scaled = operations
+        .list()
+        .filter(
+          ({ kind, subject, state, atMs }) =>
+            kind === 'scale' && subject === project && state === 'succeeded' && atMs > sinceMs,
+        )
+      const changed = [
+        ...new Set([...(running?.differingServices ?? []), ...scaled.flatMap(({ service }) => service ?? [])]),
+      ]
+      return changed.length > 0 ? `The change of ${changed.join(', ')} by hand stays ${fix}` : undefined
+    }
+    const { number, rollbackTo } = revision
+    const kind = rollbackTo === undefined ? 'a deploy by hand' : `a rollback to revision ${rollbackTo}`
+    return `Revision ${number}, ${kind}, has replaced the last push. It stays ${fix}`
+  }
+
+  #require(name: string): RepositoryWatcher {
+    const watcher = this.#watchers.get(name)
+    if (watcher) return watcher
+    throw new DeployError('P2P_DEPLOY_UNKNOWN_REPOSITORY', `${name} has no repository. List them with: p2p repos`)
+  }
+
+  #statusOf({ record, heads, failure, pushes, statusError }: RepositoryWatcher): RepositoryStatus {
+    const { name, url, project, branch, environment, path, previews, deployKey, hostKeys, forge, by } = record
+    const all = [...pushes.values()].map(statusOfPush)
+    return {
+      name,
+      url,
+      project,
+      branch,
+      environment,
+      path,
+      previews,
+      by,
+      statusError,
+      state: failure ? 'unreachable' : heads ? 'connected' : 'unknown',
+      error: failure?.message,
+      head: heads?.commits.get(branch),
+      checkedAtMs: heads?.atMs,
+      lastPush: all.find((push) => push.branch === branch),
+      replacedBy: this.#replacementOf(pushes.get(branch)),
+      previewPushes: all.filter((push) => push.branch !== branch),
+      deployKey: deployKey && publicKeyLine(deployKey, `p2p-${name}`),
+      hostKeys: hostKeys.map((key) => `${key.split(' ')[0]} ${fingerprintOf(key)}`),
+      forge: forge?.kind,
+      webhookUrl: `${this.#needs.publicUrl()}/api/repos/${name}/webhook`,
+    }
+  }
+}
+
+function pushDeletions(name: string, branch: string): StoreWrite[] {
+  return (['push', 'push-log'] as const).map((kind) => ({ type: 'delete', key: branchKey(kind, name, branch) }))
+}
+
+/** Keys that are pinned change only if the admin names the new one. */
+async function hostKeysFor(
+  url: URL,
+  expected: string | undefined,
+  known: RepositoryRecord | undefined,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  if (known && expected === undefined) return known.hostKeys
+  const presented = await scanHostKeys(url, signal)
+  const keys = presented.filter((key) => expected === undefined || fingerprintOf(key) === expected)
+  if (keys.length > 0) return keys
+  const found = presented.map(fingerprintOf).join(', ')
+  throw refused(`${url.host} does not have the host key ${expected}, but ${found}. Check the URL and --host-key`)
+}
+
+function refused(message: string): DeployError {
+  return new DeployError('P2P_DEPLOY_REFUSED', message)
+}

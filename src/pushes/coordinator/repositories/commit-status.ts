@@ -1,0 +1,31 @@
+import type { Push } from '../../plan/pushes.ts'
+import type { CommitStatus } from './forge.ts'
+
+/**
+ * Words a push for its forge. Causes and warnings stay in the cluster, because a repository may be public.
+ * @param name of the repository
+ */
+export function commitStatusOf(name: string, push: Push, link: string): CommitStatus {
+  const { branch, commit, project, state, approval, isSkipped, message, warnings = [] } = push
+  // Readers paste the command into a shell.
+  const word = /^\w[\w./-]{0,50}$/.test(branch) ? branch : 'BRANCH'
+  const run = (command: string): string => `${command} ${name}${project === name ? '' : ` --branch ${word}`}`
+  const status = (shown: CommitStatus['state'], description: string): CommitStatus => ({
+    commit,
+    branch,
+    link,
+    description,
+    state: shown,
+    name: `p2p/${project}`,
+  })
+  if (state === 'running') return status('pending', `Deploying ${project}`)
+  if (state === 'failed' && approval)
+    return status('held', `Needs approval. Run: ${run('p2p repos approve')} --commit ${commit.slice(0, 7)}`)
+  if (state === 'failed') return status('failure', `Failed. For the cause, run: ${run('p2p repos log')}`)
+  if (isSkipped) return status('success', `Not deployed. ${message}`)
+  if (warnings.length === 0) return status('success', `Deployed ${project}`)
+  return status(
+    'success',
+    `Deployed with ${warnings.length === 1 ? 'a warning' : 'warnings'}. Run: ${run('p2p repos log')}`,
+  )
+}

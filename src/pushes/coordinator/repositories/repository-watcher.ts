@@ -1,0 +1,503 @@
+import { type ControlStore, getJson, jsonValue, parseJsonValue, type StoreWrite } from '../../../base/control-store.ts'
+import { cutText } from '../../../base/cut-text.ts'
+import { codeOf, DeployError, messageOf, RpcError } from '../../../base/errors.ts'
+import type { Logger } from '../../../base/log.ts'
+import type { Recovery } from '../../../base/recovery.ts'
+import type { Semaphore } from '../../../base/semaphore.ts'
+import { SerialQueue } from '../../../base/serial-queue.ts'
+import { type Clock, delay, type Timer } from '../../../base/time.ts'
+import { OutputTail } from '../../../deploy/agent/output-tail.ts'
+import { APPROVERS } from '../../../deploy/contract/deployment-schemas.ts'
+import type { Operations } from '../../../deploy/contract/operation.ts'
+import { previewNameOf, previewProjectOf, type Previews } from '../../contract/previews.ts'
+import type { Projects } from '../../../deploy/contract/project.ts'
+import { APPROVER_TEXTS, forPush } from '../../contract/push-text.ts'
+import type { ApprovePush, Approver, PushLog, PushStatus, PushVariables } from '../../contract/repository.ts'
+import {
+  afterAttempt,
+  type AttemptResult,
+  type Heads,
+  planPushes,
+  type Push,
+  type PushAction,
+  queued,
+} from '../../plan/pushes.ts'
+import { firstFailure } from '../../../deploy/coordinator/operations/operation-text.ts'
+import { commitStatusOf } from './commit-status.ts'
+import type { sendCommitStatus } from './forge.ts'
+import type { listBranches } from './git-remote.ts'
+import type { PushJob } from './push-job.ts'
+import { PushReview } from './push-review.ts'
+import { branchKey, type RepositoryRecord } from './repository-record.ts'
+
+export const POLL_MS = 30_000
+/** Interval between checks of an operation for which a push waits. */
+const WAIT_MS = 1_000
+/** At four bytes per character, a log still fits into one value of the store. */
+const LOG_LIMITS = { linesMax: 300, charactersMax: 500 } as const
+
+export interface WatcherNeeds {
+  clock: Clock
+  log: Logger
+  store: ControlStore
+  recovery: Pick<Recovery, 'pendingSinceMs'>
+  projects: Pick<Projects, 'get' | 'revisions' | 'servicesOf'>
+  operations: Pick<Operations, 'list'>
+  previews: Pick<Previews, 'list' | 'reserve' | 'remove' | 'settings'>
+  listBranches: typeof listBranches
+  sendCommitStatus: typeof sendCommitStatus
+  runJob: (job: PushJob) => Promise<AttemptResult>
+  /** Creates a service account that only this leader knows. */
+  lendToken: (name: string, rights: 'deploy' | 'previews', project: string) => { token: string; revoke: () => void }
+  pushVariables: (project: string, isPreview: boolean) => PushVariables
+  /** Returns the origin of the dashboard and the API, as others reach them. */
+  publicUrl: () => string
+  /** Returns the URL of a host. */
+  hostUrl: (host: string) => string
+}
+
+/** Limits the work of all repositories. Previews have their own limit, so that they never delay production. */
+export type Turns = Record<'polls' | 'deploys' | 'previews', Semaphore>
+
+/** Polls one repository, and performs the actions of {@link planPushes}. */
+export class RepositoryWatcher {
+  record: RepositoryRecord
+  /** From the last poll, if that succeeded. */
+  heads: Heads | undefined
+  failure: { message: string; sinceMs: number } | undefined
+  statusError: string | undefined
+  readonly #needs: WatcherNeeds
+  readonly #turns: Turns
+  readonly #otherBranches: (record: RepositoryRecord) => string[]
+  readonly #pushes = new Map<string, Push>()
+  readonly #logs = new Map<string, OutputTail>()
+  readonly #reviews = new Map<string, PushReview>()
+  /** The commit of each branch whose deploy a user has asked for. Its job may already have begun. */
+  readonly #requested = new Map<string, string>()
+  readonly #active = new Map<string, Promise<void>>()
+  readonly #polls = new SerialQueue()
+  readonly #writes = new SerialQueue()
+  readonly #reports = new SerialQueue()
+  readonly #stopped = new AbortController()
+  #nextPoll: Promise<void> | undefined
+  #hasNextReport = false
+  #timer: Timer | undefined
+
+  /** @param otherBranches returns the branches that deploy the project's environments, and therefore get no preview */
+  constructor(
+    needs: WatcherNeeds,
+    turns: Turns,
+    record: RepositoryRecord,
+    otherBranches: (record: RepositoryRecord) => string[],
+  ) {
+    this.#otherBranches = otherBranches
+    this.#needs = needs
+    this.#turns = turns
+    this.record = record
+  }
+
+  get pushes(): ReadonlyMap<string, Push> {
+    return this.#pushes
+  }
+
+  async start(firstPollMs: number): Promise<void> {
+    for (const { value } of await this.#needs.store.range(branchKey('push', this.record.name))) {
+      const push = parseJsonValue(value) as Push
+      this.#pushes.set(push.branch, push)
+    }
+    this.#timer = this.#needs.clock.after(firstPollMs, () => void this.poll())
+  }
+
+  /** Applies new settings for the same branch. */
+  update(record: RepositoryRecord): void {
+    // A new token may be allowed to send the statuses that the forge has refused.
+    if (this.statusError !== undefined)
+      for (const [branch, push] of this.#pushes) this.#pushes.set(branch, { ...push, isReported: false })
+    this.record = record
+    this.heads = undefined
+  }
+
+  /** Kills the jobs. An operation that one of them has begun continues. */
+  async stop(): Promise<void> {
+    this.#stopped.abort(new Error('the repository is no longer watched'))
+    this.#timer?.cancel()
+    await Promise.all([this.#polls.settled, this.#reports.settled, ...this.#active.values()])
+    await this.#writes.settled
+  }
+
+  /** Resolves after a poll that began after this call. Calls share a poll that has yet to begin. Never rejects. */
+  poll(): Promise<void> {
+    return (this.#nextPoll ??= this.#polls.run(() => {
+      this.#nextPoll = undefined
+      return this.#poll()
+    }))
+  }
+
+  /** Queues the head of a branch, even if it was deployed before or would be skipped. @throws {DeployError} */
+  async redeploy(branch: string): Promise<void> {
+    const commit = await this.#headOf(branch)
+    this.#requested.set(branch, commit)
+    // A running deploy is not repeated.
+    if (!this.#active.has(branch)) this.#begin({ kind: 'queue', branch, commit })
+    await this.#writes.settled
+  }
+
+  /** @throws {P2PError} unless the push that the user has seen is still the branch's head, and they may approve it */
+  async approve(seen: ApprovePush, { by, rank }: { by: string; rank: Approver }): Promise<void> {
+    const { branch = this.record.branch } = seen
+    const head = await this.#headOf(branch)
+    const push = this.#pushes.get(branch)
+    const refused = (cause: string): DeployError =>
+      new DeployError('P2P_DEPLOY_REFUSED', `Nothing was approved: ${cause}`)
+    if (!head.startsWith(seen.commit))
+      throw refused(
+        `the newest commit of ${branch} is ${head.slice(0, 7)}, not ${seen.commit.slice(0, 7)}. Review that push instead`,
+      )
+    if (push?.commit !== head || !push.approval || this.#active.has(branch))
+      throw refused(`${head.slice(0, 7)} is not waiting for approval. See its state with: p2p repos`)
+    if ((seen.atMs ?? push.atMs) !== push.atMs) throw refused('the push was planned again. Review its new plan')
+    const { approver } = push.approval
+    if (APPROVERS.indexOf(rank) < APPROVERS.indexOf(approver))
+      throw new RpcError(
+        'P2P_RPC_ACCESS_DENIED',
+        `Only ${APPROVER_TEXTS[approver]} may approve this push. Ask one, or push a commit without that change`,
+      )
+    const approved = [...(push.approved ?? []), ...(push.questions ?? [])]
+    const next = queued({ ...push, atMs: this.#needs.clock.wallMs() }, push)
+    const saved = this.#save(branch, { ...next, approved, approvedBy: by, isRequested: true }, null)
+    this.#track(branch, saved)
+    await saved
+  }
+
+  /** Returns the review of the job that signs in as this caller. */
+  reviewOf(by: string): PushReview | undefined {
+    return this.#reviews.get(by)
+  }
+
+  /** Asks the repository for the commit of a branch that is deployed. @throws {DeployError} */
+  async #headOf(branch: string): Promise<string> {
+    await this.poll()
+    if (branch !== this.record.branch && !this.#pushes.has(branch) && !this.#active.has(branch))
+      throw this.#unknown(branch)
+    const commit = this.heads?.commits.get(branch)
+    if (commit !== undefined) return commit
+    throw new DeployError('P2P_DEPLOY_REFUSED', this.failure?.message ?? `The repository has no branch ${branch}`)
+  }
+
+  /** @param pollsFirst makes sure that a commit that was just pushed is known */
+  async log(branch: string, pollsFirst: boolean): Promise<PushLog> {
+    if (pollsFirst) {
+      await this.poll()
+      await this.#writes.settled
+    }
+    const push = this.#pushes.get(branch)
+    if (!push) throw this.#unknown(branch)
+    const key = branchKey('push-log', this.record.name, branch)
+    const { lines = [], total = 0 } =
+      this.#logs.get(branch) ?? (await getJson<PushLog['log']>(this.#needs.store, key)) ?? {}
+    return { push: statusOfPush(push), log: { lines: [...lines], total } }
+  }
+
+  #unknown(branch: string): DeployError {
+    const fix = this.failure?.message ?? 'Check that the branch exists and matches --branch or --previews'
+    const message = `${this.record.name} has no push to the branch ${branch}. ${fix}`
+    return new DeployError('P2P_DEPLOY_UNKNOWN_REPOSITORY', message)
+  }
+
+  async #poll(): Promise<void> {
+    const { clock, listBranches, recovery } = this.#needs
+    const { signal } = this.#stopped
+    if (signal.aborted) return
+    this.#timer?.cancel()
+    this.#timer = clock.after(POLL_MS, () => void this.poll())
+    // A restored state may name a repository that has since been disconnected.
+    if (recovery.pendingSinceMs !== undefined) return
+    const { record } = this
+    let message: string | undefined
+    try {
+      const patterns = [record.branch, ...(record.previews === undefined ? [] : [record.previews])]
+      const commits = await this.#turns.polls.run(() => listBranches(record, patterns, signal), signal)
+      // The listing may lack branches that the new settings need.
+      if (record !== this.record) return
+      for (const branch of this.#otherBranches(record)) if (branch !== record.branch) commits.delete(branch)
+      this.heads = { commits, atMs: clock.wallMs() }
+      if (!commits.has(record.branch))
+        message = `The repository has no branch ${record.branch}. Push it, or run p2p repos add with another --branch and --switch-branch`
+    } catch (error) {
+      this.heads = undefined
+      message = messageOf(error)
+    }
+    this.failure = message === undefined ? undefined : { message, sinceMs: this.failure?.sinceMs ?? clock.wallMs() }
+    this.#advance()
+    await this.#removeOrphans()
+  }
+
+  /** These previews have no push: their branch was deleted while the repository was disconnected, or has become the main one. */
+  async #removeOrphans(): Promise<void> {
+    const { previews, log } = this.#needs
+    const { record, heads } = this
+    if (!heads || record.previews === undefined) return
+    for (const { project, name, branch, state, runsAs } of previews.list()) {
+      if (project !== record.project || branch === undefined || state === 'removing') continue
+      if (branch !== record.branch && (heads.commits.has(branch) || this.#pushes.has(branch))) continue
+      await previews.remove(project, name, actorOf({ project: runsAs })).catch((error: unknown) => {
+        log.warning('Failed to remove a preview', { repository: record.name, branch, reason: messageOf(error) })
+      })
+    }
+  }
+
+  #advance(): void {
+    if (this.#stopped.signal.aborted) return
+    const active = new Set(this.#active.keys())
+    for (const action of planPushes(this.record, [...this.#pushes.values()], this.heads, active)) this.#begin(action)
+    this.#reportSoon()
+  }
+
+  #begin(action: PushAction): void {
+    this.#track(action.branch, this.#perform(action))
+  }
+
+  /** Work that fails is planned again after the next poll. */
+  #track(branch: string, work: Promise<void>): void {
+    const done = work.then(
+      () => {
+        this.#active.delete(branch)
+        this.#advance()
+      },
+      (error: unknown) => {
+        this.#active.delete(branch)
+        if (this.#stopped.signal.aborted) return
+        const fields = { repository: this.record.name, branch, reason: messageOf(error) }
+        this.#needs.log.warning('Failed to handle a push', fields)
+      },
+    )
+    this.#active.set(branch, done)
+  }
+
+  async #perform(action: PushAction): Promise<void> {
+    const { clock, previews } = this.#needs
+    const { name, project, branch: main } = this.record
+    const { branch } = action
+    if (action.kind === 'queue') {
+      const target = branch === main ? name : previewProjectOf(project, previewNameOf(branch))
+      const [{ commit }, earlier] = [action, this.#pushes.get(branch)]
+      // Connecting a repository asks for its first deploy.
+      const isRequested = this.#requested.get(branch) === commit || (branch === main && !earlier)
+      return this.#save(
+        branch,
+        { ...queued({ branch, commit, project: target, atMs: clock.wallMs() }, earlier), isRequested },
+        null,
+      )
+    }
+    const push = this.#pushes.get(branch) as Push
+    if (action.kind === 'deploy') return this.#deploy(push)
+    if (action.kind === 'resume')
+      return this.#finish(branch, { state: 'interrupted', message: 'The leader stopped during the deploy' })
+    const preview = previews.list().find((each) => each.runsAs === push.project && each.branch === branch)
+    if (preview && preview.state !== 'removing') await previews.remove(preview.project, preview.name, actorOf(push))
+    this.#requested.delete(branch)
+    await this.#save(branch, undefined, null)
+  }
+
+  async #deploy(waiting: Push): Promise<void> {
+    const { clock, projects, previews } = this.#needs
+    const { signal } = this.#stopped
+    const { branch, commit, project } = waiting
+    const isPreview = project !== this.record.name
+    const isBusy = (): boolean => this.#operationsOn(project).some(({ state }) => state === 'running')
+    while (isBusy()) await delay(clock, WAIT_MS, signal)
+    await this.#turns[isPreview ? 'previews' : 'deploys'].run(async () => {
+      if (this.heads?.commits.get(branch) !== commit || isBusy()) return
+      try {
+        if (isPreview) await previews.reserve(this.record.project, branch, actorOf(waiting))
+      } catch (error) {
+        if (!(error instanceof DeployError)) throw error
+        return this.#block(waiting, codeOf(error) === 'P2P_DEPLOY_BUSY' ? 'waiting' : 'failed', error.message)
+      }
+      const push: Push = {
+        ...waiting,
+        state: 'running',
+        message: undefined,
+        blockedAtMs: undefined,
+        isReported: false,
+        attempts: waiting.attempts + 1,
+        afterRevision: projects.revisions(project)[0]?.number ?? 0,
+        atMs: clock.wallMs(),
+      }
+      const log = new OutputTail(clock, LOG_LIMITS, () => {})
+      this.#logs.set(branch, log)
+      try {
+        await this.#save(branch, push)
+        this.#reportSoon()
+        await this.#finish(branch, await this.#runJob(push, isPreview, log))
+      } finally {
+        log.stop()
+        this.#logs.delete(branch)
+      }
+    }, signal)
+  }
+
+  async #runJob(push: Push, isPreview: boolean, log: OutputTail): Promise<AttemptResult> {
+    const { projects, previews, lendToken, pushVariables, runJob } = this.#needs
+    const { record } = this
+    const { branch, commit, project } = push
+    const { token, revoke } = isPreview
+      ? lendToken(accountOf(push), 'previews', record.project)
+      : lendToken(accountOf(push), 'deploy', project)
+    const choice = isPreview
+      ? { project: record.project, preview: previewNameOf(branch) }
+      : { project, environment: record.environment }
+    const maySkip = !push.isRequested
+    // A preview that has expired, or could not be seeded, gets another attempt with any push.
+    const isMissing =
+      isPreview &&
+      (projects.servicesOf(project).length === 0 ||
+        previews.list().some(({ runsAs, state }) => runsAs === project && state === 'failed'))
+    const review: PushReview = new PushReview(
+      {
+        lines: () => log.lines,
+        save: async (findings) => {
+          if (this.#reviews.get(actorOf(push)) !== review)
+            throw new DeployError('P2P_DEPLOY_REFUSED', 'The job has ended')
+          await this.#writes.run(() => this.#write(branch, { ...(this.#pushes.get(branch) as Push), ...findings }))
+        },
+      },
+      { push, maySkip: maySkip && !isMissing },
+    )
+    this.#reviews.set(actorOf(push), review)
+    const input = { token, variables: pushVariables(choice.project, isPreview), path: record.path, ...choice }
+    const lastRival = () => this.#operationsOn(project).find(({ by }) => by !== actorOf(push))?.id
+    const lastId = lastRival()
+    const result = await runJob({ remote: record, commit, input, log, maySkip, signal: this.#stopped.signal })
+      .catch((error: unknown): AttemptResult => ({ state: 'interrupted', message: messageOf(error) }))
+      .finally(revoke)
+    this.#reviews.delete(actorOf(push))
+    await this.#writes.settled
+    // The deploy may have been refused only because someone else was changing the project.
+    const hasRival = lastRival() !== lastId
+    return result.state === 'failed' && hasRival ? { ...result, state: 'interrupted' } : { ...result, ...review.result }
+  }
+
+  /** If the attempt created a revision, that decides the result, whatever became of the job. */
+  async #finish(branch: string, ofJob: AttemptResult): Promise<void> {
+    const { clock, projects, previews, log } = this.#needs
+    const { signal } = this.#stopped
+    const push = this.#pushes.get(branch) as Push
+    const { commit, project, afterRevision = 0 } = push
+    const find = () =>
+      projects.revisions(project).find(({ number, by }) => number > afterRevision && by === actorOf(push))
+    while (find()?.state === 'running') await delay(clock, WAIT_MS, signal)
+    signal.throwIfAborted()
+    const revision = find()
+    let result = ofJob
+    if (revision) {
+      // Seeding a preview may fail after its deploy.
+      const preview = previews.list().find(({ runsAs, state }) => runsAs === project && state === 'failed')
+      const state = revision.state === 'succeeded' && !preview ? 'succeeded' : 'failed'
+      const { steps = [], message: summary = ofJob.message } =
+        this.#operationsOn(project).find((operation) => operation.revision === revision.number) ?? {}
+      // The operation's message says what runs now, which a later rollback would make untrue.
+      const message = firstFailure(steps) ?? summary
+      const subject = ofJob.subject ?? revision.source?.subject
+      result = {
+        state,
+        subject,
+        revision: revision.number,
+        revisionAtMs: revision.atMs,
+        ...(state === 'failed' && { message: preview?.problem ?? message }),
+      }
+    }
+    // A preview whose first deploy was refused or skipped must not count towards the limit.
+    const empty = previews.list().find(({ runsAs, state }) => runsAs === project && state === 'waiting')
+    if (empty && (result.state === 'failed' || result.skip))
+      await previews.remove(empty.project, empty.name, actorOf(push))
+    const message = result.message && cutText(forPush(result.message), 1_000)
+    const next =
+      result.skip && this.#requested.get(branch) === commit
+        ? { ...queued(push, push), isRequested: true }
+        : afterAttempt(push, { ...result, message }, clock.wallMs())
+    if (next.state !== 'waiting' && this.#requested.get(branch) === commit) this.#requested.delete(branch)
+    const tail = this.#logs.get(branch)
+    await this.#save(branch, next, tail && { lines: tail.lines, total: tail.total })
+    log.info('Push ended', { project, branch, commit, state: next.state, reason: message })
+  }
+
+  /** The check costs no job, so it is repeated after every poll. */
+  async #block(push: Push, state: PushStatus['state'], message: string): Promise<void> {
+    const [blockedAtMs, atMs] = [this.heads?.atMs ?? 0, this.#needs.clock.wallMs()]
+    if (push.message === message) this.#pushes.set(push.branch, { ...push, blockedAtMs })
+    else await this.#save(push.branch, { ...push, state, message, blockedAtMs, atMs, isReported: false })
+  }
+
+  /** Newest first. */
+  #operationsOn(project: string): ReturnType<Operations['list']> {
+    return this.#needs.operations.list().filter(({ scope, subject }) => scope === 'project' && subject === project)
+  }
+
+  /** @param log replaces the stored log. `null` deletes it */
+  #save(branch: string, push: Push | undefined, log?: PushLog['log'] | null): Promise<void> {
+    return this.#writes.run(() => this.#write(branch, push, log))
+  }
+
+  async #write(branch: string, push: Push | undefined, log?: PushLog['log'] | null): Promise<void> {
+    const write = (key: string, value: unknown): StoreWrite =>
+      value ? { type: 'put', key, value: jsonValue(value) } : { type: 'delete', key }
+    const operations = [write(branchKey('push', this.record.name, branch), push)]
+    if (log !== undefined) operations.push(write(branchKey('push-log', this.record.name, branch), log))
+    await this.#needs.store.transact({ operations })
+    if (push) this.#pushes.set(branch, push)
+    else this.#pushes.delete(branch)
+  }
+
+  #reportSoon(): void {
+    if (this.#hasNextReport || !this.record.forge) return
+    this.#hasNextReport = true
+    void this.#reports.run(async () => {
+      this.#hasNextReport = false
+      try {
+        for (const push of this.#pushes.values())
+          if (!push.isReported && push.state !== 'waiting') await this.#report(push)
+      } catch (error) {
+        this.statusError = messageOf(error)
+      }
+    })
+  }
+
+  async #report(push: Push): Promise<void> {
+    const { previews, sendCommitStatus, publicUrl, hostUrl } = this.#needs
+    const { name, forge, token } = this.record
+    const { branch, project, state } = push
+    if (!forge || token === undefined) return
+    const preview = previews.list().find(({ runsAs, state: now }) => runsAs === project && now !== 'removing')
+    const [host] = state === 'succeeded' ? (preview?.hosts ?? []) : []
+    const link = host === undefined ? `${publicUrl()}/dashboard/projects/${preview ? project : name}` : hostUrl(host)
+    const status = commitStatusOf(name, push, link)
+    this.statusError = await sendCommitStatus(forge, token, status, this.#stopped.signal)
+    await this.#writes.run(async () => {
+      const now = this.#pushes.get(branch)
+      if (now?.commit === push.commit && now.state === state && now.atMs === push.atMs)
+        await this.#write(branch, { ...now, isReported: true })
+    })
+  }
+}
+
+/** Omits what only the leader needs. A question is shown once the job has ended. */
+export function statusOfPush({
+  digest: _digest,
+  questions: _questions,
+  approved: _approved,
+  deployed: _deployed,
+  deployedAtMs: _deployedAtMs,
+  ...push
+}: Push): PushStatus {
+  return push.state === 'running' ? { ...push, approval: undefined } : push
+}
+
+/** No user can have a name with a colon. */
+function accountOf({ project }: Pick<Push, 'project'>): string {
+  return `push:${project}`
+}
+
+function actorOf(push: Pick<Push, 'project'>): string {
+  return `person:${accountOf(push)}`
+}

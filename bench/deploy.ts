@@ -9,7 +9,7 @@ import { cpSync, mkdirSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { formatBytes } from '../src/base/bytes.ts'
+import { formatBytes } from '../src/base/binary/bytes.ts'
 import { startCluster } from '../test/e2e/support/cluster.ts'
 import { type Cleanup, makeHome, p2pRunner } from '../test/e2e/support/node-process.ts'
 

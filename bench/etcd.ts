@@ -8,7 +8,7 @@ import './support/prepare.ts'
 import { Agent, request } from 'node:http'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { put } from '../src/base/control-store.ts'
+import { put } from '../src/base/store/control-store.ts'
 import { CLIENT_SOCKET } from '../src/storage/etcd/endpoint.ts'
 import { readyKeyspace, Scope, stand, startMember } from '../test/etcd/support/etcd.ts'
 

@@ -4,7 +4,7 @@
  *   node --conditions=source bench/node-check.ts [--nodes 200] [--projects 64] [--rounds 7]
  */
 import { parseArgs } from 'node:util'
-import { NODE_FEATURES } from '../src/base/member.ts'
+import { NODE_FEATURES } from '../src/base/cluster/member.ts'
 import type { ArtifactFacts } from '../src/bundles/index.ts'
 import type { Deployment } from '../src/deploy/contract/deployment.ts'
 import { ClusterCheck } from '../src/machines/coordinator/cluster-check.ts'

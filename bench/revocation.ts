@@ -8,7 +8,7 @@ import './support/prepare.ts'
 import { once } from 'node:events'
 import { connect, type TLSSocket } from 'node:tls'
 import { parseArgs } from 'node:util'
-import type { TlsMaterial } from '../src/base/credentials.ts'
+import type { TlsMaterial } from '../src/base/secrets/credentials.ts'
 import { certifyWorker, openPeersOf } from '../test/e2e/support/certified-worker.ts'
 import { type Cleanup, freePort, makeHome, SHIPPED_SERVICES, p2p, startNode } from '../test/e2e/support/node-process.ts'
 

@@ -6,7 +6,7 @@
  */
 import './support/prepare.ts'
 import { parseArgs } from 'node:util'
-import { silentLogger } from '../src/base/log.ts'
+import { silentLogger } from '../src/base/logging/log.ts'
 import { systemClock, systemFiles, systemRandom } from '../src/platform/index.ts'
 import { createVault, resolveUnlock } from '../src/storage/index.ts'
 import { type Cleanup, freePort, makeHome, SHIPPED_SERVICES, p2p, startNode } from '../test/e2e/support/node-process.ts'

@@ -214,8 +214,9 @@ function onlyCommand({ name, usage, summary }: CommandEntry): Plugin {
   return {
     name: 'only-command',
     setup(pluginBuild) {
+      const [file] = globSync(`commands/*/${name}.ts`, { cwd: join(root, 'src/cli') })
       pluginBuild.onLoad({ filter: /cli[\\/]command-table\.ts$/ }, () => ({
-        contents: `import { register } from './commands/${name}.ts'
+        contents: `import { register } from ${JSON.stringify(`./${file}`)}
           export const COMMANDS = { Commands: [{ ...${JSON.stringify({ name, usage, summary })}, load: async () => ({ register }) }] }`,
       }))
       pluginBuild.onResolve(

@@ -2,7 +2,7 @@
 import { randomInt } from 'node:crypto'
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
-import { plural } from '../src/base/plural.ts'
+import { plural } from '../src/base/text/plural.ts'
 import { CONCURRENCY, runJob } from './test-jobs.ts'
 import { fileJob, filesOf } from './test-tiers.ts'
 

@@ -257,7 +257,10 @@ test('every source path in the documentation exists', () => {
 })
 
 /** Asynchronous helpers that every user of a control store needs. */
-const WAITING_FOR_STORE: ReadonlySet<string> = new Set(['src/base/control-store.ts', 'src/base/transact-steps.ts'])
+const WAITING_FOR_STORE: ReadonlySet<string> = new Set([
+  'src/base/store/control-store.ts',
+  'src/base/store/transact-steps.ts',
+])
 
 test('pure folders do not perform I/O, read the clock or wait', () => {
   const wrong: string[] = []

@@ -9,7 +9,7 @@ import {
   type sendUnaryData,
   type ServiceDefinition,
 } from '@grpc/grpc-js'
-import type { TlsMaterial } from '../../src/base/credentials.ts'
+import type { TlsMaterial } from '../../src/base/secrets/credentials.ts'
 import { measure } from './driver/measure.ts'
 import { type Load, MESSAGE } from './message.ts'
 import { serveSide } from './side.ts'

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
-import { type ControlStore, jsonValue } from '../../src/base/control-store.ts'
-import { transactSteps } from '../../src/base/transact-steps.ts'
+import { type ControlStore, jsonValue } from '../../src/base/store/control-store.ts'
+import { transactSteps } from '../../src/base/store/transact-steps.ts'
 
 const DAY_MS = 86_400_000
 /** The product's own limits, minus one so that another entry can still be added. */

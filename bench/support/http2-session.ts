@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { type ClientHttp2Session, connect } from 'node:http2'
 import { connect as connectTls } from 'node:tls'
-import type { TlsMaterial } from '../../src/base/credentials.ts'
+import type { TlsMaterial } from '../../src/base/secrets/credentials.ts'
 
 /**
  * Opens an HTTP/2 session to a local port with a client certificate. Skips the hostname check, because the server's certificate has no IP

@@ -1,6 +1,6 @@
 import type { Component } from '../base/component.ts'
 import { RpcError } from '../base/errors.ts'
-import type { Logger } from '../base/log.ts'
+import type { Logger } from '../base/logging/log.ts'
 import { PORT_FORWARD_PROTOCOL } from '../gateway/index.ts'
 import type { FallbackHandler, UpgradeHandler } from '../transport/index.ts'
 import { createChangeFeed } from './server/change-feed.ts'

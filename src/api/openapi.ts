@@ -1,6 +1,6 @@
 import { HEALTH } from './cluster/schemas.ts'
 import { RPC_QUERY } from './services/requests.ts'
-import { SCHEMA_DOCS } from '../base/schema-docs.ts'
+import { SCHEMA_DOCS } from '../base/json/schema-docs.ts'
 import { STATUS_CODES } from 'node:http'
 import swagger, { type SwaggerTransform } from '@fastify/swagger'
 import fastify from 'fastify'

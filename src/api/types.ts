@@ -38,8 +38,8 @@ import type * as services from './services/schemas.ts'
 import type * as timeline from './timeline/schemas.ts'
 
 export type { ApiQuery, ApiResult, ApiRoute, CallArguments, CallOptions, RouteSchemas } from './route-types.ts'
-export type { UserRole } from '../base/identity.ts'
-export type { LogLevel } from '../base/log.ts'
+export type { UserRole } from '../base/cluster/identity.ts'
+export type { LogLevel } from '../base/logging/log.ts'
 
 export type ClusterNode = z.infer<typeof cluster.CLUSTER_NODE>
 export type ClusterNodes = z.infer<typeof cluster.CLUSTER_NODES>

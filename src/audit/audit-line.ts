@@ -1,5 +1,5 @@
 import { createHmac, timingSafeEqual } from 'node:crypto'
-import type { AuditRecord } from '../base/audit.ts'
+import type { AuditRecord } from '../base/logging/audit.ts'
 
 /** Maximum line length accepted when reading. Written lines are much shorter, because their strings are truncated. */
 export const LINE_BYTES_MAX = 8_192

@@ -1,4 +1,4 @@
-import type { AuditQuery, AuditRecord } from '../base/audit.ts'
+import type { AuditQuery, AuditRecord } from '../base/logging/audit.ts'
 import { type AuditDirectory, listAuditFiles, readLines } from './audit-files.ts'
 
 /** Parses a line. Returns undefined if the line is malformed. */

@@ -8,11 +8,11 @@ import type {
   AuditRecord,
   AuditTrail,
   AuditVerdict,
-} from '../base/audit.ts'
+} from '../base/logging/audit.ts'
 import type { Component } from '../base/component.ts'
 import { messageOf, StorageError } from '../base/errors.ts'
-import { Listeners } from '../base/listeners.ts'
-import type { Logger } from '../base/log.ts'
+import { Listeners } from '../base/async/listeners.ts'
+import type { Logger } from '../base/logging/log.ts'
 import { type Clock, MINUTE_MS, type Timer } from '../base/time.ts'
 import { StoredAuditCopies } from './audit-copies.ts'
 import { decodeLine } from './audit-line.ts'

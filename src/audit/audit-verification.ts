@@ -1,4 +1,4 @@
-import type { AuditRecord, AuditVerdict } from '../base/audit.ts'
+import type { AuditRecord, AuditVerdict } from '../base/logging/audit.ts'
 import { type AuditLocation, listAuditFiles, readLines } from './audit-files.ts'
 import { decodeLine, FIRST_MAC } from './audit-line.ts'
 

@@ -1,5 +1,5 @@
 import { isAbsolute, win32 } from 'node:path'
-import { isWithin } from '../base/is-within.ts'
+import { isWithin } from '../base/system/is-within.ts'
 import type { Permissions } from '../service/contract/permissions.ts'
 
 /** The permissions that a service gets if it does not request any. */

@@ -1,5 +1,5 @@
 import type { Component } from '../base/component.ts'
-import type { Logger } from '../base/log.ts'
+import type { Logger } from '../base/logging/log.ts'
 import type { Clock } from '../base/time.ts'
 import type { Cache } from './cache.ts'
 import { MemoryStore } from './memory-store.ts'

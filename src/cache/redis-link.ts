@@ -1,6 +1,6 @@
-import { backoffMs } from '../base/backoff.ts'
+import { backoffMs } from '../base/async/backoff.ts'
 import { messageOf } from '../base/errors.ts'
-import type { Logger } from '../base/log.ts'
+import type { Logger } from '../base/logging/log.ts'
 import { type Clock, type Timer, withDeadline } from '../base/time.ts'
 import { openRedisClient, type RedisClient } from './redis-client.ts'
 import { tryCommands } from './redis-probe.ts'

@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
 import { messageOf } from '../base/errors.ts'
-import { tryParseJson } from '../base/parse-json.ts'
+import { tryParseJson } from '../base/json/parse-json.ts'
 import { ADDRESS_PREFIX } from './address.ts'
 import { type SharedServer, VALUE_BYTES_MAX } from './cache.ts'
 import { isRefusal, type RedisClient } from './redis-client.ts'

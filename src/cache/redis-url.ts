@@ -1,5 +1,5 @@
 import { CacheError } from '../base/errors.ts'
-import { redisUrlProblem } from '../base/redis-url.ts'
+import { redisUrlProblem } from '../base/net/redis-url.ts'
 
 const FORM = 'redis[s]://[[user]:password@]host[:port][/database]'
 

@@ -1,4 +1,4 @@
-import { SharedTask } from '../base/shared-task.ts'
+import { SharedTask } from '../base/async/shared-task.ts'
 
 type Compute = (signal: AbortSignal, isCurrent: () => boolean) => Promise<string | undefined>
 

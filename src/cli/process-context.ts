@@ -1,7 +1,7 @@
 import { homedir } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
 import { messageOf } from '../base/errors.ts'
-import { explainSystemError } from '../base/system-errors.ts'
+import { explainSystemError } from '../base/system/system-errors.ts'
 import type { CliContext, Interruption } from '../client/context.ts'
 
 /** Time for a command that has just printed its result to set its exit code, so that a closed pipe does not turn a failure into a success. */

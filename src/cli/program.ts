@@ -1,6 +1,6 @@
 import { Command, type CommandUnknownOpts, Help } from '@commander-js/extra-typings'
 import { VERSION } from '../base/version.ts'
-import { register as registerRun } from './commands/run.ts'
+import { register as registerRun } from './commands/machines/run.ts'
 import type { CliContext } from '../client/context.ts'
 import { addHelp } from './help.ts'
 import type { ActionWrapper } from '../client/options.ts'

@@ -1,6 +1,6 @@
 import { CommanderError, type CommandUnknownOpts } from '@commander-js/extra-typings'
 import { codeOf, messageOf, P2PError } from '../base/errors.ts'
-import { explainSystemError } from '../base/system-errors.ts'
+import { explainSystemError } from '../base/system/system-errors.ts'
 import type { CliContext } from '../client/context.ts'
 import type { ActionWrapper } from '../client/options.ts'
 import { styler } from '../client/terminal/style.ts'
@@ -109,7 +109,7 @@ async function refuseUnknownCommand(program: CommandUnknownOpts, argv: readonly 
     const next = current.commands.find((command) => command.name() === word)
     if (!next && current.registeredArguments.length > 0) return
     if (!next) {
-      const { didYouMean } = await import('../base/did-you-mean.ts')
+      const { didYouMean } = await import('../base/text/did-you-mean.ts')
       const suggestion = didYouMean(
         word,
         current.commands.map((command) => command.name()),

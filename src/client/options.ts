@@ -1,5 +1,5 @@
 import { type Command, InvalidArgumentError, Option, type OptionValues } from '@commander-js/extra-typings'
-import { DEPLOYED_SERVICE } from '../base/bounds.ts'
+import { DEPLOYED_SERVICE } from '../base/services/bounds.ts'
 import type { CliContext } from './context.ts'
 import { OUTPUT_FORMATS } from './terminal/show.ts'
 

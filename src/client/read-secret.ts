@@ -1,6 +1,6 @@
 import { createReadStream } from 'node:fs'
 import { CliError, codeOf, messageOf } from '../base/errors.ts'
-import { encodingFault } from '../base/text-encoding.ts'
+import { encodingFault } from '../base/text/text-encoding.ts'
 import type { CliContext } from './context.ts'
 
 const SECRET_BYTES_MAX = 64 * 1_024

@@ -1,8 +1,8 @@
 import { readFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { CliError, messageOf } from '../base/errors.ts'
-import { systemCode } from '../base/system-errors.ts'
-import { decodeText } from '../base/text-encoding.ts'
+import { systemCode } from '../base/system/system-errors.ts'
+import { decodeText } from '../base/text/text-encoding.ts'
 import type { CliContext } from './context.ts'
 
 /** Reads a text file named by the user. @throws {CliError} P2P_CLI_USAGE if it is unreadable or not text */

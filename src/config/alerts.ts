@@ -1,6 +1,6 @@
 import { z } from 'zod'
-import { isLoopback } from '../base/is-loopback.ts'
-import { isWebhookUrl } from '../base/webhook-url.ts'
+import { isLoopback } from '../base/net/is-loopback.ts'
+import { isWebhookUrl } from '../base/net/webhook-url.ts'
 import { PATH } from './path.ts'
 
 const ADDRESS = z

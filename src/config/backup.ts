@@ -1,7 +1,7 @@
 import { z } from 'zod'
-import { isNodeId } from '../base/identity.ts'
-import { isLoopback } from '../base/is-loopback.ts'
-import { percentDecode } from '../base/percent-decode.ts'
+import { isNodeId } from '../base/cluster/identity.ts'
+import { isLoopback } from '../base/net/is-loopback.ts'
+import { percentDecode } from '../base/text/percent-decode.ts'
 import { parseDuration } from './duration.ts'
 import { PATH } from './path.ts'
 

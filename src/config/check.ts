@@ -1,7 +1,7 @@
-import { didYouMean } from '../base/did-you-mean.ts'
-import { isLoopback } from '../base/is-loopback.ts'
-import { ENGINE_LABEL } from '../base/member.ts'
-import { redisUrlProblem } from '../base/redis-url.ts'
+import { didYouMean } from '../base/text/did-you-mean.ts'
+import { isLoopback } from '../base/net/is-loopback.ts'
+import { ENGINE_LABEL } from '../base/cluster/member.ts'
+import { redisUrlProblem } from '../base/net/redis-url.ts'
 import type { ConfigIssue, Place } from './issue.ts'
 import { REMOVED_KEYS } from './removed-keys.ts'
 import {

@@ -13,7 +13,7 @@ import {
   type Scalar,
   visit,
 } from 'yaml'
-import { keepsDigits, lostDigits } from '../base/exact-number.ts'
+import { keepsDigits, lostDigits } from '../base/json/exact-number.ts'
 import { jsonErrorIn, sentence } from './yaml-source.ts'
 
 /** Limits on aliases, each of which costs a search of the file and may stand for any number of values. */

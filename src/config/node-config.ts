@@ -1,7 +1,7 @@
 import type { S3Address } from './backup.ts'
-import type { LogLevel } from '../base/log.ts'
-import type { Grant, NodeId, NodeRole, UserRole } from '../base/identity.ts'
-import type { InterfaceKind } from '../base/interface-fact.ts'
+import type { LogLevel } from '../base/logging/log.ts'
+import type { Grant, NodeId, NodeRole, UserRole } from '../base/cluster/identity.ts'
+import type { InterfaceKind } from '../base/net/interface-fact.ts'
 
 /** A backup destination. `name` is the value as written in the config file. */
 export type BackupTarget =

@@ -1,5 +1,5 @@
 import { dirname, isAbsolute, resolve } from 'node:path'
-import type { NodePaths } from '../base/node-paths.ts'
+import type { NodePaths } from '../base/system/node-paths.ts'
 import type { NodeConfig } from './node-config.ts'
 
 /** Lists every path that the configuration names, so that it can be hidden from services. */

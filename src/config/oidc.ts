@@ -1,9 +1,9 @@
 import { z } from 'zod'
-import { USER_ROLES } from '../base/identity.ts'
+import { USER_ROLES } from '../base/cluster/identity.ts'
 import { HTTPS_URL } from './https-url.ts'
 import { PATH } from './path.ts'
-import { isServiceName } from '../base/service-name.ts'
-import { MEMBER_PROJECTS_MAX } from '../base/account-rules.ts'
+import { isServiceName } from '../base/services/service-name.ts'
+import { MEMBER_PROJECTS_MAX } from '../base/secrets/account-rules.ts'
 
 const CLAIM = z.string().min(1).max(128)
 

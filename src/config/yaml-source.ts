@@ -12,7 +12,7 @@ import {
   visit,
   type YAMLError,
 } from 'yaml'
-import { findJsonError, type JsonSyntaxError, MISSING_COMMA } from '../base/json-text.ts'
+import { findJsonError, type JsonSyntaxError, MISSING_COMMA } from '../base/json/json-text.ts'
 import type { ConfigIssue, Place } from './issue.ts'
 
 /** Maximum length of a file, in characters. */

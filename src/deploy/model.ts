@@ -1,8 +1,8 @@
 import type { ArtifactDigest } from '../bundles/contract/artifact.ts'
 import type { DataMove, Deployment } from './contract/deployment.ts'
 import type { LeaseReport } from './contract/node-report.ts'
-import type { NodeId } from '../base/identity.ts'
-import type { UsePermit } from '../base/uses.ts'
+import type { NodeId } from '../base/cluster/identity.ts'
+import type { UsePermit } from '../base/services/uses.ts'
 import type { Replication } from '../databases/contract/replication.ts'
 
 export type { AssignmentReport, LeaseReport, MoveProgress, PlanReport, UnusedData } from './contract/node-report.ts'

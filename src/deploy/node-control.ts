@@ -1,4 +1,4 @@
-import type { NodeId } from '../base/identity.ts'
+import type { NodeId } from '../base/cluster/identity.ts'
 import type { Call, Caller } from '../service/index.ts'
 
 /** Maximum time that a user waits for a service to start or stop. The service's own timeouts may be longer. */

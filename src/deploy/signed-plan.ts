@@ -1,5 +1,5 @@
-import { fromBase64Url, toBase64Url, utf8 } from '../base/bytes.ts'
-import type { NodeSigner, NodeVerifier } from '../base/credentials.ts'
+import { fromBase64Url, toBase64Url, utf8 } from '../base/binary/bytes.ts'
+import type { NodeSigner, NodeVerifier } from '../base/secrets/credentials.ts'
 import type { NodePlan } from './model.ts'
 
 /** A signed node plan, as it is sent and stored. It keeps the exact text that was signed. */

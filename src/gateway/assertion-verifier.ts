@@ -1,6 +1,6 @@
 import { errors, importJWK, type JWK, type JWTVerifyGetKey, jwtVerify } from 'jose'
 import { LRUCache } from 'lru-cache'
-import { isUserRole } from '../base/identity.ts'
+import { isUserRole } from '../base/cluster/identity.ts'
 import type { Clock } from '../base/time.ts'
 import { type Assertion, ASSERTION_TYPE } from './contract/assertion.ts'
 

@@ -1,4 +1,4 @@
-import { percentDecode } from '../base/percent-decode.ts'
+import { percentDecode } from '../base/text/percent-decode.ts'
 import type { GatewayAdmin } from './contract/gateway-admin.ts'
 import { httpsPortOf } from './https-port.ts'
 

@@ -1,4 +1,4 @@
-import type { UserRole } from '../base/identity.ts'
+import type { UserRole } from '../base/cluster/identity.ts'
 import type { GatewayPlan, Host } from './contract/gateway-admin.ts'
 import { formatHost } from './host-name.ts'
 import { mayBeBelow, readPath } from './path-readings.ts'

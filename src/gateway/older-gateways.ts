@@ -1,4 +1,4 @@
-import type { NodeId } from '../base/identity.ts'
+import type { NodeId } from '../base/cluster/identity.ts'
 import type { Host } from './contract/gateway-admin.ts'
 import { formatHost } from './host-name.ts'
 import { HostTable } from './host-table.ts'

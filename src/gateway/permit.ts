@@ -1,4 +1,4 @@
-import { fromBase64Url, toBase64Url, utf8 } from '../base/bytes.ts'
+import { fromBase64Url, toBase64Url, utf8 } from '../base/binary/bytes.ts'
 import type { NodeSigner, NodeVerifier } from '../deploy/index.ts'
 
 /** Domain separation prefix, because the same key also signs other data. */

@@ -1,8 +1,8 @@
 import { dirname } from 'node:path'
-import { type ControlStore, getJson, jsonValue, parseJsonValue } from '../base/control-store.ts'
+import { type ControlStore, getJson, jsonValue, parseJsonValue } from '../base/store/control-store.ts'
 import { messageOf } from '../base/errors.ts'
 import type { Files } from '../base/files.ts'
-import { transactSteps } from '../base/transact-steps.ts'
+import { transactSteps } from '../base/store/transact-steps.ts'
 import type { GatewayPlan, HostCertificate } from './contract/gateway-admin.ts'
 
 const PLAN = 'gateway/plan/main'

@@ -1,6 +1,6 @@
 import type { Component } from '../base/component.ts'
-import type { NodeIdentity } from '../base/identity.ts'
-import type { Membership } from '../base/member.ts'
+import type { NodeIdentity } from '../base/cluster/identity.ts'
+import type { Membership } from '../base/cluster/member.ts'
 import type { Random } from '../base/random.ts'
 import type { Clock } from '../base/time.ts'
 import { RpcError } from '../base/errors.ts'

@@ -1,6 +1,6 @@
 import { BlockList, isIP, isIPv4 } from 'node:net'
-import type { InterfaceFact, InterfaceKind } from '../base/interface-fact.ts'
-import { ADDRESSES_MAX } from '../base/member.ts'
+import type { InterfaceFact, InterfaceKind } from '../base/net/interface-fact.ts'
+import { ADDRESSES_MAX } from '../base/cluster/member.ts'
 import { formatHostPort, parseHostPort } from '../transport/index.ts'
 
 export interface LocalAddressOptions {

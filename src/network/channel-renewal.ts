@@ -1,7 +1,7 @@
 import { messageOf } from '../base/errors.ts'
-import type { NodeId } from '../base/identity.ts'
-import type { Logger } from '../base/log.ts'
-import type { PeerChannel } from '../base/peer.ts'
+import type { NodeId } from '../base/cluster/identity.ts'
+import type { Logger } from '../base/logging/log.ts'
+import type { PeerChannel } from '../base/cluster/peer.ts'
 import { type Clock, delay } from '../base/time.ts'
 import type { MovablePeers } from '../transport/index.ts'
 

@@ -1,6 +1,6 @@
-import { backoffMs } from '../base/backoff.ts'
-import type { NodeId } from '../base/identity.ts'
-import type { Peers, PeerTarget } from '../base/peer.ts'
+import { backoffMs } from '../base/async/backoff.ts'
+import type { NodeId } from '../base/cluster/identity.ts'
+import type { Peers, PeerTarget } from '../base/cluster/peer.ts'
 import type { Random } from '../base/random.ts'
 import { type Clock, delay } from '../base/time.ts'
 

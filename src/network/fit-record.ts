@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
-import { ADDRESSES_MAX, type NodeRecord, SERVICES_MAX, type ServiceRecord } from '../base/member.ts'
-import { canonicalJson } from '../base/canonical-json.ts'
+import { ADDRESSES_MAX, type NodeRecord, SERVICES_MAX, type ServiceRecord } from '../base/cluster/member.ts'
+import { canonicalJson } from '../base/json/canonical-json.ts'
 import { LIMITS } from './swim/limits.ts'
 
 /**

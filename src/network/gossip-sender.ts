@@ -1,7 +1,7 @@
 import { messageOf } from '../base/errors.ts'
-import type { NodeId } from '../base/identity.ts'
-import type { Logger } from '../base/log.ts'
-import type { PeerChannel, Peers, PeerTarget } from '../base/peer.ts'
+import type { NodeId } from '../base/cluster/identity.ts'
+import type { Logger } from '../base/logging/log.ts'
+import type { PeerChannel, Peers, PeerTarget } from '../base/cluster/peer.ts'
 
 /** Maximum number of concurrent dials. Frames to additional peers are dropped; later gossip rounds make up for the loss. */
 const DIALS_MAX = 64

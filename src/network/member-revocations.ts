@@ -1,11 +1,11 @@
 import type { Component } from '../base/component.ts'
-import type { RevocationList } from '../base/credentials.ts'
+import type { RevocationList } from '../base/secrets/credentials.ts'
 import { messageOf } from '../base/errors.ts'
-import type { NodeId } from '../base/identity.ts'
-import { leadershipOf, mayLead } from '../base/leader.ts'
-import { Listeners } from '../base/listeners.ts'
-import type { Logger } from '../base/log.ts'
-import { isOnline, type Membership, type NodeRecord } from '../base/member.ts'
+import type { NodeId } from '../base/cluster/identity.ts'
+import { leadershipOf, mayLead } from '../base/cluster/leader.ts'
+import { Listeners } from '../base/async/listeners.ts'
+import type { Logger } from '../base/logging/log.ts'
+import { isOnline, type Membership, type NodeRecord } from '../base/cluster/member.ts'
 import { type Clock, delay } from '../base/time.ts'
 
 /** A worker's view of the certificates that the coordinators have revoked. */

@@ -1,7 +1,7 @@
 import { createPrivateKey, hash, type KeyObject, sign, verify, X509Certificate } from 'node:crypto'
 import { LRUCache } from 'lru-cache'
-import type { Credentials, NodeSigner, NodeVerifier, RevocationList, TlsMaterial } from '../base/credentials.ts'
-import { type NodeId, type NodeIdentity, parseSpiffeId } from '../base/identity.ts'
+import type { Credentials, NodeSigner, NodeVerifier, RevocationList, TlsMaterial } from '../base/secrets/credentials.ts'
+import { type NodeId, type NodeIdentity, parseSpiffeId } from '../base/cluster/identity.ts'
 import type { Clock } from '../base/time.ts'
 
 /** A verifier that remembers the certificates it has seen. */

@@ -1,8 +1,8 @@
 import { Buffer } from 'node:buffer'
 import { z } from 'zod'
-import { utf8 } from '../base/bytes.ts'
-import type { NodeSigner, NodeVerifier } from '../base/credentials.ts'
-import { isNodeId, ROLES } from '../base/identity.ts'
+import { utf8 } from '../base/binary/bytes.ts'
+import type { NodeSigner, NodeVerifier } from '../base/secrets/credentials.ts'
+import { isNodeId, ROLES } from '../base/cluster/identity.ts'
 import {
   ADDRESSES_MAX,
   type NodeRecord,
@@ -11,11 +11,11 @@ import {
   SEEDS_MAX,
   SERVICE_PORTS_MAX,
   SERVICES_MAX,
-} from '../base/member.ts'
-import { tryParseJson } from '../base/parse-json.ts'
-import { PAUSED_MAX } from '../base/planned-stop.ts'
-import { PATHS_MAX } from '../base/peer-paths.ts'
-import { canonicalJson } from '../base/canonical-json.ts'
+} from '../base/cluster/member.ts'
+import { tryParseJson } from '../base/json/parse-json.ts'
+import { PAUSED_MAX } from '../base/services/planned-stop.ts'
+import { PATHS_MAX } from '../base/cluster/peer-paths.ts'
+import { canonicalJson } from '../base/json/canonical-json.ts'
 import { LIMITS } from './swim/limits.ts'
 import type { RecordEnvelope, SignedRecord } from './swim/message.ts'
 

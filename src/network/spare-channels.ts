@@ -1,4 +1,4 @@
-import type { PeerChannel, ReleasablePeers } from '../base/peer.ts'
+import type { PeerChannel, ReleasablePeers } from '../base/cluster/peer.ts'
 import { type Random, shuffle } from '../base/random.ts'
 
 /**

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import type { Component } from '../base/component.ts'
-import { type ControlStore, getJson, jsonValue, put } from '../base/control-store.ts'
+import { type ControlStore, getJson, jsonValue, put } from '../base/store/control-store.ts'
 import { VERSION } from '../base/version.ts'
 import { nodePaths } from '../config/index.ts'
 import {

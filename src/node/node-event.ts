@@ -1,4 +1,4 @@
-import type { NodeRole } from '../base/identity.ts'
+import type { NodeRole } from '../base/cluster/identity.ts'
 
 /**
  * A node lifecycle event, which the CLI displays. If the node was started with an IPC channel (by `p2p local` or a test), it sends the event

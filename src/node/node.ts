@@ -1,4 +1,4 @@
-import { HTTP2_DEADLOCK, hasHttp2Deadlock } from '../base/node-version.ts'
+import { HTTP2_DEADLOCK, hasHttp2Deadlock } from '../base/system/node-version.ts'
 import { HAND_OVER_MS } from '../databases/agent/node-replicas.ts'
 import type { ServiceHost } from '../service/index.ts'
 import { protectFromOomKiller } from '../platform/os/index.ts'

@@ -9,8 +9,8 @@ import {
   signInFacts,
 } from '../api/index.ts'
 import { codeOf, RpcError } from '../base/errors.ts'
-import { isLeadershipDisputed, trackLeaderRecord } from '../base/leader.ts'
-import type { Member } from '../base/member.ts'
+import { isLeadershipDisputed, trackLeaderRecord } from '../base/cluster/leader.ts'
+import type { Member } from '../base/cluster/member.ts'
 import { withDeadline } from '../base/time.ts'
 import type { NodeConfig } from '../config/index.ts'
 import { contextOfNode } from '../service/index.ts'

@@ -1,5 +1,5 @@
-import type { Logger } from '../base/log.ts'
-import type { StalePart } from '../base/stale-part.ts'
+import type { Logger } from '../base/logging/log.ts'
+import type { StalePart } from '../base/system/stale-part.ts'
 import type { NodeConfig } from '../config/index.ts'
 import type { ReleaseControl } from '../upgrades/agent/release-control.ts'
 import type { ShimClient } from '../service/index.ts'

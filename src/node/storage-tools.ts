@@ -1,7 +1,7 @@
 import { basename } from 'node:path'
 import { StorageError } from '../base/errors.ts'
 import type { Files } from '../base/files.ts'
-import { silentLogger } from '../base/log.ts'
+import { silentLogger } from '../base/logging/log.ts'
 import type { NodeConfig } from '../config/index.ts'
 import { systemClock, systemFiles, systemRandom, trustSystemAuthorities } from '../platform/index.ts'
 import {

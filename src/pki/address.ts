@@ -1,5 +1,5 @@
 import { BlockList, isIP, SocketAddress } from 'node:net'
-import { isLoopback } from '../base/is-loopback.ts'
+import { isLoopback } from '../base/net/is-loopback.ts'
 
 /**
  * Returns the canonical form of an IP address: lower case, IPv6 compressed, IPv4-mapped IPv6 as IPv4.

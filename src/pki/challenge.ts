@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { get } from 'node:http'
-import { toBase64Url } from '../base/bytes.ts'
+import { toBase64Url } from '../base/binary/bytes.ts'
 import { canonicalAddress } from './address.ts'
 
 /** Default port of the challenge server. A node falls back to another port if this one is in use. */

@@ -1,5 +1,5 @@
 import { PkiError } from '../base/errors.ts'
-import { Semaphore } from '../base/semaphore.ts'
+import { Semaphore } from '../base/async/semaphore.ts'
 
 /**
  * Limits the number of running and queued requests. Excess requests are rejected with P2P_PKI_BUSY.

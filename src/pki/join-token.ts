@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
 import { hash, hkdfSync } from 'node:crypto'
-import { toHex } from '../base/bytes.ts'
+import { toHex } from '../base/binary/bytes.ts'
 import { PkiError } from '../base/errors.ts'
 
 /** Length of a join token's secret: 128 bits. */

@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer'
-import { toHex } from '../base/bytes.ts'
+import { toHex } from '../base/binary/bytes.ts'
 import { PkiError } from '../base/errors.ts'
 
 /** A secret that the coordinator writes to a file with mode 0600, for workers running as the same user on the same machine. */

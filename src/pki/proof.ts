@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto'
-import { toHex, utf8 } from '../base/bytes.ts'
-import type { NodeId, NodeRole } from '../base/identity.ts'
+import { toHex, utf8 } from '../base/binary/bytes.ts'
+import type { NodeId, NodeRole } from '../base/cluster/identity.ts'
 
 /** The values that a joining node's proof covers. They bind the proof to one connection, key, name and nonce. */
 export interface JoinFacts {

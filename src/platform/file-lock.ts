@@ -1,5 +1,5 @@
 import { closeSync, openSync } from 'node:fs'
-import { systemCode } from '../base/system-errors.ts'
+import { systemCode } from '../base/system/system-errors.ts'
 
 /** SQLITE_BUSY: "another connection holds a conflicting lock" (sqlite.org/rescode.html#busy). */
 const SQLITE_BUSY = 5

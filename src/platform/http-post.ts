@@ -2,7 +2,7 @@ import http, { type IncomingMessage } from 'node:http'
 import https from 'node:https'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
-import { retryAfterMsOf } from '../base/retry-after.ts'
+import { retryAfterMsOf } from '../base/net/retry-after.ts'
 
 /** Response of an HTTP server, with the beginning of its body. */
 export interface HttpPostResponse {

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { SocketAddress } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { platform } from 'node:process'
-import type { InterfaceFact } from '../base/interface-fact.ts'
+import type { InterfaceFact } from '../base/net/interface-fact.ts'
 import { lastKnown } from './last-known.ts'
 
 /** Linux device `type` values that indicate a tunnel: PPP, IPIP, IP6IP6, SIT, GRE, GRE6, and tun or WireGuard (linux/if_arp.h). */

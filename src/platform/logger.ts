@@ -1,6 +1,6 @@
-import { isLoggedError, loggedErrorText } from '../base/log-error.ts'
-import { escapeControls, redactFields, redactMessage } from '../base/log-redaction.ts'
-import type { LogEntry, LogFields, Logger, LogLevel } from '../base/log.ts'
+import { isLoggedError, loggedErrorText } from '../base/logging/log-error.ts'
+import { escapeControls, redactFields, redactMessage } from '../base/logging/log-redaction.ts'
+import type { LogEntry, LogFields, Logger, LogLevel } from '../base/logging/log.ts'
 import { type Logger as Pino, pino } from 'pino'
 
 /** Called synchronously and in order with every entry at or above the logger's level, so it must be fast. */

@@ -3,7 +3,7 @@ import { constants } from 'node:fs'
 import { platform } from 'node:process'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Files, OpenFile, OpenMode } from '../base/files.ts'
-import { systemCode } from '../base/system-errors.ts'
+import { systemCode } from '../base/system/system-errors.ts'
 import { acquireFileLock } from './file-lock.ts'
 
 const FILE_MODE = 0o600

@@ -1,4 +1,4 @@
-import { isServiceName } from '../base/service-name.ts'
+import { isServiceName } from '../base/services/service-name.ts'
 import {
   isNodeId,
   type NodeIdentity,
@@ -7,7 +7,7 @@ import {
   ROLES,
   type Subject,
   SUBJECT_FIELDS,
-} from '../base/identity.ts'
+} from '../base/cluster/identity.ts'
 import type { Call, CallRequest, CallTarget, ReceivedCall } from './call.ts'
 import type { Cancellation } from './cancellation.ts'
 

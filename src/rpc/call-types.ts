@@ -1,4 +1,4 @@
-import type { Logger } from '../base/log.ts'
+import type { Logger } from '../base/logging/log.ts'
 import type { Clock } from '../base/time.ts'
 import type { OutgoingHeader, ReceivedHeader } from './call-header.ts'
 import type { CallRequest } from './call.ts'

@@ -1,4 +1,4 @@
-import type { NodeId, NodeRole, Principal, Subject } from '../base/identity.ts'
+import type { NodeId, NodeRole, Principal, Subject } from '../base/cluster/identity.ts'
 import type { Cancellation } from './cancellation.ts'
 
 /** A method call's caller, deadline and trace context. */

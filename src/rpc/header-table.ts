@@ -1,5 +1,5 @@
-import { isSameSubject, type Principal } from '../base/identity.ts'
-import { recordOf, tryParseJson } from '../base/parse-json.ts'
+import { isSameSubject, type Principal } from '../base/cluster/identity.ts'
+import { recordOf, tryParseJson } from '../base/json/parse-json.ts'
 import { type HeaderEntry, HEADING, HEADING_HEADER_BYTES, type SharedHeader } from './compact-message.ts'
 import { parseCallHeader, quote, formatCallHeader } from './call-header.ts'
 

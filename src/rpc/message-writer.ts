@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
 import { P2PError } from '../base/errors.ts'
-import { flushSoon } from '../base/flush-queue.ts'
+import { flushSoon } from '../base/async/flush-queue.ts'
 import type { RawJson } from './raw-json.ts'
 import type { OutgoingHeader } from './call-header.ts'
 import {

@@ -1,4 +1,4 @@
-import type { Lanes } from '../base/peer.ts'
+import type { Lanes } from '../base/cluster/peer.ts'
 
 /**
  * Carries the messages of an {@link RpcConnection} intact, either to another node or to a service process. Small messages sent in

@@ -1,6 +1,6 @@
-import type { TransactionResult } from '../base/control-store.ts'
+import type { TransactionResult } from '../base/store/control-store.ts'
 import { codeOf, StorageError } from '../base/errors.ts'
-import { SerialQueue } from '../base/serial-queue.ts'
+import { SerialQueue } from '../base/async/serial-queue.ts'
 import type { Journal } from './journal.ts'
 import type { ChangeHistory } from './vault/change-history.ts'
 import { QUEUED_BYTES_MAX, QUEUED_TRANSACTIONS_MAX, TRANSACTION_BYTES_MAX } from './vault/limits.ts'

@@ -1,5 +1,5 @@
 import { basename, dirname, join } from 'node:path'
-import { utf8 } from '../base/bytes.ts'
+import { utf8 } from '../base/binary/bytes.ts'
 import type { Files } from '../base/files.ts'
 
 const IGNORE_FILE = '.gitignore'

@@ -1,7 +1,7 @@
 import { hkdfSync, pbkdf2 } from 'node:crypto'
 import { promisify } from 'node:util'
 import { assertNever } from '../base/assert.ts'
-import { toHex, utf8 } from '../base/bytes.ts'
+import { toHex, utf8 } from '../base/binary/bytes.ts'
 import { StorageError } from '../base/errors.ts'
 import type { Random } from '../base/random.ts'
 import {

@@ -1,7 +1,7 @@
 import { createDecipheriv, pbkdf2 } from 'node:crypto'
 import { promisify } from 'node:util'
-import { formatBytes, utf8 } from '../base/bytes.ts'
-import { type ControlStore, put } from '../base/control-store.ts'
+import { formatBytes, utf8 } from '../base/binary/bytes.ts'
+import { type ControlStore, put } from '../base/store/control-store.ts'
 import { StorageError } from '../base/errors.ts'
 import { checkPassword } from './key-derivation.ts'
 

@@ -1,8 +1,8 @@
 import type { Component } from '../base/component.ts'
-import { type ControlStore, getJson, jsonValue, parseJsonValue, put } from '../base/control-store.ts'
-import { Listeners } from '../base/listeners.ts'
-import type { Logger } from '../base/log.ts'
-import { type Recovery, RECOVERY_WORDS, type RecoverySource } from '../base/recovery.ts'
+import { type ControlStore, getJson, jsonValue, parseJsonValue, put } from '../base/store/control-store.ts'
+import { Listeners } from '../base/async/listeners.ts'
+import type { Logger } from '../base/logging/log.ts'
+import { type Recovery, RECOVERY_WORDS, type RecoverySource } from '../base/cluster/recovery.ts'
 import type { Clock } from '../base/time.ts'
 import type { VaultState } from './vault/state.ts'
 

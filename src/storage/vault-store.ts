@@ -1,4 +1,4 @@
-import type { ChangeEvent, ControlStore, Entry, Transaction, TransactionResult } from '../base/control-store.ts'
+import type { ChangeEvent, ControlStore, Entry, Transaction, TransactionResult } from '../base/store/control-store.ts'
 import { StorageError } from '../base/errors.ts'
 import type { CommitQueue } from './commit-queue.ts'
 import { compactedError } from './vault/change-history.ts'

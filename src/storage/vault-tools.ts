@@ -1,5 +1,5 @@
 import { dirname } from 'node:path'
-import { toHex } from '../base/bytes.ts'
+import { toHex } from '../base/binary/bytes.ts'
 import type { Files } from '../base/files.ts'
 import type { Random } from '../base/random.ts'
 import { markRestored } from './recovery.ts'

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { RpcError } from '../base/errors.ts'
-import type { NodeId } from '../base/identity.ts'
+import type { NodeId } from '../base/cluster/identity.ts'
 import { method } from '../service/index.ts'
 import { TASK_LIST, TASK_STATES, type TaskState } from './contract/task-list.ts'
 import type { TaskFilter } from './task.ts'

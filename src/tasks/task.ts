@@ -1,4 +1,4 @@
-import type { Subject } from '../base/identity.ts'
+import type { Subject } from '../base/cluster/identity.ts'
 import type { TaskState } from './contract/task-list.ts'
 
 /** A call that is stored and retried until it succeeds. */

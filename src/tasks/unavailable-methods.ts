@@ -1,4 +1,4 @@
-import { backoffMs, type BackoffLimits } from '../base/backoff.ts'
+import { backoffMs, type BackoffLimits } from '../base/async/backoff.ts'
 import type { Random } from '../base/random.ts'
 import type { Clock } from '../base/time.ts'
 

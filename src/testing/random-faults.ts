@@ -1,4 +1,4 @@
-import type { NodeId } from '../base/identity.ts'
+import type { NodeId } from '../base/cluster/identity.ts'
 import { randomInt, shuffle } from '../base/random.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
 import { LAN_CONDITIONS } from './simulated-network.ts'

@@ -1,6 +1,6 @@
 import { TransportError } from '../base/errors.ts'
-import type { NodeId, NodeIdentity } from '../base/identity.ts'
-import type { FrameKind } from '../base/peer.ts'
+import type { NodeId, NodeIdentity } from '../base/cluster/identity.ts'
+import type { FrameKind } from '../base/cluster/peer.ts'
 import { isOtherRun } from '../transport/index.ts'
 import { SimulatedLanes } from './simulated-lanes.ts'
 import {

@@ -1,4 +1,4 @@
-import type { FrameKind, Lanes } from '../base/peer.ts'
+import type { FrameKind, Lanes } from '../base/cluster/peer.ts'
 import type { Clock } from '../base/time.ts'
 
 /** Size of the pieces in which frames take turns on a slow link. */

@@ -1,5 +1,5 @@
-import type { NodeId, NodeIdentity } from '../base/identity.ts'
-import type { FrameKind, PeerChannel, ReleasablePeers } from '../base/peer.ts'
+import type { NodeId, NodeIdentity } from '../base/cluster/identity.ts'
+import type { FrameKind, PeerChannel, ReleasablePeers } from '../base/cluster/peer.ts'
 import type { Clock } from '../base/time.ts'
 import type { SimulatedHost } from './simulated-host.ts'
 

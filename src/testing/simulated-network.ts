@@ -1,6 +1,6 @@
 import { TransportError } from '../base/errors.ts'
-import type { NodeId, NodeIdentity } from '../base/identity.ts'
-import type { PeerChannel, ReleasablePeers } from '../base/peer.ts'
+import type { NodeId, NodeIdentity } from '../base/cluster/identity.ts'
+import type { PeerChannel, ReleasablePeers } from '../base/cluster/peer.ts'
 import { type Random, randomInt, shuffle } from '../base/random.ts'
 import type { Clock } from '../base/time.ts'
 import { isOtherRun } from '../transport/index.ts'

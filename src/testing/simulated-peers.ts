@@ -1,6 +1,6 @@
-import type { NodeId } from '../base/identity.ts'
-import { Listeners } from '../base/listeners.ts'
-import type { FrameHandler, FrameKind, PeerChannel, PeerTarget } from '../base/peer.ts'
+import type { NodeId } from '../base/cluster/identity.ts'
+import { Listeners } from '../base/async/listeners.ts'
+import type { FrameHandler, FrameKind, PeerChannel, PeerTarget } from '../base/cluster/peer.ts'
 import { untilAborted } from '../base/time.ts'
 import type { ChannelOwner, ReleasableChannel } from './simulated-link.ts'
 

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
-import type { NodeSigner, NodeVerifier } from '../base/credentials.ts'
-import { formatSpiffeId, type NodeId, type NodeIdentity, parseSpiffeId } from '../base/identity.ts'
+import type { NodeSigner, NodeVerifier } from '../base/secrets/credentials.ts'
+import { formatSpiffeId, type NodeId, type NodeIdentity, parseSpiffeId } from '../base/cluster/identity.ts'
 import type { SignedRecord } from '../network/index.ts'
 
 /** Length of a real certificate in Base64 characters. */

@@ -1,5 +1,5 @@
 import type { Readable } from 'node:stream'
-import { formatBytes } from '../base/bytes.ts'
+import { formatBytes } from '../base/binary/bytes.ts'
 import { TransportError } from '../base/errors.ts'
 
 const EMPTY = Buffer.alloc(0)

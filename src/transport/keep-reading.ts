@@ -1,5 +1,5 @@
 import { Duplex } from 'node:stream'
-import { hasHttp2Deadlock } from '../base/node-version.ts'
+import { hasHttp2Deadlock } from '../base/system/node-version.ts'
 
 /** This limit is well above every flow-control window, so it can only be reached by a peer that ignores flow control. */
 const BUFFERED_BYTES_MAX = 64 * 1024 * 1024

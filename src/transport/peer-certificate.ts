@@ -1,5 +1,5 @@
 import type { X509Certificate } from 'node:crypto'
-import { type NodeIdentity, onlyUriOf, parseGatewayId, parseSpiffeId } from '../base/identity.ts'
+import { type NodeIdentity, onlyUriOf, parseGatewayId, parseSpiffeId } from '../base/cluster/identity.ts'
 
 /**
  * Returns the node identity from a certificate's only URI SAN, a SPIFFE ID (X.509-SVID section 2). The chain must already be verified.

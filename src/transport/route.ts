@@ -2,8 +2,8 @@ import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders, ServerR
 import type { ServerHttp2Stream } from 'node:http2'
 import { pipeline, Readable, type Writable } from 'node:stream'
 import { codeOf, type ErrorCode, messageOf, TransportError } from '../base/errors.ts'
-import type { Logger } from '../base/log.ts'
-import { isNodeAtLeast } from '../base/node-version.ts'
+import type { Logger } from '../base/logging/log.ts'
+import { isNodeAtLeast } from '../base/system/node-version.ts'
 import { readBody } from './body.ts'
 import type { ConnectionFacts } from './connection-facts.ts'
 

@@ -1,5 +1,5 @@
 import { X509Certificate } from 'node:crypto'
-import type { Credentials } from '../base/credentials.ts'
+import type { Credentials } from '../base/secrets/credentials.ts'
 
 /**
  * Checks whether an issuing CA still chains to a trusted root. A handshake only uses the roots trusted at that time, so connections that stay

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { leaderOf, mayLead } from '../../src/base/leader.ts'
+import { leaderOf, mayLead } from '../../src/base/cluster/leader.ts'
 import { createSimulatedCluster, type SimulatedCluster } from '../../src/testing/index.ts'
 import { SEED } from '../support/seed.ts'
 

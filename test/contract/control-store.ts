@@ -7,9 +7,9 @@ import {
   jsonValue,
   type StoreWrite,
   put,
-} from '../../src/base/control-store.ts'
+} from '../../src/base/store/control-store.ts'
 import { codeOf } from '../../src/base/errors.ts'
-import { transactSteps } from '../../src/base/transact-steps.ts'
+import { transactSteps } from '../../src/base/store/transact-steps.ts'
 
 export interface ControlStoreUnderTest {
   /** An empty store, at any revision. */

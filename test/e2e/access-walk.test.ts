@@ -6,14 +6,14 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { connect as connectTls, type TLSSocket } from 'node:tls'
 import { WebSocket } from 'ws'
-import type { TlsMaterial } from '../../src/base/credentials.ts'
+import type { TlsMaterial } from '../../src/base/secrets/credentials.ts'
 import {
   type CertificateAuthority,
   createCertificateAuthority,
   createCoordinatorCredentials,
 } from '../../src/pki/coordinator/index.ts'
 import { ACCESS } from '../../src/api/auth/access.ts'
-import { isBuiltInService } from '../../src/base/service-name.ts'
+import { isBuiltInService } from '../../src/base/services/service-name.ts'
 import { splitCertificates } from '../../src/pki/x509/pem.ts'
 import { MemoryStore } from '../support/memory-store.ts'
 import { openssl } from '../unit/pki/openssl.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { type TestContext, test } from 'node:test'
-import type { PeerChannel } from '../../src/base/peer.ts'
+import type { PeerChannel } from '../../src/base/cluster/peer.ts'
 import { type ApiRequest, callApi } from '../../src/client/session/api-client.ts'
 import { createGossip, createRecordSigner, createRecordVerifier } from '../../src/network/index.ts'
 import type { RenewableCredentials } from '../../src/pki/index.ts'

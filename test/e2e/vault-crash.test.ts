@@ -5,7 +5,7 @@ import { readdir, readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { type TestContext, test } from 'node:test'
-import { silentLogger } from '../../src/base/log.ts'
+import { silentLogger } from '../../src/base/logging/log.ts'
 import { codeOf } from '../../src/base/errors.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
 import { systemFiles } from '../../src/platform/system-files.ts'
@@ -22,7 +22,7 @@ const CANARY = 'canary-31337'
  */
 const WRITER = `
   import { writeSync } from 'node:fs'
-  import { silentLogger } from ${moduleText('../../src/base/log.ts')}
+  import { silentLogger } from ${moduleText('../../src/base/logging/log.ts')}
   import { systemClock } from ${moduleText('../../src/platform/system-clock.ts')}
   import { systemFiles } from ${moduleText('../../src/platform/system-files.ts')}
   import { systemRandom } from ${moduleText('../../src/platform/system-random.ts')}

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { copyFileSync } from 'node:fs'
 import { describe, test } from 'node:test'
-import { put } from '../../src/base/control-store.ts'
+import { put } from '../../src/base/store/control-store.ts'
 import { checkExternalEtcd, createEtcdClient, type EtcdAddress, inspectEtcd } from '../../src/storage/etcd/index.ts'
 import { encode } from '../../src/storage/etcd/wire.ts'
 import { bytesOf, refusal } from '../unit/storage/support.ts'

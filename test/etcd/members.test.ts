@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process'
 import { request } from 'node:https'
 import { join } from 'node:path'
 import { describe, test } from 'node:test'
-import { put } from '../../src/base/control-store.ts'
+import { put } from '../../src/base/store/control-store.ts'
 import {
   addLearner,
   EtcdMember,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, mock, test } from 'node:test'
-import { put } from '../../src/base/control-store.ts'
+import { put } from '../../src/base/store/control-store.ts'
 import { noticeRestore } from '../../src/node/coordinators/etcd-restore.ts'
 import { EtcdStore } from '../../src/storage/etcd/etcd-store.ts'
 import {

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, test } from 'node:test'
-import { ROOT_KEY_ENTRY } from '../../src/base/cluster-keys.ts'
-import { type ControlStore, put } from '../../src/base/control-store.ts'
-import { transactSteps } from '../../src/base/transact-steps.ts'
+import { ROOT_KEY_ENTRY } from '../../src/base/store/cluster-keys.ts'
+import { type ControlStore, put } from '../../src/base/store/control-store.ts'
+import { transactSteps } from '../../src/base/store/transact-steps.ts'
 import { EtcdStore } from '../../src/storage/etcd/etcd-store.ts'
 import {
   clearKeyspace,

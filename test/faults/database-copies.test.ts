@@ -6,7 +6,7 @@ import { type Machines, NODES, startMachines } from './support/copies/machines.t
 import assert from 'node:assert/strict'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import type { DatabaseForm } from '../../src/base/databases.ts'
+import type { DatabaseForm } from '../../src/base/services/databases.ts'
 import { SimulatedRandom } from '../../src/testing/simulated-random.ts'
 import { type Cleanup, eventually } from '../e2e/support/node-process.ts'
 import { pick } from '../support/generated-projects.ts'

@@ -1,5 +1,5 @@
-import type { NodeId } from '../../src/base/identity.ts'
-import type { Member, MemberEvent, Membership, MemberStatus, NodeRecord } from '../../src/base/member.ts'
+import type { NodeId } from '../../src/base/cluster/identity.ts'
+import type { Member, MemberEvent, Membership, MemberStatus, NodeRecord } from '../../src/base/cluster/member.ts'
 
 /** A membership whose records the test sets. The node itself starts as a worker. */
 export class MemberTable implements Membership {

@@ -1,4 +1,4 @@
-import type { ControlStore, Entry, Transaction, TransactionResult } from '../../src/base/control-store.ts'
+import type { ControlStore, Entry, Transaction, TransactionResult } from '../../src/base/store/control-store.ts'
 import { checkedTransaction } from '../../src/storage/vault/transaction-batch.ts'
 
 /** An in-memory control store without watches. Set `failure` to make commits fail. */

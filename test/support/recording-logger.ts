@@ -1,4 +1,4 @@
-import type { LogFields, Logger } from '../../src/base/log.ts'
+import type { LogFields, Logger } from '../../src/base/logging/log.ts'
 
 /** Records log lines for assertions. */
 export class RecordingLogger implements Logger {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { test } from 'node:test'
-import { ACME_CREDENTIAL, DEPLOYED_SERVICE, JOIN_TOKEN, ROWS_MAX } from '../../src/base/bounds.ts'
+import { ACME_CREDENTIAL, DEPLOYED_SERVICE, JOIN_TOKEN, ROWS_MAX } from '../../src/base/services/bounds.ts'
 import { fakeUser } from './cli/fake-context.ts'
 import { startStubNode } from './api/support/stub-node.ts'
 

@@ -1,4 +1,4 @@
-import type { ControlStore, Transaction, TransactionResult } from '../../src/base/control-store.ts'
+import type { ControlStore, Transaction, TransactionResult } from '../../src/base/store/control-store.ts'
 
 /** Simulates a process that is killed after `commits` commits. Later commits fail, and earlier ones persist. */
 export function killedAfter(commits: number, store: ControlStore): ControlStore {

@@ -1,5 +1,5 @@
 import type { ApiResult, ApiRoute, CallArguments } from '../../../src/api/types.ts'
-import { resolveRoute, type RouteValues } from '../../../src/base/resolve-route.ts'
+import { resolveRoute, type RouteValues } from '../../../src/base/net/resolve-route.ts'
 
 /** An error response from the node (RFC 9457), or a connection failure (`status` 0). */
 export class ApiError extends Error {

@@ -1,6 +1,6 @@
 import type { CallOptions, SignInMethods, UserRole } from '../../../src/api/types.ts'
 import { ApiError, call, setBearer } from './http.ts'
-import { type Grant, grantOf } from '../../../src/base/identity.ts'
+import { type Grant, grantOf } from '../../../src/base/cluster/identity.ts'
 
 /** Storage key of the access token, which the browser discards when the tab closes. Used only if the node does not issue session cookies. */
 const TOKEN_KEY = 'p2p-token'

@@ -1,5 +1,5 @@
 import { Checkbox, NativeSelect } from '@mantine/core'
-import { type Grant, USER_ROLES, type UserRole } from '../../../src/base/identity.ts'
+import { type Grant, USER_ROLES, type UserRole } from '../../../src/base/cluster/identity.ts'
 import { useShownProjects } from '../live/use-projects.ts'
 
 interface Props {

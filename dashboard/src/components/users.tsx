@@ -10,7 +10,7 @@ import { Empty, ErrorMessage } from './empty.tsx'
 import { Section } from './section.tsx'
 import { Ago } from './time.tsx'
 import { escapeInvisible } from './visible-text.ts'
-import { type Grant, grantOf, grantText } from '../../../src/base/identity.ts'
+import { type Grant, grantOf, grantText } from '../../../src/base/cluster/identity.ts'
 import { ProjectFields, RoleField } from './grant-fields.tsx'
 
 const ROLES: UserRole[] = ['viewer', 'operator', 'admin']

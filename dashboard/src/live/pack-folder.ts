@@ -1,4 +1,4 @@
-import { nearServiceName } from '../../../src/base/service-name.ts'
+import { nearServiceName } from '../../../src/base/services/service-name.ts'
 import { UNVERSIONED } from '../../../src/bundles/contract/artifact.ts'
 import { credentialIn } from '../../../src/service/definition/credential-content.ts'
 import { isPlainSite, SITE_PAGE, sourceOfPage } from '../../../src/service/definition/plain-site.ts'

@@ -1,6 +1,6 @@
 import { useQuery } from '@tanstack/react-query'
 import type { Gateway, Host } from '../../../src/api/types.ts'
-import { HOST_PROBLEMS } from '../../../src/base/host-problems.ts'
+import { HOST_PROBLEMS } from '../../../src/base/net/host-problems.ts'
 import { pollEvery } from '../api/polling.ts'
 import { call } from '../api/http.ts'
 import type { Tone } from '../components/tone.ts'

@@ -1,4 +1,4 @@
-import { seesOnlyProjects } from '../../../src/base/identity.ts'
+import { seesOnlyProjects } from '../../../src/base/cluster/identity.ts'
 import { hasRole } from '../api/session.ts'
 import { useDeployments } from './use-deployments.ts'
 import { useLive } from './use-live.ts'

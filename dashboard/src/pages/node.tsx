@@ -1,5 +1,5 @@
 import { versionText, withVersion } from '../../../src/deploy/contract/deployment.ts'
-import { describePaths } from '../../../src/base/peer-paths.ts'
+import { describePaths } from '../../../src/base/cluster/peer-paths.ts'
 import { useQuery } from '@tanstack/react-query'
 import { getRouteApi, Link } from '@tanstack/react-router'
 import type { HistoryPoint, LiveNode, NodeService } from '../../../src/api/types.ts'

@@ -15,7 +15,7 @@ import { QrCode } from '../components/sign-in/qr-code.tsx'
 import { Section } from '../components/section.tsx'
 import { Ago } from '../components/time.tsx'
 import { useLive } from '../live/use-live.ts'
-import { grantText } from '../../../src/base/identity.ts'
+import { grantText } from '../../../src/base/cluster/identity.ts'
 
 /** Account page: password, second factor, passkeys and sessions. */
 export function SettingsPage() {

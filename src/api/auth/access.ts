@@ -1,4 +1,4 @@
-import { type AccessRole, type Principal, seesOnlyProjects } from '../../base/identity.ts'
+import { type AccessRole, type Principal, seesOnlyProjects } from '../../base/cluster/identity.ts'
 
 /** Who may call a route that needs a credential. */
 export interface RouteRule {

@@ -1,5 +1,5 @@
-import type { UserRole } from '../../base/identity.ts'
-import { toBase64Url } from '../../base/bytes.ts'
+import type { UserRole } from '../../base/cluster/identity.ts'
+import { toBase64Url } from '../../base/binary/bytes.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
 import { hashOfCredential } from './operator-credential.ts'

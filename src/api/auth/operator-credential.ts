@@ -1,5 +1,5 @@
 import { createHash, timingSafeEqual } from 'node:crypto'
-import { fromBase64Url, toBase64Url } from '../../base/bytes.ts'
+import { fromBase64Url, toBase64Url } from '../../base/binary/bytes.ts'
 import type { Random } from '../../base/random.ts'
 
 const SECRET_BYTES = 32

@@ -1,4 +1,4 @@
-import type { UserRole } from '../../base/identity.ts'
+import type { UserRole } from '../../base/cluster/identity.ts'
 
 /**
  * Records an action for a user who has just authenticated, and resolves once the record is durable. Call it before issuing a session, token or

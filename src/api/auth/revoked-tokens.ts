@@ -1,6 +1,6 @@
-import { type ControlStore, jsonValue, parseJsonValue } from '../../base/control-store.ts'
-import { Listeners } from '../../base/listeners.ts'
-import { type Step, transactSteps } from '../../base/transact-steps.ts'
+import { type ControlStore, jsonValue, parseJsonValue } from '../../base/store/control-store.ts'
+import { Listeners } from '../../base/async/listeners.ts'
+import { type Step, transactSteps } from '../../base/store/transact-steps.ts'
 
 /** `expires_at_ms` is the wall time by which every token with this ID has expired. */
 interface StoredRevocation {

@@ -1,7 +1,7 @@
-import { toBase64Url } from '../../base/bytes.ts'
+import { toBase64Url } from '../../base/binary/bytes.ts'
 import { RpcError } from '../../base/errors.ts'
-import type { Principal } from '../../base/identity.ts'
-import type { ServiceAccountRecord } from '../../base/member.ts'
+import type { Principal } from '../../base/cluster/identity.ts'
+import type { ServiceAccountRecord } from '../../base/cluster/member.ts'
 import type { Random } from '../../base/random.ts'
 import { hashOfCredential } from './operator-credential.ts'
 

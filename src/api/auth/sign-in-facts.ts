@@ -1,5 +1,5 @@
-import { trackLeaderRecord } from '../../base/leader.ts'
-import type { Membership } from '../../base/member.ts'
+import { trackLeaderRecord } from '../../base/cluster/leader.ts'
+import type { Membership } from '../../base/cluster/member.ts'
 import type { SignInFacts } from '../../gateway/contract/gateway-settings.ts'
 import type { FollowedRevocations } from './followed-revocations.ts'
 import { parseKeySet } from './key-set.ts'

@@ -1,5 +1,5 @@
 import { createHash, createPrivateKey, createPublicKey } from 'node:crypto'
-import { type ControlStore, getJson, jsonValue, put } from '../../base/control-store.ts'
+import { type ControlStore, getJson, jsonValue, put } from '../../base/store/control-store.ts'
 import type { Random } from '../../base/random.ts'
 
 /** An Ed25519 key pair as JWKs (RFC 8037 section 2). */

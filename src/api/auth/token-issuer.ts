@@ -1,14 +1,21 @@
 import { assert } from '../../base/assert.ts'
-import { toBase64Url } from '../../base/bytes.ts'
+import { toBase64Url } from '../../base/binary/bytes.ts'
 import type { Component } from '../../base/component.ts'
-import { type ControlStore, jsonValue, parseJsonValue } from '../../base/control-store.ts'
+import { type ControlStore, jsonValue, parseJsonValue } from '../../base/store/control-store.ts'
 import { RpcError } from '../../base/errors.ts'
-import { type Grant, grantOf, includesRole, type NodeId, principalLabel, type UserRole } from '../../base/identity.ts'
-import type { Logger } from '../../base/log.ts'
+import {
+  type Grant,
+  grantOf,
+  includesRole,
+  type NodeId,
+  principalLabel,
+  type UserRole,
+} from '../../base/cluster/identity.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
-import type { Recovery } from '../../base/recovery.ts'
+import type { Recovery } from '../../base/cluster/recovery.ts'
 import type { Clock } from '../../base/time.ts'
-import type { Step } from '../../base/transact-steps.ts'
+import type { Step } from '../../base/store/transact-steps.ts'
 import { type Assertion, ASSERTION_TYPE } from '../../gateway/contract/assertion.ts'
 import {
   ACCESS_TOKEN_AUDIENCE,
@@ -20,7 +27,7 @@ import {
 } from './access-token.ts'
 import { LoginLinks } from './login-links.ts'
 import { hashOfCredential, matchesCredential, newOperatorCredential } from './operator-credential.ts'
-import { OPERATOR } from '../../base/account-rules.ts'
+import { OPERATOR } from '../../base/secrets/account-rules.ts'
 import type { RecordAction } from './record-action.ts'
 import { RevokedTokens } from './revoked-tokens.ts'
 import { loadSigningKey, replaceSigningKey, type SigningKey } from './signing-key.ts'

@@ -1,7 +1,7 @@
 import { errors, importJWK, type JWK, type JWTVerifyGetKey, jwtVerify } from 'jose'
 import { LRUCache } from 'lru-cache'
 import { RpcError } from '../../base/errors.ts'
-import { type Grant, grantOf, isUserRole, type Principal } from '../../base/identity.ts'
+import { type Grant, grantOf, isUserRole, type Principal } from '../../base/cluster/identity.ts'
 import type { Clock } from '../../base/time.ts'
 import {
   ACCESS_TOKEN_AUDIENCE,

@@ -1,5 +1,5 @@
 import { ACME_CREDENTIALS, CREATED_ACME_CREDENTIAL } from '../../pki/contract/api-schemas.ts'
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { z } from 'zod'
 import type { AcmeAdmin, AcmeCall, AcmeResult } from '../../pki/contract/acme.ts'
 import { RpcError } from '../../base/errors.ts'

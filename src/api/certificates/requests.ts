@@ -1,7 +1,7 @@
 import { z } from 'zod'
-import { ACME_CREDENTIAL, JOIN_TOKEN } from '../../base/bounds.ts'
-import { ROLES } from '../../base/identity.ts'
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { ACME_CREDENTIAL, JOIN_TOKEN } from '../../base/services/bounds.ts'
+import { ROLES } from '../../base/cluster/identity.ts'
+import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { HEX_256 } from '../server/response-schemas.ts'
 
 export const CREATE_ACME_CREDENTIAL_BODY = z.strictObject({

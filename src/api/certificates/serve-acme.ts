@@ -1,4 +1,4 @@
-import type { AuditAction, AuditTrail } from '../../base/audit.ts'
+import type { AuditAction, AuditTrail } from '../../base/logging/audit.ts'
 import type { Acme, AcmeCall, AcmeResult } from '../../pki/contract/acme.ts'
 import { ACCESS } from '../auth/access.ts'
 

@@ -1,4 +1,4 @@
-import { isOnline } from '../../base/member.ts'
+import { isOnline } from '../../base/cluster/member.ts'
 import {
   BANNED_NODES,
   CA,
@@ -11,11 +11,11 @@ import {
   PENDING_NODES,
   REVOKED_CERTIFICATES,
 } from '../../pki/contract/api-schemas.ts'
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { z } from 'zod'
 import type { CaRotationAdmin, RevokeOptions, TrustAdmin } from '../../pki/contract/enrolment.ts'
 import { NetworkError, PkiError } from '../../base/errors.ts'
-import { isNodeId, principalLabel } from '../../base/identity.ts'
+import { isNodeId, principalLabel } from '../../base/cluster/identity.ts'
 import type { App } from '../server/fastify-app.ts'
 import { coordinatorAddresses } from '../server/coordinator-headers.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'

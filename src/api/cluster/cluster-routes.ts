@@ -1,4 +1,4 @@
-import { toSnakeCase } from '../../base/field-names.ts'
+import { toSnakeCase } from '../../base/json/field-names.ts'
 import { isoTime } from '../../base/time.ts'
 import { CLUSTER_NODES, LEADER_HEALTH, NODE_STATUS } from './schemas.ts'
 import type { App } from '../server/fastify-app.ts'

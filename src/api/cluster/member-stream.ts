@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream'
 import type { MemberEvent } from '../types.ts'
-import type { Membership } from '../../base/member.ts'
+import type { Membership } from '../../base/cluster/member.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
 import type { MemberChange, MemberFeed } from './member-feed.ts'

@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import type { Member, MemberStatus, Membership } from '../../base/member.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import type { Member, MemberStatus, Membership } from '../../base/cluster/member.ts'
 import { isoTime } from '../../base/time.ts'
 import type { DrainState, Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { DashboardSource } from '../../telemetry/contract/dashboard-source.ts'

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { PROBLEM, PROBLEM_GROUP } from '../../telemetry/contract/problem.ts'
 
 const SERVICE_COUNTS = z.object({ total: z.int(), healthy: z.int(), degraded: z.int() })

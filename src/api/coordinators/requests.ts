@@ -1,6 +1,6 @@
 import { z } from 'zod'
-import { isNodeId } from '../../base/identity.ts'
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { isNodeId } from '../../base/cluster/identity.ts'
+import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 
 /** etcd recommends at most seven members. */
 const NODES_MAX = 7

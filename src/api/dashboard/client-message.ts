@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { recordOf, tryParseJson } from '../../base/parse-json.ts'
+import { recordOf, tryParseJson } from '../../base/json/parse-json.ts'
 import { LOG_CRITERIA } from '../../telemetry/contract/log-schemas.ts'
 import { EVENT_CRITERIA } from '../../telemetry/contract/timeline-schemas.ts'
 

@@ -1,4 +1,4 @@
-import { LOG_LEVELS } from '../../base/log.ts'
+import { LOG_LEVELS } from '../../base/logging/log.ts'
 import { isoTime, type Timer } from '../../base/time.ts'
 import { LOG_LIMIT_DEFAULT, logLineText } from '../../telemetry/contract/log-schemas.ts'
 import type { RouteNeeds } from '../http-needs.ts'

@@ -1,4 +1,4 @@
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { z } from 'zod'
 import { DASHBOARD_FILE_NAME, readDashboardFile } from './dashboard-files.ts'

@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { WebSocket } from 'ws'
-import type { Principal } from '../../base/identity.ts'
+import type { Principal } from '../../base/cluster/identity.ts'
 import type { ConnectionFacts } from '../../transport/index.ts'
 import { type ClientMessage, type LogSubscription, parseClientMessage, type Subscription } from './client-message.ts'
 import type { FeedTarget } from './shared-feed.ts'

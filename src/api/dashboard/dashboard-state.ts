@@ -1,6 +1,6 @@
 import type { ClusterFacts } from '../types.ts'
-import type { NodeId } from '../../base/identity.ts'
-import type { Member, Membership } from '../../base/member.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import type { Member, Membership } from '../../base/cluster/member.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { Clock } from '../../base/time.ts'
 import type { ClusterFigures } from '../../telemetry/contract/dashboard-source.ts'

@@ -1,5 +1,5 @@
 import { messageOf } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import { type Clock, isoTime } from '../../base/time.ts'
 import type { Timeline, TimelineEvent, TimelineFilter } from '../../telemetry/contract/timeline.ts'
 import { eventFilterOf, timelineEventWire } from '../../telemetry/contract/timeline-schemas.ts'

@@ -1,5 +1,5 @@
 import { messageOf } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { Clock } from '../../base/time.ts'
 import type { LogFilter, LogLine, LogPage, LogReader, LogSources } from '../../telemetry/contract/log-line.ts'
 import { LOG_LIMIT_DEFAULT, logFilterOf, logLineText } from '../../telemetry/contract/log-schemas.ts'

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { DASHBOARD_METRICS, SERVICE_POINT, SERVICE_USAGE_POINT } from '../../telemetry/contract/dashboard-schemas.ts'
 import { HISTORY_POINT } from '../../telemetry/contract/machine-metrics.ts'
 

@@ -1,4 +1,4 @@
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import { codeOf, messageOf } from '../../base/errors.ts'
 import { type Clock, delay } from '../../base/time.ts'
 import type { TextMessage } from './text-message.ts'

@@ -1,6 +1,6 @@
 import { z } from 'zod'
-import { toCamelCase, toSnakeCase } from '../../base/field-names.ts'
-import { principalLabel } from '../../base/identity.ts'
+import { toCamelCase, toSnakeCase } from '../../base/json/field-names.ts'
+import { principalLabel } from '../../base/cluster/identity.ts'
 import {
   DATABASE_FACTS,
   DATABASE_FORM,

@@ -1,14 +1,14 @@
-import { didYouMean } from '../../base/did-you-mean.ts'
+import { didYouMean } from '../../base/text/did-you-mean.ts'
 import {
   DEPLOYMENT_HISTORY,
   DEPLOYMENT_VARIABLES,
   DEPLOYMENTS,
   LATEST_ROLLOUT,
 } from '../../deploy/contract/api-schemas.ts'
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
-import { principalLabel } from '../../base/identity.ts'
+import { principalLabel } from '../../base/cluster/identity.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import { planServiceHosts } from './project-hosts.ts'
 import { OPERATION } from '../../deploy/contract/operation-schemas.ts'
@@ -24,7 +24,7 @@ import {
 } from '../../deploy/contract/deployment-schemas.ts'
 import { ROLLBACK_PREVIEW } from '../../deploy/contract/rollback.ts'
 import type { App } from '../server/fastify-app.ts'
-import { toCamelCase, toSnakeCase } from '../../base/field-names.ts'
+import { toCamelCase, toSnakeCase } from '../../base/json/field-names.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { rolloutEvents } from './rollout-stream.ts'
 import { watchDeployments, WATCHED } from './watch-deployments.ts'

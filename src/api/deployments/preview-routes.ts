@@ -1,7 +1,7 @@
 import { z } from 'zod'
-import { toCamelCase, toSnakeCase } from '../../base/field-names.ts'
-import { principalLabel } from '../../base/identity.ts'
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { toCamelCase, toSnakeCase } from '../../base/json/field-names.ts'
+import { principalLabel } from '../../base/cluster/identity.ts'
+import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { PROJECT_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import {
   ALLOW_PREVIEWS,

@@ -1,4 +1,4 @@
-import { principalLabel } from '../../base/identity.ts'
+import { principalLabel } from '../../base/cluster/identity.ts'
 import { isoTime } from '../../base/time.ts'
 import { DONE } from '../timeline/schemas.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'

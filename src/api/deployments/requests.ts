@@ -1,6 +1,6 @@
 import { z } from 'zod'
-import { TRANSACTION_OPERATIONS_MAX } from '../../base/control-store.ts'
-import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { TRANSACTION_OPERATIONS_MAX } from '../../base/store/control-store.ts'
+import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { COUNT, DIGEST, SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import { WANTED_HOST } from '../../deploy/contract/project-schemas.ts'
 import { SERVICE_COMMAND } from '../../deploy/contract/service-command.ts'

@@ -1,8 +1,8 @@
 import { Readable } from 'node:stream'
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { RolloutStatus } from '../../deploy/contract/deployment.ts'
-import { toSnakeCase } from '../../base/field-names.ts'
+import { toSnakeCase } from '../../base/json/field-names.ts'
 import { COMMENT, RETRY_FIELD, StreamLifetime, type StreamLifetimeNeeds } from '../server/stream-lifetime.ts'
 import type { Rights } from '../server/rights.ts'
 

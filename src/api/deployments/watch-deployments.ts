@@ -1,5 +1,5 @@
 import type { z } from 'zod'
-import type { Principal } from '../../base/identity.ts'
+import type { Principal } from '../../base/cluster/identity.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { addJitter, waitForChange } from '../server/long-poll.ts'
 import { INDEX_HEADER, type WATCH_QUERY } from '../server/watch-query.ts'

@@ -1,4 +1,4 @@
-import type { UserRole } from '../../base/identity.ts'
+import type { UserRole } from '../../base/cluster/identity.ts'
 import type { CallRequest } from '../../rpc/index.ts'
 import type { JsonSchema, MethodDescriptor } from '../../service/index.ts'
 import type { RouteNeeds } from '../http-needs.ts'

@@ -1,5 +1,5 @@
 import { RpcError } from '../../base/errors.ts'
-import { includesRole, type UserRole, type Principal, principalLabel } from '../../base/identity.ts'
+import { includesRole, type UserRole, type Principal, principalLabel } from '../../base/cluster/identity.ts'
 import type { GatewayAdmin, Host, HostChange } from '../../gateway/contract/gateway-admin.ts'
 import { formatHost, HostTable, isDashboard } from '../../gateway/index.ts'
 import { Scope } from '../auth/scope.ts'

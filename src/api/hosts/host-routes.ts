@@ -1,8 +1,8 @@
 import { z } from 'zod'
-import { didYouMean } from '../../base/did-you-mean.ts'
+import { didYouMean } from '../../base/text/did-you-mean.ts'
 import { RpcError } from '../../base/errors.ts'
-import { type Principal, principalLabel } from '../../base/identity.ts'
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { type Principal, principalLabel } from '../../base/cluster/identity.ts'
+import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import type {
   GatewayAdmin,
   Gateway,

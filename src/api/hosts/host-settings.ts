@@ -1,5 +1,5 @@
 import type { z } from 'zod'
-import { didYouMean } from '../../base/did-you-mean.ts'
+import { didYouMean } from '../../base/text/did-you-mean.ts'
 import { RpcError } from '../../base/errors.ts'
 import type { Host, HostChange } from '../../gateway/contract/gateway-admin.ts'
 import { formatHost, hashPassword, type HostTable } from '../../gateway/index.ts'

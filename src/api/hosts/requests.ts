@@ -1,6 +1,6 @@
 import { z } from 'zod'
-import { USER_ROLES } from '../../base/identity.ts'
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { USER_ROLES } from '../../base/cluster/identity.ts'
+import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 
 function setting<Schema extends z.ZodType>(schema: Schema, description: string) {
   const optional = schema.nullish()

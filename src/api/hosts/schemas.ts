@@ -1,6 +1,6 @@
 import { z } from 'zod'
-import { USER_ROLES } from '../../base/identity.ts'
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { USER_ROLES } from '../../base/cluster/identity.ts'
+import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { FINDING_SUBJECTS, GATEWAY_STATES, PLAN_STATES } from '../../gateway/contract/gateway-admin.ts'
 import { HOST_STATS } from '../../telemetry/contract/dashboard-schemas.ts'
 

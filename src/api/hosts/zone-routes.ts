@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
-import { describe } from '../../base/schema-docs.ts'
+import { describe } from '../../base/json/schema-docs.ts'
 import { ZONE_PLAN, ZONE_QUERY, ZONE_SETTINGS, ZONES } from '../../gateway/contract/zones.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'

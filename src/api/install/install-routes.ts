@@ -1,4 +1,4 @@
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import type { FastifyReply } from 'fastify'
 import { z } from 'zod'
 import { DeployError, RpcError } from '../../base/errors.ts'
@@ -7,7 +7,7 @@ import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses, bodyOf, HEX_256 } from '../server/response-schemas.ts'
-import { ARCHITECTURES } from '../../base/architecture.ts'
+import { ARCHITECTURES } from '../../base/system/architecture.ts'
 import type { ReleaseDownload } from './machine-installer.ts'
 
 /** Matches a hostname or IP address with an optional port. No other characters are allowed, because the value is embedded in a shell script. */

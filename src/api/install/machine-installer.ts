@@ -1,5 +1,5 @@
 import type { Readable } from 'node:stream'
-import type { Architecture } from '../../base/architecture.ts'
+import type { Architecture } from '../../base/system/architecture.ts'
 
 /** A P2P Core release being downloaded by a machine. */
 export interface ReleaseDownload {

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { LOG_CRITERIA } from '../../telemetry/contract/log-schemas.ts'
 
 const CURSOR = z.coerce.number().int().min(0).max(Number.MAX_SAFE_INTEGER).optional().register(SCHEMA_DOCS, {

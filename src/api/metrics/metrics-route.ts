@@ -1,6 +1,6 @@
 import type { Registry } from 'prom-client'
 import { z } from 'zod'
-import { ROLES } from '../../base/identity.ts'
+import { ROLES } from '../../base/cluster/identity.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { metricsDocument } from './metrics-document.ts'

@@ -1,4 +1,4 @@
-import { Listeners } from '../../base/listeners.ts'
+import { Listeners } from '../../base/async/listeners.ts'
 import type { Clock } from '../../base/time.ts'
 
 /** A change counter that long polls can wait on. */

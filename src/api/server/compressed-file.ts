@@ -1,4 +1,4 @@
-import { acceptsEncoding } from '../../base/accepts-encoding.ts'
+import { acceptsEncoding } from '../../base/net/accepts-encoding.ts'
 import type { Files } from '../../base/files.ts'
 
 /** A file's contents, ready to send. */

@@ -1,5 +1,5 @@
-import { leaderOf, leadershipOf, liveCoordinators } from '../../base/leader.ts'
-import type { Membership, NodeRecord } from '../../base/member.ts'
+import { leaderOf, leadershipOf, liveCoordinators } from '../../base/cluster/leader.ts'
+import type { Membership, NodeRecord } from '../../base/cluster/member.ts'
 
 type Headers = Readonly<Record<string, string>>
 

@@ -1,6 +1,6 @@
 import { RpcError } from '../../base/errors.ts'
-import { leaderOf } from '../../base/leader.ts'
-import type { Membership } from '../../base/member.ts'
+import { leaderOf } from '../../base/cluster/leader.ts'
+import type { Membership } from '../../base/cluster/member.ts'
 import { coordinatorAddresses, otherLeaderAddress } from './coordinator-headers.ts'
 
 /**

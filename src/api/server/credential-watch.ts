@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import type { Principal } from '../../base/identity.ts'
+import type { Principal } from '../../base/cluster/identity.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import type { Authenticator, Credentialed } from '../auth/authenticator.ts'
 

@@ -1,7 +1,7 @@
 import type { FastifyRequest } from 'fastify'
 import { hasZodFastifySchemaValidationErrors } from 'fastify-type-provider-zod'
 import { P2PError, RpcError } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import { type Problem, problemOf } from './problem.ts'
 
 /** Returns the request's path without the query string. The query may contain values that must not appear in logs or responses. */

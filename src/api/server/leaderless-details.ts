@@ -1,5 +1,5 @@
 import type { FastifyRequest } from 'fastify'
-import { ANONYMOUS, type Principal } from '../../base/identity.ts'
+import { ANONYMOUS, type Principal } from '../../base/cluster/identity.ts'
 import { hashOfCredential, matchesCredential } from '../auth/operator-credential.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorAddresses } from './coordinator-headers.ts'

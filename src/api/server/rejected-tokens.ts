@@ -1,6 +1,6 @@
-import type { AuditAction, AuditTrail } from '../../base/audit.ts'
+import type { AuditAction, AuditTrail } from '../../base/logging/audit.ts'
 import { codeOf, type ErrorCode } from '../../base/errors.ts'
-import { ANONYMOUS, principalLabel } from '../../base/identity.ts'
+import { ANONYMOUS, principalLabel } from '../../base/cluster/identity.ts'
 
 /** Errors that indicate a forged or revoked token. The error for an expired token is not included, because expiry is normal. */
 const FORGED: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['P2P_AUTH_TOKEN_INVALID', 'P2P_AUTH_TOKEN_REVOKED'])

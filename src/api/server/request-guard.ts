@@ -1,5 +1,5 @@
 import { RpcError } from '../../base/errors.ts'
-import { ANONYMOUS, type Principal, principalLabel } from '../../base/identity.ts'
+import { ANONYMOUS, type Principal, principalLabel } from '../../base/cluster/identity.ts'
 import type { Clock } from '../../base/time.ts'
 import { addressPrefix, type ConnectionFacts, RateLimiter } from '../../transport/index.ts'
 import { ACCESS, accessRoleOf, isAllowed, type RouteKey, type RouteRule } from '../auth/access.ts'

@@ -1,5 +1,5 @@
 import type { Readable } from 'node:stream'
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { z } from 'zod'
 
 /** A SHA-256 fingerprint or MAC, in hex. */

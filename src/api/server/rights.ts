@@ -1,5 +1,5 @@
 import { RpcError } from '../../base/errors.ts'
-import { type Principal, seesOnlyProjects } from '../../base/identity.ts'
+import { type Principal, seesOnlyProjects } from '../../base/cluster/identity.ts'
 import type { DeployRights } from '../../deploy/contract/rights.ts'
 import { encodePath, HostTable, parseHost } from '../../gateway/index.ts'
 import type { HttpApiNeeds } from '../http-needs.ts'

@@ -1,4 +1,4 @@
-import type { Member, Membership } from '../../base/member.ts'
+import type { Member, Membership } from '../../base/cluster/member.ts'
 import type { AlertsApi } from '../../telemetry/contract/alert-schemas.ts'
 import type { DashboardStats } from '../../telemetry/contract/dashboard-schemas.ts'
 import type { ClusterFigures } from '../../telemetry/contract/dashboard-source.ts'

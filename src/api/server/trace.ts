@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Random } from '../../base/random.ts'
-import { parseTraceparent } from '../../base/traceparent.ts'
+import { parseTraceparent } from '../../base/logging/traceparent.ts'
 import { newTraceId } from '../../rpc/index.ts'
 
 /** Returns the trace ID (32 hex digits) from the caller's `traceparent` header, or a new trace ID if there is none. */

@@ -1,4 +1,4 @@
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { z } from 'zod'
 
 /** Maximum duration of a long poll. Proxies and clients tend to time out if a request takes much longer than this. */

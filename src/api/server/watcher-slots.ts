@@ -1,5 +1,5 @@
 import { RpcError } from '../../base/errors.ts'
-import { type Principal, principalLabel } from '../../base/identity.ts'
+import { type Principal, principalLabel } from '../../base/cluster/identity.ts'
 
 /** Limits concurrent long polls and streams, because each one holds a connection and adds work to every change. */
 export interface WatcherSlots {

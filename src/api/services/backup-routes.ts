@@ -1,6 +1,6 @@
 import { z } from 'zod'
-import { principalLabel } from '../../base/identity.ts'
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { principalLabel } from '../../base/cluster/identity.ts'
+import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import {
   BACKUP_KEY,
@@ -16,7 +16,7 @@ import {
   START_BACKUPS,
   STARTED_BACKUPS,
 } from '../../backups/contract/service-backups.ts'
-import { toSnakeCase } from '../../base/field-names.ts'
+import { toSnakeCase } from '../../base/json/field-names.ts'
 import {
   DATA_UPGRADE,
   REPAIR_PLAN,

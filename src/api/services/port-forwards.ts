@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { RpcError } from '../../base/errors.ts'
-import { principalLabel } from '../../base/identity.ts'
+import { principalLabel } from '../../base/cluster/identity.ts'
 import type { DeploymentStatus } from '../../deploy/contract/deployment.ts'
 import { acceptTunnels, PORT_FORWARD_PROTOCOL, serveForward } from '../../gateway/index.ts'
 import type { RouteNeeds } from '../http-needs.ts'

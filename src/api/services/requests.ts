@@ -1,6 +1,6 @@
 import { z } from 'zod'
-import { isNodeId } from '../../base/identity.ts'
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { isNodeId } from '../../base/cluster/identity.ts'
+import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import { COMMAND_INPUT, SERVICE_COMMAND } from '../../deploy/contract/service-command.ts'
 import { CONTROL_ACTIONS } from './schemas.ts'

@@ -1,8 +1,8 @@
 import { z } from 'zod'
 import { OPERATION } from '../../deploy/contract/operation-schemas.ts'
-import { SERVICE_KINDS } from '../../base/service-name.ts'
-import { USER_ROLES } from '../../base/identity.ts'
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { SERVICE_KINDS } from '../../base/services/service-name.ts'
+import { USER_ROLES } from '../../base/cluster/identity.ts'
+import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 
 const SERVICE_INFO = z.object({
   name: z.string(),

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { DONE } from './schemas.ts'
 import { RpcError } from '../../base/errors.ts'
-import { principalLabel } from '../../base/identity.ts'
+import { principalLabel } from '../../base/cluster/identity.ts'
 import {
   ALERT_TARGET,
   ALERT_TEST,

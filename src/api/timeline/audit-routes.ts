@@ -1,5 +1,5 @@
 import { AUDIT_RECORDS, AUDIT_VERDICT } from './schemas.ts'
-import type { AuditReader } from '../../base/audit.ts'
+import type { AuditReader } from '../../base/logging/audit.ts'
 import { RpcError } from '../../base/errors.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'

@@ -1,6 +1,6 @@
 import { z } from 'zod'
-import { ROWS_MAX } from '../../base/bounds.ts'
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { ROWS_MAX } from '../../base/services/bounds.ts'
+import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { EVENT_CRITERIA } from '../../telemetry/contract/timeline-schemas.ts'
 
 const ALERT_ID = z.string().min(1).max(256)

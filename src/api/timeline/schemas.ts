@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 
 const AUDIT_RECORD = z.object({
   node_id: z.string().optional().register(SCHEMA_DOCS, { description: 'The node that wrote the record' }),

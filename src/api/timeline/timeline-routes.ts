@@ -1,4 +1,4 @@
-import { didYouMean } from '../../base/did-you-mean.ts'
+import { didYouMean } from '../../base/text/did-you-mean.ts'
 import { z } from 'zod'
 import { NetworkError, RpcError } from '../../base/errors.ts'
 import type { TimelineEvent } from '../../telemetry/contract/timeline.ts'

@@ -1,5 +1,5 @@
 import { RpcError } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
 import { type PasskeyRegistration, passkeyRefused, type Passkeys, type RelyingParty } from './passkeys/passkeys.ts'

@@ -1,6 +1,6 @@
-import { toBase64Url } from '../../base/bytes.ts'
+import { toBase64Url } from '../../base/binary/bytes.ts'
 import { RpcError } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
 import { hashOfCredential } from '../auth/operator-credential.ts'

@@ -1,4 +1,4 @@
-import { toBase64Url } from '../../base/bytes.ts'
+import { toBase64Url } from '../../base/binary/bytes.ts'
 import { RpcError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 import type { StoredSession } from './session.ts'

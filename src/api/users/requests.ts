@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
-import { USER_ROLES, SERVICE_ACCOUNT_RIGHTS } from '../../base/identity.ts'
-import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { USER_ROLES, SERVICE_ACCOUNT_RIGHTS } from '../../base/cluster/identity.ts'
+import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { TOKEN_TTL_S_DEFAULT, TOKEN_TTL_S_MAX } from '../auth/access-token.ts'
 import { PASSKEY_ASSERTION, PASSKEY_REGISTRATION } from './passkeys/passkey-schemas.ts'
 

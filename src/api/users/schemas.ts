@@ -1,6 +1,6 @@
 import { z } from 'zod'
-import { USER_ROLES, SERVICE_ACCOUNT_RIGHTS } from '../../base/identity.ts'
-import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { USER_ROLES, SERVICE_ACCOUNT_RIGHTS } from '../../base/cluster/identity.ts'
+import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 
 const MEMBERSHIP = {
   projects: describe(z.array(z.string()).optional(), 'Set for a member, whose role applies only to these projects'),

@@ -1,5 +1,5 @@
-import type { Grant } from '../../base/identity.ts'
-import type { Internal } from '../../base/field-names.ts'
+import type { Grant } from '../../base/cluster/identity.ts'
+import type { Internal } from '../../base/json/field-names.ts'
 import type { USER_SESSION } from './schemas.ts'
 
 /** A session groups all tokens that derive from one sign-in. */

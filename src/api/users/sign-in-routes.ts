@@ -1,5 +1,5 @@
 import { ACCESS_TOKEN, LOGIN_LINK, REVOCATION, SESSION } from './schemas.ts'
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
 import { isoTime } from '../../base/time.ts'
@@ -17,7 +17,7 @@ import {
 } from '../auth/session-cookie.ts'
 import type { SignedIn } from './sessions.ts'
 import type { SignIns } from './sign-ins.ts'
-import { OPERATOR } from '../../base/account-rules.ts'
+import { OPERATOR } from '../../base/secrets/account-rules.ts'
 import type { AccessToken } from '../auth/token-issuer.ts'
 import type { App } from '../server/fastify-app.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
@@ -30,7 +30,7 @@ import {
   REFRESH_ACCESS_TOKEN_BODY,
   REVOKE_ACCESS_TOKEN_BODY,
 } from './requests.ts'
-import { grantOf } from '../../base/identity.ts'
+import { grantOf } from '../../base/cluster/identity.ts'
 
 /** Routes for access tokens and browser sessions. Only a coordinator issues them. */
 export function registerSignInRoutes(

@@ -1,8 +1,8 @@
-import { type ControlStore, jsonValue, type StoreWrite, parseJsonValue } from '../../base/control-store.ts'
+import { type ControlStore, jsonValue, type StoreWrite, parseJsonValue } from '../../base/store/control-store.ts'
 import { RpcError } from '../../base/errors.ts'
-import { Listeners } from '../../base/listeners.ts'
-import type { ServiceAccountRecord } from '../../base/member.ts'
-import { SerialQueue } from '../../base/serial-queue.ts'
+import { Listeners } from '../../base/async/listeners.ts'
+import type { ServiceAccountRecord } from '../../base/cluster/member.ts'
+import { SerialQueue } from '../../base/async/serial-queue.ts'
 import type { Sessions } from './sessions.ts'
 import type { StoredPasskey, StoredUser } from './user.ts'
 

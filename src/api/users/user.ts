@@ -1,6 +1,6 @@
-import type { Grant, ServiceAccountRights, UserRole } from '../../base/identity.ts'
+import type { Grant, ServiceAccountRights, UserRole } from '../../base/cluster/identity.ts'
 import type { PasswordHash } from '../../gateway/index.ts'
-import type { Internal } from '../../base/field-names.ts'
+import type { Internal } from '../../base/json/field-names.ts'
 import type { PASSKEY, USER } from './schemas.ts'
 
 /** A user or service account as stored in the control store. Secrets are stored only as hashes, except for the TOTP secret. */

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { z } from 'zod'
-import type { NodeId, NodeIdentity } from '../../base/identity.ts'
-import type { Membership } from '../../base/member.ts'
+import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
+import type { Membership } from '../../base/cluster/member.ts'
 import type { Random } from '../../base/random.ts'
 import {
   type Caller,

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { codeOf } from '../../base/errors.ts'
-import { isServiceName } from '../../base/service-name.ts'
+import { isServiceName } from '../../base/services/service-name.ts'
 import {
   BACKUP_FORMAT,
   BACKUP_ID,

@@ -1,6 +1,6 @@
-import { cutReason } from '../../base/cut-text.ts'
+import { cutReason } from '../../base/text/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import { dataDirectoryOf } from '../../service/index.ts'
 import { BLOCK_BYTES, writeInBlocks } from '../../data/directories/chunks.ts'
 import type { BackupRestorerNeeds } from './backup-restorer.ts'

@@ -1,4 +1,4 @@
-import { cutReason } from '../../base/cut-text.ts'
+import { cutReason } from '../../base/text/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
 import { type Clock, delay, HOUR_MS, idleTimer } from '../../base/time.ts'
 import { dataDirectoryOf, type HostCommand, type ServiceHost, type ServiceSpec } from '../../service/index.ts'

@@ -1,7 +1,7 @@
 import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DeployError, messageOf } from '../../base/errors.ts'
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Clock } from '../../base/time.ts'
 import { destinationOf, repositoryAt } from '../contract/service-backups.ts'
 import type { RepositoryAccess, StoreItem, StoreRequest } from './backup-task.ts'

@@ -1,10 +1,10 @@
 import { access, constants, realpath, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { cutReason } from '../../base/cut-text.ts'
+import { cutReason } from '../../base/text/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
-import { isWithin } from '../../base/is-within.ts'
-import type { Logger } from '../../base/log.ts'
+import { isWithin } from '../../base/system/is-within.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import { delay, HOUR_MS, isoTime } from '../../base/time.ts'
 import {
   dataDirectoryOf,

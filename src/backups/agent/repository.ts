@@ -1,7 +1,7 @@
 import { posix } from 'node:path'
 import { escape, unescape } from 'node:querystring'
 import { z } from 'zod'
-import { cutText } from '../../base/cut-text.ts'
+import { cutText } from '../../base/text/cut-text.ts'
 import { abortAfter, type Clock, HOUR_MS, isoTime, MINUTE_MS, untilAborted } from '../../base/time.ts'
 import {
   BACKUP_ID,

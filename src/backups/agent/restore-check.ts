@@ -1,4 +1,4 @@
-import { cutReason, cutText } from '../../base/cut-text.ts'
+import { cutReason, cutText } from '../../base/text/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
 import { unloggedNotes } from '../contract/service-backups.ts'
 import type { CopySource, DatabaseEngine } from '../../databases/engines/engine.ts'

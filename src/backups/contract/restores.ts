@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { describe } from '../../base/schema-docs.ts'
+import { describe } from '../../base/json/schema-docs.ts'
 import { BACKUP_ID, RESTORE_BACKUP, SERVICE_BACKUP } from './service-backups.ts'
 
 const NAME = z.string().min(1).max(128)

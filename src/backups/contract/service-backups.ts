@@ -1,6 +1,6 @@
 import { z } from 'zod'
-import { isNodeId } from '../../base/identity.ts'
-import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { isNodeId } from '../../base/cluster/identity.ts'
+import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 
 /* Backups of the data of services. The coordinator's backups of its own state are in node/backup/. */
 

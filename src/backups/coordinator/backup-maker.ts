@@ -1,7 +1,7 @@
-import { formatBytes, toHex } from '../../base/bytes.ts'
-import { cutReason } from '../../base/cut-text.ts'
+import { formatBytes, toHex } from '../../base/binary/bytes.ts'
+import { cutReason } from '../../base/text/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Random } from '../../base/random.ts'
 import { type Clock, isoTime } from '../../base/time.ts'
 import {

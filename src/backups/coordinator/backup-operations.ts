@@ -1,8 +1,8 @@
-import { toHex } from '../../base/bytes.ts'
+import { toHex } from '../../base/binary/bytes.ts'
 import { DeployError, messageOf } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
-import { SerialQueue } from '../../base/serial-queue.ts'
+import { SerialQueue } from '../../base/async/serial-queue.ts'
 import type { BackupOperation } from '../contract/service-backups.ts'
 import type { LogDamage } from '../agent/backup-task.ts'
 

@@ -1,8 +1,8 @@
 import { createHmac } from 'node:crypto'
-import { type ControlStore, jsonValue, parseJsonValue, put } from '../../base/control-store.ts'
-import { nextRunMs } from '../../base/cron.ts'
+import { type ControlStore, jsonValue, parseJsonValue, put } from '../../base/store/control-store.ts'
+import { nextRunMs } from '../../base/text/cron.ts'
 import type { Random } from '../../base/random.ts'
-import { SerialQueue } from '../../base/serial-queue.ts'
+import { SerialQueue } from '../../base/async/serial-queue.ts'
 import { DAY_MS, HOUR_MS, isoTime, MINUTE_MS } from '../../base/time.ts'
 import {
   BACKUP_DEFAULTS,

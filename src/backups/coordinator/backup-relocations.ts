@@ -1,5 +1,5 @@
 import { messageOf } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import { type Clock, MINUTE_MS } from '../../base/time.ts'
 import type { BackupMaker } from './backup-maker.ts'
 import type { BackupOperations, BackupWork } from './backup-operations.ts'

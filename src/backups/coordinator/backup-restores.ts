@@ -1,4 +1,4 @@
-import { cutReason } from '../../base/cut-text.ts'
+import { cutReason } from '../../base/text/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
 import { isoTime } from '../../base/time.ts'
 import type { BackupMakerNeeds, ConfiguredRecord } from './backup-maker.ts'

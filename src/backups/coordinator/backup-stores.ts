@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import { isOnline, type Membership } from '../../base/member.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import { isOnline, type Membership } from '../../base/cluster/member.ts'
 import { type Clock, MINUTE_MS } from '../../base/time.ts'
 import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'

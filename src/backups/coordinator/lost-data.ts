@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import type { Recovery } from '../../base/recovery.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import type { Recovery } from '../../base/cluster/recovery.ts'
 import { type BackedUpData, backupCover } from '../plan/backup-cover.ts'
 import type { ServicePlan } from '../../deploy/plan/index.ts'
 import { dataSource, standbyAdvice } from '../../databases/plan/data-source.ts'

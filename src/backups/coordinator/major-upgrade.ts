@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import { engineOf, majorVersionOf } from '../../databases/engines/recognition.ts'
 import type { PackedService } from '../../databases/engines/engine.ts'
 import type { Manifest } from '../../service/index.ts'

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import { isoTime } from '../../base/time.ts'
 import type { RepairPlan, RepairRequest } from '../contract/restores.ts'
 import type { ServiceBackupStatus } from '../contract/service-backups.ts'

@@ -1,6 +1,6 @@
 import { DeployError } from '../../base/errors.ts'
-import type { NodeId } from '../../base/identity.ts'
-import { spanText } from '../../base/relative-time.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import { spanText } from '../../base/text/relative-time.ts'
 import { periodsText } from '../contract/backup-progress.ts'
 import type { RestorePlan, RestoreRequest } from '../contract/restores.ts'
 import { type BackupFormat, type ServiceBackup, unloggedNotes } from '../contract/service-backups.ts'

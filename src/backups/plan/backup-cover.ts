@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import { isOnline } from '../../base/member.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import { isOnline } from '../../base/cluster/member.ts'
 import { type BackupCover, destinationOf } from '../contract/service-backups.ts'
 import type { PlanNode } from '../../deploy/plan/plan-node.ts'
 

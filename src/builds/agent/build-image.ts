@@ -2,9 +2,9 @@ import { mkdir, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { PassThrough, type Readable } from 'node:stream'
 import { finished } from 'node:stream/promises'
-import { cutText } from '../../base/cut-text.ts'
+import { cutText } from '../../base/text/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
-import { SecretMask } from '../../base/secret-mask.ts'
+import { SecretMask } from '../../base/secrets/secret-mask.ts'
 import {
   BUILD_NOTE_PREFIX,
   CONTEXT_DIRECTORY,

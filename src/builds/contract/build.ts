@@ -1,8 +1,8 @@
 import { z } from 'zod'
-import type { Internal } from '../../base/field-names.ts'
-import { describe } from '../../base/schema-docs.ts'
+import type { Internal } from '../../base/json/field-names.ts'
+import { describe } from '../../base/json/schema-docs.ts'
 import { DAY_MS } from '../../base/time.ts'
-import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/variables.ts'
+import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/text/variables.ts'
 import { BUILD_COMMAND, BUILT_FILE, IMAGE_BUILD, INNER_FOLDER } from '../../bundles/contract/build.ts'
 import { DIGEST, LABELS, SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
 

@@ -1,4 +1,4 @@
-import { parseUse } from '../../base/uses.ts'
+import { parseUse } from '../../base/services/uses.ts'
 import { ARGUMENT_CHARACTERS_MAX } from '../../bundles/contract/build.ts'
 import { escapePlaceholders, type Manifest } from '../../service/index.ts'
 import type { Build } from '../contract/build.ts'

@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto'
-import { ENGINE_LABEL, NODE_FEATURES, type NodeFeature } from '../../base/member.ts'
+import { ENGINE_LABEL, NODE_FEATURES, type NodeFeature } from '../../base/cluster/member.ts'
 import { type Build, STRICT_VERSIONS } from '../contract/build.ts'
 import type { DeployPlan, DeployRequest } from '../../deploy/contract/deployment.ts'
 import type { ProjectRequest } from '../../deploy/contract/project.ts'

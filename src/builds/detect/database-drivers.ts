@@ -1,4 +1,4 @@
-import type { DatabaseKind } from '../../base/databases.ts'
+import type { DatabaseKind } from '../../base/services/databases.ts'
 import { dependencyNames } from './dependencies.ts'
 import { frameworkOf } from './frameworks.ts'
 import { prismaProvider } from './prisma.ts'

@@ -1,4 +1,4 @@
-import type { DatabaseKind } from '../../base/databases.ts'
+import type { DatabaseKind } from '../../base/services/databases.ts'
 
 export type Variables = Record<string, string>
 

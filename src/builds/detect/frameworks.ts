@@ -1,5 +1,5 @@
 /* What each framework needs, however it is started or packaged. See docs/adr/0056-frameworks.md. */
-import type { DatabaseKind } from '../../base/databases.ts'
+import type { DatabaseKind } from '../../base/services/databases.ts'
 import { HOME_PATH } from '../../service/index.ts'
 import { readPackageJson } from '../packing/installed-packages.ts'
 import { javaBuild } from '../tool/commands.ts'

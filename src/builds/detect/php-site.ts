@@ -1,5 +1,5 @@
 import { posix } from 'node:path'
-import { utf8 } from '../../base/bytes.ts'
+import { utf8 } from '../../base/binary/bytes.ts'
 import { generatedFile, type PackedFile } from '../../bundles/archive/packed-file.ts'
 import { type LookupResult, has, type KnownProgram, text } from './project.ts'
 

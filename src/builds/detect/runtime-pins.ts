@@ -1,5 +1,5 @@
 import { intersects, validRange } from 'semver'
-import { tryParseJson } from '../../base/parse-json.ts'
+import { tryParseJson } from '../../base/json/parse-json.ts'
 import { datedPackage } from './dated-packages.ts'
 import { requirementsFile } from './dependencies.ts'
 import { phpSite } from './php-site.ts'

@@ -1,5 +1,5 @@
 import { parse } from 'smol-toml'
-import { tryParseJson } from '../../base/parse-json.ts'
+import { tryParseJson } from '../../base/json/parse-json.ts'
 import { text } from './project.ts'
 
 /**

@@ -1,7 +1,7 @@
 import { lstatSync, existsSync } from 'node:fs'
 import { readFile, realpath } from 'node:fs/promises'
 import { join, relative, resolve } from 'node:path'
-import { utf8 } from '../../base/bytes.ts'
+import { utf8 } from '../../base/binary/bytes.ts'
 import type { ContainerProgram } from '../../service/index.ts'
 import { bundleError } from '../../bundles/archive/bundle-error.ts'
 import { fileOnDisk, generatedFile, type PackedFile } from '../../bundles/archive/packed-file.ts'

@@ -1,4 +1,4 @@
-import { cutText } from '../../base/cut-text.ts'
+import { cutText } from '../../base/text/cut-text.ts'
 import { DeployError } from '../../base/errors.ts'
 import type { ImageConfig } from '../../bundles/image/bundle-image.ts'
 import { type DeclaredSettings, StageSettings } from './stage-settings.ts'

@@ -1,7 +1,7 @@
 /* What the Dockerfiles of all languages share. They use nothing that Docker's classic builder lacks, apart from secrets. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { quoteForShell } from '../../base/shell-words.ts'
+import { quoteForShell } from '../../base/text/shell-words.ts'
 import { javascript } from '../tool/javascript-commands.ts'
 import type { Source } from '../tool/source-files.ts'
 import { frameworkOf } from '../detect/frameworks.ts'

@@ -1,5 +1,5 @@
 import { dirname } from 'node:path'
-import { platformOf } from '../../base/native-platform.ts'
+import { platformOf } from '../../base/system/native-platform.ts'
 import { readPackageJson } from './installed-packages.ts'
 import { firstPart } from '../../bundles/archive/packed-file.ts'
 import { type Finding, importedPackages, type LocalBuild, runsNode, someOf } from './local-build.ts'

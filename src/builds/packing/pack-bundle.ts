@@ -3,9 +3,9 @@ import { readFile, realpath } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import { valid } from 'semver'
 import { messageOf } from '../../base/errors.ts'
-import { findJsonError, parseJsonText } from '../../base/json-text.ts'
-import { decodeText } from '../../base/text-encoding.ts'
-import { nearServiceName } from '../../base/service-name.ts'
+import { findJsonError, parseJsonText } from '../../base/json/json-text.ts'
+import { decodeText } from '../../base/text/text-encoding.ts'
+import { nearServiceName } from '../../base/services/service-name.ts'
 import {
   isWebAppManifest,
   isWholeSite,

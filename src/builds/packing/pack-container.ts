@@ -1,4 +1,4 @@
-import { utf8 } from '../../base/bytes.ts'
+import { utf8 } from '../../base/binary/bytes.ts'
 import { messageOf } from '../../base/errors.ts'
 import { type ContainerProgram, type Manifest, manifestNotes, parseManifest } from '../../service/index.ts'
 import { bundleError } from '../../bundles/archive/bundle-error.ts'

@@ -1,5 +1,5 @@
 import { posix } from 'node:path'
-import { isCredentialName } from '../../base/credential-name.ts'
+import { isCredentialName } from '../../base/secrets/credential-name.ts'
 import { credentialIn, findServerCode, type Manifest, SITE_PAGE, serverCodeText } from '../../service/index.ts'
 import { documentRootIn, hasRouter, phpRouter } from '../detect/php-site.ts'
 import { commandTexts } from '../detect/project.ts'

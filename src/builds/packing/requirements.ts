@@ -1,4 +1,4 @@
-import { tryParseJson } from '../../base/parse-json.ts'
+import { tryParseJson } from '../../base/json/parse-json.ts'
 import { findPackage, readPackageJson } from './installed-packages.ts'
 import { has, text } from '../detect/project.ts'
 import { type Finding, importedPackages, type LocalBuild, runsNode, someOf } from './local-build.ts'

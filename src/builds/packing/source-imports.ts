@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
 import { dirname, join, relative, sep } from 'node:path'
-import { utf8 } from '../../base/bytes.ts'
-import { isWithin } from '../../base/is-within.ts'
+import { utf8 } from '../../base/binary/bytes.ts'
+import { isWithin } from '../../base/system/is-within.ts'
 import {
   importedFile,
   importsOf,

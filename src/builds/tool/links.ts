@@ -1,6 +1,6 @@
 import { readlinkSync, realpathSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
-import { isWithin } from '../../base/is-within.ts'
+import { isWithin } from '../../base/system/is-within.ts'
 
 /**
  * Whether a link stays inside its root, whatever other such links there are. Its target first climbs through real directories, and then only

@@ -1,7 +1,7 @@
 import { lstatSync } from 'node:fs'
 import { realpath } from 'node:fs/promises'
 import { join, posix, relative } from 'node:path'
-import { utf8 } from '../../base/bytes.ts'
+import { utf8 } from '../../base/binary/bytes.ts'
 import { isWebAppManifest, MAIN_FILES, type Manifest } from '../../service/index.ts'
 import { bundleError } from '../../bundles/archive/bundle-error.ts'
 import { checkSubmodules, missingSubmodules, refuseLfsPointers } from '../packing/incomplete-checkout.ts'

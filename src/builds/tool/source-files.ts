@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto'
 import { lstatSync, readdirSync } from 'node:fs'
 import { dirname, join, posix, relative, sep } from 'node:path'
-import { isCredentialName } from '../../base/credential-name.ts'
+import { isCredentialName } from '../../base/secrets/credential-name.ts'
 import { BUNDLE_MANIFEST_NAME, exclusionOf, PROJECT_FILES } from '../../bundles/archive/exclusions.ts'
 import { git, isInCheckout } from '../packing/git.ts'
 import { readPackageJson } from '../packing/installed-packages.ts'

@@ -1,5 +1,5 @@
 import { DeployError } from '../../base/errors.ts'
-import { isDiskFull } from '../../base/system-errors.ts'
+import { isDiskFull } from '../../base/system/system-errors.ts'
 
 /** Converts a "disk full" error into a DeployError that includes the fix. Returns any other error unchanged. */
 export function asDiskFull(error: unknown, path: string): unknown {

@@ -1,4 +1,4 @@
-import { isCredentialName } from '../../base/credential-name.ts'
+import { isCredentialName } from '../../base/secrets/credential-name.ts'
 
 /* The dashboard packs folders using these rules too, so this file must not depend on Node.js. */
 

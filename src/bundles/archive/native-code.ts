@@ -1,4 +1,4 @@
-import { platformOf } from '../../base/native-platform.ts'
+import { platformOf } from '../../base/system/native-platform.ts'
 import { firstPart, type PackedFile } from './packed-file.ts'
 
 /** A package that contains platform-specific code. */

@@ -1,8 +1,8 @@
 import { z } from 'zod'
-import { fromBase64Url, toBase64Url, utf8 } from '../../base/bytes.ts'
-import type { NodeSigner, NodeVerifier } from '../../base/credentials.ts'
+import { fromBase64Url, toBase64Url, utf8 } from '../../base/binary/bytes.ts'
+import type { NodeSigner, NodeVerifier } from '../../base/secrets/credentials.ts'
 import { DeployError } from '../../base/errors.ts'
-import { tryParseJson } from '../../base/parse-json.ts'
+import { tryParseJson } from '../../base/json/parse-json.ts'
 import type { ArtifactDigest } from '../contract/artifact.ts'
 import { BUNDLE_LIMITS } from './bundle-limits.ts'
 

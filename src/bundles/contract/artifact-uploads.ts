@@ -1,5 +1,5 @@
 import type { ArtifactDigest } from './artifact.ts'
-import type { Internal } from '../../base/field-names.ts'
+import type { Internal } from '../../base/json/field-names.ts'
 import type { ARTIFACT, LAYER, UPLOAD } from './artifact-schemas.ts'
 
 /** A complete bundle in the coordinator's store. */

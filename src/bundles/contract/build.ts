@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { describe } from '../../base/schema-docs.ts'
+import { describe } from '../../base/json/schema-docs.ts'
 
 /** Limits of a build's output. */
 export const OUTPUT_LIMITS = { entriesMax: 500_000, bytesMax: 4 * 1_024 ** 3, layersMax: 256 } as const

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto'
 import { pipeline } from 'node:stream/promises'
 import { createGunzip } from 'node:zlib'
-import { formatBytes } from '../../base/bytes.ts'
+import { formatBytes } from '../../base/binary/bytes.ts'
 import { DeployError, messageOf } from '../../base/errors.ts'
-import { systemCode } from '../../base/system-errors.ts'
+import { systemCode } from '../../base/system/system-errors.ts'
 import { BUNDLE_LIMITS } from '../archive/bundle-limits.ts'
 
 /**

@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import type { Logger } from '../../base/log.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { Clock } from '../../base/time.ts'
 import type { ArtifactDigest } from '../contract/artifact.ts'
 import type { ArtifactSource } from './artifact-source.ts'

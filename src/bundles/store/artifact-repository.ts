@@ -1,4 +1,4 @@
-import type { NodeSigner } from '../../base/credentials.ts'
+import type { NodeSigner } from '../../base/secrets/credentials.ts'
 import type {
   ArtifactUploads,
   BaseBundle,
@@ -8,8 +8,8 @@ import type {
 } from '../contract/artifact-uploads.ts'
 import type { Component } from '../../base/component.ts'
 import { DeployError, messageOf } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
-import { isUnreadable } from '../../base/system-errors.ts'
+import type { Logger } from '../../base/logging/log.ts'
+import { isUnreadable } from '../../base/system/system-errors.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import { readBundle } from '../archive/read-bundle.ts'
 import { isSegment, type ListedSegment, listParts, type Reference } from '../archive/segments.ts'

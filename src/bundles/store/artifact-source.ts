@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { ArtifactDigest } from '../contract/artifact.ts'
 
 /** A node that may have an artifact. */

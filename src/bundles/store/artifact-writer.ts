@@ -1,5 +1,5 @@
 import { createHash, type Hash } from 'node:crypto'
-import { formatBytes } from '../../base/bytes.ts'
+import { formatBytes } from '../../base/binary/bytes.ts'
 import { DeployError } from '../../base/errors.ts'
 import type { OpenFile } from '../../base/files.ts'
 import type { BundleManifest } from '../archive/bundle-manifest.ts'

@@ -1,5 +1,5 @@
 import { DeployError } from '../../base/errors.ts'
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import { type Random, shuffle } from '../../base/random.ts'
 import type { ArtifactDigest } from '../contract/artifact.ts'
 import type { ArtifactSource } from './artifact-source.ts'

@@ -1,4 +1,4 @@
-import { formatBytes } from '../../base/bytes.ts'
+import { formatBytes } from '../../base/binary/bytes.ts'
 import { codeOf, messageOf } from '../../base/errors.ts'
 import type { Clock } from '../../base/time.ts'
 import type { ArtifactDigest } from '../contract/artifact.ts'

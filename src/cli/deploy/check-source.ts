@@ -1,6 +1,6 @@
 import type { Project } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
-import { plural } from '../../base/plural.ts'
+import { plural } from '../../base/text/plural.ts'
 import { git } from '../../builds/packing/git.ts'
 import { commitText } from '../../deploy/contract/source.ts'
 import { confirm } from '../../client/confirm.ts'

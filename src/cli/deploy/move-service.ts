@@ -1,6 +1,6 @@
 import type { CallOptions, DeploymentStatus } from '../../api/types.ts'
 import { P2PError } from '../../base/errors.ts'
-import { toCamelCase } from '../../base/field-names.ts'
+import { toCamelCase } from '../../base/json/field-names.ts'
 import { moveProgress } from '../../deploy/contract/move-progress.ts'
 import { confirm } from '../../client/confirm.ts'
 import type { CliContext } from '../../client/context.ts'

@@ -1,4 +1,4 @@
-import type { LogEntry } from '../../base/log.ts'
+import type { LogEntry } from '../../base/logging/log.ts'
 import type { CliContext } from '../../client/context.ts'
 import { plain, styler } from '../../client/terminal/style.ts'
 import { codeFrame, locationIn } from './code-frame.ts'

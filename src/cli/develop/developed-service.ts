@@ -1,7 +1,7 @@
 import { existsSync, watch } from 'node:fs'
 import { basename, dirname, join, sep } from 'node:path'
 import { messageOf } from '../../base/errors.ts'
-import { isServiceName } from '../../base/service-name.ts'
+import { isServiceName } from '../../base/services/service-name.ts'
 import { MAIN_FILES, packageFolders, type ServiceHost, type ServiceState, sourceFilesOf } from '../../service/index.ts'
 import type { DevScreen } from './dev-screen.ts'
 import { Reloader } from './reloader.ts'

@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { CliError } from '../../base/errors.ts'
-import { decodeText } from '../../base/text-encoding.ts'
+import { decodeText } from '../../base/text/text-encoding.ts'
 import { DataFile, loadConfig, type NodeConfig } from '../../config/index.ts'
 import { DEVELOPMENT_CONFIG } from '../../bundles/index.ts'
 import { MAIN_FILES, SITE_PAGE } from '../../service/index.ts'

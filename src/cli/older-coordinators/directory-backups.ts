@@ -1,5 +1,5 @@
 import { CliError, DeployError } from '../../base/errors.ts'
-import { spanText } from '../../base/relative-time.ts'
+import { spanText } from '../../base/text/relative-time.ts'
 import type { RestoreRequest } from '../../backups/contract/restores.ts'
 import type { ServiceBackupStatus } from '../../backups/contract/service-backups.ts'
 import type { CliContext } from '../../client/context.ts'

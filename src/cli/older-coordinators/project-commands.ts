@@ -1,6 +1,6 @@
 import type { DeploymentStatus, Operation, Project } from '../../api/types.ts'
 import { CliError, messageOf } from '../../base/errors.ts'
-import { toCamelCase } from '../../base/field-names.ts'
+import { toCamelCase } from '../../base/json/field-names.ts'
 import { isUntied, moveProgress, servicesToMove } from '../../deploy/contract/move-progress.ts'
 import type { CliContext } from '../../client/context.ts'
 import { type MoveFlags, moveService } from '../deploy/move-service.ts'

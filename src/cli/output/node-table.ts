@@ -1,9 +1,9 @@
 import type { ClusterNode } from '../../api/types.ts'
-import { describePaths } from '../../base/peer-paths.ts'
+import { describePaths } from '../../base/cluster/peer-paths.ts'
 import { formatAddress } from '../../config/address.ts'
 import type { CliContext } from '../../client/context.ts'
-import { isBuiltInService } from '../../base/service-name.ts'
-import { relativeTime } from '../../base/relative-time.ts'
+import { isBuiltInService } from '../../base/services/service-name.ts'
+import { relativeTime } from '../../base/text/relative-time.ts'
 import type { Format } from '../../client/terminal/style.ts'
 import { type Column, NAME, TEXT_WIDTH_MIN } from '../../client/terminal/table.ts'
 

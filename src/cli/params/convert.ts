@@ -1,7 +1,7 @@
 import type { JsonSchema } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
-import { keepsDigits, parseExactJson } from '../../base/exact-number.ts'
-import { describeJsonError } from '../../base/json-text.ts'
+import { keepsDigits, parseExactJson } from '../../base/json/exact-number.ts'
+import { describeJsonError } from '../../base/json/json-text.ts'
 
 /**
  * Converts a parameter's command-line value to the JSON type that its schema requires.

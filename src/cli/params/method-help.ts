@@ -1,5 +1,5 @@
 import type { JsonSchema, MethodDetails } from '../../api/types.ts'
-import { spanText } from '../../base/relative-time.ts'
+import { spanText } from '../../base/text/relative-time.ts'
 import { type Format, plain } from '../../client/terminal/style.ts'
 import { renderTable } from '../../client/terminal/table.ts'
 

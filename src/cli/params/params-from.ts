@@ -1,5 +1,5 @@
 import type { JsonSchema, MethodDetails } from '../../api/types.ts'
-import { didYouMean } from '../../base/did-you-mean.ts'
+import { didYouMean } from '../../base/text/did-you-mean.ts'
 import { CliError } from '../../base/errors.ts'
 import { convert } from './convert.ts'
 

@@ -1,4 +1,4 @@
-import { REDACTED, redactSecrets } from '../../base/redact-secrets.ts'
+import { REDACTED, redactSecrets } from '../../base/secrets/redact-secrets.ts'
 
 const SECRET_NAME =
   /pass(?:word|wd|phrase)|secret|token|authorization|cookie|credential|(?:private|api|recovery|join|master|plot|session|signing|encryption)[-_]?key|webhook|dsn$/i

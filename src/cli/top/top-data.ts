@@ -1,4 +1,4 @@
-import { roundTo } from '../../base/rounded.ts'
+import { roundTo } from '../../base/text/rounded.ts'
 import type { DashboardMetrics, MachineMetrics, NodeService } from '../../api/types.ts'
 import type { SortKey } from './sort-keys.ts'
 

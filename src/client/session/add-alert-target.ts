@@ -1,6 +1,6 @@
 import type { CallOptions } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
-import { isWebhookUrl, WEBHOOK_URL_RULE } from '../../base/webhook-url.ts'
+import { isWebhookUrl, WEBHOOK_URL_RULE } from '../../base/net/webhook-url.ts'
 import type { CliContext } from '../context.ts'
 import { unlessMissing } from './unless-missing.ts'
 import { plain } from '../terminal/style.ts'

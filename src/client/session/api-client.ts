@@ -2,10 +2,10 @@ import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:h
 import { request, type RequestOptions } from 'node:https'
 import { checkServerIdentity, type PeerCertificate } from 'node:tls'
 import type { ApiResult, ApiRoute, CallArguments } from '../../api/types.ts'
-import { endInSlices } from '../../base/end-in-slices.ts'
+import { endInSlices } from '../../base/async/end-in-slices.ts'
 import { CliError, codeOf, type ErrorCode, isErrorCode, P2PError, PkiError, RpcError } from '../../base/errors.ts'
-import { onlyUriOf, parseSpiffeId } from '../../base/identity.ts'
-import { resolveRoute, type RouteValues } from '../../base/resolve-route.ts'
+import { onlyUriOf, parseSpiffeId } from '../../base/cluster/identity.ts'
+import { resolveRoute, type RouteValues } from '../../base/net/resolve-route.ts'
 import { olderNodeHint } from './older-command.ts'
 
 export interface ApiTarget {

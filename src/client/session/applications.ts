@@ -1,5 +1,5 @@
 import type { NodeStatus, Project } from '../../api/types.ts'
-import { isBuiltInService } from '../../base/service-name.ts'
+import { isBuiltInService } from '../../base/services/service-name.ts'
 import { unlessMissing } from './unless-missing.ts'
 import { combinedStatus, SERVICE_STATUSES, summarizeServices } from './all-services.ts'
 import type { Session } from './connect.ts'

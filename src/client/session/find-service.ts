@@ -1,5 +1,5 @@
 import type { ClusterNode, ServiceDetails } from '../../api/types.ts'
-import { didYouMean } from '../../base/did-you-mean.ts'
+import { didYouMean } from '../../base/text/did-you-mean.ts'
 import { CliError, codeOf } from '../../base/errors.ts'
 import { formatAddress } from '../../config/address.ts'
 import { findDeployment } from './all-services.ts'

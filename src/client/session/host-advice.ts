@@ -1,5 +1,5 @@
 import type { Host } from '../../api/types.ts'
-import { addressForDns, isPrivateAddress } from '../../base/private-address.ts'
+import { addressForDns, isPrivateAddress } from '../../base/net/private-address.ts'
 import type { CliContext } from '../context.ts'
 import { plain } from '../terminal/style.ts'
 import type { Session } from './connect.ts'

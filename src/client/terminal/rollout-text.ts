@@ -2,7 +2,7 @@ import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 import { withVersion, type RolloutNodeState, type RolloutState } from '../../deploy/contract/deployment.ts'
 import type { Rollout } from '../../api/types.ts'
 import { progressBar } from './progress-bar.ts'
-import { spanText } from '../../base/relative-time.ts'
+import { spanText } from '../../base/text/relative-time.ts'
 import { type Format, plain } from './style.ts'
 
 type Style = (format: Format, text: string) => string

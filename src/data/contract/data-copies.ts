@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { describe } from '../../base/schema-docs.ts'
+import { describe } from '../../base/json/schema-docs.ts'
 
 const COPY_KINDS = ['left-behind', 'replaced', 'unfinished-move'] as const
 export type CopyKind = (typeof COPY_KINDS)[number]

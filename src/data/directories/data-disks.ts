@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import { chmod, type FileHandle, lstat, open, readFile, realpath, rmdir, stat, statfs, unlink } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
-import { systemCode } from '../../base/system-errors.ts'
+import { systemCode } from '../../base/system/system-errors.ts'
 import { type BytePath, bytePathOf, namesIn, pathIn, type WalkOptions } from './data-entries.ts'
 import { ARRIVING, INSIDE, isOfDisk, LOST_AND_FOUND, PACKED_VOLUMES } from './data-names.ts'
 

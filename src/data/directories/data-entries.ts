@@ -3,7 +3,7 @@ import type { BigIntStats } from 'node:fs'
 import { lstat, readdir, readlink } from 'node:fs/promises'
 import { getSystemErrorMessage } from 'node:util'
 import { DeployError, P2PError } from '../../base/errors.ts'
-import { systemCode } from '../../base/system-errors.ts'
+import { systemCode } from '../../base/system/system-errors.ts'
 import { portableMode } from '../../platform/os/index.ts'
 
 /** A relative path with `/` separators and one character per byte (Latin-1), because file names need not be valid UTF-8. */

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { text } from 'node:stream/consumers'
-import { cutReason } from '../../base/cut-text.ts'
+import { cutReason } from '../../base/text/cut-text.ts'
 import { codeOf, DeployError, messageOf } from '../../base/errors.ts'
 import { ByteReader } from '../../bundles/index.ts'
 import { asWorkload, portableMode } from '../../platform/os/index.ts'

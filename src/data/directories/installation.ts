@@ -1,5 +1,5 @@
 import { dirname } from 'node:path'
-import { toHex, utf8 } from '../../base/bytes.ts'
+import { toHex, utf8 } from '../../base/binary/bytes.ts'
 import type { Files } from '../../base/files.ts'
 import type { Random } from '../../base/random.ts'
 

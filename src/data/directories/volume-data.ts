@@ -1,7 +1,7 @@
 import { lstat, mkdir, unlink } from 'node:fs/promises'
 import { basename, dirname, posix } from 'node:path'
 import { codeOf, DeployError, messageOf } from '../../base/errors.ts'
-import { systemCode } from '../../base/system-errors.ts'
+import { systemCode } from '../../base/system/system-errors.ts'
 import type { EngineFiles } from '../../service/index.ts'
 import { ByteReader, TAR_BLOCK_BYTES } from '../../bundles/index.ts'
 import { disksOf, removeData } from './data-disks.ts'

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { DeployError, messageOf } from '../../base/errors.ts'
-import type { Membership } from '../../base/member.ts'
+import type { Membership } from '../../base/cluster/member.ts'
 import type { NodeDatabases } from './node-databases.ts'
 import { method, requireLeader, type ServiceDefinition } from '../../service/index.ts'
 import { DATABASE_CALL_MS_MAX, DATABASE_CALLS } from '../contract/database-schemas.ts'

@@ -11,7 +11,7 @@ import type { ManagedServer, Staging } from '../engines/engine.ts'
 import { engineOfKind, serverOf } from '../engines/engines.ts'
 import { withLibrary } from '../engines/library.ts'
 import { DatabaseSession } from '../engines/session.ts'
-import { quoteForShell } from '../../base/shell-words.ts'
+import { quoteForShell } from '../../base/text/shell-words.ts'
 
 interface NodeDatabasesNeeds extends TemporaryCopyNeeds {
   /** A simulated node has none. */

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts'
-import type { NodeId } from '../../base/identity.ts'
-import { upstreamTarget } from '../../base/uses.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import { upstreamTarget } from '../../base/services/uses.ts'
 import type { ServiceSpec } from '../../service/index.ts'
 import { calling } from '../engines/library.ts'
 import { standbyName } from '../engines/replication.ts'

@@ -1,5 +1,5 @@
 import { messageOf } from '../../base/errors.ts'
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import { type ReplicaServer, ServerRefusal, type ServerState, standbyName } from '../engines/replication.ts'
 import {
   comparePositions,
@@ -9,7 +9,7 @@ import {
   type Standby,
   standbyOn,
 } from '../contract/replication.ts'
-import type { ReplicaRoutes } from '../../base/uses.ts'
+import type { ReplicaRoutes } from '../../base/services/uses.ts'
 import { LogAges } from './log-ages.ts'
 
 /** A primary that no standby follows may have been replaced, so after a start it waits this long before it serves reads. */

@@ -5,9 +5,9 @@ import {
   DATABASE_KINDS,
   DATABASE_NAME,
   DATABASE_VERSION,
-} from '../../base/databases.ts'
-import type { Internal } from '../../base/field-names.ts'
-import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
+} from '../../base/services/databases.ts'
+import type { Internal } from '../../base/json/field-names.ts'
+import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 
 const KIND_AND_VERSION = { kind: z.enum(DATABASE_KINDS), version: z.string().regex(DATABASE_VERSION) }
 

@@ -1,7 +1,7 @@
-import type { Internal } from '../../base/field-names.ts'
+import type { Internal } from '../../base/json/field-names.ts'
 import type { DATABASE_FORM, DATABASE_URL, DatabaseFacts, DatabaseFormRequest } from './database-schemas.ts'
 import type { OperationStatus } from '../../deploy/contract/operation.ts'
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 
 /** The services with the key `database`; coordinators only. A method that takes a service throws P2P_DEPLOY_INVALID for any other. */
 export interface Databases {

@@ -1,7 +1,7 @@
 /* What the coordinator and the nodes tell each other about a database with several copies. See ADR 57. */
 import { z } from 'zod'
-import type { Internal } from '../../base/field-names.ts'
-import type { NodeId } from '../../base/identity.ts'
+import type { Internal } from '../../base/json/field-names.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 
 const OFFSET = z.number().nonnegative()
 const POSITION = z.object({

@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import { isOnline } from '../../base/member.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import { isOnline } from '../../base/cluster/member.ts'
 import { serverOf } from '../engines/engines.ts'
 import type { Deployment, DeployPlan } from '../../deploy/contract/deployment.ts'
 import { groupsOf } from '../../deploy/plan/groups.ts'
@@ -17,7 +17,7 @@ import { isPreview } from '../../deploy/plan/plan-node.ts'
 import { copyNodes } from '../plan/replicated-plan.ts'
 import { onlyCoordinator, primaryObstacle, standbyNodes } from '../plan/standby-nodes.ts'
 import { rolloutHold } from '../plan/standby-updates.ts'
-import { databaseTitle, SERVER_LABEL_PREFIX } from '../../base/databases.ts'
+import { databaseTitle, SERVER_LABEL_PREFIX } from '../../base/services/databases.ts'
 import { unloggedText } from './replication-status.ts'
 
 const NODES_NAMED_MAX = 4

@@ -1,8 +1,8 @@
 /* Words what is wrong with copies that may well be running: full disks, lag, too little room for a clone, and unsafe settings. */
-import { formatBytes } from '../../base/bytes.ts'
-import { cloneBytes } from '../../base/databases.ts'
-import type { NodeId } from '../../base/identity.ts'
-import { spanText } from '../../base/relative-time.ts'
+import { formatBytes } from '../../base/binary/bytes.ts'
+import { cloneBytes } from '../../base/services/databases.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import { spanText } from '../../base/text/relative-time.ts'
 import type { ReplicationStatus } from '../contract/database-schemas.ts'
 import { behindForMs, isDiskFull } from '../plan/copies-verdict.ts'
 import type { ServicePlan } from '../../deploy/plan/index.ts'

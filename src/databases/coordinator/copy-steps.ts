@@ -1,7 +1,7 @@
 /* How operations wait for the copies of a database. */
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { ReplicationStatus } from '../contract/database-schemas.ts'
-import { DATABASE_COPIES } from '../../base/databases.ts'
+import { DATABASE_COPIES } from '../../base/services/databases.ts'
 import { deploymentOf } from '../../deploy/plan/index.ts'
 import { primaryObstacle } from '../plan/standby-nodes.ts'
 import type { MoveStepNeeds } from '../../deploy/coordinator/operations/move-steps.ts'

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
-import { DATABASE_TITLES, databaseTitle, serverLabel } from '../../base/databases.ts'
-import { isOnline } from '../../base/member.ts'
+import { DATABASE_TITLES, databaseTitle, serverLabel } from '../../base/services/databases.ts'
+import { isOnline } from '../../base/cluster/member.ts'
 import type { ArtifactFacts } from '../../bundles/index.ts'
 import { engineOf, majorVersionOf, unmountedDataPath } from '../engines/recognition.ts'
 import { engineOfKind, serverOf } from '../engines/engines.ts'

@@ -1,4 +1,4 @@
-import { DATABASE_LOGINS, DATABASE_SECRETS } from '../../base/databases.ts'
+import { DATABASE_LOGINS, DATABASE_SECRETS } from '../../base/services/databases.ts'
 import type { Deployment } from '../../deploy/contract/deployment.ts'
 import type { SecretStore } from '../../deploy/secrets/secret-store.ts'
 import { firstFailure } from '../../deploy/coordinator/operations/operation-text.ts'
@@ -13,7 +13,7 @@ import { randomSecret } from '../../deploy/coordinator/projects/generated-secret
 import { revertSteps } from '../../deploy/coordinator/projects/project-steps.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import { callDatabase, type DatabaseCallNeeds, runningWriter } from './database-calls.ts'
-import type { Membership } from '../../base/member.ts'
+import type { Membership } from '../../base/cluster/member.ts'
 import { serverOf } from '../engines/engines.ts'
 
 /*

@@ -1,6 +1,6 @@
 import { pipeline, Readable } from 'node:stream'
 import { createGunzip } from 'node:zlib'
-import { cutText } from '../../base/cut-text.ts'
+import { cutText } from '../../base/text/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Database } from '../../backups/contract/service-backups.ts'
 import type { DumpPiece } from './dump-reader.ts'

@@ -1,4 +1,4 @@
-import type { DatabaseForm, DatabaseKind } from '../../base/databases.ts'
+import type { DatabaseForm, DatabaseKind } from '../../base/services/databases.ts'
 import type { ImageProgram, Manifest, ServiceSpec } from '../../service/index.ts'
 import type { LogDamage, TaskOf, TaskResult } from '../../backups/agent/backup-task.ts'
 import type { Repository, WriteChunk } from '../../backups/agent/repository.ts'

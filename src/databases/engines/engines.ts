@@ -1,4 +1,4 @@
-import type { DatabaseKind } from '../../base/databases.ts'
+import type { DatabaseKind } from '../../base/services/databases.ts'
 import type { BackupFormat } from '../../backups/contract/service-backups.ts'
 import type { DatabaseEngine, ManagedServer, PhysicalCopies, WriteAheadLog } from './engine.ts'
 import { MONGODB } from './mongodb/engine.ts'

@@ -1,4 +1,4 @@
-import type { DatabaseVersion } from '../../base/databases.ts'
+import type { DatabaseVersion } from '../../base/services/databases.ts'
 import { escapePlaceholders, type Manifest, programOf } from '../../service/index.ts'
 import { serverOf } from './engines.ts'
 

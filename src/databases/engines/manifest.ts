@@ -3,7 +3,7 @@ import {
   DATABASE_SECRETS,
   type DatabaseForm,
   type DatabaseVersion,
-} from '../../base/databases.ts'
+} from '../../base/services/databases.ts'
 import { MINUTE_MS } from '../../base/time.ts'
 import { escapePlaceholders, type Manifest, programOf } from '../../service/index.ts'
 import type { SettingValue } from './engine.ts'

@@ -1,6 +1,6 @@
 /* What a server must offer for `copies: 3`. Which copy has which role is decided in deploy/. See ADR 57. */
 import { hash } from 'node:crypto'
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 
 /**
  * The server's library must also define these functions, and its `start` must follow $P2P_PRIMARY_HOST and $P2P_PRIMARY_PORT:

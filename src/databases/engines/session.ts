@@ -1,5 +1,5 @@
-import { DATABASE_SECRETS, type DatabaseKind } from '../../base/databases.ts'
-import { quoteForShell } from '../../base/shell-words.ts'
+import { DATABASE_SECRETS, type DatabaseKind } from '../../base/services/databases.ts'
+import { quoteForShell } from '../../base/text/shell-words.ts'
 import type { ServiceSpec } from '../../service/index.ts'
 import { type Facts, factsOf, outputOf, type ScriptRunner, type ServiceScript } from '../agent/service-script.ts'
 

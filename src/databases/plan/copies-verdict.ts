@@ -1,5 +1,5 @@
 /* Decides whether a database's writes would go on without a machine. The status, the node check, drains and reboots all ask here. */
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { ReplicaReport } from '../contract/replication.ts'
 import { followers, isRunningStandby, lagOf, type Reports } from './copy-facts.ts'
 import type { LagTimer, ServicePlan } from '../../deploy/plan/service-plan.ts'

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { ReplicaReport, Replication, Standby } from '../contract/replication.ts'
 
 /** What the leader knows about the copies of one database. Any of it may be out of date, which can delay a decision but not make it unsafe. */

@@ -1,5 +1,5 @@
 /* The one answer to "where does lost data come back from". Replacements, recoveries, restores and the status all ask here. */
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Replication, Standby } from '../contract/replication.ts'
 import type { PlanReport } from '../../deploy/model.ts'
 import { failoverObstacle } from './step-replication.ts'

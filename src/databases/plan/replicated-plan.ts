@@ -2,8 +2,8 @@
  * Connects replication to the planner. A plan's `nodes` and `data` name only the primary, so backups, commands, restores and `uses` treat the
  * database like one with a single copy.
  */
-import type { NodeId } from '../../base/identity.ts'
-import { isOnline } from '../../base/member.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import { isOnline } from '../../base/cluster/member.ts'
 import { type ReplicaReport, type Replication, type Standby, standbyOn } from '../contract/replication.ts'
 import type { AssignmentReport } from '../../deploy/model.ts'
 import { withLagTimers } from './copies-verdict.ts'

@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import { isOnline } from '../../base/member.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import { isOnline } from '../../base/cluster/member.ts'
 import type { Deployment } from '../../deploy/contract/deployment.ts'
 import { NodeCapacity } from '../../deploy/plan/node-capacity.ts'
 import { isEligible, isPreview, lacksEngine, type PlanNode } from '../../deploy/plan/plan-node.ts'

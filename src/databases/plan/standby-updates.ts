@@ -1,6 +1,6 @@
 /* A change that restarts a database reaches one standby at a time. The rollout waits for that, and for a switchover to an updated standby. */
-import { DATABASE_SECRETS } from '../../base/databases.ts'
-import type { NodeId } from '../../base/identity.ts'
+import { DATABASE_SECRETS } from '../../base/services/databases.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Deployment } from '../../deploy/contract/deployment.ts'
 import type { Replication, Standby } from '../contract/replication.ts'
 import type { AssignmentReport } from '../../deploy/model.ts'

@@ -2,7 +2,7 @@
  * Decides which copy of a database is the primary. A commit is confirmed once one following standby has it. So if all of those have been
  * detached, the old primary can confirm nothing more, and the one with the longest log has every confirmed commit. No step relies on a clock.
  */
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import {
   comparePositions,
   type LogPosition,

@@ -9,7 +9,7 @@ import {
   nextRevision,
   streamingStandbys,
 } from './copy-facts.ts'
-import { DATABASE_COPIES } from '../../base/databases.ts'
+import { DATABASE_COPIES } from '../../base/services/databases.ts'
 
 const STANDBYS = DATABASE_COPIES - 1
 /** Until it is detached, an absent standby prevents a failover. */

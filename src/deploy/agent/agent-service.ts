@@ -1,8 +1,8 @@
 import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
-import type { NodeId } from '../../base/identity.ts'
-import type { Membership } from '../../base/member.ts'
-import { isServiceName } from '../../base/service-name.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import type { Membership } from '../../base/cluster/member.ts'
+import { isServiceName } from '../../base/services/service-name.ts'
 import {
   defineService,
   method,

@@ -1,7 +1,13 @@
-import { type ControlStore, getJson, jsonValue, type StoreWrite, parseJsonValue } from '../../base/control-store.ts'
+import {
+  type ControlStore,
+  getJson,
+  jsonValue,
+  type StoreWrite,
+  parseJsonValue,
+} from '../../base/store/control-store.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { JobExit } from '../contract/deployment.ts'
-import { transactSteps } from '../../base/transact-steps.ts'
+import { transactSteps } from '../../base/store/transact-steps.ts'
 import type { SignedPlan } from '../signed-plan.ts'
 import type { ReplicaMark } from '../../databases/agent/replica.ts'
 

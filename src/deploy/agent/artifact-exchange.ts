@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { codeOf, DeployError, messageOf } from '../../base/errors.ts'
-import type { NodeId, NodeIdentity } from '../../base/identity.ts'
-import type { Member, Membership } from '../../base/member.ts'
+import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
+import type { Member, Membership } from '../../base/cluster/member.ts'
 import { type Random, shuffle } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
 import {

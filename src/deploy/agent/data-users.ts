@@ -1,5 +1,5 @@
 import { DeployError } from '../../base/errors.ts'
-import { SerialQueue } from '../../base/serial-queue.ts'
+import { SerialQueue } from '../../base/async/serial-queue.ts'
 import type { ServiceHost } from '../../service/index.ts'
 import { directoriesOf } from '../contract/volumes.ts'
 import type { ServiceData } from '../../data/index.ts'

@@ -1,6 +1,6 @@
 import { DeployError } from '../../base/errors.ts'
-import { ownValue } from '../../base/own-value.ts'
-import type { ServiceKind } from '../../base/service-name.ts'
+import { ownValue } from '../../base/json/own-value.ts'
+import type { ServiceKind } from '../../base/services/service-name.ts'
 import { type ContainerImage, type Manifest, requestedPermissions, type ServiceSpec } from '../../service/index.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { Deployment } from '../contract/deployment.ts'

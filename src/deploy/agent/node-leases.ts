@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import type { Logger } from '../../base/log.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { ServiceExitFields } from '../../service/index.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import type { Lease, LeaseReport, PlanReport } from '../model.ts'

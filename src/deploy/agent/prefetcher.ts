@@ -1,6 +1,6 @@
 import { messageOf } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
-import { SerialQueue } from '../../base/serial-queue.ts'
+import type { Logger } from '../../base/logging/log.ts'
+import { SerialQueue } from '../../base/async/serial-queue.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { AgentArtifacts } from './deployment-spec.ts'
 

@@ -1,4 +1,4 @@
-import { leaderOf, leadershipOf } from '../../base/leader.ts'
+import { leaderOf, leadershipOf } from '../../base/cluster/leader.ts'
 import { Delivery } from '../delivery.ts'
 import type { PlanReport } from '../model.ts'
 import type { AgentClient, AgentClientNeeds } from './agent-client.ts'

@@ -1,7 +1,7 @@
 import { DeployError } from '../../base/errors.ts'
 import { terminalCommand } from '../../platform/os/index.ts'
 import type { ServiceCommand } from '../contract/service-command.ts'
-import { quoteForShell } from '../../base/shell-words.ts'
+import { quoteForShell } from '../../base/text/shell-words.ts'
 
 type Terminal = NonNullable<NonNullable<ServiceCommand['attach']>['terminal']>
 

@@ -2,8 +2,8 @@ import { z } from 'zod'
 import { DEPLOYMENT_STATUS, HISTORY_ENTRY, ROLLOUT } from './deployment-schemas.ts'
 import { RECOVERY_DIFFERENCES } from './recovery.ts'
 import { HOST_DIFFERENCES } from '../../gateway/contract/host-recovery.ts'
-import { RECOVERY_SOURCES } from '../../base/recovery.ts'
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { RECOVERY_SOURCES } from '../../base/cluster/recovery.ts'
+import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 
 export const DEPLOYMENT_VARIABLES = z.object({ env: z.record(z.string(), z.string()) })
 

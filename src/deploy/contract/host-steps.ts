@@ -1,4 +1,4 @@
-import type { NodeId, UserRole } from '../../base/identity.ts'
+import type { NodeId, UserRole } from '../../base/cluster/identity.ts'
 
 export interface HostRoute {
   host: string

@@ -1,5 +1,5 @@
-import { formatBytes } from '../../base/bytes.ts'
-import type { Internal } from '../../base/field-names.ts'
+import { formatBytes } from '../../base/binary/bytes.ts'
+import type { Internal } from '../../base/json/field-names.ts'
 import type { DEPLOYMENT_STATUS } from './deployment-schemas.ts'
 
 /** The part of a service's status that clients also have. */

@@ -1,8 +1,8 @@
 import { z } from 'zod'
-import { DEPLOYED_SERVICE, RELEASE_OUTPUT, UNUSED_DATA_MAX } from '../../base/bounds.ts'
-import { cutReason } from '../../base/cut-text.ts'
-import { FAILURE_CAUSES } from '../../base/failure-cause.ts'
-import type { Internal } from '../../base/field-names.ts'
+import { DEPLOYED_SERVICE, RELEASE_OUTPUT, UNUSED_DATA_MAX } from '../../base/services/bounds.ts'
+import { cutReason } from '../../base/text/cut-text.ts'
+import { FAILURE_CAUSES } from '../../base/services/failure-cause.ts'
+import type { Internal } from '../../base/json/field-names.ts'
 import { RELEASE_STATES } from './deployment-schemas.ts'
 import { REPLICA_REPORT } from '../../databases/contract/replication.ts'
 

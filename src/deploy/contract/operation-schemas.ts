@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { ROLLOUT } from './deployment-schemas.ts'
 import { BUILD_LOG } from '../../builds/contract/build.ts'
 

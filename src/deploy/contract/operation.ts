@@ -1,4 +1,4 @@
-import type { Internal } from '../../base/field-names.ts'
+import type { Internal } from '../../base/json/field-names.ts'
 import type { Deployment } from './deployment.ts'
 import type * as schemas from './operation-schemas.ts'
 import type { HostSteps } from './host-steps.ts'

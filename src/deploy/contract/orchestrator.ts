@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { DataCopies } from '../../data/contract/data-copies.ts'
 import type {
   DeployPlan,

@@ -1,5 +1,5 @@
 import { DeployError } from '../../base/errors.ts'
-import type { Internal } from '../../base/field-names.ts'
+import type { Internal } from '../../base/json/field-names.ts'
 import type { DeployRequest, MoveRequest } from './deployment.ts'
 import type { HostSteps } from './host-steps.ts'
 import type { OperationStatus } from './operation.ts'

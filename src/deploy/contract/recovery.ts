@@ -1,6 +1,6 @@
 import { z } from 'zod'
-import type { RecoverySource } from '../../base/recovery.ts'
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import type { RecoverySource } from '../../base/cluster/recovery.ts'
+import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import type { RecoveryChoice } from './recovery-choice.ts'
 
 const GENERATION = z.object({ generation: z.int(), version: z.string() })

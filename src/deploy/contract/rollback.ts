@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { DEPLOY_PLAN } from './deployment-schemas.ts'
 import type { DeployRights } from './rights.ts'
 

@@ -1,4 +1,4 @@
-import type { Internal } from '../../base/field-names.ts'
+import type { Internal } from '../../base/json/field-names.ts'
 import type { SECRET } from './api-schemas.ts'
 
 /** Secret metadata. The value is sent only to services that reference the secret. */

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 
 /** Maximum run time of a `p2p exec` command. */
 export const COMMAND_SECONDS_MAX = 86_400

@@ -1,7 +1,7 @@
-import { type ControlStore, jsonValue, parseJsonValue } from '../../base/control-store.ts'
+import { type ControlStore, jsonValue, parseJsonValue } from '../../base/store/control-store.ts'
 import { type Clock, DAY_MS } from '../../base/time.ts'
-import { SerialQueue } from '../../base/serial-queue.ts'
-import { ownValue } from '../../base/own-value.ts'
+import { SerialQueue } from '../../base/async/serial-queue.ts'
+import { ownValue } from '../../base/json/own-value.ts'
 import type { RecordedCall } from './private-calls.ts'
 import type { PlanReport } from '../model.ts'
 

@@ -1,4 +1,4 @@
-import { looksLikeSecret } from '../../base/variables.ts'
+import { looksLikeSecret } from '../../base/text/variables.ts'
 import { isWholeSite, type Manifest, programOf } from '../../service/index.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
 import { isFromFile } from '../contract/setting-text.ts'

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { codeOf, DeployError, messageOf } from '../../base/errors.ts'
-import type { NodeId, NodeIdentity } from '../../base/identity.ts'
-import { isOnline } from '../../base/member.ts'
+import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
+import { isOnline } from '../../base/cluster/member.ts'
 import {
   COPY_CHANGE_MS_MAX,
   COPY_LIST_MS_MAX,

@@ -1,6 +1,6 @@
 import { codeOf, messageOf } from '../../base/errors.ts'
-import { type Membership, NODE_FEATURES } from '../../base/member.ts'
-import { ownValue } from '../../base/own-value.ts'
+import { type Membership, NODE_FEATURES } from '../../base/cluster/member.ts'
+import { ownValue } from '../../base/json/own-value.ts'
 import type { Clock } from '../../base/time.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'

@@ -5,9 +5,9 @@ import {
   jsonValue,
   type StoreWrite,
   parseJsonValue,
-} from '../../base/control-store.ts'
+} from '../../base/store/control-store.ts'
 import { DeployError } from '../../base/errors.ts'
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Deployment, HistoryEntry } from '../contract/deployment.ts'
 import { indexPlans, type LeaseTable, NO_LEASES, type PlanIndex, type ServicePlan } from '../plan/index.ts'
 import { changedRecords, type DirectoryRecord } from '../plan/volume-directories.ts'

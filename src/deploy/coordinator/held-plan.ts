@@ -1,6 +1,6 @@
-import type { NodeVerifier } from '../../base/credentials.ts'
+import type { NodeVerifier } from '../../base/secrets/credentials.ts'
 import { DeployError } from '../../base/errors.ts'
-import type { NodeId, NodeIdentity } from '../../base/identity.ts'
+import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
 import { type Caller, contextOfNode } from '../../service/index.ts'

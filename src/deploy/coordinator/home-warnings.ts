@@ -1,4 +1,4 @@
-import { homeFilesText } from '../../base/home-files.ts'
+import { homeFilesText } from '../../base/services/home-files.ts'
 import type { Reconciler } from './reconciler.ts'
 
 /** Warns about those of the services whose nodes report files in their home folders. */

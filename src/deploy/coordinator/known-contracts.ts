@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { codeOf, messageOf } from '../../base/errors.ts'
-import { runsProgram } from '../../base/service-name.ts'
+import { runsProgram } from '../../base/services/service-name.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import type { MethodDescriptor, ServiceContract } from '../../service/index.ts'

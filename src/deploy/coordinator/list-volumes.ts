@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { DataCopies, StoredData } from '../../data/contract/data-copies.ts'
 import { deploymentOf } from '../plan/index.ts'
 import { dataDirectories } from '../../backups/coordinator/data-directories.ts'

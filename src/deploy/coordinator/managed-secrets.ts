@@ -1,5 +1,5 @@
 import { DeployError } from '../../base/errors.ts'
-import { SecretMask } from '../../base/secret-mask.ts'
+import { SecretMask } from '../../base/secrets/secret-mask.ts'
 import type { SecretStore } from '../secrets/secret-store.ts'
 import type { SecretFacts, SecretMode, Secrets, SecretValue } from '../contract/secrets.ts'
 import { deploymentOf, type ServicePlan } from '../plan/index.ts'

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
-import { cutText } from '../../base/cut-text.ts'
-import type { Uses } from '../../base/uses.ts'
+import { cutText } from '../../base/text/cut-text.ts'
+import type { Uses } from '../../base/services/uses.ts'
 import { DEPLOYMENT_DEFAULTS } from '../deployment-defaults.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { Deployment, DeployRequest } from '../contract/deployment.ts'

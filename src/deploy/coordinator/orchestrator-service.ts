@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
-import { type NodeId, type UserRole, principalLabel } from '../../base/identity.ts'
-import { toSnakeCase } from '../../base/field-names.ts'
+import { type NodeId, type UserRole, principalLabel } from '../../base/cluster/identity.ts'
+import { toSnakeCase } from '../../base/json/field-names.ts'
 import {
   defineService,
   method,

@@ -1,5 +1,5 @@
 import { DeployError } from '../../base/errors.ts'
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import { type Layout, overfullPlan, type ServicePlan } from '../plan/index.ts'
 import { PLAN_BYTES_MAX } from '../signed-plan.ts'
 import type { DesiredState } from './desired-state.ts'

@@ -1,4 +1,4 @@
-import { isServiceName } from '../../base/service-name.ts'
+import { isServiceName } from '../../base/services/service-name.ts'
 import type { ErrorCode } from '../../base/errors.ts'
 import { keepsOwnHome, undescribedValues } from '../../service/index.ts'
 import {
@@ -54,7 +54,7 @@ import {
   volumesFor,
   withNetwork,
 } from './volume-checks.ts'
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { PlanReport } from '../model.ts'
 import { copiesRemarks } from '../../databases/coordinator/copies-checks.ts'
 

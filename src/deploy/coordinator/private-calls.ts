@@ -1,4 +1,4 @@
-import type { Member } from '../../base/member.ts'
+import type { Member } from '../../base/cluster/member.ts'
 import type { DeployPlan } from '../contract/deployment.ts'
 
 /** A recent call that one service made to a method of another service. */

@@ -1,16 +1,22 @@
-import { toHex } from '../../base/bytes.ts'
-import type { NodeSigner, NodeVerifier } from '../../base/credentials.ts'
-import { serverLabels } from '../../base/databases.ts'
+import { toHex } from '../../base/binary/bytes.ts'
+import type { NodeSigner, NodeVerifier } from '../../base/secrets/credentials.ts'
+import { serverLabels } from '../../base/services/databases.ts'
 import { DeployError, messageOf } from '../../base/errors.ts'
-import type { NodeId, NodeIdentity } from '../../base/identity.ts'
-import { Listeners } from '../../base/listeners.ts'
-import type { Logger } from '../../base/log.ts'
-import { type EngineOutage, isOnline, type Member, type Membership, type MemberStatus } from '../../base/member.ts'
+import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
+import { Listeners } from '../../base/async/listeners.ts'
+import type { Logger } from '../../base/logging/log.ts'
+import {
+  type EngineOutage,
+  isOnline,
+  type Member,
+  type Membership,
+  type MemberStatus,
+} from '../../base/cluster/member.ts'
 import type { Random } from '../../base/random.ts'
-import { type Recovery, requireConfirmed } from '../../base/recovery.ts'
+import { type Recovery, requireConfirmed } from '../../base/cluster/recovery.ts'
 import type { Clock, Timer } from '../../base/time.ts'
-import { parseUse, type UsePermit } from '../../base/uses.ts'
-import { SerialQueue } from '../../base/serial-queue.ts'
+import { parseUse, type UsePermit } from '../../base/services/uses.ts'
+import { SerialQueue } from '../../base/async/serial-queue.ts'
 import { type Caller, contextOfNode } from '../../service/index.ts'
 import type { Assignment, AssignmentReport, PlanReport } from '../model.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'

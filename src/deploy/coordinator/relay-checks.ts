@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import { nodeList, onlyRelay } from '../../base/peer-paths.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import { nodeList, onlyRelay } from '../../base/cluster/peer-paths.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import { deploymentOf, needsWitnesses, type PlanNode, type ServicePlan, usedServices } from '../plan/index.ts'
 

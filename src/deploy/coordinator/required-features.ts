@@ -1,4 +1,4 @@
-import type { NodeFeature } from '../../base/member.ts'
+import type { NodeFeature } from '../../base/cluster/member.ts'
 import { CONTAINER_OPTIONS, encodesSecrets, type Manifest, programOf } from '../../service/index.ts'
 import type { Deployment, DeployPlan } from '../contract/deployment.ts'
 import { outdatedText, type PlanNode, type ServicePlan, isEligible } from '../plan/index.ts'

@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
-import { ownValue } from '../../base/own-value.ts'
+import { ownValue } from '../../base/json/own-value.ts'
 import { fixedPorts, missingGrants } from '../../bundles/index.ts'
 import type { Deployment, HistoryEntry } from '../contract/deployment.ts'
 import { UNVERSIONED } from '../../bundles/contract/artifact.ts'

@@ -1,5 +1,5 @@
 import { DeployError } from '../../base/errors.ts'
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import { deploymentsIn } from '../model.ts'
 import type { SecretStore } from '../secrets/secret-store.ts'
 import type { Reconciler } from './reconciler.ts'

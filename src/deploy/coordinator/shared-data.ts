@@ -1,4 +1,4 @@
-import { isWithin } from '../../base/is-within.ts'
+import { isWithin } from '../../base/system/is-within.ts'
 import { stopFirstReason } from '../../service/index.ts'
 import type { DeployPlan } from '../contract/deployment.ts'
 import { settingTextOf } from '../contract/setting-text.ts'

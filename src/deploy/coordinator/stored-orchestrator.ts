@@ -1,8 +1,8 @@
 import { assert } from '../../base/assert.ts'
 import { DeployError, messageOf, NetworkError } from '../../base/errors.ts'
-import type { NodeId } from '../../base/identity.ts'
-import type { Logger } from '../../base/log.ts'
-import { isOnline } from '../../base/member.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import type { Logger } from '../../base/logging/log.ts'
+import { isOnline } from '../../base/cluster/member.ts'
 import type { DataCopies } from '../../data/contract/data-copies.ts'
 import type {
   Deployment,

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { toSnakeCase } from '../../base/field-names.ts'
+import { toSnakeCase } from '../../base/json/field-names.ts'
 import { defineService, method, type MethodCall, type ServiceDefinition, requireUser } from '../../service/index.ts'
 import { type DeployRequest, visibleDeployment } from '../contract/deployment.ts'
 import type { Orchestrator } from '../contract/orchestrator.ts'

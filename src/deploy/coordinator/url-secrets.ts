@@ -1,4 +1,4 @@
-import { ownValue } from '../../base/own-value.ts'
+import { ownValue } from '../../base/json/own-value.ts'
 import { type Manifest, programOf } from '../../service/index.ts'
 import type { Deployment } from '../contract/deployment.ts'
 

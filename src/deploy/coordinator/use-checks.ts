@@ -1,5 +1,5 @@
-import { didYouMean } from '../../base/did-you-mean.ts'
-import { parseUse, USES_MAX } from '../../base/uses.ts'
+import { didYouMean } from '../../base/text/did-you-mean.ts'
+import { parseUse, USES_MAX } from '../../base/services/uses.ts'
 import { type Manifest, programOf } from '../../service/index.ts'
 import type { Deployment, DeployRequest } from '../contract/deployment.ts'
 import { isFromFile, settingTextOf } from '../contract/setting-text.ts'

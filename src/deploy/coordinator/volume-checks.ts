@@ -1,4 +1,4 @@
-import { ownValue } from '../../base/own-value.ts'
+import { ownValue } from '../../base/json/own-value.ts'
 import type { Manifest } from '../../service/index.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
 import { directoriesOf } from '../contract/volumes.ts'

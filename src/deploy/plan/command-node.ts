@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import { lacksEngine, outdatedText, type PlanNode, isEligible } from './plan-node.ts'
 import { deploymentOf, type ServicePlan } from './service-plan.ts'
 

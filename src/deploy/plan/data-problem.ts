@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import { isOnline } from '../../base/member.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import { isOnline } from '../../base/cluster/member.ts'
 import type { DataProblem, Deployment } from '../contract/deployment.ts'
 import type { DataAffinity } from './data-affinity.ts'
 import { bestHome, hasRoom } from './groups.ts'

@@ -1,4 +1,4 @@
-import { stopOrder } from '../../base/stop-order.ts'
+import { stopOrder } from '../../base/async/stop-order.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import { usedServices } from './uses.ts'
 

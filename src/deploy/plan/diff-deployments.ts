@@ -1,9 +1,9 @@
-import { SERVER_LABEL_PREFIX } from '../../base/databases.ts'
-import { plural } from '../../base/plural.ts'
+import { SERVER_LABEL_PREFIX } from '../../base/services/databases.ts'
+import { plural } from '../../base/text/plural.ts'
 import { DEPLOYMENT_DEFAULTS } from '../deployment-defaults.ts'
 import type { Deployment, DeployPlan, JobRule } from '../contract/deployment.ts'
-import { ownValue } from '../../base/own-value.ts'
-import { looksLikeSecret } from '../../base/variables.ts'
+import { ownValue } from '../../base/json/own-value.ts'
+import { looksLikeSecret } from '../../base/text/variables.ts'
 
 export type Change = DeployPlan['changes'][number]
 

@@ -1,4 +1,4 @@
-import { looksLikeSecret } from '../../base/variables.ts'
+import { looksLikeSecret } from '../../base/text/variables.ts'
 import type { Manifest } from '../../service/index.ts'
 import { type Change, shorten } from './diff-deployments.ts'
 

@@ -1,4 +1,4 @@
-import { isOnline } from '../../base/member.ts'
+import { isOnline } from '../../base/cluster/member.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import { directoriesOf } from '../contract/volumes.ts'
 import type { DataRank } from './data-affinity.ts'

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 
 export interface HandOverInput {
   /** Number of instances that each node should have. */

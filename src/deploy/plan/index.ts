@@ -23,7 +23,7 @@ export { isKeptStopped, type Rollout, type RolloutNode } from './rollout.ts'
 export { type KnownPlan, recoveredPlan } from './recovered-plan.ts'
 export { dueNow, isJobRunning, jobProgress } from './job.ts'
 export type { JobAttempt, JobPlan, JobRun, JobSlot } from './job.ts'
-export { nextRunMs, scheduleProblem } from '../../base/cron.ts'
+export { nextRunMs, scheduleProblem } from '../../base/text/cron.ts'
 export { neededBy, type Presence, startOrder, stopOrderOf, unmetDependency } from './dependencies.ts'
 export {
   incompatibilities,

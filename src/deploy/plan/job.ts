@@ -1,9 +1,9 @@
 import { assert } from '../../base/assert.ts'
-import { backoffMs } from '../../base/backoff.ts'
-import type { NodeId } from '../../base/identity.ts'
+import { backoffMs } from '../../base/async/backoff.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { AssignmentReport } from '../model.ts'
 import type { Deployment, JobExit } from '../contract/deployment.ts'
-import { nextRunMs } from '../../base/cron.ts'
+import { nextRunMs } from '../../base/text/cron.ts'
 import type { JobProgress } from './dependencies.ts'
 
 /** The part of a job run that executes on one node. */

@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import { isOnline } from '../../base/member.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import { isOnline } from '../../base/cluster/member.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import type { Lease, LeaseReport, PlanReport } from '../model.ts'
 import { isPinnedToData } from './data-problem.ts'

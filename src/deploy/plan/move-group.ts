@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { DataMove } from '../contract/deployment.ts'
 import { directoriesOf } from '../contract/volumes.ts'
 import { groupsOf } from './groups.ts'

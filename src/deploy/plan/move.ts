@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { DataMove, Deployment } from '../contract/deployment.ts'
 import { lostData } from './data-problem.ts'
 import { isJobRunning } from './job.ts'

@@ -1,6 +1,6 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Deployment } from '../contract/deployment.ts'
-import { ownValue } from '../../base/own-value.ts'
+import { ownValue } from '../../base/json/own-value.ts'
 import { labelsOf, type PlanNode } from './plan-node.ts'
 
 const MB = 1_048_576

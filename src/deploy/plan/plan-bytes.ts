@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
 import type { Deployment } from '../contract/deployment.ts'
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import { place } from './place.ts'
 import type { PlanNode } from './plan-node.ts'
 import { placeableDeployment, placedInstances, type ServicePlan } from './service-plan.ts'

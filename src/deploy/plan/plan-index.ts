@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import type { Assignment } from '../model.ts'
 import { type Groups, groupsOf } from './groups.ts'

@@ -1,6 +1,6 @@
-import type { NodeId, NodeRole } from '../../base/identity.ts'
-import { isOnline, type MemberStatus, NODE_FEATURES } from '../../base/member.ts'
-import type { PeerPath } from '../../base/peer-paths.ts'
+import type { NodeId, NodeRole } from '../../base/cluster/identity.ts'
+import { isOnline, type MemberStatus, NODE_FEATURES } from '../../base/cluster/member.ts'
+import type { PeerPath } from '../../base/cluster/peer-paths.ts'
 import type { Deployment } from '../contract/deployment.ts'
 
 /**

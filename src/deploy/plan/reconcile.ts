@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import { isOnline } from '../../base/member.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import { isOnline } from '../../base/cluster/member.ts'
 import type { AssignmentReport, PlanReport } from '../model.ts'
 import { releaseNode } from './command-node.ts'
 import { usesNodeFolders } from './data-problem.ts'

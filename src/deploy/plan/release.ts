@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import { type Deployment, RELEASE_TIMEOUT_MS, type ReleaseProgress } from '../contract/deployment.ts'
 import type { AssignmentReport } from '../model.ts'
 

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { DataMove, DeploymentStatus } from '../contract/deployment.ts'
 import type { AssignmentReport, MoveProgress } from '../model.ts'
 import { healthyCount } from './instance-health.ts'

@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import type { StrayCopy } from '../../base/stray-copy.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import type { StrayCopy } from '../../base/services/stray-copy.ts'
 import { DAY_MS } from '../../base/time.ts'
 import type { AssignmentReport } from '../model.ts'
 import { isPinnedToData } from './data-problem.ts'

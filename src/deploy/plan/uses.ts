@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import { parseUse, type UsePermit } from '../../base/uses.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import { parseUse, type UsePermit } from '../../base/services/uses.ts'
 import type { Deployment } from '../contract/deployment.ts'
 
 /** Returns the names of the services that a deployment uses. */

@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto'
-import type { NodeId } from '../../base/identity.ts'
-import { ownValue } from '../../base/own-value.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import { ownValue } from '../../base/json/own-value.ts'
 import type { Volume } from '../../service/contract/volume.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import { directoriesOf } from '../contract/volumes.ts'

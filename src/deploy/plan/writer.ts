@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { ServicePlan } from './service-plan.ts'
 
 /** Returns the nodes that have a data directory, or else those that run its services. @param users the services that use it */

@@ -1,7 +1,7 @@
 import { hash, timingSafeEqual } from 'node:crypto'
-import { type ControlStore, jsonValue, parseJsonValue } from '../../base/control-store.ts'
+import { type ControlStore, jsonValue, parseJsonValue } from '../../base/store/control-store.ts'
 import { DeployError } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { Clock } from '../../base/time.ts'
 import type { SecretFacts, SecretValue } from '../contract/secrets.ts'
 

@@ -1,4 +1,4 @@
-import type { UserRole } from '../../base/identity.ts'
+import type { UserRole } from '../../base/cluster/identity.ts'
 
 /** The `typ` header of an assertion, which prevents confusion with other signed tokens (RFC 8725 section 3.11). */
 export const ASSERTION_TYPE = 'assertion+jwt'

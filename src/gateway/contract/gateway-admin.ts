@@ -1,5 +1,5 @@
-import type { TlsMaterial } from '../../base/credentials.ts'
-import type { NodeId, UserRole } from '../../base/identity.ts'
+import type { TlsMaterial } from '../../base/secrets/credentials.ts'
+import type { NodeId, UserRole } from '../../base/cluster/identity.ts'
 import type { HostRoutes } from './route-traffic.ts'
 
 /** Maximum number of hosts and gateways in a cluster. */

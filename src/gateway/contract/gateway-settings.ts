@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import type { LogFields, LogLevel } from '../../base/log.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import type { LogFields, LogLevel } from '../../base/logging/log.ts'
 import type { GatewayPlan } from './gateway-admin.ts'
 import type { CurrentTraffic } from './host-traffic.ts'
 import type { RouteCounts } from './route-traffic.ts'

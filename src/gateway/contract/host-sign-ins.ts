@@ -1,4 +1,4 @@
-import type { UserRole } from '../../base/identity.ts'
+import type { UserRole } from '../../base/cluster/identity.ts'
 
 /** A browser's request to return to a host. The browser was redirected from that host to the dashboard so that the user could sign in. */
 export interface SignInRequest {

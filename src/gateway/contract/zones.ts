@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 
 const text = (description: string) => describe(z.string().min(1).max(1_024).optional(), description)
 const flag = (description: string) => describe(z.boolean().optional(), description)

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { GatewayAdmin } from '../contract/gateway-admin.ts'
 import { ROUTES_MAX, RouteTable } from '../route-table.ts'
 

@@ -1,5 +1,5 @@
-import { type ControlStore, jsonValue, parseJsonValue, put } from '../../base/control-store.ts'
-import type { Logger } from '../../base/log.ts'
+import { type ControlStore, jsonValue, parseJsonValue, put } from '../../base/store/control-store.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import { type Clock, DAY_MS } from '../../base/time.ts'
 import type { CustomCertificate, HostCertificate } from '../contract/gateway-admin.ts'
 import { covers, readCustomCertificate } from './read-certificate.ts'

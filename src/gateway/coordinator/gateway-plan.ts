@@ -1,4 +1,4 @@
-import type { NodeIdentity } from '../../base/identity.ts'
+import type { NodeIdentity } from '../../base/cluster/identity.ts'
 import type { NodeSigner } from '../../deploy/index.ts'
 import type { Gateway, GatewayPlan, Host, HostCertificate, SignInEndpoint } from '../contract/gateway-admin.ts'
 import { isDashboard } from '../dashboard-host.ts'

@@ -1,6 +1,6 @@
-import { type ControlStore, jsonValue, put } from '../../base/control-store.ts'
-import type { TlsMaterial } from '../../base/credentials.ts'
-import type { NodeId } from '../../base/identity.ts'
+import { type ControlStore, jsonValue, put } from '../../base/store/control-store.ts'
+import type { TlsMaterial } from '../../base/secrets/credentials.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 
 /** Store key prefix, followed by `host/NAME` or `node/NODE`. */

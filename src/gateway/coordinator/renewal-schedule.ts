@@ -1,4 +1,4 @@
-import { backoffMs } from '../../base/backoff.ts'
+import { backoffMs } from '../../base/async/backoff.ts'
 import { codeOf, P2PError } from '../../base/errors.ts'
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../base/time.ts'
 import { validityOf } from './certificate-validity.ts'

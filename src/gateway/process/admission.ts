@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream'
-import { includesRole } from '../../base/identity.ts'
+import { includesRole } from '../../base/cluster/identity.ts'
 import type { Assertion } from '../contract/assertion.ts'
 import type { GatewayPlan } from '../contract/gateway-admin.ts'
 import type { SignInFacts } from '../contract/gateway-settings.ts'

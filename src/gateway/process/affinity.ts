@@ -1,5 +1,5 @@
 import type { IncomingHttpHeaders } from 'node:http'
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import { tagOf } from '../tunnel/tunnel-target.ts'
 import type { Client } from './request-headers.ts'
 import type { ResponseHeaders } from './response-headers.ts'

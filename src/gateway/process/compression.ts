@@ -1,7 +1,7 @@
 import type { ServerResponse } from 'node:http'
 import { type Transform, Writable } from 'node:stream'
 import { constants, createBrotliCompress, createGzip } from 'node:zlib'
-import { SerialQueue } from '../../base/serial-queue.ts'
+import { SerialQueue } from '../../base/async/serial-queue.ts'
 import { abortResponse, type Response } from './response-page.ts'
 import type { ResponseHeaders } from './response-headers.ts'
 import type { ResponseHead } from './response-relay.ts'

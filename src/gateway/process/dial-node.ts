@@ -1,7 +1,7 @@
 import type { Duplex } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
 import { messageOf } from '../../base/errors.ts'
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Clock } from '../../base/time.ts'
 import { connectToPeer, raceAddresses } from '../../transport/index.ts'
 import type { GatewaySettings, ServiceNode } from '../contract/gateway-settings.ts'

@@ -1,7 +1,7 @@
 import { Socket } from 'node:net'
 import { createSecureContext, type SecureContext, TLSSocket } from 'node:tls'
 import { messageOf } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { HostCertificate } from '../contract/gateway-admin.ts'
 
 /** TLS contexts by hostname. */

@@ -1,5 +1,5 @@
 import { messageOf } from '../../base/errors.ts'
-import type { LogFields, Logger, LogLevel } from '../../base/log.ts'
+import type { LogFields, Logger, LogLevel } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
 import { type Clock, delay } from '../../base/time.ts'
 import type { GatewayCommand, GatewayReport } from '../contract/gateway-settings.ts'

@@ -1,5 +1,5 @@
 import { type ErrorCode, RpcError } from '../../base/errors.ts'
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Clock } from '../../base/time.ts'
 import type { GatewayCommand, GatewayCalls, GatewayReport } from '../contract/gateway-settings.ts'
 

@@ -1,6 +1,6 @@
 import { createInterface } from 'node:readline'
 import { messageOf, TransportError } from '../../base/errors.ts'
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Clock } from '../../base/time.ts'
 import type { GatewaySettings, ServiceNode } from '../contract/gateway-settings.ts'
 import { TunnelPool } from '../tunnel/tunnel-pool.ts'

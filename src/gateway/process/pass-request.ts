@@ -1,5 +1,5 @@
-import { isNamedByContent } from '../../base/hashed-name.ts'
-import type { NodeId } from '../../base/identity.ts'
+import { isNamedByContent } from '../../base/services/hashed-name.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Clock } from '../../base/time.ts'
 import type { Host } from '../contract/gateway-admin.ts'
 import { targetOf } from '../tunnel/tunnel-target.ts'

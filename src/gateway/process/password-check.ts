@@ -3,7 +3,7 @@ import { isIPv6, SocketAddress } from 'node:net'
 import { LRUCache } from 'lru-cache'
 import { RpcError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
-import { Semaphore } from '../../base/semaphore.ts'
+import { Semaphore } from '../../base/async/semaphore.ts'
 import type { Clock } from '../../base/time.ts'
 import { matchesPassword, type PasswordHash } from '../password-hash.ts'
 

@@ -1,7 +1,7 @@
 import type { Server, Socket } from 'node:net'
 import { Server as TlsServer } from 'node:tls'
 import { messageOf } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { Clock } from '../../base/time.ts'
 import { plainAddress } from '../../transport/index.ts'
 import { AddressRanges } from '../address-ranges.ts'

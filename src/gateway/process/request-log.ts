@@ -1,4 +1,4 @@
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { Clock } from '../../base/time.ts'
 
 /** Maximum lines per second for one host. Failed requests have a separate budget, so that successful requests cannot crowd them out. */

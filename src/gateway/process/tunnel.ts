@@ -1,6 +1,6 @@
 import type { ClientHttp2Stream } from 'node:http2'
 import type { Client } from 'undici'
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { TunnelConnection } from '../tunnel/tunnel-connection.ts'
 import type { StickyTunnel } from './affinity.ts'
 

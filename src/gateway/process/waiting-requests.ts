@@ -1,5 +1,5 @@
 import { RpcError } from '../../base/errors.ts'
-import { Semaphore } from '../../base/semaphore.ts'
+import { Semaphore } from '../../base/async/semaphore.ts'
 import type { Clock } from '../../base/time.ts'
 
 /** Maximum number of requests waiting for one service. */

@@ -1,4 +1,4 @@
-import { Listeners } from '../../base/listeners.ts'
+import { Listeners } from '../../base/async/listeners.ts'
 
 /** Counts the tunnels to each instance, so that an instance is stopped only after every gateway has released it. */
 export class OpenTunnels {

@@ -1,5 +1,5 @@
 import type { Http2Session } from 'node:http2'
-import { Listeners } from '../../base/listeners.ts'
+import { Listeners } from '../../base/async/listeners.ts'
 import type { Clock } from '../../base/time.ts'
 import { SessionProbe, TimedPings } from '../../transport/index.ts'
 

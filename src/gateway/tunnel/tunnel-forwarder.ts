@@ -1,6 +1,6 @@
 import { messageOf } from '../../base/errors.ts'
-import type { NodeId } from '../../base/identity.ts'
-import type { Logger } from '../../base/log.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import { type MovablePeers, splice, type Transport } from '../../transport/index.ts'
 import { FORWARD_PROTOCOL, NODE_HEADER } from './tunnel-protocol.ts'
 import { acceptTunnels } from './upgrade-to-tunnels.ts'

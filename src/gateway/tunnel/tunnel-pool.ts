@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream'
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Clock } from '../../base/time.ts'
 import { TunnelConnection } from './tunnel-connection.ts'
 

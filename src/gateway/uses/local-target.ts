@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { parseUse } from '../../base/uses.ts'
+import { parseUse } from '../../base/services/uses.ts'
 import type { InstanceFacts, ServiceHost } from '../../service/index.ts'
 
 export type LocalServices = Pick<ServiceHost, 'states' | 'openWeb'>

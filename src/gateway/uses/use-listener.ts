@@ -1,10 +1,10 @@
 import { hash } from 'node:crypto'
 import type { Http2Stream } from 'node:http2'
 import { createServer, type Server, Socket } from 'node:net'
-import { USE_PORTS } from '../../base/container-ports.ts'
+import { USE_PORTS } from '../../base/services/container-ports.ts'
 import { messageOf, RpcError } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
-import { PAUSE_WAIT_MS_MAX } from '../../base/planned-stop.ts'
+import type { Logger } from '../../base/logging/log.ts'
+import { PAUSE_WAIT_MS_MAX } from '../../base/services/planned-stop.ts'
 import { type Clock, delay, type Timer } from '../../base/time.ts'
 import {
   closeGracefully,

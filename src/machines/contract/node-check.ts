@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 
 const strings = (description: string) => describe(z.array(z.string()), description)
 

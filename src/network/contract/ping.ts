@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { PATH_STATES } from '../../base/peer-paths.ts'
+import { PATH_STATES } from '../../base/cluster/peer-paths.ts'
 
 /** Maximum number of pings in one call of `system/ping_node`. */
 export const PING_COUNT_MAX = 20

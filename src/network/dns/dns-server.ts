@@ -4,7 +4,7 @@ import { type AddressInfo, createServer, isIPv6, type Server, type Socket } from
 import { assert } from '../../base/assert.ts'
 import type { Component } from '../../base/component.ts'
 import { messageOf, NetworkError } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import { addressPrefix, formatHostPort, type HostPort, RateLimiter } from '../../transport/index.ts'
 import {

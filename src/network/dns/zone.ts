@@ -1,6 +1,6 @@
 import { isIPv4, isIPv6 } from 'node:net'
 import type { Answer } from 'dns-packet'
-import { isOnline, type Member, type Membership } from '../../base/member.ts'
+import { isOnline, type Member, type Membership } from '../../base/cluster/member.ts'
 import { type Random, shuffle } from '../../base/random.ts'
 import { type HostPort, parseHostPort } from '../../transport/index.ts'
 import { type DnsQuestion, type Rcode, refusal, type Resolution } from './message.ts'

@@ -1,5 +1,5 @@
-import { isNodeId, type NodeId } from '../../base/identity.ts'
-import type { MemberStatus } from '../../base/member.ts'
+import { isNodeId, type NodeId } from '../../base/cluster/identity.ts'
+import type { MemberStatus } from '../../base/cluster/member.ts'
 import { LIMITS } from './limits.ts'
 import type { Digest, DigestEntry, Message, Summary } from './message.ts'
 import { BUCKET_BITS_MAX, BUCKET_HASH_BYTES } from './view-hash.ts'

@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import type { NodeRecord } from '../../base/member.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import type { NodeRecord } from '../../base/cluster/member.ts'
 import { type Random, shuffle } from '../../base/random.ts'
 import type { Claims } from './claims.ts'
 import { coveringDigests, missingFrom, replyDigests } from './digest.ts'

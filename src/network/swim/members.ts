@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import type { MemberStatus, NodeRecord } from '../../base/member.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import type { MemberStatus, NodeRecord } from '../../base/cluster/member.ts'
 import { type Random, randomInt } from '../../base/random.ts'
 import type { DigestEntry, SignedRecord } from './message.ts'
 import { BUCKET_BITS_MAX, type ClaimHash, claimHash, ViewHash } from './view-hash.ts'

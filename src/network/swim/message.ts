@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import type { MemberStatus, NodeRecord } from '../../base/member.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import type { MemberStatus, NodeRecord } from '../../base/cluster/member.ts'
 
 /** Wire form of a signed node record. It is relayed byte for byte. */
 export interface RecordEnvelope {

@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import type { MemberStatus } from '../../base/member.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import type { MemberStatus } from '../../base/cluster/member.ts'
 import type { Message } from './message.ts'
 
 /** Actions that the state machine asks its caller to perform. */

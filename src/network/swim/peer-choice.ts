@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import { type Random, randomInt } from '../../base/random.ts'
 import { isGone, type MemberState, type Members } from './members.ts'
 import { ProbeOrder } from './probe-order.ts'

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Awareness } from './awareness.ts'
 import type { TimeoutBackoff } from './timeout-backoff.ts'
 import { LIMITS } from './limits.ts'

@@ -1,4 +1,4 @@
-import type { NodeRecord, ServiceRecord } from '../../base/member.ts'
+import type { NodeRecord, ServiceRecord } from '../../base/cluster/member.ts'
 import type { Members } from './members.ts'
 
 /** Callers have enough alternatives to an instance of a service that is healthy on this many members. */

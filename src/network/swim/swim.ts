@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import type { NodeRecord } from '../../base/member.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import type { NodeRecord } from '../../base/cluster/member.ts'
 import type { Random } from '../../base/random.ts'
 import { ActiveTime } from './active-time.ts'
 import { AdaptiveInterval } from './adaptive-interval.ts'

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 
 /** A member's refutations count until it has made none for this long. */
 const WINDOW_MS = 60_000

@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { hash } from 'node:crypto'
-import type { NodeId } from '../../base/identity.ts'
-import type { MemberStatus } from '../../base/member.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import type { MemberStatus } from '../../base/cluster/member.ts'
 
 /** Members are spread over at most `2 ** BUCKET_BITS_MAX` buckets. */
 export const BUCKET_BITS_MAX = 10

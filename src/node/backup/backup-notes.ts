@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs'
-import { utf8 } from '../../base/bytes.ts'
+import { utf8 } from '../../base/binary/bytes.ts'
 import type { Files } from '../../base/files.ts'
 
 /**

@@ -1,6 +1,6 @@
 import { codeOf, messageOf } from '../../base/errors.ts'
-import type { NodeId, NodeIdentity } from '../../base/identity.ts'
-import { isOnline, type Membership } from '../../base/member.ts'
+import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
+import { isOnline, type Membership } from '../../base/cluster/member.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
 import { VAULT_RESPONSE } from '../../backups/contract/hosted-vaults.ts'

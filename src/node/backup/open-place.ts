@@ -1,6 +1,6 @@
 import type { BackupTarget } from '../../config/index.ts'
 import { StorageError } from '../../base/errors.ts'
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import {
   HOSTED_VAULTS_DIRECTORY,
   VAULT_CHUNK_BYTES,

@@ -1,4 +1,4 @@
-import { type ControlStore, getJson, jsonValue, put } from '../../base/control-store.ts'
+import { type ControlStore, getJson, jsonValue, put } from '../../base/store/control-store.ts'
 import type { NodeConfig } from '../../config/index.ts'
 
 export const SETTINGS_KEY = 'node/settings'

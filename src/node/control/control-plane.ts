@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import type { HttpApiNeeds } from '../../api/index.ts'
 import { isoTime } from '../../base/time.ts'
 import { contextOfNode } from '../../service/index.ts'
-import { isOnline } from '../../base/member.ts'
+import { isOnline } from '../../base/cluster/member.ts'
 import { dashboardOrigin } from '../../gateway/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
 import { readBackupNotes } from '../backup/backup-notes.ts'
@@ -23,7 +23,7 @@ import { createStateFileWriter } from '../trust/state-file-writer.ts'
 import { createMachineInstaller } from '../upgrade/machine-installer.ts'
 import { builtInServices } from './built-ins.ts'
 import type { ControlPlaneNeeds } from './coordinator-parts.ts'
-import type { FirewallBlock } from '../../base/container-ports.ts'
+import type { FirewallBlock } from '../../base/services/container-ports.ts'
 
 /** The timeout is short because the worker responds as soon as it has scheduled the renewal. */
 const RENEW_TIMEOUT_MS = 10_000

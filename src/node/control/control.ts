@@ -1,5 +1,5 @@
-import { Listeners } from '../../base/listeners.ts'
-import { SerialQueue } from '../../base/serial-queue.ts'
+import { Listeners } from '../../base/async/listeners.ts'
+import { SerialQueue } from '../../base/async/serial-queue.ts'
 import { whileLoading } from '../../platform/index.ts'
 import type { BuiltNode } from '../build-services.ts'
 import { ComponentStack } from '../lifecycle.ts'

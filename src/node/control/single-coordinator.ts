@@ -1,5 +1,5 @@
 import type { Coordinators } from '../../api/types.ts'
-import type { Membership } from '../../base/member.ts'
+import type { Membership } from '../../base/cluster/member.ts'
 import type { Control } from './control.ts'
 
 /** Returns the body of `GET /api/coordinators` for a cluster whose state is in this node's vault. */

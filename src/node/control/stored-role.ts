@@ -1,5 +1,5 @@
-import { type ControlStore, getJson, jsonValue, type StoreWrite } from '../../base/control-store.ts'
-import type { NodeRole } from '../../base/identity.ts'
+import { type ControlStore, getJson, jsonValue, type StoreWrite } from '../../base/store/control-store.ts'
+import type { NodeRole } from '../../base/cluster/identity.ts'
 import type { IdentityEntries } from '../../pki/index.ts'
 
 export const ROLE_KEY = 'node/role'

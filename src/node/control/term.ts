@@ -1,6 +1,6 @@
-import type { ControlStore } from '../../base/control-store.ts'
+import type { ControlStore } from '../../base/store/control-store.ts'
 import { StorageError } from '../../base/errors.ts'
-import type { NodeId, NodeRole } from '../../base/identity.ts'
+import type { NodeId, NodeRole } from '../../base/cluster/identity.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { Finding } from '../../telemetry/contract/problem.ts'
 

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { AcmeCall, AcmeResult } from '../../pki/contract/acme.ts'
 import type { MemberOptions, SeenChanges } from '../../storage/etcd/index.ts'

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { messageOf } from '../../base/errors.ts'
 import type { Files } from '../../base/files.ts'
-import { isDiskFull } from '../../base/system-errors.ts'
+import { isDiskFull } from '../../base/system/system-errors.ts'
 import type { Clock } from '../../base/time.ts'
 
 /** A shorter stall is cheaper to wait for than a failover. */

@@ -1,9 +1,9 @@
-import { fromBase64Url } from '../../base/bytes.ts'
+import { fromBase64Url } from '../../base/binary/bytes.ts'
 import type { Component } from '../../base/component.ts'
-import { getJson, jsonValue, type StoreWrite, put } from '../../base/control-store.ts'
+import { getJson, jsonValue, type StoreWrite, put } from '../../base/store/control-store.ts'
 import { messageOf } from '../../base/errors.ts'
-import type { NodeRole } from '../../base/identity.ts'
-import { SerialQueue } from '../../base/serial-queue.ts'
+import type { NodeRole } from '../../base/cluster/identity.ts'
+import { SerialQueue } from '../../base/async/serial-queue.ts'
 import {
   CA_GUARD,
   ChangeCounter,

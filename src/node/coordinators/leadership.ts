@@ -1,5 +1,5 @@
-import { type ControlStore, getJson, jsonValue, type StoreWrite } from '../../base/control-store.ts'
-import type { NodeId, NodeRole } from '../../base/identity.ts'
+import { type ControlStore, getJson, jsonValue, type StoreWrite } from '../../base/store/control-store.ts'
+import type { NodeId, NodeRole } from '../../base/cluster/identity.ts'
 import type { Term as ElectedTerm } from '../../storage/etcd/index.ts'
 import { CERTIFIED_KEY, entryOf, type Roster, ROSTER_KEY } from './roster.ts'
 

@@ -1,7 +1,7 @@
-import { getJson, parseJsonValue } from '../../base/control-store.ts'
+import { getJson, parseJsonValue } from '../../base/store/control-store.ts'
 import { StorageError } from '../../base/errors.ts'
-import type { NodeId } from '../../base/identity.ts'
-import { silentLogger as log } from '../../base/log.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import { silentLogger as log } from '../../base/logging/log.ts'
 import type { NodeConfig } from '../../config/index.ts'
 import { createCertificateAuthority } from '../../pki/coordinator/index.ts'
 import {

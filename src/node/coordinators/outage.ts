@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { LeaderOutage } from '../../telemetry/coordinator/index.ts'
 import type { MemberStatus } from './actions.ts'
 import { canLead, quorumOf, type RosterEntry, type SharedStore } from './roster.ts'

@@ -1,6 +1,6 @@
 import type { ChangedCoordinators } from '../../api/types.ts'
 import { messageOf, StorageError } from '../../base/errors.ts'
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import { clearKeyspace, moveOut, removeMember } from '../../storage/etcd/index.ts'
 import { type Group, isPresent, refusal, requireControl, requireLeadership, waitUntil } from './group.ts'
 import { retireFormerCoordinators } from './retire.ts'

@@ -1,5 +1,5 @@
-import { getJson, jsonValue, put } from '../../base/control-store.ts'
-import type { NodeId } from '../../base/identity.ts'
+import { getJson, jsonValue, put } from '../../base/store/control-store.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import { delay } from '../../base/time.ts'
 import { type Group, isPresent, requireControl, waitUntil } from './group.ts'
 import { CERTIFIED_KEY, entryOf } from './roster.ts'

@@ -1,5 +1,5 @@
-import { COORDINATORS_PREFIX } from '../../base/cluster-keys.ts'
-import type { NodeId } from '../../base/identity.ts'
+import { COORDINATORS_PREFIX } from '../../base/store/cluster-keys.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 
 export const ROSTER_KEY = `${COORDINATORS_PREFIX}roster`
 export const PEER_CA_KEY = `${COORDINATORS_PREFIX}peer-ca`

@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto'
-import { canonicalJson } from '../../base/canonical-json.ts'
-import type { NodeId } from '../../base/identity.ts'
+import { canonicalJson } from '../../base/json/canonical-json.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { NodeConfig } from '../../config/index.ts'
 
 /** SHA-256 of each configuration key that must be the same on all coordinators. */

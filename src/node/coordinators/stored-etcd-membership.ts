@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { fromBase64Url } from '../../base/bytes.ts'
+import { fromBase64Url } from '../../base/binary/bytes.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { NodeConfig } from '../../config/index.ts'
 import { createEtcdClient, type EtcdClient, type EtcdNeeds, type Keyspace } from '../../storage/etcd/index.ts'

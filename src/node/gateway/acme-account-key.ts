@@ -1,4 +1,4 @@
-import { type ControlStore, getJson, jsonValue, put } from '../../base/control-store.ts'
+import { type ControlStore, getJson, jsonValue, put } from '../../base/store/control-store.ts'
 import { generateAccountKey } from '../../pki/coordinator/index.ts'
 
 /** Account keys by directory URL. */

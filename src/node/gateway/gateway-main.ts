@@ -1,4 +1,4 @@
-import type { LogEntry } from '../../base/log.ts'
+import type { LogEntry } from '../../base/logging/log.ts'
 import type { GatewayCommand, GatewayReport } from '../../gateway/contract/gateway-settings.ts'
 import { runGateway } from '../../gateway/process/index.ts'
 import { createLogger, systemClock as clock, systemRandom as random } from '../../platform/index.ts'

@@ -1,6 +1,6 @@
 import { Resolver } from 'node:dns/promises'
-import { toBase64Url } from '../../base/bytes.ts'
-import { systemCode } from '../../base/system-errors.ts'
+import { toBase64Url } from '../../base/binary/bytes.ts'
+import { systemCode } from '../../base/system/system-errors.ts'
 import type { HostProbes } from '../../gateway/coordinator/index.ts'
 import { createChallengeProbes, mayBeCalledBack } from '../../pki/coordinator/index.ts'
 import { systemRandom } from '../../platform/index.ts'

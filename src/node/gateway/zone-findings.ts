@@ -1,4 +1,4 @@
-import { nodeList } from '../../base/peer-paths.ts'
+import { nodeList } from '../../base/cluster/peer-paths.ts'
 import type { Zone } from '../../gateway/contract/zones.ts'
 import type { Finding } from '../../telemetry/contract/problem.ts'
 

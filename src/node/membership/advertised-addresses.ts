@@ -1,5 +1,5 @@
-import type { InterfaceFact } from '../../base/interface-fact.ts'
-import { ownValue } from '../../base/own-value.ts'
+import type { InterfaceFact } from '../../base/net/interface-fact.ts'
+import { ownValue } from '../../base/json/own-value.ts'
 import type { NodeConfig } from '../../config/index.ts'
 import { localAddresses } from '../../network/index.ts'
 import { interfaceFacts } from '../../platform/index.ts'

@@ -1,8 +1,8 @@
 import type { Component } from '../../base/component.ts'
-import { type ControlStore, getJson, jsonValue, put } from '../../base/control-store.ts'
-import { leaderOf } from '../../base/leader.ts'
-import type { Logger } from '../../base/log.ts'
-import type { Member } from '../../base/member.ts'
+import { type ControlStore, getJson, jsonValue, put } from '../../base/store/control-store.ts'
+import { leaderOf } from '../../base/cluster/leader.ts'
+import type { Logger } from '../../base/logging/log.ts'
+import type { Member } from '../../base/cluster/member.ts'
 import type { Gossip } from '../../network/index.ts'
 
 const KEY = 'cluster/coordinators'

@@ -1,8 +1,8 @@
 import type { Component } from '../../base/component.ts'
-import { type ControlStore, getJson, jsonValue, put } from '../../base/control-store.ts'
-import type { Logger } from '../../base/log.ts'
-import type { Member, Membership } from '../../base/member.ts'
-import type { Peers, PeerTarget } from '../../base/peer.ts'
+import { type ControlStore, getJson, jsonValue, put } from '../../base/store/control-store.ts'
+import type { Logger } from '../../base/logging/log.ts'
+import type { Member, Membership } from '../../base/cluster/member.ts'
+import type { Peers, PeerTarget } from '../../base/cluster/peer.ts'
 
 const KEY = 'cluster/neighbours'
 /** Maximum number of peers saved. One reachable peer is enough, but if many nodes restart together, some of the saved peers will be down. */

@@ -1,5 +1,5 @@
-import { isLoopback } from '../../base/is-loopback.ts'
-import type { Member, Membership, Seed } from '../../base/member.ts'
+import { isLoopback } from '../../base/net/is-loopback.ts'
+import type { Member, Membership, Seed } from '../../base/cluster/member.ts'
 import { formatHostPort } from '../../transport/index.ts'
 
 /** Maximum number of addresses that a node announces only because other members reported them. */

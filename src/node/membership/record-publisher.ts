@@ -1,6 +1,6 @@
 import type { Component } from '../../base/component.ts'
-import type { Logger } from '../../base/log.ts'
-import { ADDRESSES_MAX, SEEDS_MAX } from '../../base/member.ts'
+import type { Logger } from '../../base/logging/log.ts'
+import { ADDRESSES_MAX, SEEDS_MAX } from '../../base/cluster/member.ts'
 import type { Clock } from '../../base/time.ts'
 import type { Gossip } from '../../network/index.ts'
 import type { RenewableCredentials } from '../../pki/index.ts'

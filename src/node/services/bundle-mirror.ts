@@ -1,6 +1,6 @@
 import type { Component } from '../../base/component.ts'
 import { messageOf } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { ArtifactStore } from '../../bundles/index.ts'

@@ -1,12 +1,12 @@
 import { totalmem, uptime } from 'node:os'
 import { join } from 'node:path'
 import type { Component } from '../../base/component.ts'
-import type { NodeIdentity, NodeRole } from '../../base/identity.ts'
-import { leaderOf } from '../../base/leader.ts'
-import { type Logger, silentLogger } from '../../base/log.ts'
-import type { Membership } from '../../base/member.ts'
-import { SerialQueue } from '../../base/serial-queue.ts'
-import type { ReplicaRoutes, UsePermit } from '../../base/uses.ts'
+import type { NodeIdentity, NodeRole } from '../../base/cluster/identity.ts'
+import { leaderOf } from '../../base/cluster/leader.ts'
+import { type Logger, silentLogger } from '../../base/logging/log.ts'
+import type { Membership } from '../../base/cluster/member.ts'
+import { SerialQueue } from '../../base/async/serial-queue.ts'
+import type { ReplicaRoutes, UsePermit } from '../../base/services/uses.ts'
 import { VERSION } from '../../base/version.ts'
 import {
   ArtifactFetcher,

@@ -1,6 +1,6 @@
-import { isReservedName } from '../../base/service-name.ts'
+import { isReservedName } from '../../base/services/service-name.ts'
 import type { Component } from '../../base/component.ts'
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import { VERSION } from '../../base/version.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { DeploymentStatus } from '../../deploy/contract/deployment.ts'

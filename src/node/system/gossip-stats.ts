@@ -1,6 +1,6 @@
 import { z } from 'zod'
-import type { Membership } from '../../base/member.ts'
-import type { Peers } from '../../base/peer.ts'
+import type { Membership } from '../../base/cluster/member.ts'
+import type { Peers } from '../../base/cluster/peer.ts'
 import type { Clock } from '../../base/time.ts'
 import { method } from '../../service/index.ts'
 import type { GossipStats as GossipCounters } from '../../network/index.ts'

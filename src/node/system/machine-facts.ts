@@ -1,4 +1,4 @@
-import type { InterfaceFact } from '../../base/interface-fact.ts'
+import type { InterfaceFact } from '../../base/net/interface-fact.ts'
 
 /** Memory of the machine. `availableBytes` can be allocated without swapping. */
 export interface MemoryFacts {

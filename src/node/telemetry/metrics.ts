@@ -1,8 +1,8 @@
 import type { Component } from '../../base/component.ts'
-import type { NodeIdentity } from '../../base/identity.ts'
-import type { Logger } from '../../base/log.ts'
-import type { Membership } from '../../base/member.ts'
-import type { StalePart } from '../../base/stale-part.ts'
+import type { NodeIdentity } from '../../base/cluster/identity.ts'
+import type { Logger } from '../../base/logging/log.ts'
+import type { Membership } from '../../base/cluster/member.ts'
+import type { StalePart } from '../../base/system/stale-part.ts'
 import { VERSION } from '../../base/version.ts'
 import {
   createIoCounters,

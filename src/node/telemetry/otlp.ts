@@ -1,6 +1,6 @@
 import { hostname } from 'node:os'
-import type { Logger } from '../../base/log.ts'
-import { percentDecoded } from '../../base/secret-forms.ts'
+import type { Logger } from '../../base/logging/log.ts'
+import { percentDecoded } from '../../base/secrets/secret-forms.ts'
 import { VERSION } from '../../base/version.ts'
 import type { NodeConfig } from '../../config/index.ts'
 import { createHttpPost, systemClock, systemRandom } from '../../platform/index.ts'

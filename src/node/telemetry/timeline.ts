@@ -1,9 +1,9 @@
-import type { AuditFeed } from '../../base/audit.ts'
+import type { AuditFeed } from '../../base/logging/audit.ts'
 import type { Component } from '../../base/component.ts'
-import type { ControlStore } from '../../base/control-store.ts'
-import type { NodeId } from '../../base/identity.ts'
-import type { Logger } from '../../base/log.ts'
-import type { Membership } from '../../base/member.ts'
+import type { ControlStore } from '../../base/store/control-store.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import type { Logger } from '../../base/logging/log.ts'
+import type { Membership } from '../../base/cluster/member.ts'
 import type { NewTimelineEvent } from '../../telemetry/contract/timeline.ts'
 import { watchUpgrades } from '../../upgrades/coordinator/watch-upgrades.ts'
 import type { Operations } from '../../deploy/contract/operation.ts'
@@ -26,7 +26,7 @@ import type { Finding, ProblemSource } from '../../telemetry/contract/problem.ts
 import type { BackupStatus, ScheduledBackups } from '../backup/scheduled-backups.ts'
 import type { HostFinding } from '../../gateway/contract/gateway-admin.ts'
 import type { CoordinatorParts } from '../control/coordinator-parts.ts'
-import type { FirewallBlock } from '../../base/container-ports.ts'
+import type { FirewallBlock } from '../../base/services/container-ports.ts'
 
 export interface ClusterTimelineNeeds extends CoordinatorParts {
   log: Logger

@@ -1,5 +1,5 @@
 import { abortAfter, type Clock } from '../../base/time.ts'
-import type { Peers } from '../../base/peer.ts'
+import type { Peers } from '../../base/cluster/peer.ts'
 import type { RenewableCredentials } from '../../pki/index.ts'
 
 /** If no coordinator responds within this time, the node starts with its stored state. */

@@ -1,6 +1,6 @@
 import type { Component } from '../../base/component.ts'
-import { mayLead } from '../../base/leader.ts'
-import type { Member, Membership } from '../../base/member.ts'
+import { mayLead } from '../../base/cluster/leader.ts'
+import type { Member, Membership } from '../../base/cluster/member.ts'
 import type { RenewableCredentials } from '../../pki/index.ts'
 
 export interface CaFollowerNeeds {

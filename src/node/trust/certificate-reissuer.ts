@@ -1,8 +1,8 @@
 import type { Component } from '../../base/component.ts'
 import { messageOf } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
-import type { Member, Membership } from '../../base/member.ts'
-import type { Recovery } from '../../base/recovery.ts'
+import type { Logger } from '../../base/logging/log.ts'
+import type { Member, Membership } from '../../base/cluster/member.ts'
+import type { Recovery } from '../../base/cluster/recovery.ts'
 import type { CertificateAuthority } from '../../pki/coordinator/index.ts'
 
 export interface CertificateReissuerNeeds {

@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
 import { ConfigError, RpcError } from '../../base/errors.ts'
-import { type Logger, silentLogger } from '../../base/log.ts'
+import { type Logger, silentLogger } from '../../base/logging/log.ts'
 import type { NodeConfig } from '../../config/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
 import { createFetchJson, createOidc, type Oidc } from '../../api/coordinator/index.ts'

@@ -1,5 +1,5 @@
-import type { Logger } from '../../base/log.ts'
-import type { Recovery } from '../../base/recovery.ts'
+import type { Logger } from '../../base/logging/log.ts'
+import type { Recovery } from '../../base/cluster/recovery.ts'
 import { isoTime } from '../../base/time.ts'
 import type { Bans, CertificateAuthority } from '../../pki/coordinator/index.ts'
 

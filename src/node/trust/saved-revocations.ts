@@ -1,8 +1,8 @@
 import type { Component } from '../../base/component.ts'
-import { type ControlStore, getJson, jsonValue } from '../../base/control-store.ts'
-import type { Logger } from '../../base/log.ts'
+import { type ControlStore, getJson, jsonValue } from '../../base/store/control-store.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { Clock, Timer } from '../../base/time.ts'
-import { transactSteps } from '../../base/transact-steps.ts'
+import { transactSteps } from '../../base/store/transact-steps.ts'
 import type { MemberRevocations } from '../../network/index.ts'
 
 /** Serials are grouped into pages by their first two digits, so that adding a serial rewrites only one small page. */

@@ -1,6 +1,6 @@
 import type { Component } from '../../base/component.ts'
-import type { Logger } from '../../base/log.ts'
-import type { Membership } from '../../base/member.ts'
+import type { Logger } from '../../base/logging/log.ts'
+import type { Membership } from '../../base/cluster/member.ts'
 import type { Authority } from './authority.ts'
 
 /** Writes the leader's state files, and rewrites them when the root CA or the node's address changes, because the files contain both. */

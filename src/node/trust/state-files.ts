@@ -1,5 +1,5 @@
 import { dirname, join } from 'node:path'
-import { utf8 } from '../../base/bytes.ts'
+import { utf8 } from '../../base/binary/bytes.ts'
 import type { Files } from '../../base/files.ts'
 import { systemFiles } from '../../platform/index.ts'
 import { hideFolderFromGit, hideFromGit, hideFromRepository } from '../../storage/index.ts'

@@ -1,6 +1,6 @@
 import type { Component } from '../../base/component.ts'
-import type { RevocationList } from '../../base/credentials.ts'
-import { Listeners } from '../../base/listeners.ts'
+import type { RevocationList } from '../../base/secrets/credentials.ts'
+import { Listeners } from '../../base/async/listeners.ts'
 import { createMemberRevocations, type Gossip, type MemberRevocations } from '../../network/index.ts'
 import { createWorkerCredentials, type RenewableCredentials } from '../../pki/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'

@@ -12,7 +12,7 @@ import { cp, mkdir, readFile, rm, symlink } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import { satisfies } from 'semver'
 import { DeployError, messageOf } from '../../base/errors.ts'
-import type { NodeRole } from '../../base/identity.ts'
+import type { NodeRole } from '../../base/cluster/identity.ts'
 import { VERSION } from '../../base/version.ts'
 import {
   parsePointer,

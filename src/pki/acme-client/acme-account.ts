@@ -1,5 +1,5 @@
 import { createPublicKey, type KeyObject } from 'node:crypto'
-import { utf8 } from '../../base/bytes.ts'
+import { utf8 } from '../../base/binary/bytes.ts'
 import { codeOf, PkiError } from '../../base/errors.ts'
 import type { Clock } from '../../base/time.ts'
 import { acmeRequest, type AcmeResponse, detailsOf, refusalError, requireSuccess } from './acme-request.ts'

@@ -1,7 +1,7 @@
-import { cutText } from '../../base/cut-text.ts'
+import { cutText } from '../../base/text/cut-text.ts'
 import { messageOf, PkiError } from '../../base/errors.ts'
-import { recordOf, tryParseJson } from '../../base/parse-json.ts'
-import { retryAfterMsOf } from '../../base/retry-after.ts'
+import { recordOf, tryParseJson } from '../../base/json/parse-json.ts'
+import { retryAfterMsOf } from '../../base/net/retry-after.ts'
 import type { Clock } from '../../base/time.ts'
 import { VERSION } from '../../base/version.ts'
 

@@ -1,6 +1,6 @@
 import type { JWK } from 'jose'
 import type { AcmeResult } from '../contract/acme.ts'
-import { fromBase64Url } from '../../base/bytes.ts'
+import { fromBase64Url } from '../../base/binary/bytes.ts'
 import { AcmeProblem } from '../acme/problem.ts'
 import type { AcmeAccount } from './acme-records.ts'
 import { type AcmeContext, json, type SignedRequest } from './acme-context.ts'

@@ -1,7 +1,7 @@
 import { createHash, createPublicKey, X509Certificate } from 'node:crypto'
 import type { JWK } from 'jose'
 import type { AcmeResult } from '../contract/acme.ts'
-import { fromBase64Url, toHex } from '../../base/bytes.ts'
+import { fromBase64Url, toHex } from '../../base/binary/bytes.ts'
 import { HOUR_MS, isoSecond } from '../../base/time.ts'
 import { identifierKey, namesText } from '../acme/identifier.ts'
 import { provedKeys } from '../acme/order.ts'

@@ -1,5 +1,5 @@
 import type { AcmeResult } from '../contract/acme.ts'
-import { fromBase64Url, toBase64Url } from '../../base/bytes.ts'
+import { fromBase64Url, toBase64Url } from '../../base/binary/bytes.ts'
 import { messageOf } from '../../base/errors.ts'
 import { delay, isoSecond } from '../../base/time.ts'
 import { type AcmeIdentifier, checkedIdentifiers, identifierKey, isCovered, namesText } from '../acme/identifier.ts'

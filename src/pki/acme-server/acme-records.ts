@@ -1,10 +1,10 @@
 import type { JWK } from 'jose'
 import type { AcmeCredentialFacts } from '../contract/acme.ts'
-import { type ControlStore, getJson, jsonValue, type StoreWrite } from '../../base/control-store.ts'
+import { type ControlStore, getJson, jsonValue, type StoreWrite } from '../../base/store/control-store.ts'
 import type { AcmeIdentifier } from '../acme/identifier.ts'
 import type { AcmeOrder } from '../acme/order.ts'
 import { AcmeProblem } from '../acme/problem.ts'
-import { type Step, transactSteps } from '../../base/transact-steps.ts'
+import { type Step, transactSteps } from '../../base/store/transact-steps.ts'
 
 /** An ACME account: a key that may order certificates. */
 export interface AcmeAccount {

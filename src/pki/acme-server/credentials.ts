@@ -1,6 +1,6 @@
 import type { AcmeAdmin, AcmeCredentialFacts } from '../contract/acme.ts'
-import { ACME_CREDENTIAL } from '../../base/bounds.ts'
-import { toBase64Url } from '../../base/bytes.ts'
+import { ACME_CREDENTIAL } from '../../base/services/bounds.ts'
+import { toBase64Url } from '../../base/binary/bytes.ts'
 import { PkiError } from '../../base/errors.ts'
 import type { AcmeContext } from './acme-context.ts'
 import type { StoredCredential } from './acme-records.ts'

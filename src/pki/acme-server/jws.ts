@@ -1,6 +1,6 @@
 import { createPublicKey, type KeyObject } from 'node:crypto'
 import type { FlattenedJWSInput, JWK } from 'jose'
-import { fromBase64Url } from '../../base/bytes.ts'
+import { fromBase64Url } from '../../base/binary/bytes.ts'
 import { AcmeProblem } from '../acme/problem.ts'
 
 /** Signature algorithms accepted from accounts. Each applies to exactly one key type, which prevents algorithm confusion. */

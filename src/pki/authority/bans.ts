@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto'
 import type { Component } from '../../base/component.ts'
-import { type ControlStore, jsonValue, type StoreWrite, type Transaction } from '../../base/control-store.ts'
-import { Listeners } from '../../base/listeners.ts'
+import { type ControlStore, jsonValue, type StoreWrite, type Transaction } from '../../base/store/control-store.ts'
+import { Listeners } from '../../base/async/listeners.ts'
 import type { NodeBan } from '../contract/enrolment.ts'
 import { PkiError } from '../../base/errors.ts'
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Applicant } from '../enrolment/pending-queue.ts'
 
 const PREFIX = 'pki/bans/'

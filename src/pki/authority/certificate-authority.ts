@@ -1,8 +1,8 @@
 import { assert } from '../../base/assert.ts'
 import type { Component } from '../../base/component.ts'
-import type { ControlStore } from '../../base/control-store.ts'
-import type { RevocationList } from '../../base/credentials.ts'
-import { Listeners } from '../../base/listeners.ts'
+import type { ControlStore } from '../../base/store/control-store.ts'
+import type { RevocationList } from '../../base/secrets/credentials.ts'
+import { Listeners } from '../../base/async/listeners.ts'
 import {
   type CaDescription,
   type CaRotationPhase,
@@ -14,8 +14,8 @@ import {
   type TrustResponse,
 } from '../contract/enrolment.ts'
 import { PkiError } from '../../base/errors.ts'
-import type { NodeId } from '../../base/identity.ts'
-import type { Logger } from '../../base/log.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
 import { type Clock, DAY_MS, MINUTE_MS } from '../../base/time.ts'
 import { AuthorityStore, type StoredRotation } from './authority-store.ts'

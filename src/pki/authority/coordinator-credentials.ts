@@ -1,5 +1,5 @@
 import type { Component } from '../../base/component.ts'
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { CertificateAuthority } from './certificate-authority.ts'
 import type { CertificateSource } from '../credentials/certificate-source.ts'
 import {

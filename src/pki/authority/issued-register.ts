@@ -4,14 +4,14 @@ import {
   jsonValue,
   type StoreWrite,
   type Transaction,
-} from '../../base/control-store.ts'
-import type { RevocationList } from '../../base/credentials.ts'
-import { Listeners } from '../../base/listeners.ts'
+} from '../../base/store/control-store.ts'
+import type { RevocationList } from '../../base/secrets/credentials.ts'
+import { Listeners } from '../../base/async/listeners.ts'
 import { isGatewayHolder, type IssuedCertificate } from '../contract/enrolment.ts'
-import type { NodeId, NodeRole } from '../../base/identity.ts'
+import type { NodeId, NodeRole } from '../../base/cluster/identity.ts'
 import { BACKDATE_MS_MAX } from './authority-store.ts'
 import type { IssuedRecord, RevokedRecord } from './sealed-record.ts'
-import { type Step, transactSteps } from '../../base/transact-steps.ts'
+import { type Step, transactSteps } from '../../base/store/transact-steps.ts'
 
 export const ISSUED_PREFIX = 'pki/issued/'
 const NODE_PREFIX = 'pki/nodes/'

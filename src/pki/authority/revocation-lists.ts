@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import { type Clock, DAY_MS } from '../../base/time.ts'
 import { PkiError } from '../../base/errors.ts'
 import { type AuthorityStore, wholeSecond } from './authority-store.ts'

@@ -1,6 +1,6 @@
 import { createHmac, hkdfSync, timingSafeEqual } from 'node:crypto'
-import { fromBase64Url, toBase64Url, utf8 } from '../../base/bytes.ts'
-import { recordOf, tryParseJson } from '../../base/parse-json.ts'
+import { fromBase64Url, toBase64Url, utf8 } from '../../base/binary/bytes.ts'
+import { recordOf, tryParseJson } from '../../base/json/parse-json.ts'
 import type { IssuedCertificate } from '../contract/enrolment.ts'
 import type { BanRecord } from './bans.ts'
 

@@ -1,4 +1,4 @@
-import type { ControlStore } from '../../base/control-store.ts'
+import type { ControlStore } from '../../base/store/control-store.ts'
 import type { IssuedCertificate, PendingNode, TrustEvent } from '../contract/enrolment.ts'
 import { ROTATION_KEY, type StoredRotation } from './authority-store.ts'
 import { ISSUED_PREFIX } from './issued-register.ts'

@@ -1,7 +1,7 @@
 import { z } from 'zod'
-import { CERTIFICATE_NAMES_MAX } from '../../base/bounds.ts'
-import { isNodeId, ROLES } from '../../base/identity.ts'
-import { SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { CERTIFICATE_NAMES_MAX } from '../../base/services/bounds.ts'
+import { isNodeId, ROLES } from '../../base/cluster/identity.ts'
+import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 
 /* Bodies of the HTTP API's routes for certificates. Times are in Unix milliseconds. */
 

@@ -1,4 +1,4 @@
-import type { NodeId, NodeRole } from '../../base/identity.ts'
+import type { NodeId, NodeRole } from '../../base/cluster/identity.ts'
 import type { z } from 'zod'
 import type * as schemas from './api-schemas.ts'
 

@@ -1,5 +1,5 @@
 import type { KeyObject } from 'node:crypto'
-import type { TlsMaterial } from '../../base/credentials.ts'
+import type { TlsMaterial } from '../../base/secrets/credentials.ts'
 
 /** A key that needs a certificate, along with the node's current certificate. */
 export interface RequestedCertificate {

@@ -1,8 +1,8 @@
 import { createPrivateKey, type KeyObject } from 'node:crypto'
-import { utf8 } from '../../base/bytes.ts'
-import { type ControlStore, getJson, jsonValue, type StoreWrite } from '../../base/control-store.ts'
-import type { TlsMaterial } from '../../base/credentials.ts'
-import type { NodeId } from '../../base/identity.ts'
+import { utf8 } from '../../base/binary/bytes.ts'
+import { type ControlStore, getJson, jsonValue, type StoreWrite } from '../../base/store/control-store.ts'
+import type { TlsMaterial } from '../../base/secrets/credentials.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import { generateNodeKey } from '../x509/csr.ts'
 
 const REQUESTED_KEY = 'certs/requested'

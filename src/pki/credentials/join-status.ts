@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 
 /** Why a node has no certificate yet. Reported once for each change, not for each attempt. */
 export type JoinStatus =

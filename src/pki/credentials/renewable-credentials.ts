@@ -1,5 +1,5 @@
-import type { Credentials } from '../../base/credentials.ts'
-import type { NodeIdentity } from '../../base/identity.ts'
+import type { Credentials } from '../../base/secrets/credentials.ts'
+import type { NodeIdentity } from '../../base/cluster/identity.ts'
 import type { CertificateFacts } from '../x509/certificate-facts.ts'
 import type { Refusal } from './acceptance.ts'
 

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import type { Component } from '../../base/component.ts'
-import type { ControlStore } from '../../base/control-store.ts'
+import type { ControlStore } from '../../base/store/control-store.ts'
 import {
   type CaDescription,
   type CertificateRequest,
@@ -17,10 +17,10 @@ import {
   type TrustResponse,
 } from '../contract/enrolment.ts'
 import { PkiError } from '../../base/errors.ts'
-import { isNodeId, type NodeId, type NodeRole, ROLES } from '../../base/identity.ts'
-import type { Logger } from '../../base/log.ts'
+import { isNodeId, type NodeId, type NodeRole, ROLES } from '../../base/cluster/identity.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
-import type { Recovery } from '../../base/recovery.ts'
+import type { Recovery } from '../../base/cluster/recovery.ts'
 import type { Clock } from '../../base/time.ts'
 import { canonicalAddress } from '../address.ts'
 import {
@@ -38,7 +38,7 @@ import { JoinTokenStore } from './join-token-store.ts'
 import { NONCE_LIFETIME_MS, Nonces } from './nonces.ts'
 import { PendingQueue } from './pending-queue.ts'
 import { plotProof } from '../proof.ts'
-import { CERTIFICATE_NAMES_MAX } from '../../base/bounds.ts'
+import { CERTIFICATE_NAMES_MAX } from '../../base/services/bounds.ts'
 
 const PENDING_MAX = 256
 const CLIENT_NONCE = /^[A-Za-z0-9_-]{16,128}$/

@@ -1,15 +1,21 @@
 import { Buffer } from 'node:buffer'
 import { createHash } from 'node:crypto'
-import { JOIN_TOKEN } from '../../base/bounds.ts'
-import { toHex } from '../../base/bytes.ts'
-import { type ControlStore, type Entry, jsonValue, parseJsonValue, type Transaction } from '../../base/control-store.ts'
+import { JOIN_TOKEN } from '../../base/services/bounds.ts'
+import { toHex } from '../../base/binary/bytes.ts'
+import {
+  type ControlStore,
+  type Entry,
+  jsonValue,
+  parseJsonValue,
+  type Transaction,
+} from '../../base/store/control-store.ts'
 import type { JoinTokenFacts } from '../contract/enrolment.ts'
 import { PkiError } from '../../base/errors.ts'
-import type { NodeRole } from '../../base/identity.ts'
+import type { NodeRole } from '../../base/cluster/identity.ts'
 import type { Random } from '../../base/random.ts'
-import type { Recovery } from '../../base/recovery.ts'
+import type { Recovery } from '../../base/cluster/recovery.ts'
 import { type Clock, DAY_MS } from '../../base/time.ts'
-import { transactSteps } from '../../base/transact-steps.ts'
+import { transactSteps } from '../../base/store/transact-steps.ts'
 import { downloadCredential, TOKEN_SECRET_BYTES, tokenId, tokenKey } from '../join-token.ts'
 import { isSameMac, type JoinFacts, joinMac } from '../proof.ts'
 

@@ -1,4 +1,4 @@
-import { toBase64Url, toHex } from '../../base/bytes.ts'
+import { toBase64Url, toHex } from '../../base/binary/bytes.ts'
 import { PkiError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'

@@ -1,12 +1,18 @@
 import { createHash } from 'node:crypto'
 import { assert } from '../../base/assert.ts'
-import { type ControlStore, type Entry, jsonValue, parseJsonValue, type Transaction } from '../../base/control-store.ts'
+import {
+  type ControlStore,
+  type Entry,
+  jsonValue,
+  parseJsonValue,
+  type Transaction,
+} from '../../base/store/control-store.ts'
 import type { PendingNode } from '../contract/enrolment.ts'
 import { PkiError } from '../../base/errors.ts'
-import type { NodeId, NodeRole } from '../../base/identity.ts'
+import type { NodeId, NodeRole } from '../../base/cluster/identity.ts'
 import type { Clock } from '../../base/time.ts'
-import { transactSteps } from '../../base/transact-steps.ts'
-import { SerialQueue } from '../../base/serial-queue.ts'
+import { transactSteps } from '../../base/store/transact-steps.ts'
+import { SerialQueue } from '../../base/async/serial-queue.ts'
 
 export const PENDING_PREFIX = 'pki/pending/'
 /** Maximum number of requests per address, so that one unauthenticated client cannot fill the queue. */

@@ -1,5 +1,5 @@
 import type { CaRotationPhase, RotationLaggard } from '../contract/enrolment.ts'
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 
 /** A node that holds a valid certificate of the cluster. */
 export interface RotationNode {

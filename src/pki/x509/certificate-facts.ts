@@ -1,5 +1,5 @@
 import { hash, type KeyObject, X509Certificate } from 'node:crypto'
-import { type NodeIdentity, parseSpiffeId } from '../../base/identity.ts'
+import { type NodeIdentity, parseSpiffeId } from '../../base/cluster/identity.ts'
 import { canonicalAddress } from '../address.ts'
 
 /** Fields that P2P Core reads from a certificate. */

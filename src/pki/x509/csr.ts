@@ -1,7 +1,7 @@
 import { createPublicKey, generateKeyPair, type KeyObject, sign } from 'node:crypto'
 import { promisify } from 'node:util'
-import { utf8 } from '../../base/bytes.ts'
-import { DER, der, derInteger } from '../../base/der.ts'
+import { utf8 } from '../../base/binary/bytes.ts'
+import { DER, der, derInteger } from '../../base/binary/der.ts'
 import { toPem } from './pem.ts'
 
 /** Object identifier 2.5.4.3. */

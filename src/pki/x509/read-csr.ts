@@ -1,7 +1,7 @@
 import { createHash, createPublicKey, type KeyObject, verify } from 'node:crypto'
-import { toHex } from '../../base/bytes.ts'
+import { toHex } from '../../base/binary/bytes.ts'
 import { messageOf, PkiError } from '../../base/errors.ts'
-import { DER, type DerElement, readDer } from '../../base/der.ts'
+import { DER, type DerElement, readDer } from '../../base/binary/der.ts'
 import { fromPem } from './pem.ts'
 
 /*

@@ -1,4 +1,4 @@
-import { toHex } from '../../base/bytes.ts'
+import { toHex } from '../../base/binary/bytes.ts'
 
 /**
  * Makes a positive serial of exactly 159 bits, 158 of them random. It always has 20 octets, the most that RFC 5280 section 4.1.2.2

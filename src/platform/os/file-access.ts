@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process'
 import { closeSync, constants, existsSync, openSync, readSync, statSync } from 'node:fs'
 import { userInfo } from 'node:os'
 import { promisify } from 'node:util'
-import { platformOf } from '../../base/native-platform.ts'
+import { platformOf } from '../../base/system/native-platform.ts'
 import { systemProgram } from './commands.ts'
 
 const HEADER_BYTES = 64

@@ -1,7 +1,7 @@
 import { dirname, resolve } from 'node:path'
 import type { Deployment, DeployRequest } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
-import { ENGINE_LABEL } from '../../base/member.ts'
+import { ENGINE_LABEL } from '../../base/cluster/member.ts'
 import { missingGrants, NO_PERMISSIONS } from '../../bundles/index.ts'
 import { packContainer } from '../../builds/packing/pack-container.ts'
 import { previewProjectOf } from '../../pushes/contract/previews.ts'

@@ -1,5 +1,5 @@
 import type { ClusterNode } from '../../api/types.ts'
-import { ENGINE_LABEL } from '../../base/member.ts'
+import { ENGINE_LABEL } from '../../base/cluster/member.ts'
 import { CONTAINER_OPTIONS } from '../../service/index.ts'
 import type { ComposeService } from './compose-file.ts'
 import { sourceKeyOf } from './compose-options.ts'

@@ -1,5 +1,5 @@
 import { rm } from 'node:fs/promises'
-import { Semaphore } from '../../base/semaphore.ts'
+import { Semaphore } from '../../base/async/semaphore.ts'
 import type { StoredLayer } from '../../bundles/contract/artifact-uploads.ts'
 import { gzippedLayer } from '../../bundles/index.ts'
 import type { CliContext } from '../../client/context.ts'

@@ -1,6 +1,6 @@
 import { z } from 'zod'
-import type { DatabaseKind } from '../../base/databases.ts'
-import { parseJsonText } from '../../base/json-text.ts'
+import type { DatabaseKind } from '../../base/services/databases.ts'
+import { parseJsonText } from '../../base/json/json-text.ts'
 import { text as sourceText } from '../../builds/detect/project.ts'
 import { readPlatformFile, SCALAR } from './platform-file.ts'
 import { addVariables, type Proposal } from './proposal.ts'

@@ -1,5 +1,5 @@
 import { posix } from 'node:path'
-import { DATABASE_TITLES, type DatabaseKind } from '../../base/databases.ts'
+import { DATABASE_TITLES, type DatabaseKind } from '../../base/services/databases.ts'
 import type { AppFacts } from '../../builds/detect/app-facts.ts'
 import type { ImageLayout } from '../../builds/detect/image-layout.ts'
 import { jdbcUrl, urlWithScheme } from '../../builds/detect/frameworks.ts'

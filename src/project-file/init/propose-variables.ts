@@ -1,5 +1,5 @@
-import { cutText } from '../../base/cut-text.ts'
-import { looksLikeSecret } from '../../base/variables.ts'
+import { cutText } from '../../base/text/cut-text.ts'
+import { looksLikeSecret } from '../../base/text/variables.ts'
 import type { AppFacts } from '../../builds/detect/app-facts.ts'
 import { escapePlaceholders } from '../../service/index.ts'
 import { addVariables, type Draft, isContainer, isSet, type Proposal } from './proposal.ts'

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import type { ProjectRequest } from '../../api/types.ts'
 import { CliError, codeOf } from '../../base/errors.ts'
-import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/variables.ts'
+import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/text/variables.ts'
 import type { PackedBundle } from '../../bundles/index.ts'
 import { parseDuration } from '../../config/duration.ts'
 import { DAY_MS } from '../../base/time.ts'

@@ -1,12 +1,12 @@
 import { z } from 'zod'
-import { didYouMean } from '../../base/did-you-mean.ts'
+import { didYouMean } from '../../base/text/did-you-mean.ts'
 import {
   DATABASE_COPIES,
   DATABASE_KINDS,
   DATABASE_VERSION,
   type DatabaseKind,
   type DatabaseVersion,
-} from '../../base/databases.ts'
+} from '../../base/services/databases.ts'
 import { serverOf } from '../../databases/engines/engines.ts'
 import { DATABASE_SETTING } from '../../databases/contract/database-schemas.ts'
 

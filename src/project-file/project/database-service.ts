@@ -5,9 +5,9 @@ import {
   DATABASE_SECRETS,
   type DatabaseVersion,
   databaseTitle,
-} from '../../base/databases.ts'
+} from '../../base/services/databases.ts'
 import { CliError, codeOf, messageOf } from '../../base/errors.ts'
-import { toSnakeCase } from '../../base/field-names.ts'
+import { toSnakeCase } from '../../base/json/field-names.ts'
 import { conflictingSetting } from '../../databases/engines/replication.ts'
 import { databaseManifest } from '../../databases/engines/manifest.ts'
 import { serverOf } from '../../databases/engines/engines.ts'

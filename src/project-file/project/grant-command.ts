@@ -1,5 +1,5 @@
 import type { ProjectPlan } from '../../api/types.ts'
-import { PRIVILEGE } from '../../base/privileges.ts'
+import { PRIVILEGE } from '../../base/services/privileges.ts'
 import { commandLine } from '../../client/run-tool.ts'
 import type { Member } from './project.ts'
 

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { tryParseJson } from '../../base/parse-json.ts'
+import { tryParseJson } from '../../base/json/parse-json.ts'
 import { isWebAppManifest } from '../../service/index.ts'
 
 /** The packer words its hints for `manifest.json` and flags. `p2p.yaml` has the manifest's keys, and accepts their JSON values. */

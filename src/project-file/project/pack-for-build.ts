@@ -1,5 +1,5 @@
 import { messageOf } from '../../base/errors.ts'
-import { ENGINE_LABEL } from '../../base/member.ts'
+import { ENGINE_LABEL } from '../../base/cluster/member.ts'
 import { generatedForm } from '../../builds/languages/generated-form.ts'
 import type { PackedBundle } from '../../bundles/index.ts'
 import { packBundle } from '../../builds/packing/pack-bundle.ts'

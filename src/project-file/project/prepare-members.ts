@@ -1,4 +1,4 @@
-import { Semaphore } from '../../base/semaphore.ts'
+import { Semaphore } from '../../base/async/semaphore.ts'
 import type { CliContext, Output } from '../../client/context.ts'
 import type { Session } from '../../client/session/connect.ts'
 import type { Member, WantedService } from './project.ts'

@@ -1,5 +1,5 @@
 import type { z } from 'zod'
-import { didYouMean } from '../../base/did-you-mean.ts'
+import { didYouMean } from '../../base/text/did-you-mean.ts'
 import { CliError, messageOf } from '../../base/errors.ts'
 import { DataFile } from '../../config/index.ts'
 import { manifestIssueText } from '../../service/index.ts'

@@ -1,5 +1,5 @@
 import { CliError } from '../../base/errors.ts'
-import type { UserRole } from '../../base/identity.ts'
+import type { UserRole } from '../../base/cluster/identity.ts'
 import type { PackFlags } from '../service/check-options.ts'
 
 export type ProjectFlags = PackFlags & {

@@ -1,5 +1,5 @@
-import { didYouMean } from '../../base/did-you-mean.ts'
-import { USE_NAME } from '../../base/uses.ts'
+import { didYouMean } from '../../base/text/did-you-mean.ts'
+import { USE_NAME } from '../../base/services/uses.ts'
 import { databaseUrl, serverOf } from '../../databases/engines/engines.ts'
 import { fileDatabase, type FileDatabase } from './database-service.ts'
 import type { ProjectFile, ResolvedKeys, ServiceKeys } from './service-keys.ts'

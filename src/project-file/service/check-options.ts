@@ -1,5 +1,5 @@
 import { CliError, codeOf } from '../../base/errors.ts'
-import { ENGINE_LABEL, NODE_FEATURES, type NodeFeature } from '../../base/member.ts'
+import { ENGINE_LABEL, NODE_FEATURES, type NodeFeature } from '../../base/cluster/member.ts'
 import type { PackedBundle } from '../../bundles/index.ts'
 import type { PackOptions } from '../../builds/packing/pack-bundle.ts'
 import { encodesSecrets } from '../../service/index.ts'

@@ -1,8 +1,8 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { DeployRequest } from '../../api/types.ts'
-import { cutText } from '../../base/cut-text.ts'
-import { decodeText } from '../../base/text-encoding.ts'
+import { cutText } from '../../base/text/cut-text.ts'
+import { decodeText } from '../../base/text/text-encoding.ts'
 import { SOURCE_CHARACTERS_MAX } from '../../deploy/contract/source.ts'
 import { git, isInCheckout } from '../../builds/packing/git.ts'
 

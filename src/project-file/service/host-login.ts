@@ -1,5 +1,5 @@
 import { Option } from '@commander-js/extra-typings'
-import { USER_ROLES, type UserRole } from '../../base/identity.ts'
+import { USER_ROLES, type UserRole } from '../../base/cluster/identity.ts'
 
 /** Converts `--login` to its API field. "none" removes the sign-in requirement. */
 export function loginBody(login: UserRole | 'none' | undefined): { login?: UserRole | null } {

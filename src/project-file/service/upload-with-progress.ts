@@ -1,4 +1,4 @@
-import { formatBytes } from '../../base/bytes.ts'
+import { formatBytes } from '../../base/binary/bytes.ts'
 import type { CliContext } from '../../client/context.ts'
 import { canRedraw, createLiveText } from '../../client/terminal/live-text.ts'
 import { progressBar } from '../../client/terminal/progress-bar.ts'

@@ -1,5 +1,5 @@
 import { CliError } from '../../base/errors.ts'
-import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/variables.ts'
+import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/text/variables.ts'
 import type { CliContext } from '../../client/context.ts'
 import { plain } from '../../client/terminal/style.ts'
 import { parseEnvFile, readEnvFile } from './env-file.ts'

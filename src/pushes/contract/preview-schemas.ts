@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { DAY_MS } from '../../base/time.ts'
 import { PROJECT_NAME, SOURCE } from '../../deploy/contract/deployment-schemas.ts'
 import { isPreviewName, PREVIEW_NAME_RULE } from './preview-name.ts'

@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto'
-import type { Internal } from '../../base/field-names.ts'
+import type { Internal } from '../../base/json/field-names.ts'
 import { isPreviewName, PREVIEW_NAME_LENGTH_MAX } from './preview-name.ts'
 import type * as schemas from './preview-schemas.ts'
 import type { ProjectRequest } from '../../deploy/contract/project.ts'

@@ -1,7 +1,7 @@
 /* Git repositories whose pushes the cluster deploys. See docs/adr/0049-repositories.md. */
 import { z } from 'zod'
-import type { Internal } from '../../base/field-names.ts'
-import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import type { Internal } from '../../base/json/field-names.ts'
+import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { APPROVERS, PROJECT_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import type { ProjectPlan, ProjectRequest } from '../../deploy/contract/project.ts'
 

@@ -1,4 +1,4 @@
-import { cutText } from '../../base/cut-text.ts'
+import { cutText } from '../../base/text/cut-text.ts'
 import { isTooDeep } from './json-guard.ts'
 import { RPC_LIMITS } from './limits.ts'
 

@@ -1,4 +1,4 @@
-import { isServiceName } from '../../base/service-name.ts'
+import { isServiceName } from '../../base/services/service-name.ts'
 
 /** Method names follow the same rule as service names. */
 export const isMethodName = isServiceName

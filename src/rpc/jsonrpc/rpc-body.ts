@@ -1,5 +1,5 @@
 import { messageOf, RpcError } from '../../base/errors.ts'
-import { lostInteger } from '../../base/exact-number.ts'
+import { lostInteger } from '../../base/json/exact-number.ts'
 import { forbiddenKeyIn, isTooDeep } from './json-guard.ts'
 import { RPC_LIMITS } from './limits.ts'
 

@@ -1,6 +1,6 @@
-import { cutText } from '../../base/cut-text.ts'
+import { cutText } from '../../base/text/cut-text.ts'
 import { type ErrorCode, isErrorCode, type ErrorDetails, P2PError, RpcError } from '../../base/errors.ts'
-import { recordOf } from '../../base/parse-json.ts'
+import { recordOf } from '../../base/json/parse-json.ts'
 import { toJsonValue } from './json-value.ts'
 
 /** The error object of JSON-RPC 2.0 section 5.1. The content of `data` is specific to P2P Core. */

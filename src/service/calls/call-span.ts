@@ -1,5 +1,5 @@
 import { codeOf, messageOf } from '../../base/errors.ts'
-import type { NodeId, Principal } from '../../base/identity.ts'
+import type { NodeId, Principal } from '../../base/cluster/identity.ts'
 
 /**
  * A completed call, which is one hop of a trace (W3C Trace Context). A call between two nodes has two spans, and the caller's span is the

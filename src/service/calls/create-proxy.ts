@@ -1,4 +1,4 @@
-import type { Principal } from '../../base/identity.ts'
+import type { Principal } from '../../base/cluster/identity.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
 import type { Caller } from '../definition/descriptor.ts'

@@ -1,7 +1,7 @@
 import { RpcError } from '../../base/errors.ts'
-import { type NodeId, type Principal, principalLabel } from '../../base/identity.ts'
-import { leaderOf, mayLead } from '../../base/leader.ts'
-import type { Membership } from '../../base/member.ts'
+import { type NodeId, type Principal, principalLabel } from '../../base/cluster/identity.ts'
+import { leaderOf, mayLead } from '../../base/cluster/leader.ts'
+import type { Membership } from '../../base/cluster/member.ts'
 
 /**
  * Rejects every caller except the given built-in service of a node. The calling node supplies the service name, and a deployed service cannot

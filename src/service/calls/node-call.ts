@@ -1,5 +1,5 @@
-import { toHex } from '../../base/bytes.ts'
-import type { NodeIdentity } from '../../base/identity.ts'
+import { toHex } from '../../base/binary/bytes.ts'
+import type { NodeIdentity } from '../../base/cluster/identity.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
 import type { Caller } from '../definition/descriptor.ts'

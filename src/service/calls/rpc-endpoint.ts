@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts'
 import { messageOf, RpcError } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { RpcResult, RpcRequest } from '../definition/descriptor.ts'
 import {
   type CallRequest,

@@ -1,8 +1,8 @@
-import { formatBytes } from '../../base/bytes.ts'
-import { parseJsonValue } from '../../base/control-store.ts'
+import { formatBytes } from '../../base/binary/bytes.ts'
+import { parseJsonValue } from '../../base/store/control-store.ts'
 import { messageOf, TransportError } from '../../base/errors.ts'
-import { type ByteSink, FrameWriter } from '../../base/frame-writer.ts'
-import { FRAME_HEADER_BYTES, FrameParser } from '../../base/frames.ts'
+import { type ByteSink, FrameWriter } from '../../base/binary/frame-writer.ts'
+import { FRAME_HEADER_BYTES, FrameParser } from '../../base/binary/frames.ts'
 import type { RpcChannel } from '../../rpc/index.ts'
 
 /** Maximum frame size. It matches the limit between nodes, so that any message can be forwarded. */

@@ -1,5 +1,5 @@
-import type { NodeId, NodeRole } from '../../base/identity.ts'
-import type { LogLevel } from '../../base/log.ts'
+import type { NodeId, NodeRole } from '../../base/cluster/identity.ts'
+import type { LogLevel } from '../../base/logging/log.ts'
 import type { ServiceContract, ServiceMetricsSnapshot } from '../definition/descriptor.ts'
 import type { Manifest } from '../definition/manifest.ts'
 import type { SiteOptions } from '../web/site-files.ts'

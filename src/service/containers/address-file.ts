@@ -2,8 +2,8 @@ import { readFileSync } from 'node:fs'
 import { rename, writeFile } from 'node:fs/promises'
 import { z } from 'zod'
 import { messageOf } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
-import { systemCode } from '../../base/system-errors.ts'
+import type { Logger } from '../../base/logging/log.ts'
+import { systemCode } from '../../base/system/system-errors.ts'
 import { StableAddresses } from './stable-addresses.ts'
 
 const CONTENT = z.record(z.string(), z.object({ subnet: z.string(), reserved: z.record(z.string(), z.ipv4()) }))

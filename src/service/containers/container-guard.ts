@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import type { Socket } from 'node:net'
 import type { RunLease } from '../definition/service-spec.ts'
-import { quoteForShell } from '../../base/shell-words.ts'
+import { quoteForShell } from '../../base/text/shell-words.ts'
 
 /** Label with the seconds that a container gets to stop if its node has died. */
 export const STOP_LABEL = 'p2p.stop-seconds'

@@ -3,7 +3,7 @@ import type { Socket } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { pipeline } from 'node:stream/promises'
 import { messageOf, RpcError } from '../../base/errors.ts'
-import { systemCode } from '../../base/system-errors.ts'
+import { systemCode } from '../../base/system/system-errors.ts'
 import { abortAfter, type Clock, delay } from '../../base/time.ts'
 import { ignoreWriteErrors } from '../processes/ignore-write-errors.ts'
 

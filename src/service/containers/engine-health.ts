@@ -1,7 +1,7 @@
-import { cutText } from '../../base/cut-text.ts'
+import { cutText } from '../../base/text/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
-import type { EngineOutage } from '../../base/member.ts'
+import type { Logger } from '../../base/logging/log.ts'
+import type { EngineOutage } from '../../base/cluster/member.ts'
 import type { Clock } from '../../base/time.ts'
 
 const CHECK_MS = 5_000

@@ -1,5 +1,5 @@
 import { codeOf, RpcError } from '../../base/errors.ts'
-import { SerialQueue } from '../../base/serial-queue.ts'
+import { SerialQueue } from '../../base/async/serial-queue.ts'
 import { abortAfter, type Clock, MINUTE_MS } from '../../base/time.ts'
 import type { ContainerImage } from '../definition/container.ts'
 import { type EngineClient, EngineError, ignoreStatuses } from './engine-client.ts'

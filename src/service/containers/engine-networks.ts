@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto'
-import { SerialQueue } from '../../base/serial-queue.ts'
+import { SerialQueue } from '../../base/async/serial-queue.ts'
 import type { NetworkSegment } from '../definition/container-options.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
 import type { AddressFile } from './address-file.ts'

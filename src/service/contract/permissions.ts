@@ -1,7 +1,7 @@
 import { z } from 'zod'
-import type { Internal } from '../../base/field-names.ts'
-import { PRIVILEGE, PRIVILEGES_MAX } from '../../base/privileges.ts'
-import { describe } from '../../base/schema-docs.ts'
+import type { Internal } from '../../base/json/field-names.ts'
+import { PRIVILEGE, PRIVILEGES_MAX } from '../../base/services/privileges.ts'
+import { describe } from '../../base/json/schema-docs.ts'
 
 const PATHS = z.array(z.string().min(1).max(4_096)).max(64)
 /** Additional permissions. By default, a service may only compute, read its own directory and write to its data directory. */

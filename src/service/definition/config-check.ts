@@ -1,4 +1,4 @@
-import { didYouMean } from '../../base/did-you-mean.ts'
+import { didYouMean } from '../../base/text/did-you-mean.ts'
 import { RpcError } from '../../base/errors.ts'
 import type { ConfigSchema } from '../sdk/define-config.ts'
 import type { SchemaIssue } from '../sdk/schema.ts'

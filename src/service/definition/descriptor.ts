@@ -1,4 +1,4 @@
-import type { Principal, UserRole } from '../../base/identity.ts'
+import type { Principal, UserRole } from '../../base/cluster/identity.ts'
 import type { CallRequest, CallTarget } from '../../rpc/index.ts'
 
 /** A validation error in a service's configuration. */

@@ -1,4 +1,4 @@
-import { isServiceName } from '../../base/service-name.ts'
+import { isServiceName } from '../../base/services/service-name.ts'
 import { RpcError } from '../../base/errors.ts'
 import { isMethodName } from '../../rpc/index.ts'
 import type { Manifest } from './manifest.ts'

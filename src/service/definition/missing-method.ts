@@ -1,4 +1,4 @@
-import { didYouMean } from '../../base/did-you-mean.ts'
+import { didYouMean } from '../../base/text/did-you-mean.ts'
 import { RpcError } from '../../base/errors.ts'
 import { parseMethodName } from '../../rpc/index.ts'
 

@@ -1,5 +1,5 @@
 import { networkInterfaces } from 'node:os'
-import { ownValue } from '../../base/own-value.ts'
+import { ownValue } from '../../base/json/own-value.ts'
 
 /** Maps Node.js permission names to fields of `manifest.json`. */
 const MEMBERS: Readonly<Record<string, string>> = {

@@ -1,4 +1,4 @@
-import { isNamedByContent } from '../../base/hashed-name.ts'
+import { isNamedByContent } from '../../base/services/hashed-name.ts'
 import type { ReadableFile } from './credential-content.ts'
 
 /* This module must not depend on Node.js, because the dashboard also uses it in the browser to pack directories. */

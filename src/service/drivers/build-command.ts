@@ -1,5 +1,5 @@
 import { delimiter } from 'node:path'
-import { silentLogger } from '../../base/log.ts'
+import { silentLogger } from '../../base/logging/log.ts'
 import type { BuildProcess } from '../definition/service-spec.ts'
 import type { ProcessExit } from '../processes/exit-text.ts'
 import { ServiceLog } from '../processes/output/service-log.ts'

@@ -1,4 +1,4 @@
-import type { SecretMask } from '../../base/secret-mask.ts'
+import type { SecretMask } from '../../base/secrets/secret-mask.ts'
 import { isStream, type Reply } from '../../rpc/index.ts'
 
 /** Observes the progress of a call. */

@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream'
 import { messageOf, RpcError } from '../../base/errors.ts'
-import type { Principal, Subject } from '../../base/identity.ts'
+import type { Principal, Subject } from '../../base/cluster/identity.ts'
 import type { ServiceMetricsSnapshot } from '../definition/descriptor.ts'
 import { EventRelay } from '../events/event-relay.ts'
 import { ActiveSubjects } from '../calls/dispatch/active-subjects.ts'

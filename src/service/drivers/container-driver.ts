@@ -1,4 +1,4 @@
-import { firewallBlockText } from '../../base/container-ports.ts'
+import { firewallBlockText } from '../../base/services/container-ports.ts'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import { delay } from '../../base/time.ts'
 import type { Settings } from '../child/child-message.ts'

@@ -1,5 +1,5 @@
 import { realpathSync } from 'node:fs'
-import type { ServiceKind } from '../../base/service-name.ts'
+import type { ServiceKind } from '../../base/services/service-name.ts'
 import { RpcError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 import type { MethodDispatcher } from '../calls/dispatch/method-dispatcher.ts'

@@ -1,5 +1,5 @@
 import { PassThrough, type Readable } from 'node:stream'
-import { silentLogger } from '../../base/log.ts'
+import { silentLogger } from '../../base/logging/log.ts'
 import type { DriverNeeds, DriverOptions } from './driver-needs.ts'
 import type { ProcessTable } from '../processes/process-table.ts'
 import { readOnlyAdvice } from '../processes/folder-advice.ts'

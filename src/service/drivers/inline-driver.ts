@@ -1,7 +1,7 @@
 import { basename } from 'node:path'
 import { type Duplex, duplexPair } from 'node:stream'
 import { messageOf, RpcError } from '../../base/errors.ts'
-import type { Principal } from '../../base/identity.ts'
+import type { Principal } from '../../base/cluster/identity.ts'
 import type { Random } from '../../base/random.ts'
 import { createServiceProxy } from '../calls/create-proxy.ts'
 import type { ServiceMetricsSnapshot } from '../definition/descriptor.ts'

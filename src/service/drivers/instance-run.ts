@@ -1,6 +1,6 @@
 import type { Duplex, Readable, Writable } from 'node:stream'
 import { codeOf, messageOf } from '../../base/errors.ts'
-import type { SecretMask } from '../../base/secret-mask.ts'
+import type { SecretMask } from '../../base/secrets/secret-mask.ts'
 import type { ServiceContract, ServiceMetricsSnapshot } from '../definition/descriptor.ts'
 import type { HostCommand, InstanceFacts, ServiceSpec } from '../definition/service-spec.ts'
 import type { ProcessExit } from '../processes/exit-text.ts'

@@ -1,5 +1,5 @@
 import { RpcError } from '../../base/errors.ts'
-import { ownValue } from '../../base/own-value.ts'
+import { ownValue } from '../../base/json/own-value.ts'
 import type { UseAddresses } from './use-addresses.ts'
 
 /** Values for the placeholders in a program's arguments, environment and files. */

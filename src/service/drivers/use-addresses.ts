@@ -1,5 +1,5 @@
 import { RpcError } from '../../base/errors.ts'
-import type { Uses } from '../../base/uses.ts'
+import type { Uses } from '../../base/services/uses.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
 
 /** The local address of each use, by name. */

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import { FairQueue } from '../calls/dispatch/fair-queue.ts'
 
 /** Maximum number of queued events per subscriber. Additional events are dropped. */

@@ -1,5 +1,5 @@
 import type { Random } from '../../base/random.ts'
-import type { SecretMask } from '../../base/secret-mask.ts'
+import type { SecretMask } from '../../base/secrets/secret-mask.ts'
 import { readResult } from '../../rpc/index.ts'
 import type { ServiceEvent, ServiceEvents, SubscribeOptions } from '../sdk/service-events.ts'
 import { checkedHandler } from './event-handler.ts'

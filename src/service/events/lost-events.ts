@@ -1,4 +1,4 @@
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 
 /** Minimum interval between warnings. */

@@ -1,5 +1,5 @@
 import { messageOf, RpcError } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import type { RawJson } from '../../rpc/index.ts'
 import type { ServiceEvent, SubscribeOptions } from '../sdk/service-events.ts'

@@ -1,7 +1,7 @@
 import { messageOf, RpcError } from '../../base/errors.ts'
-import { SERVICE_PORTS_MAX, type ServiceRecord } from '../../base/member.ts'
+import { SERVICE_PORTS_MAX, type ServiceRecord } from '../../base/cluster/member.ts'
 import { type Clock, withDeadline } from '../../base/time.ts'
-import { SerialQueue } from '../../base/serial-queue.ts'
+import { SerialQueue } from '../../base/async/serial-queue.ts'
 import type {
   MethodMetrics,
   ServiceDescription,

@@ -1,13 +1,13 @@
 import type { Duplex, Writable } from 'node:stream'
-import { cutReason } from '../../base/cut-text.ts'
-import { runsProgram } from '../../base/service-name.ts'
+import { cutReason } from '../../base/text/cut-text.ts'
+import { runsProgram } from '../../base/services/service-name.ts'
 import { messageOf, RpcError } from '../../base/errors.ts'
-import { causeOfOutput, type FailureCause } from '../../base/failure-cause.ts'
-import type { Logger } from '../../base/log.ts'
+import { causeOfOutput, type FailureCause } from '../../base/services/failure-cause.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
 import { type Clock, DAY_MS, type Timer } from '../../base/time.ts'
-import { formatBytes } from '../../base/bytes.ts'
-import { SecretMask } from '../../base/secret-mask.ts'
+import { formatBytes } from '../../base/binary/bytes.ts'
+import { SecretMask } from '../../base/secrets/secret-mask.ts'
 import {
   HEARTBEAT_DEFAULT,
   type HealthCheck,

@@ -1,6 +1,6 @@
-import { stopOrder } from '../../base/stop-order.ts'
+import { stopOrder } from '../../base/async/stop-order.ts'
 import type { Clock } from '../../base/time.ts'
-import { parseUse } from '../../base/uses.ts'
+import { parseUse } from '../../base/services/uses.ts'
 import type { InstancePool } from './instance-pool.ts'
 
 export type OrderedPool = Pick<InstancePool, 'name' | 'spec' | 'stopMsMax' | 'end'>

@@ -1,4 +1,4 @@
-import { silentLogger } from '../../base/log.ts'
+import { silentLogger } from '../../base/logging/log.ts'
 import type { Clock } from '../../base/time.ts'
 import { formatMethodName, type Reply } from '../../rpc/index.ts'
 import { CallerTracker } from '../calls/dispatch/caller-tracker.ts'

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { DATABASE_SECRETS } from '../../base/databases.ts'
+import { DATABASE_SECRETS } from '../../base/services/databases.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
 
 /** Whether two specs are equal, ignoring the number of instances and the generation. */

@@ -4,7 +4,7 @@ import { access, constants, mkdir, readFile, rmdir, writeFile } from 'node:fs/pr
 import { basename, dirname, join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { systemCode } from '../../base/system-errors.ts'
+import { systemCode } from '../../base/system/system-errors.ts'
 
 const PERIOD_US = 100_000
 const REMOVE_ATTEMPTS_MAX = 100

@@ -1,7 +1,7 @@
 import { lstatSync, readlinkSync } from 'node:fs'
 import { dirname, isAbsolute, join, parse, resolve, sep } from 'node:path'
 import { RpcError } from '../../base/errors.ts'
-import { isWithin } from '../../base/is-within.ts'
+import { isWithin } from '../../base/system/is-within.ts'
 
 /** Maximum number of symbolic links to follow for one path, as in Linux. */
 const LINKS_MAX = 40

@@ -1,6 +1,6 @@
 import { freemem, totalmem } from 'node:os'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import { type Clock, MINUTE_MS, type Timer } from '../../base/time.ts'
 import { OOM_SCORE_MAX, oomScoreOf, setOomScore, workloadOomScore } from '../../platform/os/index.ts'
 import type { ServiceExitFields } from '../supervision/service-exit-report.ts'

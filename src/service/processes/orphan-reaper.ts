@@ -1,10 +1,10 @@
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { utf8 } from '../../base/bytes.ts'
+import { utf8 } from '../../base/binary/bytes.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Files } from '../../base/files.ts'
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import { processesWith, statOf } from './linux-processes.ts'
 
 /** Environment variable set in every service process. Identifies the node and instance that the process belongs to. */

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { cutText } from '../../base/cut-text.ts'
+import { cutText } from '../../base/text/cut-text.ts'
 
 /** The bit of CAP_SYS_ADMIN, which exempts a process from AppArmor's restriction (capabilities(7)). */
 const SYS_ADMIN = 21n

@@ -1,4 +1,4 @@
-import { isWithin } from '../../base/is-within.ts'
+import { isWithin } from '../../base/system/is-within.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
 import { followLinks } from './granted-path.ts'
 import type { Bind } from './sandbox-view.ts'

@@ -1,6 +1,6 @@
 import { closeSync, existsSync, openSync, readdirSync, readSync } from 'node:fs'
 import { basename } from 'node:path'
-import { platformOf } from '../../base/native-platform.ts'
+import { platformOf } from '../../base/system/native-platform.ts'
 
 /** Linux reads this much of a shebang line (BINPRM_BUF_SIZE). Windows executable headers may be longer. */
 const LINE_BYTES = 256

@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process'
 import { existsSync, readdirSync, type Stats, statSync } from 'node:fs'
 import { isAbsolute, join } from 'node:path'
-import { isWithin } from '../../base/is-within.ts'
+import { isWithin } from '../../base/system/is-within.ts'
 import { RpcError } from '../../base/errors.ts'
 import { findCommand } from './system-tools.ts'
 

@@ -1,7 +1,7 @@
 import { execFile, spawn } from 'node:child_process'
 import { accessSync, constants, readFileSync, realpathSync, statSync } from 'node:fs'
 import { delimiter, isAbsolute, join, resolve, sep } from 'node:path'
-import { isNodeAtLeast } from '../../base/node-version.ts'
+import { isNodeAtLeast } from '../../base/system/node-version.ts'
 import { commandExtensions } from '../../platform/os/index.ts'
 import { explainSandboxFailure, isBlockedByAppArmor, type SandboxFailure } from './sandbox-failure.ts'
 

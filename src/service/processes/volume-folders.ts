@@ -13,7 +13,7 @@ import {
 } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { RpcError } from '../../base/errors.ts'
-import { ownValue } from '../../base/own-value.ts'
+import { ownValue } from '../../base/json/own-value.ts'
 import { EMPTY_FOLDER_MARK } from '../definition/program-folders.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
 import { dataDirectoryOf } from './service-directories.ts'

@@ -1,4 +1,4 @@
-import { type Logger, silentLogger } from '../../base/log.ts'
+import { type Logger, silentLogger } from '../../base/logging/log.ts'
 import type { IncomingCall } from './around-call.ts'
 import { ATTACH, SERVICE_CLASS } from './symbols.ts'
 import { createServiceMetrics, type ServiceMetrics } from './service-metrics.ts'

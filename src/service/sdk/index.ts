@@ -1,6 +1,6 @@
 export { z } from 'zod'
-export type { Logger } from '../../base/log.ts'
-export type { Principal, Subject } from '../../base/identity.ts'
+export type { Logger } from '../../base/logging/log.ts'
+export type { Principal, Subject } from '../../base/cluster/identity.ts'
 export type { AroundCall, IncomingCall } from './around-call.ts'
 export { BaseService, type ServiceInfo } from './base-service.ts'
 export { type ConfigSchema, defineConfig } from './define-config.ts'

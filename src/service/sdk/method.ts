@@ -1,4 +1,4 @@
-import type { UserRole } from '../../base/identity.ts'
+import type { UserRole } from '../../base/cluster/identity.ts'
 import type { Call } from '../../rpc/index.ts'
 import { SERVICE_METHOD } from './symbols.ts'
 import type { InputOf, OutputOf, Schema } from './schema.ts'

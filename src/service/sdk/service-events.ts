@@ -1,4 +1,4 @@
-import type { Subject } from '../../base/identity.ts'
+import type { Subject } from '../../base/cluster/identity.ts'
 import type { Schema } from './schema.ts'
 
 /** Metadata of an event, passed to its subscribers. */

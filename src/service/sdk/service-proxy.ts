@@ -1,4 +1,4 @@
-import type { Subject } from '../../base/identity.ts'
+import type { Subject } from '../../base/cluster/identity.ts'
 
 /** Options for a single call through the proxy. */
 export interface CallOptions {

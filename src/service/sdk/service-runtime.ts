@@ -1,4 +1,4 @@
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { ServiceEvents } from './service-events.ts'
 import type { ServiceMetrics } from './service-metrics.ts'
 import type { ServiceProxy } from './service-proxy.ts'

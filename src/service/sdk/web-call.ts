@@ -1,5 +1,5 @@
 import type { Server } from 'node:http'
-import type { UserRole } from '../../base/identity.ts'
+import type { UserRole } from '../../base/cluster/identity.ts'
 import type { ServiceRuntime } from './service-runtime.ts'
 
 /** Context of an HTTP request, passed to `fetch` along with the `Request`. */

@@ -1,4 +1,4 @@
-import { runsProgram } from '../../base/service-name.ts'
+import { runsProgram } from '../../base/services/service-name.ts'
 import type { NetworkPlace } from '../containers/engine-networks.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
 import type { RunExit } from '../supervision/run-exit.ts'

@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
-import { Listeners } from '../../base/listeners.ts'
+import { Listeners } from '../../base/async/listeners.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import {
   type HeldRunFacts,

@@ -1,5 +1,5 @@
 import { Readable } from 'node:stream'
-import type { SecretMask } from '../../base/secret-mask.ts'
+import type { SecretMask } from '../../base/secrets/secret-mask.ts'
 import { type Clock, delay } from '../../base/time.ts'
 import { readLines } from '../processes/output/output-lines.ts'
 import type { ServiceLog } from '../processes/output/service-log.ts'

@@ -1,4 +1,4 @@
-import { backoffMs } from '../../base/backoff.ts'
+import { backoffMs } from '../../base/async/backoff.ts'
 
 /** Determines when an instance is restarted after it exits. */
 export interface RestartRule {

@@ -1,4 +1,4 @@
-import type { FailureCause } from '../../base/failure-cause.ts'
+import type { FailureCause } from '../../base/services/failure-cause.ts'
 
 /**
  * What happens after an exit. `stopping` means that the node is still terminating the run, and `memory-shortage` that the kernel has killed one

@@ -1,7 +1,7 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { isCredentialName } from '../../base/credential-name.ts'
-import { percentDecode } from '../../base/percent-decode.ts'
+import { isCredentialName } from '../../base/secrets/credential-name.ts'
+import { percentDecode } from '../../base/text/percent-decode.ts'
 import { isWebAppManifest } from '../definition/web-app-manifest.ts'
 
 /** Maximum number of files in a site, the same as the limit for a bundle. */

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { StorageError } from '../../base/errors.ts'
 import type { Files } from '../../base/files.ts'
-import { explainSystemError, systemCode } from '../../base/system-errors.ts'
+import { explainSystemError, systemCode } from '../../base/system/system-errors.ts'
 
 /** A directory or bucket that stores backups. */
 export interface BackupDestination {

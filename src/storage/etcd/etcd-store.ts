@@ -6,9 +6,9 @@ import type {
   StoreWrite,
   Transaction,
   TransactionResult,
-} from '../../base/control-store.ts'
+} from '../../base/store/control-store.ts'
 import { messageOf, StorageError } from '../../base/errors.ts'
-import { Semaphore } from '../../base/semaphore.ts'
+import { Semaphore } from '../../base/async/semaphore.ts'
 import { delay } from '../../base/time.ts'
 import { QUEUED_BYTES_MAX, QUEUED_TRANSACTIONS_MAX } from '../vault/limits.ts'
 import { checkedTransaction } from '../vault/transaction-batch.ts'

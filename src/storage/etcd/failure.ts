@@ -1,5 +1,5 @@
 import { messageOf, StorageError } from '../../base/errors.ts'
-import { systemCode } from '../../base/system-errors.ts'
+import { systemCode } from '../../base/system/system-errors.ts'
 
 export type FailureKind =
   'unreachable' | 'no-quorum' | 'misconfigured' | 'busy' | 'too-large' | 'lease-unknown' | 'full' | 'other'

@@ -1,4 +1,4 @@
-import { formatBytes } from '../../base/bytes.ts'
+import { formatBytes } from '../../base/binary/bytes.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { EtcdClient } from './client.ts'
 import { refusalError } from './errors.ts'

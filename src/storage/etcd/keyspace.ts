@@ -1,5 +1,5 @@
 import { createCipheriv, createDecipheriv } from 'node:crypto'
-import type { Entry } from '../../base/control-store.ts'
+import type { Entry } from '../../base/store/control-store.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 import type { ChangeCounter } from './change-counter.ts'

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { isIPv6 } from 'node:net'
 import { dirname, join } from 'node:path'
 import type { Files } from '../../base/files.ts'
-import { explainSystemError, systemCode } from '../../base/system-errors.ts'
+import { explainSystemError, systemCode } from '../../base/system/system-errors.ts'
 import { refusalError } from './errors.ts'
 import { compareVersions } from './program.ts'
 

@@ -1,4 +1,4 @@
-import { backoffMs } from '../../base/backoff.ts'
+import { backoffMs } from '../../base/async/backoff.ts'
 import type { Component } from '../../base/component.ts'
 import { messageOf } from '../../base/errors.ts'
 import { delay } from '../../base/time.ts'

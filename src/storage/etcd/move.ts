@@ -1,8 +1,19 @@
-import { fromBase64Url, toBase64Url, toHex } from '../../base/bytes.ts'
-import { COORDINATORS_PREFIX, ETCD_MEMBERSHIP_PREFIX, isClusterKey, ROOT_KEY_ENTRY } from '../../base/cluster-keys.ts'
-import { type ControlStore, type Entry, jsonValue, type StoreWrite, parseJsonValue } from '../../base/control-store.ts'
+import { fromBase64Url, toBase64Url, toHex } from '../../base/binary/bytes.ts'
+import {
+  COORDINATORS_PREFIX,
+  ETCD_MEMBERSHIP_PREFIX,
+  isClusterKey,
+  ROOT_KEY_ENTRY,
+} from '../../base/store/cluster-keys.ts'
+import {
+  type ControlStore,
+  type Entry,
+  jsonValue,
+  type StoreWrite,
+  parseJsonValue,
+} from '../../base/store/control-store.ts'
 import { StorageError } from '../../base/errors.ts'
-import { transactSteps } from '../../base/transact-steps.ts'
+import { transactSteps } from '../../base/store/transact-steps.ts'
 import { makeSlot, type UnlockKey } from '../key-derivation.ts'
 import type { Vault, VaultKeys } from '../vault.ts'
 import { loadVault, writeBackup } from '../vault-file.ts'

@@ -1,6 +1,6 @@
 import { cp } from 'node:fs/promises'
 import { join } from 'node:path'
-import { explainSystemError } from '../../base/system-errors.ts'
+import { explainSystemError } from '../../base/system/system-errors.ts'
 import { createEtcdClient, type EtcdClient } from './client.ts'
 import { etcdUnavailable, refusalError } from './errors.ts'
 import { startEtcd, untilReady } from './etcd-process.ts'

@@ -1,6 +1,6 @@
-import type { ControlStore } from '../../base/control-store.ts'
+import type { ControlStore } from '../../base/store/control-store.ts'
 import { messageOf } from '../../base/errors.ts'
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Timer } from '../../base/time.ts'
 import { noLeader } from './errors.ts'
 import { EtcdStore, type Fence } from './etcd-store.ts'

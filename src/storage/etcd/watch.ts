@@ -1,4 +1,4 @@
-import type { ChangeEvent } from '../../base/control-store.ts'
+import type { ChangeEvent } from '../../base/store/control-store.ts'
 import { type Clock, delay } from '../../base/time.ts'
 import { compactedError } from '../vault/change-history.ts'
 import { keysOf } from './key-names.ts'

@@ -1,4 +1,4 @@
-import type { ChangeEvent } from '../../base/control-store.ts'
+import type { ChangeEvent } from '../../base/store/control-store.ts'
 import { StorageError } from '../../base/errors.ts'
 import { HISTORY_BYTES_MAX, HISTORY_COMMITS_MAX } from './limits.ts'
 

@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib'
-import type { ChangeEvent } from '../../base/control-store.ts'
+import type { ChangeEvent } from '../../base/store/control-store.ts'
 import type { StorageError } from '../../base/errors.ts'
 import { damagedError } from './damage.ts'
 import {

@@ -1,4 +1,4 @@
-import type { Entry, StoreWrite } from '../../base/control-store.ts'
+import type { Entry, StoreWrite } from '../../base/store/control-store.ts'
 import { ByteReader } from './byte-reader.ts'
 import { ByteWriter } from './byte-writer.ts'
 

@@ -1,4 +1,4 @@
-import type { ChangeEvent, Entry, StoreWrite } from '../../base/control-store.ts'
+import type { ChangeEvent, Entry, StoreWrite } from '../../base/store/control-store.ts'
 import type { Commit, SnapshotHead } from './records.ts'
 import { SortedKeys } from './sorted-keys.ts'
 

@@ -3,9 +3,9 @@ import {
   type Transaction,
   TRANSACTION_OPERATIONS_MAX,
   type TransactionResult,
-} from '../../base/control-store.ts'
+} from '../../base/store/control-store.ts'
 import { StorageError } from '../../base/errors.ts'
-import { formatBytes } from '../../base/bytes.ts'
+import { formatBytes } from '../../base/binary/bytes.ts'
 import { KEY_BYTES_MAX, STATE_BYTES_MAX, TRANSACTION_BYTES_MAX, VALUE_BYTES_MAX } from './limits.ts'
 import { type Commit, changeBytes } from './records.ts'
 import type { VaultState } from './state.ts'

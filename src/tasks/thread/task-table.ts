@@ -1,5 +1,5 @@
 import { DatabaseSync } from 'node:sqlite'
-import { DATABASE_BUSY_MS, prepareDatabase, useSchema } from '../../base/prepare-database.ts'
+import { DATABASE_BUSY_MS, prepareDatabase, useSchema } from '../../base/services/prepare-database.ts'
 import type { TaskState } from '../contract/task-list.ts'
 import type { QueueStats, TaskFacts, TaskFilter } from '../task.ts'
 import type { DueTask, TaskCalls } from './task-messages.ts'

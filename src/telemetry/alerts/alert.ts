@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { ProblemCause } from '../contract/problem.ts'
 import type { EventSeverity } from '../contract/timeline.ts'
 

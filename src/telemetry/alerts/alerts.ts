@@ -1,13 +1,13 @@
 import type { Component } from '../../base/component.ts'
-import { getJson, jsonValue } from '../../base/control-store.ts'
+import { getJson, jsonValue } from '../../base/store/control-store.ts'
 import { messageOf } from '../../base/errors.ts'
-import { Listeners } from '../../base/listeners.ts'
-import type { Logger } from '../../base/log.ts'
+import { Listeners } from '../../base/async/listeners.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { LogReader } from '../contract/log-line.ts'
-import type { Membership } from '../../base/member.ts'
+import type { Membership } from '../../base/cluster/member.ts'
 import type { Random } from '../../base/random.ts'
 import type { Timer } from '../../base/time.ts'
-import { transactSteps } from '../../base/transact-steps.ts'
+import { transactSteps } from '../../base/store/transact-steps.ts'
 import type {
   AlertsApi,
   AlertsWire,

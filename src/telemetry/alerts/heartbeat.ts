@@ -1,6 +1,6 @@
 import type { Component } from '../../base/component.ts'
 import { messageOf } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 
 const EVERY_MS = 60_000

@@ -1,5 +1,5 @@
-import { lastRunMs } from '../../base/cron.ts'
-import type { NodeId } from '../../base/identity.ts'
+import { lastRunMs } from '../../base/text/cron.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Alert } from './alert.ts'
 
 /**

@@ -1,5 +1,5 @@
-import { type ControlStore, getJson, jsonValue } from '../../base/control-store.ts'
-import { scheduleProblem } from '../../base/cron.ts'
+import { type ControlStore, getJson, jsonValue } from '../../base/store/control-store.ts'
+import { scheduleProblem } from '../../base/text/cron.ts'
 import { RpcError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'

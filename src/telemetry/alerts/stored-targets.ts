@@ -1,6 +1,6 @@
-import { type ControlStore, getJson, jsonValue } from '../../base/control-store.ts'
+import { type ControlStore, getJson, jsonValue } from '../../base/store/control-store.ts'
 import { RpcError } from '../../base/errors.ts'
-import { SerialQueue } from '../../base/serial-queue.ts'
+import { SerialQueue } from '../../base/async/serial-queue.ts'
 import type { Clock } from '../../base/time.ts'
 import type { TargetRequest } from '../contract/alert-schemas.ts'
 import type { StoredTarget } from '../contract/alert-targets.ts'

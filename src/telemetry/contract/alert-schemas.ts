@@ -1,6 +1,6 @@
-import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { z } from 'zod'
-import { isWebhookUrl, WEBHOOK_URL_RULE } from '../../base/webhook-url.ts'
+import { isWebhookUrl, WEBHOOK_URL_RULE } from '../../base/net/webhook-url.ts'
 import { TARGET_FORMATS, TARGET_SEVERITIES } from './alert-targets.ts'
 import { PROBLEM_CAUSE } from './problem.ts'
 import { EVENT_SEVERITIES } from './timeline.ts'

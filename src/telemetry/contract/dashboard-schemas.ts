@@ -1,12 +1,12 @@
 import { HOSTS_MAX } from '../../gateway/contract/gateway-admin.ts'
-import { FAILURE_CAUSES } from '../../base/failure-cause.ts'
+import { FAILURE_CAUSES } from '../../base/services/failure-cause.ts'
 import { PROBLEM_CAUSE } from './problem.ts'
-import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
-import { isServiceName } from '../../base/service-name.ts'
+import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
+import { isServiceName } from '../../base/services/service-name.ts'
 import { z } from 'zod'
-import { cutText } from '../../base/cut-text.ts'
-import { isNodeId } from '../../base/identity.ts'
-import { INSTALLATION_PARTS } from '../../base/stale-part.ts'
+import { cutText } from '../../base/text/cut-text.ts'
+import { isNodeId } from '../../base/cluster/identity.ts'
+import { INSTALLATION_PARTS } from '../../base/system/stale-part.ts'
 import { MACHINE_METRICS } from './machine-metrics.ts'
 
 const BYTES = z.number().min(0)

@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import type { LogLevel } from '../../base/log.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import type { LogLevel } from '../../base/logging/log.ts'
 
 /** A log line from any node, as stored by a coordinator. All strings are length-limited and safe to display. */
 export interface LogLine {

@@ -1,10 +1,10 @@
-import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { z } from 'zod'
-import { ROWS_MAX } from '../../base/bounds.ts'
-import { isNodeId } from '../../base/identity.ts'
+import { ROWS_MAX } from '../../base/services/bounds.ts'
+import { isNodeId } from '../../base/cluster/identity.ts'
 import type { LogLine } from './log-line.ts'
-import { LOG_LEVELS } from '../../base/log.ts'
-import { isServiceName } from '../../base/service-name.ts'
+import { LOG_LEVELS } from '../../base/logging/log.ts'
+import { isServiceName } from '../../base/services/service-name.ts'
 
 /** Default number of lines per response. */
 export const LOG_LIMIT_DEFAULT = 100

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 
 const PERCENT = z.number().min(0).max(100)
 const BYTES = z.number().min(0)

@@ -1,6 +1,6 @@
 import { z } from 'zod'
-import { FAILURE_CAUSES } from '../../base/failure-cause.ts'
-import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { FAILURE_CAUSES } from '../../base/services/failure-cause.ts'
+import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { EVENT_SEVERITIES } from './timeline.ts'
 
 export const PROBLEM_CAUSE = z

@@ -1,7 +1,7 @@
-import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { z } from 'zod'
-import { ROWS_MAX } from '../../base/bounds.ts'
-import { isNodeId } from '../../base/identity.ts'
+import { ROWS_MAX } from '../../base/services/bounds.ts'
+import { isNodeId } from '../../base/cluster/identity.ts'
 import {
   EVENT_KINDS,
   EVENT_SEVERITIES,

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 
 /** Event categories. */
 export const EVENT_KINDS = ['member', 'deploy', 'health', 'certificate', 'log', 'alert', 'person'] as const

@@ -1,4 +1,4 @@
-import { describe, SCHEMA_DOCS } from '../../base/schema-docs.ts'
+import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { z } from 'zod'
 import { PROBLEM, PROBLEM_CAUSE, type ProblemSource } from './problem.ts'
 import { TIMELINE_EVENT } from './timeline-schemas.ts'

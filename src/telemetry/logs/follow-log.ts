@@ -1,6 +1,6 @@
-import { type BackoffLimits, backoffMs } from '../../base/backoff.ts'
+import { type BackoffLimits, backoffMs } from '../../base/async/backoff.ts'
 import { messageOf } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import { type Clock, delay } from '../../base/time.ts'
 import type { LogFilter, LogLine, LogReader } from '../contract/log-line.ts'
 

@@ -1,5 +1,5 @@
 import { type LogFilter, type LogLine, serviceOfLine } from '../contract/log-line.ts'
-import { LOG_LEVELS } from '../../base/log.ts'
+import { LOG_LEVELS } from '../../base/logging/log.ts'
 import { fieldOfHost, loggersOfServices, substringMatcher, wordsMatcher } from './search-words.ts'
 
 /** Fields of a line that a filter reads. */

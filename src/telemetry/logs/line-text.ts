@@ -1,5 +1,5 @@
-import { LOG_LEVELS, type LogEntry, type LogLevel } from '../../base/log.ts'
-import { recordOf } from '../../base/parse-json.ts'
+import { LOG_LEVELS, type LogEntry, type LogLevel } from '../../base/logging/log.ts'
+import { recordOf } from '../../base/json/parse-json.ts'
 import type { LogLine } from '../contract/log-line.ts'
 import { FIELDS_CHARACTERS_MAX, LOGGER_CHARACTERS_MAX, MESSAGE_CHARACTERS_MAX } from './limits.ts'
 

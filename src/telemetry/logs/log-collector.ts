@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
-import { type NodeId, type Principal, principalLabel } from '../../base/identity.ts'
-import { LOG_LEVELS, type Logger } from '../../base/log.ts'
+import { type NodeId, type Principal, principalLabel } from '../../base/cluster/identity.ts'
+import { LOG_LEVELS, type Logger } from '../../base/logging/log.ts'
 import { defineService, method, type MethodCall, type ServiceDefinition } from '../../service/index.ts'
 import {
   LOG_FILTER,

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { codeOf, RpcError, StorageError } from '../../base/errors.ts'
 import type { Files } from '../../base/files.ts'
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import type { OpenThread, StoreThread } from './store-thread.ts'
 import type { ReaderCalls, StoreState, WriterCalls } from './thread/messages.ts'

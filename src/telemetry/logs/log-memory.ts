@@ -1,5 +1,5 @@
 import type { LogFilter } from '../contract/log-line.ts'
-import type { LogEntry } from '../../base/log.ts'
+import type { LogEntry } from '../../base/logging/log.ts'
 import { MESSAGE_CHARACTERS_MAX } from './limits.ts'
 import { lineMatcher } from './line-filter.ts'
 import { boundedFields, boundedText, type ShippedLine, traceOf } from './line-text.ts'

@@ -1,6 +1,6 @@
 import type { Component } from '../../base/component.ts'
-import type { NodeId } from '../../base/identity.ts'
-import { leaderOf } from '../../base/leader.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import { leaderOf } from '../../base/cluster/leader.ts'
 import type { Timer } from '../../base/time.ts'
 import { LogSender, type LogSenderNeeds } from './log-sender.ts'
 import type { LogSpool } from './log-spool.ts'

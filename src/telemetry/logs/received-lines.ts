@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { LogLine } from '../contract/log-line.ts'
 import { lineOf, type ShippedLine } from './line-text.ts'
 

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
-import { utf8 } from '../../base/bytes.ts'
+import { utf8 } from '../../base/binary/bytes.ts'
 import type { Files } from '../../base/files.ts'
-import { SerialQueue } from '../../base/serial-queue.ts'
+import { SerialQueue } from '../../base/async/serial-queue.ts'
 
 /**
  * The last line that each of several coordinators has acknowledged, and the file that records these positions. A stale file is harmless,

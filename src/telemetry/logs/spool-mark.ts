@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { utf8 } from '../../base/bytes.ts'
+import { utf8 } from '../../base/binary/bytes.ts'
 import type { Files } from '../../base/files.ts'
 
 /**

@@ -1,4 +1,4 @@
-import { roundTo } from '../../base/rounded.ts'
+import { roundTo } from '../../base/text/rounded.ts'
 import type { HostReport, ServiceReport } from '../contract/dashboard-schemas.ts'
 
 /** Call counts, failures and durations over an interval. */

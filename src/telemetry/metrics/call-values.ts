@@ -1,4 +1,4 @@
-import { roundTo } from '../../base/rounded.ts'
+import { roundTo } from '../../base/text/rounded.ts'
 import type { ServicePoint } from '../contract/dashboard-schemas.ts'
 import { type CallSums, callStats } from './call-stats.ts'
 import type { MetricKind } from './metric-history.ts'

@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import { isOnline, type Membership } from '../../base/member.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import { isOnline, type Membership } from '../../base/cluster/member.ts'
 import type { Clock } from '../../base/time.ts'
 import { HOSTS_MAX } from '../../gateway/contract/gateway-admin.ts'
 import type { GatewayReport, HostStats, ServicePoint } from '../contract/dashboard-schemas.ts'

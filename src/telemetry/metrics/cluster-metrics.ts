@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import type { Membership } from '../../base/member.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import type { Membership } from '../../base/cluster/member.ts'
 import { isoTime } from '../../base/time.ts'
 import type { DashboardSource, MachineReading } from '../contract/dashboard-source.ts'
 import type {

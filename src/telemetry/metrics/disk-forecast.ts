@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import { DAY_MS, HOUR_MS } from '../../base/time.ts'
 import type { HistoryPoint } from '../contract/machine-metrics.ts'
 import { linearFit } from './linear-fit.ts'

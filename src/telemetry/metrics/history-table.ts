@@ -1,4 +1,4 @@
-import { Listeners } from '../../base/listeners.ts'
+import { Listeners } from '../../base/async/listeners.ts'
 import { MetricHistory, type PersistedRing, type MetricKind, REPORTS } from './metric-history.ts'
 import type { MetricRow, MetricValues } from './metric-ring.ts'
 

@@ -1,6 +1,6 @@
 import type { Component } from '../../base/component.ts'
 import { codeOf, messageOf } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import { type Clock, DAY_MS, HOUR_MS, MINUTE_MS, type Timer } from '../../base/time.ts'
 import type { OpenThread, StoreThread } from '../logs/store-thread.ts'
 import type { HistoryTable, RestoreRow } from './history-table.ts'

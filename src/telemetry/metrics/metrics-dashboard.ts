@@ -1,8 +1,8 @@
 import { z } from 'zod'
 import { NetworkError, RpcError } from '../../base/errors.ts'
-import { type NodeId, type Principal, principalLabel } from '../../base/identity.ts'
+import { type NodeId, type Principal, principalLabel } from '../../base/cluster/identity.ts'
 import type { Clock } from '../../base/time.ts'
-import { ownValue } from '../../base/own-value.ts'
+import { ownValue } from '../../base/json/own-value.ts'
 import { type Caller, defineService, method, type ServiceDefinition } from '../../service/index.ts'
 import {
   DASHBOARD_METRICS,

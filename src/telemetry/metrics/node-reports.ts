@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import type { Membership } from '../../base/member.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import type { Membership } from '../../base/cluster/member.ts'
 import type { Clock } from '../../base/time.ts'
 import type { MetricsReport } from '../contract/dashboard-schemas.ts'
 import { type CompactService, compactService } from './call-stats.ts'

@@ -1,5 +1,5 @@
-import type { FailureCause } from '../../base/failure-cause.ts'
-import type { NodeId } from '../../base/identity.ts'
+import type { FailureCause } from '../../base/services/failure-cause.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import { addCalls, type CallSums, emptySums } from './call-stats.ts'
 import type { KnownNode } from './node-reports.ts'
 import { addUsage, emptyUsage, type UsageSums } from './usage-values.ts'

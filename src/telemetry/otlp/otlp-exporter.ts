@@ -1,6 +1,6 @@
 import type { Component } from '../../base/component.ts'
-import { type NodeId, type NodeRole, principalLabel } from '../../base/identity.ts'
-import type { LogEntry, Logger } from '../../base/log.ts'
+import { type NodeId, type NodeRole, principalLabel } from '../../base/cluster/identity.ts'
+import type { LogEntry, Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import type { CallSpan, SpanListener } from '../../service/index.ts'

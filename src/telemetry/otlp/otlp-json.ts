@@ -1,4 +1,4 @@
-import type { LogEntry, LogLevel } from '../../base/log.ts'
+import type { LogEntry, LogLevel } from '../../base/logging/log.ts'
 
 /*
  * Builds OTLP/HTTP requests in JSON (OpenTelemetry Protocol 1.x, "JSON Protobuf Encoding"): lowerCamelCase names, 64-bit integers as strings,

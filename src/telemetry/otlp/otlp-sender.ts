@@ -1,6 +1,6 @@
-import { backoffMs } from '../../base/backoff.ts'
+import { backoffMs } from '../../base/async/backoff.ts'
 import { messageOf } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
 import { type Clock, delay, type Timer } from '../../base/time.ts'
 

@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import type { Member } from '../../base/member.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import type { Member } from '../../base/cluster/member.ts'
 import type { Finding } from '../contract/problem.ts'
 
 /** How long a node may be absent before an alert is raised. This is longer than a reboot takes, even with a disk check. */

@@ -1,4 +1,4 @@
-import type { Member } from '../../base/member.ts'
+import type { Member } from '../../base/cluster/member.ts'
 import { destinationOf, type ServiceBackupStatus } from '../../backups/contract/service-backups.ts'
 import type { Finding } from '../contract/problem.ts'
 import type { DeployedService } from '../timeline/deployment-events.ts'

@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import { isOnline, type MemberStatus } from '../../base/member.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import { isOnline, type MemberStatus } from '../../base/cluster/member.ts'
 import type { PlanProblem } from '../../gateway/contract/gateway-admin.ts'
 import type { GatewayTraffic } from '../../gateway/contract/host-traffic.ts'
 import type { HostStats } from '../contract/dashboard-schemas.ts'

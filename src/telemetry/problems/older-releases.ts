@@ -1,4 +1,4 @@
-import { causeOfOutput, type FailureCause } from '../../base/failure-cause.ts'
+import { causeOfOutput, type FailureCause } from '../../base/services/failure-cause.ts'
 import type { EventKind, EventSeverity, EventType } from '../contract/timeline.ts'
 
 /*

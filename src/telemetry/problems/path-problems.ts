@@ -1,5 +1,5 @@
-import type { Member } from '../../base/member.ts'
-import { nodeList, type PeerPath } from '../../base/peer-paths.ts'
+import type { Member } from '../../base/cluster/member.ts'
+import { nodeList, type PeerPath } from '../../base/cluster/peer-paths.ts'
 import type { Finding } from '../contract/problem.ts'
 import { remedyOf } from './causes.ts'
 

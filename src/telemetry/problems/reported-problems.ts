@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/identity.ts'
-import type { Membership } from '../../base/member.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import type { Membership } from '../../base/cluster/member.ts'
 import type { Clock } from '../../base/time.ts'
 import type { PendingNode } from '../../pki/contract/enrolment.ts'
 import type { HistoryPoint } from '../contract/machine-metrics.ts'

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Finding } from '../contract/problem.ts'
 import { RECENT_MINUTES, type RequestCounts } from '../metrics/recent-requests.ts'
 import type { ServiceSums } from '../metrics/service-sums.ts'

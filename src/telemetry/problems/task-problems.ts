@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { QueueReport } from '../contract/dashboard-schemas.ts'
 import type { Finding } from '../contract/problem.ts'
 import { spanText } from './wording.ts'

@@ -1,5 +1,5 @@
-import type { AuditRecord } from '../../base/audit.ts'
-import { ownValue } from '../../base/own-value.ts'
+import type { AuditRecord } from '../../base/logging/audit.ts'
+import { ownValue } from '../../base/json/own-value.ts'
 import type { EventRecorder } from './event-store.ts'
 import { displayName } from './deployment-events.ts'
 

@@ -1,6 +1,6 @@
 import { type DeploymentStatus, versionText, withVersion } from '../../deploy/contract/deployment.ts'
 import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
-import type { FailureCause } from '../../base/failure-cause.ts'
+import type { FailureCause } from '../../base/services/failure-cause.ts'
 import type { NewTimelineEvent } from '../contract/timeline.ts'
 import type { EventRecorder } from './event-store.ts'
 import { spanText } from '../problems/wording.ts'

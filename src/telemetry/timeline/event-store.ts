@@ -2,8 +2,8 @@ import { join } from 'node:path'
 import type { Component } from '../../base/component.ts'
 import { codeOf, messageOf, StorageError } from '../../base/errors.ts'
 import type { Files } from '../../base/files.ts'
-import { Listeners } from '../../base/listeners.ts'
-import type { Logger } from '../../base/log.ts'
+import { Listeners } from '../../base/async/listeners.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import type {
   NewTimelineEvent,

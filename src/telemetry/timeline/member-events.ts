@@ -1,5 +1,5 @@
 import { withVersion } from '../../deploy/contract/deployment.ts'
-import type { Member, MemberStatus } from '../../base/member.ts'
+import type { Member, MemberStatus } from '../../base/cluster/member.ts'
 import type { NewTimelineEvent } from '../contract/timeline.ts'
 import type { EventRecorder } from './event-store.ts'
 

@@ -1,8 +1,8 @@
 import type { X509Certificate } from 'node:crypto'
 import type { TLSSocket } from 'node:tls'
-import type { Credentials, RevocationList } from '../../base/credentials.ts'
+import type { Credentials, RevocationList } from '../../base/secrets/credentials.ts'
 import { TransportError } from '../../base/errors.ts'
-import type { NodeIdentity } from '../../base/identity.ts'
+import type { NodeIdentity } from '../../base/cluster/identity.ts'
 import { connectTls } from './connect-tls.ts'
 import { gatewayOf, serialsOf } from '../peer-certificate.ts'
 

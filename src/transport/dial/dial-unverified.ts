@@ -9,7 +9,7 @@ import {
 import type { Readable } from 'node:stream'
 import type { PeerCertificate, TLSSocket } from 'node:tls'
 import { TransportError } from '../../base/errors.ts'
-import { MTU_REMEDY, MTU_SYMPTOM } from '../../base/mtu-advice.ts'
+import { MTU_REMEDY, MTU_SYMPTOM } from '../../base/net/mtu-advice.ts'
 import { readBody } from '../body.ts'
 import { connectTls, unreachable } from './connect-tls.ts'
 import { exportKeyingMaterial, plainAddress } from '../connection-facts.ts'

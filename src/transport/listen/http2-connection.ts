@@ -1,5 +1,5 @@
 import { constants, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2'
-import { type IndexedItem, SwapRemoveList } from '../../base/swap-remove-list.ts'
+import { type IndexedItem, SwapRemoveList } from '../../base/binary/swap-remove-list.ts'
 import type { Clock } from '../../base/time.ts'
 import type { ConnectionFacts } from '../connection-facts.ts'
 import { type ProbeThresholds, SessionProbe } from '../session-probe.ts'

@@ -10,7 +10,7 @@ import {
 } from 'node:http2'
 import type { SecureContextOptions, TlsOptions, TLSSocket } from 'node:tls'
 import { assert } from '../../base/assert.ts'
-import type { TlsMaterial } from '../../base/credentials.ts'
+import type { TlsMaterial } from '../../base/secrets/credentials.ts'
 import type { TransportLimits } from '../transport-limits.ts'
 
 /** How often Node.js checks HTTP/1.1 timeouts. Its default of 30 s would stretch a 10 s timeout to 40 s. */

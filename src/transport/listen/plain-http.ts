@@ -2,7 +2,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { Server, Socket } from 'node:net'
 import { assert } from '../../base/assert.ts'
 import { messageOf } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { Clock } from '../../base/time.ts'
 import { respondHttp1, problem, type RouteResponse } from '../route.ts'
 

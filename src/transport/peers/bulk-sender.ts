@@ -1,5 +1,5 @@
-import type { FrameWriter } from '../../base/frame-writer.ts'
-import { FRAME_HEADER_BYTES } from '../../base/frames.ts'
+import type { FrameWriter } from '../../base/binary/frame-writer.ts'
+import { FRAME_HEADER_BYTES } from '../../base/binary/frames.ts'
 import type { Clock } from '../../base/time.ts'
 import { FRAGMENT_KIND, fragmentHeader } from './fragments.ts'
 import { SendWindow } from './send-window.ts'

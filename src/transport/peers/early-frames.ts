@@ -1,5 +1,5 @@
-import { FRAME_HEADER_BYTES } from '../../base/frames.ts'
-import { FRAME_KINDS } from '../../base/peer.ts'
+import { FRAME_HEADER_BYTES } from '../../base/binary/frames.ts'
+import { FRAME_KINDS } from '../../base/cluster/peer.ts'
 import type { Channel } from './channel.ts'
 
 /** Enough for a brief burst of calls and gossip. Frames beyond this limit are dropped, as if the node had not started yet. */

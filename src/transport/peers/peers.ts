@@ -1,11 +1,11 @@
 import type { X509Certificate } from 'node:crypto'
 import { assert } from '../../base/assert.ts'
-import { toHex } from '../../base/bytes.ts'
+import { toHex } from '../../base/binary/bytes.ts'
 import type { Component } from '../../base/component.ts'
-import type { Credentials, RevocationList } from '../../base/credentials.ts'
+import type { Credentials, RevocationList } from '../../base/secrets/credentials.ts'
 import { type ErrorCode, messageOf, TransportError } from '../../base/errors.ts'
-import type { NodeId, NodeIdentity } from '../../base/identity.ts'
-import type { Logger } from '../../base/log.ts'
+import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import {
   FRAME_KINDS,
   type FrameHandler,
@@ -13,9 +13,9 @@ import {
   type PeerChannel,
   type PeerTarget,
   type ReleasablePeers,
-} from '../../base/peer.ts'
+} from '../../base/cluster/peer.ts'
 import type { Random } from '../../base/random.ts'
-import { SharedTask } from '../../base/shared-task.ts'
+import { SharedTask } from '../../base/async/shared-task.ts'
 import { abortAfter, type Clock, type Timer } from '../../base/time.ts'
 import type { Carrier, ChannelRequest, IncomingRequest, Refusal } from './carriers/carrier.ts'
 import { CHANNEL_PATH, incomingOverHttp2, requestOverHttp2 } from './carriers/http2-carrier.ts'

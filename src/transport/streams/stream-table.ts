@@ -1,5 +1,5 @@
 import { codeOf } from '../../base/errors.ts'
-import type { PeerChannel } from '../../base/peer.ts'
+import type { PeerChannel } from '../../base/cluster/peer.ts'
 import type { Clock } from '../../base/time.ts'
 import { ChannelStream, STREAM_FRAMES, type StreamLink } from './channel-stream.ts'
 import {

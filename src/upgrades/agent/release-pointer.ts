@@ -1,6 +1,6 @@
 import { valid } from 'semver'
 import { z } from 'zod'
-import { tryParseJson } from '../../base/parse-json.ts'
+import { tryParseJson } from '../../base/json/parse-json.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 
 /** A release delivered by an upgrade, as an unpacked bundle. */

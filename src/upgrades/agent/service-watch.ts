@@ -1,6 +1,6 @@
-import { type ControlStore, getJson, jsonValue, put } from '../../base/control-store.ts'
+import { type ControlStore, getJson, jsonValue, put } from '../../base/store/control-store.ts'
 import { messageOf } from '../../base/errors.ts'
-import type { Logger } from '../../base/log.ts'
+import type { Logger } from '../../base/logging/log.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import { type HealthyCounts, healthyCounts, type NodeServices, recoveryOf } from './service-recovery.ts'
 

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { UpgradeStatus, RolloutNodeState, RolloutStatus } from '../../deploy/contract/deployment.ts'
 

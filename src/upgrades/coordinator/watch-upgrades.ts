@@ -1,4 +1,4 @@
-import type { ControlStore } from '../../base/control-store.ts'
+import type { ControlStore } from '../../base/store/control-store.ts'
 import type { UpgradeStatus } from '../../deploy/contract/deployment.ts'
 import type { Upgrade } from '../contract/upgrade.ts'
 

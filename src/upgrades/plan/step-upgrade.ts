@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { RolloutNodeState } from '../../deploy/contract/deployment.ts'
 import type { ReleaseReport, Upgrade } from '../contract/upgrade.ts'
 

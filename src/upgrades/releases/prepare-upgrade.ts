@@ -1,6 +1,6 @@
 import { compare, lt } from 'semver'
-import type { Member } from '../../base/member.ts'
-import type { NodeId } from '../../base/identity.ts'
+import type { Member } from '../../base/cluster/member.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { DeployPlan } from '../../deploy/contract/deployment.ts'
 import { upgradeWaves } from '../plan/step-upgrade.ts'
 

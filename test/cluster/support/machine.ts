@@ -1,9 +1,9 @@
 import type { Component } from '../../../src/base/component.ts'
-import type { ControlStore } from '../../../src/base/control-store.ts'
-import type { NodeSigner, NodeVerifier, RevocationList } from '../../../src/base/credentials.ts'
-import type { NodeId, NodeRole } from '../../../src/base/identity.ts'
-import { silentLogger } from '../../../src/base/log.ts'
-import type { ReleasablePeers } from '../../../src/base/peer.ts'
+import type { ControlStore } from '../../../src/base/store/control-store.ts'
+import type { NodeSigner, NodeVerifier, RevocationList } from '../../../src/base/secrets/credentials.ts'
+import type { NodeId, NodeRole } from '../../../src/base/cluster/identity.ts'
+import { silentLogger } from '../../../src/base/logging/log.ts'
+import type { ReleasablePeers } from '../../../src/base/cluster/peer.ts'
 import type { Clock } from '../../../src/base/time.ts'
 import {
   createGossip,

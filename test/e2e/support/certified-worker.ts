@@ -1,5 +1,5 @@
-import { silentLogger } from '../../../src/base/log.ts'
-import type { RevocationList } from '../../../src/base/credentials.ts'
+import { silentLogger } from '../../../src/base/logging/log.ts'
+import type { RevocationList } from '../../../src/base/secrets/credentials.ts'
 import { createWorkerCredentials, type RenewableCredentials } from '../../../src/pki/index.ts'
 import { systemClock, systemRandom } from '../../../src/platform/index.ts'
 import { createPeers, createTransport, dialUnverified } from '../../../src/transport/index.ts'

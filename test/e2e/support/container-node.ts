@@ -1,7 +1,7 @@
 import { mkdirSync } from 'node:fs'
 import type { Writable } from 'node:stream'
 import { text } from 'node:stream/consumers'
-import { silentLogger } from '../../../src/base/log.ts'
+import { silentLogger } from '../../../src/base/logging/log.ts'
 import { systemClock as clock, systemRandom as random } from '../../../src/platform/index.ts'
 import {
   ContainerEngine,

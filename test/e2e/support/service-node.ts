@@ -1,7 +1,7 @@
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
-import type { LogEntry } from '../../../src/base/log.ts'
+import type { LogEntry } from '../../../src/base/logging/log.ts'
 import type { Component } from '../../../src/base/component.ts'
 import { createLogger, systemClock, systemFiles, systemRandom } from '../../../src/platform/index.ts'
 import {

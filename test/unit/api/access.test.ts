@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Validator } from '@seriousme/openapi-schema-validator'
-import { ACCESS_ROLES, type AccessRole } from '../../../src/base/identity.ts'
+import { ACCESS_ROLES, type AccessRole } from '../../../src/base/cluster/identity.ts'
 import { ACCESS, type AccessRule, type RouteKey } from '../../../src/api/auth/access.ts'
 import { StubAcme } from './support/stub-acme.ts'
 import { StubAudit } from './support/stub-audit.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { backoffMs } from '../../../src/base/backoff.ts'
+import { backoffMs } from '../../../src/base/async/backoff.ts'
 
 const LIMITS = { minMs: 100, maxMs: 1_000 }
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { globSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { test } from 'node:test'
-import { isClusterKey, ownerOfKey } from '../../../src/base/cluster-keys.ts'
+import { isClusterKey, ownerOfKey } from '../../../src/base/store/cluster-keys.ts'
 
 const root = resolve(import.meta.dirname, '../../..')
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { keepsDigits, lostInteger, parseExactJson } from '../../../src/base/exact-number.ts'
+import { keepsDigits, lostInteger, parseExactJson } from '../../../src/base/json/exact-number.ts'
 
 test('reports lost digits only if parsing would change the number', () => {
   for (const written of ['0', '-0', '1.50', '1e3', '1200', '0.10000000000000001', '3.3000000000000003', '1e21']) {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { flushSoon, gather } from '../../../src/base/flush-queue.ts'
+import { flushSoon, gather } from '../../../src/base/async/flush-queue.ts'
 
 test('runs flushes, including nested ones, after the outermost gather', () => {
   const done: string[] = []

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { codeOf } from '../../../src/base/errors.ts'
-import { FrameWriter } from '../../../src/base/frame-writer.ts'
-import { FrameParser } from '../../../src/base/frames.ts'
+import { FrameWriter } from '../../../src/base/binary/frame-writer.ts'
+import { FrameParser } from '../../../src/base/binary/frames.ts'
 import { fc } from '../../support/fast-check.ts'
 
 interface Frame {

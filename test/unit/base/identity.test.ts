@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { formatSpiffeId, isNodeId, parseSpiffeId, principalLabel } from '../../../src/base/identity.ts'
+import { formatSpiffeId, isNodeId, parseSpiffeId, principalLabel } from '../../../src/base/cluster/identity.ts'
 
 test('round-trips a node identity through its SPIFFE ID', () => {
   const identity = { cluster: 'p2p-1a2b3c4d', role: 'worker', nodeId: 'worker-1' } as const

@@ -1,6 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { addressHint, installCommand, joinCommand, powerShellJoinCommand } from '../../../src/base/join-command.ts'
+import {
+  addressHint,
+  installCommand,
+  joinCommand,
+  powerShellJoinCommand,
+} from '../../../src/base/cluster/join-command.ts'
 
 test('quotes only IPv6 addresses, whose brackets zsh treats as a glob pattern', () => {
   const [v6, name] = ['[fd77:1::1]:8001', 'office:8001']

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { findJsonError, parseJsonText } from '../../../src/base/json-text.ts'
+import { findJsonError, parseJsonText } from '../../../src/base/json/json-text.ts'
 import { DataFile, loadConfig } from '../../../src/config/index.ts'
 
 test('rejects invalid JSON with the position and a fix', () => {

@@ -1,6 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isLeadershipDisputed, leaderOf, leadershipOf, mayLead, trackLeaderRecord } from '../../../src/base/leader.ts'
+import {
+  isLeadershipDisputed,
+  leaderOf,
+  leadershipOf,
+  mayLead,
+  trackLeaderRecord,
+} from '../../../src/base/cluster/leader.ts'
 import { MemberTable } from '../../support/member-table.ts'
 
 const leaderId = (table: MemberTable): string | undefined => leaderOf(table)?.record.nodeId

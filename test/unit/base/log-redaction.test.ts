@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isLoggedError, loggedErrorText } from '../../../src/base/log-error.ts'
-import { redactFields, redactMessage } from '../../../src/base/log-redaction.ts'
+import { isLoggedError, loggedErrorText } from '../../../src/base/logging/log-error.ts'
+import { redactFields, redactMessage } from '../../../src/base/logging/log-redaction.ts'
 
 test('logs the content of every kind of value', () => {
   class Price {

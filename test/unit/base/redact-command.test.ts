@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { redactCommand } from '../../../src/base/redact-command.ts'
+import { redactCommand } from '../../../src/base/secrets/redact-command.ts'
 
 test('redacts recognisable passwords, as arguments and in a script', () => {
   for (const line of [

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ApiRoute, CallArguments } from '../../../src/api/types.ts'
-import { resolveRoute, type RouteValues } from '../../../src/base/resolve-route.ts'
+import { resolveRoute, type RouteValues } from '../../../src/base/net/resolve-route.ts'
 
 function pathOf<Route extends ApiRoute>(route: Route, ...[options]: CallArguments<Route>): string {
   return resolveRoute(route, options as RouteValues | undefined).path

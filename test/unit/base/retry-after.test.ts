@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { retryAfterMsOf } from '../../../src/base/retry-after.ts'
+import { retryAfterMsOf } from '../../../src/base/net/retry-after.ts'
 
 test("Retry-After is read as seconds, or as a date on the server's clock", () => {
   const nowMs = Date.UTC(2030, 0, 1)

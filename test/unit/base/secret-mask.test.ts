@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { cutText } from '../../../src/base/cut-text.ts'
+import { cutText } from '../../../src/base/text/cut-text.ts'
 import { RpcError } from '../../../src/base/errors.ts'
-import { type LogFields, silentLogger } from '../../../src/base/log.ts'
-import { SecretMask } from '../../../src/base/secret-mask.ts'
+import { type LogFields, silentLogger } from '../../../src/base/logging/log.ts'
+import { SecretMask } from '../../../src/base/secrets/secret-mask.ts'
 
 const masked = (secret: string, text: string): string => new SecretMask([secret]).text(text)
 

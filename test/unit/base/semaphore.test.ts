@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Semaphore } from '../../../src/base/semaphore.ts'
+import { Semaphore } from '../../../src/base/async/semaphore.ts'
 
 test('limits concurrency and starts waiting tasks in FIFO order', async () => {
   const semaphore = new Semaphore(2)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { SerialQueue } from '../../../src/base/serial-queue.ts'
+import { SerialQueue } from '../../../src/base/async/serial-queue.ts'
 
 test('starts each task after the previous one settles, even if it failed', async () => {
   const turns = new SerialQueue()

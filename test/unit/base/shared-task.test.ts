@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { SharedTask } from '../../../src/base/shared-task.ts'
+import { SharedTask } from '../../../src/base/async/shared-task.ts'
 
 function task() {
   const work = Promise.withResolvers<string>()

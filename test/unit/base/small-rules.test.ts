@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isLoopback } from '../../../src/base/is-loopback.ts'
-import { isWithin } from '../../../src/base/is-within.ts'
-import { Listeners } from '../../../src/base/listeners.ts'
-import { roundTo } from '../../../src/base/rounded.ts'
+import { isLoopback } from '../../../src/base/net/is-loopback.ts'
+import { isWithin } from '../../../src/base/system/is-within.ts'
+import { Listeners } from '../../../src/base/async/listeners.ts'
+import { roundTo } from '../../../src/base/text/rounded.ts'
 
 test('isWithin compares whole, normalised path segments', () => {
   const within = ['/srv /srv', '/srv/a /srv/', '/srv/..a /srv', '/a /', '/x/../srv//a /srv', 'C:\\Data\\a c:/data']

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { stopOrder } from '../../../src/base/stop-order.ts'
+import { stopOrder } from '../../../src/base/async/stop-order.ts'
 import { fc } from '../../support/fast-check.ts'
 
 const orderOf = (needs: Record<string, string[]>) => [...stopOrder(new Map(Object.entries(needs)))]

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { SwapRemoveList } from '../../../src/base/swap-remove-list.ts'
+import { SwapRemoveList } from '../../../src/base/binary/swap-remove-list.ts'
 import { fc } from '../../support/fast-check.ts'
 
 test('behaves like an unordered set', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { NetworkError, StorageError } from '../../../src/base/errors.ts'
-import { explainSystemError, isDiskFull, systemCode } from '../../../src/base/system-errors.ts'
+import { explainSystemError, isDiskFull, systemCode } from '../../../src/base/system/system-errors.ts'
 
 function systemError(code: string, path?: string): Error {
   return Object.assign(new Error(`${code}: as the system says it`), { code, ...(path !== undefined && { path }) })

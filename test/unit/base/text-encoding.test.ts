@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { decodeText } from '../../../src/base/text-encoding.ts'
+import { decodeText } from '../../../src/base/text/text-encoding.ts'
 
 test('decodes UTF-8 with or without a byte order mark, and names any other encoding', () => {
   assert.equal(decodeText(Buffer.from('\uFEFFGröße')), 'Größe')

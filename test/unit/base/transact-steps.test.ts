@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { StoreWrite } from '../../../src/base/control-store.ts'
-import { type Step, transactSteps } from '../../../src/base/transact-steps.ts'
+import type { StoreWrite } from '../../../src/base/store/control-store.ts'
+import { type Step, transactSteps } from '../../../src/base/store/transact-steps.ts'
 import { killedAfter } from '../killed-after.ts'
 import { MemoryStore } from '../../support/memory-store.ts'
 

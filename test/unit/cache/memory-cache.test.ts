@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { silentLogger } from '../../../src/base/log.ts'
+import { silentLogger } from '../../../src/base/logging/log.ts'
 import { createCache } from '../../../src/cache/index.ts'
 import { cacheContract } from '../../contract/cache.ts'
 import { ManualClock } from '../../support/manual-clock.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CacheError } from '../../../src/base/errors.ts'
-import { silentLogger } from '../../../src/base/log.ts'
+import { silentLogger } from '../../../src/base/logging/log.ts'
 import { createCache } from '../../../src/cache/index.ts'
 import { describeRedisUrl } from '../../../src/cache/redis-url.ts'
 import { ManualClock } from '../../support/manual-clock.ts'

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
 import { test } from 'node:test'
 import { RpcError } from '../../../src/base/errors.ts'
-import { hasInput, isTooOld, sendInput, sendSignal } from '../../../src/cli/commands/command-input.ts'
+import { hasInput, isTooOld, sendInput, sendSignal } from '../../../src/cli/commands/services/command-input.ts'
 import { requestFor, type RouteArguments } from '../../../src/client/session/api-client.ts'
 import type { Session } from '../../../src/client/session/connect.ts'
 

@@ -9,7 +9,7 @@ import { readFileProject } from '../../../src/project-file/project/file-project.
 import { parseProjectFile } from '../../../src/project-file/project/project-file.ts'
 import { resolveServices } from '../../../src/project-file/project/resolve-keys.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
-import { toCamelCase } from '../../../src/base/field-names.ts'
+import { toCamelCase } from '../../../src/base/json/field-names.ts'
 import { databaseManifest } from '../../../src/databases/engines/manifest.ts'
 
 const DB = { database: 'postgres:17' }

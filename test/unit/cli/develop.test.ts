@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite, test, type TestContext } from 'node:test'
-import type { LogEntry } from '../../../src/base/log.ts'
+import type { LogEntry } from '../../../src/base/logging/log.ts'
 import { codeFrame, locationIn } from '../../../src/cli/develop/code-frame.ts'
 import { DevScreen } from '../../../src/cli/develop/dev-screen.ts'
 import { browserCommand } from '../../../src/cli/develop/open-browser.ts'

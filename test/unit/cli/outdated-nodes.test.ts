@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { DeployRequest, ProjectRequest } from '../../../src/api/types.ts'
-import { ENGINE_LABEL } from '../../../src/base/member.ts'
+import { ENGINE_LABEL } from '../../../src/base/cluster/member.ts'
 import type { CliContext } from '../../../src/client/context.ts'
 import { parseComposeProject } from '../../../src/project-file/compose/compose-file.ts'
 import { projectServices } from '../../../src/project-file/compose/compose-services.ts'

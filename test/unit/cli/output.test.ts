@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { relativeTime, spanText } from '../../../src/base/relative-time.ts'
+import { relativeTime, spanText } from '../../../src/base/text/relative-time.ts'
 import { plain, styler } from '../../../src/client/terminal/style.ts'
 import { renderTable } from '../../../src/client/terminal/table.ts'
 

@@ -1,7 +1,7 @@
-import { didYouMean } from '../../../src/base/did-you-mean.ts'
+import { didYouMean } from '../../../src/base/text/did-you-mean.ts'
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isLoopback } from '../../../src/base/is-loopback.ts'
+import { isLoopback } from '../../../src/base/net/is-loopback.ts'
 import { formatAddress, isHost, normalAddress, parseDuration } from '../../../src/config/index.ts'
 
 test('a duration is a whole number and a unit', () => {

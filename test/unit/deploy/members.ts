@@ -1,4 +1,4 @@
-import type { NodeId, NodeRole } from '../../../src/base/identity.ts'
+import type { NodeId, NodeRole } from '../../../src/base/cluster/identity.ts'
 import {
   type Member,
   type MemberEvent,
@@ -6,7 +6,7 @@ import {
   type MemberStatus,
   NODE_FEATURES,
   type ServiceRecord,
-} from '../../../src/base/member.ts'
+} from '../../../src/base/cluster/member.ts'
 
 /** A test-controlled view of cluster membership. */
 export class StubMembers implements Membership {

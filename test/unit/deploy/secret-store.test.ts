@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ControlStore } from '../../../src/base/control-store.ts'
-import { silentLogger } from '../../../src/base/log.ts'
+import type { ControlStore } from '../../../src/base/store/control-store.ts'
+import { silentLogger } from '../../../src/base/logging/log.ts'
 import {
   SECRET_BYTES_MAX,
   SECRETS_BYTES_MAX,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { silentLogger } from '../../../src/base/log.ts'
+import { silentLogger } from '../../../src/base/logging/log.ts'
 import type { Gateway, GatewayPlan, Host } from '../../../src/gateway/contract/gateway-admin.ts'
 import type { GatewaySettings } from '../../../src/gateway/contract/gateway-settings.ts'
 import { StoredGateways, type StoredGatewaysNeeds } from '../../../src/gateway/coordinator/stored-gateways.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { createPrivateKey, generateKeyPairSync } from 'node:crypto'
 import { test } from 'node:test'
-import { silentLogger } from '../../../src/base/log.ts'
+import { silentLogger } from '../../../src/base/logging/log.ts'
 import { covers, readCustomCertificate } from '../../../src/gateway/coordinator/read-certificate.ts'
 import { createCertificateAuthority } from '../../../src/pki/coordinator/index.ts'
 import { splitCertificates } from '../../../src/pki/x509/pem.ts'

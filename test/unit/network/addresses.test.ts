@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { InterfaceFact } from '../../../src/base/interface-fact.ts'
-import { ADDRESSES_MAX } from '../../../src/base/member.ts'
+import type { InterfaceFact } from '../../../src/base/net/interface-fact.ts'
+import { ADDRESSES_MAX } from '../../../src/base/cluster/member.ts'
 import { betterAddresses, interfaceKind, localAddresses, orderForPeer } from '../../../src/network/index.ts'
 
 function fact(name: string, address: string, prefixLength: number, more: Partial<InterfaceFact> = {}): InterfaceFact {

@@ -6,7 +6,7 @@ import {
   type JsonGeneralNames,
   X509CertificateGenerator,
 } from '@peculiar/x509'
-import type { Credentials } from '../../../src/base/credentials.ts'
+import type { Credentials } from '../../../src/base/secrets/credentials.ts'
 
 const ECDSA = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' } as const
 export const WALL_MS = 1_770_000_000_000

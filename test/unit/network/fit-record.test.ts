@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ADDRESSES_MAX, type NodeRecord, type ServiceRecord } from '../../../src/base/member.ts'
+import { ADDRESSES_MAX, type NodeRecord, type ServiceRecord } from '../../../src/base/cluster/member.ts'
 import { fitRecord } from '../../../src/network/fit-record.ts'
 import { INDISPENSABLE } from '../../../src/network/index.ts'
 import { encodeRecord } from '../../../src/network/record.ts'

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { codeOf } from '../../../src/base/errors.ts'
-import type { Logger } from '../../../src/base/log.ts'
-import type { MemberEvent, ServiceRecord } from '../../../src/base/member.ts'
-import type { PeerChannel } from '../../../src/base/peer.ts'
+import type { Logger } from '../../../src/base/logging/log.ts'
+import type { MemberEvent, ServiceRecord } from '../../../src/base/cluster/member.ts'
+import type { PeerChannel } from '../../../src/base/cluster/peer.ts'
 import { createGossip, type GossipOptions } from '../../../src/network/index.ts'
 import { isRefused } from '../../../src/network/gossip-sender.ts'
 import {

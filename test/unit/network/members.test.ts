@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { MemberStatus } from '../../../src/base/member.ts'
+import type { MemberStatus } from '../../../src/base/cluster/member.ts'
 import { type Claim, Members, outranks } from '../../../src/network/swim/members.ts'
 import { bucketBits, claimHash } from '../../../src/network/swim/view-hash.ts'
 import { SimulatedRandom } from '../../../src/testing/index.ts'

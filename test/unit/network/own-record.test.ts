@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { silentLogger } from '../../../src/base/log.ts'
-import type { NodeRecord } from '../../../src/base/member.ts'
+import { silentLogger } from '../../../src/base/logging/log.ts'
+import type { NodeRecord } from '../../../src/base/cluster/member.ts'
 import { OwnRecord } from '../../../src/network/own-record.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 

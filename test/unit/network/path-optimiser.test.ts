@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { InterfaceFact } from '../../../src/base/interface-fact.ts'
-import { silentLogger } from '../../../src/base/log.ts'
-import type { PeerChannel } from '../../../src/base/peer.ts'
+import type { InterfaceFact } from '../../../src/base/net/interface-fact.ts'
+import { silentLogger } from '../../../src/base/logging/log.ts'
+import type { PeerChannel } from '../../../src/base/cluster/peer.ts'
 import { createPathOptimiser } from '../../../src/network/index.ts'
 import { SimulatedClock, SimulatedRandom } from '../../../src/testing/index.ts'
 

@@ -1,4 +1,4 @@
-import type { NodeRecord } from '../../../src/base/member.ts'
+import type { NodeRecord } from '../../../src/base/cluster/member.ts'
 import { createRecordSigner, type SignedRecord } from '../../../src/network/index.ts'
 import { encodeRecord, sealRecord } from '../../../src/network/record.ts'
 import { createCa, createCredentials, WALL_MS } from './certificate-fixture.ts'

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { before, test } from 'node:test'
-import { utf8 } from '../../../src/base/bytes.ts'
-import type { Credentials } from '../../../src/base/credentials.ts'
+import { utf8 } from '../../../src/base/binary/bytes.ts'
+import type { Credentials } from '../../../src/base/secrets/credentials.ts'
 import { createRecordSigner, createRecordVerifier } from '../../../src/network/index.ts'
 import { createCa, createCredentials, issue, spiffe, type TestCa, WALL_MS } from './certificate-fixture.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { Buffer } from 'node:buffer'
-import type { NodeRecord } from '../../../src/base/member.ts'
+import type { NodeRecord } from '../../../src/base/cluster/member.ts'
 import type { Message, RecordEnvelope, RecordMessage, SignedRecord } from '../../../src/network/swim/message.ts'
 import type { SwimOutput } from '../../../src/network/swim/output.ts'
 import { Swim, type SwimInput } from '../../../src/network/swim/swim.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { MemberStatus } from '../../../src/base/member.ts'
+import type { MemberStatus } from '../../../src/base/cluster/member.ts'
 import { encodeMessage } from '../../../src/network/swim/codec.ts'
 import { LIMITS } from '../../../src/network/swim/limits.ts'
 import type { Message } from '../../../src/network/swim/message.ts'

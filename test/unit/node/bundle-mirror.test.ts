@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { silentLogger } from '../../../src/base/log.ts'
+import { silentLogger } from '../../../src/base/logging/log.ts'
 import { BundleMirror } from '../../../src/node/services/bundle-mirror.ts'
 import { bundleWith, store as write, world } from '../bundles/store/support.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isLoopback } from '../../../src/base/is-loopback.ts'
+import { isLoopback } from '../../../src/base/net/is-loopback.ts'
 import { canonicalAddress, isHostName, mayBeCalledBack } from '../../../src/pki/address.ts'
 
 test('converts an address to its canonical form', () => {

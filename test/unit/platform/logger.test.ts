@@ -3,7 +3,7 @@ import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { test } from 'node:test'
 import { PkiError } from '../../../src/base/errors.ts'
-import { LOG_LEVELS, type LogEntry, type Logger, type LogLevel } from '../../../src/base/log.ts'
+import { LOG_LEVELS, type LogEntry, type Logger, type LogLevel } from '../../../src/base/logging/log.ts'
 import { createLogger, type LoggerOptions } from '../../../src/platform/index.ts'
 
 /** Creates a logger that records its lines and entries. */

@@ -1,4 +1,4 @@
-import type { Principal } from '../../../src/base/identity.ts'
+import type { Principal } from '../../../src/base/cluster/identity.ts'
 import { fc } from '../../support/fast-check.ts'
 
 const hex = (length: number) => fc.stringMatching(new RegExp(`^[0-9a-f]{${length}}$`))

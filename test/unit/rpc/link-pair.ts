@@ -1,5 +1,5 @@
 import { TransportError } from '../../../src/base/errors.ts'
-import { type Logger, silentLogger } from '../../../src/base/log.ts'
+import { type Logger, silentLogger } from '../../../src/base/logging/log.ts'
 import type { RpcConnectionNeeds, ServedCall } from '../../../src/rpc/call-types.ts'
 import { type RpcConnection, createRpcConnection } from '../../../src/rpc/rpc-connection.ts'
 import type { CallHeader } from '../../../src/rpc/call-header.ts'

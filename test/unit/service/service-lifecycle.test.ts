@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { silentLogger } from '../../../src/base/log.ts'
+import { silentLogger } from '../../../src/base/logging/log.ts'
 import { sourceOfDefinition } from '../../../src/service/definition/loaded-service.ts'
 import { defineService } from '../../../src/service/index.ts'
 import { ServiceLifecycle } from '../../../src/service/service-lifecycle.ts'

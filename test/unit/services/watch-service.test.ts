@@ -5,7 +5,7 @@ import { createServer as createHttpServer, type RequestListener } from 'node:htt
 import { createServer as createTcpServer, type AddressInfo, type Server } from 'node:net'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { silentLogger } from '../../../src/base/log.ts'
+import { silentLogger } from '../../../src/base/logging/log.ts'
 import { NewCheck } from '../../../services/watch/check.ts'
 import { watchFolder } from '../../../services/watch/folder-changes.ts'
 import service from '../../../services/watch/main.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
-import { toHex } from '../../../src/base/bytes.ts'
+import { toHex } from '../../../src/base/binary/bytes.ts'
 import {
   createPlot,
   generatePlot,

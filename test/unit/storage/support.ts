@@ -1,5 +1,5 @@
 import type { Random } from '../../../src/base/random.ts'
-import { silentLogger } from '../../../src/base/log.ts'
+import { silentLogger } from '../../../src/base/logging/log.ts'
 import type { ErrorCode } from '../../../src/base/errors.ts'
 import { createVault, type UnlockKey, type VaultOptions } from '../../../src/storage/index.ts'
 import { SimulatedDisk } from '../../../src/testing/simulated-disk.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { put } from '../../../src/base/control-store.ts'
+import { put } from '../../../src/base/store/control-store.ts'
 import type { Files, OpenFile } from '../../../src/base/files.ts'
 import { backupVault, listVault, verifyVault } from '../../../src/storage/index.ts'
 import { bytesOf, openVault, PLOT_KEY, refusal, VAULT_PATH, type World, world } from './support.ts'

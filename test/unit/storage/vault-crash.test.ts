@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { StoreWrite } from '../../../src/base/control-store.ts'
+import type { StoreWrite } from '../../../src/base/store/control-store.ts'
 import { codeOf } from '../../../src/base/errors.ts'
 import type { Vault } from '../../../src/storage/index.ts'
 import { fc } from '../../support/fast-check.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { put } from '../../../src/base/control-store.ts'
+import { put } from '../../../src/base/store/control-store.ts'
 import {
   backupVault,
   listVault,

@@ -1,8 +1,8 @@
 import 'reflect-metadata'
 import { webcrypto } from 'node:crypto'
 import * as x509 from '@peculiar/x509'
-import type { Credentials, RevocationList, TlsMaterial } from '../../../src/base/credentials.ts'
-import { formatSpiffeId, type NodeIdentity } from '../../../src/base/identity.ts'
+import type { Credentials, RevocationList, TlsMaterial } from '../../../src/base/secrets/credentials.ts'
+import { formatSpiffeId, type NodeIdentity } from '../../../src/base/cluster/identity.ts'
 
 /* A throw-away certificate authority for tests: root, issuing CA, leaves with one SPIFFE URI SAN. */
 

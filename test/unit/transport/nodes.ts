@@ -7,9 +7,9 @@ import {
 } from 'node:http2'
 import { type RequestOptions, request as requestHttps } from 'node:https'
 import { connect as connectTls, type ConnectionOptions, type TLSSocket } from 'node:tls'
-import type { TlsMaterial } from '../../../src/base/credentials.ts'
-import type { LogFields, Logger } from '../../../src/base/log.ts'
-import type { NodeRole } from '../../../src/base/identity.ts'
+import type { TlsMaterial } from '../../../src/base/secrets/credentials.ts'
+import type { LogFields, Logger } from '../../../src/base/logging/log.ts'
+import type { NodeRole } from '../../../src/base/cluster/identity.ts'
 import type { Clock } from '../../../src/base/time.ts'
 import { systemClock, systemRandom } from '../../../src/platform/index.ts'
 import {

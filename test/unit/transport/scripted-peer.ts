@@ -3,7 +3,7 @@ import type { ClientHttp2Stream } from 'node:http2'
 import type { Duplex } from 'node:stream'
 import { json } from 'node:stream/consumers'
 import type { TLSSocket } from 'node:tls'
-import type { TlsMaterial } from '../../../src/base/credentials.ts'
+import type { TlsMaterial } from '../../../src/base/secrets/credentials.ts'
 import type { PeersNeeds } from '../../../src/transport/index.ts'
 import { openHttp2, openTls } from './nodes.ts'
 

@@ -2,7 +2,12 @@ import { Button, NumberInput } from '@mantine/core'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { type FormEvent, useState } from 'react'
 import type { CreatedJoinToken } from '../../../../src/api/types.ts'
-import { addressForOthers, addressHint, installCommand, joinCommand } from '../../../../src/base/join-command.ts'
+import {
+  addressForOthers,
+  addressHint,
+  installCommand,
+  joinCommand,
+} from '../../../../src/base/cluster/join-command.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
 import { CopyButton } from '../copy-button.tsx'

@@ -1,5 +1,5 @@
 import type { LiveNode } from '../../../../src/api/types.ts'
-import { describePaths } from '../../../../src/base/peer-paths.ts'
+import { describePaths } from '../../../../src/base/cluster/peer-paths.ts'
 import { Facts, Section } from '../section.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 

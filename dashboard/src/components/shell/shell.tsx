@@ -34,7 +34,7 @@ import {
 import { usePending } from '../nodes/pending.tsx'
 import { toneOf } from '../state.tsx'
 import { useSeesCluster } from '../../live/use-rights.ts'
-import { grantText } from '../../../../src/base/identity.ts'
+import { grantText } from '../../../../src/base/cluster/identity.ts'
 import { PageHeader } from '../page-header.tsx'
 
 /** Navigation links. Phones show the first five and put the rest under "More". */

@@ -1,4 +1,4 @@
-import { type Grant, USER_ROLES, type UserRole } from '../../../base/identity.ts'
+import { type Grant, USER_ROLES, type UserRole } from '../../../base/cluster/identity.ts'
 
 /** Combines what a user's groups give, so that each project has the highest role that any group gives for it. */
 export function mergeGrants(given: readonly (UserRole | Grant)[]): Grant | undefined {

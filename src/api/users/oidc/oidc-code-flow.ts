@@ -1,15 +1,15 @@
 import { compactVerify, createRemoteJWKSet, customFetch as keysFetch } from 'jose'
 import { LRUCache } from 'lru-cache'
 import * as client from 'openid-client'
-import type { Grant } from '../../../base/identity.ts'
-import { toBase64Url } from '../../../base/bytes.ts'
+import type { Grant } from '../../../base/cluster/identity.ts'
+import { toBase64Url } from '../../../base/binary/bytes.ts'
 import { messageOf, RpcError } from '../../../base/errors.ts'
-import type { Logger } from '../../../base/log.ts'
-import { ownValue } from '../../../base/own-value.ts'
+import type { Logger } from '../../../base/logging/log.ts'
+import { ownValue } from '../../../base/json/own-value.ts'
 import { isoSecond } from '../../../base/time.ts'
 import { type Oidc, OIDC_LOGIN_TTL_S, type OidcNeeds, type OidcOptions } from './oidc.ts'
 import { mergeGrants } from './merge-grants.ts'
-import { MEMBER_PROJECTS_MAX } from '../../../base/account-rules.ts'
+import { MEMBER_PROJECTS_MAX } from '../../../base/secrets/account-rules.ts'
 
 /** Maximum number of sign-ins in progress. The oldest is evicted first. */
 const PENDING_MAX = 1_000

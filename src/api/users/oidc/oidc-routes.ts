@@ -1,6 +1,6 @@
 import { SIGN_IN_METHODS } from '../schemas.ts'
-import { SCHEMA_DOCS } from '../../../base/schema-docs.ts'
-import { ownValue } from '../../../base/own-value.ts'
+import { SCHEMA_DOCS } from '../../../base/json/schema-docs.ts'
+import { ownValue } from '../../../base/json/own-value.ts'
 import type { FastifyReply } from 'fastify'
 import { z } from 'zod'
 import { codeOf, RpcError, StorageError } from '../../../base/errors.ts'

@@ -1,5 +1,5 @@
-import type { Grant, UserRole } from '../../../base/identity.ts'
-import type { Logger } from '../../../base/log.ts'
+import type { Grant, UserRole } from '../../../base/cluster/identity.ts'
+import type { Logger } from '../../../base/logging/log.ts'
 import type { Random } from '../../../base/random.ts'
 import type { Clock } from '../../../base/time.ts'
 import type { FetchJson } from './oidc-fetch.ts'

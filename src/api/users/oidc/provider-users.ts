@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { type ControlStore, jsonValue, type StoreWrite, parseJsonValue } from '../../../base/control-store.ts'
+import { type ControlStore, jsonValue, type StoreWrite, parseJsonValue } from '../../../base/store/control-store.ts'
 import type { ProviderIdentity } from './oidc.ts'
 
 const PREFIX = 'auth/provider-people/'

@@ -1,5 +1,5 @@
 import { createHmac, timingSafeEqual } from 'node:crypto'
-import { fromBase64Url, toBase64Url, utf8 } from '../../../base/bytes.ts'
+import { fromBase64Url, toBase64Url, utf8 } from '../../../base/binary/bytes.ts'
 import { RpcError } from '../../../base/errors.ts'
 import type { Random } from '../../../base/random.ts'
 import type { Clock } from '../../../base/time.ts'

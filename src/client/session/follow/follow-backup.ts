@@ -1,4 +1,4 @@
-import { formatBytes } from '../../../base/bytes.ts'
+import { formatBytes } from '../../../base/binary/bytes.ts'
 import { CliError } from '../../../base/errors.ts'
 import { BACKUP_PHASES, hasKnownTotal } from '../../../backups/contract/backup-progress.ts'
 import type { BackupOperation } from '../../../backups/contract/service-backups.ts'

@@ -1,7 +1,7 @@
 import { globSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { CliError, messageOf } from '../../../base/errors.ts'
-import { systemCode } from '../../../base/system-errors.ts'
+import { systemCode } from '../../../base/system/system-errors.ts'
 import type { CliContext } from '../../context.ts'
 import { commandLine } from '../../run-tool.ts'
 

@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto'
-import { DATABASE_LOGINS } from '../../../base/databases.ts'
+import { DATABASE_LOGINS } from '../../../base/services/databases.ts'
 import { script } from '../script.ts'
 import type { DatabaseSession } from '../session.ts'
 import { quoteName, unqualified, withDefiner } from './syntax.ts'

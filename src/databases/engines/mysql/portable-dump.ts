@@ -1,4 +1,4 @@
-import type { DatabaseKind } from '../../../base/databases.ts'
+import type { DatabaseKind } from '../../../base/services/databases.ts'
 import { type DumpFile, DumpOutline, incomplete, refusalAt, shown } from '../dump-file.ts'
 import type { DumpPiece } from '../dump-reader.ts'
 import { mysqlPieces, NAME, unqualified, unquoteName, withDefiner } from './syntax.ts'

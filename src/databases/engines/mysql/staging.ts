@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import { cutReason } from '../../../base/cut-text.ts'
+import { cutReason } from '../../../base/text/cut-text.ts'
 import { messageOf } from '../../../base/errors.ts'
 import { STAGING, UnknownOutcome } from '../dump-file.ts'
 import type { Staging } from '../engine.ts'

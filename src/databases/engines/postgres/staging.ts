@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { PassThrough } from 'node:stream'
 import type { DatabaseError } from 'pg'
-import { cutReason } from '../../../base/cut-text.ts'
+import { cutReason } from '../../../base/text/cut-text.ts'
 import { messageOf } from '../../../base/errors.ts'
 import { untilAborted } from '../../../base/time.ts'
 import { TAR_BLOCK_BYTES } from '../../../bundles/index.ts'

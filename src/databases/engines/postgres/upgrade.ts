@@ -1,4 +1,4 @@
-import { cutReason } from '../../../base/cut-text.ts'
+import { cutReason } from '../../../base/text/cut-text.ts'
 import { messageOf } from '../../../base/errors.ts'
 import { outputOf } from '../../agent/service-script.ts'
 import type { MajorUpgrade, PackedService } from '../engine.ts'

@@ -1,6 +1,6 @@
 import { DeployError } from '../../../base/errors.ts'
-import type { NodeId } from '../../../base/identity.ts'
-import { isOnline } from '../../../base/member.ts'
+import type { NodeId } from '../../../base/cluster/identity.ts'
+import { isOnline } from '../../../base/cluster/member.ts'
 import type { DeployRequest } from '../../contract/deployment.ts'
 import { type OperationStatus, type OperationTarget, targetOf } from '../../contract/operation.ts'
 import { deploymentOf, type ServicePlan, stopOrderOf } from '../../plan/index.ts'

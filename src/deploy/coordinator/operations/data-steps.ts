@@ -1,6 +1,6 @@
 import { DeployError } from '../../../base/errors.ts'
-import type { NodeId } from '../../../base/identity.ts'
-import { isOnline } from '../../../base/member.ts'
+import type { NodeId } from '../../../base/cluster/identity.ts'
+import { isOnline } from '../../../base/cluster/member.ts'
 import type { Clock } from '../../../base/time.ts'
 import { EMPTY_COPY_KEY } from '../../../data/contract/data-copies.ts'
 import { neededBy } from '../../plan/dependencies.ts'

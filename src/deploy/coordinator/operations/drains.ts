@@ -1,4 +1,4 @@
-import type { NodeId } from '../../../base/identity.ts'
+import type { NodeId } from '../../../base/cluster/identity.ts'
 import type { DeploymentStatus } from '../../contract/deployment.ts'
 import type { Drains, OperationStatus } from '../../contract/operation.ts'
 import { homesLeftOn } from '../home-warnings.ts'

@@ -1,5 +1,5 @@
-import type { NodeId } from '../../../base/identity.ts'
-import { isOnline } from '../../../base/member.ts'
+import type { NodeId } from '../../../base/cluster/identity.ts'
+import { isOnline } from '../../../base/cluster/member.ts'
 import type { Clock } from '../../../base/time.ts'
 import type { DeploymentStatus } from '../../contract/deployment.ts'
 import type { HostRouter } from '../../contract/host-steps.ts'

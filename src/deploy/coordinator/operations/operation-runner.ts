@@ -1,7 +1,7 @@
-import type { StoreWrite } from '../../../base/control-store.ts'
+import type { StoreWrite } from '../../../base/store/control-store.ts'
 import { DeployError } from '../../../base/errors.ts'
-import { type Recovery, requireConfirmed } from '../../../base/recovery.ts'
-import { SerialQueue } from '../../../base/serial-queue.ts'
+import { type Recovery, requireConfirmed } from '../../../base/cluster/recovery.ts'
+import { SerialQueue } from '../../../base/async/serial-queue.ts'
 import { delay, type Timer } from '../../../base/time.ts'
 import type {
   Cancellation,

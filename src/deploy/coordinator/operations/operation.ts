@@ -1,4 +1,4 @@
-import type { NodeId } from '../../../base/identity.ts'
+import type { NodeId } from '../../../base/cluster/identity.ts'
 import { HOUR_MS } from '../../../base/time.ts'
 import type { BackupSettings } from '../../../backups/contract/service-backups.ts'
 import type { DeployRequest, MoveRequest } from '../../contract/deployment.ts'

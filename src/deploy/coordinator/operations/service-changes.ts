@@ -1,5 +1,5 @@
 import { DeployError } from '../../../base/errors.ts'
-import type { NodeId } from '../../../base/identity.ts'
+import type { NodeId } from '../../../base/cluster/identity.ts'
 import type {
   DeploymentStatus,
   DeployPlan,

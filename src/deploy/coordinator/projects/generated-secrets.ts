@@ -1,5 +1,5 @@
-import { toHex } from '../../../base/bytes.ts'
-import { DATABASE_SECRETS } from '../../../base/databases.ts'
+import { toHex } from '../../../base/binary/bytes.ts'
+import { DATABASE_SECRETS } from '../../../base/services/databases.ts'
 import type { Random } from '../../../base/random.ts'
 import type { DeployPlan } from '../../contract/deployment.ts'
 import type { ProjectRequest } from '../../contract/project.ts'

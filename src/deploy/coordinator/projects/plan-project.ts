@@ -1,5 +1,5 @@
-import { ownValue } from '../../../base/own-value.ts'
-import { parseUse } from '../../../base/uses.ts'
+import { ownValue } from '../../../base/json/own-value.ts'
+import { parseUse } from '../../../base/services/uses.ts'
 import { fixedPorts } from '../../../bundles/index.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../../contract/deployment.ts'
 import type { ProjectPlan, ProjectRequest } from '../../contract/project.ts'

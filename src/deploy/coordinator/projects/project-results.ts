@@ -1,4 +1,4 @@
-import { toSnakeCase } from '../../../base/field-names.ts'
+import { toSnakeCase } from '../../../base/json/field-names.ts'
 import { placesOf } from '../../contract/move-progress.ts'
 import type { ProjectDeploy, ProjectStatus, RevisionStatus } from '../../contract/project.ts'
 import { revisionText } from '../../contract/source.ts'

@@ -1,5 +1,5 @@
-import { type ControlStore, jsonValue, type StoreWrite, parseJsonValue } from '../../../base/control-store.ts'
-import { SerialQueue } from '../../../base/serial-queue.ts'
+import { type ControlStore, jsonValue, type StoreWrite, parseJsonValue } from '../../../base/store/control-store.ts'
+import { SerialQueue } from '../../../base/async/serial-queue.ts'
 import type { Deployment, DeployRequest } from '../../contract/deployment.ts'
 import type { HostRoute, RoutedHost } from '../../contract/host-steps.ts'
 import type { ProjectDeploy, ProjectStatus, RevisionStatus, ServiceDefinitions } from '../../contract/project.ts'

@@ -1,5 +1,5 @@
-import { ownValue } from '../../../base/own-value.ts'
-import { parseUse } from '../../../base/uses.ts'
+import { ownValue } from '../../../base/json/own-value.ts'
+import { parseUse } from '../../../base/services/uses.ts'
 import { serverOf } from '../../../databases/engines/engines.ts'
 import type { Manifest } from '../../../service/index.ts'
 import type { Deployment } from '../../contract/deployment.ts'

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { DeployError } from '../../../base/errors.ts'
-import { ownValue } from '../../../base/own-value.ts'
+import { ownValue } from '../../../base/json/own-value.ts'
 import type { Deployment } from '../../contract/deployment.ts'
 import type { ProjectRequest, RollbackChoice } from '../../contract/project.ts'
 import { deploymentOf } from '../../plan/index.ts'

@@ -1,4 +1,4 @@
-import { USER_ROLES } from '../../../base/identity.ts'
+import { USER_ROLES } from '../../../base/cluster/identity.ts'
 import type { JsonSchema, MethodDescriptor } from '../../../service/index.ts'
 import { schemaFindings } from './schema-comparison.ts'
 

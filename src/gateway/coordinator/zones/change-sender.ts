@@ -1,4 +1,4 @@
-import { backoffMs } from '../../../base/backoff.ts'
+import { backoffMs } from '../../../base/async/backoff.ts'
 import { messageOf, P2PError } from '../../../base/errors.ts'
 import type { Clock } from '../../../base/time.ts'
 import type { NameChange } from './provider.ts'

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { messageOf } from '../../../base/errors.ts'
-import { retryAfterMsOf } from '../../../base/retry-after.ts'
+import { retryAfterMsOf } from '../../../base/net/retry-after.ts'
 import { type Clock, MINUTE_MS } from '../../../base/time.ts'
 import { isAddressRange } from '../../address-ranges.ts'
 import {

@@ -1,4 +1,4 @@
-import { nodeList } from '../../../base/peer-paths.ts'
+import { nodeList } from '../../../base/cluster/peer-paths.ts'
 import type { Zone, ZoneName, ZonePlan, ZoneSettings } from '../../contract/zones.ts'
 import { addressesIn, isServing, type JudgedGateway, ownAddresses } from './gateway-health.ts'
 import { type NamePlan, planName } from './plan-name.ts'

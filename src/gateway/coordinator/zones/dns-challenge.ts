@@ -1,6 +1,6 @@
 import { lookup, Resolver } from 'node:dns/promises'
 import { PkiError } from '../../../base/errors.ts'
-import { systemCode } from '../../../base/system-errors.ts'
+import { systemCode } from '../../../base/system/system-errors.ts'
 import { type Clock, delay, MINUTE_MS, untilAborted } from '../../../base/time.ts'
 import { formatHostPort } from '../../../transport/index.ts'
 import { delegationOf } from './plan-name.ts'

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
-import type { NodeId } from '../../../base/identity.ts'
-import type { Logger } from '../../../base/log.ts'
+import type { NodeId } from '../../../base/cluster/identity.ts'
+import type { Logger } from '../../../base/logging/log.ts'
 import type { Random } from '../../../base/random.ts'
 import { abortAfter, type Clock } from '../../../base/time.ts'
 import { Delivery } from '../../../deploy/index.ts'

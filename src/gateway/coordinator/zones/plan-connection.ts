@@ -1,4 +1,4 @@
-import { isPrivateAddress } from '../../../base/private-address.ts'
+import { isPrivateAddress } from '../../../base/net/private-address.ts'
 import type { ZonePlan, ZoneSettings } from '../../contract/zones.ts'
 import { addressProblems, edgeCertificateNotes, listChanges } from './describe-zone.ts'
 import { addressesIn, type JudgedGateway, ownAddresses } from './gateway-health.ts'

@@ -1,4 +1,4 @@
-import { nodeList } from '../../../base/peer-paths.ts'
+import { nodeList } from '../../../base/cluster/peer-paths.ts'
 import { type GatewayFacts, isServing } from './gateway-health.ts'
 import { ttlOf } from './zone-settings.ts'
 import type { ZoneSync } from './zone-sync.ts'

@@ -2,7 +2,7 @@ import { connect, isIPv6 } from 'node:net'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { messageOf, P2PError } from '../../../base/errors.ts'
 import type { Random } from '../../../base/random.ts'
-import { systemCode } from '../../../base/system-errors.ts'
+import { systemCode } from '../../../base/system/system-errors.ts'
 import type { Clock } from '../../../base/time.ts'
 import { parseHostPort } from '../../../transport/index.ts'
 import {

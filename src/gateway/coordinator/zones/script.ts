@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { messageOf } from '../../../base/errors.ts'
-import { SecretMask } from '../../../base/secret-mask.ts'
-import { systemCode } from '../../../base/system-errors.ts'
+import { SecretMask } from '../../../base/secrets/secret-mask.ts'
+import { systemCode } from '../../../base/system/system-errors.ts'
 import { runScript } from '../../../platform/os/index.ts'
 import {
   type DnsProvider,

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../../base/identity.ts'
+import type { NodeId } from '../../../base/cluster/identity.ts'
 import { isoSecond, MINUTE_MS } from '../../../base/time.ts'
 import type { Withdrawal } from '../../contract/zones.ts'
 import type { Health } from './gateway-health.ts'

@@ -1,4 +1,4 @@
-import { USE_PORTS } from '../../../base/container-ports.ts'
+import { USE_PORTS } from '../../../base/services/container-ports.ts'
 import { messageOf } from '../../../base/errors.ts'
 import { type Finding, ok, problem, warning } from './finding.ts'
 

@@ -1,6 +1,6 @@
 import { codeOf, messageOf } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { relativeTime } from '../../../base/relative-time.ts'
+import { relativeTime } from '../../../base/text/relative-time.ts'
 import { connect, hasEnvironmentLogin } from '../../../client/session/connect.ts'
 import { LeaderFinder } from '../../../client/session/leader-finder.ts'
 import { DEFAULT_PROFILE, type Login, readLogin } from '../../../client/session/sign-in/login-file.ts'

@@ -1,4 +1,4 @@
-import { HTTP2_DEADLOCK, hasHttp2Deadlock } from '../../../base/node-version.ts'
+import { HTTP2_DEADLOCK, hasHttp2Deadlock } from '../../../base/system/node-version.ts'
 import { APPARMOR_REMEDY, confinementGap } from '../../../service/index.ts'
 import { type Finding, ok, problem, warning } from './finding.ts'
 import type { NodeTools } from './node-tools.ts'

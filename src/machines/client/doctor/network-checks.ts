@@ -1,7 +1,7 @@
 import { createSocket } from 'node:dgram'
 import { createServer, isIPv6 } from 'node:net'
 import { request } from 'node:https'
-import { MTU_REMEDY, MTU_SYMPTOM } from '../../../base/mtu-advice.ts'
+import { MTU_REMEDY, MTU_SYMPTOM } from '../../../base/net/mtu-advice.ts'
 import { formatAddress, type NodeConfig } from '../../../config/index.ts'
 import { type Finding, ok, problem, skippedFinding, warning } from './finding.ts'
 

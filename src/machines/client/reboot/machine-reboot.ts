@@ -1,5 +1,5 @@
 import { CliError, codeOf, messageOf, P2PError } from '../../../base/errors.ts'
-import { spanText } from '../../../base/relative-time.ts'
+import { spanText } from '../../../base/text/relative-time.ts'
 import { DAY_MS } from '../../../base/time.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { plain } from '../../../client/terminal/style.ts'

@@ -1,4 +1,4 @@
-import { isLoopback } from '../../../base/is-loopback.ts'
+import { isLoopback } from '../../../base/net/is-loopback.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { plain } from '../../../client/terminal/style.ts'

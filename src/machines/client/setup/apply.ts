@@ -1,5 +1,5 @@
 import { basename, join } from 'node:path'
-import type { Architecture } from '../../../base/architecture.ts'
+import type { Architecture } from '../../../base/system/architecture.ts'
 import { CliError, codeOf, messageOf } from '../../../base/errors.ts'
 import { formatAddress } from '../../../config/index.ts'
 import type { Build } from '../../../upgrades/releases/foreign-build.ts'

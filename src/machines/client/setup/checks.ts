@@ -1,4 +1,4 @@
-import type { Architecture } from '../../../base/architecture.ts'
+import type { Architecture } from '../../../base/system/architecture.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { configurationOfUnit } from '../system-service/systemd-unit.ts'
 import type { ClusterView } from './cluster.ts'

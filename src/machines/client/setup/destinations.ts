@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { tryParseJson } from '../../../base/parse-json.ts'
+import { tryParseJson } from '../../../base/json/parse-json.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { DEFAULT_PROFILE, profileFiles, writePrivate } from '../../../client/session/sign-in/login-file.ts'
 

@@ -1,5 +1,5 @@
 import { BlockList, isIPv6 } from 'node:net'
-import { DOCKER_BRIDGES, USE_PORTS } from '../../../base/container-ports.ts'
+import { DOCKER_BRIDGES, USE_PORTS } from '../../../base/services/container-ports.ts'
 import type { Machine } from './machine.ts'
 
 const CHALLENGE_PORT = 8802

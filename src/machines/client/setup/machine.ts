@@ -1,7 +1,7 @@
 import { isIP } from 'node:net'
 import { parseDocument } from 'yaml'
-import { isLoopback } from '../../../base/is-loopback.ts'
-import { tryParseJson } from '../../../base/parse-json.ts'
+import { isLoopback } from '../../../base/net/is-loopback.ts'
+import { tryParseJson } from '../../../base/json/parse-json.ts'
 import type { OperatorCredential } from '../../../client/session/sign-in/credential-file.ts'
 import type { Facts } from './ssh.ts'
 

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import { connect } from 'node:net'
-import { isLoopback } from '../../../base/is-loopback.ts'
+import { isLoopback } from '../../../base/net/is-loopback.ts'
 import { formatAddress, isHost } from '../../../config/index.ts'
 import type { Machine } from './machine.ts'
 import { etcdPortOf, type MachinePlan, type SetupPlan } from './plan.ts'

@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, realpathSync, statSync } from 'node:fs'
 import { delimiter, dirname, join, relative } from 'node:path'
 import { CliError } from '../../../base/errors.ts'
-import { isWithin } from '../../../base/is-within.ts'
+import { isWithin } from '../../../base/system/is-within.ts'
 import type { NodeConfig } from '../../../config/index.ts'
 import { packageRoot } from '../../../client/package-root.ts'
 import { inaccessibleTo, findUser, type MachineUser } from './machine-user.ts'

@@ -1,6 +1,6 @@
 import { accessSync } from 'node:fs'
 import { join } from 'node:path'
-import { systemCode } from '../../../base/system-errors.ts'
+import { systemCode } from '../../../base/system/system-errors.ts'
 import { loadConfig } from '../../../config/index.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { installedService } from './machine-manager.ts'

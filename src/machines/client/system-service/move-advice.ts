@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs'
 import { basename, join, relative, sep } from 'node:path'
-import { isWithin } from '../../../base/is-within.ts'
+import { isWithin } from '../../../base/system/is-within.ts'
 import type { NodeConfig } from '../../../config/index.ts'
 import { commandLine } from '../../../client/run-tool.ts'
 

@@ -1,8 +1,8 @@
 import { readFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { compare, valid } from 'semver'
-import { tryParseJson } from '../../../base/parse-json.ts'
-import type { StalePart } from '../../../base/stale-part.ts'
+import { tryParseJson } from '../../../base/json/parse-json.ts'
+import type { StalePart } from '../../../base/system/stale-part.ts'
 import { commandLine } from '../../../client/run-tool.ts'
 import { configurationOfUnit, outdatedSettings, SERVICE_NAME, UNIT_REVISION } from './systemd-unit.ts'
 

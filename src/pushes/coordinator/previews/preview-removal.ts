@@ -1,6 +1,6 @@
 import { DeployError, messageOf } from '../../../base/errors.ts'
-import type { NodeId, NodeIdentity } from '../../../base/identity.ts'
-import { isOnline } from '../../../base/member.ts'
+import type { NodeId, NodeIdentity } from '../../../base/cluster/identity.ts'
+import { isOnline } from '../../../base/cluster/member.ts'
 import { COPY_CHANGE_MS_MAX } from '../../../data/contract/data-copies.ts'
 import { contextOfNode } from '../../../service/index.ts'
 import type { HostRouter } from '../../../deploy/contract/host-steps.ts'

@@ -1,4 +1,4 @@
-import { type ControlStore, jsonValue, parseJsonValue } from '../../../base/control-store.ts'
+import { type ControlStore, jsonValue, parseJsonValue } from '../../../base/store/control-store.ts'
 import type { PreviewSettings, PreviewStatus } from '../../contract/previews.ts'
 
 const SETTINGS = 'deploy/preview-settings/'

@@ -1,6 +1,6 @@
 import { DeployError, messageOf } from '../../../base/errors.ts'
-import { SerialQueue } from '../../../base/serial-queue.ts'
-import { isServiceName } from '../../../base/service-name.ts'
+import { SerialQueue } from '../../../base/async/serial-queue.ts'
+import { isServiceName } from '../../../base/services/service-name.ts'
 import type { Timer } from '../../../base/time.ts'
 import type { OperationTarget } from '../../../deploy/contract/operation.ts'
 import { PREVIEW_LIMITS } from '../../contract/preview-schemas.ts'

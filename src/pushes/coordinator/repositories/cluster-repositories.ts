@@ -1,12 +1,12 @@
-import { toBase64Url } from '../../../base/bytes.ts'
+import { toBase64Url } from '../../../base/binary/bytes.ts'
 import type { Component } from '../../../base/component.ts'
-import { jsonValue, parseJsonValue, put, type StoreWrite } from '../../../base/control-store.ts'
+import { jsonValue, parseJsonValue, put, type StoreWrite } from '../../../base/store/control-store.ts'
 import { DeployError, RpcError } from '../../../base/errors.ts'
 import type { Random } from '../../../base/random.ts'
-import { requireConfirmed } from '../../../base/recovery.ts'
-import { Semaphore } from '../../../base/semaphore.ts'
-import { SerialQueue } from '../../../base/serial-queue.ts'
-import { isServiceName } from '../../../base/service-name.ts'
+import { requireConfirmed } from '../../../base/cluster/recovery.ts'
+import { Semaphore } from '../../../base/async/semaphore.ts'
+import { SerialQueue } from '../../../base/async/serial-queue.ts'
+import { isServiceName } from '../../../base/services/service-name.ts'
 import type { RevisionStatus } from '../../../deploy/contract/project.ts'
 import type {
   ApprovePush,

@@ -1,5 +1,5 @@
 import { createHmac, hash, timingSafeEqual } from 'node:crypto'
-import { cutText } from '../../../base/cut-text.ts'
+import { cutText } from '../../../base/text/cut-text.ts'
 import { RpcError } from '../../../base/errors.ts'
 import type { FORGES, Webhook } from '../../contract/repository.ts'
 

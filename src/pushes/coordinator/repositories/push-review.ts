@@ -1,6 +1,6 @@
 /* Decides what each warning, question and refusal of a deploy means for a push. See docs/adr/0060-pushes.md. */
 import { hash } from 'node:crypto'
-import { cutText } from '../../../base/cut-text.ts'
+import { cutText } from '../../../base/text/cut-text.ts'
 import { APPROVERS } from '../../../deploy/contract/deployment-schemas.ts'
 import type { DeployPlan } from '../../../deploy/contract/deployment.ts'
 import type { ProjectPlan, ProjectRequest } from '../../../deploy/contract/project.ts'

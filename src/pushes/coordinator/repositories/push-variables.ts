@@ -1,4 +1,4 @@
-import { VARIABLE_NAME } from '../../../base/variables.ts'
+import { VARIABLE_NAME } from '../../../base/text/variables.ts'
 import { previewPrefixOf } from '../../contract/previews.ts'
 import type { PushVariables } from '../../contract/repository.ts'
 import type { SecretStore } from '../../../deploy/secrets/secret-store.ts'

@@ -1,5 +1,5 @@
 import { DeployError } from '../../../base/errors.ts'
-import { isLoopback } from '../../../base/is-loopback.ts'
+import { isLoopback } from '../../../base/net/is-loopback.ts'
 
 const EXAMPLES = 'git@github.com:team/shop.git or https://github.com/team/shop.git'
 const LOOKS_LIKE_TOKEN = /^(gh[a-z]_|github_pat_|gl[a-z]{1,4}t-|AT[A-Z]{2})|\w{32}/

@@ -1,10 +1,16 @@
-import { type ControlStore, getJson, jsonValue, parseJsonValue, type StoreWrite } from '../../../base/control-store.ts'
-import { cutText } from '../../../base/cut-text.ts'
+import {
+  type ControlStore,
+  getJson,
+  jsonValue,
+  parseJsonValue,
+  type StoreWrite,
+} from '../../../base/store/control-store.ts'
+import { cutText } from '../../../base/text/cut-text.ts'
 import { codeOf, DeployError, messageOf, RpcError } from '../../../base/errors.ts'
-import type { Logger } from '../../../base/log.ts'
-import type { Recovery } from '../../../base/recovery.ts'
-import type { Semaphore } from '../../../base/semaphore.ts'
-import { SerialQueue } from '../../../base/serial-queue.ts'
+import type { Logger } from '../../../base/logging/log.ts'
+import type { Recovery } from '../../../base/cluster/recovery.ts'
+import type { Semaphore } from '../../../base/async/semaphore.ts'
+import { SerialQueue } from '../../../base/async/serial-queue.ts'
 import { type Clock, delay, type Timer } from '../../../base/time.ts'
 import { OutputTail } from '../../../deploy/agent/output-tail.ts'
 import { APPROVERS } from '../../../deploy/contract/deployment-schemas.ts'

@@ -1,6 +1,6 @@
 import { RpcError } from '../../../base/errors.ts'
-import { type NodeId, type Principal, principalLabel } from '../../../base/identity.ts'
-import { isBuiltInService, isReservedName } from '../../../base/service-name.ts'
+import { type NodeId, type Principal, principalLabel } from '../../../base/cluster/identity.ts'
+import { isBuiltInService, isReservedName } from '../../../base/services/service-name.ts'
 import type { ReceivedCall } from '../../../rpc/index.ts'
 import type { MethodDescriptor } from '../../definition/descriptor.ts'
 import type { LocalMethod } from './local-method.ts'

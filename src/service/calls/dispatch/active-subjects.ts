@@ -1,5 +1,5 @@
 import { RpcError } from '../../../base/errors.ts'
-import { type Subject, SUBJECT_FIELDS } from '../../../base/identity.ts'
+import { type Subject, SUBJECT_FIELDS } from '../../../base/cluster/identity.ts'
 
 /**
  * Tracks the subjects (end users) whose calls a service's process is currently handling. Without the `subject` permission, the service may

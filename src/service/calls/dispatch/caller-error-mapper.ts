@@ -1,6 +1,6 @@
 import { type ErrorDetails, ERROR_CODES, type ErrorCode, messageOf, P2PError, RpcError } from '../../../base/errors.ts'
-import type { NodeId } from '../../../base/identity.ts'
-import type { Logger } from '../../../base/log.ts'
+import type { NodeId } from '../../../base/cluster/identity.ts'
+import type { Logger } from '../../../base/logging/log.ts'
 import { jsonDetails } from '../../../rpc/index.ts'
 import { permissionRemedy } from '../../definition/permission-remedy.ts'
 import { SERVICE_ERROR } from '../../sdk/symbols.ts'

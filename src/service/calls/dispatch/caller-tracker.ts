@@ -1,4 +1,4 @@
-import type { Principal } from '../../../base/identity.ts'
+import type { Principal } from '../../../base/cluster/identity.ts'
 import type { MethodCallers } from '../../definition/service-spec.ts'
 
 /** Maximum number of callers recorded per method. This is enough to show that the method is in use. */

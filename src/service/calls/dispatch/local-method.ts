@@ -1,4 +1,4 @@
-import type { SecretMask } from '../../../base/secret-mask.ts'
+import type { SecretMask } from '../../../base/secrets/secret-mask.ts'
 import type { CallerTracker } from './caller-tracker.ts'
 import type { MethodDescriptor } from '../../definition/descriptor.ts'
 import type { Reply } from '../../../rpc/index.ts'

@@ -1,13 +1,13 @@
-import type { AuditTrail } from '../../../base/audit.ts'
+import type { AuditTrail } from '../../../base/logging/audit.ts'
 import { P2PError, RpcError } from '../../../base/errors.ts'
-import { type NodeId, principalLabel } from '../../../base/identity.ts'
-import type { Logger } from '../../../base/log.ts'
+import { type NodeId, principalLabel } from '../../../base/cluster/identity.ts'
+import type { Logger } from '../../../base/logging/log.ts'
 import type { Random } from '../../../base/random.ts'
 import { type Clock, delay } from '../../../base/time.ts'
 import { RECORD_MS_MAX } from '../routing/resilience.ts'
 import { builtInRefusalOf, refusalOf } from './access.ts'
 import { CallerErrorMapper } from './caller-error-mapper.ts'
-import { SwapRemoveList } from '../../../base/swap-remove-list.ts'
+import { SwapRemoveList } from '../../../base/binary/swap-remove-list.ts'
 import {
   DeadlineTimer,
   idleTimeoutError,

@@ -1,5 +1,5 @@
 import { RpcError } from '../../../base/errors.ts'
-import { type NodeId, type Principal, principalLabel } from '../../../base/identity.ts'
+import { type NodeId, type Principal, principalLabel } from '../../../base/cluster/identity.ts'
 import type { Clock } from '../../../base/time.ts'
 import { RateLimiter } from '../../../transport/index.ts'
 import type { MethodDescriptor } from '../../definition/descriptor.ts'

@@ -1,4 +1,4 @@
-import type { NodeId, Principal } from '../../../base/identity.ts'
+import type { NodeId, Principal } from '../../../base/cluster/identity.ts'
 
 /** The load that one peer puts on this node. */
 export interface PeerShare {

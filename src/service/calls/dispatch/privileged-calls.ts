@@ -1,6 +1,6 @@
-import type { AuditAction, AuditTrail } from '../../../base/audit.ts'
+import type { AuditAction, AuditTrail } from '../../../base/logging/audit.ts'
 import { codeOf, messageOf, RpcError } from '../../../base/errors.ts'
-import { principalLabel } from '../../../base/identity.ts'
+import { principalLabel } from '../../../base/cluster/identity.ts'
 import type { Clock } from '../../../base/time.ts'
 import type { ReceivedCall } from '../../../rpc/index.ts'
 import { RateLimiter } from '../../../transport/index.ts'

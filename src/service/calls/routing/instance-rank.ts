@@ -1,4 +1,4 @@
-import type { Member, ServiceRecord } from '../../../base/member.ts'
+import type { Member, ServiceRecord } from '../../../base/cluster/member.ts'
 
 /** Whether an instance in this state accepts calls. Starting and draining instances do not. */
 export function acceptsCalls(health: ServiceRecord['health']): boolean {

@@ -1,4 +1,4 @@
-import type { BackoffLimits } from '../../../base/backoff.ts'
+import type { BackoffLimits } from '../../../base/async/backoff.ts'
 import { codeOf, type ErrorCode, P2PError } from '../../../base/errors.ts'
 
 /** Maximum number of instances to try, as long as every failed attempt is known not to have run the method. */

@@ -1,4 +1,4 @@
-import type { LogLevel } from '../../../base/log.ts'
+import type { LogLevel } from '../../../base/logging/log.ts'
 
 /** Level names used by common loggers, and the numeric levels of pino and bunyan. */
 const LEVELS: ReadonlyMap<string, LogLevel> = new Map([

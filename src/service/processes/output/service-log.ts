@@ -1,4 +1,4 @@
-import type { LogLevel, Logger } from '../../../base/log.ts'
+import type { LogLevel, Logger } from '../../../base/logging/log.ts'
 import type { Clock } from '../../../base/time.ts'
 import type { LogShare } from './log-budget.ts'
 

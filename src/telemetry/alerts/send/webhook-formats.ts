@@ -1,4 +1,4 @@
-import { cutText } from '../../../base/cut-text.ts'
+import { cutText } from '../../../base/text/cut-text.ts'
 import type { TargetFormat } from '../../contract/alert-targets.ts'
 import type { AlertMessage } from '../alert-message.ts'
 

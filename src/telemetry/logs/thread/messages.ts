@@ -1,5 +1,5 @@
-import type { NodeId } from '../../../base/identity.ts'
-import { LOG_LEVELS } from '../../../base/log.ts'
+import type { NodeId } from '../../../base/cluster/identity.ts'
+import { LOG_LEVELS } from '../../../base/logging/log.ts'
 import type { LogFilter, LogLine, LogPage, LogPageRequest, LogSources } from '../../contract/log-line.ts'
 
 /*

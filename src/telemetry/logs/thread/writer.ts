@@ -1,6 +1,6 @@
 import { DatabaseSync, type StatementSync } from 'node:sqlite'
-import { DATABASE_BUSY_MS, numberFrom, prepareDatabase, useSchema } from '../../../base/prepare-database.ts'
-import type { NodeId } from '../../../base/identity.ts'
+import { DATABASE_BUSY_MS, numberFrom, prepareDatabase, useSchema } from '../../../base/services/prepare-database.ts'
+import type { NodeId } from '../../../base/cluster/identity.ts'
 import { MINUTE_MS } from '../../../base/time.ts'
 import type { CommitJob, LineCounts, LineRow, StoreState } from './messages.ts'
 import { LINES_SCHEMA, SCHEMA_VERSION } from './schema.ts'

@@ -1,13 +1,13 @@
 import { z } from 'zod'
-import { toHex } from '../../../base/bytes.ts'
+import { toHex } from '../../../base/binary/bytes.ts'
 import type { Component } from '../../../base/component.ts'
 import { messageOf } from '../../../base/errors.ts'
-import type { NodeId, NodeRole } from '../../../base/identity.ts'
-import type { Logger } from '../../../base/log.ts'
-import { isOnline, type Membership } from '../../../base/member.ts'
+import type { NodeId, NodeRole } from '../../../base/cluster/identity.ts'
+import type { Logger } from '../../../base/logging/log.ts'
+import { isOnline, type Membership } from '../../../base/cluster/member.ts'
 import type { Random } from '../../../base/random.ts'
 import type { Clock, Timer } from '../../../base/time.ts'
-import type { StalePart } from '../../../base/stale-part.ts'
+import type { StalePart } from '../../../base/system/stale-part.ts'
 import type { GatewayTraffic } from '../../../gateway/contract/host-traffic.ts'
 import {
   type Caller,

@@ -1,5 +1,5 @@
-import { cutText } from '../../../base/cut-text.ts'
-import { causeOfOutput } from '../../../base/failure-cause.ts'
+import { cutText } from '../../../base/text/cut-text.ts'
+import { causeOfOutput } from '../../../base/services/failure-cause.ts'
 import type {
   MethodMetrics,
   ServiceDescription,

@@ -1,7 +1,7 @@
 import { closeSync, existsSync, mkdirSync, openSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
-import { DATABASE_BUSY_MS, prepareDatabase, useSchema } from '../../../base/prepare-database.ts'
+import { DATABASE_BUSY_MS, prepareDatabase, useSchema } from '../../../base/services/prepare-database.ts'
 import type { PersistedRing } from '../metric-history.ts'
 import type { MetricCalls, MetricColumns, MetricSubject } from './metric-messages.ts'
 import { MetricFileReader } from './metric-files.ts'

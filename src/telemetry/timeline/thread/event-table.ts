@@ -1,5 +1,5 @@
 import { DatabaseSync, type SQLInputValue } from 'node:sqlite'
-import { DATABASE_BUSY_MS, numberFrom, prepareDatabase, useSchema } from '../../../base/prepare-database.ts'
+import { DATABASE_BUSY_MS, numberFrom, prepareDatabase, useSchema } from '../../../base/services/prepare-database.ts'
 import { EVENT_KINDS, type NewTimelineEvent, type TimelineEvent, type TimelineFilter } from '../../contract/timeline.ts'
 import { typeOfUntypedEvent } from '../../problems/older-releases.ts'
 import type { EventCalls, EventRow } from './event-messages.ts'

@@ -1,10 +1,10 @@
-import type { StrayCopy } from '../../../base/stray-copy.ts'
-import type { NodeId, NodeRole } from '../../../base/identity.ts'
+import type { StrayCopy } from '../../../base/services/stray-copy.ts'
+import type { NodeId, NodeRole } from '../../../base/cluster/identity.ts'
 import type { LogLine } from '../../contract/log-line.ts'
-import type { MemberStatus } from '../../../base/member.ts'
+import type { MemberStatus } from '../../../base/cluster/member.ts'
 import type { TimelineEvent } from '../../contract/timeline.ts'
 import type { Problem } from '../../contract/problem.ts'
-import type { FailureCause } from '../../../base/failure-cause.ts'
+import type { FailureCause } from '../../../base/services/failure-cause.ts'
 import type { DeployedService } from '../deployment-events.ts'
 
 /** Context for diagnosing a node or service. Times are Unix milliseconds on the coordinator's clock. */

@@ -1,6 +1,6 @@
-import type { FirewallBlock } from '../../../base/container-ports.ts'
+import type { FirewallBlock } from '../../../base/services/container-ports.ts'
 import { codeOf, messageOf } from '../../../base/errors.ts'
-import type { NodeId } from '../../../base/identity.ts'
+import type { NodeId } from '../../../base/cluster/identity.ts'
 import type { WhyAnswer } from '../../contract/why-schemas.ts'
 import { categoryOf } from '../../problems/causes.ts'
 import { sentence } from '../../problems/wording.ts'

@@ -1,6 +1,6 @@
 import type { LogLine } from '../../contract/log-line.ts'
 import type { TimelineEvent } from '../../contract/timeline.ts'
-import { causeOfOutput } from '../../../base/failure-cause.ts'
+import { causeOfOutput } from '../../../base/services/failure-cause.ts'
 import type { Problem } from '../../contract/problem.ts'
 import type { WhyAnswer } from '../../contract/why-schemas.ts'
 import { categoryOf } from '../../problems/causes.ts'

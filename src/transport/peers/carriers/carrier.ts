@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream'
 import { type ErrorCode, isErrorCode } from '../../../base/errors.ts'
-import { tryParseJson } from '../../../base/parse-json.ts'
+import { tryParseJson } from '../../../base/json/parse-json.ts'
 import type { ConnectionFacts } from '../../connection-facts.ts'
 import type { Pingable } from '../../session-probe.ts'
 import type { DialId } from '../dial-id.ts'

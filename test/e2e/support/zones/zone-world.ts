@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'
-import type { MemberStatus } from '../../../../src/base/member.ts'
+import type { MemberStatus } from '../../../../src/base/cluster/member.ts'
 import type { Clock } from '../../../../src/base/time.ts'
 import type { ZonePlan, ZoneSettings } from '../../../../src/gateway/contract/zones.ts'
 import { ClusterZones } from '../../../../src/gateway/coordinator/zones/cluster-zones.ts'

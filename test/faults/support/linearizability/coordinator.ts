@@ -1,9 +1,9 @@
 /* One coordinator of the linearizability check: an etcd member, the election, and a control plane that serves registers. */
 import { once } from 'node:events'
-import { type ControlStore, type Entry, put } from '../../../../src/base/control-store.ts'
+import { type ControlStore, type Entry, put } from '../../../../src/base/store/control-store.ts'
 import { codeOf } from '../../../../src/base/errors.ts'
-import { silentLogger } from '../../../../src/base/log.ts'
-import { SerialQueue } from '../../../../src/base/serial-queue.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
+import { SerialQueue } from '../../../../src/base/async/serial-queue.ts'
 import { systemClock, systemFiles, systemRandom } from '../../../../src/platform/index.ts'
 import { createElection, type EtcdClient, EtcdMember, type Term } from '../../../../src/storage/etcd/index.ts'
 

@@ -1,7 +1,7 @@
 import { type ChildProcess, fork, spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { toHex } from '../../../../src/base/bytes.ts'
+import { toHex } from '../../../../src/base/binary/bytes.ts'
 import { createPeerAuthority, issuePeerCertificate } from '../../../../src/pki/coordinator/index.ts'
 import {
   addLearner,

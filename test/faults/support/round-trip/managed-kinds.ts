@@ -1,5 +1,5 @@
 /* What the round trip of a service with the key `database` needs to know about each kind. */
-import type { DatabaseKind } from '../../../../src/base/databases.ts'
+import type { DatabaseKind } from '../../../../src/base/services/databases.ts'
 import type { Image, Variables } from './database.ts'
 import { mysql } from './mysql.ts'
 import { postgres } from './postgres.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { silentLogger } from '../../../../src/base/log.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { systemClock } from '../../../../src/platform/index.ts'
 import { type FeedMessage, SharedFeed } from '../../../../src/api/dashboard/shared-feed.ts'
 import { TextMessage } from '../../../../src/api/dashboard/text-message.ts'

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { Validator } from '@seriousme/openapi-schema-validator'
 import { ACCESS } from '../../../../src/api/auth/access.ts'
-import type { Member } from '../../../../src/base/member.ts'
+import type { Member } from '../../../../src/base/cluster/member.ts'
 import { INVENTORY, type Json, member, membershipOf, startStubNode } from '../support/stub-node.ts'
 
 for (const path of ['/docs', '/redoc']) {

@@ -1,4 +1,4 @@
-import type { MemberStatus, Membership } from '../../../../src/base/member.ts'
+import type { MemberStatus, Membership } from '../../../../src/base/cluster/member.ts'
 import { member, membershipOf } from './stub-node.ts'
 
 /** Returns a membership with one coordinator. Tests can add members, which notifies its listeners. */

@@ -1,4 +1,4 @@
-import { silentLogger } from '../../../../src/base/log.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { systemRandom } from '../../../../src/platform/index.ts'
 import { createTokenIssuer } from '../../../../src/api/auth/token-issuer.ts'
 import { createUserServices } from '../../../../src/api/users/user-services.ts'

@@ -1,4 +1,10 @@
-import type { AuditAction, AuditReader, AuditRecord, AuditTrail, AuditVerdict } from '../../../../src/base/audit.ts'
+import type {
+  AuditAction,
+  AuditReader,
+  AuditRecord,
+  AuditTrail,
+  AuditVerdict,
+} from '../../../../src/base/logging/audit.ts'
 
 /** An in-memory audit log. */
 export class StubAudit implements AuditTrail, AuditReader {

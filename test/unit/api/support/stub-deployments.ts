@@ -1,7 +1,7 @@
 import type { RouteNeeds } from '../../../../src/api/http-needs.ts'
 import { createHash } from 'node:crypto'
 import { DeployError } from '../../../../src/base/errors.ts'
-import { SecretMask } from '../../../../src/base/secret-mask.ts'
+import { SecretMask } from '../../../../src/base/secrets/secret-mask.ts'
 import type { Databases } from '../../../../src/databases/contract/database.ts'
 import type { RollbackPreview } from '../../../../src/deploy/contract/rollback.ts'
 import type {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HashQueue } from '../../../../src/api/users/hash-queue.ts'
-import { checkNewPassword } from '../../../../src/base/account-rules.ts'
+import { checkNewPassword } from '../../../../src/base/secrets/account-rules.ts'
 import { hashPassword } from '../../../../src/gateway/index.ts'
 import { systemRandom } from '../../../../src/platform/index.ts'
 

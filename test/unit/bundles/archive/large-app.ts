@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises'
-import { utf8 } from '../../../../src/base/bytes.ts'
+import { utf8 } from '../../../../src/base/binary/bytes.ts'
 import { generatedFile } from '../../../../src/bundles/archive/packed-file.ts'
 import { type PackedBundle, packFiles } from '../../../../src/bundles/archive/write-bundle.ts'
 import type { BaseBundle } from '../../../../src/bundles/contract/artifact-uploads.ts'

@@ -3,7 +3,7 @@ import { chmodSync, readdirSync, readFileSync, rmSync, statSync, utimesSync, wri
 import { join, sep } from 'node:path'
 import { test } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
-import { silentLogger } from '../../../../src/base/log.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { BundleFolders } from '../../../../src/bundles/archive/bundle-folders.ts'
 import { folderThreadUrl } from '../../../../src/platform/release-files.ts'
 import { systemFiles } from '../../../../src/platform/index.ts'

@@ -5,7 +5,7 @@ import { Readable } from 'node:stream'
 import { type TestContext, test } from 'node:test'
 import { gunzipSync, gzipSync, zstdCompressSync } from 'node:zlib'
 import { pack } from 'tar-stream'
-import { silentLogger as log } from '../../../../src/base/log.ts'
+import { silentLogger as log } from '../../../../src/base/logging/log.ts'
 import { gzippedLayer, SavedArchive } from '../../../../src/bundles/image/saved-image.ts'
 import type { StoredLayer } from '../../../../src/bundles/contract/artifact-uploads.ts'
 import {

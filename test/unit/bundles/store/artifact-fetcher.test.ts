@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DeployError } from '../../../../src/base/errors.ts'
-import { silentLogger } from '../../../../src/base/log.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { type Random, randomInt } from '../../../../src/base/random.ts'
 import { delay } from '../../../../src/base/time.ts'
 import type { FetchProgress } from '../../../../src/bundles/store/artifact-download.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { silentLogger } from '../../../../src/base/log.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { ArtifactFetcher } from '../../../../src/bundles/store/artifact-fetcher.ts'
 import { type ArtifactInstaller, createArtifactInstaller } from '../../../../src/bundles/store/artifact-installer.ts'
 import type { ArtifactStore } from '../../../../src/bundles/store/artifact-store.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
-import { silentLogger } from '../../../../src/base/log.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { ArtifactRepository } from '../../../../src/bundles/store/artifact-repository.ts'
 import type { ArtifactStore } from '../../../../src/bundles/store/artifact-store.ts'
 import { type SignedBundle, verifiedStatement } from '../../../../src/bundles/archive/signed-bundle.ts'

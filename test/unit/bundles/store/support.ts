@@ -1,5 +1,5 @@
 import { gzipSync } from 'node:zlib'
-import { silentLogger } from '../../../../src/base/log.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
 import type { Random } from '../../../../src/base/random.ts'
 import { ArtifactStore, type ArtifactStoreOptions } from '../../../../src/bundles/store/artifact-store.ts'
 import { readBundleManifest } from '../../../../src/bundles/archive/read-bundle.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { beforeEach, test } from 'node:test'
 import { DeployError } from '../../../../src/base/errors.ts'
-import type { NodeId, NodeRole, Principal } from '../../../../src/base/identity.ts'
+import type { NodeId, NodeRole, Principal } from '../../../../src/base/cluster/identity.ts'
 import { type ArtifactExchange, createArtifactExchange } from '../../../../src/deploy/index.ts'
 import type { Caller } from '../../../../src/service/index.ts'
 import { SimulatedClock } from '../../../../src/testing/simulated-clock.ts'

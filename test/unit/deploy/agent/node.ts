@@ -1,5 +1,5 @@
-import { type Logger, silentLogger } from '../../../../src/base/log.ts'
-import type { NodeIdentity, Principal } from '../../../../src/base/identity.ts'
+import { type Logger, silentLogger } from '../../../../src/base/logging/log.ts'
+import type { NodeIdentity, Principal } from '../../../../src/base/cluster/identity.ts'
 import { createDeployAgent, type DeployAgent, type NodePlan, type PlanReport } from '../../../../src/deploy/index.ts'
 import { createServiceData } from '../../../../src/data/index.ts'
 import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import type { ControlStore } from '../../../../src/base/control-store.ts'
+import type { ControlStore } from '../../../../src/base/store/control-store.ts'
 import { CALLER_DAYS, CallerLedger } from '../../../../src/deploy/coordinator/caller-ledger.ts'
 import type { PlanReport } from '../../../../src/deploy/model.ts'
 import { openVault, world } from '../../storage/support.ts'

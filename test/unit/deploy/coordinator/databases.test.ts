@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { type DatabaseKind, serverLabels } from '../../../../src/base/databases.ts'
+import { type DatabaseKind, serverLabels } from '../../../../src/base/services/databases.ts'
 import type { ProjectRequest } from '../../../../src/deploy/contract/project.ts'
 import { databaseManifest } from '../../../../src/databases/engines/manifest.ts'
 import { parseManifest } from '../../../../src/service/index.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { silentLogger } from '../../../../src/base/log.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { DesiredState } from '../../../../src/deploy/coordinator/desired-state.ts'
 import { PlanSender } from '../../../../src/deploy/coordinator/plan-sender.ts'
 import { planOf } from '../../../../src/deploy/signed-plan.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, test } from 'node:test'
-import type { Principal } from '../../../../src/base/identity.ts'
+import type { Principal } from '../../../../src/base/cluster/identity.ts'
 import { FEW_RUNS, withBadPart } from '../../../support/bad-parts.ts'
 import { NODE_REPORT } from '../../../../src/deploy/contract/node-report.ts'
 import type { PlanReport } from '../../../../src/deploy/index.ts'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { type DatabaseKind, serverLabels } from '../../../../src/base/databases.ts'
+import { type DatabaseKind, serverLabels } from '../../../../src/base/services/databases.ts'
 import type { ProjectRequest } from '../../../../src/deploy/contract/project.ts'
 import type { DeployCoordinator } from '../../../../src/node/coordinator/deploy-coordinator.ts'
 import { databaseManifest } from '../../../../src/databases/engines/manifest.ts'

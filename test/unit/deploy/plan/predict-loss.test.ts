@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { benchNodeCheck } from '../../../../bench/node-check.ts'
-import { NODE_FEATURES } from '../../../../src/base/member.ts'
+import { NODE_FEATURES } from '../../../../src/base/cluster/member.ts'
 import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'
 import { describeLoss } from '../../../../src/machines/coordinator/describe-loss.ts'
 import { storesData } from '../../../../src/deploy/plan/data-affinity.ts'

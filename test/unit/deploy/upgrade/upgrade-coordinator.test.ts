@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { suite, test, type TestContext } from 'node:test'
-import type { ControlStore } from '../../../../src/base/control-store.ts'
+import type { ControlStore } from '../../../../src/base/store/control-store.ts'
 import { DeployError, RpcError } from '../../../../src/base/errors.ts'
-import type { NodeIdentity, Principal } from '../../../../src/base/identity.ts'
-import { silentLogger } from '../../../../src/base/log.ts'
+import type { NodeIdentity, Principal } from '../../../../src/base/cluster/identity.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
 import type { ArtifactFacts } from '../../../../src/bundles/store/artifact-facts.ts'
 import {
   createUpgradeCoordinator,

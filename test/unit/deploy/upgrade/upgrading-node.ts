@@ -1,5 +1,5 @@
-import type { NodeIdentity, Principal } from '../../../../src/base/identity.ts'
-import { silentLogger } from '../../../../src/base/log.ts'
+import type { NodeIdentity, Principal } from '../../../../src/base/cluster/identity.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
 import type { BundleManifest } from '../../../../src/bundles/archive/bundle-manifest.ts'
 import { createUpgradeAgent, type UpgradeAgent } from '../../../../src/upgrades/agent/upgrade-agent.ts'
 import type { ReleaseControl } from '../../../../src/upgrades/agent/release-control.ts'

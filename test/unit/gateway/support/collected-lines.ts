@@ -1,4 +1,4 @@
-import type { LogEntry, Logger } from '../../../../src/base/log.ts'
+import type { LogEntry, Logger } from '../../../../src/base/logging/log.ts'
 import { createLogger } from '../../../../src/platform/index.ts'
 
 /** Creates a logger that collects its lines for a test to inspect. */

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../../src/base/time.ts'
-import type { UsePermit } from '../../../../src/base/uses.ts'
+import type { UsePermit } from '../../../../src/base/services/uses.ts'
 import { createUseTunnels } from '../../../../src/gateway/index.ts'
 import type { LocalServices } from '../../../../src/gateway/uses/local-target.ts'
 import { systemClock, systemRandom } from '../../../../src/platform/index.ts'

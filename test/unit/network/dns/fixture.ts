@@ -1,5 +1,5 @@
 import { decode, encode, type DecodedPacket, type Packet, type Question } from 'dns-packet'
-import type { Member, MemberStatus, ServiceRecord } from '../../../../src/base/member.ts'
+import type { Member, MemberStatus, ServiceRecord } from '../../../../src/base/cluster/member.ts'
 import { type DnsQuery, readQuery } from '../../../../src/network/dns/message.ts'
 
 export const CLUSTER = 'p2p-1a2b3c4d'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Answer } from 'dns-packet'
-import type { Member } from '../../../../src/base/member.ts'
+import type { Member } from '../../../../src/base/cluster/member.ts'
 import type { Random } from '../../../../src/base/random.ts'
 import type { Resolution } from '../../../../src/network/dns/message.ts'
 import { Zone } from '../../../../src/network/dns/zone.ts'

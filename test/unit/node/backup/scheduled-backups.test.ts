@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { silentLogger } from '../../../../src/base/log.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
 import type { BackupTarget } from '../../../../src/config/index.ts'
 import type { S3CredentialSources } from '../../../../src/node/backup/s3-credentials.ts'
 import type { BackupJob, DestinationResult } from '../../../../src/node/backup/backup-job.ts'

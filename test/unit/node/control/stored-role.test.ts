@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { put } from '../../../../src/base/control-store.ts'
+import { put } from '../../../../src/base/store/control-store.ts'
 import { loadStoredRole, storeRole } from '../../../../src/node/control/stored-role.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'
 

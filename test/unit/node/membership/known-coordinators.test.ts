@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { silentLogger } from '../../../../src/base/log.ts'
-import type { Member, MemberEvent } from '../../../../src/base/member.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
+import type { Member, MemberEvent } from '../../../../src/base/cluster/member.ts'
 import { loadKnownCoordinators } from '../../../../src/node/membership/known-coordinators.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { silentLogger } from '../../../../src/base/log.ts'
-import type { Member, MemberStatus, Membership } from '../../../../src/base/member.ts'
-import type { PeerTarget } from '../../../../src/base/peer.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
+import type { Member, MemberStatus, Membership } from '../../../../src/base/cluster/member.ts'
+import type { PeerTarget } from '../../../../src/base/cluster/peer.ts'
 import { createKnownPeers } from '../../../../src/node/membership/known-peers.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'
 

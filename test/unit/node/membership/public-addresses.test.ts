@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Member, NodeRecord } from '../../../../src/base/member.ts'
+import type { Member, NodeRecord } from '../../../../src/base/cluster/member.ts'
 import { publicAddresses, seedsToReport } from '../../../../src/node/membership/public-addresses.ts'
 
 const member = (record: Partial<NodeRecord>) => ({ record: { addresses: [], ...record } }) as unknown as Member

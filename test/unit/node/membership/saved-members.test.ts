@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { silentLogger } from '../../../../src/base/log.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { createSavedMembers } from '../../../../src/node/membership/saved-members.ts'
 import { createSimulatedCluster } from '../../../../src/testing/index.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { silentLogger } from '../../../../src/base/log.ts'
-import type { Member, MemberEvent, MemberStatus, NodeRecord } from '../../../../src/base/member.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
+import type { Member, MemberEvent, MemberStatus, NodeRecord } from '../../../../src/base/cluster/member.ts'
 import { createCertificateReissuer } from '../../../../src/node/trust/certificate-reissuer.ts'
 
 function member(nodeId: string, certificateSerial: string, more: Partial<NodeRecord> & { status?: MemberStatus } = {}) {

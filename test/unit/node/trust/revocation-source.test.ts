@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { silentLogger } from '../../../../src/base/log.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { createRevocationSource } from '../../../../src/node/trust/revocation-source.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'

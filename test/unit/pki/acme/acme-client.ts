@@ -1,7 +1,7 @@
 import { generateKeyPairSync, type KeyObject } from 'node:crypto'
 import { exportJWK, FlattenedSign, type JWK } from 'jose'
 import type { Acme, AcmeResult, AcmeRequest } from '../../../../src/pki/contract/acme.ts'
-import { toBase64Url, utf8 } from '../../../../src/base/bytes.ts'
+import { toBase64Url, utf8 } from '../../../../src/base/binary/bytes.ts'
 
 export const BASE = 'https://coordinator.test:8001'
 

@@ -13,7 +13,7 @@ import {
   SubjectAlternativeNameExtension,
 } from '@peculiar/x509'
 import type { AcmeResult } from '../../../../src/pki/contract/acme.ts'
-import { toBase64Url } from '../../../../src/base/bytes.ts'
+import { toBase64Url } from '../../../../src/base/binary/bytes.ts'
 import { AcmeProblem } from '../../../../src/pki/acme/problem.ts'
 import type { ChallengeProbes, ChallengeQuestion } from '../../../../src/pki/acme-server/challenge-prover.ts'
 import { createAcmeServer, createCertificateAuthority } from '../../../../src/pki/coordinator/index.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type ChangeEvent, jsonValue } from '../../../../src/base/control-store.ts'
+import { type ChangeEvent, jsonValue } from '../../../../src/base/store/control-store.ts'
 import type { TrustEvent } from '../../../../src/pki/contract/enrolment.ts'
 import { watchTrustEvents } from '../../../../src/pki/coordinator/index.ts'
 

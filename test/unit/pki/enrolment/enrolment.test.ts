@@ -11,7 +11,7 @@ import {
   SubjectAlternativeNameExtension,
 } from '@peculiar/x509'
 import type { CertificateResponse, CertificateRequest, JoinProof } from '../../../../src/pki/contract/enrolment.ts'
-import type { NodeRole } from '../../../../src/base/identity.ts'
+import type { NodeRole } from '../../../../src/base/cluster/identity.ts'
 import { parseJoinToken, readCertificate } from '../../../../src/pki/index.ts'
 import { keyAuthorization } from '../../../../src/pki/challenge.ts'
 import { downloadCredential, tokenId, tokenKey } from '../../../../src/pki/join-token.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { jsonValue } from '../../../../src/base/control-store.ts'
+import { jsonValue } from '../../../../src/base/store/control-store.ts'
 import { JoinTokenStore } from '../../../../src/pki/enrolment/join-token-store.ts'
 import { tokenKey } from '../../../../src/pki/join-token.ts'
 import { joinMac } from '../../../../src/pki/proof.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import type { Principal } from '../../../../src/base/identity.ts'
+import type { Principal } from '../../../../src/base/cluster/identity.ts'
 import { defineService, method, type MethodCall, type ResultCache } from '../../../../src/service/index.ts'
 import { z } from '../../../../src/service/sdk/index.ts'
 import { ADMIN, call, startNode, type TestNode, turn, VIEWER } from '../support/node.ts'

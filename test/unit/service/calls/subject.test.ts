@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Subject } from '../../../../src/base/identity.ts'
+import type { Subject } from '../../../../src/base/cluster/identity.ts'
 import { ActiveSubjects } from '../../../../src/service/calls/dispatch/active-subjects.ts'
 import { defineService, method, type ServiceProxy } from '../../../../src/service/sdk/index.ts'
 import { MemoryNetwork } from '../support/memory-peers.ts'

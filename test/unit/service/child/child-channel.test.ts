@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FRAME_HEADER_BYTES } from '../../../../src/base/frames.ts'
+import { FRAME_HEADER_BYTES } from '../../../../src/base/binary/frames.ts'
 import { FRAME_BYTES_MAX, ChildChannel } from '../../../../src/service/child/child-channel.ts'
 import { closedError } from '../../../../src/rpc/connection-errors.ts'
 import { turn } from '../support/node.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { silentLogger } from '../../../../src/base/log.ts'
-import type { EngineOutage } from '../../../../src/base/member.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
+import type { EngineOutage } from '../../../../src/base/cluster/member.ts'
 import { EngineHealth } from '../../../../src/service/containers/engine-health.ts'
 import { SimulatedClock } from '../../../../src/testing/index.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import type { Principal } from '../../../../src/base/identity.ts'
+import type { Principal } from '../../../../src/base/cluster/identity.ts'
 import { defineService, method, type MethodCall } from '../../../../src/service/index.ts'
 import { HOPS_MAX } from '../../../../src/service/calls/dispatch/method-dispatcher.ts'
 import type { MethodOptions } from '../../../../src/service/sdk/index.ts'

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
-import { silentLogger } from '../../../../src/base/log.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { systemFiles } from '../../../../src/platform/index.ts'
 import { usesNeighbours, type RunSpec } from '../../../../src/service/drivers/instance-run.ts'
 import { TranspileCache } from '../../../../src/service/drivers/transpile-cache.ts'

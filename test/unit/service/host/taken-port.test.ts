@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { silentLogger } from '../../../../src/base/log.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { systemRandom } from '../../../../src/platform/index.ts'
 import type { InstanceRun, RunEvents, RunSpec } from '../../../../src/service/drivers/instance-run.ts'
 import { InstanceSupervisor } from '../../../../src/service/host/instance-supervisor.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { LogLevel } from '../../../../src/base/log.ts'
+import type { LogLevel } from '../../../../src/base/logging/log.ts'
 import { causeOf, exitText, withSignal } from '../../../../src/service/processes/exit-text.ts'
 import type { LastLine } from '../../../../src/service/processes/output/service-log.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { silentLogger } from '../../../../src/base/log.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
 import type { ServiceSpec } from '../../../../src/service/index.ts'
 import { GrantedFolders } from '../../../../src/service/processes/granted-folders.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'

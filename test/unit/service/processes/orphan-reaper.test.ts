@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { silentLogger } from '../../../../src/base/log.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { OrphanReaper } from '../../../../src/service/processes/orphan-reaper.ts'
 import { world } from '../../storage/support.ts'
 

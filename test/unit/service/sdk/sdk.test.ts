@@ -223,7 +223,7 @@ describe('an error of a method', () => {
 
   test('is only logged if it is any other error', async () => {
     const lines: unknown[] = []
-    const { silentLogger } = await import('../../../../src/base/log.ts')
+    const { silentLogger } = await import('../../../../src/base/logging/log.ts')
     const log = { ...silentLogger, error: (message: string, fields: unknown) => void lines.push([message, fields]) }
     const network = new MemoryNetwork()
     const near = await startNode({ nodeId: 'near', network })

@@ -1,5 +1,5 @@
 import { TransportError } from '../../../../src/base/errors.ts'
-import type { NodeId, NodeIdentity } from '../../../../src/base/identity.ts'
+import type { NodeId, NodeIdentity } from '../../../../src/base/cluster/identity.ts'
 import {
   FRAME_KINDS,
   type FrameHandler,
@@ -7,7 +7,7 @@ import {
   type PeerChannel,
   type Peers,
   type PeerTarget,
-} from '../../../../src/base/peer.ts'
+} from '../../../../src/base/cluster/peer.ts'
 
 /** Larger frames are rejected, as in the real transport. */
 export const FRAME_BYTES_MAX = 1_048_576

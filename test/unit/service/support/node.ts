@@ -1,10 +1,10 @@
-import type { AuditTrail } from '../../../../src/base/audit.ts'
+import type { AuditTrail } from '../../../../src/base/logging/audit.ts'
 import type { Component } from '../../../../src/base/component.ts'
-import type { NodeId, NodeIdentity, NodeRole, Principal } from '../../../../src/base/identity.ts'
-import { type Logger, silentLogger } from '../../../../src/base/log.ts'
-import type { Member, MemberEvent, MemberStatus, ServiceRecord } from '../../../../src/base/member.ts'
+import type { NodeId, NodeIdentity, NodeRole, Principal } from '../../../../src/base/cluster/identity.ts'
+import { type Logger, silentLogger } from '../../../../src/base/logging/log.ts'
+import type { Member, MemberEvent, MemberStatus, ServiceRecord } from '../../../../src/base/cluster/member.ts'
 import type { Random } from '../../../../src/base/random.ts'
-import type { PeerTarget } from '../../../../src/base/peer.ts'
+import type { PeerTarget } from '../../../../src/base/cluster/peer.ts'
 import { systemFiles } from '../../../../src/platform/index.ts'
 import {
   createServiceManager,

@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { test, type TestContext } from 'node:test'
 import { brotliDecompressSync, gunzipSync } from 'node:zlib'
-import { isNamedByContent } from '../../../../src/base/hashed-name.ts'
+import { isNamedByContent } from '../../../../src/base/services/hashed-name.ts'
 import { openSite, type SiteOptions } from '../../../../src/service/web/site-files.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import type { LogReader } from '../../../../src/telemetry/contract/log-line.ts'
-import { silentLogger } from '../../../../src/base/log.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
 import type { NewTimelineEvent } from '../../../../src/telemetry/contract/timeline.ts'
 import type { AlertsApi } from '../../../../src/telemetry/contract/alert-schemas.ts'
 import type { Finding } from '../../../../src/telemetry/contract/problem.ts'
-import type { Member } from '../../../../src/base/member.ts'
+import type { Member } from '../../../../src/base/cluster/member.ts'
 import type { Component } from '../../../../src/base/component.ts'
 import { type AlertMessage, alertMessage } from '../../../../src/telemetry/alerts/alert-message.ts'
 import {

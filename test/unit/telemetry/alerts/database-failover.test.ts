@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Member } from '../../../../src/base/member.ts'
+import type { Member } from '../../../../src/base/cluster/member.ts'
 import { LostMachines } from '../../../../src/telemetry/alerts/lost-machines.ts'
 import type { Problem } from '../../../../src/telemetry/contract/problem.ts'
 import { copyProblems } from '../../../../src/telemetry/problems/copy-problems.ts'

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
-import { silentLogger } from '../../../../src/base/log.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { createHeartbeat } from '../../../../src/telemetry/alerts/heartbeat.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import type { LogEntry } from '../../../../src/base/log.ts'
+import type { LogEntry } from '../../../../src/base/logging/log.ts'
 import { LINE_BYTES_MEAN, LogMemory, PAGE_BYTES_MAX } from '../../../../src/telemetry/logs/log-memory.ts'
 import { FIELDS_CHARACTERS_MAX, MESSAGE_CHARACTERS_MAX } from '../../../../src/telemetry/logs/limits.ts'
 import { createLogger } from '../../../../src/platform/index.ts'

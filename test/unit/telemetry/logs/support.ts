@@ -1,5 +1,5 @@
 import type { Files, OpenFile } from '../../../../src/base/files.ts'
-import type { LogEntry } from '../../../../src/base/log.ts'
+import type { LogEntry } from '../../../../src/base/logging/log.ts'
 
 export function entry(message: string, more: Partial<LogEntry> = {}): LogEntry {
   return { timeMs: 1_770_000_000_000, level: 'INFO', logger: 'Test', message, fields: {}, ...more }

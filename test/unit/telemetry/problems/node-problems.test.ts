@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Member } from '../../../../src/base/member.ts'
+import type { Member } from '../../../../src/base/cluster/member.ts'
 import type { PendingNode } from '../../../../src/pki/contract/enrolment.ts'
 import {
   duplicateProblems,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Member, MemberStatus } from '../../../../src/base/member.ts'
-import { describePaths, type PeerPath } from '../../../../src/base/peer-paths.ts'
+import type { Member, MemberStatus } from '../../../../src/base/cluster/member.ts'
+import { describePaths, type PeerPath } from '../../../../src/base/cluster/peer-paths.ts'
 import { pathProblems } from '../../../../src/telemetry/problems/path-problems.ts'
 
 const member = (nodeId: string, paths: PeerPath[] = [], status: MemberStatus = 'alive') =>

@@ -1,4 +1,4 @@
-import type { Member } from '../../../../src/base/member.ts'
+import type { Member } from '../../../../src/base/cluster/member.ts'
 import type { Finding, ProblemList } from '../../../../src/telemetry/contract/problem.ts'
 import { ClusterProblems } from '../../../../src/telemetry/coordinator/index.ts'
 import type { DeployedService } from '../../../../src/telemetry/timeline/deployment-events.ts'

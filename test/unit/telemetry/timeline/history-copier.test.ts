@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { createAuditTrail } from '../../../../src/audit/index.ts'
 import type { Component } from '../../../../src/base/component.ts'
-import { silentLogger } from '../../../../src/base/log.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { systemClock, systemFiles, systemRandom } from '../../../../src/platform/index.ts'
 import type { NewTimelineEvent } from '../../../../src/telemetry/contract/timeline.ts'
 import {

@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { createTransport } from '../../../../src/transport/index.ts'
 import { systemClock as clock } from '../../../../src/platform/index.ts'
-import { silentLogger as log } from '../../../../src/base/log.ts'
+import { silentLogger as log } from '../../../../src/base/logging/log.ts'
 
 test('serves a tunnelled request with the client address reported by the gateway', async (t) => {
   const credentials = { current: () => assert.fail('no TLS handshake is expected'), onChange: () => () => {} }

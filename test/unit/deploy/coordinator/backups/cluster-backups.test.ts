@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TransportError } from '../../../../../src/base/errors.ts'
-import { silentLogger } from '../../../../../src/base/log.ts'
+import { silentLogger } from '../../../../../src/base/logging/log.ts'
 import { isoTime } from '../../../../../src/base/time.ts'
 import type { BackupTask, TaskEvent, TaskResult } from '../../../../../src/backups/agent/backup-task.ts'
 import { ClusterBackups, type ClusterBackupsNeeds } from '../../../../../src/backups/coordinator/cluster-backups.ts'

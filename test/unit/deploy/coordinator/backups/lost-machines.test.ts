@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { type TestContext, test } from 'node:test'
-import { jsonValue, put } from '../../../../../src/base/control-store.ts'
+import { jsonValue, put } from '../../../../../src/base/store/control-store.ts'
 import type { BackupTask, TaskEvent } from '../../../../../src/backups/agent/backup-task.ts'
 import type { ServiceBackup } from '../../../../../src/backups/contract/service-backups.ts'
 import { encodeHeaders } from '../../../../../src/data/directories/tar-format.ts'

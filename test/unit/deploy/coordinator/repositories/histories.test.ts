@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DeployError } from '../../../../../src/base/errors.ts'
-import { silentLogger } from '../../../../../src/base/log.ts'
+import { silentLogger } from '../../../../../src/base/logging/log.ts'
 import { delay, MINUTE_MS } from '../../../../../src/base/time.ts'
 import type { OperationStatus } from '../../../../../src/deploy/contract/operation.ts'
 import { previewNameOf, previewProjectOf, type PreviewStatus } from '../../../../../src/pushes/contract/previews.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Principal } from '../../../../../src/base/identity.ts'
+import type { Principal } from '../../../../../src/base/cluster/identity.ts'
 import { CallerTracker } from '../../../../../src/service/calls/dispatch/caller-tracker.ts'
 
 function service(name: string): Principal {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { RpcError, TransportError } from '../../../../../src/base/errors.ts'
-import type { ServiceRecord } from '../../../../../src/base/member.ts'
+import type { ServiceRecord } from '../../../../../src/base/cluster/member.ts'
 import { CircuitBreaker } from '../../../../../src/service/calls/routing/circuit-breaker.ts'
 import { defineService, method, type MethodCall, type ServiceDefinition } from '../../../../../src/service/index.ts'
 import { isTransient, LATE_RECORD_MS_MAX, neverRan } from '../../../../../src/service/calls/routing/resilience.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
 import { test } from 'node:test'
-import { SecretMask } from '../../../../../src/base/secret-mask.ts'
+import { SecretMask } from '../../../../../src/base/secrets/secret-mask.ts'
 import { type OutputLine, readLines } from '../../../../../src/service/processes/output/output-lines.ts'
 import { fc } from '../../../../support/fast-check.ts'
 import { ManualClock } from '../../../../support/manual-clock.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Logger } from '../../../../../src/base/log.ts'
+import type { Logger } from '../../../../../src/base/logging/log.ts'
 import { fairLevel, LogBudget, type LogShare } from '../../../../../src/service/processes/output/log-budget.ts'
 import { ServiceLog } from '../../../../../src/service/processes/output/service-log.ts'
 import { ManualClock } from '../../../../support/manual-clock.ts'

@@ -1,0 +1,50 @@
+import type { NodeId } from '../cluster/identity.ts'
+
+/** Maps each name that a service uses in `{uses:NAME}` to its target, `SERVICE:PORT`. */
+export type Uses = Readonly<Record<string, string>>
+
+/** Has no dots, which separate the name from `.host` and `.port` in a placeholder. */
+export const USE_NAME = /^[A-Za-z][\w-]{0,62}$/
+export const USE_NAME_RULE = 'must be 1 to 63 letters, digits, "_" or "-", starting with a letter'
+export const USE_TARGET = /^[A-Za-z][\w-]{0,62}:[A-Za-z_][\w.-]{0,62}$/
+export const USE_TARGET_RULE = 'must be SERVICE:PORT with the name of a port, not its number, such as postgres:sql'
+export const USES_MAX = 32
+
+/** The nodes between which tunnels to one target are allowed. Both ends receive it in their signed plan. */
+export interface UsePermit {
+  target: string
+  /** Nodes of the services that use the target. */
+  from: readonly NodeId[]
+  /** Nodes of the target service. */
+  to: readonly NodeId[]
+  /** Set for a database with copies. `to` names only its primary, and connections to any other node are closed. */
+  isExclusive?: true
+}
+
+/** Decides the connections of a database's copy on this node. */
+export interface ReplicaRoutes {
+  /** Returns where the copy's own connections lead, unless it must receive nothing. */
+  upstream(): { nodeId: NodeId; ticket: number } | undefined
+  admitsApps(): boolean
+  admitsStandby(nodeId: NodeId, ticket: number): boolean
+  /** Whether a standby's connection may stay open. */
+  hasTicket(nodeId: NodeId, ticket: number): boolean
+}
+
+/** No service has a name with a dot. */
+export const UPSTREAM = 'p2p.primary'
+
+/** Returns the target with which a copy reaches its primary. The node's name gives it a port of its own on a shared machine. */
+export function upstreamTarget(port: string, nodeId: NodeId): string {
+  return `${UPSTREAM}:${port}:${nodeId}`
+}
+
+export function parseUse(target: string): { service: string; port: string } {
+  const [service = '', port = ''] = target.split(':')
+  return { service, port }
+}
+
+/** Describes a use that cannot be reached. */
+export function unreachableUse(name: string, target: string, reason: string): string {
+  return `Cannot reach ${target} (uses.${name}): ${reason}`
+}

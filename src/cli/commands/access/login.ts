@@ -1,0 +1,93 @@
+import { type Command, Option } from '@commander-js/extra-typings'
+import type { CliContext } from '../../../client/context.ts'
+import { type ActionWrapper, type FlagsOf, wholeNumber } from '../../../client/options.ts'
+import { relativeTime } from '../../../base/text/relative-time.ts'
+import { checkedUrl } from '../../../client/session/connect.ts'
+import { chooseCredentialFile } from '../../../client/session/sign-in/credential-file.ts'
+import { DEFAULT_PROFILE, type Login, profileFiles, writeLogin } from '../../../client/session/sign-in/login-file.ts'
+import { loginLink } from '../../../client/session/sign-in/login-link.ts'
+import { signInByName } from '../../../client/session/sign-in/sign-in-by-name.ts'
+import { signInByToken } from '../../../client/session/sign-in/sign-in-by-token.ts'
+import { signIn } from '../../../client/session/sign-in/sign-in.ts'
+
+export function register(command: Command, wrap: ActionWrapper): void {
+  loginCommand(command).action(wrap(login))
+}
+
+type LoginFlags = FlagsOf<typeof loginCommand>
+
+const loginCommand = (command: Command) =>
+  command
+    .argument('[url]')
+    .option('--name <name>', 'sign in as this user; prompts for the password (env: P2P_USER_PASSWORD)')
+    .addOption(
+      new Option('--password-fd <n>', 'read the password from this file descriptor').argParser(wholeNumber(0, 1_023)),
+    )
+    .option('--token-file <file>', 'sign in as a service account with the token in this file')
+    .option('--fingerprint <hex>', 'cluster CA fingerprint, to verify the coordinator on first sign-in')
+    .option('--ca-file <file>', 'cluster root certificate, as an alternative to --fingerprint')
+    .option('--credential-file <file>', "the coordinator's operator.json (default: search ./data)")
+    .option('--profile <name>', 'save the login under this profile name')
+    .option('--link', 'print a single-use dashboard sign-in link instead of signing in')
+    .addHelpText(
+      'after',
+      `
+Without --name or --token-file, p2p uses the operator credential in the coordinator's
+<state_directory>/operator.json, which only the user running the coordinator can read.
+
+Examples:
+  p2p login                                       on the coordinator's machine, as its user
+  p2p login https://10.0.0.5:8001 --name ada --fingerprint 3f0a…
+  p2p login https://10.0.0.5:8001 --token-file /run/secrets/p2p --fingerprint 3f0a…
+`,
+    )
+
+/** `p2p login [URL]`. With `--link`, prints a dashboard link and stores no login. */
+async function login(cli: CliContext, url: string | undefined, flags: LoginFlags): Promise<void> {
+  if (flags.link) {
+    const file = await chooseCredentialFile(cli, flags.credentialFile)
+    cli.output.write(`${await loginLink(file, checkedUrl(url ?? cli.environment.P2P_URL), cli)}\n`)
+    cli.stderr.write('Open the link in a browser. It works once and expires in 10 minutes.\n')
+    return
+  }
+  const profile = flags.profile ?? DEFAULT_PROFILE
+  // Validate the profile name before requesting a token.
+  profileFiles(cli, profile)
+  const requested = checkedUrl(url ?? cli.environment.P2P_URL)
+  const { name, tokenFile } = flags
+  const created =
+    tokenFile !== undefined
+      ? await signInByToken(cli, requested, { ...flags, tokenFile, profile })
+      : name === undefined
+        ? await signIn(cli, await chooseCredentialFile(cli, flags.credentialFile), { url: requested, profile })
+        : await signInByName(cli, requested, { ...flags, name, profile })
+  const files = writeLogin(cli, profile, created)
+  const more = profile === DEFAULT_PROFILE ? '' : ` --profile ${profile}`
+  const rights = created.program === undefined ? created.role : `${created.program} token`
+  const who = created.name === undefined ? rights : `${created.name}, ${rights}`
+  // In Windows PowerShell, `curl` is an alias of Invoke-WebRequest.
+  const curl = cli.platform === 'win32' ? 'curl.exe' : 'curl'
+  cli.stderr.write(`Signed in to cluster ${created.cluster} at ${created.url} as ${who}; ${expiryText(created, cli.wallMs())}
+Try:
+  p2p nodes${more}
+  ${curl} -K ${quote(files.curl)} ${quote(`${created.url}/cluster/nodes`)}
+`)
+}
+
+/**
+ * Describes when the login expires. The CLI refreshes its access token automatically, but curl can only use the token that was last written to
+ * its config file.
+ */
+function expiryText(
+  { session_ends_at_ms: sessionEndsMs, expires_at_ms: tokenEndsMs, is_program: isProgram }: Login,
+  nowMs: number,
+): string {
+  if (isProgram) return 'the token is valid until an admin removes the service account'
+  if (sessionEndsMs === undefined) return `the token expires ${relativeTime(tokenEndsMs, nowMs)}`
+  return `the session expires ${relativeTime(sessionEndsMs, nowMs)} and the curl token ${relativeTime(tokenEndsMs, nowMs)} (any p2p command renews the token)`
+}
+
+/** Quotes a path or an address for a shell, if it needs quotes. */
+function quote(text: string): string {
+  return /^[\w./~:\\-]+$/.test(text) ? text : `"${text}"`
+}

@@ -1,0 +1,89 @@
+import type { Command } from '@commander-js/extra-typings'
+import { CliError } from '../../../base/errors.ts'
+import { BACKUP_DEFAULTS } from '../../../backups/contract/service-backups.ts'
+import type { CliContext } from '../../../client/context.ts'
+import { unlessMissing } from '../../../client/session/unless-missing.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { facts, show } from '../../../client/terminal/show.ts'
+import { plain } from '../../../client/terminal/style.ts'
+import { connect } from '../../../client/session/connect.ts'
+import { PREPARATION_MS_MAX } from '../../../client/session/deployment-path.ts'
+import { engineOfFormat } from '../../../databases/engines/engines.ts'
+
+export function registerDefault(command: Command, wrap: ActionWrapper): void {
+  defaultCommand(command).action(wrap(run))
+}
+
+/** Adds the flags that `p2p backups set` and `p2p backups default` share. */
+export const withSchedule = <Args extends unknown[], Opts extends Record<string, unknown>>(
+  command: Command<Args, Opts>,
+) =>
+  command
+    .option('--to <destination>', "node:NAME, a directory on the service's node, or a restic URL")
+    .option('--credentials <secret>', "secret with the destination's credentials, as NAME=VALUE lines")
+    .option('--cron <schedule>', 'when to back up (default: "0 3 * * *")')
+    .option('--time-zone <name>', 'time zone of the schedule (default: UTC)')
+    .option('--keep <policy>', 'a number of backups, or periods (default: 7d,4w,6m)')
+
+/** @throws {CliError} P2P_CLI_USAGE without `--to` */
+export function scheduleOf({ to, cron, timeZone, keep, credentials }: Omit<DefaultFlags, 'clear' | 'output'>) {
+  if (to === undefined)
+    throw new CliError(
+      'P2P_CLI_USAGE',
+      'The destination is missing. Add --to with node:NAME, a directory or a restic URL',
+    )
+  return { to, cron, 'time-zone': timeZone, keep: /^\d+$/.test(keep ?? '') ? Number(keep) : keep, credentials }
+}
+
+const defaultCommand = (command: Command) =>
+  withSchedule(
+    withOutput(
+      withConnection(command.command('default').description('Show or set how new databases and volumes are backed up')),
+    ),
+  ).option('--clear', 'give new data no backups; existing schedules stay')
+
+type DefaultFlags = FlagsOf<typeof defaultCommand>
+
+/** `p2p backups default` */
+async function run(cli: CliContext, flags: DefaultFlags): Promise<void> {
+  const isSet = (flags.to ?? flags.credentials ?? flags.cron ?? flags.timeZone ?? flags.keep) !== undefined
+  if (isSet && flags.clear)
+    throw new CliError('P2P_CLI_USAGE', '--clear removes the default, so it takes no settings. Use one or the other')
+  const body = isSet ? { settings: scheduleOf(flags) } : undefined
+  const session = await connect(cli, flags)
+  const result = await (body
+    ? session.call('PUT /api/default-backups', { body, timeoutMs: PREPARATION_MS_MAX })
+    : session.call(flags.clear ? 'DELETE /api/default-backups' : 'GET /api/default-backups')
+  ).catch(unlessMissing)
+  if (!result)
+    throw new CliError(
+      'P2P_CLI_USAGE',
+      'The coordinator runs an earlier release, which has no default backups. Run p2p upgrade first',
+    )
+  const { settings, notes, unscheduled, unscheduled_volumes: volumes = [] } = result
+  const shown = settings && { ...BACKUP_DEFAULTS, ...settings }
+  await show(cli, flags.output, result, () =>
+    shown
+      ? facts(cli, [
+          ['Destination', plain(shown.to)],
+          ['Credentials', shown.credentials && plain(shown.credentials)],
+          ['Schedule', plain(`${shown.cron} (${shown['time-zone']}); PostgreSQL also continuously`)],
+          ['Keep', String(shown.keep)],
+        ])
+      : 'New databases get no backups. To change that: p2p backups default --to DESTINATION\n',
+  )
+  const options = Object.entries(settings ?? { to: 'DESTINATION' }).map(
+    ([key, value]) => `--${key} ${/^[\w/:.,@-]+$/.test(String(value)) ? value : `'${value}'`}`,
+  )
+  const lines = [
+    ...notes,
+    ...(unscheduled.length > 0 ? ['These databases already exist, and have no backups. To set them up:'] : []),
+    ...unscheduled.map(
+      ({ name, database }) =>
+        `p2p backups set ${name} ${options.join(' ')}${engineOfFormat(database)?.log ? ' --continuous' : ''}`,
+    ),
+    ...(volumes.length > 0 ? ['These volumes already exist, and have no backups. To set them up:'] : []),
+    ...volumes.map((name) => `p2p backups set ${name} ${options.join(' ')} --live`),
+  ]
+  for (const line of lines) cli.stderr.write(`${plain(line)}\n`)
+}

@@ -1,0 +1,60 @@
+import type { Command } from '@commander-js/extra-typings'
+import { CliError } from '../../../base/errors.ts'
+import { confirm } from '../../../client/confirm.ts'
+import type { CliContext } from '../../../client/context.ts'
+import { type ActionWrapper, type FlagsOf, withConnection } from '../../../client/options.ts'
+import { restoreEach } from '../../older-coordinators/directory-backups.ts'
+import { unlessMissing } from '../../../client/session/unless-missing.ts'
+import { plain } from '../../../client/terminal/style.ts'
+import { findDirectories } from '../../../client/session/backup-directories.ts'
+import { connect } from '../../../client/session/connect.ts'
+import { followBackup } from '../../../client/session/follow/follow-backup.ts'
+import { reportOperation } from '../../../client/session/follow/follow-operation.ts'
+import { parseExactTime } from '../../../client/session/parse-time.ts'
+
+export function registerRestore(command: Command, wrap: ActionWrapper): void {
+  restoreCommand(command).action(wrap(restore))
+}
+
+const restoreCommand = (command: Command) =>
+  withConnection(
+    command
+      .command('restore')
+      .arguments('<name> [id]')
+      .description('Replace the data of a service or project with a backup, by default the newest'),
+  )
+    .option('--at <time>', 'with continuous backups: how long ago, such as 10m, or a time such as 2026-01-02T03:04:05Z')
+    .option('--node <id>', 'node to run the service on afterwards, if its own is lost')
+    .option('--into <name>', 'another service or project that receives the data, such as a staging copy')
+    .option('--without-isolation', "let the temporary copy that loads a dump keep the service's grants and uses")
+    .option('-y, --yes', 'skip the confirmation prompt')
+
+type RestoreFlags = FlagsOf<typeof restoreCommand>
+
+/** `p2p backups restore NAME [ID]` */
+async function restore(cli: CliContext, name: string, id: string | undefined, flags: RestoreFlags): Promise<number> {
+  const at = flags.at === undefined ? undefined : parseExactTime('--at', flags.at, cli.wallMs())
+  const session = await connect(cli, flags)
+  const { node, into } = flags
+  const targets = into === undefined ? [] : await findDirectories(session, into)
+  // The repository may have newer backups than a restored coordinator knows of.
+  for (const source of await findDirectories(session, name)) {
+    if (!source.last_good && !source.is_default && !(source.has_data && source.settings)) continue
+    const target = targets.find((each) => each.restore_node === undefined)
+    const body = { node: node ?? (source.restore_node === undefined ? undefined : target?.node_id) }
+    const scan = await session.call('POST /api/backups/{name}/scan', { params: { name: source.name }, body })
+    if ((await followBackup(cli, session, source.name, scan)).state === 'failed') return 1
+  }
+  const ask = async (consequences: readonly string[], stopped = 'The service is'): Promise<void> => {
+    for (const line of consequences) cli.stderr.write(`${plain(line)}\n`)
+    if (!flags.yes) await confirm(cli, `${stopped} stopped meanwhile, and the current data is kept. Continue?`, '--yes')
+  }
+  const request = { name, id, at, into, node, without_isolation: flags.withoutIsolation }
+  const plan = await session.call('POST /api/restores/plan', { body: request }).catch(unlessMissing)
+  if (!plan && at !== undefined)
+    throw new CliError('P2P_CLI_USAGE', 'The coordinator runs an earlier release, which has no --at. Run p2p upgrade')
+  if (!plan) return restoreEach(cli, session, request, ask)
+  await ask(plan.consequences, `${plain(plan.services.join(', '))} ${plan.services.length === 1 ? 'is' : 'are'}`)
+  const started = await session.call('POST /api/restores', { body: { ...request, backups: plan.backups } })
+  return reportOperation(cli, session, started, { output: 'table' })
+}

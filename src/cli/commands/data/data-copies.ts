@@ -1,0 +1,124 @@
+import type { Command } from '@commander-js/extra-typings'
+import { formatBytes } from '../../../base/binary/bytes.ts'
+import { DeployError } from '../../../base/errors.ts'
+import { COPY_CHANGE_MS_MAX, COPY_LIST_MS_MAX, type DataCopy } from '../../../data/contract/data-copies.ts'
+import { confirm } from '../../../client/confirm.ts'
+import type { CliContext } from '../../../client/context.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { relativeTime } from '../../../base/text/relative-time.ts'
+import { show, table } from '../../../client/terminal/show.ts'
+import { plain } from '../../../client/terminal/style.ts'
+import { connect, type Session } from '../../../client/session/connect.ts'
+
+/** The coordinator's own time limit must pass first, because its error says more. */
+const MARGIN_MS = 10_000
+
+/** Adds the parts of `p2p data` that manage unused copies. */
+export function registerCopies(command: Command, wrap: ActionWrapper): void {
+  listCommand(command).action(wrap(listCopies))
+  restoreCommand(command).action(wrap(restoreCopy))
+  deleteCommand(command).action(wrap(deleteCopy))
+}
+
+const listCommand = (command: Command) => withOutput(withConnection(command.argument('[service]')))
+const copyCommand = (command: Command, name: string, description: string) =>
+  withConnection(command.command(name).arguments('<service> <id>').description(description)).option(
+    '-y, --yes',
+    'skip the confirmation prompt',
+  )
+const restoreCommand = (command: Command) =>
+  copyCommand(command, 'restore', 'Run a service on an unused copy of its data, keeping its current data').option(
+    '--from <id>',
+    'node to leave, if the service is on several nodes and the copy is on another',
+  )
+const deleteCommand = (command: Command) => copyCommand(command, 'delete', 'Permanently delete an unused copy')
+
+function copiesOf(session: Session, service: string | undefined) {
+  const query = service === undefined ? {} : { service }
+  return session.call('GET /api/data', { query, timeoutMs: COPY_LIST_MS_MAX + MARGIN_MS })
+}
+
+/** `p2p data [SERVICE]` */
+async function listCopies(
+  cli: CliContext,
+  service: string | undefined,
+  flags: FlagsOf<typeof listCommand>,
+): Promise<void> {
+  const listed = await copiesOf(await connect(cli, flags), service)
+  const expiry = {
+    title: 'EXPIRES',
+    value: ({ expires_ms: expiresMs }: DataCopy) =>
+      expiresMs === undefined ? 'never' : relativeTime(expiresMs, cli.wallMs()),
+  }
+  await show(cli, flags.output, listed, () =>
+    listed.copies.length === 0
+      ? `No unused data${service === undefined ? '' : ` of ${plain(service)}`} was found\n`
+      : table(cli, listed.copies, [
+          { title: 'SERVICE', value: (copy) => copy.service },
+          { title: 'ID', value: (copy) => copy.id },
+          { title: 'NODE', value: (copy) => copy.node_id },
+          { title: 'SIZE', value: sizeText },
+          { title: 'MODIFIED', value: (copy) => relativeTime(copy.modified_ms, cli.wallMs()) },
+          { title: 'KIND', value: (copy) => copy.kind },
+          ...(listed.copies.some((copy) => copy.expires_ms !== undefined) ? [expiry] : []),
+          { title: 'PATH', value: (copy) => copy.path },
+        ]),
+  )
+  for (const { node_id: node, reason } of listed.silent_nodes)
+    cli.stderr.write(`The copies on ${plain(node)} are unknown: ${plain(reason)}\n`)
+}
+
+/** `p2p data restore SERVICE ID` */
+async function restoreCopy(
+  cli: CliContext,
+  service: string,
+  id: string,
+  { from, ...flags }: FlagsOf<typeof restoreCommand>,
+): Promise<void> {
+  const session = await connect(cli, flags)
+  if (!flags.yes) {
+    const copy = await describeCopy(cli, session, service, id)
+    await confirm(cli, `${plain(service)} will restart with ${copy}. Its current data is kept. Continue?`, '--yes')
+  }
+  await session.call('POST /api/data/{service}/{id}/restore', {
+    params: { service, id },
+    body: from === undefined ? {} : { from },
+    timeoutMs: COPY_CHANGE_MS_MAX + MARGIN_MS,
+  })
+  const name = plain(service)
+  cli.stderr.write(
+    `Restored ${plain(id)}. Check the services with: p2p services\nAny data that it used before is kept. See: p2p data ${name}\n`,
+  )
+}
+
+/** `p2p data delete SERVICE ID` */
+async function deleteCopy(
+  cli: CliContext,
+  service: string,
+  id: string,
+  flags: FlagsOf<typeof deleteCommand>,
+): Promise<void> {
+  const session = await connect(cli, flags)
+  if (!flags.yes) await confirm(cli, `Permanently delete ${await describeCopy(cli, session, service, id)}?`, '--yes')
+  await session.call('DELETE /api/data/{service}/{id}', {
+    params: { service, id },
+    timeoutMs: COPY_CHANGE_MS_MAX + MARGIN_MS,
+  })
+  cli.stderr.write(`Deleted ${plain(id)}\n`)
+}
+
+async function describeCopy(cli: CliContext, session: Session, service: string, id: string): Promise<string> {
+  const { copies, silent_nodes: silent } = await copiesOf(session, service)
+  const copy = copies.find((each) => each.id === id)
+  if (copy) {
+    const modified = relativeTime(copy.modified_ms, cli.wallMs())
+    return plain(`the data in ${copy.path} on ${copy.node_id} (${sizeText(copy)}, modified ${modified})`)
+  }
+  const reason = silent.find(({ node_id: node }) => node === id.slice(0, id.lastIndexOf('-')))?.reason
+  const message = reason ?? `${service} has no unused copy ${id}. List the copies with: p2p data ${service}`
+  throw new DeployError('P2P_DEPLOY_REFUSED', message, { service })
+}
+
+function sizeText({ size_bytes: sizeBytes }: DataCopy): string {
+  return sizeBytes === null ? 'unknown size' : formatBytes(sizeBytes)
+}

@@ -1,0 +1,181 @@
+import type { Command } from '@commander-js/extra-typings'
+import { formatBytes } from '../../../base/binary/bytes.ts'
+import { CliError, codeOf, DeployError, messageOf } from '../../../base/errors.ts'
+import { type CommandEvent, type DataDirection, TRANSFER_EXIT } from '../../../deploy/contract/service-command.ts'
+import { confirm } from '../../../client/confirm.ts'
+import type { CliContext, Input } from '../../../client/context.ts'
+import { createArchiveFile, openArchiveFile } from '../../../project-file/service/archive-file.ts'
+import { type ActionWrapper, type FlagsOf, withConnection } from '../../../client/options.ts'
+import { plain } from '../../../client/terminal/style.ts'
+import { connect, type Session } from '../../../client/session/connect.ts'
+import { INTERRUPTED } from '../../../client/session/follow/follow-rollout.ts'
+import { sendInput } from '../services/command-input.ts'
+import { registerCopies } from './data-copies.ts'
+import { registerUpgrade } from './data-upgrade.ts'
+
+/** Idle timeout. The node sends a heartbeat every few seconds. */
+const IDLE_MS_MAX = 60_000
+
+type DataFlags = FlagsOf<typeof exportCommand>
+
+export function register(command: Command, wrap: ActionWrapper): void {
+  exportCommand(command).action(wrap(exportData))
+  importCommand(command).action(wrap(importData))
+  registerCopies(command, wrap)
+  registerUpgrade(command, wrap)
+  command.addHelpText(
+    'after',
+    `
+Without a command, lists the data that is not in use: what a move, an import or a restore
+set aside, and what a service left behind on a node. It stays until you delete it.
+
+The file is a plain tar archive; "-" means standard output or input. An export to a name that
+ends in .gz or .tgz is compressed, and an import accepts gzip. The service starts again even
+if the command is interrupted. A failed import leaves the data in use unchanged.
+
+Examples:
+  p2p data postgres
+  p2p data restore postgres worker-1-3fa9c2d1
+  p2p data export postgres postgres.tar.gz
+  p2p data import postgres postgres.tar.gz
+  tar -c -C ./uploads . | p2p data import wiki - --yes
+`,
+  )
+}
+
+const transferCommand = (command: Command, name: DataDirection, description: string) =>
+  withConnection(command.command(name).arguments('<service> <file>').description(description))
+    .option('--node <id>', 'node to use, if the service has data on several nodes')
+    .option('--volume <name>', "the data directory that holds this volume of the service's project")
+    .option('-y, --yes', 'stop the service without asking')
+
+const exportCommand = (command: Command) =>
+  transferCommand(command, 'export', 'Stop a service, save its data as a tar file and start it again')
+const importCommand = (command: Command) =>
+  transferCommand(command, 'import', "Replace a service's data with the contents of a tar file")
+
+/** `p2p data export SERVICE FILE` */
+async function exportData(cli: CliContext, service: string, path: string, flags: DataFlags): Promise<number> {
+  const session = await connect(cli, flags)
+  const { deployment } = await session.call('GET /api/deployments/{service}', { params: { service } })
+  if (!flags.yes && (!deployment.is_stopped || deployment.volumes))
+    await confirm(
+      cli,
+      `${plain(service)} will be stopped until the export has finished${sharingText(deployment)}. Continue?`,
+      '--yes',
+    )
+  const file = await createArchiveFile(cli, path)
+  try {
+    const code = await transfer(cli, session, { service, direction: 'export', flags, onOutput: file.write })
+    if (code === INTERRUPTED) return code
+    const sizeBytes = await file.finish()
+    cli.stderr.write(
+      `Exported ${formatBytes(sizeBytes)} from ${plain(service)}${path === '-' ? '' : ` to ${plain(path)}`}\n`,
+    )
+    return code
+  } finally {
+    await file.discard()
+  }
+}
+
+/** `p2p data import SERVICE FILE` */
+async function importData(cli: CliContext, service: string, path: string, flags: DataFlags): Promise<number> {
+  const { input, close } = await openArchiveFile(cli, path)
+  try {
+    const session = await connect(cli, flags)
+    const { deployment } = await session.call('GET /api/deployments/{service}', { params: { service } })
+    if (!flags.yes) {
+      const restart = deployment.is_stopped ? '' : ', and the service will be stopped briefly'
+      await confirm(
+        cli,
+        `All data of ${plain(service)} will be replaced${restart}${sharingText(deployment)}. Continue?`,
+        '--yes',
+      )
+    }
+    const code = await transfer(cli, session, { service, direction: 'import', flags, input })
+    const next = deployment.is_stopped ? `. Start it with: p2p start ${plain(service)}` : ''
+    if (code === 0) cli.stderr.write(`Imported the data of ${plain(service)}${next}\n`)
+    return code
+  } finally {
+    close()
+  }
+}
+
+function sharingText({ volumes }: { volumes?: object | undefined }): string {
+  return volumes ? '. This also applies to any service that shares its volumes' : ''
+}
+
+interface TransferRequest {
+  service: string
+  direction: DataDirection
+  flags: DataFlags
+  input?: Input
+  onOutput?: (bytes: Uint8Array) => Promise<void>
+}
+
+/**
+ * Runs a transfer and prints the node's messages.
+ * @returns 0, 1 if the data was transferred but the service is not running, or 130 if interrupted
+ * @throws {CliError} if the transfer failed or its result is unknown
+ */
+async function transfer(cli: CliContext, session: Session, request: TransferRequest): Promise<number> {
+  const { service, direction, flags, input, onOutput } = request
+  const interruption = cli.interruption()
+  const leaving = new AbortController()
+  const unknown =
+    direction === 'import'
+      ? `${service} has either all of its previous data or all of the imported data. Run the import again to be sure`
+      : 'The export is incomplete'
+  let messages = ''
+  let exitCode: number | undefined
+  let inputFailure: unknown
+  const onLine = async (line: string): Promise<void> => {
+    const { run, node, stdout, stderr, exit_code: code } = JSON.parse(line) as CommandEvent
+    if (input && run !== undefined && node !== undefined) {
+      // If sending fails, the node reports why: it has either refused the archive or stopped waiting for it.
+      sendInput({ input, pause: cli.pause }, session, { service, run, node }, leaving.signal).catch(
+        (error: unknown) => {
+          if (!isRunOver(error)) inputFailure = error
+        },
+      )
+    }
+    if (stdout !== undefined) await onOutput?.(Buffer.from(stdout, 'base64'))
+    if (stderr !== undefined) messages += Buffer.from(stderr, 'base64').toString()
+    exitCode = code ?? exitCode
+  }
+  try {
+    await session.call(`POST /api/deployments/{service}/data/${direction}`, {
+      params: { service },
+      body: { node: flags.node, volume: flags.volume },
+      headers: { accept: 'application/x-ndjson, application/json, application/problem+json' },
+      timeoutMs: IDLE_MS_MAX,
+      signal: interruption.signal,
+      onLine,
+    })
+  } catch (error) {
+    if (interruption.signal.aborted) {
+      cli.stderr.write(`Interrupted. ${plain(unknown)}\n`)
+      return INTERRUPTED
+    }
+    if (codeOf(error) !== 'P2P_CLI_UNREACHABLE') throw error
+    messages += messageOf(error)
+  } finally {
+    leaving.abort()
+    interruption.dispose()
+  }
+  const lines = messages.split('\n').filter(Boolean).map(plain)
+  if (exitCode === undefined) {
+    const causes = lines.slice(-1).map((line) => line.replace(/\.$/, ''))
+    throw new CliError('P2P_CLI_UNREACHABLE', [...causes, unknown].join('. '))
+  }
+  if (exitCode === TRANSFER_EXIT.failed) {
+    const cause = inputFailure === undefined ? lines.at(-1) : messageOf(inputFailure)
+    throw new DeployError('P2P_DEPLOY_REFUSED', `Cannot ${direction} the data of ${service}. ${cause}`)
+  }
+  for (const line of lines) cli.stderr.write(`${line}\n`)
+  return exitCode === TRANSFER_EXIT.done ? 0 : 1
+}
+
+function isRunOver(error: unknown): boolean {
+  return codeOf(error) === 'P2P_SERVICE_NOT_FOUND'
+}

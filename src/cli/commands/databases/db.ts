@@ -1,0 +1,215 @@
+import { createReadStream } from 'node:fs'
+import { open } from 'node:fs/promises'
+import { resolve } from 'node:path'
+import type { Command } from '@commander-js/extra-typings'
+import { formatBytes } from '../../../base/binary/bytes.ts'
+import { CliError, messageOf } from '../../../base/errors.ts'
+import { serverOf } from '../../../databases/engines/engines.ts'
+import { INPUT_PART_BYTES_MAX } from '../../../deploy/contract/service-command.ts'
+import { confirm } from '../../../client/confirm.ts'
+import type { CliContext, Input } from '../../../client/context.ts'
+import { createArchiveFile } from '../../../project-file/service/archive-file.ts'
+import { type ActionWrapper, countOption, type FlagsOf, withConnection } from '../../../client/options.ts'
+import { plain } from '../../../client/terminal/style.ts'
+import { connect } from '../../../client/session/connect.ts'
+import { DATABASE_ARGUMENT, findDatabase } from '../../../client/session/find-database.ts'
+import { reportOperation } from '../../../client/session/follow/follow-operation.ts'
+import { attachment, followCommand } from '../services/follow-command.ts'
+import { registerCopies } from './db-copies.ts'
+
+/** The usual port may belong to a server on the user's machine. */
+const LOCAL_PORT_OFFSET = 10_000
+
+export function register(command: Command, wrap: ActionWrapper): void {
+  command.addHelpText(
+    'after',
+    `
+These commands are for services with the key "database" in p2p.yaml.
+
+Examples:
+  p2p db shell shop-db
+  p2p db shell shop-db -- -c 'SELECT count(*) FROM orders'
+  p2p db import shop-db latest.dump
+  p2p db export shop-db shop.sql.gz
+  p2p db rotate shop-db
+  p2p db url shop-db
+  p2p db status shop-db
+  p2p db switchover shop-db --to worker-2
+`,
+  )
+  shellCommand(command).action(wrap(shell))
+  importCommand(command).action(wrap(importDump))
+  exportCommand(command).action(wrap(exportDump))
+  rotateCommand(command).action(wrap(rotate))
+  reindexCommand(command).action(wrap(reindex))
+  urlCommand(command).action(wrap(url))
+  registerCopies(command, wrap)
+}
+
+const shellCommand = (command: Command) =>
+  withConnection(
+    command
+      .command('shell')
+      .argument(...DATABASE_ARGUMENT)
+      .argument('[arguments...]', 'for the client, after --')
+      .description("Open the database's own client, signed in as the apps are"),
+  ).option('--admin', "sign in as the server's admin")
+
+const importCommand = (command: Command) =>
+  withConnection(
+    command
+      .command('import')
+      .argument(...DATABASE_ARGUMENT)
+      .argument('[file]', 'a dump, which may be gzipped, or - for standard input', '-')
+      .description('Replace the contents of the database with a dump, and keep the previous ones'),
+  ).option('-y, --yes', 'replace existing data without asking')
+
+const exportCommand = (command: Command) =>
+  withConnection(
+    command
+      .command('export')
+      .argument(...DATABASE_ARGUMENT)
+      .argument('[file]', 'gzipped if it ends in .gz, or - for standard output', '-')
+      .description('Save the database as plain SQL or as an RDB file, while it runs'),
+  ).option('--database <name>', 'another database of the same server, such as one that an import has kept')
+
+const rotateCommand = (command: Command) =>
+  withConnection(
+    command
+      .command('rotate')
+      .argument(...DATABASE_ARGUMENT)
+      .description('Change the password of the apps, and restart them'),
+  ).option('-y, --yes', 'restart the apps without asking')
+
+const reindexCommand = (command: Command) =>
+  withConnection(
+    command
+      .command('reindex')
+      .argument(...DATABASE_ARGUMENT)
+      .description("Rebuild PostgreSQL's text indexes after its C library or ICU has changed"),
+  )
+
+const urlCommand = (command: Command) =>
+  withConnection(
+    command
+      .command('url')
+      .argument(...DATABASE_ARGUMENT)
+      .description('Print the URL, with its password, to use with p2p forward'),
+  ).addOption(countOption('--port <number>', 'the forwarded port (default: the usual port plus 10000)', 1, 65_535))
+
+/** `p2p db shell NAME` @returns the exit code of the client */
+async function shell(
+  cli: CliContext,
+  name: string,
+  args: string[],
+  flags: FlagsOf<typeof shellCommand>,
+): Promise<number> {
+  const session = await connect(cli, flags)
+  const { service } = await findDatabase(session, name)
+  const terminal = cli.input.isTTY === true && cli.output.isTTY === true
+  const attach = attachment(cli, { terminal, interactive: true })
+  const body = { args, is_admin: flags.admin, attach }
+  return followCommand(cli, session, service, attach, (options) =>
+    session.call('POST /api/databases/{service}/shell', { ...options, params: { service }, body }),
+  )
+}
+
+/** `p2p db import NAME FILE` */
+async function importDump(
+  cli: CliContext,
+  name: string,
+  file: string,
+  flags: FlagsOf<typeof importCommand>,
+): Promise<number> {
+  if (file === '-' && cli.input.isTTY)
+    throw new CliError('P2P_CLI_USAGE', `Name the dump, or pipe it in: p2p db import ${plain(name)} FILE`)
+  const session = await connect(cli, flags)
+  const { service } = await findDatabase(session, name)
+  const params = { service }
+  let replace = flags.yes === true
+  if (!replace && cli.input.isTTY && !(await session.call('GET /api/databases/{service}', { params })).is_empty) {
+    await confirm(cli, `The dump replaces the data of ${plain(service)}. The previous data is kept. Continue?`, '--yes')
+    replace = true
+  }
+  const input = file === '-' ? cli.input : await openDump(cli, file)
+  const reader: CliContext = Object.create(cli, { input: { value: input } })
+  const exitCode = await followCommand(reader, session, service, { input: true }, (options) =>
+    session.call('POST /api/databases/{service}/import', { ...options, params, body: { replace } }),
+  )
+  return exitCode === 0 || exitCode === 130 ? exitCode : 1
+}
+
+/** `p2p db export NAME FILE` */
+async function exportDump(
+  cli: CliContext,
+  name: string,
+  path: string,
+  flags: FlagsOf<typeof exportCommand>,
+): Promise<number> {
+  const session = await connect(cli, flags)
+  const { service } = await findDatabase(session, name)
+  const request = { params: { service }, body: { database: flags.database } }
+  const file = await createArchiveFile(cli, path)
+  try {
+    const exitCode = await followCommand(
+      cli,
+      session,
+      service,
+      undefined,
+      (options) => session.call('POST /api/databases/{service}/export', { ...options, ...request }),
+      file.write,
+    )
+    if (exitCode === 0)
+      cli.stderr.write(
+        `Exported ${formatBytes(await file.finish())} from ${plain(service)}${path === '-' ? '' : ` to ${plain(path)}`}\n`,
+      )
+    return exitCode
+  } finally {
+    await file.discard()
+  }
+}
+
+async function openDump(cli: CliContext, file: string): Promise<Input> {
+  try {
+    const handle = await open(resolve(cli.workingDirectory, file))
+    if (!(await handle.stat()).isDirectory())
+      return createReadStream('', { fd: handle, highWaterMark: INPUT_PART_BYTES_MAX })
+    await handle.close()
+    throw new Error('it is a directory. Make a dump that is one file')
+  } catch (error) {
+    throw new CliError('P2P_CLI_USAGE', `Cannot read ${plain(file)}: ${messageOf(error)}`, {}, { cause: error })
+  }
+}
+
+/** `p2p db rotate NAME` */
+async function rotate(cli: CliContext, name: string, flags: FlagsOf<typeof rotateCommand>): Promise<number> {
+  const session = await connect(cli, flags)
+  const { service } = await findDatabase(session, name)
+  if (!flags.yes && cli.input.isTTY)
+    await confirm(
+      cli,
+      `The apps of ${plain(service)} restart, and other clients need the new password. Continue?`,
+      '--yes',
+    )
+  const started = await session.call('POST /api/databases/{service}/rotate', { params: { service } })
+  return reportOperation(cli, session, started, { output: 'table' })
+}
+
+/** `p2p db reindex NAME` */
+async function reindex(cli: CliContext, name: string, flags: FlagsOf<typeof reindexCommand>): Promise<number> {
+  const session = await connect(cli, flags)
+  const { service } = await findDatabase(session, name)
+  return followCommand(cli, session, service, undefined, (options) =>
+    session.call('POST /api/databases/{service}/reindex', { ...options, params: { service } }),
+  )
+}
+
+/** `p2p db url NAME` */
+async function url(cli: CliContext, name: string, flags: FlagsOf<typeof urlCommand>): Promise<void> {
+  const session = await connect(cli, flags)
+  const { service, database } = await findDatabase(session, name)
+  const port = flags.port ?? serverOf(database.kind).url.port + LOCAL_PORT_OFFSET
+  const found = await session.call('POST /api/databases/{service}/url', { params: { service }, body: { port } })
+  cli.output.write(`${plain(found.url)}\n`)
+  cli.stderr.write(`It works while this runs: p2p forward ${plain(found.target)} --port ${port}\n`)
+}

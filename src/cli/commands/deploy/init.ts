@@ -1,0 +1,115 @@
+import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { dirname, join, relative, resolve } from 'node:path'
+import { type Command, Option } from '@commander-js/extra-typings'
+import { CliError } from '../../../base/errors.ts'
+import { isServiceName, nearServiceName } from '../../../base/services/service-name.ts'
+import { linkPackage } from '../../develop/link-package.ts'
+import { packageRoot } from '../../../client/package-root.ts'
+import type { CliContext } from '../../../client/context.ts'
+import type { ActionWrapper, FlagsOf } from '../../../client/options.ts'
+import { styler } from '../../../client/terminal/style.ts'
+
+const SUFFIX = '.template'
+
+export function register(command: Command, wrap: ActionWrapper): void {
+  initCommand(command).action(wrap(init))
+}
+
+const initCommand = (command: Command) =>
+  command
+    .argument('[name]')
+    .option('--directory <path>', 'directory to create (default: the service name)')
+    .addOption(new Option('--class', 'use a class with decorators instead of a service definition').conflicts('web'))
+    .option('--web', 'include a web page')
+    .addOption(
+      new Option('--from <folder>', 'write a p2p.yaml for the existing application in this folder instead').conflicts([
+        'directory',
+        'class',
+        'web',
+      ]),
+    )
+    .addOption(
+      new Option('--dockerfile', "write the application's generated Dockerfile into its folder, for editing").conflicts(
+        ['directory', 'class', 'web'],
+      ),
+    )
+    .addHelpText(
+      'after',
+      '\nExamples:\n  p2p init shop\n  p2p init shop --web\n  p2p init shop --class --directory services/shop\n  p2p init --from .\n  p2p init --dockerfile\n',
+    )
+
+/** `p2p init NAME`: creates a working service with tests from the templates. */
+async function init(cli: CliContext, name: string | undefined, flags: FlagsOf<typeof initCommand>): Promise<void> {
+  if (name !== undefined && !isServiceName(name)) throw badName(name)
+  if (flags.dockerfile)
+    return (await import('../../../project-file/init/write-dockerfile.ts')).writeDockerfile(
+      cli,
+      flags.from ?? '.',
+      name,
+    )
+  if (flags.from !== undefined)
+    return (await import('../../../project-file/init/write-project-file.ts')).writeProjectFile(cli, flags.from, name)
+  if (name === undefined) {
+    throw new CliError(
+      'P2P_CLI_USAGE',
+      'Missing argument: specify a name for a new service, or --from FOLDER for an existing application',
+    )
+  }
+  const folder = resolve(cli.workingDirectory, flags.directory ?? name)
+  refuseUsed(folder, flags.directory ?? name)
+  const templates = ['service', ...(flags.class ? ['service-class'] : []), ...(flags.web ? ['service-web'] : [])]
+  const files = new Map(templates.flatMap((template) => readTemplate(join(packageRoot(), 'templates', template))))
+  mkdirSync(folder, { recursive: true })
+  for (const [file, text] of files) {
+    mkdirSync(dirname(join(folder, file)), { recursive: true })
+    writeFileSync(join(folder, file), fillTemplate(text, name))
+  }
+  const hasNodeTypes = linkPackage(folder)
+  const style = styler(cli.stderr, cli.environment)
+  const path = relative(cli.workingDirectory, folder) || '.'
+  const shown = /^[\w./:\\-]+$/.test(path) ? path : `"${path}"`
+  cli.stderr.write(`Wrote ${shown}: ${[...files.keys()].sort().join(', ')}
+${hasNodeTypes ? '' : `To get Node.js types in your editor, run this in ${shown}: npm install --save-dev @types/node\n`}Next:
+  ${style('cyan', `p2p test ${shown}`)}      run its tests
+  ${style('cyan', `p2p dev ${shown}`)}       run it locally and reload on every save
+  ${style('cyan', `p2p deploy ${shown}`)}    deploy it to a cluster
+`)
+}
+
+/**
+ * Returns a template's files as pairs of name and content. The template for `.gitignore` is stored without the leading dot, because npm does
+ * not publish files named `.gitignore`.
+ */
+function readTemplate(directory: string): [string, string][] {
+  const files = readdirSync(directory, { recursive: true, encoding: 'utf8' }).filter((path) => path.endsWith(SUFFIX))
+  return files.map((file) => {
+    const name = file.slice(0, -SUFFIX.length)
+    return [name === 'gitignore' ? '.gitignore' : name, readFileSync(join(directory, file), 'utf8')]
+  })
+}
+
+function fillTemplate(text: string, name: string): string {
+  // npm package names must be lower case.
+  return text.replaceAll('{{name}}', name).replaceAll('{{package}}', name.toLowerCase())
+}
+
+/** @throws {CliError} P2P_CLI_USAGE if the target is a file or a non-empty directory */
+function refuseUsed(folder: string, shown: string): void {
+  const found = statSync(folder, { throwIfNoEntry: false })
+  if (found && !found.isDirectory())
+    throw new CliError('P2P_CLI_USAGE', `${shown} is a file; choose another --directory`)
+  if (found && readdirSync(folder).length > 0) {
+    throw new CliError('P2P_CLI_USAGE', `${shown} is not empty; nothing was changed. Choose another --directory`)
+  }
+  const parent = statSync(dirname(folder), { throwIfNoEntry: false })
+  if (parent && !parent.isDirectory()) throw new CliError('P2P_CLI_USAGE', `${dirname(folder)} is not a directory`)
+}
+
+function badName(name: string): CliError {
+  const near = nearServiceName(name)
+  const suggestion = near === undefined ? '' : `. Try ${near}`
+  return new CliError(
+    'P2P_CLI_USAGE',
+    `Invalid service name "${name}": use 1 to 63 letters, digits, "_" or "-", starting with a letter${suggestion}`,
+  )
+}

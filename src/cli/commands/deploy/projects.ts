@@ -1,0 +1,50 @@
+import type { Command } from '@commander-js/extra-typings'
+import type { Project } from '../../../api/types.ts'
+import { commitText, revisionText } from '../../../deploy/contract/source.ts'
+import type { CliContext } from '../../../client/context.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { relativeTime } from '../../../base/text/relative-time.ts'
+import { showRows } from '../../../client/terminal/show.ts'
+import { STATUS_STYLES } from '../../../client/terminal/status-style.ts'
+import { TEXT_WIDTH_MIN } from '../../../client/terminal/table.ts'
+import { allServices, combinedStatus } from '../../../client/session/all-services.ts'
+import { connect } from '../../../client/session/connect.ts'
+
+export function register(command: Command, wrap: ActionWrapper): void {
+  projectsCommand(command).action(wrap(projects))
+}
+
+const projectsCommand = (command: Command) => withOutput(withConnection(command))
+
+/** `p2p projects` */
+async function projects(cli: CliContext, flags: FlagsOf<typeof projectsCommand>): Promise<void> {
+  const session = await connect(cli, flags)
+  const [response, services] = await Promise.all([session.call('GET /api/projects'), allServices(session)])
+  const statusOf = (project: Project): string =>
+    combinedStatus(
+      services.filter(({ service }) => project.services.includes(service)).map(({ status }) => status),
+      project,
+    )
+  await showRows(
+    cli,
+    flags.output,
+    response.projects.map((project) => ({ ...project, status: statusOf(project) })),
+    [
+      { title: 'PROJECT', value: ({ name }) => name },
+      { title: 'STATUS', value: ({ status }) => status, style: ({ status }) => STATUS_STYLES[status] ?? 'dim' },
+      { title: 'SERVICES', value: (project) => project.services.join(', '), widthMin: TEXT_WIDTH_MIN },
+      { title: 'VOLUMES', value: ({ volumes }) => volumes.join(', ') || undefined, isOptional: true },
+      { title: 'HOSTS', value: ({ hosts }) => hosts.join(', ') || undefined, isOptional: true },
+      {
+        title: 'REVISION',
+        value: ({ revision }) => revision && revisionText({ ...revision, source: undefined }).replace('revision ', ''),
+      },
+      { title: 'COMMIT', value: ({ source }) => commitText(source) },
+      {
+        title: 'LAST DEPLOY',
+        value: ({ deploy }) => deploy && `${deploy.state}, ${relativeTime(deploy.at_ms, cli.wallMs())}`,
+      },
+    ],
+    'No projects. Create a p2p.yaml with "p2p init --from .", then run "p2p deploy"',
+  )
+}

@@ -1,0 +1,116 @@
+import { Argument, type Command } from '@commander-js/extra-typings'
+import type { Project } from '../../../api/types.ts'
+import { revisionText } from '../../../deploy/contract/source.ts'
+import { confirm } from '../../../client/confirm.ts'
+import type { CliContext } from '../../../client/context.ts'
+import { confirmPlans } from '../../deploy/confirm-plan.ts'
+import { rollBackEach } from '../../older-coordinators/project-commands.ts'
+import { unlessMissing } from '../../../client/session/unless-missing.ts'
+import { type ActionWrapper, type FlagsOf, wholeNumber, withChange } from '../../../client/options.ts'
+import { changesAnything, planText, remarkLines, rollbackText } from '../../output/plan-text.ts'
+import { offerUndoRelease } from '../../../client/terminal/undo-release.ts'
+import { plain, styler } from '../../../client/terminal/style.ts'
+import { connect, type Session } from '../../../client/session/connect.ts'
+import { PREPARATION_MS_MAX } from '../../../client/session/deployment-path.ts'
+import { forServiceOrProject } from '../../../client/session/find-project.ts'
+import { reportOperation } from '../../../client/session/follow/follow-operation.ts'
+import { reportRollout } from '../../../client/session/follow/report-rollout.ts'
+
+type Flags = FlagsOf<typeof rollbackCommand>
+
+export function register(command: Command, wrap: ActionWrapper): void {
+  rollbackCommand(command).action(wrap(rollback))
+}
+
+const rollbackCommand = (command: Command) =>
+  withChange(command)
+    .argument('<service>')
+    .addArgument(
+      new Argument(
+        '[generation]',
+        `a service's generation or a project's revision, from "p2p history" (default: the last successful one)`,
+      ).argParser(wholeNumber(1, Number.MAX_SAFE_INTEGER)),
+    )
+    .option('--force', "roll back even if a container's volume would be left unused, or a project is being deployed")
+    .option('-y, --yes', 'restore earlier secrets and permissions, and remove later services, without asking')
+    .addHelpText('after', '\nExamples:\n  p2p rollback shop\n  p2p history shop && p2p rollback shop 4\n')
+
+/** `p2p rollback NAME [NUMBER]` */
+async function rollback(cli: CliContext, name: string, chosen: number | undefined, flags: Flags): Promise<number> {
+  const session = await connect(cli, flags)
+  return forServiceOrProject(session, name, {
+    service: () => rollBackService(cli, session, name, chosen, flags),
+    project: (project) => rollBackProject(cli, session, project, chosen, flags),
+  })
+}
+
+async function rollBackService(
+  cli: CliContext,
+  session: Session,
+  service: string,
+  generation: number | undefined,
+  flags: Flags,
+): Promise<number> {
+  const { force } = flags
+  const params = { service }
+  const query = { ...(generation && { generation: String(generation) }), ...(force && { force: 'true' as const }) }
+  // Coordinators before 3.1.0 have no preview.
+  const preview = await session.call('GET /api/deployments/{service}/rollback', { params, query }).catch(unlessMissing)
+  cli.stderr.write(preview ? rollbackText(preview, styler(cli.stderr, cli.environment)) : NO_PREVIEW)
+  if (preview?.refusals.length === 0 && preview.restored.length > 0) await ask(cli, flags)
+  // A refused rollback is sent too, so that the coordinator audits the attempt and words the error.
+  const body = { generation, force, fingerprint: preview?.fingerprint }
+  return reportRollout(
+    cli,
+    session,
+    await session.call('POST /api/deployments/{service}/rollback', { params, body }),
+    flags,
+  )
+}
+
+async function rollBackProject(
+  cli: CliContext,
+  session: Session,
+  project: Project,
+  chosen: number | undefined,
+  flags: Flags,
+): Promise<number> {
+  const { force } = flags
+  const request = { params: { project: project.name }, timeoutMs: PREPARATION_MS_MAX }
+  const query = { ...(chosen && { revision: String(chosen) }), ...(force && { force: 'true' as const }) }
+  const preview = await session.call('GET /api/projects/{project}/rollback', { ...request, query }).catch(unlessMissing)
+  const rollBack = (service: string, generation: number) => rollBackService(cli, session, service, generation, flags)
+  if (!preview) return rollBackEach(cli, session, project, { revision: chosen, force, rollBack })
+  const { revision, plan, prunes } = preview
+  const { restored = [], unlisted, services } = plan
+  if ([plan, ...services].every(({ refusals }) => refusals.length === 0)) {
+    const style = styler(cli.stderr, cli.environment)
+    const later = unlisted.map((service) =>
+      prunes
+        ? `${service} will be removed, because revision ${revision.number} does not have it; its data stays`
+        : `${service} stays, although revision ${revision.number} does not have it: only an admin or a token of the project may remove it`,
+    )
+    const remarks = remarkLines(
+      { ...plan, incompatible: [], warnings: [...plan.warnings, ...later, ...restored] },
+      style,
+    )
+    cli.stderr.write(`Roll back ${plain(`${project.name} to ${revisionText(revision)}`)}\n`)
+    for (const each of services.filter(changesAnything)) cli.stderr.write(planText(each, style))
+    for (const line of remarks) cli.stderr.write(`${line}\n`)
+    offerUndoRelease(cli, preview.withdrawn_release)
+    await confirmPlans(cli, session, services, flags)
+    if (restored.length > 0 || (prunes && unlisted.length > 0)) await ask(cli, flags)
+  }
+  const body = { revision: revision.number, force }
+  const { operation } = await session.call('POST /api/projects/{project}/rollback', { ...request, body })
+  if (operation) return reportOperation(cli, session, operation, flags)
+  cli.stderr.write(`${plain(project.name)} already runs revision ${revision.number}\n`)
+  return 0
+}
+
+async function ask(cli: CliContext, { yes }: Flags): Promise<void> {
+  if (cli.input.isTTY && !yes) await confirm(cli, 'Roll back anyway?', '--yes')
+}
+
+const NO_PREVIEW =
+  'warning: the coordinator cannot preview a rollback, which may restore earlier secrets and permissions. Check the result with p2p history\n'

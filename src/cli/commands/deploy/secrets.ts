@@ -1,0 +1,109 @@
+import { type Command, Option } from '@commander-js/extra-typings'
+import { CliError } from '../../../base/errors.ts'
+import { isMaskable, MASKED_CHARACTERS_MIN } from '../../../base/secrets/secret-forms.ts'
+import { confirm } from '../../../client/confirm.ts'
+import type { CliContext } from '../../../client/context.ts'
+import { type ActionWrapper, type FlagsOf, wholeNumber, withConnection, withOutput } from '../../../client/options.ts'
+import { actorName } from '../../../client/terminal/actor-name.ts'
+import { relativeTime } from '../../../base/text/relative-time.ts'
+import { showRows } from '../../../client/terminal/show.ts'
+import { plain } from '../../../client/terminal/style.ts'
+import { askSecret } from '../../../client/prompt.ts'
+import { readSecretFrom } from '../../../client/read-secret.ts'
+import { connect } from '../../../client/session/connect.ts'
+import { registerImport } from './secrets-import.ts'
+
+export function register(command: Command, wrap: ActionWrapper): void {
+  listSecretsCommand(command).action(wrap(listSecrets))
+  setSecretCommand(command).action(wrap(setSecret))
+  registerImport(command, wrap)
+  deleteSecretCommand(command).action(wrap(deleteSecret))
+  command.addHelpText(
+    'after',
+    `
+Values are never passed as arguments, which other users can see in the process list.
+
+Examples:
+  p2p secrets set shop/db                        prompt for the value
+  p2p secrets set shop/tls-key < key.pem
+  p2p secrets import shop .env                   store shop/NAME for each line
+  p2p deploy ./shop --secret db_password=shop/db
+`,
+  )
+}
+
+const listSecretsCommand = (command: Command) =>
+  withOutput(
+    withConnection(
+      command.command('list').description('List secrets and the services that use them (never shows values)'),
+    ),
+  )
+
+/** `p2p secrets list` */
+async function listSecrets(cli: CliContext, flags: FlagsOf<typeof listSecretsCommand>): Promise<void> {
+  const session = await connect(cli, flags)
+  const { secrets } = await session.call('GET /api/secrets')
+  await showRows(
+    cli,
+    flags.output,
+    secrets,
+    [
+      { title: 'SECRET', value: (secret) => secret.name },
+      { title: 'VERSION', value: (secret) => secret.version, align: 'right' },
+      { title: 'UPDATED', value: (secret) => relativeTime(secret.updated_at_ms, cli.wallMs()) },
+      { title: 'BY', value: (secret) => actorName(secret.by) },
+      { title: 'USED BY', value: (secret) => secret.used_by.join(', ') || undefined },
+    ],
+    'No secrets. Create one with "p2p secrets set NAME"',
+  )
+}
+
+const setSecretCommand = (command: Command) =>
+  withConnection(
+    command.command('set <name>').description('Create or update a secret from a prompt or stdin'),
+  ).addOption(
+    new Option('--value-fd <descriptor>', 'read the value from this open file descriptor').argParser(
+      wholeNumber(0, 1_023),
+    ),
+  )
+
+/** `p2p secrets set NAME`: the value comes from a prompt, the standard input or a file descriptor, never from an argument. */
+async function setSecret(cli: CliContext, name: string, flags: FlagsOf<typeof setSecretCommand>): Promise<void> {
+  const session = await connect(cli, flags)
+  const value = await valueOf(cli, flags.valueFd)
+  const secret = await session.call('PUT /api/secrets/{name}', { params: { name }, body: { value } })
+  if (!isMaskable(value)) {
+    cli.stderr.write(
+      `Warning: the value is shorter than ${MASKED_CHARACTERS_MIN} characters, so it is not masked in logs and errors\n`,
+    )
+  }
+  for (const warning of secret.warnings ?? []) cli.stderr.write(`Warning: ${plain(warning)}\n`)
+  const users = secret.used_by.map(plain).join(', ')
+  const more = users === '' || secret.is_unchanged ? '' : `; rolling out to ${users}`
+  cli.stderr.write(
+    `${secret.is_unchanged ? 'Unchanged' : 'Set'}: ${plain(secret.name)}, version ${secret.version}${more}\n`,
+  )
+}
+
+const deleteSecretCommand = (command: Command) =>
+  withConnection(command.command('delete <name>').description('Delete a secret that no service uses')).option(
+    '-y, --yes',
+    'skip the confirmation prompt',
+  )
+
+/** `p2p secrets delete NAME` */
+async function deleteSecret(cli: CliContext, name: string, flags: FlagsOf<typeof deleteSecretCommand>): Promise<void> {
+  if (!flags.yes) await confirm(cli, `Secret ${name} will be permanently deleted. Continue?`, '--yes')
+  const session = await connect(cli, flags)
+  await session.call('DELETE /api/secrets/{name}', { params: { name } })
+  cli.stderr.write(`Deleted: ${plain(name)}\n`)
+}
+
+async function valueOf(cli: CliContext, descriptor: number | undefined): Promise<string> {
+  const value =
+    descriptor === undefined && cli.input.isTTY
+      ? await askSecret(cli, 'Secret value')
+      : await readSecretFrom(cli, descriptor, '--value-fd')
+  if (value === '') throw new CliError('P2P_CLI_USAGE', 'The value is empty; nothing was changed')
+  return value
+}

@@ -1,0 +1,3 @@
+import { registerControl } from '../../deploy/control-command.ts'
+
+export const register = registerControl('start')

@@ -1,0 +1,24 @@
+import type { Command } from '@commander-js/extra-typings'
+import type { CliContext } from '../../../client/context.ts'
+import { runLocalCluster } from '../../local/local-cluster.ts'
+import { LOCAL_DIRECTORY } from '../../local/screen.ts'
+import type { ActionWrapper, FlagsOf } from '../../../client/options.ts'
+
+export function register(command: Command, wrap: ActionWrapper): void {
+  localCommand(command).action(wrap(local))
+}
+
+const localCommand = (command: Command) =>
+  command
+    .description('Run a test cluster (a coordinator and two workers) on this machine; same as npm start')
+    .option('--directory <path>', "directory for the nodes' state", LOCAL_DIRECTORY)
+    .option('--workers <count>', 'number of workers, 1 to 8', '2')
+    .addHelpText(
+      'after',
+      '\nThe nodes listen only on 127.0.0.1, on the first free ports from 8001.\nCtrl-C stops all nodes. They keep their identities for the next start.\n',
+    )
+
+/** `p2p local`: runs a test cluster on this machine. Also used by `npm start`. */
+function local(_cli: CliContext, { directory, workers }: FlagsOf<typeof localCommand>): Promise<number> {
+  return runLocalCluster({ directory, workers: Number(workers) })
+}

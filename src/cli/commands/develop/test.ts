@@ -1,0 +1,81 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { resolve } from 'node:path'
+import type { Command } from '@commander-js/extra-typings'
+import { requireFolder } from '../../../project-file/service/service-folder.ts'
+import { linkPackage } from '../../develop/link-package.ts'
+import type { CliContext } from '../../../client/context.ts'
+import { type ActionWrapper, type FlagsOf, inspectOption } from '../../../client/options.ts'
+
+/** Exit code used when the test runner is killed by a signal. */
+const KILLED_BY_SIGNAL = 1
+
+const INSPECT_PORT = 9_229
+
+/**
+ * The default test file patterns of Node.js, extended to TypeScript files. Early versions of the test runner do not find TypeScript tests by
+ * themselves.
+ */
+const TEST_FILES = ['*.test', '*-test', '*_test', 'test-*', 'test', 'test/**/*'].map((name) => `**/${name}.?(c|m)[jt]s`)
+
+export function register(command: Command, wrap: ActionWrapper): void {
+  testCommand(command).action(wrap(test))
+}
+
+const testCommand = (command: Command) =>
+  command
+    .argument('[directory]')
+    .option('-w, --watch', 'rerun the tests on every save, until Ctrl-C')
+    .addOption(inspectOption('wait for a debugger to attach (default port: 9229)'))
+    .addHelpText('after', '\nExamples:\n  p2p test\n  p2p test ./shop --watch\n')
+
+/** `p2p test [DIR]`: runs a service's tests with the Node.js test runner. @returns the runner's exit code */
+async function test(
+  cli: CliContext,
+  directory: string | undefined,
+  flags: FlagsOf<typeof testCommand>,
+): Promise<number> {
+  const shown = directory ?? '.'
+  requireFolder(cli, shown)
+  const folder = resolve(cli.workingDirectory, shown)
+  linkPackage(folder)
+  // Remove this variable. Otherwise, the new test runner would behave as if it were a test file started by another runner.
+  const { NODE_TEST_CONTEXT: _inherited, ...env } = cli.environment
+  const args = [
+    // In a clone that has not been built, `p2p` runs from source, so the tests must import p2p-core from source too.
+    ...process.execArgv.filter((argument) => argument === '--conditions=source'),
+    '--import',
+    'p2p-core/decorators',
+    '--test',
+    ...(flags.inspect ? inspectorArgs(flags.inspect === true ? INSPECT_PORT : flags.inspect) : []),
+    ...(flags.watch === true ? ['--watch'] : []),
+    ...TEST_FILES,
+  ]
+  const child = spawn(process.execPath, args, { cwd: folder, env, stdio: 'inherit' })
+  // The test runner receives Ctrl-C too, so wait for the runner to exit before this process does.
+  const interruption = cli.interruption()
+  try {
+    const [code] = (await once(child, 'exit')) as [number | null]
+    return code ?? KILLED_BY_SIGNAL
+  } finally {
+    interruption.dispose()
+  }
+}
+
+/** Source code that the debugger shows when it first pauses. At that point the test files are loaded, so the user can set breakpoints. */
+const PAUSE = `import { beforeEach } from 'node:test'
+
+let isPaused = false
+beforeEach(() => {
+  if (isPaused) return
+  isPaused = true
+  // All tests are loaded. Set your breakpoints, then continue.
+  debugger
+})
+`
+
+/** Runs all tests in one process that waits for the debugger and pauses before the first test. */
+function inspectorArgs(port: number): string[] {
+  const pause = `data:text/javascript,${encodeURIComponent(PAUSE)}`
+  return [`--inspect-wait=127.0.0.1:${port}`, '--test-isolation=none', '--import', pause]
+}

@@ -1,0 +1,282 @@
+import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-typings'
+import type { Host } from '../../../api/types.ts'
+import { CliError } from '../../../base/errors.ts'
+import { HOST_PROBLEMS } from '../../../base/net/host-problems.ts'
+import { durationOf } from '../../../project-file/service/deploy-flags.ts'
+import { loginBody, loginOption } from '../../../project-file/service/host-login.ts'
+import type { CliContext } from '../../../client/context.ts'
+import {
+  type ActionWrapper,
+  byteCount,
+  collectList,
+  type FlagsOf,
+  wholeNumber,
+  withConnection,
+  withOutput,
+} from '../../../client/options.ts'
+import { actorName } from '../../../client/terminal/actor-name.ts'
+import { relativeTime } from '../../../base/text/relative-time.ts'
+import { showRows } from '../../../client/terminal/show.ts'
+import { plain } from '../../../client/terminal/style.ts'
+import { askNewSecret } from '../../../client/prompt.ts'
+import { readSecretFrom } from '../../../client/read-secret.ts'
+import { readTextFile } from '../../../client/read-text-file.ts'
+import { connect } from '../../../client/session/connect.ts'
+import { hostAdvice } from '../../../client/session/host-advice.ts'
+import { gatewayWarnings, hostCoverage, reportGateways } from '../../../client/session/host-coverage.ts'
+import { register as registerCheck } from './check-hosts.ts'
+
+/** Parses `--max-body`. "No limit" is returned as the string "any" rather than null, because Commander would turn null into an empty string. */
+function bodyLimit(text: string): number | 'any' {
+  return text === 'any' ? text : byteCount(text)
+}
+
+function collectHeader(text: string, earlier: string[] | false | undefined): string[] {
+  if (text.indexOf(':') > 0) return collectList(text, earlier)
+  throw new InvalidArgumentError("Expected NAME: VALUE, such as 'X-Frame-Options: DENY'.")
+}
+
+export function register(command: Command, wrap: ActionWrapper): void {
+  listHostsCommand(command).action(wrap(listHosts))
+  setHostCommand(command).action(wrap(setHost))
+  registerCheck(command, wrap)
+  pauseHostCommand(command).action(wrap(pauseHost))
+  resumeHostCommand(command).action(wrap(resumeHost))
+  removeHostCommand(command).action(wrap(removeHost))
+}
+
+const listHostsCommand = (command: Command) => withOutput(withConnection(command))
+
+/** `p2p hosts` */
+async function listHosts(cli: CliContext, flags: FlagsOf<typeof listHostsCommand>): Promise<void> {
+  const session = await connect(cli, flags)
+  const { hosts } = await session.call('GET /api/hosts')
+  await showRows(
+    cli,
+    flags.output,
+    hosts,
+    [
+      { title: 'HOST', value: (each) => each.host },
+      { title: 'TARGET', value: (each) => each.service ?? each.redirect },
+      { title: 'STATE', value: stateText },
+      { title: 'REQUESTS/S', value: (each) => each.requests_per_s, align: 'right' },
+      { title: 'FAILED', value: (each) => percentText(each.error_ratio), align: 'right' },
+      { title: 'P99', value: (each) => latencyText(each.p99_ms), align: 'right' },
+      { title: 'SETTINGS', value: settingsText },
+      { title: 'HTTPS', value: (each) => certificateText(each, cli.wallMs()) },
+      { title: 'UPDATED', value: (each) => relativeTime(each.set_at_ms, cli.wallMs()) },
+      { title: 'BY', value: (each) => actorName(each.by) },
+    ],
+    'No hosts. Add one with "p2p hosts set NAME --service SERVICE"',
+  )
+  if (flags.output !== 'table') return
+  for (const line of gatewayWarnings(await session.call('GET /api/gateways'))) cli.stderr.write(`${line}\n`)
+  const [first] = hosts.filter(({ trouble }) => trouble !== undefined)
+  if (first) cli.stderr.write(`To see the cause and a fix, run: p2p why ${plain(first.host)}\n`)
+}
+
+function stateText({ state, trouble }: Host): string | undefined {
+  if (trouble) return HOST_PROBLEMS[trouble.what]
+  return state === 'well' ? 'healthy' : state
+}
+
+function latencyText(ms: number | null | undefined): string | undefined {
+  return typeof ms === 'number' ? `${Math.round(ms)} ms` : undefined
+}
+
+function percentText(ratio: number | undefined): string | undefined {
+  return ratio === undefined ? undefined : `${Math.round(ratio * 1_000) / 10} %`
+}
+
+function settingsText(host: Host): string | undefined {
+  const { login, is_paused: isPaused, has_password: hasPassword, timeout_ms: timeoutMs } = host
+  const { body_bytes_max: bodyBytesMax } = host
+  const all = [
+    login !== undefined && `login: ${login}`,
+    isPaused && 'paused',
+    hasPassword && 'password',
+    timeoutMs !== undefined && `timeout: ${timeoutMs / 1_000} s`,
+    bodyBytesMax !== undefined && `max body: ${bodyBytesMax / 1e6} MB`,
+    host.allow && `allow: ${host.allow.join(' ')}`,
+    host.port !== undefined && `port: ${host.port}`,
+    host.strip_prefix && 'strip prefix',
+    host.sticky && 'sticky',
+    host.compress && 'compress',
+    host.grpc && 'gRPC',
+    host.headers && `headers: ${host.headers.map(({ name }) => name).join(' ')}`,
+    ...(host.inherits ?? []).map(({ rule, from }) => `${rule} from ${from}`),
+  ]
+  return all.filter((each) => typeof each === 'string').join(', ') || undefined
+}
+
+/**
+ * Summarises the host's certificate. Shows a problem if there is one; otherwise shows "cluster CA" or, for a public certificate, the expiry
+ * time.
+ */
+function certificateText({ certificate }: Host, nowMs: number): string | undefined {
+  if (!certificate) return undefined
+  const { is_public: isPublic, ends_at_ms: endsMs, problem } = certificate
+  if (problem !== undefined) return problem
+  if (!isPublic) return 'cluster CA'
+  return endsMs === undefined ? undefined : `expires ${relativeTime(endsMs, nowMs)}`
+}
+
+const setHostCommand = (command: Command) =>
+  withConnection(command.command('set <host>').description('Route a hostname to a service, or redirect it to a URL'))
+    .option('--service <name>', 'service to route requests to')
+    .option('--redirect <url>', 'redirect clients to this URL instead')
+    .addOption(loginOption())
+    .option('--timeout <duration>', 'maximum wait for the first response byte, up to 1h ("default" for 1m)')
+    .addOption(
+      new Option('--max-body <size>', 'maximum request body size, such as 100MB ("any" for no limit)').argParser(
+        bodyLimit,
+      ),
+    )
+    .option('--password', 'require a password (prompted for, or read from stdin)')
+    .option('--no-password', 'remove the password')
+    .addOption(
+      new Option('--password-fd <descriptor>', 'read the password from this open file descriptor').argParser(
+        wholeNumber(0, 1_023),
+      ),
+    )
+    .option(
+      '--allow <range>',
+      'only accept clients from this address or CIDR range (repeatable; replaces the list)',
+      collectList,
+    )
+    .option('--no-allow', 'accept clients from any address')
+    .option(
+      '--header <header>',
+      "set a response header, as 'Name: value' (repeatable; replaces the list)",
+      collectHeader,
+    )
+    .option('--no-header', 'remove all custom response headers')
+    .option('--port <name>', "route to this named port from the service's manifest")
+    .option('--no-port', "route to the service's web port")
+    .option('--strip-prefix', "remove the host's path prefix before forwarding requests")
+    .option('--no-strip-prefix', 'forward the full path')
+    .option('--sticky', 'keep each client on one instance')
+    .option('--no-sticky', 'load-balance every request')
+    .option('--compress', 'compress responses')
+    .option('--no-compress', 'do not compress responses')
+    .option('--grpc', 'connect to the service over HTTP/2, as gRPC requires')
+    .option('--no-grpc', 'connect to the service over HTTP/1.1')
+    .addHelpText(
+      'after',
+      '\nExamples:\n  p2p hosts set shop.example --service shop\n  p2p hosts set www.shop.example --redirect https://shop.example\n  p2p hosts set shop.example --timeout 5m --max-body 1GB\n  p2p hosts set grafana.example --login viewer\n  p2p hosts set shop.example/api --service api --strip-prefix --allow 10.0.0.0/8\n',
+    )
+
+/** `p2p hosts set HOST` */
+async function setHost(cli: CliContext, name: string, flags: FlagsOf<typeof setHostCommand>): Promise<void> {
+  const { service, redirect, timeout, maxBody, allow, header, port } = flags
+  const changes = {
+    service,
+    redirect,
+    ...loginBody(flags.login),
+    timeout_ms: timeoutOf(timeout),
+    body_bytes_max: maxBody === 'any' ? null : maxBody,
+    allow: allow === false ? null : allow,
+    headers: header === false ? null : header?.map(parseHeader),
+    port: port === false ? null : port,
+    strip_prefix: flags.stripPrefix,
+    sticky: flags.sticky,
+    compress: flags.compress,
+    grpc: flags.grpc,
+  }
+  if (flags.password === false && flags.passwordFd !== undefined) {
+    throw new CliError('P2P_CLI_USAGE', '--no-password and --password-fd cannot be used together')
+  }
+  const isPasswordSet = flags.password !== undefined || flags.passwordFd !== undefined
+  const isNothingSet = Object.values(changes).every((each) => each === undefined) && !isPasswordSet
+  if (isNothingSet || (service !== undefined && redirect !== undefined)) {
+    throw new CliError('P2P_CLI_USAGE', 'Specify either --service NAME or --redirect URL')
+  }
+  const session = await connect(cli, flags)
+  const password = isPasswordSet ? await passwordOf(cli, flags) : undefined
+  const body = { host: name, move: true, ...changes, password }
+  const set = await session.call('PUT /api/hosts', { body })
+  const coverage = await hostCoverage(session, set)
+  cli.stderr.write((await hostAdvice(cli, session, [set])) + coverage)
+}
+
+/** Parses `--timeout`. @returns null if the timeout is to be reset to its default */
+function timeoutOf(text: string | undefined): number | null | undefined {
+  if (text === 'default') return null
+  const timeoutMs = durationOf('--timeout', text)
+  if (timeoutMs === undefined || (timeoutMs >= 1_000 && timeoutMs <= 3_600_000)) return timeoutMs
+  throw new CliError('P2P_CLI_USAGE', `--timeout ${text} is out of range: use 1s to 1h, or "default" for 1m`)
+}
+
+function parseHeader(text: string): { name: string; value: string } {
+  const colonAt = text.indexOf(':')
+  return { name: text.slice(0, colonAt), value: text.slice(colonAt + 1).trim() }
+}
+
+/** @returns null to remove the password */
+async function passwordOf(
+  cli: CliContext,
+  { password, passwordFd }: { password?: boolean; passwordFd?: number },
+): Promise<string | null> {
+  if (password === false) return null
+  const isTyped = passwordFd === undefined && cli.input.isTTY
+  const provided = isTyped
+    ? await askNewSecret(cli, 'Site password')
+    : await readSecretFrom(cli, passwordFd, '--password-fd')
+  if (provided === '') throw new CliError('P2P_CLI_USAGE', 'The password is empty; nothing was changed')
+  return provided
+}
+
+const pauseHostCommand = (command: Command) =>
+  withConnection(command.command('pause <host>').description('Serve a maintenance page (503) for a host')).option(
+    '--page <file>',
+    'custom maintenance page (a single HTML file)',
+  )
+
+/** `p2p hosts pause HOST` */
+async function pauseHost(
+  cli: CliContext,
+  name: string,
+  { page: file, ...flags }: FlagsOf<typeof pauseHostCommand>,
+): Promise<void> {
+  const page = file === undefined ? undefined : await readTextFile(cli, file)
+  const session = await connect(cli, flags)
+  const set = await session.call('PUT /api/hosts', { body: { host: name, pause: { page } } })
+  cli.stderr.write(`${plain(name)} now serves a maintenance page. To resume: p2p hosts resume ${plain(name)}\n`)
+  cli.stderr.write(await hostCoverage(session, set))
+  await reportGateways(cli, session)
+}
+
+const resumeHostCommand = (command: Command) =>
+  withConnection(command.command('resume <host>').description('Resume a paused host'))
+
+/** `p2p hosts resume HOST` */
+async function resumeHost(cli: CliContext, name: string, flags: FlagsOf<typeof resumeHostCommand>): Promise<void> {
+  const session = await connect(cli, flags)
+  const set = await session.call('PUT /api/hosts', { body: { host: name, pause: null } })
+  const from = set.inherits?.find(({ rule }) => rule === 'pause')?.from
+  cli.stderr.write(
+    from === undefined
+      ? `Resumed ${plain(name)}\n`
+      : `${plain(name)} stays paused because ${plain(from)} is paused. To resume: p2p hosts resume ${plain(from)}\n`,
+  )
+  await reportGateways(cli, session)
+}
+
+const removeHostCommand = (command: Command) =>
+  withConnection(command.command('remove <host>').description('Remove a host'))
+
+/** `p2p hosts remove HOST` */
+async function removeHost(cli: CliContext, name: string, flags: FlagsOf<typeof removeHostCommand>): Promise<void> {
+  const session = await connect(cli, flags)
+  const before = await session.call('GET /api/hosts')
+  await session.call('DELETE /api/hosts/{host}', { params: { host: name } })
+  cli.stderr.write(`Removed host ${plain(name)}\n`)
+  const { hosts } = await session.call('GET /api/hosts')
+  const remaining = new Set(hosts.map((each) => each.host))
+  for (const { host: below, inherits = [] } of before.hosts) {
+    const lost = inherits.filter(({ from }) => !remaining.has(from)).map(({ rule }) => rule)
+    if (lost.length > 0)
+      cli.stderr.write(`Warning: ${plain(below)} no longer inherits the removed host's rules (${lost.join(', ')})\n`)
+  }
+  await reportGateways(cli, session)
+}

@@ -1,0 +1,142 @@
+import { userInfo } from 'node:os'
+import { resolve } from 'node:path'
+import type { Command } from '@commander-js/extra-typings'
+import { ConfigError } from '../../../base/errors.ts'
+import { ENVIRONMENT_VARIABLES, loadConfig, type NodeConfig, secretsFrom } from '../../../config/index.ts'
+import { checkBackup, checkRestic } from '../../../machines/client/doctor/backup-check.ts'
+import { checkEtcd } from '../../../machines/client/doctor/etcd-check.ts'
+import { checkCompose, checkEngine } from '../../../machines/client/doctor/engine-check.ts'
+import { checkSecrets, checkServices, checkStateDirectory } from '../../../machines/client/doctor/file-checks.ts'
+import { type Finding, ok, problem, warning } from '../../../machines/client/doctor/finding.ts'
+import { checkFirewall } from '../../../machines/client/doctor/firewall-check.ts'
+import { checkLogin } from '../../../machines/client/doctor/login-check.ts'
+import { checkConfinement, checkEnvironment, checkNodeVersion } from '../../../machines/client/doctor/machine-checks.ts'
+import { checkCoordinators, checkPorts } from '../../../machines/client/doctor/network-checks.ts'
+import { checkOidc } from '../../../machines/client/doctor/oidc-check.ts'
+import { checkRedis } from '../../../machines/client/doctor/redis-check.ts'
+import { type NodeTools, nodeTools } from '../../../machines/client/doctor/node-tools.ts'
+import { checkSandboxes } from '../../../machines/client/doctor/sandbox-check.ts'
+import { checkService, checkServiceUser } from '../../../machines/client/doctor/service-checks.ts'
+import { checkStart } from '../../../machines/client/doctor/start-checks.ts'
+import type { CliContext } from '../../../client/context.ts'
+import { installedService } from '../../../machines/client/system-service/machine-manager.ts'
+import { type ActionWrapper, type FlagsOf, withOutput } from '../../../client/options.ts'
+import { show } from '../../../client/terminal/show.ts'
+import { type Format, styler } from '../../../client/terminal/style.ts'
+import type { ServiceState } from '../../../machines/client/system-service/service-manager.ts'
+
+export function register(command: Command, wrap: ActionWrapper): void {
+  doctorCommand(command).action(wrap(doctor))
+}
+
+const doctorCommand = (command: Command) => withOutput(command).option('--config <file>', 'node config file to check')
+
+/** `p2p doctor`. @returns 1 if any check finds a problem */
+async function doctor(cli: CliContext, flags: FlagsOf<typeof doctorCommand>): Promise<number> {
+  const service = installedService(cli)
+  // The Debian package installs a unit that stays inactive until it is configured.
+  const isInUse = service && (service.state.isEnabled || service.state.state !== 'inactive')
+  const file = flags.config ?? (isInUse ? service.state.configurationFile : undefined)
+  const tools = await nodeTools(isInUse ? service.state : undefined)
+  const findings = [
+    checkNodeVersion(process.versions.node),
+    checkEnvironment(cli.environment, ENVIRONMENT_VARIABLES),
+    ...(service ? [checkService(service.manager, service.state)] : []),
+    ...(file === undefined ? [] : await checkConfiguration(cli, file, service?.state, tools)),
+    ...checkConfinement(cli.platform, tools),
+    ...(await checkCompose(cli)),
+    ...(await checkLogin(cli)),
+  ]
+  await show(cli, flags.output, findings, () => report(cli, findings))
+  const problems = findings.filter((finding) => finding.result === 'problem').length
+  if (file === undefined) cli.stderr.write("To check a node's configuration too: p2p doctor --config FILE\n")
+  return problems === 0 ? 0 : 1
+}
+
+async function checkConfiguration(
+  cli: CliContext,
+  file: string,
+  service: ServiceState | undefined,
+  tools: NodeTools,
+): Promise<Finding[]> {
+  let config: NodeConfig
+  try {
+    config = loadConfig({ file, environment: cli.environment, workingDirectory: cli.workingDirectory })
+  } catch (error) {
+    if (error instanceof ConfigError)
+      return [problem('Configuration', error.message, 'correct the file; "p2p config keys" lists the valid keys')]
+    throw error
+  }
+  const [{ role = config.role, findings }, ...checked] = await Promise.all([
+    checkLocalState(
+      cli,
+      config,
+      service?.configurationFile === resolve(cli.workingDirectory, file) ? service : undefined,
+    ),
+    checkCoordinators(config, () => cli.wallMs()),
+    checkRedis(config.redisUrl),
+    checkContainers(config, tools),
+    checkOidc(config.oidc),
+  ])
+  return [ok('Configuration', `${file}: ${role} ${config.nodeId}`), ...findings, ...checked.flat()]
+}
+
+async function checkContainers(
+  { containerEngineSocket: socket, stateDirectory }: NodeConfig,
+  tools: NodeTools,
+): Promise<Finding[]> {
+  const findings = await checkEngine(socket, stateDirectory, tools)
+  // The first finding says whether the engine responds.
+  return socket !== undefined && findings[0]?.result === 'ok' ? [...findings, await checkFirewall(socket)] : findings
+}
+
+/**
+ * Checks the node's files and ports, and reads the role that `p2p coordinators` may have given it.
+ * @param service the system service, if it uses this configuration
+ */
+async function checkLocalState(
+  cli: CliContext,
+  config: NodeConfig,
+  service: ServiceState | undefined,
+): Promise<{ role?: NodeConfig['role'] | undefined; findings: Finding[] }> {
+  const { user, configurationFile: file } = service ?? {}
+  const isOtherUser = user !== undefined && file !== undefined && user !== userInfo().username
+  if (isOtherUser && process.getuid?.() !== 0) {
+    const detail = `not checked: they belong to user ${user}`
+    return { findings: [warning('Files and ports', detail, `sudo p2p doctor --config ${file}`)] }
+  }
+  const { probeStart } = await import('../../../node/index.ts')
+  const probe = await probeStart(config, secretsFrom(cli.environment))
+  const findings = [
+    ...(await checkStateDirectory(config)),
+    ...(isOtherUser ? [checkServiceUser(config, file, user)] : []),
+    ...(await checkSecrets(config, cli.platform)),
+    ...checkStart(config, probe, cli.wallMs()),
+    ...(await checkBackup(config)),
+    await checkRestic(),
+    ...(await checkEtcd(config, probe)),
+    ...(await checkServices(config)),
+    ...(await checkSandboxes(config)),
+    ...(await checkPorts(config, probe.isLocked)),
+  ]
+  return { role: probe.role, findings }
+}
+
+const MARKS: Readonly<Record<Finding['result'], readonly [mark: string, format: Format]>> = {
+  ok: ['ok', 'green'],
+  warning: ['warning', 'yellow'],
+  problem: ['PROBLEM', 'red'],
+  skipped: ['-', 'dim'],
+}
+
+function report(cli: CliContext, findings: readonly Finding[]): string {
+  const style = styler(cli.output, cli.environment)
+  return findings
+    .map(({ check, result, detail, remedy }) => {
+      const [mark, format] = MARKS[result]
+      const indent = `\n${' '.repeat(27)}`
+      const more = remedy === undefined ? '' : `${indent}${style('bold', 'Fix:')} ${remedy}`
+      return `${style(format, mark.padEnd(9))}${check.padEnd(18)}${detail.replaceAll('\n', indent)}${more}\n`
+    })
+    .join('')
+}

@@ -1,0 +1,159 @@
+import { type Command, Option } from '@commander-js/extra-typings'
+import type { Project, WhyAnswer } from '../../../api/types.ts'
+import { CliError, messageOf, P2PError } from '../../../base/errors.ts'
+import { isServiceName } from '../../../base/services/service-name.ts'
+import type { CliContext } from '../../../client/context.ts'
+import { unlessMissing } from '../../../client/session/unless-missing.ts'
+import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { eventText } from '../../output/event-text.ts'
+import { relativeTime } from '../../../base/text/relative-time.ts'
+import { show } from '../../../client/terminal/show.ts'
+import { plain, styler } from '../../../client/terminal/style.ts'
+import { connect, type Session } from '../../../client/session/connect.ts'
+import { findProject } from '../../../client/session/find-project.ts'
+
+type Kind = WhyAnswer['kind']
+
+const STATE_STYLES = { well: 'green', degraded: 'yellow', down: 'red', stopped: 'dim' } as const
+/** These error codes mean that no service, node or host (whichever was requested) has the given name. */
+const UNKNOWN: ReadonlySet<string> = new Set([
+  'P2P_NETWORK_NODE_UNKNOWN',
+  'P2P_SERVICE_NOT_FOUND',
+  'P2P_HTTP_NOT_FOUND',
+])
+
+export function register(command: Command, wrap: ActionWrapper): void {
+  whyCommand(command).action(wrap(why))
+}
+
+const whyCommand = (command: Command) =>
+  withOutput(withConnection(command.argument('<name>')))
+    .addOption(
+      new Option('--kind <kind>', 'what the name refers to, if it is ambiguous').choices(['service', 'node', 'host']),
+    )
+    .addHelpText(
+      'after',
+      `
+Examples:
+  p2p why hello
+  p2p why worker-2
+  p2p why shop.example          find out why a site is not responding
+`,
+    )
+
+/** `p2p why NAME`: looks the name up as a service, then as a project, then as a node, then as a host. */
+async function why(cli: CliContext, name: string, flags: FlagsOf<typeof whyCommand>): Promise<void> {
+  const session = await connect(cli, flags)
+  const ask = (kind: Kind): Promise<WhyAnswer> => session.call('GET /api/why/{kind}/{name}', { params: { kind, name } })
+  const project = flags.kind === undefined && isServiceName(name) ? await findProject(session, name) : undefined
+  if (project) {
+    const answers: WhyAnswer[] = []
+    for (const service of project.services)
+      answers.push(await session.call('GET /api/why/{kind}/{name}', { params: { kind: 'service', name: service } }))
+    const pushed = await pushText(session, name)
+    return show(cli, flags.output, answers, () => pushed + changeText(project) + projectText(cli, answers))
+  }
+  try {
+    const answer = flags.kind ? await ask(flags.kind) : await firstOf(kindsOf(name), ask)
+    const pushed = answer.kind === 'node' ? '' : await pushText(session, name)
+    await show(cli, flags.output, answer, () => pushed + answerText(cli, answer))
+  } catch (error) {
+    // A project does not exist until its first push has been accepted.
+    const pushed = flags.kind || !(error instanceof CliError) ? '' : await pushText(session, name)
+    if (pushed === '') throw error
+    await show(cli, flags.output, [], () => pushed)
+  }
+}
+
+/** Says why a project differs from its branch, and what its last push warned of. @param name of the project, or one of its services or hosts */
+async function pushText(session: Session, name: string): Promise<string> {
+  const { attention = [], notices = [] } = (await session.call('GET /api/status').catch(unlessMissing)) ?? {}
+  const problems = [...attention, ...notices].filter(({ cause }) => cause === 'repository')
+  if (problems.length === 0) return ''
+  const { projects } = await session.call('GET /api/projects')
+  const project = projects.find(({ services, hosts }) => [...services, ...hosts].includes(name))?.name ?? name
+  const own = problems.filter(({ id }) => id.split('/')[1] === project)
+  return [...Map.groupBy(own, ({ title }) => title)]
+    .map(([title, group]) => {
+      const lines = group.flatMap(({ severity, detail, remedy }) => (severity === 'info' ? detail : [detail, remedy]))
+      return `${plain(title)}\n${lines.map((line) => `  ${plain(line)}\n`).join('')}\n`
+    })
+    .join('')
+}
+
+/** Returns the kinds to try, in order. Service names never contain a dot, and node IDs rarely do. */
+function kindsOf(name: string): Kind[] {
+  return /[./:]/.test(name) ? ['host', 'node'] : ['service', 'node', 'host']
+}
+
+async function firstOf(kinds: readonly Kind[], ask: (kind: Kind) => Promise<WhyAnswer>): Promise<WhyAnswer> {
+  const refusals: string[] = []
+  for (const kind of kinds) {
+    try {
+      return await ask(kind)
+    } catch (error) {
+      // Clusters on earlier releases do not support hosts.
+      if (!isUnknown(error) && kind !== 'host') throw error
+      refusals.push(messageOf(error))
+    }
+  }
+  // We cannot tell whether the user meant a service, a node or a host, so show the suggestions for all of them.
+  throw new CliError('P2P_CLI_USAGE', refusals.join('. ').replaceAll('?. ', '? '))
+}
+
+function isUnknown(error: unknown): boolean {
+  return error instanceof P2PError && UNKNOWN.has(error.code)
+}
+
+/** Gives one line for each service that needs no attention, followed by the full answer for each that does. */
+/** Names the running operation, or else a last deploy that did not succeed. */
+function changeText({ name, operation, deploy }: Project): string {
+  if (operation) {
+    const { id, kind, service = name } = operation
+    return `Operation ${id} (${kind} ${plain(service)}) is in progress. Follow it with p2p operations ${id} --follow, or cancel it with p2p operations cancel ${id}\n`
+  }
+  const result = deploy?.cancelled_by === undefined ? 'failed' : 'was cancelled'
+  return deploy?.state === 'failed'
+    ? `The last deploy of ${name} ${result}. To see how: p2p history ${name} --follow\n`
+    : ''
+}
+
+function projectText(cli: CliContext, answers: readonly WhyAnswer[]): string {
+  const style = styler(cli.output, cli.environment)
+  const { fine = [], ill = [] } = Object.groupBy(answers, ({ state }) =>
+    state === 'well' || state === 'stopped' ? 'fine' : 'ill',
+  )
+  const lines = fine.map(({ state, summary }) => `${style(STATE_STYLES[state], plain(summary))}\n`).join('')
+  return [...(lines === '' ? [] : [lines]), ...ill.map((answer) => answerText(cli, answer))].join('\n')
+}
+
+function answerText(cli: CliContext, { state, summary, cause, before, logs, remedy }: WhyAnswer): string {
+  const style = styler(cli.output, cli.environment)
+  const parts = [`${style(STATE_STYLES[state], plain(summary))}\n`]
+  if (cause) {
+    const when = cause.since === undefined ? '' : ` (${relativeTime(Date.parse(cause.since), cli.wallMs())})`
+    parts.push(`\n${style('bold', state === 'well' ? 'Last problem' : 'Cause')}${when}\n  ${plain(cause.text)}\n`)
+  }
+  if (remedy !== undefined) parts.push(`\n${style('bold', 'What to do')}\n  ${plain(remedy)}\n`)
+  if (before.length > 0) {
+    const title = cause ? 'Preceding events' : 'Recent events'
+    parts.push(
+      `\n${style('bold', title)}\n${before
+        .toReversed()
+        .map((event) => indented(eventText(event, style)))
+        .join('')}`,
+    )
+  }
+  if (logs.length > 0) {
+    const lines = logs.map(({ timestamp, node_id: node, level, logger_name: logger, message }) => {
+      const place = `${style('cyan', plain(node))} ${plain(logger)}`
+      return `  ${style('dim', plain(timestamp).slice(0, 19).replace('T', ' '))} ${plain(level).padEnd(8)} ${place}: ${plain(message)}\n`
+    })
+    parts.push(`\n${style('bold', 'Recent warnings and errors')}\n${lines.join('')}`)
+  }
+  return parts.join('')
+}
+
+function indented(text: string): string {
+  return text.replace(/^(?=.)/gm, '  ')
+}

@@ -1,0 +1,76 @@
+import type { Command } from '@commander-js/extra-typings'
+import { CliError } from '../../../base/errors.ts'
+import { parseDuration } from '../../../config/index.ts'
+import { COMMAND_SECONDS_MAX } from '../../../deploy/contract/service-command.ts'
+import type { CliContext } from '../../../client/context.ts'
+import { type ActionWrapper, type FlagsOf, withConnection } from '../../../client/options.ts'
+import { connect } from '../../../client/session/connect.ts'
+import { hasInput, isTooOld } from './command-input.ts'
+import { attachment, followCommand } from './follow-command.ts'
+
+type ExecFlags = FlagsOf<typeof execCommand>
+
+export function register(command: Command, wrap: ActionWrapper): void {
+  execCommand(command).action(wrap(exec))
+}
+
+const execCommand = (command: Command) =>
+  withConnection(command.arguments('<service> <command...>'))
+    .usage('<service> [options] -- <command…>')
+    .option('--node <id>', 'node to run on (default: a node where the service is healthy)')
+    .option('--timeout <duration>', 'kill the command after this long (default: 1h)')
+    .option('-i, --interactive', 'forward keyboard input (piped or redirected input is always forwarded)')
+    .option('-t, --terminal', 'allocate a terminal, for shells and tools such as psql')
+    .addHelpText(
+      'after',
+      `
+The command is recorded in the audit log. For variables and pipes, use a shell: -- sh -c '…'.
+p2p exec exits with the command's exit code.
+
+Examples:
+  p2p exec shop -- node migrate.js
+  p2p exec postgres -- sh -c 'pg_dump -h "$PGDATA" orders' > orders.sql
+  p2p exec postgres -- sh -c 'psql -h "$PGDATA" orders' < orders.sql
+  p2p exec -t shop -- sh
+`,
+    )
+
+/** `p2p exec SERVICE -- COMMAND` @returns the exit code of the command */
+async function exec(cli: CliContext, service: string, command: string[], flags: ExecFlags): Promise<number> {
+  const timeoutMs = flags.timeout === undefined ? undefined : parseDuration(flags.timeout)
+  const isInRange = timeoutMs !== undefined && timeoutMs >= 1_000 && timeoutMs <= COMMAND_SECONDS_MAX * 1_000
+  if (flags.timeout !== undefined && !isInRange) {
+    throw new CliError('P2P_CLI_USAGE', `Invalid --timeout "${flags.timeout}": expected a duration from 1s to 24h`)
+  }
+  if (flags.terminal && (!cli.input.isTTY || !cli.input.setRawMode)) {
+    throw new CliError(
+      'P2P_CLI_USAGE',
+      '--terminal requires stdin to be a terminal. Omit --terminal to pipe input to the command',
+    )
+  }
+  const session = await connect(cli, flags)
+  const body = {
+    command,
+    ...(flags.node !== undefined && { node: flags.node }),
+    ...(timeoutMs !== undefined && { timeout_seconds: Math.ceil(timeoutMs / 1_000) }),
+  }
+  const attach = attachment(cli, flags)
+  const run = (attached?: typeof attach): Promise<number> =>
+    followCommand(cli, session, service, attached, (options) =>
+      session.call('POST /services/{name}/exec', {
+        ...options,
+        params: { name: service },
+        body: { ...body, attach: attached },
+      }),
+    )
+  try {
+    return await run(attach)
+  } catch (error) {
+    if (!isTooOld(error)) throw error
+    if (flags.terminal || flags.interactive || (attach.input && (await hasInput(cli)))) {
+      const message = `Cannot forward input: an older release is installed on the node running ${service} or on the node you connected to. Upgrade that node with p2p upgrade`
+      throw new CliError('P2P_CLI_USAGE', message)
+    }
+    return run()
+  }
+}

@@ -1,0 +1,99 @@
+import { CliError } from '../../../base/errors.ts'
+import { COMMAND_SIGNALS, type CommandEvent, type ServiceCommand } from '../../../deploy/contract/service-command.ts'
+import type { CliContext, Output } from '../../../client/context.ts'
+import type { Session } from '../../../client/session/connect.ts'
+import { type RemoteCommand, sendInput, sendSignal } from './command-input.ts'
+
+/** Idle timeout. The node sends a heartbeat every few seconds while the command runs. */
+const IDLE_MS_MAX = 60_000
+/** Size to use if the terminal reports no size, or 0 as it does under `script` and `ssh -tt`. */
+const TERMINAL = { columns: 80, rows: 24 }
+
+interface StreamOptions {
+  headers: Record<string, string>
+  timeoutMs: number
+  signal: AbortSignal
+  onLine: (line: string) => Promise<void>
+}
+
+/**
+ * Chooses which input to attach to the command. Keyboard input is forwarded only if a flag asks for it, because the terminal may be
+ * unattended.
+ */
+export function attachment(
+  cli: CliContext,
+  { interactive, terminal }: { interactive?: boolean; terminal?: boolean },
+): NonNullable<ServiceCommand['attach']> {
+  if (!terminal) return { input: interactive === true || !cli.input.isTTY }
+  const { columns, rows } = cli.output
+  const type = cli.environment.TERM || 'xterm'
+  return { input: true, terminal: { columns: columns || TERMINAL.columns, rows: rows || TERMINAL.rows, type } }
+}
+
+/** Sends a request that starts a command on a node, and connects that to this process's input and output. @returns its exit code */
+export async function followCommand(
+  cli: CliContext,
+  session: Session,
+  service: string,
+  attach: ServiceCommand['attach'],
+  send: (options: StreamOptions) => Promise<unknown>,
+  onOutput = (bytes: Uint8Array): Promise<void> => writeOutput(cli.output, bytes),
+): Promise<number> {
+  const interruption = cli.interruption()
+  const leaving = new AbortController()
+  const sending = new AbortController()
+  let exitCode: number | undefined
+  let remote: RemoteCommand | undefined
+  let failure: unknown
+  const fail = (error: unknown): void => {
+    // Input errors are expected once the command has exited.
+    if (exitCode !== undefined || sending.signal.aborted) return
+    failure = error
+    leaving.abort(error)
+  }
+  const onInterruption = (): void => {
+    const name = COMMAND_SIGNALS.find((each) => String(interruption.signal.reason).includes(each)) ?? 'SIGTERM'
+    if (remote) sendSignal(session, remote, name).catch(fail)
+    else leaving.abort(interruption.signal.reason)
+  }
+  interruption.signal.addEventListener('abort', onInterruption, { once: true })
+  const onLine = async (line: string): Promise<void> => {
+    const update = JSON.parse(line) as CommandEvent
+    if (update.run !== undefined && update.node !== undefined) {
+      remote = { service, run: update.run, node: update.node }
+      if (attach?.terminal) cli.input.setRawMode?.(true)
+      if (attach?.input) sendInput(cli, session, remote, sending.signal).catch(fail)
+    }
+    if (update.stdout !== undefined) await onOutput(Buffer.from(update.stdout, 'base64'))
+    if (update.stderr !== undefined) await writeOutput(cli.stderr, Buffer.from(update.stderr, 'base64'))
+    exitCode = update.exit_code ?? exitCode
+  }
+  try {
+    await send({
+      headers: { accept: 'application/x-ndjson, application/json, application/problem+json' },
+      timeoutMs: IDLE_MS_MAX,
+      signal: leaving.signal,
+      onLine,
+    })
+  } catch (error) {
+    if (failure !== undefined) throw failure
+    if (interruption.signal.aborted) return 130
+    throw error
+  } finally {
+    sending.abort()
+    if (attach?.terminal) cli.input.setRawMode?.(false)
+    interruption.signal.removeEventListener('abort', onInterruption)
+    interruption.dispose()
+  }
+  if (exitCode !== undefined) return exitCode
+  throw new CliError(
+    'P2P_CLI_UNREACHABLE',
+    `The node did not report the command's exit code. Check the logs: p2p logs ${service}`,
+  )
+}
+
+/** Writes output, and waits for the stream to drain if the reader is slow. */
+async function writeOutput(output: Output, bytes: Uint8Array): Promise<void> {
+  const hasRoom = output.write(bytes)
+  if (hasRoom === false && output.once) await new Promise<void>((resolve) => output.once?.('drain', resolve))
+}

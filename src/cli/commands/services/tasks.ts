@@ -1,0 +1,268 @@
+import { type Command, Option } from '@commander-js/extra-typings'
+import type { ClusterNode } from '../../../api/types.ts'
+import { CliError, codeOf, messageOf } from '../../../base/errors.ts'
+import { plural } from '../../../base/text/plural.ts'
+import type { TaskList } from '../../../node/index.ts'
+import type { CliContext } from '../../../client/context.ts'
+import {
+  type ActionWrapper,
+  countOption,
+  type FlagsOf,
+  optionSet,
+  withConnection,
+  withOutput,
+} from '../../../client/options.ts'
+import { relativeTime } from '../../../base/text/relative-time.ts'
+import { type OutputFormat, showRows } from '../../../client/terminal/show.ts'
+import { plain } from '../../../client/terminal/style.ts'
+import { callMethod } from '../../../client/session/call-method.ts'
+import { connect, type ConnectionFlags, type Session } from '../../../client/session/connect.ts'
+import { absenceOf, countsText, type NodeTasks, readTasks, type TaskQuery } from '../../../client/session/node-tasks.ts'
+
+type FilterFlags = FlagsOf<typeof withFilters> & ConnectionFlags
+
+const LIMIT_DEFAULT = 1_000
+
+const LIMIT_MAX = 100_000
+
+const withFilters = optionSet((command) =>
+  command
+    .option('--node <id>', 'only tasks stored on this node')
+    .addOption(
+      new Option('--state <state>', 'only tasks in this state; "aside" is the JSON name of "dead-lettered"').choices([
+        'waiting',
+        'dead-lettered',
+        'aside',
+      ]),
+    )
+    .option('--service <name>', 'only tasks for this service')
+    .addOption(new Option('--method <service/method>', 'only tasks for this method').conflicts('service')),
+)
+
+export function register(command: Command, wrap: ActionWrapper): void {
+  listTasksCommand(command).action(wrap(listTasks))
+  retryTasksCommand(command).action(wrap(retryTasks))
+  dropTasksCommand(command).action(wrap(dropTasks))
+  command.addHelpText(
+    'after',
+    `
+Examples:
+  p2p tasks                     waiting and dead-lettered tasks, with the reason
+  p2p tasks --count
+  p2p tasks --state dead-lettered --service mail
+  p2p tasks retry worker-1:17
+  p2p tasks retry --all         all dead letters, once the cause is fixed
+  p2p tasks drop --all --node worker-1 --state waiting
+`,
+  )
+}
+
+const listTasksCommand = (command: Command) =>
+  withFilters(withOutput(withConnection(command)))
+    .addOption(countOption('--limit <count>', 'maximum tasks per node, 1000 by default', 1, LIMIT_MAX))
+    .option('--cursor <cursor>', 'cursor for the next page (requires --node)')
+    .addOption(new Option('--count', 'show only the number of tasks on each node').conflicts(['limit', 'cursor']))
+
+/** `p2p tasks` */
+async function listTasks(cli: CliContext, flags: FlagsOf<typeof listTasksCommand>): Promise<void> {
+  const { cursor, limit = LIMIT_DEFAULT } = flags
+  if (cursor !== undefined && (flags.node === undefined || !/^(aside|waiting):\d{1,15}$/.test(cursor))) {
+    throw new CliError(
+      'P2P_CLI_USAGE',
+      'Invalid --cursor: use the --node and --cursor values printed after the previous page',
+    )
+  }
+  const filter = filterOf(flags)
+  const query = { ...filter, cursor, limit: flags.count ? 1 : limit }
+  const session = await connect(cli, flags)
+  const lists = await Promise.all(
+    (await selectNodes(session, flags.node)).map(async ({ node_id: node, status }): Promise<NodeTasks> => {
+      const unknown = absenceOf(status)
+      return unknown === undefined ? readTasks(session, node, query) : { node, unknown }
+    }),
+  )
+  if (flags.count) return showCounts(cli, flags.output, lists, filter)
+  const isKnown = lists.every((list) => !('unknown' in list) && !list.isPartial)
+  const isFiltered = (filter.state ?? filter.method ?? cursor) !== undefined
+  const empty = `No ${isFiltered ? 'matching ' : ''}tasks${isKnown ? '' : ' found, but the list is incomplete'}`
+  await showTasks(
+    cli,
+    flags.output,
+    lists.flatMap((list) => ('unknown' in list ? [] : list.tasks)),
+    empty,
+  )
+  for (const list of lists) cli.stderr.write(footer(list, cursor !== undefined))
+}
+
+function showTasks(cli: CliContext, format: OutputFormat, tasks: TaskList['tasks'], empty: string): Promise<void> {
+  const since = (ms: number): string => relativeTime(ms, cli.wallMs())
+  return showRows(
+    cli,
+    format,
+    tasks,
+    [
+      { title: 'TASK', value: ({ task }) => task },
+      { title: 'METHOD', value: ({ method }) => method },
+      {
+        title: 'STATE',
+        value: ({ state }) => (state === 'aside' ? 'dead-lettered' : state),
+        style: ({ state }) => (state === 'aside' ? 'red' : undefined),
+      },
+      { title: 'SINCE', value: (task) => since(task.added_at_ms) },
+      { title: 'FAILED', value: ({ attempts }) => attempts },
+      { title: 'NEXT', value: (task) => (task.state === 'aside' ? undefined : since(task.next_at_ms)) },
+      { title: 'REASON', value: ({ reason }) => reason || undefined },
+    ],
+    empty,
+  )
+}
+
+/** Returns a note on any tasks missing from a node's list, or an empty string if the list is complete. */
+function footer(list: NodeTasks, isLaterPage: boolean): string {
+  const node = plain(list.node)
+  if ('unknown' in list) return `Tasks on ${node}: unknown (${plain(list.unknown)})\n`
+  const shown = `Showing ${list.tasks.length} of ${countsText(list)} on ${node}`
+  if (list.isPartial)
+    return `${shown}. The node runs an older release, which returns only its first 1,000 tasks: upgrade it to see all tasks\n`
+  if (list.next_cursor !== undefined) {
+    return `${shown}. To see the next page, add: --node ${node} --cursor ${plain(list.next_cursor)}\n`
+  }
+  return !isLaterPage && list.tasks.length < list.waiting + list.aside ? `${shown}. Raise --limit to see more\n` : ''
+}
+
+/** `p2p tasks --count`: one row per node. Unknown counts are null. */
+function showCounts(cli: CliContext, format: OutputFormat, lists: NodeTasks[], { method }: Filter): Promise<void> {
+  const rows = lists.map((list) => {
+    const unknown = (reason: string) => ({ node_id: list.node, waiting: null, aside: null, reason })
+    if ('unknown' in list) return unknown(list.unknown)
+    if (list.isPartial && method !== undefined) return unknown('its release cannot count by method')
+    return { node_id: list.node, waiting: list.waiting, aside: list.aside, reason: '' }
+  })
+  return showRows(
+    cli,
+    format,
+    rows,
+    [
+      { title: 'NODE', value: (row) => row.node_id },
+      { title: 'WAITING', value: ({ waiting }) => waiting ?? 'unknown', align: 'right' },
+      { title: 'DEAD-LETTERED', value: ({ aside }) => aside ?? 'unknown', align: 'right' },
+      { title: 'REASON', value: ({ reason }) => reason || undefined },
+    ],
+    'No nodes',
+  )
+}
+
+type Filter = Pick<TaskQuery, 'state' | 'method'>
+
+/** @throws {CliError} P2P_CLI_USAGE */
+function filterOf({ state, service, method }: FilterFlags): Filter {
+  if (method !== undefined && !/^[^/]+\/[^/]+$/.test(method)) {
+    throw new CliError('P2P_CLI_USAGE', `Invalid --method "${method}": expected SERVICE/METHOD, such as mail/send`)
+  }
+  if (service !== undefined && !/^[^/]+$/.test(service)) {
+    throw new CliError('P2P_CLI_USAGE', `Invalid --service "${service}": expected a service name, such as mail`)
+  }
+  return { state: state === 'dead-lettered' ? 'aside' : state, method: method ?? service }
+}
+
+/** Returns all members, or only the named node. @throws {CliError} P2P_CLI_USAGE if the node does not exist */
+async function selectNodes(session: Session, name: string | undefined): Promise<ClusterNode[]> {
+  const { nodes } = await session.call('GET /cluster/nodes')
+  const selected = nodes.filter(({ node_id: id }) => name === undefined || id === name)
+  if (name === undefined || selected.length > 0) return selected
+  throw new CliError('P2P_CLI_USAGE', `Unknown node "${name}". List nodes with "p2p nodes"`)
+}
+
+type ChangeFlags = FlagsOf<typeof retryTasksCommand>
+
+const retryTasksCommand = (command: Command) =>
+  withFilters(withConnection(command.command('retry [task]').description('Run a task now'))).option(
+    '--all',
+    'retry all matching tasks (dead-lettered tasks unless --state is set)',
+  )
+
+/** `p2p tasks retry [TASK]` */
+function retryTasks(
+  cli: CliContext,
+  task: string | undefined,
+  flags: FlagsOf<typeof retryTasksCommand>,
+): Promise<void> {
+  return change(cli, task, flags, { method: 'system/retry_tasks', done: 'retried' })
+}
+
+const dropTasksCommand = (command: Command) =>
+  withFilters(withConnection(command.command('drop [task]').description('Delete a task'))).option(
+    '--all',
+    'drop all matching tasks (dead-lettered tasks unless --state is set)',
+  )
+
+/** `p2p tasks drop [TASK]` */
+function dropTasks(cli: CliContext, task: string | undefined, flags: FlagsOf<typeof dropTasksCommand>): Promise<void> {
+  return change(cli, task, flags, { method: 'system/drop_tasks', done: 'dropped' })
+}
+
+async function change(
+  cli: CliContext,
+  task: string | undefined,
+  flags: ChangeFlags,
+  { method, done }: { method: string; done: string },
+): Promise<void> {
+  if ((task === undefined) !== (flags.all === true)) {
+    throw new CliError(
+      'P2P_CLI_USAGE',
+      'Specify either a task ID from "p2p tasks", or --all for all dead-lettered tasks',
+    )
+  }
+  const [, node, number] = /^(.+):(\d+)$/.exec(task ?? '') ?? []
+  if (task !== undefined && node === undefined) {
+    throw new CliError('P2P_CLI_USAGE', `Invalid task ID "${task}": expected NODE:NUMBER, such as worker-1:17`)
+  }
+  const filter = filterOf(flags)
+  if (task !== undefined && (filter.state ?? filter.method ?? flags.node) !== undefined) {
+    throw new CliError(
+      'P2P_CLI_USAGE',
+      '--node, --state, --service and --method require --all and cannot be used with a task ID',
+    )
+  }
+  const session = await connect(cli, flags)
+  const ask = async (target: string, params: object): Promise<number> =>
+    ((await callMethod(session, { method, params, node: target })) as { changed: number }).changed
+  const changed =
+    node === undefined
+      ? await changeAll(cli, await selectNodes(session, flags.node), (target) =>
+          // Omit the state filter if it has the default value (dead-lettered). Nodes on older releases do not support filters and would reject
+          // the call.
+          ask(target, { ...filter, state: filter.state === 'aside' ? undefined : filter.state }),
+        )
+      : await ask(node, { number: Number(number) })
+  if (changed === 0 && task !== undefined) {
+    throw new CliError('P2P_CLI_USAGE', `Task ${task} not found. It may have completed or been dropped`)
+  }
+  cli.stderr.write(`${plural(changed, 'task')} ${done}\n`)
+}
+
+/** Applies a change on every node, and reports the nodes on which the change fails. @returns the number of tasks changed */
+async function changeAll(
+  cli: CliContext,
+  nodes: ClusterNode[],
+  apply: (node: string) => Promise<number>,
+): Promise<number> {
+  const counts = await Promise.all(
+    nodes.map(async ({ node_id: node, status }) => {
+      let reason = absenceOf(status)
+      try {
+        if (reason === undefined) return await apply(node)
+      } catch (error) {
+        // If a node lacks this method, its release does not support tasks, so there is nothing to change.
+        if (codeOf(error) === 'P2P_RPC_METHOD_NOT_FOUND') return 0
+        reason =
+          codeOf(error) === 'P2P_RPC_INVALID_PARAMS' ? 'its release has no filters: upgrade it' : messageOf(error)
+      }
+      const text = `Tasks on ${plain(node)}: unknown, not included (${plain(reason)})`
+      if (nodes.length === 1) throw new CliError('P2P_CLI_UNREACHABLE', text)
+      cli.stderr.write(`${text}\n`)
+      return 0
+    }),
+  )
+  return counts.reduce((sum, count) => sum + count, 0)
+}

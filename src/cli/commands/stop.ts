@@ -1,3 +1,0 @@
-import { registerControl } from '../deploy/control-command.ts'
-
-export const register = registerControl('stop')

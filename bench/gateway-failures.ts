@@ -1,5 +1,5 @@
 /*
- * Measures failed requests and latency at gateways during updates, outages and kills. test/faults/gateway-failures.test.ts runs a short version.
+ * Measures failed requests and latency at gateways during updates, outages and kills. test/faults/gateway/gateway-failures.test.ts runs a short version.
  *   node --conditions=source bench/gateway-failures.ts [--rate 200] [--updates 50] [--away-seconds 20] [--instance-kills 10] [--worker-kills 5]
  */
 import './support/prepare.ts'

@@ -1,5 +1,5 @@
 /*
- * Measures how long a cluster takes to reach the desired state after random kills. test/faults/kills.test.ts runs a short version.
+ * Measures how long a cluster takes to reach the desired state after random kills. test/faults/deploy/kills.test.ts runs a short version.
  *   node --conditions=source bench/kills.ts [--kills 60] [--seed 1] [--command PATH]
  */
 import './support/prepare.ts'

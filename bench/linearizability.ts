@@ -1,5 +1,5 @@
 /*
- * Measures the time to fail over after each kind of fault, and checks a long history for linearizability. test/faults/linearizability.test.ts runs a short version.
+ * Measures the time to fail over after each kind of fault, and checks a long history for linearizability. test/faults/storage/linearizability.test.ts runs a short version.
  *   node --conditions=source bench/linearizability.ts [--faults 30] [--seed 1] [--only kill-node]
  */
 import './support/prepare.ts'

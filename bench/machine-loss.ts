@@ -12,7 +12,7 @@ import { log, read, report, secondsSince } from './support/server-report.ts'
 
 /*
  * Cuts off each of three machines that `p2p setup` made by dropping its packets, replaces the last one, and reboots all. Visitors request an app
- * with two instances and no data. A second project holds a PostgreSQL lock from every machine. Needs root, and what test/e2e/setup.test.ts needs.
+ * with two instances and no data. A second project holds a PostgreSQL lock from every machine. Needs root, and what test/e2e/machines/setup.test.ts needs.
  *   node --conditions=source bench/machine-loss.ts
  */
 

@@ -3,7 +3,7 @@ import { createSimulatedCluster, injectRandomFaults } from '../src/testing/index
 
 /*
  * Simulates ten minutes of random faults for each of many seeds. Reports invariant violations and how long the views took to converge after
- * the last fault. To reproduce a failure, run test/cluster/random-faults.test.ts with P2P_TEST_SEED set.
+ * the last fault. To reproduce a failure, run test/cluster/network/random-faults.test.ts with P2P_TEST_SEED set.
  *   node --conditions=source bench/membership-faults.ts [--first 1] [--seeds 100] [--nodes 20]
  */
 

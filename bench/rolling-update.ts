@@ -1,5 +1,5 @@
 /*
- * Measures failed calls and latency during rolling updates. test/faults/rolling-update.test.ts runs a short version.
+ * Measures failed calls and latency during rolling updates. test/faults/deploy/rolling-update.test.ts runs a short version.
  *   node --conditions=source bench/rolling-update.ts [--rate 200] [--updates 6] [--http1] [--command PATH]
  */
 import './support/prepare.ts'

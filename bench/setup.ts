@@ -8,7 +8,7 @@ import { withCleanup } from '../test/support/cleanup.ts'
 
 /*
  * Times `p2p setup` for three systemd machines whose packages are present, from the command until three coordinators and gateways run. The
- * time to build the archive, which later runs find in the cache, is reported separately. Needs root, and what test/e2e/setup.test.ts needs.
+ * time to build the archive, which later runs find in the cache, is reported separately. Needs root, and what test/e2e/machines/setup.test.ts needs.
  *   node --conditions=source bench/setup.ts
  */
 

@@ -3,7 +3,7 @@ import { simulateTwoYears } from '../test/cluster/support/two-years.ts'
 
 /*
  * Simulates two years of a cluster for many seeds, and checks that exactly the legitimate machines are members at the end. To reproduce a
- * failure, run test/cluster/two-years.test.ts with P2P_TEST_SEED set.
+ * failure, run test/cluster/pki/two-years.test.ts with P2P_TEST_SEED set.
  *   node --conditions=source bench/two-years.ts [--first 1] [--seeds 20] [--machines 30] [--short-lived 0]
  */
 

@@ -10,7 +10,12 @@ const root = resolve(import.meta.dirname, '..')
 
 export const TEST_FLAGS = ['--conditions=source', `--test-timeout=${TEST_TIMEOUT_MS}`]
 
-const QUICK = ['test/e2e/main-job.test.ts', 'test/cluster/**/*.test.ts', 'test/*.test.ts', 'test/unit/**/*.test.ts']
+const QUICK = [
+  'test/e2e/node/main-job.test.ts',
+  'test/cluster/**/*.test.ts',
+  'test/*.test.ts',
+  'test/unit/**/*.test.ts',
+]
 
 /** Files in the directories above that `npm test` leaves out. */
 const ONLY_IN_FULL = [
@@ -18,43 +23,43 @@ const ONLY_IN_FULL = [
   'test/cluster/{membership,membership-bench,two-years}.test.ts',
   'test/unit/bundles/{store/patches,archive/{redeploy,spare-folders}}.test.ts',
   'test/unit/{deploy/coordinator/{data-copies,generated-operations,machine-loss,moves},data/directories/{archive,read-archive}}.test.ts',
-  'test/unit/deploy/replication/simulation.test.ts',
+  'test/unit/databases/replication/simulation.test.ts',
   'test/unit/telemetry/{logs/log-store,metrics/metric-store}.test.ts',
   'test/unit/{api/users/sign-ins,transport/streams/relay}.test.ts',
   // These need programs that `npm test` does not install.
   'test/unit/cli/{sandbox-check,system-service/systemd-unit}.test.ts',
-  'test/unit/node/upgrade/node-libraries.test.ts',
+  'test/unit/upgrades/node-libraries.test.ts',
 ]
 
 /** The number of seeds that a simulation runs in `npm test`. The full tier runs the file again, with all its seeds. */
 const FEW_SEEDS: Record<string, number> = {
-  'test/cluster/random-faults.test.ts': 2,
-  'test/cluster/singletons.test.ts': 2,
+  'test/cluster/network/random-faults.test.ts': 2,
+  'test/cluster/deploy/singletons.test.ts': 2,
   'test/unit/deploy/coordinator/projects.test.ts': 3,
   'test/unit/deploy/plan/simulation.test.ts': 100,
 }
 
 /** Files that guard against losing data, with their approximate durations in seconds. They run in every sample, in a sandbox, and without a retry. */
 const DATA_FILES: Record<string, number> = {
-  'test/e2e/ca-backup.test.ts': 85,
-  'test/e2e/coordinators.test.ts': 130,
-  'test/e2e/data-transfers.test.ts': 15,
-  'test/e2e/database-containers.test.ts': 95,
-  'test/e2e/database-engines.test.ts': 70,
-  'test/e2e/database-scripts.test.ts': 20,
-  'test/e2e/disaster-recovery.test.ts': 225,
-  'test/e2e/postgres-log.test.ts': 20,
-  'test/e2e/postgres-timelines.test.ts': 150,
-  'test/e2e/reinstalled-machine.test.ts': 80,
-  'test/e2e/restic-streams.test.ts': 25,
-  'test/e2e/restore-guide.test.ts': 25,
-  'test/e2e/service-backups.test.ts': 250,
-  'test/e2e/undo-migration.test.ts': 120,
-  'test/e2e/vault-crash.test.ts': 15,
+  'test/e2e/backups/ca-backup.test.ts': 85,
+  'test/e2e/node/coordinators.test.ts': 130,
+  'test/e2e/data/data-transfers.test.ts': 15,
+  'test/e2e/databases/database-containers.test.ts': 95,
+  'test/e2e/databases/database-engines.test.ts': 70,
+  'test/e2e/databases/database-scripts.test.ts': 20,
+  'test/e2e/deploy/disaster-recovery.test.ts': 225,
+  'test/e2e/backups/postgres-log.test.ts': 20,
+  'test/e2e/backups/postgres-timelines.test.ts': 150,
+  'test/e2e/machines/reinstalled-machine.test.ts': 80,
+  'test/e2e/backups/restic-streams.test.ts': 25,
+  'test/e2e/backups/restore-guide.test.ts': 25,
+  'test/e2e/backups/service-backups.test.ts': 250,
+  'test/e2e/backups/undo-migration.test.ts': 120,
+  'test/e2e/storage/vault-crash.test.ts': 15,
   'test/etcd/restore.test.ts': 10,
-  'test/faults/continuous-backups.test.ts': 400,
-  'test/faults/continuous-copies.test.ts': 200,
-  'test/faults/linearizability.test.ts': 70,
+  'test/faults/backups/continuous-backups.test.ts': 400,
+  'test/faults/backups/continuous-copies.test.ts': 200,
+  'test/faults/storage/linearizability.test.ts': 70,
 }
 
 /** The same holds for these unit tests and simulations, but they start no services and need no sandbox. */
@@ -62,36 +67,36 @@ const DATA_UNITS = /^test\/unit\/(data|deploy|storage)\//
 
 /** Files of the full tier that are sampled, with their approximate durations. */
 const SLOW_FILES: Record<string, { shard: number; seconds: number }> = {
-  'test/e2e/access-walk.test.ts': { shard: 6, seconds: 170 },
-  'test/e2e/acme.test.ts': { shard: 3, seconds: 85 },
-  'test/e2e/api-pages.test.ts': { shard: 5, seconds: 80 },
-  'test/e2e/bench-gateway.test.ts': { shard: 1, seconds: 20 },
-  'test/e2e/bench-logs.test.ts': { shard: 1, seconds: 20 },
-  'test/e2e/bench-membership.test.ts': { shard: 1, seconds: 20 },
-  'test/e2e/bench-page.test.ts': { shard: 5, seconds: 20 },
-  'test/e2e/bench-relay.test.ts': { shard: 1, seconds: 20 },
-  'test/e2e/bench-revocation.test.ts': { shard: 3, seconds: 20 },
-  'test/e2e/bench-rpc.test.ts': { shard: 2, seconds: 20 },
-  'test/e2e/bench-services.test.ts': { shard: 2, seconds: 20 },
-  'test/e2e/builds.test.ts': { shard: 4, seconds: 90 },
-  'test/e2e/compose-differential.test.ts': { shard: 4, seconds: 125 },
-  'test/e2e/dashboard.test.ts': { shard: 1, seconds: 620 },
-  'test/e2e/gateway-restart.test.ts': { shard: 2, seconds: 80 },
-  'test/e2e/image-builds.test.ts': { shard: 4, seconds: 110 },
-  'test/e2e/link-differential.test.ts': { shard: 3, seconds: 110 },
-  'test/e2e/machine-reboot.test.ts': { shard: 6, seconds: 240 },
-  'test/e2e/machine-replace.test.ts': { shard: 3, seconds: 220 },
-  'test/e2e/machine-restore.test.ts': { shard: 5, seconds: 380 },
-  'test/e2e/member-walk.test.ts': { shard: 4, seconds: 150 },
-  'test/e2e/membership-networks.test.ts': { shard: 2, seconds: 75 },
-  'test/e2e/node-restarts.test.ts': { shard: 2, seconds: 170 },
-  'test/e2e/packages.test.ts': { shard: 2, seconds: 230 },
-  'test/e2e/preview-walk.test.ts': { shard: 2, seconds: 100 },
-  'test/e2e/push-histories.test.ts': { shard: 5, seconds: 220 },
-  'test/e2e/repositories.test.ts': { shard: 6, seconds: 180 },
-  'test/e2e/setup.test.ts': { shard: 3, seconds: 280 },
-  'test/e2e/systemd-service.test.ts': { shard: 6, seconds: 100 },
-  'test/faults/problems.test.ts': { shard: 4, seconds: 230 },
+  'test/e2e/api/access-walk.test.ts': { shard: 6, seconds: 170 },
+  'test/e2e/pki/acme.test.ts': { shard: 3, seconds: 85 },
+  'test/e2e/api/api-pages.test.ts': { shard: 5, seconds: 80 },
+  'test/e2e/bench/bench-gateway.test.ts': { shard: 1, seconds: 20 },
+  'test/e2e/bench/bench-logs.test.ts': { shard: 1, seconds: 20 },
+  'test/e2e/bench/bench-membership.test.ts': { shard: 1, seconds: 20 },
+  'test/e2e/bench/bench-page.test.ts': { shard: 5, seconds: 20 },
+  'test/e2e/bench/bench-relay.test.ts': { shard: 1, seconds: 20 },
+  'test/e2e/bench/bench-revocation.test.ts': { shard: 3, seconds: 20 },
+  'test/e2e/bench/bench-rpc.test.ts': { shard: 2, seconds: 20 },
+  'test/e2e/bench/bench-services.test.ts': { shard: 2, seconds: 20 },
+  'test/e2e/builds/builds.test.ts': { shard: 4, seconds: 90 },
+  'test/e2e/project-file/compose-differential.test.ts': { shard: 4, seconds: 125 },
+  'test/e2e/dashboard/dashboard.test.ts': { shard: 1, seconds: 620 },
+  'test/e2e/gateway/gateway-restart.test.ts': { shard: 2, seconds: 80 },
+  'test/e2e/builds/image-builds.test.ts': { shard: 4, seconds: 110 },
+  'test/e2e/gateway/link-differential.test.ts': { shard: 3, seconds: 110 },
+  'test/e2e/machines/machine-reboot.test.ts': { shard: 6, seconds: 240 },
+  'test/e2e/machines/machine-replace.test.ts': { shard: 3, seconds: 220 },
+  'test/e2e/machines/machine-restore.test.ts': { shard: 5, seconds: 380 },
+  'test/e2e/api/member-walk.test.ts': { shard: 4, seconds: 150 },
+  'test/e2e/network/membership-networks.test.ts': { shard: 2, seconds: 75 },
+  'test/e2e/service/node-restarts.test.ts': { shard: 2, seconds: 170 },
+  'test/e2e/cli/packages.test.ts': { shard: 2, seconds: 230 },
+  'test/e2e/pushes/preview-walk.test.ts': { shard: 2, seconds: 100 },
+  'test/e2e/pushes/push-histories.test.ts': { shard: 5, seconds: 220 },
+  'test/e2e/pushes/repositories.test.ts': { shard: 6, seconds: 180 },
+  'test/e2e/machines/setup.test.ts': { shard: 3, seconds: 280 },
+  'test/e2e/machines/systemd-service.test.ts': { shard: 6, seconds: 100 },
+  'test/faults/telemetry/problems.test.ts': { shard: 4, seconds: 230 },
 }
 
 /** Marks of a unit test that changes or measures its whole process, and therefore gets its own. */

@@ -53,12 +53,12 @@ const ON_LINKED_NODE = ['test/e2e/{install-machine,service-process,service-exec}
 /** Tests that run programs as other users with their own files and permissions, which works differently under bubblewrap. */
 const IN_SANDBOX = [
   'test/e2e/{builds,programs,sandbox-markers,service-exec,service-permissions,service-process}.test.ts',
-  'test/unit/cli/sandbox-check.test.ts',
+  'test/unit/machines/sandbox-check.test.ts',
   'test/unit/service/processes/process-group.test.ts',
 ]
 
 /** Tests of the container driver, which otherwise run on a current Docker. */
-const ON_OTHER_ENGINES = ['test/e2e/containers.test.ts', 'test/e2e/container-options.test.ts']
+const ON_OTHER_ENGINES = ['test/e2e/service/containers.test.ts', 'test/e2e/service/container-options.test.ts']
 
 /** Workers for other platforms, in a cluster with a native coordinator. They install their emulators themselves. */
 const UNDER_EMULATION = ['test/platforms/windows.ts', 'test/platforms/arm64.ts']

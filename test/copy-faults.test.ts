@@ -1,4 +1,4 @@
-/* The scenarios of test/faults/database-copies.test.ts play only a few rounds each, so this checks what their generator can produce. */
+/* The scenarios of test/faults/databases/database-copies.test.ts play only a few rounds each, so this checks what their generator can produce. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { EFFECTS, overlappingFaults, SEED_OFFSETS, type Step } from './faults/support/copies/rounds.ts'

@@ -54,4 +54,4 @@ jobs:
       - run: >-
           node --conditions=source --test --test-timeout=600000
           'test/unit/base/**/*.test.ts' 'test/unit/platform/os/*.test.ts' 'test/unit/rpc/**/*.test.ts' 'test/cluster/**/*.test.ts'
-          test/e2e/deploy.test.ts
+          test/e2e/deploy/deploy.test.ts

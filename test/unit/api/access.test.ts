@@ -504,7 +504,7 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
 const KEYS = Object.keys(ACCESS) as RouteKey[]
 
 /**
- * Streaming routes are tested in test/e2e/transport-peers.test.ts, member-stream.test.ts, log-routes.test.ts, timeline-routes.test.ts and
+ * Streaming routes are tested in test/e2e/transport/transport-peers.test.ts, member-stream.test.ts, log-routes.test.ts, timeline-routes.test.ts and
  * deployment-routes.test.ts.
  */
 const STREAMS = [

@@ -1,0 +1,307 @@
+/* Continues access-walk.test.ts as a member of one project. Nothing that the member receives may contain the marker of another. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { Agent, get } from 'node:https'
+import { text } from 'node:stream/consumers'
+import { test } from 'node:test'
+import { WebSocket } from 'ws'
+import { ACCESS, type AccessRule } from '../../../src/api/auth/access.ts'
+import { PORT_FORWARD_PROTOCOL } from '../../../src/gateway/index.ts'
+import { send } from '../support/deployments.ts'
+import { EXPECTED } from '../support/expected-access.ts'
+import { ask, getJson, type NodeApi } from '../support/node-api.ts'
+import { eventually, p2p } from '../support/node-process.ts'
+import { MARKER, PASSWORD, startTwoProjects } from '../support/two-projects.ts'
+
+const MARKED = new RegExp(`.{0,120}${MARKER}.{0,60}`, 'is')
+/** No project has this name, but it is close enough to the marker for a "Did you mean". */
+const NEAR = 'zebro'
+const ROUTES = Object.entries<AccessRule>(ACCESS).flatMap(([key, rule]) =>
+  rule === 'open' || /install|channel|DELETE \/auth\/session$/.test(key) ? [] : { key, rule },
+)
+const METHODS = EXPECTED.flatMap(([, , ways]) => ways.map((way) => (typeof way === 'string' ? way : way[0]))).filter(
+  (key) => !key.includes(' '),
+)
+
+const agent = new Agent({ keepAlive: true, timeout: 2_000 })
+
+type Request = [method: string, path: string, body?: object | undefined]
+
+const rpc = (method: string, params: object = {}): Request => [
+  'POST',
+  '/rpc',
+  { jsonrpc: '2.0', id: 1, method, params },
+]
+
+/** Returns the requests that aim a route at a project. */
+function requestsFor(key: string, project: string): Request[] {
+  const [method, pattern] = key.split(' ') as [string, string]
+  const [service, host] = [`${project}-web`, `${project}.localhost`]
+  const deploy = { services: [{ service, request: { count: 2 } }] }
+  const bodies: Record<string, object> = {
+    'PUT /api/hosts': { host, service, pause: {} },
+    'POST /api/hosts/{host}/plan': { service },
+    'PUT /api/projects/{project}': deploy,
+    'POST /api/projects/{project}/plan': deploy,
+    'PUT /api/secrets': { secrets: [{ name: `${project}/${project}-key`, value: 'changed' }] },
+    'PUT /api/secrets/{name}': { value: 'changed' },
+    'POST /api/backups': { action: 'run', names: [`${project}_volumes`] },
+    'POST /api/alerts/acknowledge': { id: `job/${project}-job/failed` },
+    'POST /api/alerts/silences': { service, until: '2999-01-01T00:00:00Z' },
+    'POST /api/dashboard/control-service': { worker_id: 'worker-1', service_name: service, action: 'stop' },
+  }
+  const values: Record<string, string[]> = {
+    service: [service],
+    project: [project],
+    host: [host],
+    name: pattern.includes('secrets')
+      ? [`${project}%2F${project}-key`]
+      : [service, project, host, `${project}_volumes`, 'worker-1', 'cart'],
+    kind: ['service', 'host', 'node'],
+    node: ['worker-1'],
+    port: ['http'],
+    id: ['1', '2', '3', '4', '5', '6'],
+  }
+  let paths = [pattern]
+  for (const [field, name = ''] of pattern.matchAll(/\{(\w+)\}/g))
+    paths = paths.flatMap((path) => (values[name] ?? ['1']).map((value) => path.replace(field, value)))
+  const queries =
+    method === 'GET' && !pattern.includes('{')
+      ? ['', `?service=${service}`, `?project=${project}`, `?host=${host}`, `?search=${project}`, `?subject=${project}`]
+      : ['']
+  const body = method === 'GET' || method === 'DELETE' ? undefined : (bodies[key] ?? {})
+  return paths.flatMap((path) => queries.map((query): Request => [method, path + query, body]))
+}
+
+/** @returns the status and the body. Endless streams are checked separately. */
+async function answer(api: NodeApi, [method, path, body]: Request): Promise<string> {
+  const response = await ask(api, { method, path, agent, ...(body && { body }) })
+  const isEndless = /event-stream/.test(response.headers['content-type'] ?? '') && !path.includes('rollout')
+  if (isEndless) response.destroy()
+  return `${response.statusCode} ${isEndless ? '' : await text(response)}`
+}
+
+/** Opens the streams of logs and events, and the dashboard's socket, from the beginning. */
+async function listen(api: NodeApi) {
+  const socket = new WebSocket(`${api.url.replace('https', 'wss')}/ws/dashboard`, {
+    ca: api.caCertificate,
+    checkServerIdentity: () => undefined as never,
+    headers: { authorization: `Bearer ${api.accessToken}` },
+  })
+  const record = (source: NodeJS.EventEmitter, event: string) => {
+    const stream = { text: '', isClosed: false }
+    source
+      .on(event, (chunk: Buffer) => (stream.text += String(chunk)))
+      .on('close', () => (stream.isClosed = true))
+      .on('error', () => {})
+    return stream
+  }
+  const streams = [record(socket, 'message')]
+  await once(socket, 'open')
+  socket.send(JSON.stringify({ type: 'subscribe', alerts: true, events: {}, resume: 0, resume_events: 0 }))
+  for (const path of ['/api/logs/events?after=0', '/api/events/follow?after=0'])
+    streams.push(record(await ask(api, { method: 'GET', path }), 'data'))
+  return streams
+}
+
+test('a member works in their projects, and neither sees nor changes another', async (t) => {
+  const { cwd, cluster, admin, run, write, ports } = await startTwoProjects(t)
+  const signIn = async (name: string): Promise<NodeApi> => {
+    const token = await send<{ access_token: string }>(admin, 'POST', '/auth/token', {
+      name,
+      password: PASSWORD,
+      ttl_s: 3_600,
+    })
+    return { ...admin, accessToken: token.access_token }
+  }
+  const env = { P2P_USER_PASSWORD: PASSWORD }
+  await p2p('users add bo --role operator --project shop --password'.split(' '), { cwd, env })
+  const fingerprint = (await getJson<{ ca_fingerprint: string }>(admin, '/api/ca')).ca_fingerprint
+  const asMember = async (line: string): Promise<string> => {
+    const { code, stdout, stderr } = await p2p(line.replace(/(?= -- |$)/, ' --profile bo').split(' '), { cwd, env })
+    return `${code} ${stdout}${stderr}`
+  }
+  assert.match(await asMember(`login ${admin.url} --name bo --fingerprint ${fingerprint}`), /^0 /)
+  const member = await signIn('bo')
+  const nodes = [member, { ...member, url: `https://127.0.0.1:${cluster.ports['worker-1']}` }]
+  const [streams, adminStreams] = [await listen(member), await listen(admin)]
+
+  // The other project also gets a preview, a failed job, a silence and requests, while the streams are open.
+  await run('deploy', MARKER, '--preview', 'cart')
+  await write(
+    MARKER,
+    { uses: { shop: 'shop-web:http' } },
+    { job: { path: 'app', command: `sh -c 'echo ${MARKER}; exit 3'`, cron: '0 0 1 1 *', retries: 0 } },
+  )
+  await run('deploy', MARKER)
+  await send(admin, 'POST', `/api/deployments/${MARKER}-job/start`)
+  await send(admin, 'POST', '/api/alerts/silences', {
+    service: `${MARKER}-web`,
+    until: new Date(Date.now() + 3_600_000).toISOString(),
+  })
+  for (const name of ['shop', MARKER]) {
+    const host = `${name}.localhost`
+    await send(admin, 'PUT', '/api/hosts', { host: `open.${host}`, service: `${name}-web` })
+    await eventually(
+      async () => {
+        const options = {
+          host: '127.0.0.1',
+          port: ports.https_port,
+          servername: `open.${host}`,
+          headers: { host: `open.${host}` },
+          path: `/${name}`,
+          ca: admin.caCertificate,
+          agent: false,
+        }
+        await once(get(options), 'response').then(([response]) => text(response), String)
+        return answer(admin, ['GET', `/api/logs?host=open.${host}`])
+      },
+      (lines) => lines.includes(`GET /${name} 200`),
+    )
+  }
+  await t.test('the failed job raises an alert', async () => {
+    await eventually(
+      () => answer(admin, ['GET', '/api/alerts']),
+      (alerts) => alerts.includes(`job/${MARKER}-job/failed`),
+    )
+  })
+
+  await t.test('no route of either node shows the marker, although an admin finds it', async () => {
+    const marked = new Set<string>()
+    for (const { key } of ROUTES.filter((route) => route.key.startsWith('GET '))) {
+      for (const request of [...requestsFor(key, 'shop'), ...requestsFor(key, NEAR)]) {
+        if (!marked.has(key) && MARKED.test(await answer(admin, request))) marked.add(key)
+        for (const node of nodes) {
+          const received = await answer(node, request)
+          assert.equal(MARKED.exec(received)?.[0], undefined, request[1])
+          assert.doesNotMatch(received, /^500/, request[1])
+        }
+      }
+    }
+    t.diagnostic(`an admin finds the marker in ${marked.size} routes`)
+    assert.ok(marked.size >= 30, [...marked].join())
+  })
+
+  await t.test('the other project is treated like one that does not exist, and stays as it is', async () => {
+    const state = () => Promise.all(['secrets', 'previews', 'operations'].map((path) => getJson(admin, `/api/${path}`)))
+    const before = await state()
+    const general = (received: string, name: string): string =>
+      received.replaceAll(name, 'NAME').replace(/"trace_id":"\w+"/g, '')
+    for (const { key, rule } of ROUTES) {
+      for (const [index, request] of requestsFor(key, MARKER).entries()) {
+        for (const node of nodes) {
+          const [received, label] = [await answer(node, request), `${request[0]} ${node.url}${request[1]}`]
+          if (!rule.scope) assert.match(received, /^403 .*P2P_RPC_ACCESS_DENIED/, label)
+          if (received.startsWith('2')) {
+            assert.equal(MARKED.exec(received)?.[0], undefined, label)
+            assert.ok(request[0] === 'GET' || !MARKED.test(JSON.stringify(request)), label)
+          } else
+            assert.equal(
+              general(received, MARKER),
+              general(await answer(node, requestsFor(key, NEAR)[index] as Request), NEAR),
+              label,
+            )
+        }
+      }
+    }
+    assert.deepEqual(await state(), before)
+  })
+
+  await t.test('only the methods, ports and sites of their own services are open', async () => {
+    for (const method of [...METHODS, `${MARKER}-web/ping`])
+      for (const node of nodes)
+        assert.match(
+          await answer(node, rpc(method, { name: `${MARKER}-web` })),
+          /ACCESS_DENIED|COORDINATOR_ONLY/,
+          method,
+        )
+    assert.doesNotMatch(await answer(member, rpc('shop-web/ping')), new RegExp(`ACCESS_DENIED|${MARKER}`))
+    const forward = await ask(member, {
+      method: 'GET',
+      path: `/services/${MARKER}-web/forward/http`,
+      headers: { connection: 'upgrade', upgrade: PORT_FORWARD_PROTOCOL },
+    })
+    assert.match(await text(forward), /limited to the project shop/)
+    const enter = (name: string) =>
+      answer(member, [
+        'POST',
+        '/auth/hosts',
+        { host: `${name}.localhost:${ports.https_port}`, browser: 'b'.repeat(43), path: '/' },
+      ])
+    assert.match(await enter('shop'), /^200/)
+    assert.match(await enter(MARKER), /^403/)
+  })
+
+  await t.test('their code gets no more than a token could give it, and refusals name nothing else', async () => {
+    await write('shop', {
+      secrets: { KEY: `${MARKER}/${MARKER}-key` },
+      uses: { other: `${MARKER}-preview-cart-web:http` },
+      hosts: [`${MARKER}.localhost/a`],
+      grant: ['net', 'read=/srv'],
+    })
+    const plan = await asMember('plan shop')
+    for (const refusal of ['use the secret', `use ${MARKER}-preview`, 'take requests from', 'grant read'])
+      assert.match(plan, new RegExp(`^1 .*cannot ${refusal}`, 's'))
+    assert.match(await asMember(`deploy ${MARKER}`), /^77 .*cannot deploy the services of another project/s)
+    // The other project depends on this service.
+    const job = await answer(member, ['POST', '/api/deployments/shop-web/plan', { job: { kind: 'once', retries: 0 } }])
+    assert.match(job, /\(hidden\) uses shop-web:http/)
+    assert.doesNotMatch(
+      job + (await answer(member, ['PUT', '/api/hosts', { host: '*.localhost', service: 'shop-web' }])),
+      MARKED,
+    )
+  })
+
+  await t.test('the everyday commands work', async () => {
+    await write('shop', { memory: 100 })
+    const failures: string[] = []
+    for (const line of [
+      'deploy shop',
+      'rollback shop --yes',
+      'deploy shop --preview cart',
+      'env set shop-web A=1',
+      'exec shop-web -- true',
+      'services shop-web',
+      'why shop-web',
+      'hosts pause shop.localhost',
+      'nodes',
+      'status',
+    ]) {
+      const output = await asMember(line)
+      if (!output.startsWith('0 ') || MARKED.test(output)) failures.push(`${line}: ${output}`)
+    }
+    assert.deepEqual(failures, [])
+    assert.match(await answer(member, ['GET', '/api/logs?host=open.shop.localhost']), /GET \/shop 200/)
+    assert.match(await answer(member, ['PUT', '/api/hosts', { host: 'cart.shop.localhost', login: null }]), /^403/)
+  })
+
+  await t.test('streams carry only their projects, including new services, and end with the access', async () => {
+    for (const [index, stream] of streams.entries()) {
+      await eventually(
+        async () => stream.text,
+        (received) => received.includes('shop-preview-cart-web'),
+      )
+      assert.match(adminStreams[index]?.text ?? '', MARKED)
+      assert.equal(MARKED.exec(stream.text)?.[0], undefined)
+    }
+    const open = await listen(member)
+    await run(...'users set-role bo operator --project shop-staging --view shop --allow-new'.split(' '))
+    await eventually(
+      async () => open,
+      (all) => all.every(({ isClosed }) => isClosed),
+    )
+    assert.match(await answer(member, ['GET', '/api/logs/events']), /^401 .*revoked/)
+  })
+
+  await t.test('an operator of an environment only views production', async () => {
+    await asMember(`login ${admin.url} --name bo`)
+    assert.match(await asMember('deploy shop --environment staging'), /^0 /)
+    const staging = await signIn('bo')
+    assert.doesNotMatch(await answer(staging, ['GET', '/api/deployments/shop-web/history']), /^4|shop-note/)
+    for (const { key } of ROUTES.filter(({ rule }) => !rule.roles.includes('viewer')))
+      for (const request of requestsFor(key, 'shop').filter(
+        (each) => !each[1].includes('?') && JSON.stringify(each).includes('shop'),
+      ))
+        assert.match(await answer(staging, request), /^4/, `${key} ${request[1]}`)
+  })
+})

@@ -1,0 +1,189 @@
+import assert from 'node:assert/strict'
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { test, type TestContext } from 'node:test'
+import { freePort, P2P, p2p } from '../support/node-process.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
+
+interface DevProcess {
+  pid: number
+  /** Resolves when the output since the previous call matches. */
+  said(pattern: RegExp): Promise<string>
+  stop(): Promise<number | null>
+}
+
+function startDev(t: TestContext, args: string[], env: Record<string, string>, cwd: string): DevProcess {
+  const child: ChildProcess = spawn(process.execPath, [P2P, 'dev', ...args], {
+    cwd,
+    env: { ...process.env, ...env },
+    stdio: ['ignore', 'pipe', 'pipe'],
+  })
+  let text = ''
+  let seen = 0
+  let wake: () => void = () => {}
+  for (const stream of [child.stdout, child.stderr]) {
+    stream?.on('data', (chunk) => {
+      text += chunk
+      wake()
+    })
+  }
+  const exited = once(child, 'exit').then(([code]) => {
+    wake()
+    return code as number | null
+  })
+  t.after(async () => {
+    if (child.exitCode === null && child.signalCode === null) child.kill('SIGKILL')
+    await exited
+  })
+  return {
+    pid: child.pid as number,
+    async said(pattern) {
+      for (;;) {
+        const found = pattern.exec(text.slice(seen))
+        if (found) {
+          seen += found.index + found[0].length
+          return found[0]
+        }
+        if (child.exitCode !== null) throw new Error(`The process exited without printing ${pattern}:\n${text}`)
+        await new Promise<void>((resolve) => (wake = resolve))
+      }
+    },
+    async stop() {
+      child.kill('SIGINT')
+      return exited
+    },
+  }
+}
+
+/** Returns the command lines that contain a path, where the system exposes them. */
+function processesNaming(path: string): string[] {
+  if (process.platform !== 'linux') return []
+  const pids = readdirSync('/proc').filter((name) => /^\d+$/.test(name))
+  const commands = pids.map((pid) => {
+    try {
+      return readFileSync(`/proc/${pid}/cmdline`, 'utf8').replaceAll('\0', ' ')
+    } catch {
+      // The process has exited in the meantime.
+      return ''
+    }
+  })
+  return commands.filter((command) => command.includes(path))
+}
+
+test('a service is created, tested, run and edited while running, and leaves nothing behind', async (t) => {
+  const cwd = temporaryDirectory(t, 'p2p-develop-')
+  const env = { XDG_CONFIG_HOME: join(cwd, 'xdg') }
+  const run = (...args: string[]) => p2p(args, { cwd, env })
+  const greet = async () => {
+    const { stdout, stderr } = await run('call', 'shop/greet', '--param', 'name=Ada', '--profile', 'dev')
+    return stdout === '' ? stderr : (JSON.parse(stdout) as { greeting: string }).greeting
+  }
+
+  for (const style of [['shop'], ['till', '--class'], ['page', '--web']]) {
+    const made = await run('init', ...style)
+    assert.equal(made.code, 0, made.stderr)
+    const tested = await run('test', style[0] as string)
+    assert.equal(tested.code, 0, tested.stdout + tested.stderr)
+    assert.match(tested.stdout, /pass 2/)
+  }
+  const main = join(cwd, 'shop/main.ts')
+  const source = readFileSync(main, 'utf8')
+  const failing = source.replace('Hello', 'Goodbye')
+  writeFileSync(main, failing)
+  assert.notEqual((await run('test', 'shop')).code, 0, 'a failing test is reported')
+  writeFileSync(main, source)
+
+  writeFileSync(main, source.replace('return {', 'return { {'))
+  const dev = startDev(t, ['shop', '--port', String(await freePort())], env, cwd)
+  await dev.said(/Not reloaded: .*main\.ts:\d+:\d+/)
+  await dev.said(/https:\/\/127\.0\.0\.1:\d+\/dashboard#login=[\w-]{43}\n/)
+  writeFileSync(main, source)
+  await dev.said(/p2p call shop\/greet --param name=… --profile dev\n/)
+  assert.equal(await greet(), 'Hello Ada')
+
+  writeFileSync(main, source.replace('Hello', 'Bonjour'))
+  await dev.said(/shop reloaded in \d+ ms/)
+  assert.equal(await greet(), 'Bonjour Ada')
+
+  writeFileSync(main, source.replace('return {', 'return { {'))
+  await dev.said(/Not reloaded: .*main\.ts:\d+:\d+/)
+  await dev.said(/> \d+ \| .*return \{ \{ greeting/)
+  await dev.said(/The previous version is still running/)
+  assert.equal(await greet(), 'Bonjour Ada')
+
+  writeFileSync(
+    main,
+    source.replace('service.metrics', "if (name === 'Ada') throw new Error('a bug')\nservice.metrics"),
+  )
+  await dev.said(/shop reloaded/)
+  assert.match(await greet(), /failed on node dev/)
+  await dev.said(/Error: a bug/)
+  await dev.said(/> \d+ \| .*throw new Error\('a bug'\)/)
+
+  assert.equal(await dev.stop(), 0)
+  assert.match(await greet(), /Profile "dev" not found/)
+  assert.ok(!existsSync(join(cwd, 'xdg/p2p/ca-dev.pem')))
+  assert.deepEqual(processesNaming(cwd), [])
+})
+
+test('services in one folder call each other and get their dependencies during development', async (t) => {
+  const cwd = temporaryDirectory(t, 'p2p-develop-')
+  const env = { XDG_CONFIG_HOME: join(cwd, 'xdg') }
+  const write = (path: string, text: string): void => {
+    mkdirSync(dirname(join(cwd, path)), { recursive: true })
+    writeFileSync(join(cwd, path), text)
+  }
+  const service = (name: string, imports: string, handler: string): string =>
+    `import { defineService, method } from 'p2p-core/service'\n${imports}
+export default defineService({ name: '${name}', description: '', methods: {
+  go: method({ description: '', public: true, ${handler} }) } })`
+  write('shared/unit.ts', "export const unit: string = 'kg'")
+  write('services/scale/main.ts', service('scale', "import { unit } from '../../shared/unit'", 'handler: () => unit'))
+  const told = '{ unit: await service.proxy.scale.go(), code: service.secrets.code, colour: service.config.colour }'
+  write('services/till/main.ts', service('till', '', `async handler(_, { service }) { return ${told} }`))
+  write('services/till/manifest.json', '{"secrets":["code"],"config":{"colour":"red"}}')
+  write('services/till/config.dev.yaml', 'colour: blue')
+  const dev = startDev(t, ['services', '--port', String(await freePort())], env, cwd)
+  const [remedy] = /p2p secrets set code --profile dev/.exec(await dev.said(/is waiting for secrets\. .*/)) ?? []
+  await dev.said(/p2p call scale\/go --profile dev\n/)
+  const typed = ['sh', '-c', 'echo 4711 | "$0" "$@"']
+  const set = await p2p((remedy ?? '').split(' ').slice(1), { cwd, env, prefix: typed })
+  assert.equal(set.code, 0, set.stderr)
+  const afterSecret = await dev.said(/[^]*p2p call till\/go --profile dev\n/)
+  assert.doesNotMatch(afterSecret, /scale reloaded/, 'only services that use the secret are reloaded')
+  const called = await p2p(['call', 'till/go', '--profile', 'dev'], { cwd, env })
+  assert.deepEqual(JSON.parse(called.stdout), { unit: 'kg', code: '4711', colour: 'blue' })
+  write('shared/unit.ts', "export const unit: string = 'lb'")
+  await dev.said(/scale reloaded/)
+  assert.match((await p2p(['call', 'scale/go', '--profile', 'dev'], { cwd, env })).stdout, /lb/)
+  assert.equal(await dev.stop(), 0)
+})
+
+test('pages reload when the service reloads', async (t) => {
+  const cwd = temporaryDirectory(t, 'p2p-develop-')
+  const env = { XDG_CONFIG_HOME: join(cwd, 'xdg') }
+  assert.equal((await p2p(['init', 'page', '--web'], { cwd, env })).code, 0)
+  const dev = startDev(t, ['page', '--port', String(await freePort())], env, cwd)
+  const [url = ''] = /http:\S+/.exec(await dev.said(/Preview page at http:\S+\n/)) ?? []
+  const look = async (): Promise<string> => (await fetch(url, { headers: { accept: 'text/html' } })).text()
+  const [, script = ''] = /<script src="([^"]+)"><\/script>$/.exec(await look()) ?? []
+  assert.equal((await fetch(new URL(script, url))).headers.get('content-type'), 'text/javascript')
+  assert.deepEqual(await (await fetch(`${url}greet?name=Ada`)).json(), { greeting: 'Hello Ada' })
+
+  const open = (await fetch(`${url}.p2p/reload`)).body?.getReader()
+  const file = join(cwd, 'page/public/index.html')
+  writeFileSync(file, readFileSync(file, 'utf8').replace('Greet me', 'Say hello'))
+  assert.equal(new TextDecoder().decode((await open?.read())?.value), 'data: reload\n\n')
+  assert.match(await look(), /Say hello/)
+  assert.equal(await dev.stop(), 0)
+})
+
+test('rejects a folder without a service', async (t) => {
+  const cwd = temporaryDirectory(t, 'p2p-develop-')
+  const { code, stderr } = await p2p(['dev'], { cwd })
+  assert.equal(code, 2)
+  assert.match(stderr, /Create one with p2p init/)
+  assert.ok(!existsSync(join(cwd, '.p2p')))
+})

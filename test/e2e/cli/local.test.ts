@@ -1,0 +1,127 @@
+import assert from 'node:assert/strict'
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { readFileSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { makeHome, P2P, p2p } from '../support/node-process.ts'
+
+interface Running {
+  child: ChildProcess
+  output(): string
+  /** Resolves when the output matches. Rejects if the process exits first. */
+  wrote(pattern: RegExp): Promise<void>
+}
+
+function startLocal(t: TestContext, cwd: string): Running {
+  const child = spawn(process.execPath, [P2P, 'local'], { cwd, stdio: ['ignore', 'pipe', 'pipe'] })
+  let text = ''
+  let wake: () => void = () => {}
+  for (const stream of [child.stdout, child.stderr]) {
+    stream.on('data', (chunk) => {
+      text += chunk
+      wake()
+    })
+  }
+  let isOver = false
+  const ended = once(child, 'close').then(() => {
+    isOver = true
+    wake()
+  })
+  t.after(async () => {
+    if (child.exitCode === null) child.kill('SIGTERM')
+    await ended
+  })
+  return {
+    child,
+    output: () => text,
+    async wrote(pattern) {
+      while (!pattern.test(text)) {
+        if (isOver) throw new Error(`The process exited without printing ${pattern}:\n${text}`)
+        await new Promise<void>((resolve) => (wake = resolve))
+      }
+    },
+  }
+}
+
+test('p2p local starts three nodes, stops on Ctrl-C and restarts with the same identities', async (t) => {
+  const { directory: cwd } = makeHome(t)
+
+  const first = startLocal(t, cwd)
+  await first.wrote(/Press Ctrl-C to stop the cluster/)
+  assert.match(first.output(), /3 nodes are up/)
+  assert.match(first.output(), /Recovery key/)
+  const login = await p2p(['login'], { cwd })
+  assert.equal(login.code, 0, login.stderr)
+  const before = await p2p(['ca', 'show', '--output', 'json'], { cwd })
+  assert.equal(before.code, 0, before.stderr)
+  first.child.kill('SIGINT')
+  const [code] = await once(first.child, 'close')
+  assert.equal(code, 0, first.output())
+
+  const second = startLocal(t, cwd)
+  await second.wrote(/Press Ctrl-C to stop the cluster/)
+  assert.doesNotMatch(second.output(), /Recovery key|created the certificate authority/)
+  const again = await p2p(['login'], { cwd })
+  assert.equal(again.code, 0, again.stderr)
+  const after = await p2p(['ca', 'show', '--output', 'json'], { cwd })
+  const identities = (text: string): unknown => {
+    const { ca_fingerprint, issued } = JSON.parse(text)
+    return { ca_fingerprint, serials: issued.map((certificate: { serial: string }) => certificate.serial).sort() }
+  }
+  assert.deepEqual(
+    identities(after.stdout),
+    identities(before.stdout),
+    'the same CA, and no certificate was issued anew',
+  )
+})
+
+test('p2p local restarts a killed node, but not one that was stopped or lost its identity', async (t) => {
+  const { directory: cwd } = makeHome(t)
+  const running = startLocal(t, cwd)
+  await running.wrote(/Press Ctrl-C to stop the cluster/)
+  process.kill(pidOf(cwd, 'worker-2'), 'SIGTERM')
+  await running.wrote(/worker-2 +has stopped/)
+  process.kill(pidOf(cwd, 'worker-1'), 'SIGKILL')
+  await running.wrote(/worker-1 +was killed by SIGKILL; restarting in/)
+  await running.wrote(/was killed by SIGKILL[^]*worker-1 +ready/)
+  assert.doesNotMatch(running.output(), /worker-2 +has stopped[^]*worker-2 +ready/)
+  process.kill(pidOf(cwd, 'worker-1'), 'SIGKILL')
+  rmSync(join(cwd, 'data/local/worker-1'), { recursive: true, maxRetries: 5 })
+  await running.wrote(/worker-1 could not be restarted\. [^]*p2p nodes remove worker-1/)
+  assert.ok(isAlive(pidOf(cwd, 'coordinator-1')))
+  running.child.kill('SIGINT')
+  const [code] = await once(running.child, 'close')
+  assert.equal(code, 0, running.output())
+})
+
+test('p2p local leaves nothing running when it is killed with SIGKILL', async (t) => {
+  const { directory: cwd } = makeHome(t)
+  const running = startLocal(t, cwd)
+  await running.wrote(/Press Ctrl-C to stop the cluster/)
+  const pids = ['coordinator-1', 'worker-1', 'worker-2'].map((nodeId) => pidOf(cwd, nodeId))
+  assert.ok(
+    pids.every((pid) => pid > 0),
+    `each log names its process: ${pids.join()}`,
+  )
+  running.child.kill('SIGKILL')
+  for (const pid of pids) {
+    while (isAlive(pid)) await new Promise((again) => setTimeout(again, 50))
+  }
+})
+
+/** Reads a node's current PID from its log. */
+function pidOf(cwd: string, nodeId: string): number {
+  const log = readFileSync(join(cwd, 'data/local', nodeId, 'node.log'), 'utf8')
+  // The log covers every start, so take the last match.
+  return Number([...log.matchAll(/"?pid"?[ =:]+(\d+)/g)].at(-1)?.[1])
+}
+
+function isAlive(pid: number): boolean {
+  try {
+    process.kill(pid, 0)
+    return true
+  } catch {
+    return false
+  }
+}

@@ -1,0 +1,199 @@
+import assert from 'node:assert/strict'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import type { BackupTask, TaskEvent } from '../../../../src/backups/agent/backup-task.ts'
+import type { BackupSettings, ServiceBackup } from '../../../../src/backups/contract/service-backups.ts'
+import type { Manifest } from '../../../../src/service/index.ts'
+import { Cluster } from '../../deploy/coordinator/cluster.ts'
+
+const program = (command: string) => ({ kind: 'exec', exec: { command } }) as Manifest
+const SERVER = { major_version: 17, platform: '', system_id: '1', superuser: '', path: '', lsn: 0 }
+const HOSTS = { first: [], last: [], removed: [], owned: [] }
+
+function storeFile(cluster: Cluster, service: string): void {
+  cluster.host('w1').data.add(service)
+  mkdirSync(cluster.dataOf('w1', service), { recursive: true })
+  writeFileSync(join(cluster.dataOf('w1', service), 'rows'), 'one')
+}
+
+/** A cluster with the workers w1 and w2. Only restic is simulated. */
+async function start(t: TestContext) {
+  const cluster = new Cluster()
+  t.after(() => cluster.stop())
+  const repositories = new Map<string, { password: string; backups: ServiceBackup[] }>()
+  const withoutRestic = new Set<string>()
+  const perform = (nodeId: string, task: BackupTask): TaskEvent => {
+    if (withoutRestic.has(nodeId)) return { failure: 'restic is not installed' }
+    if (!('repository' in task)) return { result: {} }
+    const { to, name, password } = task.repository
+    if (to === '/missing') return { failure: 'The directory /missing does not exist' }
+    if (task.action === 'open' && task.if_missing === 'create' && !repositories.has(`${to} ${name}`))
+      repositories.set(`${to} ${name}`, { password, backups: [] })
+    const { backups = [], password: own = password } = repositories.get(`${to} ${name}`) ?? {}
+    if (own !== password) return { failure: 'The repository has a different key' }
+    if (task.action !== 'backup') return { result: { backups } }
+    const server = task.log && { ...SERVER, chain: task.log.next }
+    backups.unshift({ id: String(backups.length).repeat(8), time: task.time, format: task.format, server })
+    return { result: { backup: backups[0] } }
+  }
+  cluster.backupTask = async function* (nodeId, task) {
+    yield perform(nodeId, task as BackupTask)
+  }
+  cluster.scansDisks = true
+  await cluster.startCoordinator()
+  for (const nodeId of ['w1', 'w2']) await cluster.startWorker(nodeId)
+  const leader = () => cluster.coordinator as NonNullable<typeof cluster.coordinator>
+  const requestOf = (service: string, command: string, version = '1.0.0') => ({
+    artifact: cluster.upload(service, version, { manifest: program(command) }),
+    count: 1,
+    placement: { labels: { node: 'w1' } },
+  })
+  const settle = async (): Promise<void> => {
+    for (let seconds = 0; seconds < 40; seconds++) await cluster.pass(1_000)
+  }
+  return {
+    cluster,
+    repositories,
+    withoutRestic,
+    settle,
+    backups: () => leader().serviceBackups,
+    setDefault: (to: string) => cluster.awaited(leader().serviceBackups.setDefault({ to }, 'ada')),
+    /** @returns the plan's notes */
+    deploy: async (service: string, command = 'redis-server', version?: string): Promise<string> => {
+      const request = { service, ...requestOf(service, command, version) }
+      const { notes = [] } = await cluster.orchestrator.plan(request)
+      await cluster.awaited(cluster.orchestrator.deploy(request, 'ci'))
+      await settle()
+      return notes.join('\n')
+    },
+    deployProject: async (isAdmin: boolean, files: Record<string, BackupSettings | false | null>): Promise<void> => {
+      const services = Object.entries(files).map(([service, backup]) => ({
+        service,
+        backup,
+        request: requestOf(service, 'redis-server'),
+      }))
+      await cluster.awaited(
+        leader().projects.deploy(
+          { project: 'shop', services, isComplete: true, rights: isAdmin ? 'admin' : 'operator' },
+          HOSTS,
+          'ci',
+        ),
+      )
+      await settle()
+    },
+  }
+}
+
+test('a new database is backed up as soon as it is healthy, and an earlier one is only listed', async (t) => {
+  const { backups, deploy, setDefault } = await start(t)
+  assert.match(await deploy('old'), /^old is a database without backups\. .*p2p backups default/)
+  assert.deepEqual((await setDefault('/nas')).unscheduled, [{ name: 'old', database: 'redis' }])
+  assert.match(await deploy('old', 'redis-server', '2.0.0'), /without backups\. .*p2p backups set old --to \/nas$/)
+  assert.equal(await deploy('cache'), 'cache will be backed up to /nas, by default')
+  assert.equal(await deploy('db', 'postgres'), 'db will be backed up continuously to /nas, by default')
+  assert.equal(await deploy('web', 'nginx'), '')
+  assert.deepEqual(
+    ['old', 'cache', 'db', 'web'].map((name) => [backups().get(name).settings, backups().get(name).backups.length]),
+    [
+      [undefined, 0],
+      [{ to: '/nas' }, 1],
+      [{ to: '/nas', continuous: true }, 1],
+      [undefined, 0],
+    ],
+  )
+  assert.notEqual(backups().key('db').password, backups().key('cache').password)
+  await backups().setDefault(undefined, 'ada')
+  assert.match(await deploy('later'), /without backups/)
+  assert.ok(backups().get('cache').settings)
+})
+
+test("a file's own settings and false win, unless only an admin could apply them", async (t) => {
+  const { backups, deployProject, setDefault } = await start(t)
+  await setDefault('/nas')
+  const destinations = () =>
+    backups()
+      .list()
+      .map(({ settings }) => settings?.to)
+  await deployProject(false, { 'shop-a': null, 'shop-b': false, 'shop-c': { to: '/own' } })
+  assert.deepEqual(destinations(), ['/nas', undefined, '/nas'])
+  await deployProject(false, { 'shop-a': false, 'shop-b': null, 'shop-c': null })
+  assert.deepEqual(destinations(), ['/nas', undefined, '/nas'])
+  await deployProject(true, { 'shop-a': false, 'shop-b': null, 'shop-c': { to: '/own' }, 'shop-d': { to: '/own' } })
+  assert.deepEqual(destinations(), [undefined, undefined, '/own', '/own'])
+})
+
+test('a schedule resumes after a removal, but not after it was unset', async (t) => {
+  const { cluster, backups, deploy, setDefault } = await start(t)
+  await setDefault('/nas')
+  for (const name of ['kept', 'unset']) {
+    storeFile(cluster, name)
+    await deploy(name)
+  }
+  await backups().unset('unset', 'ada')
+  await setDefault('/other')
+  for (const name of ['kept', 'unset']) {
+    await cluster.awaited(cluster.orchestrator.remove(name, 'ada'))
+    await deploy(name)
+  }
+  assert.deepEqual([backups().get('kept').settings, backups().get('unset').settings], [{ to: '/nas' }, undefined])
+})
+
+test('the destination is checked, and a first backup that fails is reported and retried', async (t) => {
+  const { cluster, backups, deploy, setDefault, withoutRestic } = await start(t)
+  await assert.rejects(setDefault('/missing'), /Cannot back up to \/missing/)
+  await assert.rejects(setDefault('node:nobody'), /Node nobody is unknown/)
+  assert.equal(backups().getDefault().settings, undefined)
+  withoutRestic.add('w1')
+  assert.match((await setDefault('/nas')).notes.join(), /a database on w1 would fail.*restic is not installed/)
+  await deploy('db')
+  assert.match(backups().get('db').failure?.reason ?? '', /restic is not installed/)
+  await cluster.killCoordinator()
+  await cluster.startCoordinator()
+  withoutRestic.clear()
+  for (let minutes = 0; minutes < 11; minutes++) await cluster.pass(60_000)
+  assert.deepEqual([backups().get('db').backups.length, backups().get('db').failure], [1, undefined])
+  assert.deepEqual(backups().getDefault().settings, { to: '/nas' })
+})
+
+test("a database on the default's node is backed up to the leader instead", async (t) => {
+  const { backups, deploy, setDefault } = await start(t)
+  await setDefault('node:w1')
+  assert.match(await deploy('db'), /to node:c1, because it runs on the default destination, node:w1$/)
+  assert.deepEqual([backups().get('db').settings, backups().get('db').backups.length], [{ to: 'node:c1' }, 1])
+})
+
+test('a coordinator that has no record of a repository opens it, and adds no backup of the empty database', async (t) => {
+  const { cluster, backups, deploy, setDefault } = await start(t)
+  await setDefault('/nas')
+  await deploy('db')
+  await cluster.awaited(cluster.orchestrator.remove('db', 'ada'))
+  await cluster.vault.store.transact({ operations: [{ type: 'delete', key: 'deploy/service-backups/db' }] })
+  await cluster.killCoordinator()
+  await cluster.startCoordinator()
+  await deploy('db')
+  assert.deepEqual(
+    [
+      backups()
+        .get('db')
+        .backups.map(({ id }) => id),
+      backups().get('db').failure,
+    ],
+    [['00000000'], undefined],
+  )
+})
+
+test('a service of which only backups remain returns only when asked to start empty', async (t) => {
+  const { cluster, setDefault, deploy } = await start(t)
+  await setDefault('/nas')
+  await deploy('cache')
+  await cluster.awaited(cluster.orchestrator.remove('cache', 'ada'))
+  await assert.rejects(deploy('cache'), /only its backups remain.*p2p backups restore cache.*--empty-volumes/)
+  const plan = await cluster.orchestrator.plan({ service: 'cache', artifact: 'cache-1.0.0', emptyVolumes: true })
+  assert.deepEqual(plan.refusals, [])
+  storeFile(cluster, 'queue')
+  await deploy('queue')
+  await cluster.awaited(cluster.orchestrator.remove('queue', 'ada'))
+  await cluster.reinstall('w1')
+  await assert.rejects(deploy('queue'), /only its backups remain/)
+})

@@ -1,0 +1,422 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { DeployError } from '../../../src/base/errors.ts'
+import { silentLogger } from '../../../src/base/logging/log.ts'
+import { delay, MINUTE_MS } from '../../../src/base/time.ts'
+import type { OperationStatus } from '../../../src/deploy/contract/operation.ts'
+import { previewNameOf, previewProjectOf, type PreviewStatus } from '../../../src/pushes/contract/previews.ts'
+import type { ProjectPlan, RevisionStatus } from '../../../src/deploy/contract/project.ts'
+import { ClusterRepositories } from '../../../src/pushes/coordinator/repositories/cluster-repositories.ts'
+import { SimulatedClock, SimulatedRandom } from '../../../src/testing/index.ts'
+import { fc } from '../../support/fast-check.ts'
+import { MemoryStore } from '../../support/memory-store.ts'
+
+const SETTINGS = { url: 'https://forge.example/shop', project: 'shop', branch: 'main', previews: 'try*' }
+const PREVIEWED = ['try-a', 'try/a', 'try_A', 'try-$(id)', 'try-\u202e<b>']
+const SETTLED_MS = 8 * MINUTE_MS
+
+const projectOf = (branch: string): string => previewProjectOf('shop', previewNameOf(branch))
+/** `good-1@2` is a later commit in which the project's files are those of `good-1`. */
+const filesOf = (commit: string): string => commit.replace(/@.*/, '')
+
+/** A forge, and a cluster in which a checkout takes 2 s and a rollout 10 s. A commit's name says how it fails. */
+async function simulate(previewsMax = 100) {
+  const [clock, store] = [new SimulatedClock(), new MemoryStore()]
+  const forge = {
+    isUp: true,
+    mayReport: true,
+    branches: new Map([['main', 'good-0']]),
+    statuses: new Map<string, string>(),
+  }
+  const [live, previews] = [new Map<string, string>(), new Map<string, PreviewStatus>()]
+  const revisions = new Map<string, RevisionStatus[]>()
+  const operations: OperationStatus[] = []
+  const [jobs, tokens] = [[] as string[], new Set<string>()]
+  const isBusy = (project: string) =>
+    operations.some(({ subject, state }) => subject === project && state === 'running')
+  const requireForge = (): void => {
+    if (!forge.isUp) throw new DeployError('P2P_DEPLOY_REFUSED', 'Connection refused')
+  }
+  const deploy = (project: string, commit: string, by: string): void => {
+    const earlier = revisions.get(project) ?? []
+    const revision = { number: earlier.length + 1, by, state: 'running', atMs: clock.wallMs() } as RevisionStatus
+    const facts = { id: operations.length, scope: 'project', subject: project, revision: revision.number }
+    const operation = { ...facts, state: 'running' } as OperationStatus
+    revisions.set(project, [revision, ...earlier])
+    operations.unshift(operation)
+    clock.after(10_000, () => {
+      revision.state = operation.state = commit.startsWith('crashing') ? 'failed' : 'succeeded'
+      if (revision.state === 'succeeded') live.set(project, filesOf(commit))
+    })
+  }
+  const review = async (token: string, commit: string) => {
+    // The digest ignores the commit's own name.
+    const services = [{ service: 'web', request: { artifact: filesOf(commit).toUpperCase() } }]
+    const request = { project: 'shop', services, rights: 'operator' } as const
+    const result = await leader.plannerOf(`person:${token}`)?.plan(request, async ({ push }) => {
+      const refusals =
+        push?.approved.length || !commit.startsWith('privileged')
+          ? []
+          : [{ code: 'P2P_RPC_ACCESS_DENIED', message: 'privileged', approver: 'admin' } as const]
+      const web = { service: 'web', toVersion: '', changes: [], nodes: [], incompatible: [], warnings: [], refusals }
+      const plan: ProjectPlan = { project: 'shop', services: [web], unlisted: [], warnings: [], refusals: [] }
+      return { plan }
+    })
+    return result?.plan
+  }
+  const create = () =>
+    new ClusterRepositories({
+      clock,
+      store,
+      log: silentLogger,
+      random: new SimulatedRandom(1),
+      recovery: { pendingSinceMs: undefined },
+      projects: {
+        get: () => undefined,
+        revisions: (project) => revisions.get(project) ?? [],
+        servicesOf: (project) => (live.has(project) ? ['web'] : []),
+      },
+      operations: { list: () => operations },
+      previews: {
+        settings: () => [],
+        list: () =>
+          [...previews.values()].map((each) => ({ ...each, state: revisions.has(each.runsAs) ? 'ready' : 'waiting' })),
+        async reserve(project, branch) {
+          const runsAs = projectOf(branch)
+          if (!previews.has(runsAs) && previews.size >= previewsMax)
+            throw new DeployError('P2P_DEPLOY_REFUSED', 'Too many')
+          const preview = {
+            project,
+            branch,
+            runsAs,
+            name: previewNameOf(branch),
+            hosts: [],
+          } as unknown as PreviewStatus
+          previews.set(runsAs, preview)
+          return preview
+        },
+        async remove(project, name) {
+          const runsAs = previewProjectOf(project, name)
+          const preview = previews.get(runsAs) as PreviewStatus
+          assert.ok(forge.isUp || !forge.branches.has(preview.branch as string), 'an outage removes nothing')
+          for (const table of [previews, live, revisions]) table.delete(runsAs)
+          return preview
+        },
+      },
+      async listBranches() {
+        requireForge()
+        return new Map(forge.branches)
+      },
+      findForge: async () => ({ kind: 'gitea', api: 'https://forge.example/api/v1/repos/shop' }),
+      async sendCommitStatus(_forge, _token, { commit, name, state }) {
+        requireForge()
+        if (!forge.mayReport) return 'the forge responded with 403'
+        forge.statuses.set(`${name} ${commit}`, state)
+        return undefined
+      },
+      lendToken(name, rights, project) {
+        assert.deepEqual(
+          [rights, project],
+          name.includes('preview') ? ['previews', 'shop'] : ['deploy', name.slice('push:'.length)],
+        )
+        assert.ok(!tokens.has(name))
+        tokens.add(name)
+        return { token: name, revoke: () => tokens.delete(name) }
+      },
+      async runJob({ commit, input: { preview, token }, maySkip, signal }) {
+        const project = preview === undefined ? 'shop' : previewProjectOf('shop', preview)
+        jobs.push(commit)
+        await delay(clock, 2_000, signal)
+        if (!forge.isUp || commit.startsWith('unfetchable')) return { state: 'interrupted', message: 'early EOF' }
+        if (commit.includes('skipped') && maySkip) return { state: 'succeeded', skip: 'marker' }
+        if (commit.startsWith('invalid') || isBusy(project)) return { state: 'failed', message: 'refused' }
+        const plan = await review(token, commit)
+        if (plan?.isSkipped) return { state: 'succeeded' }
+        if (plan?.refusals.length !== 0) return { state: 'failed' }
+        deploy(project, commit, `person:${token}`)
+        await delay(clock, 10_500, signal)
+        return { state: commit.startsWith('crashing') ? 'failed' : 'succeeded' }
+      },
+      pushVariables: (prefix) => ({ prefix, values: {} }),
+      publicUrl: () => 'https://cluster.example',
+      hostUrl: (host) => `https://${host}`,
+      hasSandbox: async () => true,
+    })
+  let leader = create()
+  await leader.start()
+  const { webhookSecret } = await leader.add({ ...SETTINGS, token: 'the-token' }, 'ada')
+  const body = { async *[Symbol.asyncIterator]() {} }
+  return {
+    clock,
+    store,
+    forge,
+    live,
+    previews,
+    jobs,
+    tokens,
+    isBusy,
+    hasRevision: (project: string) => revisions.has(project),
+    deploy,
+    leader: () => leader,
+    notify: () => leader.notify('shop', { headers: { 'x-gitlab-token': webhookSecret }, body }),
+    async failOver() {
+      await leader.stop()
+      leader = create()
+      await leader.start()
+    },
+    async push(branch: string, commit: string, forMs = SETTLED_MS) {
+      forge.branches.set(branch, commit)
+      await clock.run(forMs)
+    },
+  }
+}
+
+test('after any history, production and the previews run the heads of their branches', async () => {
+  const step = fc.record({
+    kind: fc.constantFrom('push', 'push', 'push', 'bad', 'revert', 'delete', 'failover', 'outage', 'webhook', 'switch'),
+    branch: fc.constantFrom('main', 'main', 'other', ...PREVIEWED),
+    pauseMs: fc.constantFrom(0, 1_000, 5_000, 12_200, 31_000),
+  })
+  const property = fc.asyncProperty(fc.array(step, { maxLength: 25, size: 'max' }), async (steps) => {
+    const world = await simulate()
+    const { clock, forge, live, previews } = world
+    let [failovers, main] = [0, 'main']
+    for (const [index, { kind, branch, pauseMs }] of steps.entries()) {
+      if (kind === 'push') forge.branches.set(branch, `good-${index + 1}`)
+      if (kind === 'bad') forge.branches.set(branch, `${index % 2 ? 'invalid' : 'crashing'}-${index}`)
+      if (kind === 'revert') forge.branches.set(branch, 'good-0')
+      if (kind === 'delete' && branch !== main) forge.branches.delete(branch)
+      if (kind === 'failover' && failovers++ < 3) await world.failOver()
+      if (kind === 'outage') forge.isUp = !forge.isUp
+      if (kind === 'webhook') await world.notify()
+      if (kind === 'switch' && forge.isUp && forge.branches.has(branch)) {
+        await world.leader().add({ ...SETTINGS, branch, switchBranch: true }, 'ada')
+        main = branch
+      }
+      await clock.run(pauseMs)
+    }
+    forge.isUp = true
+    await clock.run(SETTLED_MS)
+    const wanted = PREVIEWED.filter((branch) => forge.branches.has(branch) && branch !== main)
+    // A branch whose every push was refused has no preview.
+    const deployed = wanted.filter(
+      (branch) => !forge.branches.get(branch)?.startsWith('invalid') || world.hasRevision(projectOf(branch)),
+    )
+    assert.deepEqual([...previews.keys()].sort(), deployed.map(projectOf).sort())
+    for (const branch of [main, ...wanted]) {
+      const [project, head = ''] = [branch === main ? 'shop' : projectOf(branch), forge.branches.get(branch)]
+      if (head.startsWith('good')) assert.equal(live.get(project), head)
+      assert.equal(forge.statuses.get(`p2p/${project} ${head}`), head.startsWith('good') ? 'success' : 'failure')
+    }
+    const [{ failure, push } = {}] = world.leader().conditions()
+    assert.deepEqual([failure, push?.state !== 'failed'], [undefined, forge.branches.get(main)?.startsWith('good')])
+    const count = world.jobs.length
+    await clock.run(2 * MINUTE_MS)
+    assert.deepEqual([world.jobs.length, world.tokens.size], [count, 0])
+    await world.leader().remove('shop')
+    assert.deepEqual(await world.store.range(''), [])
+  })
+  await fc.assert(property, { numRuns: 100 })
+})
+
+test('after any history of a monorepo, the project runs its files, or its status says why not', async () => {
+  const commits = ['good', 'crashing', 'invalid', 'privileged'] as const
+  const others = ['other app', 'revert', 'skip', 'rollback', 'approve', 'retry', 'failover', 'webhook'] as const
+  const step = fc.record({
+    kind: fc.constantFrom(...commits, ...others, 'good', 'other app', 'rollback', 'webhook'),
+    pauseMs: fc.constantFrom(0, 1_000, 12_200, 31_000, SETTLED_MS, SETTLED_MS),
+  })
+  const outcomes = new Set<string>()
+  const property = fc.asyncProperty(fc.array(step, { maxLength: 20, size: 'max' }), async (steps) => {
+    const world = await simulate()
+    const { clock, forge, live } = world
+    const history = ['good-0']
+    let [failovers, isSettled] = [0, true]
+    await clock.run(SETTLED_MS)
+    for (const [index, { kind, pauseMs }] of [...steps, { kind: 'webhook', pauseMs: SETTLED_MS }].entries()) {
+      const [before, earlier = before, ran] = [history.at(-1) as string, history.at(-2), live.get('shop')]
+      const alertedBefore = world.leader().conditions()[0]?.push?.state === 'failed'
+      const id = index + 1
+      if (commits.some((each) => each === kind)) history.push(`${kind}-${id}`)
+      if (kind === 'other app') history.push(`${filesOf(before)}@${id}`)
+      if (kind === 'revert') history.push(`${filesOf(earlier)}@${id}`)
+      if (kind === 'skip') history.push(`good-${id}@skipped`)
+      const head = history.at(-1) as string
+      forge.branches.set('main', head)
+      if (kind === 'rollback' && !world.isBusy('shop')) world.deploy('shop', 'older', 'person:ada')
+      if (kind === 'approve' && world.leader().conditions()[0]?.push?.approval)
+        await world
+          .leader()
+          .approve('shop', { commit: head }, { by: 'ada', rank: 'admin' })
+          .catch((error: unknown) => assert.match(String(error), /Nothing was approved/))
+      if (kind === 'retry') await world.leader().deploy('shop', undefined)
+      if (kind === 'failover' && failovers++ < 3) await world.failOver()
+      if (kind === 'webhook') await world.notify()
+      await clock.run(pauseMs)
+      const wasSettled = isSettled
+      isSettled = pauseMs === SETTLED_MS
+      if (!isSettled) continue
+
+      const [{ push, replacedBy } = {}] = world.leader().conditions()
+      const hasFailed = push?.state === 'failed'
+      const reason = hasFailed ? (push.approval ? 'held' : 'failed') : /skipped|replaced/.exec(replacedBy ?? '')?.[0]
+      if (live.get('shop') !== filesOf(head)) assert.ok(reason, `${live.get('shop')} runs in place of ${head}`)
+      else if (head.startsWith('good')) assert.equal(reason, undefined)
+      if (wasSettled && /^(good|retry)$/.test(kind) && head.startsWith('good'))
+        assert.equal(live.get('shop'), filesOf(head))
+      if (hasFailed) assert.match(forge.statuses.get(`p2p/shop ${head}`) ?? '', /failure|held/)
+      outcomes.add(reason ?? 'equal')
+      if (!wasSettled || kind !== 'other app' || before.includes('skipped')) continue
+      assert.equal(live.get('shop'), ran, 'a push to another app changes nothing')
+      if (before.startsWith('crashing')) assert.equal(hasFailed, alertedBefore, 'nor does it raise the alert again')
+      if (ran === 'older') outcomes.add('rollback kept')
+    }
+  })
+  await fc.assert(property, { numRuns: 200 })
+  assert.deepEqual([...outcomes].sort(), ['equal', 'failed', 'held', 'replaced', 'rollback kept', 'skipped'])
+})
+
+test('a webhook starts the job at once, and commits that were overtaken are skipped', async () => {
+  const world = await simulate()
+  await world.clock.run(15_000)
+  for (const commit of ['good-1', 'good-2', 'good-3']) {
+    world.forge.branches.set('main', commit)
+    await world.notify()
+    await world.clock.run(1)
+    assert.deepEqual(world.jobs, ['good-0', 'good-1'])
+  }
+  await world.clock.run(SETTLED_MS)
+  assert.deepEqual(world.jobs, ['good-0', 'good-1', 'good-3'])
+})
+
+test('a rollback stays until the next push, even if the leader was lost during the deploy', async () => {
+  const world = await simulate()
+  await world.clock.run(5_000)
+  await world.leader().stop()
+  await world.clock.run(10_000)
+  world.deploy('shop', 'older', 'person:ada')
+  await world.failOver()
+  await world.clock.run(SETTLED_MS)
+  assert.deepEqual([world.live.get('shop'), world.jobs], ['older', ['good-0']])
+  assert.match(world.leader().conditions()[0]?.replacedBy ?? '', /has replaced the last push/)
+  await world.leader().deploy('shop', undefined)
+  await world.clock.run(SETTLED_MS)
+  assert.equal(world.live.get('shop'), 'good-0')
+})
+
+test('a push waits for an operation of someone else, also one that begins during its checkout', async () => {
+  const world = await simulate()
+  await world.clock.run(1_000)
+  world.deploy('shop', 'manual', 'person:ada')
+  await world.clock.run(SETTLED_MS)
+  assert.deepEqual([world.live.get('shop'), world.jobs.length], ['good-0', 2])
+})
+
+test('a failed commit is tried once, one that cannot be fetched five times, and a later deploy ends the problem', async () => {
+  const world = await simulate()
+  for (const commit of ['invalid', 'crashing', 'unfetchable']) await world.push('main', commit)
+  assert.deepEqual(world.jobs, ['good-0', 'invalid', 'crashing', ...Array(5).fill('unfetchable')])
+  assert.equal(world.leader().conditions()[0]?.push?.message, 'early EOF')
+  world.deploy('shop', 'manual', 'person:ada')
+  await world.clock.run(MINUTE_MS)
+  assert.equal(world.leader().conditions()[0]?.push, undefined)
+})
+
+test('a removed preview returns only with a push, and one too many waits for a free place', async () => {
+  const world = await simulate(1)
+  await world.push('try-a', 'good-1')
+  await world.push('try-b', 'good-2')
+  assert.equal(world.leader().list()[0]?.previewPushes[1]?.message, 'Too many')
+  assert.equal(world.forge.statuses.get('p2p/shop-preview-try-b good-2'), 'failure')
+  world.previews.clear()
+  await world.clock.run(SETTLED_MS)
+  assert.deepEqual([...world.previews.keys()], ['shop-preview-try-b'])
+  world.forge.branches.delete('try-b')
+  await world.push('try-a', 'good-3')
+  assert.deepEqual([...world.previews.keys()], ['shop-preview-try-a'])
+})
+
+test('a refused preview takes no place, and the branch of an environment gets no preview', async () => {
+  const world = await simulate(1)
+  await world.push('try-a', 'invalid-1')
+  await world.push('try-b', 'good-2')
+  assert.deepEqual([...world.previews.keys()], ['shop-preview-try-b'])
+  const { previews: _previews, ...request } = SETTINGS
+  await world.leader().add({ ...request, branch: 'try-b', environment: 'staging' }, 'ada')
+  await world.clock.run(MINUTE_MS)
+  assert.equal(world.previews.size, 0)
+})
+
+test('connecting a repository again removes the previews of branches that were deleted meanwhile', async () => {
+  const world = await simulate()
+  await world.push('try-a', 'good-1')
+  await world.push('try-b', 'good-2')
+  await world.leader().remove('shop')
+  world.forge.branches.delete('try-a')
+  await world.leader().add(SETTINGS, 'ada')
+  assert.deepEqual([...world.previews.keys()], ['shop-preview-try-b'])
+})
+
+test('a new token sends the statuses that the forge has refused', async () => {
+  const world = await simulate()
+  world.forge.mayReport = false
+  await world.push('main', 'good-1')
+  assert.match(world.leader().list()[0]?.statusError ?? '', /403/)
+  world.forge.mayReport = true
+  await world.leader().add({ ...SETTINGS, token: 'another-token' }, 'ada')
+  await world.clock.run(1)
+  assert.equal(world.leader().list()[0]?.statusError, undefined)
+  assert.equal(world.forge.statuses.get('p2p/shop good-1'), 'success')
+})
+
+test('the log can wait for a commit that no webhook has announced', async () => {
+  const world = await simulate()
+  await world.clock.run(20_000)
+  world.forge.branches.set('main', 'good-1')
+  const commitOf = async (pollsFirst: boolean) => (await world.leader().log('shop', undefined, pollsFirst)).push.commit
+  assert.deepEqual([await commitOf(false), await commitOf(true)], ['good-0', 'good-1'])
+})
+
+test('adding a repository again keeps what the request omits, and changes its branch only if asked to', async () => {
+  const world = await simulate()
+  const { previews: _previews, ...request } = SETTINGS
+  const { repository } = await world.leader().add(request, 'ada')
+  assert.deepEqual([repository.previews, repository.forge], ['try*', 'gitea'])
+  await assert.rejects(world.leader().add({ ...request, branch: 'other' }, 'ada'), /add --switch-branch/)
+  await assert.rejects(world.leader().add({ ...request, url: `${request.url}2` }, 'ada'), /first run: p2p repos remove/)
+  const staging = { ...request, environment: 'staging', previews: '*' }
+  await assert.rejects(world.leader().add(staging, 'ada'), /shop already has the previews/)
+  await world.push('try-a', 'good-1')
+  await world.leader().add({ ...request, previews: null }, 'ada')
+  await world.clock.run(1)
+  assert.equal(world.previews.size, 0)
+})
+
+test('an approval needs the rank and the newest commit, and outlasts the leader', async () => {
+  const world = await simulate()
+  const approve = (commit: string, rank: 'operator' | 'admin', atMs?: number) =>
+    world.leader().approve('shop', { commit, atMs }, { by: 'ada', rank })
+  await world.push('main', 'privileged-1')
+  assert.equal(world.forge.statuses.get('p2p/shop privileged-1'), 'held')
+  await assert.rejects(approve('privileged-1', 'operator'), /Only an admin/)
+  await assert.rejects(approve('privileged-1', 'admin', 1), /planned again/)
+  world.forge.branches.set('main', 'privileged-2')
+  await assert.rejects(approve('privileged-1', 'admin'), /the newest commit/)
+  await world.clock.run(SETTLED_MS)
+  assert.equal(world.live.get('shop'), 'good-0')
+  await world.failOver()
+  await approve('privileged-2', 'admin')
+  await world.failOver()
+  await world.clock.run(SETTLED_MS)
+  assert.equal(world.live.get('shop'), 'privileged-2')
+})
+
+test('a skipped commit gets no preview, and is deployed on request, even if that request discovers it', async () => {
+  const world = await simulate()
+  for (const branch of ['main', 'try-a']) await world.push(branch, 'skipped-1')
+  assert.deepEqual([world.live.get('shop'), world.previews.size], ['good-0', 0])
+  world.forge.branches.set('main', 'skipped-2')
+  await world.leader().deploy('shop', undefined)
+  await world.clock.run(SETTLED_MS)
+  assert.equal(world.live.get('shop'), 'skipped-2')
+})

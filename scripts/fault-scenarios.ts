@@ -2,6 +2,8 @@
  * The fault scenarios in test/faults/, which put three coordinators and a worker through one fault each. Together they take over an hour, so
  * each run takes a sample, which includes the data tests, one scenario on the virtual server and two or three applications of the gallery.
  */
+import { globSync } from 'node:fs'
+import { join } from 'node:path'
 import { APPS, type AppName } from './gallery.ts'
 import { inSample, type Shard } from './sample.ts'
 
@@ -139,7 +141,13 @@ export const SCENARIOS: readonly Scenario[] = [
       ? [name, ...parts, ...standIns.map((each) => `${each} image`), 'container engines', 'current Docker', 'curl']
       : [name, 'bubblewrap', 'restic 0.14', 'curl'],
   })),
-].map((scenario) => ({ ...scenario, file: `test/faults/${scenario.file}.test.ts` }))
+].map((scenario) => ({
+  ...scenario,
+  file: globSync(`test/faults/*/${scenario.file}.test.ts`, { cwd: join(import.meta.dirname, '..') })[0]?.replaceAll(
+    '\\',
+    '/',
+  ) as string,
+}))
 
 /** Returns the names of the parts that a scenario needs. */
 export function needsOf(name: string): string[] {

@@ -20,14 +20,14 @@ const QUICK = [
 /** Files in the directories above that `npm test` leaves out. */
 const ONLY_IN_FULL = [
   // Each of these takes more than 5 s of CPU time.
-  'test/cluster/{membership,membership-bench,two-years}.test.ts',
+  'test/cluster/*/{membership,membership-bench,two-years}.test.ts',
   'test/unit/bundles/{store/patches,archive/{redeploy,spare-folders}}.test.ts',
-  'test/unit/{deploy/coordinator/{data-copies,generated-operations,machine-loss,moves},data/directories/{archive,read-archive}}.test.ts',
+  'test/unit/{deploy/coordinator/{data-copies,generated-operations,moves},machines/machine-loss,data/directories/{archive,read-archive}}.test.ts',
   'test/unit/databases/replication/simulation.test.ts',
   'test/unit/telemetry/{logs/log-store,metrics/metric-store}.test.ts',
   'test/unit/{api/users/sign-ins,transport/streams/relay}.test.ts',
   // These need programs that `npm test` does not install.
-  'test/unit/cli/{sandbox-check,system-service/systemd-unit}.test.ts',
+  'test/unit/machines/{sandbox-check,system-service/systemd-unit}.test.ts',
   'test/unit/upgrades/node-libraries.test.ts',
 ]
 
@@ -63,7 +63,7 @@ const DATA_FILES: Record<string, number> = {
 }
 
 /** The same holds for these unit tests and simulations, but they start no services and need no sandbox. */
-const DATA_UNITS = /^test\/unit\/(data|deploy|storage)\//
+const DATA_UNITS = /^test\/unit\/(backups|data|databases|deploy|machines|pushes|storage|upgrades)\//
 
 /** Files of the full tier that are sampled, with their approximate durations. */
 const SLOW_FILES: Record<string, { shard: number; seconds: number }> = {

@@ -38,21 +38,21 @@ const isCi = process.env['CI'] === 'true'
 
 /** Tests that start or sandbox services, or use `node:sqlite` or V8 flags. These features differ between Node.js versions. */
 const ON_OLDEST_NODE = [
-  'test/e2e/{deploy,logs,package,service-*,sites,transport-peers}.test.ts',
+  'test/e2e/*/{deploy,logs,package,service-*,sites,transport-peers}.test.ts',
   'test/unit/transport/keep-reading.test.ts',
   'test/unit/platform/{file-lock,while-loading}.test.ts',
   'test/unit/telemetry/{logs/log-store,timeline/event-store}.test.ts',
 ]
 
 /** The README's walkthroughs with the installed package, and the permission model, which changes in minor releases. */
-const ON_NEWEST_NODES = ['test/e2e/{deploy,install-machine,package,service-process,sites}.test.ts']
+const ON_NEWEST_NODES = ['test/e2e/*/{deploy,install-machine,package,service-process,sites}.test.ts']
 
 /** Tests that copy Node.js to other machines or hide the machine's files from it. */
-const ON_LINKED_NODE = ['test/e2e/{install-machine,service-process,service-exec}.test.ts']
+const ON_LINKED_NODE = ['test/e2e/*/{install-machine,service-process,service-exec}.test.ts']
 
 /** Tests that run programs as other users with their own files and permissions, which works differently under bubblewrap. */
 const IN_SANDBOX = [
-  'test/e2e/{builds,programs,sandbox-markers,service-exec,service-permissions,service-process}.test.ts',
+  'test/e2e/*/{builds,programs,sandbox-markers,service-exec,service-permissions,service-process}.test.ts',
   'test/unit/machines/sandbox-check.test.ts',
   'test/unit/service/processes/process-group.test.ts',
 ]

@@ -5,68 +5,61 @@ import { test } from 'node:test'
 
 const root = resolve(import.meta.dirname, '..')
 
-/** The folders of src/, lowest layer first, and the other folders that each may import. ARCHITECTURE.md describes their purpose. */
+const FOUNDATION = ['platform', 'config', 'storage', 'cache', 'audit', 'transport', 'pki', 'network', 'rpc']
+/** What the features build on. */
+const CORE = ['service', 'bundles', 'data', 'deploy']
+const FEATURES = ['builds', 'databases', 'backups', 'pushes', 'upgrades', 'machines']
+const IN_NODE = [...FOUNDATION, ...CORE, ...FEATURES, 'gateway', 'tasks', 'telemetry', 'api']
+const IN_CLIENT = ['config', ...CORE, 'builds', 'databases', 'upgrades', 'api', 'node']
+
+/**
+ * The folders of src/, lowest layer first, and the other folders that each may import besides `base/`. ARCHITECTURE.md describes their
+ * purpose. A feature's `client/` runs on the user's computer, so it counts as a layer of its own.
+ */
 const MAY_IMPORT: Record<string, readonly string[]> = {
   base: [],
-  platform: ['base'],
-  config: ['base'],
-  storage: ['base'],
-  cache: ['base'],
-  audit: ['base'],
-  transport: ['base'],
-  pki: ['base'],
-  network: ['base', 'transport'],
-  rpc: ['base'],
-  service: ['base', 'transport', 'network', 'cache', 'rpc'],
-  bundles: ['base', 'service'],
-  data: ['base', 'service', 'bundles'],
-  deploy: ['base', 'service', 'bundles', 'data'],
-  gateway: ['base', 'transport', 'service', 'deploy'],
-  tasks: ['base', 'rpc', 'service'],
-  telemetry: ['base', 'rpc', 'service', 'tasks'],
-  api: ['base', 'transport', 'pki', 'network', 'rpc', 'service', 'deploy', 'gateway', 'telemetry'],
-  node: [
-    'base',
-    'platform',
-    'config',
-    'storage',
-    'cache',
-    'audit',
-    'transport',
-    'pki',
-    'network',
-    'rpc',
-    'service',
-    'bundles',
-    'data',
-    'deploy',
-    'gateway',
-    'tasks',
-    'telemetry',
-    'api',
-  ],
-  cli: ['base', 'config', 'service', 'bundles', 'data', 'deploy', 'api', 'node'],
-  testing: [
-    'base',
-    'platform',
-    'config',
-    'storage',
-    'cache',
-    'audit',
-    'transport',
-    'pki',
-    'network',
-    'rpc',
-    'service',
-    'bundles',
-    'data',
-    'deploy',
-    'gateway',
-    'tasks',
-    'telemetry',
-    'api',
-    'node',
-  ],
+  platform: [],
+  config: [],
+  storage: [],
+  cache: [],
+  audit: [],
+  transport: [],
+  pki: [],
+  network: ['transport'],
+  rpc: [],
+  service: ['transport', 'network', 'cache', 'rpc'],
+  bundles: ['service'],
+  data: ['service', 'bundles'],
+  deploy: ['service', 'bundles', 'data'],
+  builds: CORE,
+  databases: CORE,
+  backups: [...CORE, 'builds', 'databases'],
+  pushes: [...CORE, 'builds', 'backups'],
+  upgrades: ['config', ...CORE, 'builds'],
+  machines: [...CORE, 'databases', 'backups'],
+  gateway: ['transport', 'service', 'deploy'],
+  tasks: ['rpc', 'service'],
+  telemetry: ['rpc', 'service', 'tasks'],
+  api: ['transport', 'pki', 'network', 'rpc', 'service', 'deploy', 'gateway', 'telemetry'],
+  node: IN_NODE,
+  client: IN_CLIENT,
+  'project-file': [...IN_CLIENT, 'client'],
+  'machines/client': [...IN_CLIENT, 'client', 'project-file'],
+  cli: [...IN_CLIENT, 'client', 'project-file', 'machines/client'],
+  testing: [...IN_NODE, 'node'],
+}
+
+/** Folders without an `index.ts`. A process must load only the part of them that it needs, so they are imported file by file. */
+const OPEN = new Set(['base', ...FEATURES, 'client', 'project-file', 'machines/client'])
+
+function layerOf(file: string): string {
+  const [, folder = '', part] = file.split('/')
+  return part === 'client' && FEATURES.includes(folder) ? `${folder}/client` : folder
+}
+
+/** Returns the source files that a file imports. */
+function targetsOf(file: string, specifiers = importsOf(file)): string[] {
+  return specifiers.filter((name) => name.startsWith('.')).map((name) => posix.join(posix.dirname(file), name))
 }
 
 /**
@@ -87,8 +80,8 @@ const BORDERS = new Set([
   'config/duration.ts',
 ])
 
-/** Differences between operating systems. Any layer above `base/` may import them. */
-const OPERATING_SYSTEM = 'src/platform/os/index.ts'
+/** Differences between operating systems, and the paths of P2P Core's own files. Any layer above `base/` may import them. */
+const INSTALLATION = new Set(['src/platform/os/index.ts', 'src/platform/release-files.ts'])
 
 /** Contract folders hold types, schemas and enumerations that any layer may import. They import only `base/` and each other. */
 const CONTRACT = /^src\/[^/]+\/contract\//
@@ -101,7 +94,17 @@ const ORDER: Record<string, string> = {
 }
 
 /** Folders that contain only state machines: no I/O, clock, randomness or waiting. */
-const PURE = ['base', 'deploy/plan', 'network/swim', 'pki/acme', 'rpc/jsonrpc', 'service/supervision', 'storage/vault']
+const PURE = [
+  'base',
+  ...['deploy', ...FEATURES]
+    .map((folder) => `${folder}/plan`)
+    .filter((folder) => existsSync(join(root, 'src', folder))),
+  'network/swim',
+  'pki/acme',
+  'rpc/jsonrpc',
+  'service/supervision',
+  'storage/vault',
+]
 /** Built-in modules without side effects. `node:zlib` is allowed for `crc32` only; its other functions are asynchronous. */
 const PURE_MODULES = new Set(['node:crypto', 'node:buffer', 'node:zlib'])
 /** `new Date(ms)` is pure, but `new Date()` reads the clock. */
@@ -135,35 +138,45 @@ function withoutComments(text: string): string {
 }
 
 test('a layer imports only the layers below it, and only through their index.ts', () => {
-  const layers = Object.keys(MAY_IMPORT)
+  const rankOf = (layer: string): number => Object.keys(MAY_IMPORT).indexOf(layer)
   const wrong: string[] = []
-  for (const file of sources('src')) {
-    const [, layer] = file.split('/')
-    const allowed = MAY_IMPORT[layer as string]
-    if (!allowed) {
-      if (file !== 'src/index.ts') wrong.push(`${file}: the layer ${layer} is not in the table`)
-      continue
+  for (const file of sources('src').filter((name) => name !== 'src/index.ts')) {
+    const layer = layerOf(file)
+    const allowed = MAY_IMPORT[layer] ?? assert.fail(`${file}: the layer ${layer} is not in the table`)
+    const problemWith = (target: string): string | undefined => {
+      const other = layerOf(target)
+      const path = target.split('/').slice(2).join('/')
+      if (other === 'base') return undefined
+      if (CONTRACT.test(file) && !CONTRACT.test(target)) return 'a contract uses base/ and other contracts only'
+      if (rankOf(layer) < rankOf('deploy') && ['deploy', ...FEATURES].includes(other))
+        return `${layer} is a lower layer`
+      if (other === layer || CONTRACT.test(target) || (INSTALLATION.has(target) && layer !== 'base')) return undefined
+      if (!allowed.includes(other)) return `${layer} may not use ${other}`
+      // Features extend these folders from inside, and node/coordinator/ puts them together.
+      const isExtending = FEATURES.includes(layer) || file.startsWith('src/node/coordinator/')
+      if (OPEN.has(other) || (isExtending && other !== 'service' && CORE.includes(other))) return undefined
+      return BORDERS.has(path) || BORDERS.has(`${other}/${path}`) ? undefined : `use src/${other}/index.ts`
     }
-    for (const specifier of importsOf(file).filter((name) => name.startsWith('.'))) {
-      const target = relative(root, resolve(root, dirname(file), specifier))
-        .split(sep)
-        .join('/')
-      const [, other, ...rest] = target.split('/')
-      if (CONTRACT.test(file) && other !== 'base' && !CONTRACT.test(target)) {
-        wrong.push(`${file} imports ${target}: a contract uses base/ and other contracts only`)
-        continue
-      }
-      if (other === 'deploy' && layers.indexOf(layer as string) < layers.indexOf(other)) {
-        wrong.push(`${file} imports ${target}: ${layer} is a lower layer`)
-        continue
-      }
-      if (other === layer || CONTRACT.test(target)) continue
-      if (target === OPERATING_SYSTEM && layer !== 'base') continue
-      if (!allowed.includes(other as string)) wrong.push(`${file} imports ${target}: ${layer} may not use ${other}`)
-      else if (other !== 'base' && !BORDERS.has(rest.join('/')) && !BORDERS.has(`${other}/${rest.join('/')}`))
-        wrong.push(`${file} imports ${target}: use src/${other}/index.ts`)
+    for (const target of targetsOf(file)) {
+      const problem = problemWith(target)
+      if (problem) wrong.push(`${file} imports ${target}: ${problem}`)
     }
   }
+  assert.deepEqual(wrong, [])
+})
+
+test("a feature's part for the coordinator and its part for the nodes are used only where they run", () => {
+  const sideOf = (file: string): string | undefined => {
+    const [, folder = '', part = ''] = file.split('/')
+    return ['deploy', ...FEATURES].includes(folder) && ['coordinator', 'agent'].includes(part) ? part : undefined
+  }
+  const wrong = sources('src')
+    .filter((file) => !/^src\/(node|testing)\/|^src\/deploy\/index\.ts$/.test(file))
+    .flatMap((file) =>
+      targetsOf(file)
+        .filter((target) => sideOf(target) !== undefined && sideOf(target) !== sideOf(file))
+        .map((target) => `${file} imports ${target}`),
+    )
   assert.deepEqual(wrong, [])
 })
 

@@ -27,7 +27,7 @@ test('every test file runs in a tier', () => {
 })
 
 test('the list of fault scenarios matches their files, which contain no other tests', () => {
-  const defined = filesOf(['test/faults/*.test.ts']).flatMap((file) => {
+  const defined = filesOf(['test/faults/*/*.test.ts']).flatMap((file) => {
     const source = readFileSync(join(root, file), 'utf8')
     const names = [...source.matchAll(/^(?:scenario|inParts)\(\s*'([\w-]+)'/gm)].map(([, name]) => `${file} ${name}`)
     if (names.length > 0) assert.doesNotMatch(source, /node:test/, file)

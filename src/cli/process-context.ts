@@ -35,6 +35,10 @@ export function processContext(load: CliContext['load'] = (part) => part()): Cli
     interruption,
     sendToParent: process.send === undefined ? undefined : sendToParent,
     load,
+    async machineCredentialFile() {
+      // Imported lazily because it pulls in the config parser, which most commands do not need.
+      return (await import('../machines/client/system-service/machine-credential.ts')).machineCredentialFile(this)
+    },
     loadNodeRunner: () => load(() => import('../node/index.ts')),
   }
 }

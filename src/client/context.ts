@@ -50,6 +50,8 @@ export interface CliContext {
   readonly sendToParent: ((message: object) => void) | undefined
   /** Loads the node runtime, which only some commands need. */
   loadNodeRunner(): Promise<NodeRunner>
+  /** Returns the credential file of the coordinator that is installed on this machine, if there is one. */
+  machineCredentialFile?(): Promise<string | undefined>
   /** Lazily loads a large module. */
   load: <T>(part: () => Promise<T>) => Promise<T>
 }

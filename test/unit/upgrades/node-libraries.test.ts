@@ -40,7 +40,7 @@ test("treats other packages' libraries and non-standard loaders as system-specif
 })
 
 test('detects whether a real Node.js binary is portable', { skip: !existsSync(LINKED_NODE) }, (t) => {
-  const program = `import('./src/node/upgrade/node-libraries.ts').then(({ nodeLibraries }) => nodeLibraries())
+  const program = `import('./src/upgrades/releases/node-libraries.ts').then(({ nodeLibraries }) => nodeLibraries())
     .then(({ beside, ofSystem }) => console.log(JSON.stringify([[...beside.keys()], ofSystem])))`
   const ask = (node: string, env = {}): [string[], string[]] => {
     const args = ['--conditions=source', '--eval', program]

@@ -34,10 +34,7 @@ export async function chooseCredentialFile(cli: CliContext, named: string | unde
   if (named !== undefined) return resolve(cli.workingDirectory, named)
   const [first, ...others] = findCredentialFiles(cli)
   if (first === undefined) {
-    // Imported lazily because it pulls in the config parser, which most commands do not need.
-    const installed = (
-      await import('../../../machines/client/system-service/machine-credential.ts')
-    ).machineCredentialFile(cli)
+    const installed = await cli.machineCredentialFile?.()
     if (installed !== undefined) return installed
     throw new CliError(
       'P2P_CLI_NOT_LOGGED_IN',

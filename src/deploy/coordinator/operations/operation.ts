@@ -26,7 +26,11 @@ export const REPLACEABLE: readonly OperationKind[] = [
   'secret',
 ]
 
+/** The steps that features add, by the name of their action. A feature declares its own here by module augmentation, and registers their runners. */
+export interface FeatureActions {}
+
 export type Action =
+  | { [Name in keyof FeatureActions]: { action: Name } & FeatureActions[Name] }[keyof FeatureActions]
   | {
       action: 'deploy'
       service: string

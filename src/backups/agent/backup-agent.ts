@@ -12,7 +12,7 @@ import {
   contextOfNode,
 } from '../../service/index.ts'
 import { HOSTED_VAULTS_DIRECTORY, VAULT_REQUEST } from '../contract/hosted-vaults.ts'
-import { BACKUP_TASK, DIRECTORY_NAME, STORE_ACCESS, STORE_REQUEST, TASK_IDLE_MS_MAX } from './backup-task.ts'
+import { BACKUP_TASK, DIRECTORY_NAME, STORE_ACCESS, STORE_REQUEST, TASK_IDLE_MS_MAX } from '../contract/backup-task.ts'
 import { Destinations } from './destinations.ts'
 import { HostedRepositories } from './hosted-repositories.ts'
 import { serveVaults } from './hosted-vaults.ts'

@@ -12,10 +12,10 @@ import { engineOfFormat, physicalCopiesOf } from '../../databases/engines/engine
 import { withLibrary } from '../../databases/engines/library.ts'
 import { engineOf, holdsDatabase, volumesBesideDatabase } from '../../databases/engines/recognition.ts'
 import { loadWith } from '../../databases/engines/script.ts'
-import { isolated, isolationGap, NO_PRIVATE_NETWORK } from '../../databases/agent/isolation.ts'
-import { openPrivateNetwork } from '../../databases/agent/private-network.ts'
+import { isolated, isolationGap, NO_PRIVATE_NETWORK } from '../../databases/engines/isolation.ts'
+import { openPrivateNetwork } from '../../databases/engines/private-network.ts'
 import { checkTestRestore } from './restore-check.ts'
-import { TemporaryCopy, type TemporaryCopyNeeds } from '../../databases/agent/temporary-copy.ts'
+import { TemporaryCopy, type TemporaryCopyNeeds } from '../../databases/engines/temporary-copy.ts'
 
 const COPY_PREFIX = 'p2p-restore-'
 const INIT_SCRIPTS = '/docker-entrypoint-initdb.d'

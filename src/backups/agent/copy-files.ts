@@ -4,7 +4,7 @@ import type { Logger } from '../../base/logging/log.ts'
 import { dataDirectoryOf } from '../../service/index.ts'
 import { BLOCK_BYTES, writeInBlocks } from '../../data/directories/chunks.ts'
 import type { BackupRestorerNeeds } from './backup-restorer.ts'
-import type { TaskOf } from './backup-task.ts'
+import type { TaskOf } from '../contract/backup-task.ts'
 import type { WriteChunk } from './repository.ts'
 import { Spool } from './spool.ts'
 

@@ -4,14 +4,14 @@ import { type Clock, delay, HOUR_MS, idleTimer } from '../../base/time.ts'
 import { dataDirectoryOf, type HostCommand, type ServiceHost, type ServiceSpec } from '../../service/index.ts'
 import { type ServiceBackup, unloggedNotes } from '../contract/service-backups.ts'
 import { entriesBeside } from './backup-restorer.ts'
-import type { TaskOf, TaskResult } from './backup-task.ts'
+import type { TaskOf, TaskResult } from '../contract/backup-task.ts'
 import { engineOfFormat, physicalCopiesOf } from '../../databases/engines/engines.ts'
 import { engineOf } from '../../databases/engines/recognition.ts'
 import { toolVariables } from '../../databases/engines/tool-variables.ts'
 import { withQueryDeadline } from './log-deadlines.ts'
 import type { WriteChunk } from './repository.ts'
-import { factsOf, runScript, type ScriptRunner } from '../../databases/agent/service-script.ts'
-import { listens } from '../../databases/agent/temporary-copy.ts'
+import { factsOf, runScript, type ScriptRunner } from '../../databases/engines/service-script.ts'
+import { listens } from '../../databases/engines/temporary-copy.ts'
 
 /** A dump that hangs would hold up every later operation, including a restore. Some dumps write a file first, and print nothing meanwhile. */
 const DUMP_SILENCE_MS_MAX = HOUR_MS

@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import { DeployError, messageOf, P2PError, RpcError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { type Clock, delay } from '../../base/time.ts'
-import type { StoreAccess, StoreItem, StoreRequest } from './backup-task.ts'
+import type { StoreAccess, StoreItem, StoreRequest } from '../contract/backup-task.ts'
 import { RepositoryFiles } from './repository-files.ts'
 
 const HEARTBEAT_MS = 10_000

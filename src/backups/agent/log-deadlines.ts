@@ -1,6 +1,6 @@
 import { abortAfter, type Clock, MINUTE_MS, untilAborted } from '../../base/time.ts'
-import type { TaskOf, TaskResult } from './backup-task.ts'
-import type { ScriptRunner } from '../../databases/agent/service-script.ts'
+import type { TaskOf, TaskResult } from '../contract/backup-task.ts'
+import type { ScriptRunner } from '../../databases/engines/service-script.ts'
 
 /** How long a task may make no progress. restic's own limits are shorter, and give better errors, but a hung disk escapes them. */
 const SILENCE_MS_MAX = { query: MINUTE_MS, task: 6 * MINUTE_MS, pruning: 30 * MINUTE_MS }

@@ -29,7 +29,7 @@ import {
   type TaskOf,
   type TaskProgress,
   type TaskResult,
-} from './backup-task.ts'
+} from '../contract/backup-task.ts'
 import { DatabaseBackups } from './database-backups.ts'
 import { BackupRestorer, type BackupRestorerNeeds } from './backup-restorer.ts'
 import { copyFiles, type CopyFilesNeeds } from './copy-files.ts'
@@ -41,7 +41,7 @@ import { checkRestore } from './restore-check.ts'
 import { RunningTask } from './running-task.ts'
 import { withLogDeadline, withQueryDeadline } from './log-deadlines.ts'
 import { WRITE_AHEAD_LOG } from '../../databases/engines/engines.ts'
-import type { TemporaryCopy } from '../../databases/agent/temporary-copy.ts'
+import type { TemporaryCopy } from '../../databases/engines/temporary-copy.ts'
 
 const OPENING: TaskProgress = { phase: 'opening', bytes: 0 }
 /** A backup that stops the services lets a job finish first, because both are often scheduled for the same hour. */

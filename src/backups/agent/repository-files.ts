@@ -4,7 +4,7 @@ import { link, mkdir, open, readdir, rm, stat, statfs, writeFile } from 'node:fs
 import { basename, dirname, join } from 'node:path'
 import { systemCode } from '../../base/system/system-errors.ts'
 import { CHUNK_BYTES_MAX } from '../../bundles/index.ts'
-import { FILE_PATH, FILE_TYPES } from './backup-task.ts'
+import { FILE_PATH, FILE_TYPES } from '../contract/backup-task.ts'
 
 /** Backups of other nodes must not fill the disk that holds this node's own state. */
 const RESERVE_BYTES = 256 * 1_024 * 1_024

@@ -10,7 +10,7 @@ import {
   type BackupSettings,
   type ServiceBackup,
 } from '../contract/service-backups.ts'
-import { BACKUPS_MAX, MISSING_REMEDY } from './backup-task.ts'
+import { BACKUPS_MAX, MISSING_REMEDY } from '../contract/backup-task.ts'
 import { ResticError, type ResticProcess, startRestic } from './restic-process.ts'
 
 /** The name of the one file in each snapshot. It tells a later restore, or a user with plain restic, what the file holds. */

@@ -4,7 +4,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { AddressInfo } from 'node:net'
 import { codeOf } from '../../base/errors.ts'
 import { type Clock, delay } from '../../base/time.ts'
-import { RESUME_MS_MAX, STORE_REQUEST, type StoreItem, type StoreRequest } from './backup-task.ts'
+import { RESUME_MS_MAX, STORE_REQUEST, type StoreItem, type StoreRequest } from '../contract/backup-task.ts'
 
 /** restic retries a failed request, but only a few times. The bridge therefore delays the failure, so that the retries outlast an outage. */
 const FAILURE_DELAY_MS = 10_000

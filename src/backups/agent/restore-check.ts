@@ -4,7 +4,7 @@ import { unloggedNotes } from '../contract/service-backups.ts'
 import type { CopySource, DatabaseEngine } from '../../databases/engines/engine.ts'
 import { engineOfFormat, physicalCopiesOf } from '../../databases/engines/engines.ts'
 import { script } from '../../databases/engines/script.ts'
-import { factsOf, type ScriptRunner } from '../../databases/agent/service-script.ts'
+import { factsOf, type ScriptRunner } from '../../databases/engines/service-script.ts'
 
 /*
  * A database that is empty or locks everybody out passes a health check too. So the temporary copy's databases are opened with the credentials

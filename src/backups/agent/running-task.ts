@@ -1,5 +1,5 @@
 import { type Clock, delay, type Timer } from '../../base/time.ts'
-import { RESUME_MS_MAX, type TaskEvent, type TaskProgress } from './backup-task.ts'
+import { RESUME_MS_MAX, type TaskEvent, type TaskProgress } from '../contract/backup-task.ts'
 
 const PROGRESS_MS = 1_000
 /** Longer than the leader keeps trying, because the node may notice the loss of the connection first. */

@@ -23,7 +23,7 @@ import {
   type RepositoryAccess,
   type TaskOf,
   type TaskResult,
-} from '../agent/backup-task.ts'
+} from '../contract/backup-task.ts'
 import { engineOf } from '../../databases/engines/recognition.ts'
 import { engineOfFormat, physicalCopiesOf } from '../../databases/engines/engines.ts'
 import type { BackupWork } from './backup-operations.ts'

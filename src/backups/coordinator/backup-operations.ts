@@ -4,7 +4,7 @@ import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
 import type { BackupOperation } from '../contract/service-backups.ts'
-import type { LogDamage } from '../agent/backup-task.ts'
+import type { LogDamage } from '../contract/backup-task.ts'
 
 const RUNNING_MAX = 4
 const REMEMBERED_MAX = 8

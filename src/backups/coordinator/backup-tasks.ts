@@ -16,7 +16,7 @@ import {
   TASK_EVENT,
   TASK_IDLE_MS_MAX,
   type TaskResult,
-} from '../agent/backup-task.ts'
+} from '../contract/backup-task.ts'
 import type { BackupWork } from './backup-operations.ts'
 
 const RESUME_PAUSE_MS = 1_000

@@ -29,7 +29,7 @@ import { deploymentOf } from '../../deploy/plan/index.ts'
 import { beginGroupMove, directoriesIn, groupPlans } from '../../deploy/plan/move-group.ts'
 import { BackupMaker, type BackupMakerNeeds, type ConfiguredRecord, separateDataText } from './backup-maker.ts'
 import { majorVersionOf } from '../../databases/engines/recognition.ts'
-import type { TaskResult } from '../agent/backup-task.ts'
+import type { TaskResult } from '../contract/backup-task.ts'
 import { type PlannedUpgrade, planUpgrade } from './major-upgrade.ts'
 import { BackupOperations, type BackupWork, newBackupWork } from './backup-operations.ts'
 import {

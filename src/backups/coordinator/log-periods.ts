@@ -1,6 +1,6 @@
 import { DAY_MS } from '../../base/time.ts'
 import type { ServiceBackup } from '../contract/service-backups.ts'
-import type { LogSpan, RepositoryAccess } from '../agent/backup-task.ts'
+import type { LogSpan, RepositoryAccess } from '../contract/backup-task.ts'
 import type { BackupRecord, LogEnd } from './backup-records.ts'
 
 /* Pure questions about continuous backups. */

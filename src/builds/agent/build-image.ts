@@ -19,7 +19,7 @@ import { BuildFailure, type EngineBuild } from './engine/engine-build.ts'
 import type { BuildKit } from './engine/buildkit.ts'
 import { type BuildProcess, type ContainerImage, EngineError } from '../../service/index.ts'
 import type { EngineBuilds } from './engine/engine-builds.ts'
-import type { OutputTail } from '../../deploy/agent/output-tail.ts'
+import type { OutputTail } from '../../deploy/output-tail.ts'
 import { copyLayers } from './copy-layers.ts'
 
 export interface ImageBuildRun {

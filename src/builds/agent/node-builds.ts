@@ -11,8 +11,8 @@ import { DAY_MS, type Timer } from '../../base/time.ts'
 import { CHUNK_BYTES_MAX, inPieces } from '../../bundles/index.ts'
 import { type Call, method, requireLeader, type ServiceDefinition } from '../../service/index.ts'
 import { BUILD_JOB, BUILD_OUTPUT, BUILD_PROGRESS, type BuildJob, type BuildProgress } from '../contract/build.ts'
-import { OutputTail } from '../../deploy/agent/output-tail.ts'
-import { pruneCaches, recordSize, removeCachesOf } from './build-caches.ts'
+import { OutputTail } from '../../deploy/output-tail.ts'
+import { pruneCaches, recordSize, removeCachesOf } from '../build-caches.ts'
 import { type BuildNeeds, outputDirectoryOf, runBuild } from './run-build.ts'
 
 /** A build continues without a leader for this long, so that the next leader finds it. */

@@ -14,8 +14,8 @@ import { readSourceBundle } from '../tool/read-source.ts'
 import { type BuildProcess, builtPath, PYTHON_PACKAGES, type ServiceHost } from '../../service/index.ts'
 import type { EngineBuilds } from './engine/engine-builds.ts'
 import { type BuildJob, STRICT_VERSIONS } from '../contract/build.ts'
-import type { OutputTail } from '../../deploy/agent/output-tail.ts'
-import { pruneCaches, recordOwner, removeCache } from './build-caches.ts'
+import type { OutputTail } from '../../deploy/output-tail.ts'
+import { pruneCaches, recordOwner, removeCache } from '../build-caches.ts'
 import { buildImage } from './build-image.ts'
 
 export interface BuildNeeds {

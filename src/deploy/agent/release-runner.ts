@@ -11,7 +11,7 @@ import { type Deployment, RELEASE_TIMEOUT_MS, type ReleaseProgress } from '../co
 import { isImageFailure } from '../../bundles/index.ts'
 import type { Assignment, AssignmentReport } from '../model.ts'
 import type { JobRun } from './agent-state.ts'
-import { OutputTail } from './output-tail.ts'
+import { OutputTail } from '../output-tail.ts'
 
 /** Delay before the bundle and secrets are requested again. */
 const RETRY_MS = 2_000

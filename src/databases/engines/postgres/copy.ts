@@ -1,6 +1,6 @@
 import { posix } from 'node:path'
 import type { WriteChunk } from '../../../backups/agent/repository.ts'
-import { factsOf, type ScriptRunner } from '../../agent/service-script.ts'
+import { factsOf, type ScriptRunner } from '../service-script.ts'
 import { COPIED_SERVER } from '../../../backups/contract/service-backups.ts'
 import type { PhysicalCopies } from '../engine.ts'
 import { script } from '../script.ts'

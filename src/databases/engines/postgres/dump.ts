@@ -1,4 +1,4 @@
-import { factsOf, outputOf, type ScriptRunner } from '../../agent/service-script.ts'
+import { factsOf, outputOf, type ScriptRunner } from '../service-script.ts'
 import type { DatabaseEngine } from '../engine.ts'
 import { script } from '../script.ts'
 import { loadable, postgresPieces } from './syntax.ts'

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { messageOf } from '../../../base/errors.ts'
 import { TAR_BLOCK_BYTES } from '../../../bundles/index.ts'
-import { type LogDamage, PRUNED_MAX, type TaskOf, type TaskResult } from '../../../backups/agent/backup-task.ts'
+import { type LogDamage, PRUNED_MAX, type TaskOf, type TaskResult } from '../../../backups/contract/backup-task.ts'
 import {
   essential,
   expiredPieces,
@@ -11,7 +11,7 @@ import {
   spansOf,
 } from '../../../backups/agent/log-pieces.ts'
 import { failureKindOf, type Repository, type WriteChunk } from '../../../backups/agent/repository.ts'
-import { factsOf, type ScriptRunner } from '../../agent/service-script.ts'
+import { factsOf, type ScriptRunner } from '../service-script.ts'
 import { LOG_CHAIN } from '../../../backups/contract/service-backups.ts'
 import { encodeHeaders, TAR_TYPES } from '../../../data/directories/tar-format.ts'
 import type { CopySource, LogWork, WriteAheadLog } from '../engine.ts'

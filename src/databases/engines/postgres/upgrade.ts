@@ -1,6 +1,6 @@
 import { cutReason } from '../../../base/text/cut-text.ts'
 import { messageOf } from '../../../base/errors.ts'
-import { outputOf } from '../../agent/service-script.ts'
+import { outputOf } from '../service-script.ts'
 import type { MajorUpgrade, PackedService } from '../engine.ts'
 import { script } from '../script.ts'
 import { CONNECTION, DUMP_ALL, DUMP_SETTINGS } from './dump.ts'

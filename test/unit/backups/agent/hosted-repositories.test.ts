@@ -11,7 +11,7 @@ import {
   type StoreAccess,
   type StoreItem,
   type StoreRequest,
-} from '../../../../src/backups/agent/backup-task.ts'
+} from '../../../../src/backups/contract/backup-task.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 
 const DENIED = { code: 'P2P_RPC_ACCESS_DENIED' }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
 import { RunningTask } from '../../../../src/backups/agent/running-task.ts'
-import type { TaskEvent } from '../../../../src/backups/agent/backup-task.ts'
+import type { TaskEvent } from '../../../../src/backups/contract/backup-task.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 
 function start({ isResumable }: { isResumable: boolean }) {

@@ -9,7 +9,7 @@ import {
   type ServiceHost,
   type ServiceSpec,
 } from '../../service/index.ts'
-import { toolVariables } from '../engines/tool-variables.ts'
+import { toolVariables } from './tool-variables.ts'
 import type { PrivateNetwork } from './private-network.ts'
 import { runScript, type ScriptRunner } from './service-script.ts'
 

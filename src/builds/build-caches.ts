@@ -3,8 +3,8 @@ import { existsSync } from 'node:fs'
 import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { DAY_MS } from '../../base/time.ts'
-import type { EngineBuilds } from './engine/engine-builds.ts'
+import { DAY_MS } from '../base/time.ts'
+import type { EngineBuilds } from './agent/engine/engine-builds.ts'
 
 const run = promisify(execFile)
 

@@ -10,7 +10,7 @@ import {
   LOG_CHAIN,
   RESTORE_EFFECT,
   SERVICE_BACKUP,
-} from '../contract/service-backups.ts'
+} from './service-backups.ts'
 
 /* What the leader asks of a node, and what the node responds. See docs/internals/service-backups.md. */
 

@@ -1,8 +1,8 @@
 import type { Readable } from 'node:stream'
 import { StringDecoder } from 'node:string_decoder'
 import { stripVTControlCharacters } from 'node:util'
-import type { SecretMask } from '../../base/secrets/secret-mask.ts'
-import type { Clock, Timer } from '../../base/time.ts'
+import type { SecretMask } from '../base/secrets/secret-mask.ts'
+import type { Clock, Timer } from '../base/time.ts'
 
 /** Minimum interval between reports of new output. */
 const OUTPUT_MS = 250

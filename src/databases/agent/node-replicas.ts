@@ -13,10 +13,10 @@ import type { CurrentPlan } from '../../deploy/agent/current-plan.ts'
 import { ReplicaRunner, type ReplicaRunnerNeeds } from './replica-runner.ts'
 
 /**
- * How long a node that is shutting down waits for a switchover to begin, to take its next step, and to finish. A standby waits too, because the leader may begin one
- * before it has the standby's report, as when all machines are shut down at once.
+ * How long a node that is shutting down waits for a switchover to begin, to take its next step, and to finish. A primary reports its shutdown
+ * later than a standby, so that no switchover begins if all machines are shut down at once. A standby waits in case one has begun anyway.
  */
-export const HAND_OVER_MS = { begin: 3_000, beginAsStandby: 1_000, step: 8_000, finish: 30_000 }
+export const HAND_OVER_MS = { reportAsPrimary: 1_000, begin: 4_000, beginAsStandby: 1_000, step: 8_000, finish: 30_000 }
 const HAND_OVER_POLL_MS = 25
 
 export interface NodeReplicasNeeds extends Pick<ReplicaRunnerNeeds, 'nodeId' | 'clock' | 'log' | 'host' | 'data'> {
@@ -35,7 +35,8 @@ export class NodeReplicas {
   readonly #runners = new Map<string, ReplicaRunner>()
   /** Former copies. Other nodes must not take a standby that is stopping for an instance that serves. */
   readonly #retired = new Set<string>()
-  #isShuttingDown = false
+  /** The databases whose copies report that the node is shutting down. */
+  readonly #shuttingDown = new Set<string>()
 
   constructor(needs: NodeReplicasNeeds) {
     this.#needs = needs
@@ -70,14 +71,16 @@ export class NodeReplicas {
   /** Asks the leader to make other copies the primaries, and waits for as long as that can succeed. Call this before the node shuts down. */
   async handOver(): Promise<void> {
     const { clock, plan, nodeId, onChange } = this.#needs
-    if (this.#runners.size === 0) return
-    this.#isShuttingDown = true
-    onChange()
     const beganMs = clock.nowMs()
     const waitFor = async (service: string): Promise<void> => {
       let step: { revision?: number | undefined; atMs: number } = { atMs: beganMs }
       while (this.#isHandingOver(service, clock.nowMs() - beganMs)) {
         const { revision, phase, primary } = plan.assignment(service)?.replication ?? {}
+        const isDue = primary?.nodeId !== nodeId || clock.nowMs() - beganMs >= HAND_OVER_MS.reportAsPrimary
+        if (isDue && !this.#shuttingDown.has(service)) {
+          this.#shuttingDown.add(service)
+          onChange()
+        }
         const isStopping =
           phase === 'stopping' && primary?.nodeId === nodeId && this.report(service)?.state !== 'stopped'
         if (isStopping || step.revision !== revision) step = { revision, atMs: clock.nowMs() }
@@ -159,7 +162,7 @@ export class NodeReplicas {
         mark: () => state.replicaMark(service),
         saveMark: (mark) => state.saveReplicaMark(service, mark),
         isPaused: () => membership.self().record.paused?.includes(service) === true,
-        isShuttingDown: () => this.#isShuttingDown,
+        isShuttingDown: () => this.#shuttingDown.has(service),
         onChange: () => this.#publish(service, runner),
         wake: () => this.#needs.wake(service),
       })

@@ -231,7 +231,15 @@ export class Replica implements ReplicaRoutes {
     const oldestOffset = standbys.length < nodeIds.length ? await server.oldestOffset() : undefined
     const isLossless = !state.isAsynchronous && state.caveat === undefined
     const waitingMs = this.#ages.waitingMs(nowMs)
-    return { state: 'primary', standbys, oldestOffset, isLossless, waitingMs, problem: state.caveat }
+    return {
+      state: 'primary',
+      standbys,
+      oldestOffset,
+      isLossless,
+      waitingMs,
+      isMemoryFull: state.isMemoryFull,
+      problem: state.caveat,
+    }
   }
 
   async #copy({ dataId, reuse, discardsData }: Standby, epoch: number, files: ReplicaFiles): Promise<void> {

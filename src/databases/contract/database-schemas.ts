@@ -53,8 +53,8 @@ export const REPLICATION_STATUS = z
         .object({
           kind: z.enum(['changing', 'unprotected', 'no-standby', 'no-primary']),
           cause: describe(
-            z.enum(['disk', 'lag', 'room', 'settings']).optional(),
-            'A full disk, a standby that is behind, no room for a later clone, or commits that wait for no standby',
+            z.enum(['disk', 'lag', 'memory', 'room', 'settings']).optional(),
+            'A full disk, a standby that is behind, a primary at its memory limit, no room for a later clone, or commits that wait for no standby',
           ),
           text: z.string(),
           remedy: z.string(),

@@ -103,6 +103,8 @@ export const REPLICA_REPORT = z.object({
   isLossless: z.boolean().optional(),
   /** Of a primary: how long its oldest commit has been waiting for a standby, or how long it has refused writes for lack of one. */
   waitingMs: OFFSET.optional(),
+  /** Of a primary that refuses writes, because it has reached its own memory limit. */
+  isMemoryFull: z.boolean().optional(),
   /** Of a primary: the tables that a change of primary empties. `names` has the first few. */
   unloggedTables: z.object({ count: OFFSET, names: z.array(z.string().max(200)).max(10) }).optional(),
   /** The disk that holds this copy. `expendableBytes` is set-aside data that a clone may delete without asking. */

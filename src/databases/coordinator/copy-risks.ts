@@ -1,4 +1,4 @@
-/* Words what is wrong with copies that may well be running: full disks, lag, too little room for a clone, and unsafe settings. */
+/* Words what is wrong with copies that may well be running: full disks or memory, lag, too little room for a clone, and unsafe settings. */
 import { formatBytes } from '../../base/binary/bytes.ts'
 import { cloneBytes } from '../../base/services/databases.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
@@ -20,6 +20,7 @@ export function copyRisks(plan: ServicePlan, copies: readonly Copy[], reports: R
   return [
     ...copies.flatMap((copy) => diskRisk(service, copy, copies, reports) ?? []),
     ...copies.flatMap((copy) => lagRisk(plan, copy, reports) ?? []),
+    ...copies.flatMap((copy) => memoryRisk(service, copy, reports) ?? []),
     ...copies.flatMap((copy) => roomRisk(service, copy, copies, reports) ?? []),
     ...copies.flatMap((copy) => settingsRisk(copy) ?? []),
   ]
@@ -76,6 +77,16 @@ export function roomRisk(service: string, copy: Copy, copies: readonly Copy[], r
     cause: 'room',
     text: `${nodeId} has no room for the clone that it may need after a failure: that takes ${formatBytes(needed)}, and ${formatBytes(available)} are available`,
     remedy: roomRemedy(service, nodeId),
+  }
+}
+
+function memoryRisk(service: string, { nodeId, state }: Copy, reports: Reports): Problem | undefined {
+  if (state !== 'serving' || !reports.report(nodeId)?.isMemoryFull) return undefined
+  return {
+    kind: 'unprotected',
+    cause: 'memory',
+    text: `The primary on ${nodeId} has reached its maxmemory, so writes fail`,
+    remedy: `Raise "memory" or the setting maxmemory of ${service} and deploy, or delete keys`,
   }
 }
 

@@ -123,7 +123,7 @@ function problemOf(plan: ServicePlan, replication: Replication, copies: readonly
 
 function withWaiting(service: string, problem: Problem, waitingMs: number | undefined): Problem {
   if (waitingMs === undefined) return problem
-  const isWell = !problem || problem.cause === 'room' || problem.cause === 'settings'
+  const isWell = !problem || problem.cause === 'memory' || problem.cause === 'room' || problem.cause === 'settings'
   const text = `Writes have been waiting for a standby for ${spanText(waitingMs)}`
   const kind = (isWell || problem.kind === 'changing') && waitingMs < WAITING_MS.outage ? 'changing' : 'no-standby'
   if (!isWell) return { ...problem, kind, text: `${text}. ${problem.text}` }

@@ -49,6 +49,8 @@ export interface ServerState {
   isAsynchronous?: boolean
   /** Set while a primary's commits wait for a standby, or it refuses writes for lack of one. */
   blocked?: 'waiting' | 'refusing' | undefined
+  /** Set while it refuses writes, because it has reached its own memory limit. */
+  isMemoryFull?: true | undefined
   /** Set if it runs with other settings than the user's, which it needed as a standby. */
   needsRestart?: boolean
   /** Set if a standby replays nothing until it restarts, as after its primary has raised a limit. */

@@ -31,7 +31,9 @@ export function copyProblems({ deployment: { service }, replication, rollout }: 
       ? 'takes no writes until a standby confirms them'
       : cause === 'room'
         ? 'lacks room for a clone'
-        : BRIEFS[kind]
+        : cause === 'memory'
+          ? 'is out of memory'
+          : BRIEFS[kind]
   const offline = copies.flatMap(({ state, nodeId }) => (state === 'offline' ? `node/${nodeId}` : []))
   const finding = {
     ...about,

@@ -157,7 +157,7 @@ function rebootsAndOverlaps(seed: number): Trial {
       const steps = [{ fault, target: 0, delayMs: 1_000, isBrief: false }]
       await playRound({ machines, ledgers, note }, { steps, repairsLastFirst: false }, [await ledger.whole()])
       await ledger.check()
-      if (fault === 'clean shutdown') assert.deepEqual(await ledger.setAside(), [], 'the reboot has set data aside')
+      assert.deepEqual(await ledger.setAside(), [], `the ${fault} has set data aside`)
     }
     await generatedFaults(overlappingFaults(seed, Number(ROUNDS ?? 2)))(machines, ledgers, note)
   }

@@ -13,6 +13,8 @@ const LIBRARY = 'p2p_history'
 const RECORD = /^-- (\d+) (\d+) (\d+)$/m
 /** The server would refuse the first record of a history if it has no replica yet, or its memory is full. */
 const WRITE_LIMITS = ['min-replicas-to-write', 'maxmemory']
+/** A server at its limit hovers around it. */
+const MEMORY_FULL_SHARE = 0.98
 /** Longer than any switchover. */
 const PAUSE_MS = 86_400_000
 
@@ -51,8 +53,10 @@ export const REDIS_REPLICATION: ServerReplication = {
       return { history, offset, changes }
     }
     const inspect = async (): Promise<ServerState> => {
-      const info = await send('INFO', 'replication')
+      const info = await send('INFO', 'replication', 'memory')
       const offset = field(info, 'master_repl_offset')
+      const usedBytes = field(info, 'used_memory') - field(info, 'mem_not_counted_for_evict')
+      const isFull = usedBytes >= MEMORY_FULL_SHARE * (field(info, 'maxmemory') || Infinity)
       const replicas = info.matchAll(/^slave\d+:ip=(\w+),.*state=online,offset=(\d+),lag=(\d+)/gm)
       return {
         identity: await setting('syslog-ident'),
@@ -60,6 +64,7 @@ export const REDIS_REPLICATION: ServerReplication = {
         isStreaming: isStreaming(info),
         isSynchronous: (await setting('min-replicas-to-write')) !== '0',
         isAsynchronous: true,
+        isMemoryFull: (isFull && info.includes('maxmemory_policy:noeviction')) || undefined,
         blocked: field(info, 'min_slaves_good_slaves') === 0 ? 'refusing' : undefined,
         offset,
         standbys: [...replicas].map(([, name = '', acknowledged, seconds]) => {
@@ -86,15 +91,17 @@ export const REDIS_REPLICATION: ServerReplication = {
         const changes = field(info, 'rdb_changes_since_last_save')
         const code = `#!lua name=${LIBRARY}\n-- ${history} ${field(info, 'master_repl_offset')} ${changes + 1}\nredis.register_function('${LIBRARY}', function() end)`
         const store = (): Promise<string> => send('FUNCTION', 'LOAD', 'REPLACE', code)
-        if (!isNew) {
+        const last = await lastRecord()
+        // FUNCTION FLUSH removes the record.
+        if (!isNew && last.history === history) {
           // The next call tries again. An idle server writes nothing.
-          if (changes > 0 && changes !== (await lastRecord()).changes) await store().catch(() => {})
+          if (changes > 0 && changes !== last.changes) await store().catch(() => {})
           return
         }
         const limits = await send<string[]>('CONFIG', 'GET', ...WRITE_LIMITS)
         // Sent together, so that the limits return even if this process exits.
         await Promise.all([
-          send('CLIENT', 'UNPAUSE'),
+          isNew && send('CLIENT', 'UNPAUSE'),
           send('CONFIG', 'SET', ...WRITE_LIMITS.flatMap((name) => [name, '0'])),
           store(),
           send('CONFIG', 'SET', ...limits),

@@ -63,7 +63,7 @@ export function copyWarnings({ deployments }: ClusterState): string[] {
 
 /** A switchover needs no clone, and loses no commit with any setting. */
 function isHarmless({ cause }: CopiesProblem): boolean {
-  return cause === 'room' || cause === 'settings'
+  return cause === 'memory' || cause === 'room' || cause === 'settings'
 }
 
 function copiesText(service: string, { text, remedy }: CopiesProblem): string {

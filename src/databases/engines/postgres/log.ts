@@ -2,14 +2,7 @@ import { z } from 'zod'
 import { messageOf } from '../../../base/errors.ts'
 import { TAR_BLOCK_BYTES } from '../../../bundles/index.ts'
 import { type LogDamage, PRUNED_MAX, type TaskOf, type TaskResult } from '../../../backups/contract/backup-task.ts'
-import {
-  essential,
-  expiredPieces,
-  type LogPiece,
-  nextPiece,
-  piecesToReplay,
-  spansOf,
-} from '../../../backups/agent/log-pieces.ts'
+import { essential, expiredPieces, type LogPiece, nextPiece, piecesToReplay, spansOf } from './log-pieces.ts'
 import { failureKindOf, type Repository, type WriteChunk } from '../../../backups/agent/repository.ts'
 import { factsOf, type ScriptRunner } from '../service-script.ts'
 import { LOG_CHAIN } from '../../../backups/contract/service-backups.ts'

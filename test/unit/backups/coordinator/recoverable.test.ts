@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isoTime } from '../../../../src/base/time.ts'
-import { piecesToReplay, spansOf } from '../../../../src/backups/agent/log-pieces.ts'
+import { piecesToReplay, spansOf } from '../../../../src/databases/engines/postgres/log-pieces.ts'
 import type { ServiceBackup } from '../../../../src/backups/contract/service-backups.ts'
 import { reachOf } from '../../../../src/backups/coordinator/log-periods.ts'
 import {

@@ -1,7 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { expiredPieces, type LogPiece, nextPiece, piecesToReplay } from '../../../../src/backups/agent/log-pieces.ts'
-import { fc } from '../../../support/fast-check.ts'
+import {
+  expiredPieces,
+  type LogPiece,
+  nextPiece,
+  piecesToReplay,
+} from '../../../src/databases/engines/postgres/log-pieces.ts'
+import { fc } from '../../support/fast-check.ts'
 
 const at = (second: number): string => new Date(second * 1_000).toISOString()
 /** A piece is stored at the second that equals its end. */

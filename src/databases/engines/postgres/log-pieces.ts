@@ -1,5 +1,5 @@
-import type { CopiedServer } from '../contract/service-backups.ts'
-import type { LogSpan } from '../contract/backup-task.ts'
+import type { CopiedServer } from '../../../backups/contract/service-backups.ts'
+import type { LogSpan } from '../../../backups/contract/backup-task.ts'
 
 /* Pure questions about the stored pieces of a write-ahead log. */
 

@@ -1,4 +1,4 @@
-import type { Drains, OperationKind, Operations, ServiceRoutes } from '../../deploy/contract/operation.ts'
+import type { Drains, Operations, ServiceRoutes } from '../../deploy/contract/operation.ts'
 import type { HostRouter } from '../../deploy/contract/host-steps.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { ClusterBackups } from '../../backups/coordinator/cluster-backups.ts'
@@ -20,7 +20,7 @@ import { Imports } from '../../deploy/coordinator/operations/imports.ts'
 import { moveSteps } from '../../deploy/coordinator/operations/move-steps.ts'
 import { OperationRunner, type OperationRunnerNeeds } from '../../deploy/coordinator/operations/operation-runner.ts'
 import { serviceText } from '../../deploy/coordinator/operations/operation-text.ts'
-import type { OperationRules, StepRunner } from '../../deploy/coordinator/operations/operation.ts'
+import type { StepRunner } from '../../deploy/coordinator/operations/operation.ts'
 import { recoverStep } from '../../backups/coordinator/recover-step.ts'
 import { ServiceChanges } from '../../deploy/coordinator/operations/service-changes.ts'
 import { serviceRules } from '../../deploy/coordinator/operations/service-rules.ts'
@@ -28,7 +28,7 @@ import { type ServiceStepNeeds, serviceSteps } from '../../deploy/coordinator/op
 import { handOver } from '../../databases/coordinator/copy-steps.ts'
 
 export interface OperationsNeeds
-  extends Omit<OperationRunnerNeeds, 'holds' | 'runners' | 'rulesOf' | 'describe' | 'restoreCommands'>,
+  extends Omit<OperationRunnerNeeds, 'holds' | 'serviceRules' | 'describe' | 'restoreCommands'>,
     Pick<DataStepNeeds, 'mover' | 'copies'>,
     Pick<ServiceStepNeeds, 'artifacts'> {
   orchestrator: StoredOrchestrator
@@ -40,7 +40,10 @@ export interface OperationsNeeds
   accounts: StepRunner<'accounts'>
 }
 
-/** Gives the runner every kind of step and operation. */
+/**
+ * Creates the runner, and registers the steps and rules of each feature. A feature declares its steps in `FeatureActions`, and a new kind of
+ * operation in deploy/contract/operation-schemas.ts.
+ */
 export function createOperations(needs: OperationsNeeds): {
   runner: OperationRunner
   replacements: DataReplacements
@@ -50,30 +53,10 @@ export function createOperations(needs: OperationsNeeds): {
   const { orchestrator, records, backups, router } = needs
   const holds = new Holds(needs)
   const imports = new Imports(backups)
-  const ofService = serviceRules(needs)
-  const ofTarget: Partial<Record<OperationKind, OperationRules>> = {
-    ...projectRules(needs),
-    drain: drainRules(orchestrator),
-    restore: restoreRules(needs.state),
-    upgrade: upgradeRules,
-    rotate: rotationRules,
-  }
   const runner = new OperationRunner({
     ...needs,
     holds,
-    runners: {
-      ...serviceSteps({ ...needs, holds }),
-      ...moveSteps(needs),
-      ...dataSteps({ ...needs, holds }),
-      ...hostSteps(router, records),
-      recover: recoverStep({ ...needs, holds }),
-      build: needs.build,
-      accounts: needs.accounts,
-      'hand-over': { run: (step, context) => handOver(needs, step, context) },
-      schedule: { run: (step, context) => backups.schedule(step, context) },
-      import: { run: (step, context) => imports.run(step, context) },
-    },
-    rulesOf: ({ kind, service }) => (service === undefined ? ofTarget[kind] : undefined) ?? ofService,
+    serviceRules: serviceRules(needs),
     describe({ scope, subject }) {
       const services =
         scope === 'project' ? servicesOf(subject, needs.state.plans()) : scope === 'service' ? [subject] : []
@@ -81,6 +64,24 @@ export function createOperations(needs: OperationsNeeds): {
       return texts.length > 0 ? `Now ${texts.join('; ')}` : undefined
     },
     restoreCommands: (project, atMs) => backups.restoreCommands(project, atMs),
+  })
+  runner.register({
+    steps: { ...serviceSteps({ ...needs, holds }), ...moveSteps(needs), ...hostSteps(router, records) },
+    rules: { ...projectRules(needs), drain: drainRules(orchestrator) },
+  })
+  runner.register({ steps: { build: needs.build } })
+  runner.register({
+    steps: { accounts: needs.accounts, 'hand-over': { run: (step, context) => handOver(needs, step, context) } },
+    rules: { rotate: rotationRules },
+  })
+  runner.register({
+    steps: {
+      ...dataSteps({ ...needs, holds }),
+      recover: recoverStep({ ...needs, holds }),
+      schedule: { run: (step, context) => backups.schedule(step, context) },
+      import: { run: (step, context) => imports.run(step, context) },
+    },
+    rules: { restore: restoreRules(needs.state), upgrade: upgradeRules },
   })
   const replacements = new DataReplacements({ ...needs, runner })
   const changes = new ServiceChanges({ ...needs, runner, imports })

@@ -39,6 +39,7 @@ import { createOrchestratorService } from '../../deploy/coordinator/orchestrator
 import { ClusterCheck } from '../../machines/coordinator/cluster-check.ts'
 import type { NodeCheck } from '../../machines/contract/node-check.ts'
 import { createOperations, withOperations } from './create-operations.ts'
+import type { OperationRunner } from '../../deploy/coordinator/operations/operation-runner.ts'
 import { OperationStore } from '../../deploy/coordinator/operations/operation-store.ts'
 import { PreviewStore } from '../../pushes/coordinator/previews/preview-store.ts'
 import { StoredPreviews } from '../../pushes/coordinator/previews/stored-previews.ts'
@@ -89,6 +90,8 @@ export interface DeployCoordinator extends Component {
   readonly projects: Projects
   readonly previews: Previews
   readonly operations: Operations & Drains & ServiceRoutes & Restores & Repairs
+  /** For the features that are created elsewhere. They register their steps before {@link startOperations}. */
+  readonly runner: OperationRunner
   /** Resumes the stored operations and accepts new ones. They need the hosts, which are loaded after this component has started. */
   startOperations(router: HostRouter): void
   readonly nodeCheck: NodeCheck
@@ -277,6 +280,7 @@ export function createDeployCoordinator(
     projects,
     previews,
     operations,
+    runner,
     nodeCheck,
     startOperations(provided) {
       hosts = provided

@@ -1,3 +1,4 @@
+import { assert } from '../../../base/assert.ts'
 import type { StoreWrite } from '../../../base/store/control-store.ts'
 import { DeployError } from '../../../base/errors.ts'
 import { type Recovery, requireConfirmed } from '../../../base/cluster/recovery.ts'
@@ -15,7 +16,15 @@ import type { Reconciler } from '../reconciler.ts'
 import { rolloutStatus } from '../service-status.ts'
 import { OperationRun, type OperationRunNeeds } from './operation-run.ts'
 import { busyError } from './operation-text.ts'
-import { type OperationRules, type PlannedStep, releaseTimeOf, type Step, type StoredOperation } from './operation.ts'
+import {
+  type OperationHandlers,
+  type OperationRules,
+  type PlannedStep,
+  releaseTimeOf,
+  type Step,
+  type StepRunners,
+  type StoredOperation,
+} from './operation.ts'
 
 /** Steps may wait for a deadline, which no change announces. */
 const CHECK_MS = 2_000
@@ -25,11 +34,12 @@ const TURN_WAIT_MS = 20_000
 const SHARED_KINDS: readonly OperationKind[] = ['secret', 'route']
 
 export interface OperationRunnerNeeds
-  extends Pick<OperationRunNeeds, 'clock' | 'log' | 'store' | 'holds' | 'runners' | 'describe'> {
+  extends Pick<OperationRunNeeds, 'clock' | 'log' | 'store' | 'holds' | 'describe'> {
   state: DesiredState
   reconciler: Reconciler
   recovery: Recovery
-  rulesOf: (operation: StoredOperation) => OperationRules
+  /** For the changes of one service, and for the kinds without rules of their own. */
+  serviceRules: OperationRules
   /** Returns the commands that return a project's databases to a time. */
   restoreCommands: (project: string, atMs: number) => string[]
 }
@@ -41,6 +51,7 @@ export interface NewOperation extends OperationTarget, Pick<StoredOperation, 'ki
 /** Stores operations, runs them, and resumes those of an earlier leader. See docs/adr/0037-operations.md. */
 export class OperationRunner implements Operations {
   readonly #needs: OperationRunnerNeeds
+  readonly #handlers: Required<OperationHandlers> = { steps: {}, rules: {} }
   readonly #runs = new Map<number, OperationRun>()
   /** The changes that are being planned, by target. */
   readonly #turns = new Map<string, { queue: SerialQueue; size: number }>()
@@ -49,6 +60,13 @@ export class OperationRunner implements Operations {
 
   constructor(needs: OperationRunnerNeeds) {
     this.#needs = needs
+  }
+
+  /** Adds kinds of steps and operations. Call it before {@link start}, which resumes the stored ones. */
+  register({ steps, rules }: OperationHandlers): void {
+    assert(!this.#unsubscribe, 'steps must be registered before the runner starts')
+    Object.assign(this.#handlers.steps, steps)
+    Object.assign(this.#handlers.rules, rules)
   }
 
   start(): void {
@@ -121,6 +139,8 @@ export class OperationRunner implements Operations {
     requireConfirmed(recovery, 'Deployments cannot be changed yet')
     const other = SHARED_KINDS.includes(kind) ? undefined : this.workingOn(planned)
     if (other) throw busyError(other)
+    for (const { action } of planned.steps)
+      assert(action in this.#handlers.steps, `the step ${action} is not registered`)
     const steps = planned.steps.map((step): Step => ({ state: 'waiting', ...step }))
     const fields = { ...planned, steps, state: 'running', atMs: clock.wallMs(), recovery: recovery.number } as const
     const { id } = await store.add(fields, writes)
@@ -180,12 +200,13 @@ export class OperationRunner implements Operations {
   }
 
   #run(id: number, mayBegin = (): boolean => true): OperationRun {
-    const { clock, store, rulesOf, reconciler, recovery } = this.#needs
+    const { clock, store, serviceRules, reconciler, recovery } = this.#needs
     const operation = store.get(id) as StoredOperation
     const run = new OperationRun(
       {
         ...this.#needs,
-        rules: rulesOf(operation),
+        runners: this.#handlers.steps as StepRunners,
+        rules: (operation.service === undefined ? this.#handlers.rules[operation.kind] : undefined) ?? serviceRules,
         onChange: () => {
           this.#wake()
           // A pass wakes the clients that wait for a change.

@@ -231,6 +231,13 @@ export interface OperationRules {
   finish(operation: StoredOperation): Promise<string> | string
 }
 
+/** What a feature gives to `OperationRunner.register`. */
+export interface OperationHandlers {
+  steps?: Partial<StepRunners>
+  /** By the kinds of `OPERATION` in the contract. An operation that names a `service` has the rules of a service's changes instead. */
+  rules?: Partial<Record<OperationKind, OperationRules>>
+}
+
 export function hasEnded({ state }: Pick<Step, 'state'>): boolean {
   return state !== 'waiting' && state !== 'running'
 }

@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { put } from '../src/base/store/control-store.ts'
 import { CLIENT_SOCKET } from '../src/storage/etcd/endpoint.ts'
-import { readyKeyspace, Scope, stand, startMember } from '../test/etcd/support/etcd.ts'
+import { readyKeyspace, Scope, stand, startMember } from '../test/e2e/support/etcd.ts'
 
 /** Approximate size of the record for an issued certificate. */
 const VALUE = Buffer.alloc(200, 'value ')

@@ -4,7 +4,7 @@
  */
 import './support/prepare.ts'
 import { parseArgs } from 'node:util'
-import { Scope } from '../test/etcd/support/etcd.ts'
+import { Scope } from '../test/e2e/support/etcd.ts'
 import { FAULTS, faultsFrom, run } from '../test/faults/support/linearizability.ts'
 import { prepareCoordinators } from '../test/faults/support/linearizability/coordinators.ts'
 

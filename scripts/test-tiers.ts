@@ -56,7 +56,7 @@ const DATA_FILES: Record<string, number> = {
   'test/e2e/backups/service-backups.test.ts': 250,
   'test/e2e/backups/undo-migration.test.ts': 120,
   'test/e2e/storage/vault-crash.test.ts': 15,
-  'test/etcd/restore.test.ts': 10,
+  'test/e2e/storage/etcd-restore.test.ts': 10,
   'test/faults/backups/continuous-backups.test.ts': 400,
   'test/faults/backups/continuous-copies.test.ts': 200,
   'test/faults/storage/linearizability.test.ts': 70,

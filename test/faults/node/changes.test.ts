@@ -8,7 +8,7 @@ import { PART_COUNTS, partsOf } from '../../../scripts/fault-scenarios.ts'
 import { send } from '../../e2e/support/deployments.ts'
 import { ask } from '../../e2e/support/node-api.ts'
 import { type Cleanup, eventually, p2p } from '../../e2e/support/node-process.ts'
-import { Scope, startExternal } from '../../etcd/support/etcd.ts'
+import { Scope, startExternal } from '../../e2e/support/etcd.ts'
 import { type Cluster, type ClusterOptions, COORDINATORS, seconds } from '../support/coordinators.ts'
 import {
   ADDING,

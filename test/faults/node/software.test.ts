@@ -11,7 +11,7 @@ import type { Recovery } from '../../../src/api/types.ts'
 import { encode } from '../../../src/storage/etcd/wire.ts'
 import { succeeded } from '../../e2e/support/deployments.ts'
 import { type Cleanup, eventually, p2p, type StartOptions } from '../../e2e/support/node-process.ts'
-import { Scope, startExternal } from '../../etcd/support/etcd.ts'
+import { Scope, startExternal } from '../../e2e/support/etcd.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { COORDINATORS } from '../support/coordinators.ts'
 import {

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { FAULTS, faultsFrom, run } from '../support/linearizability.ts'
 import { prepareCoordinators } from '../support/linearizability/coordinators.ts'
 import { findViolation, type Recorded } from '../support/linearizability/history.ts'
-import { Scope, skip } from '../../etcd/support/etcd.ts'
+import { Scope, skip } from '../../e2e/support/etcd.ts'
 import { SEED } from '../../support/seed.ts'
 
 const read = (value: string, startMs: number, endMs: number): Recorded => ({ type: 'read', value, startMs, endMs })

@@ -6,7 +6,7 @@ import { randomInt, shuffle } from '../../../src/base/random.ts'
 import { keysOf } from '../../../src/storage/etcd/key-names.ts'
 import { encode, type RangeResponse } from '../../../src/storage/etcd/wire.ts'
 import { SimulatedRandom } from '../../../src/testing/simulated-random.ts'
-import { eventually } from '../../etcd/support/etcd.ts'
+import { eventually } from '../../e2e/support/etcd.ts'
 import { type Coordinator, type Coordinators } from './linearizability/coordinators.ts'
 import { findViolation, type Recorded } from './linearizability/history.ts'
 

@@ -23,7 +23,7 @@ import {
   promote,
   readyKeyspace,
   Scope,
-} from '../../../etcd/support/etcd.ts'
+} from '../../../e2e/support/etcd.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 import type { Outcome, Request, Setup } from './coordinator.ts'
 import { PeerNetwork, PROXY_HOST } from './peer-network.ts'

@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process'
 import { request } from 'node:https'
 import { join } from 'node:path'
 import { describe, test } from 'node:test'
-import { put } from '../../src/base/store/control-store.ts'
+import { put } from '../../../src/base/store/control-store.ts'
 import {
   addLearner,
   EtcdMember,
@@ -18,9 +18,9 @@ import {
   removeMember,
   versionProblem,
   withRecoveredCopy,
-} from '../../src/storage/etcd/index.ts'
-import { temporaryDirectory } from '../support/temporary-directory.ts'
-import { bytesOf, refusal } from '../unit/storage/support.ts'
+} from '../../../src/storage/etcd/index.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { bytesOf, refusal } from '../../unit/storage/support.ts'
 import {
   eventually,
   freePort,
@@ -34,7 +34,7 @@ import {
   stand,
   startMember,
   writeCertificates,
-} from './support/etcd.ts'
+} from '../support/etcd.ts'
 
 const refused = (...mentions: string[]) => refusal('P2P_CLUSTER_REFUSED', ...mentions)
 

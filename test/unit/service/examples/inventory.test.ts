@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { resolve } from 'node:path'
 import { test } from 'node:test'
 import { build } from 'esbuild'
-import { Disks, disks, parseMounts } from '../../../services/inventory/disks.ts'
-import { Network, network, parseGateways } from '../../../services/inventory/network.ts'
-import { parseStat, Processes, processes } from '../../../services/inventory/processes.ts'
-import { prettyName, Summary, summary } from '../../../services/inventory/summary.ts'
-import type { Run } from '../../../services/inventory/main.ts'
+import { Disks, disks, parseMounts } from '../../../../services/inventory/disks.ts'
+import { Network, network, parseGateways } from '../../../../services/inventory/network.ts'
+import { parseStat, Processes, processes } from '../../../../services/inventory/processes.ts'
+import { prettyName, Summary, summary } from '../../../../services/inventory/summary.ts'
+import type { Run } from '../../../../services/inventory/main.ts'
 
 const isLinux = process.platform === 'linux'
 const never = new AbortController().signal
@@ -14,7 +14,7 @@ const never = new AbortController().signal
 /** Loads the transpiled class, because Node.js cannot run decorators. */
 async function loadRun(): Promise<typeof Run> {
   const { outputFiles } = await build({
-    entryPoints: [resolve(import.meta.dirname, '../../../services/inventory/main.ts')],
+    entryPoints: [resolve(import.meta.dirname, '../../../../services/inventory/main.ts')],
     bundle: true,
     write: false,
     format: 'esm',

@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict'
 import { describe, mock, test } from 'node:test'
-import { put } from '../../src/base/store/control-store.ts'
-import { noticeRestore } from '../../src/node/coordinators/etcd-restore.ts'
-import { EtcdStore } from '../../src/storage/etcd/etcd-store.ts'
+import { put } from '../../../src/base/store/control-store.ts'
+import { noticeRestore } from '../../../src/node/coordinators/etcd-restore.ts'
+import { EtcdStore } from '../../../src/storage/etcd/etcd-store.ts'
 import {
   ChangeCounter,
   createEtcdClient,
   type Keyspace,
   type SeenChanges,
   type Term,
-} from '../../src/storage/etcd/index.ts'
-import { keysOf } from '../../src/storage/etcd/key-names.ts'
-import { encode, prefixRange, type RangeResponse, revisionOf } from '../../src/storage/etcd/wire.ts'
-import { createRecovery } from '../../src/storage/index.ts'
-import { SimulatedClock } from '../../src/testing/index.ts'
-import { bytesOf } from '../unit/storage/support.ts'
-import { eventually, needs, never, newKeyspace, Scope, skip, startExternal } from './support/etcd.ts'
+} from '../../../src/storage/etcd/index.ts'
+import { keysOf } from '../../../src/storage/etcd/key-names.ts'
+import { encode, prefixRange, type RangeResponse, revisionOf } from '../../../src/storage/etcd/wire.ts'
+import { createRecovery } from '../../../src/storage/index.ts'
+import { SimulatedClock } from '../../../src/testing/index.ts'
+import { bytesOf } from '../../unit/storage/support.ts'
+import { eventually, needs, never, newKeyspace, Scope, skip, startExternal } from '../support/etcd.ts'
 
 /** Starts a leader that has no lease, so its term lasts through a restore. @param seen what it has stored in its vault */
 async function lead(shared: Keyspace, createRevision: number, seen?: SeenChanges) {

@@ -5,12 +5,12 @@ import { createServer as createHttpServer, type RequestListener } from 'node:htt
 import { createServer as createTcpServer, type AddressInfo, type Server } from 'node:net'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { silentLogger } from '../../../src/base/logging/log.ts'
-import { NewCheck } from '../../../services/watch/check.ts'
-import { watchFolder } from '../../../services/watch/folder-changes.ts'
-import service from '../../../services/watch/main.ts'
-import { type Finding, probe } from '../../../services/watch/probe.ts'
-import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
+import { NewCheck } from '../../../../services/watch/check.ts'
+import { watchFolder } from '../../../../services/watch/folder-changes.ts'
+import service from '../../../../services/watch/main.ts'
+import { type Finding, probe } from '../../../../services/watch/probe.ts'
+import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 
 const never = new AbortController().signal
 

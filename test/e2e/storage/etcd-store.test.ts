@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, test } from 'node:test'
-import { ROOT_KEY_ENTRY } from '../../src/base/store/cluster-keys.ts'
-import { type ControlStore, put } from '../../src/base/store/control-store.ts'
-import { transactSteps } from '../../src/base/store/transact-steps.ts'
-import { EtcdStore } from '../../src/storage/etcd/etcd-store.ts'
+import { ROOT_KEY_ENTRY } from '../../../src/base/store/cluster-keys.ts'
+import { type ControlStore, put } from '../../../src/base/store/control-store.ts'
+import { transactSteps } from '../../../src/base/store/transact-steps.ts'
+import { EtcdStore } from '../../../src/storage/etcd/etcd-store.ts'
 import {
   clearKeyspace,
   createElection,
@@ -17,13 +17,13 @@ import {
   moveOut,
   readClusterEntries,
   writeClusterBackup,
-} from '../../src/storage/etcd/index.ts'
-import { keysOf } from '../../src/storage/etcd/key-names.ts'
-import { encode, prefixRange, type RangeResponse, revisionOf } from '../../src/storage/etcd/wire.ts'
-import { createVault, listVault, readVaultEntries, type UnlockKey } from '../../src/storage/index.ts'
-import { controlStoreSuite } from '../contract/control-store.ts'
-import { ManualClock } from '../support/manual-clock.ts'
-import { bytesOf, refusal, textOf } from '../unit/storage/support.ts'
+} from '../../../src/storage/etcd/index.ts'
+import { keysOf } from '../../../src/storage/etcd/key-names.ts'
+import { encode, prefixRange, type RangeResponse, revisionOf } from '../../../src/storage/etcd/wire.ts'
+import { createVault, listVault, readVaultEntries, type UnlockKey } from '../../../src/storage/index.ts'
+import { controlStoreSuite } from '../../contract/control-store.ts'
+import { ManualClock } from '../../support/manual-clock.ts'
+import { bytesOf, refusal, textOf } from '../../unit/storage/support.ts'
 import {
   eventually,
   needs,
@@ -35,7 +35,7 @@ import {
   skip,
   stand,
   startMember,
-} from './support/etcd.ts'
+} from '../support/etcd.ts'
 
 describe('with one etcd member', { skip }, () => {
   let shared: Scope

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { dirname } from 'node:path'
 import { describe, test } from 'node:test'
-import { checkEtcd } from '../../src/machines/client/doctor/etcd-check.ts'
-import { loadConfig } from '../../src/config/index.ts'
-import { kill, Scope, skip, startExternal, startMember } from './support/etcd.ts'
+import { checkEtcd } from '../../../src/machines/client/doctor/etcd-check.ts'
+import { loadConfig } from '../../../src/config/index.ts'
+import { kill, Scope, skip, startExternal, startMember } from '../support/etcd.ts'
 
 async function check(flags: Record<string, unknown>, isLocked = false): Promise<string> {
   const config = loadConfig({ flags: { coordinator_mode: true, ...flags } })

@@ -1,7 +1,7 @@
 /* The scenarios of test/faults/databases/database-copies.test.ts play only a few rounds each, so this checks what their generator can produce. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { EFFECTS, overlappingFaults, SEED_OFFSETS, type Step } from './faults/support/copies/rounds.ts'
+import { EFFECTS, overlappingFaults, SEED_OFFSETS, type Step } from '../../../faults/support/copies/rounds.ts'
 
 const ROUNDS = overlappingFaults(1, 5_000).map(({ steps }) => steps)
 const PAIRS = ROUNDS.map((steps) => [steps[0], steps.at(-1)] as [Step, Step])

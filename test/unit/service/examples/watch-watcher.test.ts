@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { silentLogger } from '../../../src/base/logging/log.ts'
-import { CHECKS_MAX, NewCheck, RESULTS_MAX } from '../../../services/watch/check.ts'
-import type { Finding } from '../../../services/watch/probe.ts'
-import { Watcher } from '../../../services/watch/watcher.ts'
+import { silentLogger } from '../../../../src/base/logging/log.ts'
+import { CHECKS_MAX, NewCheck, RESULTS_MAX } from '../../../../services/watch/check.ts'
+import type { Finding } from '../../../../services/watch/probe.ts'
+import { Watcher } from '../../../../services/watch/watcher.ts'
 
 const UP: Finding = { isUp: true, detail: '200 OK' }
 const DOWN: Finding = { isUp: false, detail: 'connect ECONNREFUSED' }

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { copyFileSync } from 'node:fs'
 import { describe, test } from 'node:test'
-import { put } from '../../src/base/store/control-store.ts'
-import { checkExternalEtcd, createEtcdClient, type EtcdAddress, inspectEtcd } from '../../src/storage/etcd/index.ts'
-import { encode } from '../../src/storage/etcd/wire.ts'
-import { bytesOf, refusal } from '../unit/storage/support.ts'
+import { put } from '../../../src/base/store/control-store.ts'
+import { checkExternalEtcd, createEtcdClient, type EtcdAddress, inspectEtcd } from '../../../src/storage/etcd/index.ts'
+import { encode } from '../../../src/storage/etcd/wire.ts'
+import { bytesOf, refusal } from '../../unit/storage/support.ts'
 import {
   eventually,
   freePort,
@@ -20,7 +20,7 @@ import {
   stand,
   startExternal,
   writeCertificates,
-} from './support/etcd.ts'
+} from '../support/etcd.ts'
 
 function clientOf(scope: Scope, address: EtcdAddress) {
   const client = createEtcdClient(needs, address)

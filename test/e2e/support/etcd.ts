@@ -25,7 +25,7 @@ import {
   type Term,
 } from '../../../src/storage/etcd/index.ts'
 import { createVault, type UnlockKey } from '../../../src/storage/index.ts'
-import { isLeftOut } from '../../e2e/support/left-out.ts'
+import { isLeftOut } from './left-out.ts'
 import { freePort } from '../../support/free-port.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 

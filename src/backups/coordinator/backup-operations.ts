@@ -1,6 +1,7 @@
 import { toHex } from '../../base/binary/bytes.ts'
 import { DeployError, messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
+import { type Recovery, requireConfirmed } from '../../base/cluster/recovery.ts'
 import type { Random } from '../../base/random.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
 import type { BackupOperation } from '../contract/service-backups.ts'
@@ -31,11 +32,11 @@ export function newBackupWork(kind: BackupOperation['kind'], id: string, signal:
 
 /** Runs the operations on each data directory one after another, and remembers their results. */
 export class BackupOperations {
-  readonly #needs: { random: Random; log: Logger }
+  readonly #needs: { random: Random; log: Logger; recovery: Recovery }
   readonly #byName = new Map<string, { queue: SerialQueue; recent: BackupOperation[] }>()
   readonly #stopping = new AbortController()
 
-  constructor(needs: { random: Random; log: Logger }) {
+  constructor(needs: { random: Random; log: Logger; recovery: Recovery }) {
     this.#needs = needs
   }
 
@@ -60,7 +61,9 @@ export class BackupOperations {
     by: string,
     work: (operation: BackupWork) => Promise<string>,
   ): BackupOperation {
-    const { random, log } = this.#needs
+    const { random, log, recovery } = this.#needs
+    // A restored state may be wrong about where the data is.
+    requireConfirmed(recovery, 'Service backups are paused')
     if (this.running(name) >= RUNNING_MAX) {
       const message = `${RUNNING_MAX} backup operations of ${name} are in progress or waiting. Try again when they have finished`
       throw new DeployError('P2P_DEPLOY_BUSY', message, { service: name })

@@ -12,7 +12,7 @@ import type { Clock, Timer } from '../../base/time.ts'
 import type { Caller, ServiceDefinition } from '../../service/index.ts'
 import { fixedPorts } from '../../bundles/index.ts'
 import type { Databases } from '../../databases/contract/database.ts'
-import { ClusterBackups } from '../../backups/coordinator/cluster-backups.ts'
+import { type ClusterBackups, createClusterBackups } from '../../backups/coordinator/cluster-backups.ts'
 import type { DefaultBackups } from '../../backups/coordinator/default-backups.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
@@ -222,7 +222,7 @@ export function createDeployCoordinator(
     const version = secretStore.version(name)
     return version === undefined ? undefined : secretStore.value(name, version)
   }
-  const serviceBackups = new ClusterBackups({
+  const serviceBackups = createClusterBackups({
     ...needs,
     ...moverNeeds,
     identity,

@@ -4,7 +4,11 @@ import { TransportError } from '../../../../src/base/errors.ts'
 import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { isoTime } from '../../../../src/base/time.ts'
 import type { BackupTask, TaskEvent, TaskResult } from '../../../../src/backups/contract/backup-task.ts'
-import { ClusterBackups, type ClusterBackupsNeeds } from '../../../../src/backups/coordinator/cluster-backups.ts'
+import {
+  type ClusterBackups,
+  createClusterBackups,
+  type ClusterBackupsNeeds,
+} from '../../../../src/backups/coordinator/cluster-backups.ts'
 import type { BackupOperation, ServiceBackup } from '../../../../src/backups/contract/service-backups.ts'
 import { systemRandom } from '../../../../src/platform/index.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
@@ -93,7 +97,7 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
         !task || (node.isFailing && task.action === 'backup') ? breakOff() : [perform(task)],
     },
   } as unknown as ClusterBackupsNeeds
-  const backups = new ClusterBackups(needs)
+  const backups = createClusterBackups(needs)
   const ended = async (operation: BackupOperation): Promise<string> => {
     await until(() => operation.state !== 'running')
     return [`${operation.state}: ${operation.message}`, ...operation.notes].join('\n')
@@ -244,7 +248,7 @@ test("warns of a missing restic for a project's service that has no data yet", a
 test('the next leader lists a backup that was interrupted', async () => {
   const { needs, clock, node, backups, set, run } = leader()
   const failureOfNext = async () => {
-    const next = new ClusterBackups(needs)
+    const next = createClusterBackups(needs)
     await next.load()
     return next.record('db')?.failure?.reason
   }

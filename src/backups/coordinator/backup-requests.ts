@@ -1,0 +1,221 @@
+import { toHex } from '../../base/binary/bytes.ts'
+import { scheduleProblem } from '../../base/text/cron.ts'
+import { DeployError, messageOf } from '../../base/errors.ts'
+import { requireConfirmed } from '../../base/cluster/recovery.ts'
+import { isServiceName } from '../../base/services/service-name.ts'
+import {
+  BACKUP_DEFAULTS,
+  type BackupOperation,
+  type BackupSettings,
+  backupSettingsProblem,
+  type DefaultSettings,
+  type ServiceBackups,
+} from '../contract/service-backups.ts'
+import { busyError } from '../../deploy/coordinator/operations/operation-text.ts'
+import { type ConfiguredRecord, separateDataText } from './backup-maker.ts'
+import type { Step, StepContext, StepResult } from '../../deploy/coordinator/operations/operation.ts'
+import { type DataDirectory, engineIn, holdsVolumes, noBackups, refusal } from './data-directories.ts'
+import { LOG_SUFFIX } from './log-periods.ts'
+import type { BackupParts } from './cluster-backups.ts'
+import { type backupSchedule, SCHEDULE } from './backup-schedule.ts'
+import type { TaskContext } from './restore-work.ts'
+
+const POINT_BYTES = 4
+
+type Request<Method extends 'set' | 'scan'> = Parameters<ServiceBackups[Method]>[1]
+type Started = ReturnType<ServiceBackups['startAll']>
+
+/** Checks the requests of users and deploys, and starts their operations. */
+export function backupRequests(parts: BackupParts, { open, relocations }: ReturnType<typeof backupSchedule>) {
+  const { needs, facts, records, operations, continuous, defaults, maker, restores } = parts
+
+  function set(name: string, request: Request<'set'>, by: string): BackupOperation {
+    const { settings } = request
+    requireValid(settings)
+    const directory = facts.directory(name)
+    if (directory.hasData && directory.nodes.length > 1) throw refusal(name, separateDataText(directory))
+    const { project } = directory.deployment
+    const ofProject = [...facts.directories().values()].filter((each) => project && each.deployment.project === project)
+    requireLog(settings, [directory, ...ofProject])
+    return operations.start(name, 'set', by, async (operation) => {
+      const message = await maker.configure(() => facts.directory(name), request, operation)
+      if (request.dry_run) return message
+      await continuous.scan(name, facts.reachableNode(directory), operation).catch((error: unknown) => {
+        operation.status.notes.push(`Warning: the log could not be read. ${messageOf(error)}`)
+      })
+      return message
+    })
+  }
+
+  async function unset(name: string, by: string): Promise<void> {
+    facts.configured(name)
+    requireConfirmed(needs.recovery, 'Backups cannot be changed')
+    await records.update(name, { isScheduled: false, isFromFile: false, isDefault: false, pausedFor: undefined })
+    await continuous.end(facts.directories().get(name))
+    needs.log.info('Service backups are no longer scheduled', { service: name, by })
+  }
+
+  async function changeAll(
+    { names, set: wanted }: Parameters<ServiceBackups['changeAll']>[0],
+    by: string,
+  ): Promise<Started> {
+    for (const name of names) void (wanted ? facts.directory(name) : facts.configured(name))
+    if (wanted)
+      requireLog(
+        wanted.settings,
+        names.map((name) => facts.directory(name)),
+      )
+    if (wanted) return { operations: names.map((name) => ({ ...set(name, wanted, by), name })) }
+    for (const name of names) await unset(name, by)
+    return { operations: [] }
+  }
+
+  function run(name: string, by: string, point?: string): BackupOperation {
+    requireRunnable(name)
+    open(name)
+    return operations.start(name, 'backup', by, async (operation) => {
+      await relocations.relocate(name, operation, true)
+      return maker.backUp(facts.directory(name), { isScheduled: by === SCHEDULE, point }, operation)
+    })
+  }
+
+  function verify(name: string, by: string): BackupOperation {
+    facts.newest(name)
+    return operations.start(name, 'verify', by, (operation) => {
+      const part = facts.newest(name)
+      return continuous.replaying(name, part.backup.server?.chain, operation, (work) => restores.verify(part, work))
+    })
+  }
+
+  function startAll({ names, action }: Parameters<ServiceBackups['startAll']>[0], by: string): Started {
+    for (const name of names) void (action === 'run' ? requireRunnable(name) : facts.newest(name))
+    const point = action === 'run' && names.length > 1 ? toHex(needs.random.bytes(POINT_BYTES)) : undefined
+    const start = (name: string) => (action === 'run' ? run(name, by, point) : verify(name, by))
+    return { operations: names.map((name) => ({ ...start(name), name })), restore_point: point }
+  }
+
+  function scan(name: string, { node }: Request<'scan'>, by: string): BackupOperation {
+    if (!facts.configured(name).location && !facts.isPending(name)) throw noBackups(name)
+    open(name)
+    const nodeId = node ?? facts.reachableNode(facts.directories().get(name))
+    return operations.start(name, 'scan', by, async (operation) => {
+      const message = await maker.scan(name, records.all.get(name) as ConfiguredRecord, nodeId, operation)
+      await continuous.flush(facts.directories().get(name), operation.signal)
+      await continuous.scan(name, nodeId, operation)
+      if (await continuous.forgetDamage(name))
+        operation.status.notes.push(
+          'Warning: a part of the log was damaged, and a scan does not read it. The times after it are listed again, but restore only if you have repaired the repository',
+        )
+      return message
+    })
+  }
+
+  function getDefault(): ReturnType<ServiceBackups['getDefault']> {
+    const unscheduled = [...facts.directories().values()].flatMap((directory) => {
+      const database = engineIn(directory, needs.artifacts)
+      return database && !facts.record(directory.name)?.isScheduled
+        ? { name: directory.name, database: database.name }
+        : []
+    })
+    const volumes = [...facts.directories().values()]
+      .filter((each) => holdsVolumes(each, needs.artifacts) && !engineIn(each, needs.artifacts))
+      .flatMap(({ name, deployment }) => (facts.record(name)?.isScheduled || deployment.callsOnly ? [] : name))
+    return {
+      settings: defaults.settings,
+      unscheduled,
+      ...(volumes.length > 0 && { unscheduled_volumes: volumes }),
+      notes: [],
+    }
+  }
+
+  async function setDefault(
+    settings: DefaultSettings | undefined,
+    by: string,
+  ): ReturnType<ServiceBackups['setDefault']> {
+    requireConfirmed(needs.recovery, 'Backups cannot be changed')
+    if (settings) requireValid(settings)
+    const notes = settings ? await defaults.check(settings) : []
+    await defaults.save(settings)
+    needs.log.info('The default for the backups of new databases changed', { to: settings?.to, by })
+    return { ...getDefault(), notes }
+  }
+
+  /** Ends the schedules of the directories that only this service uses. Call it before the service is removed, so that none can outlive it. */
+  async function release(service: string, isPruned: boolean): Promise<void> {
+    for (const directory of facts.directories().values()) {
+      const { name, services, deployment } = directory
+      const record = records.all.get(name)
+      if (!record || services.some((user) => user !== service)) continue
+      const inherited = record.backups.map(({ id }) => id)
+      const isPaused = isPruned && (record.isScheduled || record.pausedFor === deployment.project)
+      const rest = isPaused ? { pausedFor: deployment.project } : { pausedFor: undefined, isFromFile: false }
+      await records.update(name, { isScheduled: false, inherited, ...rest })
+      await continuous.end(directory)
+    }
+  }
+
+  /** Applies the settings of a project's file. */
+  async function schedule(
+    { directory: name, settings }: Step<'schedule'>,
+    context: StepContext<'schedule'>,
+  ): Promise<StepResult> {
+    const { by, subject: project } = context.operation()
+    if (facts.directories().get(name)?.deployment.project !== project)
+      return { state: 'skipped', message: `Warning: ${name} has no backups yet, because it is not deployed` }
+    if (settings === 'none') {
+      await unset(name, by)
+      return { state: 'succeeded', message: `${name} is no longer backed up` }
+    }
+    if (settings === 'resumed') {
+      await records.update(name, { isScheduled: true, pausedFor: undefined })
+      return { state: 'succeeded', message: `${name} is backed up to ${facts.record(name)?.settings?.to} again` }
+    }
+    const status = set(name, { settings, is_from_file: true }, by)
+    await context.waitFor(operations.settled(name))
+    return { state: status.state === 'failed' ? 'failed' : 'succeeded', message: status.message, notes: status.notes }
+  }
+
+  /** Makes the physical copies without which a project's next release command could not be undone. @returns warnings */
+  async function beginPeriods(project: string, context: TaskContext): Promise<string[]> {
+    const warnings: string[] = []
+    for (const directory of facts.directories().values()) {
+      const { name, deployment } = directory
+      if (deployment.project !== project || !continuous.needsCopy(directory)) continue
+      context.report(`waiting for a backup of ${name}, so that the release command can be undone`)
+      if (operations.running(name) === 0) run(name, context.operation().by)
+      await context.waitFor(operations.settled(name))
+      if (continuous.needsCopy(directory))
+        warnings.push(
+          `Warning: the release command cannot be undone, because ${name} could not be copied. See: p2p backups ${name}`,
+        )
+    }
+    return warnings
+  }
+
+  /** @throws {DeployError} if the settings are continuous, but none of the directories can have a log */
+  function requireLog({ continuous }: BackupSettings, directories: readonly DataDirectory[]): void {
+    const fits = (directory: DataDirectory): boolean =>
+      engineIn(directory, needs.artifacts)?.log !== undefined && isServiceName(directory.name + LOG_SUFFIX)
+    if (!continuous || directories.some(fits)) return
+    const { name } = directories[0] as DataDirectory
+    throw refusal(
+      name,
+      `Only PostgreSQL can be backed up continuously, and ${name} is not recognised as that. Omit --continuous, and use --cron for frequent backups`,
+    )
+  }
+
+  function requireRunnable(name: string): void {
+    facts.directory(name)
+    facts.configured(name)
+    const restore = facts.restoresOf(name).find(({ state }) => state === 'running')
+    if (restore) throw busyError(restore)
+  }
+
+  return { set, unset, changeAll, run, verify, startAll, scan, getDefault, setDefault, release, schedule, beginPeriods }
+}
+
+function requireValid(settings: BackupSettings): void {
+  const { cron = BACKUP_DEFAULTS.cron, 'time-zone': zone = BACKUP_DEFAULTS['time-zone'] } = settings
+  const problem = backupSettingsProblem(settings) ?? scheduleProblem(cron, zone)
+  if (problem !== undefined) throw new DeployError('P2P_DEPLOY_INVALID', `Invalid backup settings: ${problem}`)
+}

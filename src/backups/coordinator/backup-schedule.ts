@@ -1,0 +1,134 @@
+import { cutReason } from '../../base/text/cut-text.ts'
+import { messageOf } from '../../base/errors.ts'
+import { isoTime, type Timer } from '../../base/time.ts'
+import type { ServiceBackups } from '../contract/service-backups.ts'
+import { scheduleOf, withFailedAttempt } from './backup-records.ts'
+import { BackupRelocations } from './backup-relocations.ts'
+import type { DataDirectory } from './data-directories.ts'
+import { scheduledPointId } from './restore-points.ts'
+import type { BackupParts } from './cluster-backups.ts'
+
+/** The first check also leaves a new leader time to hear from the nodes. */
+const CHECK_MS = 10_000
+/** The schedule starts no operation while this many directories are busy, because most backups are due at the same time. */
+const BUSY_MAX = 2
+export const SCHEDULE = 'schedule'
+
+/** Starts the backups and test restores that are due, and opens the repositories that they need. */
+export function backupSchedule(
+  parts: BackupParts,
+  requests: () => Pick<ServiceBackups, 'verify'> & { run(name: string, by: string, point?: string): unknown },
+) {
+  const { needs, facts, records, stores, operations, maker, continuous, defaults, lost } = parts
+  const relocations = new BackupRelocations({
+    ...needs,
+    ...parts,
+    preferred: () => defaults.settings?.to,
+    directories: () => facts.directories(),
+    needsRepository: (each) => facts.isUnavailable(each) || lost.isLost(each) || facts.isRestoring(each.name),
+    isFullyBusy,
+    startDue,
+  })
+  let timers: Timer[] = []
+  let unsubscribe: (() => void) | undefined
+
+  function start(): void {
+    const { clock, log, reconciler } = needs
+    // Every backup of the coordinator must have it, also one from before the first repository.
+    records
+      .rootKey()
+      .catch((error: unknown) =>
+        log.warning('Failed to create the key of service backups', { reason: messageOf(error) }),
+      )
+    unsubscribe = reconciler.onChange(() => openPending())
+    timers = [
+      clock.every(CHECK_MS, () => {
+        startDue()
+        if (needs.recovery.pendingSinceMs !== undefined) return
+        Promise.all([relocations.check(), lost.observe(() => facts.directories())]).catch((error: unknown) =>
+          log.warning('Failed to check the destinations of backups', { reason: messageOf(error) }),
+        )
+      }),
+      continuous.start(() => facts.directories()),
+    ]
+  }
+
+  async function stop(): Promise<void> {
+    unsubscribe?.()
+    for (const timer of timers) timer.cancel()
+    await Promise.all([operations.stop(), continuous.stop()])
+  }
+
+  /** Opens the repositories of the new databases that have become healthy. */
+  function openPending(): void {
+    const { clock, recovery } = needs
+    const due = [...records.all].filter(
+      ([name, record]) => facts.isPending(name) && scheduleOf(record).backupMs <= clock.wallMs(),
+    )
+    if (due.length === 0 || recovery.pendingSinceMs !== undefined) return
+    const directories = facts.directories()
+    for (const [name] of due) {
+      const directory = directories.get(name)
+      if (!directory || directory.deployment.isStopped) continue
+      if (!['succeeded', 'rolled-back'].includes(directory.plan.rollout.state)) continue
+      if (!facts.isUnavailable(directory) && !facts.isRestoring(name)) open(name)
+    }
+  }
+
+  /** Completes a default schedule as `set` would, unless that is done or in progress. A failure counts as that of the first backup. */
+  function open(name: string): void {
+    if (!facts.isPending(name) || operations.running(name) > 0) return
+    const deployed = (): DataDirectory => {
+      if (facts.isPending(name)) return facts.directory(name)
+      throw new Error('Its schedule has ended in the meantime')
+    }
+    operations.start(name, 'set', 'the default', async (operation) => {
+      try {
+        const settings = await defaults.placed(deployed(), facts.reachableNode(deployed()), operation)
+        return await maker.configure(deployed, { settings, isDefault: true }, operation)
+      } catch (error) {
+        operation.signal.throwIfAborted()
+        const attemptedMs = needs.clock.wallMs()
+        const failure = { time: isoTime(attemptedMs), reason: cutReason(messageOf(error)) }
+        await records.update(name, {
+          failure,
+          attemptedMs,
+          failedAttempts: withFailedAttempt(facts.configured(name)),
+        })
+        throw error
+      }
+    })
+    void operations.settled(name).then(() => facts.isPending(name) || startDue())
+  }
+
+  function isFullyBusy(): boolean {
+    return [...records.all.keys()].filter((each) => operations.running(each) > 0).length >= BUSY_MAX
+  }
+
+  function startDue(): void {
+    openPending()
+    const { clock, recovery } = needs
+    const { all } = records
+    const nowMs = clock.wallMs()
+    const due = [...all]
+      .filter(([, record]) => record.isScheduled && !record.isPending)
+      .map(([name, record]) => ({ name, ...scheduleOf(record) }))
+      .filter(({ name, backupMs, verifyMs }) => Math.min(backupMs, verifyMs) <= nowMs && !operations.running(name))
+      .sort((a, b) => a.backupMs - b.backupMs)
+    if (due.length === 0 || recovery.pendingSinceMs !== undefined) return
+    const directories = facts.directories()
+    for (const { name, backupMs, verifyMs, isRetry } of due) {
+      const directory = directories.get(name)
+      if (isFullyBusy()) return
+      if (!directory || facts.isRestoring(name) || lost.isLost(directory)) continue
+      const { project = directory.deployment.service } = directory.deployment
+      const point = isRetry ? all.get(name)?.attemptedPoint : scheduledPointId(project, backupMs)
+      const mayVerify = verifyMs <= nowMs && directory.writer !== undefined && !facts.isUnavailable(directory)
+      const isReadable = !stores.isUnavailable(facts.configured(name))
+      if (mayVerify && isReadable && facts.recoverable(name, directory).latest) requests().verify(name, SCHEDULE)
+      if (backupMs <= nowMs) requests().run(name, SCHEDULE, point)
+    }
+  }
+
+  return { start, stop, open, relocations }
+}

@@ -1,0 +1,215 @@
+import { DeployError } from '../../base/errors.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import { isOnline } from '../../base/cluster/member.ts'
+import { delay } from '../../base/time.ts'
+import { directoriesOf } from '../../deploy/contract/volumes.ts'
+import type { BackedUpData, BackupStore } from '../plan/backup-cover.ts'
+import { deploymentOf } from '../../deploy/plan/index.ts'
+import { beginGroupMove, groupPlans } from '../../deploy/plan/move-group.ts'
+import type { ConfiguredRecord } from './backup-maker.ts'
+import { majorVersionOf } from '../../databases/engines/recognition.ts'
+import { type Step, stepsOf, type StoredOperation } from '../../deploy/coordinator/operations/operation.ts'
+import type { BackupRecord, BackupRecords } from './backup-records.ts'
+import type { BackupToRead } from './backup-restores.ts'
+import type { BackupStores } from './backup-stores.ts'
+import type { LostData } from './lost-data.ts'
+import type { BackupTasks } from './backup-tasks.ts'
+import { type DataDirectory, engineIn, dataDirectories, holdsData, refusal } from './data-directories.ts'
+import type { ContinuousBackups } from './continuous-backups.ts'
+import { isContinuous } from './log-periods.ts'
+import { latestOf } from './plan-restore.ts'
+import { periodOf, type Recoverable } from './recoverable.ts'
+import type { ClusterBackupsNeeds } from './cluster-backups.ts'
+
+const PLAN_WAIT = { pollMs: 50, msMax: 15_000 }
+
+interface DirectoryFactsNeeds extends ClusterBackupsNeeds {
+  records: BackupRecords
+  stores: BackupStores
+  tasks: BackupTasks
+  lost: LostData
+  continuousBackups(): ContinuousBackups
+}
+
+/** Looks up a data directory, its backups, and the nodes that can work on it. */
+export class DirectoryFacts {
+  readonly #needs: DirectoryFactsNeeds
+
+  constructor(needs: DirectoryFactsNeeds) {
+    this.#needs = needs
+  }
+
+  directories(): Map<string, DataDirectory> {
+    return dataDirectories(this.#needs.state.plans())
+  }
+
+  directory(name: string): DataDirectory {
+    const directory = this.directories().get(name)
+    if (directory) return directory
+    const fix = this.#needs.records.all.has(name)
+      ? 'Deploy it first, or restore it into another service with --into'
+      : 'List the names with: p2p backups'
+    throw new DeployError('P2P_DEPLOY_UNKNOWN_SERVICE', `Service ${name} is not deployed. ${fix}`, { service: name })
+  }
+
+  /** Its backups include those on the nodes that the schedule has left. */
+  record(name: string): BackupRecord | undefined {
+    const record = this.#needs.records.all.get(name)
+    return record && this.#needs.stores.withFormer(record)
+  }
+
+  configured(name: string): ConfiguredRecord {
+    const record = this.record(name)
+    if (record?.settings) return record as ConfiguredRecord
+    throw refusal(name, `${name} has no backups. Set them up with: p2p backups set ${name} --to DESTINATION`)
+  }
+
+  isPending(name: string): boolean {
+    const { isScheduled = false, isPending = false } = this.record(name) ?? {}
+    return isScheduled && isPending
+  }
+
+  isOnline(nodeId: NodeId): boolean {
+    return isOnline(this.#needs.membership.get(nodeId))
+  }
+
+  isUnavailable({ nodes, isLost }: DataDirectory): boolean {
+    return isLost || nodes.some((nodeId) => !this.isOnline(nodeId))
+  }
+
+  /** Returns the node that opens a directory's repository: its own, or else the one that it would be restored on, or else the leader. */
+  reachableNode(directory: DataDirectory | undefined): NodeId {
+    const nodeId = directory?.nodes[0] === undefined ? '' : this.restoreNode(directory)
+    return this.isOnline(nodeId) ? nodeId : this.#needs.identity.nodeId
+  }
+
+  /** Suggests a node to restore on. The node that stores the backups comes last, because they would then be beside the data. */
+  restoreNode({ name, nodes: [from = ''], deployment: { service } }: DataDirectory): string {
+    if (this.isOnline(from)) return from
+    const [plans, nodes] = [this.#needs.state.plans(), this.#needs.reconciler.planNodes()]
+    const store = this.#needs.records.all.get(name)?.location?.node
+    const rank = ({ nodeId, role }: (typeof nodes)[number]): number =>
+      nodeId === store ? 2 : Number(role !== 'worker')
+    const fitting = nodes
+      .filter(({ status }) => status === 'alive')
+      .toSorted((a, b) => rank(a) - rank(b))
+      .find(({ nodeId: to }) => !('refusal' in beginGroupMove({ service, from, to, plans, nodes, data: undefined })))
+    return fitting?.nodeId ?? 'NODE'
+  }
+
+  onlineNode(directory: DataDirectory): NodeId {
+    const { name, nodes, writer: nodeId = nodes[0] } = directory
+    if (nodeId !== undefined && this.isOnline(nodeId)) return nodeId
+    const problem =
+      nodeId === undefined ? `${name} is on no node` : `${nodeId}, which has the data of ${name}, is offline`
+    const other = nodeId === undefined ? 'NODE' : this.restoreNode(directory)
+    const standby = this.#needs.lost.standbyAdvice(directory.plan, this.backedUpData())
+    const restore = `To restore it on another node: p2p backups restore ${name} --node ${other}`
+    throw refusal(name, [problem, standby, restore].filter(Boolean).join('. '))
+  }
+
+  serverNode(directory: DataDirectory): NodeId | undefined {
+    const { recovery, artifacts } = this.#needs
+    const { plan, deployment, writer } = directory
+    const isDown = deployment.isStopped || deployment.count === 0 || plan.hold || plan.move?.state === 'copying'
+    if (isDown || recovery.pendingSinceMs !== undefined || this.isUnavailable(directory)) return undefined
+    return engineIn(directory, artifacts)?.log && writer
+  }
+
+  /** What the server has said counts for as long as it runs the same bundle. */
+  majorVersionOf(directory: DataDirectory): number | undefined {
+    const { artifacts } = this.#needs
+    const { artifact } = directory.deployment
+    const [{ server } = {}, packed] = [this.record(directory.name), artifacts.get(artifact)]
+    if (!packed || !engineIn(directory, artifacts)?.upgrade) return undefined
+    return server?.artifact === artifact ? server.majorVersion : majorVersionOf(packed)
+  }
+
+  /** Lists the other directories with data that have to be on the same node. */
+  groupOf({ name, deployment }: DataDirectory): DataDirectory[] {
+    const plans = groupPlans(deployment.service, this.#needs.state.plans()) ?? []
+    const names = new Set([...directoriesOf(deployment), ...plans.flatMap((plan) => directoriesOf(deploymentOf(plan)))])
+    return [...this.directories().values()].filter(
+      (other) => other.name !== name && names.has(other.name) && holdsData(other, this.record(other.name)),
+    )
+  }
+
+  /** @param isFlushed whether the rest of a running server's log counts, which a restore stores first */
+  recoverable(name: string, target: DataDirectory | undefined, isFlushed = false): Recoverable {
+    const source = isFlushed ? this.directories().get(name) : undefined
+    const receiver = { name: target?.name ?? name, majorVersion: target && this.majorVersionOf(target) }
+    return this.#needs
+      .continuousBackups()
+      .recoverable(
+        name,
+        this.record(name) ?? { backups: [] },
+        receiver,
+        source !== undefined && this.serverNode(source) !== undefined,
+      )
+  }
+
+  newest(name: string): BackupToRead {
+    const [target, record] = [this.directory(name), this.configured(name)]
+    const choice = this.recoverable(name, target)
+    const backup = latestOf(name, choice)
+    const period = periodOf(choice, backup)
+    const replay = period && { until: period.to, changed: period.changed }
+    return { name, record, backup, target, nodeId: this.onlineNode(target), replay }
+  }
+
+  /** Returns the input of `backupCover` for every deployed data directory. */
+  backedUpData(): BackedUpData[] {
+    return [...this.directories().values()].map((directory) => {
+      const { name, services, nodes } = directory
+      const record = this.record(name)
+      const schedule = record?.isScheduled
+        ? { isDefault: record.isDefault === true, isContinuous: isContinuous(record) }
+        : undefined
+      const stores = this.storesOf(name, directory)
+      return { name, services, nodes, schedule, stores, hasData: holdsData(directory, record) }
+    })
+  }
+
+  storesOf(name: string, directory: DataDirectory | undefined): BackupStore[] {
+    const record = this.#needs.records.all.get(name)
+    if (!record?.settings) return []
+    const receiver = { name, majorVersion: directory && this.majorVersionOf(directory) }
+    const former = (record.former ?? []).map((each) => ({ ...record, ...each, to: `node:${each.location.node}` }))
+    return [{ ...record, to: record.settings.to }, ...former].map((each) => ({
+      to: each.to,
+      latest: this.#needs.continuousBackups().recoverable(name, each, receiver, false).latest?.time,
+      isMissing: this.#needs.tasks.isMissing(name, { to: each.to }) || this.#needs.stores.isReinstalled(each),
+      onDiskOf: each.onDiskOf,
+    }))
+  }
+
+  /** Lists the restores that read a directory's backups or replace its data, newest first. */
+  restoresOf(name: string): StoredOperation[] {
+    const concerns = ({ directory, backup }: Step<'stage'>): boolean => directory === name || backup.name === name
+    return this.#needs.operations
+      .all()
+      .filter((operation) => operation.kind === 'restore' && stepsOf(operation, 'stage').some(concerns))
+      .toReversed()
+  }
+
+  isRestoring(name: string): boolean {
+    return this.restoresOf(name).some(({ state }) => state === 'running')
+  }
+
+  async withService<T>(nodeId: NodeId, service: string, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+    const { clock, reconciler } = this.#needs
+    const takeBack = reconciler.lend(nodeId, service)
+    try {
+      await reconciler.inTurn(() => reconciler.passOrRetry())
+      const untilMs = clock.nowMs() + PLAN_WAIT.msMax
+      while (this.isOnline(nodeId) && !reconciler.isCurrent(nodeId)) {
+        if (clock.nowMs() > untilMs)
+          throw new Error(`${nodeId} has not accepted its plan. Check it with: p2p why ${nodeId}`)
+        await delay(clock, PLAN_WAIT.pollMs, signal)
+      }
+      return await work()
+    } finally {
+      takeBack()
+    }
+  }
+}

@@ -1,6 +1,6 @@
 import type { RestoreRequest } from '../contract/restores.ts'
 import type { Restores } from '../contract/restore-operations.ts'
-import type { DataReplacements, Replacement } from '../../deploy/coordinator/operations/data-replacements.ts'
+import type { DataReplacements, Replacement } from './data-replacements.ts'
 import type { ClusterBackups } from './cluster-backups.ts'
 import { directoriesNamed, planRestore } from './plan-restore.ts'
 import { restorePoints } from './restore-points.ts'

@@ -9,7 +9,7 @@ import { type DataDirectory, dataDirectories, holdsData, refusal } from './data-
 import { latestOf, switchOffText } from './plan-restore.ts'
 import { periodOf } from './recoverable.ts'
 import { withBuiltBundle } from '../../builds/coordinator/build-results.ts'
-import type { DataStepNeeds } from '../../deploy/coordinator/operations/data-steps.ts'
+import type { DataStepNeeds } from './data-steps.ts'
 import {
   type RecoveredDirectory,
   type StepContext,

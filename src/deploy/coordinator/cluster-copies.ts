@@ -14,7 +14,7 @@ import { directoriesIn } from '../plan/move-group.ts'
 import { usesDataOn } from '../plan/move.ts'
 import { listVolumes, type VolumeListNeeds } from './list-volumes.ts'
 import type { OperationStatus } from '../contract/operation.ts'
-import type { Replacement } from './operations/data-replacements.ts'
+import type { Replacement } from '../../backups/coordinator/data-replacements.ts'
 import type { ServiceMover, ServiceMoverNeeds } from './service-mover.ts'
 import { standbyOn } from '../../databases/contract/replication.ts'
 

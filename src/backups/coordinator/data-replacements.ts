@@ -1,21 +1,27 @@
-import { DeployError } from '../../../base/errors.ts'
-import type { NodeId } from '../../../base/cluster/identity.ts'
-import { isOnline } from '../../../base/cluster/member.ts'
-import type { DeployRequest } from '../../contract/deployment.ts'
-import { type OperationStatus, type OperationTarget, targetOf } from '../../contract/operation.ts'
-import { deploymentOf, type ServicePlan, stopOrderOf } from '../../plan/index.ts'
-import { directoriesIn, groupPlans } from '../../plan/move-group.ts'
-import { usesDataOn } from '../../plan/move.ts'
-import { isKeptStopped } from '../../plan/rollout.ts'
-import type { ClusterBackups } from '../../../backups/coordinator/cluster-backups.ts'
-import type { DesiredState } from '../desired-state.ts'
-import { indexesOf } from '../projects/project-steps.ts'
-import type { Reconciler } from '../reconciler.ts'
-import type { ServiceMover } from '../service-mover.ts'
-import type { StoredOrchestrator } from '../stored-orchestrator.ts'
-import { isWaitedFor, type OperationRunner } from './operation-runner.ts'
-import { busyError } from './operation-text.ts'
-import { allOf, type BackupSource, type PlannedStep, stepsOf, type StoredOperation } from './operation.ts'
+import { DeployError } from '../../base/errors.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import { isOnline } from '../../base/cluster/member.ts'
+import type { DeployRequest } from '../../deploy/contract/deployment.ts'
+import { type OperationStatus, type OperationTarget, targetOf } from '../../deploy/contract/operation.ts'
+import { deploymentOf, type ServicePlan, stopOrderOf } from '../../deploy/plan/index.ts'
+import { directoriesIn, groupPlans } from '../../deploy/plan/move-group.ts'
+import { usesDataOn } from '../../deploy/plan/move.ts'
+import { isKeptStopped } from '../../deploy/plan/rollout.ts'
+import type { ClusterBackups } from './cluster-backups.ts'
+import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
+import { indexesOf } from '../../deploy/coordinator/projects/project-steps.ts'
+import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
+import type { ServiceMover } from '../../deploy/coordinator/service-mover.ts'
+import type { StoredOrchestrator } from '../../deploy/coordinator/stored-orchestrator.ts'
+import { isWaitedFor, type OperationRunner } from '../../deploy/coordinator/operations/operation-runner.ts'
+import { busyError } from '../../deploy/coordinator/operations/operation-text.ts'
+import {
+  allOf,
+  type BackupSource,
+  type PlannedStep,
+  stepsOf,
+  type StoredOperation,
+} from '../../deploy/coordinator/operations/operation.ts'
 
 /* Replaces data directories: stages the new data, holds the services, swaps, checks, and on failure swaps everything back. See ADR 37. */
 

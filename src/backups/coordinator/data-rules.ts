@@ -1,6 +1,13 @@
-import { deploymentOf } from '../../plan/index.ts'
-import type { DesiredState } from '../desired-state.ts'
-import { allOf, type OperationRules, type PlannedStep, type Step, stepsOf, type StoredOperation } from './operation.ts'
+import { deploymentOf } from '../../deploy/plan/index.ts'
+import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
+import {
+  allOf,
+  type OperationRules,
+  type PlannedStep,
+  type Step,
+  stepsOf,
+  type StoredOperation,
+} from '../../deploy/coordinator/operations/operation.ts'
 
 /* Undoes failed or cancelled restores and major upgrades, and words their results. */
 

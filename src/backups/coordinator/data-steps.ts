@@ -1,20 +1,20 @@
-import { DeployError } from '../../../base/errors.ts'
-import type { NodeId } from '../../../base/cluster/identity.ts'
-import { isOnline } from '../../../base/cluster/member.ts'
-import type { Clock } from '../../../base/time.ts'
-import { EMPTY_COPY_KEY } from '../../../data/contract/data-copies.ts'
-import { neededBy } from '../../plan/dependencies.ts'
-import { deploymentOf } from '../../plan/index.ts'
-import { healthOf, isRunning } from '../../plan/instance-health.ts'
-import { isGone, type PlanNode } from '../../plan/plan-node.ts'
-import { isKeptStopped } from '../../plan/rollout.ts'
-import type { ClusterBackups } from '../../../backups/coordinator/cluster-backups.ts'
-import type { ClusterCopies } from '../cluster-copies.ts'
-import type { DesiredState } from '../desired-state.ts'
-import type { Reconciler } from '../reconciler.ts'
-import type { ServiceMover } from '../service-mover.ts'
-import type { StoredOrchestrator } from '../stored-orchestrator.ts'
-import type { Holds } from './holds.ts'
+import { DeployError } from '../../base/errors.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import { isOnline } from '../../base/cluster/member.ts'
+import type { Clock } from '../../base/time.ts'
+import { EMPTY_COPY_KEY } from '../../data/contract/data-copies.ts'
+import { neededBy } from '../../deploy/plan/dependencies.ts'
+import { deploymentOf } from '../../deploy/plan/index.ts'
+import { healthOf, isRunning } from '../../deploy/plan/instance-health.ts'
+import { isGone, type PlanNode } from '../../deploy/plan/plan-node.ts'
+import { isKeptStopped } from '../../deploy/plan/rollout.ts'
+import type { ClusterBackups } from './cluster-backups.ts'
+import type { ClusterCopies } from '../../deploy/coordinator/cluster-copies.ts'
+import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
+import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
+import type { ServiceMover } from '../../deploy/coordinator/service-mover.ts'
+import type { StoredOrchestrator } from '../../deploy/coordinator/stored-orchestrator.ts'
+import type { Holds } from '../../deploy/coordinator/operations/holds.ts'
 import {
   JOB_WAIT_MS_MAX,
   type Step,
@@ -23,9 +23,9 @@ import {
   type StepRunners,
   stepsOf,
   WAIT_MS_MAX,
-} from './operation.ts'
-import { exitLimitMs, type ServiceStepNeeds } from './service-steps.ts'
-import { untilCopiesSettle } from '../../../databases/coordinator/copy-steps.ts'
+} from '../../deploy/coordinator/operations/operation.ts'
+import { exitLimitMs, type ServiceStepNeeds } from '../../deploy/coordinator/operations/service-steps.ts'
+import { untilCopiesSettle } from '../../databases/coordinator/copy-steps.ts'
 
 /** Added to a service's own deadline, because its node may have to load an image first. */
 const START_MARGIN_MS = 60_000

@@ -1,6 +1,6 @@
-import { TRANSFER_EXIT } from '../../contract/service-command.ts'
-import type { ClusterBackups } from '../../../backups/coordinator/cluster-backups.ts'
-import type { Step, StepContext, StepResult } from './operation.ts'
+import { TRANSFER_EXIT } from '../../deploy/contract/service-command.ts'
+import type { ClusterBackups } from './cluster-backups.ts'
+import type { Step, StepContext, StepResult } from '../../deploy/coordinator/operations/operation.ts'
 
 interface OpenImport {
   cancellation: AbortController

@@ -1,60 +1,18 @@
 import { z } from 'zod'
 import { DeployError } from '../../base/errors.ts'
-import type { NodeId } from '../../base/cluster/identity.ts'
 import { tryParseJson } from '../../base/json/parse-json.ts'
-import type { Deployment } from '../../deploy/contract/deployment.ts'
 import type { BackupFormat } from '../contract/service-backups.ts'
-import { directoriesOf } from '../../deploy/contract/volumes.ts'
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrator-artifacts.ts'
-import { deploymentOf, placesOf, type ServicePlan, writerOf } from '../../deploy/plan/index.ts'
 import type { BackupRecord } from './backup-records.ts'
 import type { DatabaseEngine } from '../../databases/engines/engine.ts'
 import { engineOf, holdsDatabase } from '../../databases/engines/recognition.ts'
+import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
+
+export { type DataDirectory, dataDirectories } from '../../deploy/coordinator/data-directories.ts'
 
 interface AccountNeeds {
   artifacts: Pick<OrchestratorArtifacts, 'get'>
   secretValue(name: string): string | undefined
-}
-
-/** A data directory that deployed services use. */
-export interface DataDirectory {
-  name: string
-  services: string[]
-  /** The service in whose environment dumps, loads and test restores run: the directory's owner, or else its first user. */
-  plan: ServicePlan
-  deployment: Deployment
-  /** The nodes that have the data, or else those that run the services. */
-  nodes: NodeId[]
-  writer: NodeId | undefined
-  hasData: boolean
-  /** Set if its node was reinstalled. */
-  isLost: boolean
-}
-
-export function dataDirectories(plans: readonly ServicePlan[]): Map<string, DataDirectory> {
-  const uses = plans.flatMap((plan) => directoriesOf(deploymentOf(plan)).map((name) => ({ name, plan })))
-  const directories = [...Map.groupBy(uses, ({ name }) => name)].map(([name, group]): DataDirectory => {
-    const users = group.map(({ plan }) => plan)
-    const plan =
-      users.find(({ service }) => service === name) ?? users.find(({ job }) => !job) ?? (users[0] as ServicePlan)
-    const deployment = deploymentOf(plan)
-    const data = users.flatMap((user) => user.data ?? [])
-    const volumes = Object.values(deployment.volumes ?? {})
-    // A service is pinned by its volumes, so that says nothing about its own directory, which is then usually empty.
-    const isBesideVolumes = volumes.length > 0 && volumes.every(({ directory }) => directory !== name)
-    return {
-      name,
-      // A problem of the directory is reported for the first, which should not be a job.
-      services: users.toSorted((a, b) => Number(!!a.job) - Number(!!b.job)).map(({ service }) => service),
-      plan,
-      deployment,
-      nodes: placesOf(users),
-      writer: writerOf(users),
-      hasData: data.some(({ hasOwnData }) => hasOwnData ?? !isBesideVolumes),
-      isLost: data.some(({ isLost }) => isLost),
-    }
-  })
-  return new Map(directories.map((directory) => [directory.name, directory]))
 }
 
 /** Whether there is anything to lose, as far as the nodes' reports and the backups tell. */

@@ -17,11 +17,11 @@ import { isWaitedFor, type OperationRunner } from '../../deploy/coordinator/oper
 import { busyError } from '../../deploy/coordinator/operations/operation-text.ts'
 import {
   allOf,
-  type BackupSource,
   type PlannedStep,
   stepsOf,
   type StoredOperation,
 } from '../../deploy/coordinator/operations/operation.ts'
+import type { BackupSource } from './data-actions.ts'
 
 /* Replaces data directories: stages the new data, holds the services, swaps, checks, and on failure swaps everything back. See ADR 37. */
 

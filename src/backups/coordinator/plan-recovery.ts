@@ -6,8 +6,9 @@ import { directoriesIn, groupPlans } from '../../deploy/plan/move-group.ts'
 import type { ClusterBackups } from './cluster-backups.ts'
 import { type DataDirectory, dataDirectories } from './data-directories.ts'
 import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
-import type { PlannedStep, RecoveredDirectory } from '../../deploy/coordinator/operations/operation.ts'
+import type { PlannedStep } from '../../deploy/coordinator/operations/operation.ts'
 import type { StoredOrchestrator } from '../../deploy/coordinator/stored-orchestrator.ts'
+import type { RecoveredDirectory } from './data-actions.ts'
 
 /* Plans how a deploy brings back the data of a project, on a cluster that was restored from the coordinator's backup. */
 

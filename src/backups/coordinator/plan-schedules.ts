@@ -4,9 +4,10 @@ import type { ProjectRequest } from '../../deploy/contract/project.ts'
 import type { ServicePlan } from '../../deploy/plan/index.ts'
 import type { BackupRecord } from './backup-records.ts'
 import { dataDirectories } from './data-directories.ts'
-import type { Action } from '../../deploy/coordinator/operations/operation.ts'
+import type { Step } from '../../deploy/coordinator/operations/operation.ts'
+import type { LastStep, ProjectPart } from '../../deploy/coordinator/projects/project-features.ts'
 
-export interface ScheduleChange extends Omit<Extract<Action, { action: 'schedule' }>, 'action'> {
+interface ScheduleChange extends Pick<Step<'schedule'>, 'directory' | 'settings'> {
   /** The services whose rollouts must end first, because they create the directory. */
   waitsFor: readonly string[]
 }
@@ -22,7 +23,7 @@ export function planSchedules(
   plans: readonly ServicePlan[],
   before: readonly ServicePlan[],
   recordOf: (directory: string) => BackupRecord | undefined,
-): { changes: ScheduleChange[]; warnings: string[] } {
+): ProjectPart {
   const [changes, denied] = [[] as ScheduleChange[], [] as string[]]
   const isAllowed = rights === 'admin' || push?.setsBackups
   const existing = dataDirectories(before)
@@ -44,5 +45,15 @@ export function planSchedules(
     if (differs && !isAllowed) denied.push(directory)
   }
   const warning = `the backup settings of ${denied.join(', ')} are NOT applied, because only an admin may change them. ${push ? `Ask one to run: p2p repos approve ${project}` : 'Deploy this file once as an admin'}`
-  return { changes, warnings: denied.length > 0 ? [warning] : [] }
+  const backups = changes.map(({ directory: name, settings }) => ({
+    name,
+    settings: settings === 'none' ? undefined : settings === 'resumed' ? recordOf(name)?.settings : settings,
+  }))
+  const last = changes.map(
+    ({ directory, settings, waitsFor }): LastStep => ({
+      step: { action: 'schedule', title: `Schedule the backups of ${directory}`, directory, settings },
+      waitsFor,
+    }),
+  )
+  return { last, plan: { backups }, warnings: denied.length > 0 ? [warning] : [] }
 }

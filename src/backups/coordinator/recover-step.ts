@@ -10,12 +10,8 @@ import { latestOf, switchOffText } from './plan-restore.ts'
 import { periodOf } from './recoverable.ts'
 import { withBuiltBundle } from '../../builds/coordinator/build-results.ts'
 import type { DataStepNeeds } from './data-steps.ts'
-import {
-  type RecoveredDirectory,
-  type StepContext,
-  type StepRunner,
-  stepsOf,
-} from '../../deploy/coordinator/operations/operation.ts'
+import { type StepContext, type StepRunner, stepsOf } from '../../deploy/coordinator/operations/operation.ts'
+import type { RecoveredDirectory } from './data-actions.ts'
 
 type Context = StepContext<'recover'>
 type Part = RecoveredDirectory & { nodeId: NodeId }

@@ -6,11 +6,12 @@ import { separateDataText } from './backup-maker.ts'
 import type { TaskResult } from '../contract/backup-task.ts'
 import { type PlannedUpgrade, planUpgrade } from './major-upgrade.ts'
 import { type BackupWork, newBackupWork } from './backup-operations.ts'
-import type { BackupSource, Step, StepContext, StepResult } from '../../deploy/coordinator/operations/operation.ts'
+import type { Step, StepContext, StepResult } from '../../deploy/coordinator/operations/operation.ts'
 import { differingAccounts, refusal } from './data-directories.ts'
 import { differencesOf } from './left-out.ts'
 import { replayFor, type RestoreFacts, type RestorePart } from './plan-restore.ts'
 import type { BackupParts } from './cluster-backups.ts'
+import type { BackupSource } from './data-actions.ts'
 
 const PROGRESS_MS = 5_000
 

@@ -14,14 +14,12 @@ export function withBuiltBundle(operation: StoredOperation, request: DeployReque
   return artifact === undefined ? request : { ...request, artifact }
 }
 
-export function builtDefinitions(
-  operation: StoredOperation,
-  definitions: Revision['definitions'],
-): Revision['definitions'] {
-  return definitions.map((each) => ({ ...each, artifact: buildOf(operation, each.service)?.artifact ?? each.artifact }))
+/** Returns the bundles that running operations have built. */
+export function builtBundles(running: readonly StoredOperation[]): string[] {
+  return running.flatMap((operation) => stepsOf(operation, 'build').flatMap(({ artifact }) => artifact ?? []))
 }
 
-export function buildsOf(operation: StoredOperation, { builds = [] }: Revision): StoredBuild[] {
+function buildsOf(operation: StoredOperation, { builds = [] }: Revision): StoredBuild[] {
   return builds.map((build) => {
     const step = buildOf(operation, build.service)
     if (!step) return build
@@ -48,6 +46,9 @@ export function withBuilds(
     ...revision,
     builds: buildsOf(operation, revision),
     deployments: revision.deployments.map(built),
-    definitions: builtDefinitions(operation, revision.definitions),
+    definitions: revision.definitions.map((each) => ({
+      ...each,
+      artifact: buildOf(operation, each.service)?.artifact ?? each.artifact,
+    })),
   }
 }

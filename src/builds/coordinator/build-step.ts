@@ -7,7 +7,7 @@ import { Semaphore } from '../../base/async/semaphore.ts'
 import { type Clock, delay, HOUR_MS } from '../../base/time.ts'
 import type { BuiltFile } from '../../bundles/contract/build.ts'
 import { type Caller, contextOfNode } from '../../service/index.ts'
-import { BUILD_PROGRESS, BUILD_TIMEOUT_MS, type BuildJob, type BuildLog } from '../contract/build.ts'
+import { BUILD_PROGRESS, BUILD_TIMEOUT_MS, type Build, type BuildJob, type BuildLog } from '../contract/build.ts'
 import { isGone } from '../../deploy/plan/plan-node.ts'
 import type { SecretStore } from '../../deploy/secrets/secret-store.ts'
 import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
@@ -21,6 +21,30 @@ import {
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrator-artifacts.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import { builderProblem, chooseBuilder } from './plan-build.ts'
+
+declare module '../../deploy/coordinator/operations/operation.ts' {
+  interface FeatureActions {
+    build: {
+      /** The service. Other steps have `service`, which means that they change it. */
+      built: string
+      source: string
+      build: Build
+      /** Of the nodes that may build. */
+      labels: Readonly<Record<string, string>>
+      env: Readonly<Record<string, string>>
+      /** How its variables differ from the service's, for the message of a failure. */
+      differences?: readonly string[]
+      secrets: readonly { variable: string; name: string; version: number }[]
+      cache: string
+      /** Set if the node must not reuse its previous build. */
+      isFresh?: boolean
+      startedAtMs?: number
+      nodeId?: NodeId
+      /** The resulting bundle. */
+      artifact?: string
+    }
+  }
+}
 
 export interface BuildStepNeeds {
   clock: Clock

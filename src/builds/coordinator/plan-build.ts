@@ -4,14 +4,18 @@ import { type Build, STRICT_VERSIONS } from '../contract/build.ts'
 import type { DeployPlan, DeployRequest } from '../../deploy/contract/deployment.ts'
 import type { ProjectRequest } from '../../deploy/contract/project.ts'
 import { deploymentOf, isEligible, outdatedText, type PlanNode, type ServicePlan } from '../../deploy/plan/index.ts'
+import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
 import type { PlannedStep } from '../../deploy/coordinator/operations/operation.ts'
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrator-artifacts.ts'
+import type { ProjectFeature } from '../../deploy/coordinator/projects/project-features.ts'
 import type { ProjectStore, StoredBuild } from '../../deploy/coordinator/projects/project-store.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import type { StoredOrchestrator } from '../../deploy/coordinator/stored-orchestrator.ts'
+import { withBuilds } from './build-results.ts'
 import { buildVariables } from './build-variables.ts'
 
 interface PlanBuildNeeds {
+  state: Pick<DesiredState, 'plan'>
   records: Pick<ProjectStore, 'revisions'>
   artifacts: Pick<OrchestratorArtifacts, 'get'>
   orchestrator: Pick<StoredOrchestrator, 'prepare'>
@@ -20,16 +24,44 @@ interface PlanBuildNeeds {
 
 type Assumed = NonNullable<Parameters<StoredOrchestrator['prepare']>[1]>
 
-export interface PlannedBuild {
+interface PlannedBuild {
   /** It has `artifact` if an earlier revision has built the same. */
   record: StoredBuild
-  step?: PlannedStep
+  step?: PlannedStep & { action: 'build' }
   refusals: DeployPlan['refusals']
   notes: string[]
 }
 
+/** Adds the builds to the deploys of projects. */
+export function projectBuilds(needs: PlanBuildNeeds): ProjectFeature {
+  return {
+    plan(request) {
+      const builds: PlannedBuild[] = []
+      return {
+        async prepare({ build }, own, assumed) {
+          if (!build) return {}
+          const planned = await planBuild(needs, request, { own, build, assumed })
+          const { record, step, refusals, notes } = planned
+          builds.push(planned)
+          return { artifact: record.artifact, isPending: step !== undefined, refusals, notes }
+        },
+        finish() {
+          const steps = builds.flatMap(({ step }) => step ?? [])
+          return {
+            // A node reuses its previous build, so services with the same variables come together.
+            first: [...Map.groupBy(steps, ({ cache, env }) => JSON.stringify([cache, env])).values()].flat(),
+            inputs: steps.map(({ source }) => source),
+            ...(builds.length > 0 && { revision: { builds: builds.map(({ record }) => record) } }),
+          }
+        },
+      }
+    },
+    withResults: (operation, revision) => withBuilds(needs.state, operation, revision),
+  }
+}
+
 /** Plans the build of one service. @param own its request, whose bundle is the source */
-export async function planBuild(
+async function planBuild(
   { records, artifacts, orchestrator, reconciler }: PlanBuildNeeds,
   { project, rights, force, preview: ofPreview }: ProjectRequest,
   { own, build, assumed }: { own: DeployRequest; build: Build; assumed: Assumed },

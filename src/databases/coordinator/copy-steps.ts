@@ -2,17 +2,26 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { ReplicationStatus } from '../contract/database-schemas.ts'
 import { DATABASE_COPIES } from '../../base/services/databases.ts'
+import type { DeploymentStatus } from '../../deploy/contract/deployment.ts'
 import { deploymentOf } from '../../deploy/plan/index.ts'
 import { primaryObstacle } from '../plan/standby-nodes.ts'
 import type { MoveStepNeeds } from '../../deploy/coordinator/operations/move-steps.ts'
 import {
   JOB_WAIT_MS_MAX,
+  type PlannedStep,
   type Step,
   type StepContext,
   type StepResult,
   WAIT_MS_MAX,
 } from '../../deploy/coordinator/operations/operation.ts'
 import { RoleChanges } from './role-changes.ts'
+
+declare module '../../deploy/coordinator/operations/operation.ts' {
+  interface FeatureActions {
+    /** Waits until a database with copies works without a drained node. */
+    'hand-over': { database: string; nodeId: NodeId; keepsData: boolean; warning?: string | undefined }
+  }
+}
 
 type Needs = Pick<MoveStepNeeds, 'orchestrator'>
 type Context = Pick<StepContext, 'until' | 'report'>
@@ -27,6 +36,23 @@ export async function untilCopiesSettle(needs: Needs, service: string, context: 
     }
   if (!problem) return { state: 'succeeded' }
   return { state: 'succeeded', notes: [`Warning: ${service} tolerates no failure. ${problem.text}. ${problem.remedy}`] }
+}
+
+export function handOverSteps(
+  nodeId: NodeId,
+  databases: readonly DeploymentStatus[],
+  keepsData: boolean,
+): PlannedStep[] {
+  return databases
+    .filter(({ replication }) => replication?.copies.some((copy) => copy.nodeId === nodeId))
+    .map(({ deployment: { service }, replication }) => ({
+      action: 'hand-over',
+      title: `Hand ${service} over to its other copies`,
+      database: service,
+      nodeId,
+      keepsData,
+      warning: replication?.copies[0]?.nodeId === nodeId ? replication.switchoverWarning : undefined,
+    }))
 }
 
 /** Waits until a database no longer needs a drained node. The planner switches over by itself. */

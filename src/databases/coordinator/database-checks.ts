@@ -6,35 +6,10 @@ import { engineOf, majorVersionOf, unmountedDataPath } from '../engines/recognit
 import { engineOfKind, serverOf } from '../engines/engines.ts'
 import type { PackedService } from '../engines/engine.ts'
 import { seriesOf } from '../engines/library.ts'
-import type { Manifest } from '../../service/index.ts'
 import type { ServiceDatabase } from '../contract/database-schemas.ts'
 import type { Deployment } from '../../deploy/contract/deployment.ts'
 import { deploymentOf, type PlanNode, type ServicePlan } from '../../deploy/plan/index.ts'
-import type { DirectoryRecord } from '../../deploy/plan/volume-directories.ts'
-
-export function databaseOfManifest(manifest: Manifest | undefined): ServiceDatabase | undefined {
-  if (!manifest?.managedDatabase) return undefined
-  const { kind, version, copies } = manifest.managedDatabase
-  return { kind, version, form: manifest.container ? 'container' : 'program', ...(copies && { copies }) }
-}
-
-/** The state that says which data a service has. */
-export interface ServiceHistory {
-  plan: ServicePlan | undefined
-  directories: readonly DirectoryRecord[]
-}
-
-/** Whether a service has data on a node. A removed service has it until it is deleted. */
-export function hasData(service: string, { plan, directories }: ServiceHistory): boolean {
-  return plan ? Boolean(plan.data?.length) : directories.some((each) => each.directory === service && each.place)
-}
-
-/** Returns the database that has written a service's data. */
-export function databaseOfData(service: string, history: ServiceHistory): ServiceDatabase | undefined {
-  const { plan, directories } = history
-  if (!hasData(service, history)) return undefined
-  return plan ? deploymentOf(plan).database : directories.find(({ directory }) => directory === service)?.database
-}
+import { databaseOfData, hasData, type ServiceHistory } from '../../deploy/coordinator/data-directories.ts'
 
 /** Returns what is wrong with a database's bundle, whatever its data. */
 export function databaseRefusals({ database, env }: Deployment, service: PackedService | undefined): string[] {

@@ -21,6 +21,13 @@ import { serverOf } from '../engines/engines.ts'
  * new secrets and refuse the old one. Until then, its deployment pins the old versions, from which a second attempt knows that it should resume.
  */
 
+declare module '../../deploy/coordinator/operations/operation.ts' {
+  interface FeatureActions {
+    /** The first and the last step of changing a database's password. */
+    accounts: { database: string; call: 'add' | 'apply' }
+  }
+}
+
 const PASSWORD_CHARACTERS = 40
 
 export interface RotationNeeds extends DatabaseCallNeeds {

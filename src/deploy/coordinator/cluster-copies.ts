@@ -14,7 +14,6 @@ import { directoriesIn } from '../plan/move-group.ts'
 import { usesDataOn } from '../plan/move.ts'
 import { listVolumes, type VolumeListNeeds } from './list-volumes.ts'
 import type { OperationStatus } from '../contract/operation.ts'
-import type { Replacement } from '../../backups/coordinator/data-replacements.ts'
 import type { ServiceMover, ServiceMoverNeeds } from './service-mover.ts'
 import { standbyOn } from '../../databases/contract/replication.ts'
 
@@ -26,7 +25,10 @@ const MEASURE_MS_MAX = 20_000
 export interface ClusterCopiesNeeds extends ServiceMoverNeeds, Pick<VolumeListNeeds, 'lastBackupOf'> {
   mover: ServiceMover
   /** Runs the operation that replaces a directory's data to its end. */
-  replace(replacement: Replacement, by: string): Promise<OperationStatus>
+  replace(
+    replacement: { directory: string; nodeId: NodeId; from: NodeId | undefined; copy: string | undefined },
+    by: string,
+  ): Promise<OperationStatus>
   /** @throws {DeployError} P2P_DEPLOY_BUSY while an operation is replacing a service's data */
   requireStableData(service: string): void
 }

@@ -9,8 +9,8 @@ import { directoriesOf } from '../contract/volumes.ts'
 import { changeTo, deploymentOf, type PlanNode, type ServicePlan } from '../plan/index.ts'
 import { usesDataOn } from '../plan/move.ts'
 import type { SecretStore } from '../secrets/secret-store.ts'
-import type { DefaultBackups } from '../../backups/coordinator/default-backups.ts'
 import type { CallerLedger } from './caller-ledger.ts'
+import type { DeploymentFeature } from './deployment-features.ts'
 import type { DesiredState } from './desired-state.ts'
 import { type ContractOfBundle, KnownContracts } from './known-contracts.ts'
 import type { OrchestratorArtifacts } from './orchestrator-artifacts.ts'
@@ -39,7 +39,7 @@ export interface DeploymentPreviewNeeds {
   /** Whether the deploy of its project restores a service's data, on another node if necessary. */
   isRestoredByDeploy: (service: string) => boolean
   lastBackupOf: (directory: string) => string | undefined
-  defaultBackups: () => Pick<DefaultBackups, 'notes' | 'schedule'>
+  features: readonly DeploymentFeature[]
 }
 
 /** The state in which a service of a project is planned: that after the services before it have been deployed. */
@@ -75,12 +75,13 @@ export class DeploymentPreview {
 
   /** @param contracts from {@link contractsFor} */
   prepare(request: DeployRequest, by: string, contracts: BundleContracts, assumed?: AssumedState): PreparedDeployment {
-    const { clock, state, reconciler, secrets, artifacts, callers, isReserved } = this.#needs
+    const { clock, state, reconciler, secrets, artifacts, callers, isReserved, features } = this.#needs
     const plan = state.plan(request.service)
     const current = plan && deploymentOf(plan).artifact
     const requested = request.artifact ?? current
     const prepared = prepareDeployment({
       request,
+      features,
       plans: assumed?.plans ?? state.plans(),
       directories: state.directories(),
       generation: state.lastGeneration(request.service) + 1,
@@ -114,8 +115,9 @@ export class DeploymentPreview {
     const data = plan ? this.#dataAdvice(plan) : []
     // A refused request may name secrets that are not the caller's.
     const urls = preview.refusals.length > 0 ? [] : this.#brokenUrls(prepared.deployment)
-    const backups = preview.refusals.length > 0 ? [] : this.#needs.defaultBackups().notes({ ...prepared, request })
-    const notes = backups.length > 0 && { notes: [...(preview.notes ?? []), ...backups] }
+    const added =
+      preview.refusals.length > 0 ? [] : features.flatMap((each) => each.notes?.({ ...prepared, request }) ?? [])
+    const notes = added.length > 0 && { notes: [...(preview.notes ?? []), ...added] }
     return {
       ...prepared,
       preview: { ...preview, ...notes, warnings: [...preview.warnings, ...lost, ...data, ...urls] },

@@ -1,7 +1,7 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { DataCopies, StoredData } from '../../data/contract/data-copies.ts'
 import { deploymentOf } from '../plan/index.ts'
-import { dataDirectories } from '../../backups/coordinator/data-directories.ts'
+import { dataDirectories } from './data-directories.ts'
 import type { DesiredState } from './desired-state.ts'
 
 export interface VolumeListNeeds {

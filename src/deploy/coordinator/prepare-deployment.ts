@@ -1,6 +1,6 @@
 import { isServiceName } from '../../base/services/service-name.ts'
 import type { ErrorCode } from '../../base/errors.ts'
-import { keepsOwnHome, undescribedValues } from '../../service/index.ts'
+import { keepsOwnHome, type Manifest, undescribedValues } from '../../service/index.ts'
 import {
   type ArtifactFacts,
   fixedPorts,
@@ -11,13 +11,6 @@ import {
 } from '../../bundles/index.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
 import { isFromFile } from '../contract/setting-text.ts'
-import {
-  collationWarnings,
-  databaseOfManifest,
-  databaseRefusals,
-  dataProblem,
-  missingServer,
-} from '../../databases/coordinator/database-checks.ts'
 import type { ContractOfBundle } from './known-contracts.ts'
 import { changeTo, deploymentOf, planDeployment, type PlanNode, type ServicePlan } from '../plan/index.ts'
 import {
@@ -34,8 +27,6 @@ import {
   interruptedStartWarnings,
   withEngineLabel,
 } from './container-checks.ts'
-import { unmountedDataWarnings } from '../../backups/coordinator/left-out.ts'
-import { majorVersionProblem } from '../../backups/coordinator/major-upgrade.ts'
 import { limitRefusals } from './limited-deploy.ts'
 import { applyChanges, keptFrom, nextDeployment } from './next-deployment.ts'
 import { releaseRefusals, releaseRemarks, releaseSettings } from './release-command.ts'
@@ -56,10 +47,12 @@ import {
 } from './volume-checks.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { PlanReport } from '../model.ts'
-import { copiesRemarks } from '../../databases/coordinator/copies-checks.ts'
+import type { ServiceDatabase } from '../../databases/contract/database-schemas.ts'
+import type { DeploymentFeature } from './deployment-features.ts'
 
 export interface PreparationInput {
   request: DeployRequest
+  features: readonly DeploymentFeature[]
   /** Plans of all deployed services. */
   plans: readonly ServicePlan[]
   directories: VolumeContext['directories']
@@ -132,14 +125,13 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
     (volume) =>
       `the new version would not use the data of ${volume}: mount a volume of that name ("container.volumes" in manifest.json, or "volumes" in p2p.yaml or a Compose file)`,
   )
-  const unreadable =
-    dataProblem(deployment, { plan, directories: input.directories }, input.artifactBefore) ??
-    majorVersionProblem(plan, deployment, input.artifactBefore, input.artifact)
+  const change = { ...input, deployment, plan, placed: preview.nodes }
+  const [unreadable] = input.features.flatMap((feature) => feature.dataProblem?.(change) ?? [])
   // The data of a stopped service may be about to be replaced.
   const refusesData = unreadable !== undefined && !force && !base?.isStopped
   const broken = [...brokenUses(deployment, input), ...(refusesData ? [] : unused)]
   const contradiction = singletonRefusal(deployment)
-  const copies = copiesRemarks(deployment, preview.nodes, input)
+  const remarks = input.features.flatMap((feature) => feature.check?.(change, refusesData) ?? [])
   const found = [
     ...(contradiction === undefined ? [] : [{ code: 'P2P_DEPLOY_INVALID', message: contradiction }]),
     ...(input.artifact
@@ -161,14 +153,13 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
       ...volumeRefusals(request, next, input),
       ...useRefusals(deployment, input),
       ...engineRefusals(request.placement, input.artifact),
-      ...databaseRefusals(deployment, input.artifact),
-      ...missingServer(deployment, plan, nodes, !refusesData),
+      ...remarks.flatMap((each) => each.invalid ?? []),
     ].map((message) => ({
       code: 'P2P_DEPLOY_INVALID',
       message,
     })),
     ...group.refusals,
-    ...copies.refusals,
+    ...remarks.flatMap((each) => each.refusals ?? []),
     ...(refusesData
       ? [{ code: 'INCOMPATIBLE', message: unreadable, ...(deployment.database && { key: 'database' }) }]
       : []),
@@ -182,12 +173,10 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
   const shared = sharedDataRemarks({ ...input, before, next, placed: preview.nodes })
   const warnings = [
     ...group.warnings,
-    ...copies.warnings,
     ...shared.warnings,
     ...(keepsOwnHome(next.manifest, deployment.env) ? (input.homeWarnings ?? []) : []),
     ...droppedVolumeWarnings(before, deployment, plans),
-    ...unmountedDataWarnings(deployment, input.artifact),
-    ...collationWarnings(deployment, { plan, directories: input.directories }, input.artifactBefore, input.artifact),
+    ...remarks.flatMap((each) => each.warnings ?? []),
     ...hostnameWarnings(input.artifactBefore, input.artifact),
     ...interruptedStartWarnings(plan, input.artifactBefore),
     ...preview.warnings,
@@ -216,7 +205,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
     ...retainedVariableNotes(request, base, next),
     ...release.notes,
     ...shared.notes,
-    ...(copies.notes ?? []),
+    ...remarks.flatMap((each) => each.notes ?? []),
   ]
   const confirmations = [...(group.confirmations ?? []), ...shared.confirmations]
   return {
@@ -305,6 +294,12 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
   const isBuilt = !artifact?.image && (artifact?.isSource ?? artifact?.output) !== undefined
   const requires = requiredFeatures(next, requested, isBuilt)
   return requires.length > 0 ? { ...next, requires } : next
+}
+
+function databaseOfManifest(manifest: Manifest | undefined): ServiceDatabase | undefined {
+  if (!manifest?.managedDatabase) return undefined
+  const { kind, version, copies } = manifest.managedDatabase
+  return { kind, version, form: manifest.container ? 'container' : 'program', ...(copies && { copies }) }
 }
 
 /** Whether a request only edits variables. Such a request leaves a stopped service stopped. */

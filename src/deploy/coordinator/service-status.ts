@@ -6,11 +6,10 @@ import type { AssignmentReport, Lease, PlanReport } from '../model.ts'
 import { type RolloutStatus, type DeploymentStatus, visibleDeployment } from '../contract/deployment.ts'
 import { deploymentOf, isKeptStopped, movePhase, type ServicePlan } from '../plan/index.ts'
 import { isPinnedToData } from '../plan/data-problem.ts'
-import { dataSource } from '../../databases/plan/data-source.ts'
 import { usesDataOn } from '../plan/move.ts'
+import type { DeploymentFeature, ObservedService } from './deployment-features.ts'
 import type { Placement } from './reconciler.ts'
 import { standbyOn } from '../../databases/contract/replication.ts'
-import { replicationStatus } from '../../databases/coordinator/replication-status.ts'
 
 export interface StatusInput {
   plan: ServicePlan
@@ -18,6 +17,7 @@ export interface StatusInput {
   reports: ReadonlyMap<NodeId, PlanReport>
   drained: ReadonlySet<NodeId>
   placement: Placement
+  features?: readonly DeploymentFeature[]
   group?: readonly string[] | undefined
   manifest?: Pick<Manifest, 'data' | 'container'> | undefined
   /** Explains why a node cannot get the singleton's lease. */
@@ -33,6 +33,7 @@ export function serviceStatus({
   reports,
   drained,
   placement,
+  features = [],
   group,
   manifest,
   leaseObstacle,
@@ -43,15 +44,16 @@ export function serviceStatus({
   const ownReports = allReports.filter(
     ({ nodeId, report }) => !report.replica || plan.data?.[0]?.nodeId === nodeId || plan.nodes[0]?.nodeId === nodeId,
   )
-  const replication = replicationStatus(
+  const observed: ObservedService = {
     plan,
-    (nodeId) => allReports.find((each) => each.nodeId === nodeId)?.report,
-    (nodeId) => reports.has(nodeId) || isExpected(nodeId),
-  )
-  const { wanted, problems, dataProblem } = withStandbys(placement, plan, reports)
-  const outage = replication?.problem?.kind.startsWith('no-')
-    ? [`${replication.problem.text}. ${replication.problem.remedy}`]
-    : []
+    placement,
+    reports,
+    reportOf: (nodeId) => allReports.find((each) => each.nodeId === nodeId)?.report,
+    isOnline: (nodeId) => reports.has(nodeId) || isExpected(nodeId),
+  }
+  const parts = features.flatMap((feature) => feature.status?.(observed) ?? [])
+  const { wanted, problems, dataProblem } = parts.find((part) => part.placement)?.placement ?? placement
+  const outage = parts.flatMap(({ outages = [] }) => outages)
   const instances = ownReports.flatMap(({ nodeId, report }) =>
     report.instances.map(({ id, generation = 0, state, health, restarts, reason, ports }) => ({
       nodeId,
@@ -116,7 +118,7 @@ export function serviceStatus({
     ...(stays.length > 0 && { stays }),
     ...(group && { group }),
     ...(move && { move }),
-    ...(replication && { replication }),
+    ...parts.reduce<Partial<DeploymentStatus>>((all, { fields }) => Object.assign(all, fields), {}),
     ...(plan.hold && { hold: plan.hold }),
     ...(plan.lastMove && { lastMove: plan.lastMove }),
     ...(plan.strays && { strays: [...plan.strays] }),
@@ -126,18 +128,6 @@ export function serviceStatus({
     ...(commandsOn.length > 0 && { commandsOn }),
     ...(job && { job }),
   }
-}
-
-/** As long as a standby has the data, the advice to move or restore it would be wrong. One that is offline is mentioned. */
-function withStandbys(placement: Placement, plan: ServicePlan, reports: StatusInput['reports']): Placement {
-  const { wanted, problems, dataProblem } = placement
-  if (!dataProblem) return placement
-  const source = dataSource(plan, { reports, isGivenUp: () => false, backupMs: undefined })
-  if (source.kind === 'backup' || source.kind === 'none') return placement
-  if (source.kind !== 'undecided' || source.online.length > 0) return { wanted, problems: [] }
-  const text = `${dataProblem.text}. Its offline standby on ${source.offline.join(' and ')} may have newer data than any backup`
-  const named = problems.map((each) => each.replace(dataProblem.text, () => text))
-  return { ...placement, problems: named, dataProblem: { ...dataProblem, text } }
 }
 
 /** Returns the nodes that hold data of a service that now has its place elsewhere. The two nodes of a move are left to that move. */

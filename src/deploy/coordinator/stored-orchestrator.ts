@@ -27,7 +27,6 @@ import {
 import { groupPlans } from '../plan/move-group.ts'
 import type { RollbackPreview, RollbackRequest } from '../contract/rollback.ts'
 import type { RetainedBundles } from './retained-versions.ts'
-import type { ClusterCheck } from '../../machines/coordinator/cluster-check.ts'
 import { requirePreviewLimit } from './limited-deploy.ts'
 import { assumedPlan, type PreparedDeployment } from './prepare-deployment.ts'
 import {
@@ -50,7 +49,8 @@ import { type DeployRights, limitsOf } from '../contract/rights.ts'
 export interface StoredOrchestratorNeeds extends DeploymentPreviewNeeds {
   log: Logger
   mover: ServiceMover
-  nodeCheck: ClusterCheck
+  /** Adds what can be said only about the whole cluster. @param plans all services, as they would be after the deploy */
+  reviewPlan: (previews: readonly DeployPlan[], plans: readonly ServicePlan[]) => Promise<DeployPlan[]>
   /** Says which data of a service's group is on the node that stores its backups. */
   backupWarnings: (service: string) => string[]
   copies: DataCopies
@@ -122,12 +122,12 @@ export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData
   }
 
   async plan(request: DeployRequest): Promise<DeployPlan> {
-    const { clock, state, nodeCheck } = this.#needs
+    const { clock, state, reviewPlan } = this.#needs
     const prepared = await this.prepare(request)
     if (prepared.preview.refusals.length > 0) return prepared.preview
     const current = state.plan(request.service)
     const plans = [...state.plans().filter((plan) => plan !== current), assumedPlan(current, prepared, clock.wallMs())]
-    return (await nodeCheck.withNote([prepared.preview], plans))[0] as DeployPlan
+    return (await reviewPlan([prepared.preview], plans))[0] as DeployPlan
   }
 
   async prepare(request: DeployRequest, assumed?: AssumedState): Promise<PreparedDeployment> {
@@ -197,7 +197,7 @@ export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData
     return this.#serialise(async () => {
       const { preview, deployment } = this.#preview.prepare(request, by, contracts)
       refuse(preview)
-      await this.#needs.defaultBackups().schedule({ request, deployment, preview })
+      for (const feature of this.#needs.features) await feature.beforeDeploy?.({ request, deployment, preview })
       const isNew = request.repeatsRelease ?? startsRelease(this.#needs.state.plan(request.service), deployment)
       const status = await this.#change(deployment, {
         release: request.rollback ? 'skip' : isNew ? 'run' : undefined,
@@ -601,6 +601,7 @@ export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData
     return serviceStatus({
       plan,
       reports,
+      features: this.#needs.features,
       drained: state.drained(),
       placement,
       group: state.index().groups.get(plan.service),

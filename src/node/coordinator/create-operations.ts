@@ -24,8 +24,14 @@ import type { StepRunner } from '../../deploy/coordinator/operations/operation.t
 import { recoverStep } from '../../backups/coordinator/recover-step.ts'
 import { ServiceChanges } from '../../deploy/coordinator/operations/service-changes.ts'
 import { serviceRules } from '../../deploy/coordinator/operations/service-rules.ts'
-import { type ServiceStepNeeds, serviceSteps } from '../../deploy/coordinator/operations/service-steps.ts'
-import { handOver } from '../../databases/coordinator/copy-steps.ts'
+import {
+  type RolloutHooks,
+  type ServiceStepNeeds,
+  serviceSteps,
+} from '../../deploy/coordinator/operations/service-steps.ts'
+import { withBuiltBundle } from '../../builds/coordinator/build-results.ts'
+import type { ProjectFeature } from '../../deploy/coordinator/projects/project-features.ts'
+import { handOver, handOverSteps, untilCopiesSettle } from '../../databases/coordinator/copy-steps.ts'
 
 export interface OperationsNeeds
   extends Omit<OperationRunnerNeeds, 'holds' | 'serviceRules' | 'describe' | 'restoreCommands'>,
@@ -33,6 +39,7 @@ export interface OperationsNeeds
     Pick<ServiceStepNeeds, 'artifacts'> {
   orchestrator: StoredOrchestrator
   records: ProjectStore
+  features: readonly ProjectFeature[]
   backups: ClusterBackups
   router: () => HostRouter
   isPreview: (project: string) => boolean
@@ -48,26 +55,34 @@ export function createOperations(needs: OperationsNeeds): {
   runner: OperationRunner
   replacements: DataReplacements
   changes: ServiceChanges
+  imports: Imports
   operations: Operations & Drains & ServiceRoutes & Restores & Repairs
 } {
   const { orchestrator, records, backups, router } = needs
   const holds = new Holds(needs)
-  const imports = new Imports(backups)
+  const restoreCommands = (project: string, atMs: number): string[] => backups.restoreCommands(project, atMs)
   const runner = new OperationRunner({
     ...needs,
     holds,
-    serviceRules: serviceRules(needs),
+    serviceRules: serviceRules({ orchestrator, restoreCommands }),
     describe({ scope, subject }) {
       const services =
         scope === 'project' ? servicesOf(subject, needs.state.plans()) : scope === 'service' ? [subject] : []
       const texts = orchestrator.list(services).map(serviceText)
       return texts.length > 0 ? `Now ${texts.join('; ')}` : undefined
     },
-    restoreCommands: (project, atMs) => backups.restoreCommands(project, atMs),
+    restoreCommands,
   })
+  const changes = new ServiceChanges({ ...needs, runner })
+  const imports = new Imports({ ...needs, runner, changes })
+  const rollouts: RolloutHooks = {
+    requestOf: withBuiltBundle,
+    beforeRelease: (project, context) => backups.beginPeriods(project, context),
+    afterRollout: (service, context) => untilCopiesSettle(needs, service, context),
+  }
   runner.register({
-    steps: { ...serviceSteps({ ...needs, holds }), ...moveSteps(needs), ...hostSteps(router, records) },
-    rules: { ...projectRules(needs), drain: drainRules(orchestrator) },
+    steps: { ...serviceSteps({ ...needs, holds, rollouts }), ...moveSteps(needs), ...hostSteps(router, records) },
+    rules: { ...projectRules({ ...needs, restoreCommands }), drain: drainRules(orchestrator) },
   })
   runner.register({ steps: { build: needs.build } })
   runner.register({
@@ -84,14 +99,13 @@ export function createOperations(needs: OperationsNeeds): {
     rules: { restore: restoreRules(needs.state), upgrade: upgradeRules },
   })
   const replacements = new DataReplacements({ ...needs, runner })
-  const changes = new ServiceChanges({ ...needs, runner, imports })
   const operations = {
     list: () => runner.list(),
     get: (id) => runner.get(id),
     ended: (id) => runner.ended(id),
     cancel: (id, cancellation) => runner.cancel(id, cancellation),
     routeAfter: (...request) => changes.routeAfter(...request),
-    ...createDrains(needs, runner),
+    ...createDrains(needs, runner, handOverSteps),
     ...createRestores(backups, replacements),
     planRepair: (request) =>
       planRepair(
@@ -99,11 +113,11 @@ export function createOperations(needs: OperationsNeeds): {
         request,
       ),
   } satisfies Operations & ServiceRoutes & Repairs
-  return { runner, replacements, changes, operations }
+  return { runner, replacements, changes, imports, operations }
 }
 
 /** Returns the orchestrator that routes and built-in methods get, in which every change of a service is an operation. */
-export function withOperations(stored: StoredOrchestrator, changes: ServiceChanges): Orchestrator {
+export function withOperations(stored: StoredOrchestrator, changes: ServiceChanges, imports: Imports): Orchestrator {
   return {
     copies: stored.copies,
     list: (services) => stored.list(services),
@@ -126,8 +140,11 @@ export function withOperations(stored: StoredOrchestrator, changes: ServiceChang
     rollback: (service, by, request) => changes.rollback(service, by, request),
     remove: (service, by) => changes.remove(service, by),
     move: (service, request, by) => changes.move(service, request, by),
-    prepareCommand: async (service, node) => changes.prepareCommand(service, node),
-    prepareImport: (service, place, by) => changes.prepareImport(service, place, by),
-    requireStableData: (service) => changes.requireStableData(service),
+    async prepareCommand(service, node) {
+      imports.requireStableData(service)
+      return stored.prepareCommand(service, node)
+    },
+    prepareImport: (service, place, by) => imports.prepare(service, place, by),
+    requireStableData: (service) => imports.requireStableData(service),
   }
 }

@@ -57,6 +57,11 @@ import { createUpdateManagerService } from '../../deploy/coordinator/update-mana
 import { withNetwork } from '../../deploy/coordinator/volume-checks.ts'
 import { buildStep } from '../../builds/coordinator/build-step.ts'
 import { pushVariables } from '../../pushes/coordinator/repositories/push-variables.ts'
+import { deploymentBackups, projectBackups } from '../../backups/coordinator/backups-in-deploys.ts'
+import { builtBundles } from '../../builds/coordinator/build-results.ts'
+import { projectBuilds } from '../../builds/coordinator/plan-build.ts'
+import { databaseDeployments } from '../../databases/coordinator/database-deployments.ts'
+import { serverOf } from '../../databases/engines/engines.ts'
 
 export interface DeployCoordinatorNeeds {
   clock: Clock
@@ -169,7 +174,11 @@ export function createDeployCoordinator(
   const retained = new RetainedBundles(state, versionsKept, () => {
     const ofRevisions = (count: number): ArtifactDigest[] =>
       records.all().flatMap(({ name }) => bundlesOf(records.revisions(name), count))
-    const needed = [...operationStore.waitingBundles(), ...ofRevisions(REVISIONS_NEEDED)]
+    const needed = [
+      ...builtBundles(operationStore.running()),
+      ...operationStore.waitingBundles(),
+      ...ofRevisions(REVISIONS_NEEDED),
+    ]
     // The next upload is sent as a patch of the last source.
     const sources = records
       .all()
@@ -182,7 +191,7 @@ export function createDeployCoordinator(
   const lastBackupOf = (directory: string): string | undefined => serviceBackups.record(directory)?.backups[0]?.time
   const replace: ClusterCopiesNeeds['replace'] = async (replacement, by): Promise<OperationStatus> =>
     runner.ended((await replacements.begin(() => [replacement], by)).id)
-  const requireStableData = (service: string): void => changes.requireStableData(service)
+  const requireStableData = (service: string): void => imports.requireStableData(service)
   const copies = new ClusterCopies({ ...moverNeeds, mover, lastBackupOf, replace, requireStableData }, identity)
   const nodeCheck = new ClusterCheck({
     ...moverNeeds,
@@ -191,8 +200,10 @@ export function createDeployCoordinator(
     router: () => hosts,
     neededForControl: needs.neededForControl ?? (() => [identity.nodeId]),
   })
+  const reviewPlan: ClusterCheck['withNote'] = (previews, plans) => nodeCheck.withNote(previews, plans)
   const orchestrator = new StoredOrchestrator({
-    nodeCheck,
+    features: [databaseDeployments, deploymentBackups((): DefaultBackups => serviceBackups.defaults)],
+    reviewPlan,
     clock,
     log,
     membership,
@@ -214,7 +225,6 @@ export function createDeployCoordinator(
       return standby === undefined ? serviceBackups.restoreAdvice(service) : [standby]
     },
     lastBackupOf,
-    defaultBackups: (): DefaultBackups => serviceBackups.defaults,
     releaseBackups: (service, isPruned): Promise<void> => serviceBackups.release(service, isPruned),
     versionsKept,
   })
@@ -234,10 +244,12 @@ export function createDeployCoordinator(
     return hosts
   }
   const shared = { clock, log, state, reconciler, recovery, orchestrator, records, router }
+  const features = [projectBuilds({ ...shared, artifacts }), projectBackups({ ...shared, backups: serviceBackups })]
   const isPreview = (project: string): boolean => previewStore.previews.get(project) !== undefined
   const databaseNeeds = { ...moverNeeds, membership, identity, artifacts, orchestrator, secrets: secretStore }
-  const { runner, replacements, changes, operations } = createOperations({
+  const { runner, replacements, changes, imports, operations } = createOperations({
     ...shared,
+    features,
     mover,
     copies,
     artifacts,
@@ -250,14 +262,15 @@ export function createDeployCoordinator(
   const databases = new ClusterDatabases({ ...databaseNeeds, operations: runner })
   const projects = new StoredProjects({
     ...shared,
-    nodeCheck,
+    features,
+    reviewPlan,
     random,
     secrets: secretStore,
     artifacts,
     operations: runner,
     admit: (request, by): Promise<void> => previews.admit(request, by),
-    backups: serviceBackups,
-    backupRecord: (directory) => serviceBackups.record(directory),
+    hasBackups: (directory) => lastBackupOf(directory) !== undefined,
+    serverOf,
     isEmptyDatabase: async (service) => (await databases.facts(service).catch(() => undefined))?.isEmpty ?? true,
     restoreCommands: (project, atMs) => serviceBackups.restoreCommands(project, atMs),
   })
@@ -272,7 +285,7 @@ export function createDeployCoordinator(
     secrets: secretStore,
     restores: operations,
   })
-  const entrance = withOperations(orchestrator, changes)
+  const entrance = withOperations(orchestrator, changes, imports)
   let removal: Timer | undefined
   return {
     name: 'orchestrator',

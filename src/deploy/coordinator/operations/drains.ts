@@ -12,6 +12,8 @@ import { allOf, type OperationRules, type PlannedStep, type StoredOperation } fr
 export function createDrains(
   { orchestrator, reconciler }: { orchestrator: StoredOrchestrator; reconciler: Reconciler },
   operations: OperationRunner,
+  /** Plans how the databases with copies leave the node, before the other services. */
+  handOverSteps: (nodeId: NodeId, databases: readonly DeploymentStatus[], keepsData: boolean) => PlannedStep[],
 ): Drains {
   return {
     drain(nodeId, by, keepsData = false) {
@@ -44,19 +46,6 @@ export function createDrains(
       return operations.enter({ scope: 'node', subject: nodeId }, end, () => true)
     },
   }
-}
-
-function handOverSteps(nodeId: NodeId, databases: readonly DeploymentStatus[], keepsData: boolean): PlannedStep[] {
-  return databases
-    .filter(({ replication }) => replication?.copies.some((copy) => copy.nodeId === nodeId))
-    .map(({ deployment: { service }, replication }) => ({
-      action: 'hand-over',
-      title: `Hand ${service} over to its other copies`,
-      database: service,
-      nodeId,
-      keepsData,
-      warning: replication?.copies[0]?.nodeId === nodeId ? replication.switchoverWarning : undefined,
-    }))
 }
 
 /** Services without data leave by themselves. Those with data move one group at a time, so that they do not compete for the disk and the link. */

@@ -75,10 +75,7 @@ export class OperationStore {
 
   /** Returns the bundles of the rollouts that have yet to start. */
   waitingBundles(): ArtifactDigest[] {
-    const built = this.running().flatMap((operation) =>
-      stepsOf(operation, 'build').flatMap(({ artifact }) => artifact ?? []),
-    )
-    return [...built, ...this.#pendingDeploys().flatMap(({ request }) => request?.artifact ?? [])]
+    return this.#pendingDeploys().flatMap(({ request }) => request?.artifact ?? [])
   }
 
   /** Returns the bundles that each node should fetch while their steps wait. */

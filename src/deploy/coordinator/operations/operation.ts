@@ -1,10 +1,9 @@
 import type { NodeId } from '../../../base/cluster/identity.ts'
 import { HOUR_MS } from '../../../base/time.ts'
-import type { BackupSettings } from '../../../backups/contract/service-backups.ts'
 import type { DeployRequest, MoveRequest } from '../../contract/deployment.ts'
 import type { Cancellation, OperationKind, OperationStatus, OperationTarget } from '../../contract/operation.ts'
 import type { HostRoute } from '../../contract/host-steps.ts'
-import type { Build, BuildLog } from '../../../builds/contract/build.ts'
+import type { BuildLog } from '../../../builds/contract/build.ts'
 
 /* The stored form of operations. A step records whatever it needs to be repeated after a change of leader. */
 
@@ -50,42 +49,17 @@ export type Action =
       /** The nodes that will probably run it. Set if it waits for other steps and has a new bundle. */
       prefetchOn?: readonly NodeId[]
     }
-  | {
-      action: 'build'
-      /** The service. Other steps have `service`, which means that they change it. */
-      built: string
-      source: string
-      build: Build
-      /** Of the nodes that may build. */
-      labels: Readonly<Record<string, string>>
-      env: Readonly<Record<string, string>>
-      /** How its variables differ from the service's, for the message of a failure. */
-      differences?: readonly string[]
-      secrets: readonly { variable: string; name: string; version: number }[]
-      cache: string
-      /** Set if the node must not reuse its previous build. */
-      isFresh?: boolean
-      startedAtMs?: number
-      nodeId?: NodeId
-      /** The resulting bundle. */
-      artifact?: string
-    }
   | { action: 'start' | 'restart'; service: string; generation?: number }
   | { action: 'stop'; service: string; wasRunning?: boolean }
   /** Rolls out the latest value of a secret, and of the `others` that were set with it. */
   | { action: 'renew'; service: string; secret: string; others?: readonly string[]; generation?: number }
-  /** The first and the last step of changing a database's password. */
-  | { action: 'accounts'; database: string; call: 'add' | 'apply' }
   /** Cancels the rollout of the generation `undone`. If that has already succeeded, returns to the generation `to`. */
   | { action: 'revert'; service: string; undone: number; to?: number | undefined }
-  /** Lasts while a client sends an archive, which replaces one of the directories. A dump that the running server loads has none. */
-  | { action: 'import'; service: string; directories: readonly string[] }
   | { action: 'undrain'; nodeId: NodeId }
   | { action: 'remove'; service: string; isPruned: boolean }
   /** `owners` are the services from which the host may be taken. */
   | { action: 'route'; route: HostRoute; owners: readonly string[] }
   | { action: 'unroute'; host: string; owners: readonly string[] }
-  | { action: 'schedule'; directory: string; settings: BackupSettings | 'none' | 'resumed' }
   | {
       action: 'move'
       service: string
@@ -95,66 +69,8 @@ export type Action =
       previousMove?: string
       hasBegun?: true
     }
-  /** Waits until a database with copies works without a drained node. */
-  | { action: 'hand-over'; database: string; nodeId: NodeId; keepsData: boolean; warning?: string | undefined }
   /** `warnings` are known only while the services are still on the node, and are shown at the end. */
   | { action: 'evacuate'; nodeId: NodeId; isLast: boolean; keepsData?: true; warnings?: string[] }
-  /** `copy` is the ID of the result. It stays absent if the node can stage the backup only while the services are held. */
-  | { action: 'stage'; directory: string; nodeId: NodeId; backup: BackupSource; copy?: string | undefined }
-  /** Restores the data that was lost together with the coordinator, before the rollouts of a deploy. */
-  | { action: 'recover'; directories: readonly RecoveredDirectory[]; mayStartEmpty: boolean }
-  /** The halves of a major upgrade, before and after its deploy. */
-  | { action: 'convert'; half: 'dump_old' | 'load_new'; directory: string; nodeId: NodeId; copy?: string | undefined }
-  | {
-      action: 'hold'
-      service: string
-      /** The nodes that are given up only once they count as lost. */
-      waitsFor: readonly NodeId[]
-      /** The nodes that are never given up. */
-      swapsOn: readonly NodeId[]
-      /** The nodes that had the service. */
-      planned?: readonly NodeId[]
-    }
-  | {
-      action: 'swap'
-      directory: string
-      nodeId: NodeId
-      backup?: BackupSource | undefined
-      copy?: string | undefined
-      hasBegun?: true
-      /** The IDs of the copies that existed before. The swap adds one, with the data that it replaces. */
-      earlierCopies?: readonly string[]
-    }
-  | { action: 'place'; directory: string; to: NodeId; from?: NodeId | undefined; previous?: NodeId | undefined }
-  /** `wasHealthy` is false if the previous data is lost, because going back would then not help. */
-  | { action: 'resume'; service: string; wasHealthy: boolean; isUnchecked?: boolean }
-  | {
-      action: 'unswap'
-      directory: string
-      nodeId: NodeId
-      swapped: string
-      earlierCopies?: readonly string[] | undefined
-      previous?: string
-    }
-  | { action: 'discard'; directory: string; nodeId: NodeId; copy: string }
-
-export interface RecoveredDirectory {
-  name: string
-  /** Where its backups are, if it has any. */
-  settings: BackupSettings | undefined
-  /** The planned node of data that the coordinator's backup does not know. It is restored only if a repository is found. */
-  newOn?: NodeId | undefined
-}
-
-export interface BackupSource {
-  /** The directory of which it is a backup. */
-  name: string
-  id: string
-  withoutIsolation?: boolean | undefined
-  /** The time up to which its log is replayed. With `isLatest`, staging replaces it with the time that the log reaches then. */
-  until?: string | undefined
-  isLatest?: boolean
-}
 
 type StepStatus = Pick<OperationStatus['steps'][number], 'title' | 'state' | 'message' | 'notes' | 'log' | 'isUndo'>
 

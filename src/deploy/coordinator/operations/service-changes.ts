@@ -1,5 +1,4 @@
 import { DeployError } from '../../../base/errors.ts'
-import type { NodeId } from '../../../base/cluster/identity.ts'
 import type {
   DeploymentStatus,
   DeployPlan,
@@ -10,17 +9,14 @@ import type {
 import type { HostSteps } from '../../contract/host-steps.ts'
 import { placesOf } from '../../contract/move-progress.ts'
 import { type OperationKind, type OperationStatus, type OperationTarget, targetOf } from '../../contract/operation.ts'
-import type { Orchestrator } from '../../contract/orchestrator.ts'
 import type { RollbackRequest } from '../../contract/rollback.ts'
-import { directoriesOf } from '../../contract/volumes.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import type { DesiredState } from '../desired-state.ts'
 import { deploySteps } from '../projects/project-steps.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
-import type { Imports } from '../../../backups/coordinator/imports.ts'
 import { isWaitedFor, type OperationRunner } from './operation-runner.ts'
 import type { OperationStore } from './operation-store.ts'
-import { actorOf, busyError, busyText } from './operation-text.ts'
+import { actorOf, busyText } from './operation-text.ts'
 import {
   hasEnded,
   type PlannedStep,
@@ -36,7 +32,6 @@ export interface ServiceChangesNeeds {
   orchestrator: StoredOrchestrator
   runner: OperationRunner
   store: Pick<OperationStore, 'running'>
-  imports: Imports
 }
 
 interface Change {
@@ -63,7 +58,7 @@ export class ServiceChanges {
   async plan(request: DeployRequest): Promise<DeployPlan> {
     const { orchestrator, runner } = this.#needs
     const plan = await orchestrator.plan(request)
-    const running = runner.workingOn(this.#targetOf(request))
+    const running = runner.workingOn(this.targetOf(request))
     if (!running || isWaitedFor(running)) return plan
     // `force` replaces a rollout, but not the operation of a whole project.
     const others = plan.refusals.filter(({ code }) => code !== 'P2P_DEPLOY_BUSY')
@@ -74,7 +69,7 @@ export class ServiceChanges {
   async deploy(request: DeployRequest, by: string): Promise<RolloutStatus> {
     const { state, orchestrator, runner } = this.#needs
     const { service, project, force } = request
-    const running = runner.workingOn(this.#targetOf(request))
+    const running = runner.workingOn(this.targetOf(request))
     // Like its plan, the deploy is refused while the service is rolling out, because the user may want to replace that rollout.
     if (running?.service === service && !force && state.plan(service)?.rollout.state === 'running')
       await orchestrator.check(request)
@@ -133,7 +128,7 @@ export class ServiceChanges {
     const { move, rollout } = orchestrator.get(service)
     const isCancellation = move?.state === 'copying' && move.from === request.to
     const isOwnRollout =
-      rollout?.state === 'running' && runner.workingOn(this.#targetOf({ service }))?.service === service
+      rollout?.state === 'running' && runner.workingOn(this.targetOf({ service }))?.service === service
     // These decide the result of the running operation, so they need no turn. A rollout that waits for lost data continues on the new node.
     if (isCancellation || (isOwnRollout && request.withoutData)) return orchestrator.move(service, request, by)
     let moving: DeploymentStatus | undefined
@@ -144,45 +139,6 @@ export class ServiceChanges {
       return { action: 'move', title, service, request: { ...request, from }, hasBegun: true }
     })
     return moving as DeploymentStatus
-  }
-
-  async prepareImport(
-    ...[service, { node, volume, isWithinServer }, by]: Parameters<Orchestrator['prepareImport']>
-  ): ReturnType<Orchestrator['prepareImport']> {
-    const { orchestrator, runner, imports } = this.#needs
-    const target = this.#targetOf({ service })
-    return runner.enter(target, async () => {
-      const { deployment } = orchestrator.get(service)
-      const chosen = Object.values(deployment.volumes ?? {}).find(({ name }) => name === volume)
-      const directories = isWithinServer ? [] : chosen ? [chosen.directory] : directoriesOf(deployment)
-      const steps = [{ action: 'import', title: `Import the data of ${service}`, service, directories }] as const
-      const { nodeId, release } = await orchestrator.prepareCommand(service, node)
-      const { signal, end } = imports.open(service)
-      const { id } = await runner
-        .begin({ ...target, kind: 'import', service, by, steps })
-        .catch(async (error: unknown) => {
-          await release()
-          throw error
-        })
-      const finish = async (exitCode: number | undefined): Promise<void> => {
-        await release()
-        end(exitCode)
-        await runner.ended(id).catch(() => {})
-      }
-      return { nodeId, signal, release: finish }
-    })
-  }
-
-  requireStableData(service: string): void {
-    const { runner } = this.#needs
-    const running = runner.workingOn(this.#targetOf({ service }))
-    const steps = running ? stepsOf(running, 'hold', 'import').filter((step) => step.service === service) : []
-    if (running && steps.some((step) => step.action === 'hold' || step.directories.length > 0)) throw busyError(running)
-  }
-
-  prepareCommand(service: string, node?: NodeId): ReturnType<Orchestrator['prepareCommand']> {
-    this.requireStableData(service)
-    return this.#needs.orchestrator.prepareCommand(service, node)
   }
 
   /** Rolls out secrets to each project that uses an earlier value, once per service. The operation waits for its turn, however long that takes. */
@@ -204,11 +160,11 @@ export class ServiceChanges {
     const services = [...new Set(names.flatMap((name) => orchestrator.usersOf(name)))].filter(
       (service) => dueFor(service).length > 0,
     )
-    for (const users of Map.groupBy(services, (service) => JSON.stringify(this.#targetOf({ service }))).values()) {
+    for (const users of Map.groupBy(services, (service) => JSON.stringify(this.targetOf({ service }))).values()) {
       const [service = ''] = users
       const steps = users.map(stepOf)
       const only = users.length === 1 && { service }
-      await runner.begin({ ...this.#targetOf({ service }), ...only, kind: 'secret', by, steps })
+      await runner.begin({ ...this.targetOf({ service }), ...only, kind: 'secret', by, steps })
     }
   }
 
@@ -226,10 +182,9 @@ export class ServiceChanges {
       rollouts,
       hosts: { ...hosts, removed: [] },
       owners: [service],
-      schedules: [],
       pruned: [],
     })
-    return runner.begin({ ...this.#targetOf({ service }), kind: 'route', service, by, steps })
+    return runner.begin({ ...this.targetOf({ service }), kind: 'route', service, by, steps })
   }
 
   async #rollOut(
@@ -249,7 +204,7 @@ export class ServiceChanges {
   #begin({ replaces = [], ...change }: Change, plan: () => Promise<PlannedStep>): Promise<OperationStatus> {
     const { runner } = this.#needs
     const { service, kind, by } = change
-    const target = this.#targetOf(change)
+    const target = this.targetOf(change)
     const begin = async (replaced: StoredOperation | undefined): Promise<OperationStatus> => {
       const step = await plan()
       if (replaced)
@@ -259,7 +214,7 @@ export class ServiceChanges {
     return runner.enter(target, begin, (running) => running.service === service && replaces.includes(running.kind))
   }
 
-  #targetOf({ service, project }: Pick<Change, 'service' | 'project'>): OperationTarget {
+  targetOf({ service, project }: Pick<Change, 'service' | 'project'>): OperationTarget {
     const plan = this.#needs.state.plan(service)
     const current = plan && deploymentOf(plan)
     return targetOf({ ...current, service, project: current?.project ?? project })

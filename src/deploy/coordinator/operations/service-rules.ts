@@ -1,15 +1,14 @@
-import type { ClusterBackups } from '../../../backups/coordinator/cluster-backups.ts'
 import { undoReleaseText } from '../projects/project-results.ts'
 import { restartSteps, returnSteps, revertSteps } from '../projects/project-steps.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
+import type { OperationRunnerNeeds } from './operation-runner.ts'
 import { firstFailure, serviceText } from './operation-text.ts'
 import type { OperationRules } from './operation.ts'
 
 /** The rules of the operations that change one service, or roll out a secret. */
-export function serviceRules(needs: {
-  orchestrator: Pick<StoredOrchestrator, 'list'>
-  backups: Pick<ClusterBackups, 'restoreCommands'>
-}): OperationRules {
+export function serviceRules(
+  needs: Pick<OperationRunnerNeeds, 'restoreCommands'> & { orchestrator: Pick<StoredOrchestrator, 'list'> },
+): OperationRules {
   return {
     cancel: (operation) =>
       // The rollout that hosts wait for belongs to another operation.

@@ -3,7 +3,6 @@ import type { ArtifactStore } from '../../../bundles/index.ts'
 import type { DeploymentStatus, DeployRequest } from '../../contract/deployment.ts'
 import { targetOf } from '../../contract/operation.ts'
 import { deploymentOf, isJobRunning, isKeptStopped, jobProgress, type ServicePlan } from '../../plan/index.ts'
-import type { ClusterBackups } from '../../../backups/coordinator/cluster-backups.ts'
 import type { DesiredState } from '../desired-state.ts'
 import { releaseSettings } from '../release-command.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
@@ -20,10 +19,9 @@ import {
   type StepRunner,
   type StepRunners,
   stepsOf,
+  type StoredOperation,
   WAIT_MS_MAX,
 } from './operation.ts'
-import { withBuiltBundle } from '../../../builds/coordinator/build-results.ts'
-import { untilCopiesSettle } from '../../../databases/coordinator/copy-steps.ts'
 
 export interface ServiceStepNeeds {
   state: DesiredState
@@ -31,7 +29,17 @@ export interface ServiceStepNeeds {
   holds: Holds
   artifacts: Pick<ArtifactStore, 'get'>
   store: Pick<OperationStore, 'running'>
-  backups: Pick<ClusterBackups, 'beginPeriods'>
+  rollouts: RolloutHooks
+}
+
+/** What features do around the rollout of a step. */
+export interface RolloutHooks {
+  /** Completes a request with what the earlier steps have produced. */
+  requestOf(operation: StoredOperation, request: DeployRequest): DeployRequest
+  /** Runs before a rollout that may have a release command. @returns notes for the step */
+  beforeRelease(project: string, context: StepContext<'deploy'>): Promise<string[]>
+  /** Runs once the rollout has succeeded, and decides the step's result. */
+  afterRollout(service: string, context: Pick<StepContext, 'until' | 'report'>): Promise<StepResult>
 }
 
 /** The steps that change one service through the orchestrator, and wait for the result. */
@@ -65,7 +73,7 @@ export function serviceSteps(
       run: (step, context) =>
         deploy(
           needs,
-          { ...step, request: step.request && withBuiltBundle(context.operation(), step.request) },
+          { ...step, request: step.request && needs.rollouts.requestOf(context.operation(), step.request) },
           context,
         ),
       isMet: ({ watchedWith = [] }, needed) =>
@@ -162,11 +170,11 @@ async function deploy(
   step: Step<'deploy'>,
   context: StepContext<'deploy'>,
 ): Promise<StepResult> {
-  const { holds, backups } = needs
+  const { holds, rollouts } = needs
   const { service, replaces, request } = step
   const { scope, subject } = context.operation()
   const needsRestorePoint = scope === 'project' && request && mayRelease(needs, service, request)
-  const notes = needsRestorePoint ? await backups.beginPeriods(subject, context) : []
+  const notes = needsRestorePoint ? await rollouts.beforeRelease(subject, context) : []
   const generation = await startRollout(needs, step, context)
   const result =
     typeof generation === 'number' ? await watchRollout(needs, { ...step, generation }, context) : generation
@@ -280,7 +288,7 @@ async function outcomeOf(
     plan.rollout.to === generation
       ? plan.rollout
       : (await state.history(service)).find(({ deployment }) => deployment.generation === generation)
-  if (rollout?.state === 'succeeded') return untilCopiesSettle(needs, service, context)
+  if (rollout?.state === 'succeeded') return needs.rollouts.afterRollout(service, context)
   return { state: 'failed', message: rollout?.reason ?? 'another change replaced it' }
 }
 

@@ -65,7 +65,7 @@ export async function convertEarlierDeploy(
     rollouts.push({ ...step, request, message, action: 'deploy', title, replaces, needs: indexesOf(rollouts, after) })
   }
   const rest = { hosts: { first: [], last: last.routes, removed: last.removedHosts }, owners, pruned: last.pruned }
-  const planned = deploySteps({ ...rest, rollouts, schedules: [] })
+  const planned = deploySteps({ ...rest, rollouts })
   return {
     revisions,
     operation: { kind: 'deploy', scope: 'project', subject: name, by, revision: number, steps: planned },

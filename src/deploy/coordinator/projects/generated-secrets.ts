@@ -5,7 +5,7 @@ import type { DeployPlan } from '../../contract/deployment.ts'
 import type { ProjectRequest } from '../../contract/project.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import { type SecretStore, secretProblem } from '../../secrets/secret-store.ts'
-import { databaseOfData, hasData } from '../../../databases/coordinator/database-checks.ts'
+import { databaseOfData, hasData } from '../data-directories.ts'
 import type { DesiredState } from '../desired-state.ts'
 import type { ProjectStore } from './project-store.ts'
 

@@ -13,37 +13,25 @@ import { isWaitedFor, type OperationRunner } from '../operations/operation-runne
 import { type PlannedStep, REPLACEABLE, stepsOf } from '../operations/operation.ts'
 import { restoredAccess } from '../rollback.ts'
 import { generationRefusals, missingSecrets } from './generated-secrets.ts'
-import {
-  lostDirectories,
-  type RecoveryNeeds,
-  recoverySteps,
-  withRecovery,
-} from '../../../backups/coordinator/plan-recovery.ts'
-import { planSchedules, type ScheduleChange } from '../../../backups/coordinator/plan-schedules.ts'
+import type { ProjectFeature, ProjectPart, ServicePart } from './project-features.ts'
 import { rightsFor, pruneDenials, serviceDenials } from './project-rights.ts'
 import { indexesOf, isScheduled, withJobHandover } from './project-steps.ts'
-import { type PlannedBuild, planBuild } from '../../../builds/coordinator/plan-build.ts'
-import type { Reconciler } from '../reconciler.ts'
 import { onceOnly, withEmptyStart } from '../volume-checks.ts'
 import { type DataNeeds, findEmptyStarts } from './replaced-data.ts'
 
-export interface ProjectNeeds
-  extends DataNeeds,
-    Pick<RecoveryNeeds, 'backups'>,
-    Pick<DeploymentPreviewNeeds, 'clock' | 'secrets'> {
+export interface ProjectNeeds extends DataNeeds, Pick<DeploymentPreviewNeeds, 'clock' | 'secrets'> {
   orchestrator: StoredOrchestrator
-  reconciler: Pick<Reconciler, 'planNodes'>
+  features: readonly ProjectFeature[]
   operations: OperationRunner
 }
 
 export interface PlannedProject {
   plan: ProjectPlan
-  /** These and the schedules carry out the plan, unless it has refusals. */
+  /** These and the features' steps carry out the plan, unless it has refusals. */
   rollouts: PlannedStep[]
-  builds: PlannedBuild[]
-  /** Restores lost data between the builds and the rollouts. */
-  recovery: PlannedStep[]
-  schedules: ScheduleChange[]
+  parts: ProjectPart[]
+  /** The bundles that features have put in the place of the requested ones, by service. */
+  bundles: ReadonlyMap<string, string>
   /** What the project's services would be afterwards, including the unlisted ones. */
   deployments: Deployment[]
   replacedData: string[]
@@ -71,7 +59,7 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
   const unlisted = ownedServices(needs, project).filter((name) => !wanted.some(({ service }) => service === name))
   const previews: DeployPlan[] = []
   const rollouts: PlannedStep[] = []
-  const builds: PlannedBuild[] = []
+  const bundles = new Map<string, string>()
   const restored: string[] = []
   const consents = wanted.flatMap(({ startEmpty = [] }) => startEmpty)
   const listed: Deployment[] = []
@@ -82,7 +70,7 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
   ]
   const generated = missingSecrets(needs, wanted).map(({ name }) => name)
   const isNewProject = unlisted.length === 0 && !wanted.some(({ service }) => state.plan(service))
-  const lost = lostDirectories(needs, request)
+  const planners = needs.features.map((feature) => feature.plan(request))
   const ordered = inOrder(wanted, (service) => requestedNeeds(needs, service))
   // Clients go back before what they use, unless they would wait for a service that is not there.
   const isReversed =
@@ -110,23 +98,29 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
           ? secrets.nextVersion(name)
           : secrets.version(name, ownValue(pinned, name)),
     }
-    const build = each.build && (await planBuild(needs, request, { own, build: each.build, assumed }))
-    if (build) builds.push(build)
-    if (build?.record.artifact !== undefined) own = { ...own, artifact: build.record.artifact }
+    const added: ServicePart[] = []
+    for (const planner of planners) added.push((await planner.prepare?.(each, own, assumed)) ?? {})
+    for (const artifact of added.flatMap((part) => part.artifact ?? [])) {
+      own = { ...own, artifact }
+      bundles.set(service, artifact)
+    }
     const prepared = await orchestrator.prepare(own, assumed)
     listed.push(prepared.deployment)
-    const preview = withRecovery(needs, withoutIdleRuns(prepared.preview, current), lost)
+    const preview = planners.reduce(
+      (draft, planner) => planner.revise?.(draft) ?? draft,
+      withoutIdleRuns(prepared.preview, current),
+    )
     const refusals = [
       ...preview.refusals,
       ...ownRefusals(needs, request, each, replaces),
       ...generationRefusals(needs, request, each),
     ]
-    for (const refusal of build?.refusals ?? [])
+    for (const refusal of added.flatMap((part) => part.refusals ?? []))
       if (!refusals.some(({ message }) => message === refusal.message)) refusals.push(refusal)
     const created = missingSecrets(needs, [each]).map(({ name }) => name)
     const notes = [
       ...(preview.notes ?? []),
-      ...(build?.step ? build.notes : []),
+      ...added.flatMap((part) => part.notes ?? []),
       ...(created.length > 0 && refusals.length === 0 ? [`The coordinator generates ${created.join(', ')}`] : []),
     ]
     previews.push({ ...preview, refusals, ...(notes.length > 0 && { notes }) })
@@ -158,7 +152,7 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
             watchedWith: neededBy(deployment).filter(isWatched),
           }),
       ...(direct.length > 0 &&
-        !build?.step &&
+        !added.some(({ isPending }) => isPending) &&
         preview.changes.some(({ path }) => path === 'artifact') && {
           prefetchOn: preview.nodes.flatMap(({ nodeId, to }) => (to > 0 ? nodeId : [])),
         }),
@@ -182,13 +176,8 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
   const names = [...wanted.map(({ service }) => service), ...unlisted]
   const result = plans.filter(({ service }) => names.includes(service))
   const remaining = result.filter(({ service }) => !request.prune || !unlisted.includes(service))
-  const { changes: schedules, warnings } = planSchedules(
-    request,
-    remaining,
-    lost.length > 0 ? [] : state.plans(),
-    needs.backupRecord,
-  )
-  warnings.push(...(confinement?.warnings ?? []))
+  const parts = planners.map((planner) => planner.finish(remaining))
+  const warnings = [...parts.flatMap((part) => part.warnings ?? []), ...(confinement?.warnings ?? [])]
   const hasSchedule = (service: string): boolean => {
     const plan = state.plan(service)
     return isScheduled(plan && deploymentOf(plan))
@@ -199,16 +188,20 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
     warnings.push(
       `${service} will be stopped, because ${starting.join(' or ')} may be the same job under another name. If not, run: p2p start ${service}`,
     )
-  const backups = schedules.map(({ directory: name, settings }) => ({
-    name,
-    settings: settings === 'none' ? undefined : settings === 'resumed' ? needs.backupRecord(name)?.settings : settings,
-  }))
+  const whole: ProjectPlan = {
+    project,
+    services: previews,
+    unlisted,
+    warnings,
+    refusals,
+    backups: [],
+    ...(rollback && { restored }),
+  }
   return {
-    plan: { project, services: previews, unlisted, warnings, refusals, backups, ...(rollback && { restored }) },
+    plan: parts.reduce((all, part) => Object.assign(all, part.plan), whole),
     rollouts: withJobHandover(rollouts, starting, leaving),
-    builds,
-    recovery: recoverySteps(needs, request, lost, remaining),
-    schedules,
+    parts,
+    bundles,
     replacedData,
     plans: plans.filter(({ service }) => !request.prune || !unlisted.includes(service)),
     deployments: result.map((plan) => deploymentOf(plan)),

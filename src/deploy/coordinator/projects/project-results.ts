@@ -3,7 +3,7 @@ import { placesOf } from '../../contract/move-progress.ts'
 import type { ProjectDeploy, ProjectStatus, RevisionStatus } from '../../contract/project.ts'
 import { revisionText } from '../../contract/source.ts'
 import { deploymentOf } from '../../plan/index.ts'
-import type { ClusterBackups } from '../../../backups/coordinator/cluster-backups.ts'
+import type { OperationRunnerNeeds } from '../operations/operation-runner.ts'
 import { firstFailure } from '../operations/operation-text.ts'
 import {
   type OperationRules,
@@ -14,16 +14,16 @@ import {
 } from '../operations/operation.ts'
 import { hasTakenOver } from '../operations/service-steps.ts'
 import { plansOf, type ProjectNeeds } from './plan-project.ts'
+import { withResults } from './project-features.ts'
 import { isScheduled, restartSteps, returnSteps, revertSteps } from './project-steps.ts'
 import type { StoredDeploy } from './project-store.ts'
 import { runningRevision } from './revisions.ts'
-import { builtDefinitions, withBuilds } from '../../../builds/coordinator/build-results.ts'
 
-type ResultNeeds = Pick<ProjectNeeds, 'state' | 'records' | 'orchestrator'>
-type RuleNeeds = ResultNeeds & {
-  backups: Pick<ClusterBackups, 'restoreCommands'>
-  isPreview: (project: string) => boolean
-}
+type ResultNeeds = Pick<ProjectNeeds, 'state' | 'records' | 'orchestrator' | 'features'>
+type RuleNeeds = ResultNeeds &
+  Pick<OperationRunnerNeeds, 'restoreCommands'> & {
+    isPreview: (project: string) => boolean
+  }
 export type ProjectKind = 'deploy' | 'rollback' | 'stop' | 'start' | 'restart' | 'move' | 'remove'
 
 const FAILURES = { countMax: 8, charactersMax: 2_000 }
@@ -97,8 +97,8 @@ async function finishDeploy(needs: RuleNeeds, operation: StoredOperation): Promi
   const releasedAtMs = releaseTimeOf(operation)
   const planned = records.revisions(subject).find(({ number }) => number === operation.revision)
   if (planned) {
-    const revision = withBuilds(state, operation, planned)
-    const deploy = storedDeployOf(operation)
+    const revision = withResults(needs.features, operation, planned)
+    const deploy = storedDeployOf(needs, operation)
     // A revision that was converted from an earlier release did not know the results of its waiting steps.
     const deployments = revision.isProvisional
       ? plansOf(subject, state.plans()).map((plan) => deploymentOf(plan))
@@ -114,7 +114,7 @@ async function finishDeploy(needs: RuleNeeds, operation: StoredOperation): Promi
     })
     await records.update(subject, ({ definitions }) => ({
       deploy,
-      definitions: definitions && builtDefinitions(operation, definitions),
+      definitions: definitions && withResults(needs.features, operation, { ...planned, definitions }).definitions,
     }))
   }
   if (operation.state === 'succeeded') return runningText(needs, subject)
@@ -126,18 +126,22 @@ async function finishDeploy(needs: RuleNeeds, operation: StoredOperation): Promi
 }
 
 /** Returns the sentences to append to the result of a failed operation, if it ran a release command that a restore can undo. */
-export function undoReleaseText({ backups }: Pick<RuleNeeds, 'backups'>, operation: StoredOperation): string {
+export function undoReleaseText(
+  { restoreCommands }: Pick<RuleNeeds, 'restoreCommands'>,
+  operation: StoredOperation,
+): string {
   const atMs = releaseTimeOf(operation)
-  const commands = atMs === undefined ? [] : backups.restoreCommands(operation.subject, atMs)
+  const commands = atMs === undefined ? [] : restoreCommands(operation.subject, atMs)
   if (commands.length === 0)
     return atMs !== undefined && operation.cancellation ? '. Whatever its release command has changed stays' : ''
   return `. A release command may have changed the database. To undo that, and lose every later change: ${commands.join('; ')}`
 }
 
-/** Returns the progress of a deploy in the form of the project's status. Its backups do not decide whether the revision succeeded. */
-export function storedDeployOf(operation: StoredOperation): StoredDeploy {
+/** Returns the progress of a deploy in the form of the project's status. */
+export function storedDeployOf({ features }: ResultNeeds, operation: StoredOperation): StoredDeploy {
   const { revision: number = 0, by, atMs, recovery } = operation
-  const steps = operation.steps.filter(({ action, isUndo }) => action !== 'schedule' && !isUndo)
+  const optional = features.flatMap(({ optionalSteps = [] }) => optionalSteps)
+  const steps = operation.steps.filter(({ action, isUndo }) => !optional.includes(action) && !isUndo)
   const result = steps.every(({ state }) => state === 'succeeded') ? 'succeeded' : 'failed'
   const reason = operation.message ?? firstFailure(steps.filter(({ action }) => action !== 'deploy'))
   const cancelledBy = result === 'failed' ? operation.cancellation?.by : undefined

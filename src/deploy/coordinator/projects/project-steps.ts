@@ -3,21 +3,21 @@ import { placesOf } from '../../contract/move-progress.ts'
 import type { HostSteps } from '../../contract/host-steps.ts'
 import { deploymentOf, type ServicePlan, stopOrderOf } from '../../plan/index.ts'
 import { allOf, type PlannedStep, type Step, stepsOf, type StoredOperation } from '../operations/operation.ts'
-import type { ScheduleChange } from '../../../backups/coordinator/plan-schedules.ts'
+import type { LastStep } from './project-features.ts'
 
 /* Pure planners of a project's operations. Services are always given after those that they depend on. */
 
 export interface DeployParts {
   rollouts: readonly PlannedStep[]
-  schedules: readonly ScheduleChange[]
+  last?: readonly LastStep[]
   hosts: Pick<HostSteps, 'first' | 'last' | 'removed'>
   /** The services from which hosts may be taken. */
   owners: readonly string[]
   pruned: readonly string[]
 }
 
-/** Hosts change hands, and services are pruned, only once every rollout has succeeded. Backups are scheduled whatever the result. */
-export function deploySteps({ rollouts, schedules, hosts, owners, pruned }: DeployParts): PlannedStep[] {
+/** Hosts change hands, and services are pruned, only once every rollout has succeeded. */
+export function deploySteps({ rollouts, last = [], hosts, owners, pruned }: DeployParts): PlannedStep[] {
   const steps = [...rollouts]
   const routeOf = (route: HostSteps['first'][number]) =>
     ({ action: 'route', title: `Route ${route.host} to ${route.service}`, route, owners }) as const
@@ -27,14 +27,7 @@ export function deploySteps({ rollouts, schedules, hosts, owners, pruned }: Depl
     steps.push({ action: 'unroute', title: `Remove ${host}`, host, owners, needs: allOf(steps) })
   for (const service of pruned.toReversed())
     steps.push({ action: 'remove', title: `Remove ${service}`, service, isPruned: true, needs: allOf(steps) })
-  for (const { directory, settings, waitsFor } of schedules)
-    steps.push({
-      action: 'schedule',
-      title: `Schedule the backups of ${directory}`,
-      directory,
-      settings,
-      after: indexesOf(rollouts, waitsFor),
-    })
+  for (const { step, waitsFor } of last) steps.push({ ...step, after: indexesOf(rollouts, waitsFor) })
   return steps
 }
 
@@ -64,20 +57,13 @@ export function withJobHandover(
   )
 }
 
-/** Puts the builds first, one after another, and then a restore of lost data. Nothing else happens unless all of them succeed. */
-export function afterBuilds(builds: readonly PlannedStep[], steps: readonly PlannedStep[]): PlannedStep[] {
-  if (builds.length === 0) return [...steps]
-  const shifted = (indexes: readonly number[] = []): number[] => indexes.map((index) => index + builds.length)
-  // A node reuses its previous build, so services with the same variables come together.
-  const idOf = (step: PlannedStep): string => (step.action === 'build' ? JSON.stringify([step.cache, step.env]) : '')
-  const ordered = [...Map.groupBy(builds, idOf).values()].flat()
+/** Puts some steps first, one after another. Nothing else happens unless all of them succeed. */
+export function withFirstSteps(first: readonly PlannedStep[], steps: readonly PlannedStep[]): PlannedStep[] {
+  if (first.length === 0) return [...steps]
+  const shifted = (indexes: readonly number[] = []): number[] => indexes.map((index) => index + first.length)
   return [
-    ...ordered.map((step, index) => ({ ...step, needs: index > 0 ? [index - 1] : [] })),
-    ...steps.map((step) => ({
-      ...step,
-      after: shifted(step.after),
-      needs: [...allOf(builds), ...shifted(step.needs)],
-    })),
+    ...first.map((step, index) => ({ ...step, needs: index > 0 ? [index - 1] : [] })),
+    ...steps.map((step) => ({ ...step, after: shifted(step.after), needs: [...allOf(first), ...shifted(step.needs)] })),
   ]
 }
 

@@ -1,21 +1,23 @@
 import { ownValue } from '../../../base/json/own-value.ts'
 import { parseUse } from '../../../base/services/uses.ts'
-import { serverOf } from '../../../databases/engines/engines.ts'
 import type { Manifest } from '../../../service/index.ts'
 import type { Deployment } from '../../contract/deployment.ts'
 import type { ProjectRequest } from '../../contract/project.ts'
 import { deploymentOf } from '../../plan/index.ts'
-import { dataDirectories } from '../../../backups/coordinator/data-directories.ts'
+import { dataDirectories } from '../data-directories.ts'
 import { type EmptyStart, onceOnly } from '../volume-checks.ts'
-import type { BackupRecord } from '../../../backups/coordinator/backup-records.ts'
 import type { DeploymentPreviewNeeds } from '../deployment-preview.ts'
 import type { ProjectStore } from './project-store.ts'
 
 /* Finds the new, empty data that a deploy would put in the place of a project's earlier data, as after a rename. */
 
+/** Describes a kind of database. */
+type ServerOf = (kind: NonNullable<Deployment['database']>['kind']) => { holds: Data['kind']; url: { scheme: string } }
+
 export interface DataNeeds extends Pick<DeploymentPreviewNeeds, 'state' | 'artifacts'> {
   records: ProjectStore
-  backupRecord: (directory: string) => BackupRecord | undefined
+  hasBackups: (directory: string) => boolean
+  serverOf: ServerOf
   /** Also true if the database does not respond. */
   isEmptyDatabase: (service: string) => Promise<boolean>
 }
@@ -48,21 +50,21 @@ export async function findEmptyStarts(
   { project, rollback }: ProjectRequest,
   listed: readonly Deployment[],
 ): Promise<{ starts: EmptyStart[]; replacedData: string[] }> {
-  const { state, records, artifacts } = needs
+  const { state, records, artifacts, serverOf } = needs
   const manifestOf = ({ artifact }: Deployment): Manifest => artifacts.get(artifact)?.manifest ?? {}
   const isListed = (name: string): boolean => listed.some(({ service }) => service === name)
   const all = state.plans().map((plan) => deploymentOf(plan))
   const running = all.filter((each) => each.project === project || isListed(each.service))
   const revisions = records.revisions(project)
   const [next = [], now = [], ...past] = [listed, running, ...revisions.map((each) => each.deployments)].map((group) =>
-    group.flatMap((each) => accessesOf(each, manifestOf(each), [...group, ...all])),
+    group.flatMap((each) => accessesOf(serverOf, each, manifestOf(each), [...group, ...all])),
   )
   const history = [...now, ...past.flat()]
   const directories = state.directories().filter((record) => record.project === project)
   const inUse = dataDirectories(state.plans())
   const exists = ({ name, directory, folder }: Data): boolean => {
     const record = directories.find((each) => each.directory === directory)
-    if (!record && needs.backupRecord(directory)?.backups.length && !inUse.has(directory)) return true
+    if (!record && needs.hasBackups(directory) && !inUse.has(directory)) return true
     if (folder === undefined)
       return (
         inUse.get(name)?.hasData ?? Boolean(state.formerProjectOf(name) ? record?.place : state.dataLeftOn(name)[0])
@@ -75,7 +77,7 @@ export async function findEmptyStarts(
   // The records also know what is older than the revisions.
   const recorded = directories.flatMap(({ directory, volumes, database }) =>
     Object.keys(volumes).length === 0 || database
-      ? ownData({ service: directory, database })
+      ? ownData(serverOf, { service: directory, database })
       : Object.entries(volumes).map(([name, folder]) => volumeData({ name, directory, folder })),
   )
   const known = [...Map.groupBy([...history, ...recorded], ({ title }) => title).values()].flatMap(([one]) => one ?? [])
@@ -85,7 +87,7 @@ export async function findEmptyStarts(
   const starts = listed.flatMap((each) => {
     const before = [running, ...revisions.filter((one) => one.state === 'succeeded').map((one) => one.deployments)]
     const manifests = before.flat().flatMap((old) => (old.service === each.service ? [manifestOf(old)] : []))
-    return exists(ownData(each)) ? changedDatabase(each, manifestOf(each), manifests) : []
+    return exists(ownData(serverOf, each)) ? changedDatabase(serverOf, each, manifestOf(each), manifests) : []
   })
   for (const access of next) {
     const { user, title, kind } = access
@@ -147,7 +149,12 @@ function carryOver(
 }
 
 /** A database also starts empty within its directory if its kind, form or name changes. @param before newest first */
-function changedDatabase(next: Deployment, manifest: Manifest, before: readonly Manifest[]): EmptyStart[] {
+function changedDatabase(
+  serverOf: ServerOf,
+  next: Deployment,
+  manifest: Manifest,
+  before: readonly Manifest[],
+): EmptyStart[] {
   const textOf = ({ managedDatabase: database, container }: Manifest): string | undefined =>
     database &&
     `the ${serverOf(database.kind).url.scheme} database ${database.name} of ${container ? 'a container' : 'the installed server'}`
@@ -157,7 +164,11 @@ function changedDatabase(next: Deployment, manifest: Manifest, before: readonly 
   return [{ service: next.service, consent: onceOnly(next), cause, remedy: 'To keep that data, undo the change' }]
 }
 
-function ownData({ service, database }: Pick<Deployment, 'service' | 'database'>, isDeclared = true): Data {
+function ownData(
+  serverOf: ServerOf,
+  { service, database }: Pick<Deployment, 'service' | 'database'>,
+  isDeclared = true,
+): Data {
   const kind = database ? serverOf(database.kind).holds : isDeclared ? 'files' : 'undeclared'
   return { title: `the data of ${service}`, name: service, directory: service, kind }
 }
@@ -166,7 +177,12 @@ function volumeData(volume: Required<Pick<Data, 'name' | 'directory' | 'folder'>
   return { ...volume, title: `the volume ${volume.name}`, kind: 'files' }
 }
 
-function accessesOf(deployment: Deployment, manifest: Manifest, others: readonly Deployment[]): Access[] {
+function accessesOf(
+  serverOf: ServerOf,
+  deployment: Deployment,
+  manifest: Manifest,
+  others: readonly Deployment[],
+): Access[] {
   const { service: user, volumes = {}, uses = {}, job } = deployment
   const { exec, container } = manifest
   const variables = Object.entries({ ...(container ?? exec)?.env, ...manifest.env, ...deployment.env })
@@ -180,14 +196,14 @@ function accessesOf(deployment: Deployment, manifest: Manifest, others: readonly
   const privatePaths = mounts.flatMap(([path, name]) => (ownValue(volumes, name) ? [] : path))
   if (manifest.data !== 'ephemeral' && !job && (!container || privatePaths.length > 0)) {
     const isDeclared = container !== undefined || JSON.stringify([exec, variables]).includes('{data}')
-    accesses.push({ ...ownData(deployment, isDeclared), user, slots: [...naming('{data}'), ...privatePaths] })
+    accesses.push({ ...ownData(serverOf, deployment, isDeclared), user, slots: [...naming('{data}'), ...privatePaths] })
   }
   for (const [local, target] of Object.entries(uses)) {
     const used = others.find(({ service }) => service === parseUse(target).service)
     if (!used?.database) continue
     const [volume] = used.database.form === 'container' ? Object.values(used.volumes ?? {}) : []
     const slots = naming(`{uses:${local}}`, `{uses:${local}.`)
-    accesses.push({ ...(volume ? volumeData(volume) : ownData(used)), user, slots })
+    accesses.push({ ...(volume ? volumeData(volume) : ownData(serverOf, used)), user, slots })
   }
   return accesses
 }

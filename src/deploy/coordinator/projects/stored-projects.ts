@@ -18,28 +18,27 @@ import {
   type ServiceDefinitions,
 } from '../../contract/project.ts'
 import { deploymentOf } from '../../plan/index.ts'
-import type { ClusterCheck } from '../../../machines/coordinator/cluster-check.ts'
 import { isWaitedFor } from '../operations/operation-runner.ts'
 import { actorOf, busyError } from '../operations/operation-text.ts'
 import { type PlannedStep, REPLACEABLE, type StoredOperation } from '../operations/operation.ts'
 import type { Reconciler } from '../reconciler.ts'
 import { rolloutStatus } from '../service-status.ts'
+import type { StoredOrchestratorNeeds } from '../stored-orchestrator.ts'
 import { convertEarlierDeploy } from './earlier-deploys.ts'
 import { missingSecrets, randomSecret, withDatabaseSecrets } from './generated-secrets.ts'
 import { ownedServices, planProject, plansOf, type ProjectNeeds, servicesOf, stillNeeded } from './plan-project.ts'
+import { withResults } from './project-features.ts'
 import { failuresOf, revisionOf, storedDeployOf } from './project-results.ts'
-import { afterBuilds, controlSteps, deploySteps, moveStepsFor, removalSteps } from './project-steps.ts'
+import { controlSteps, deploySteps, moveStepsFor, removalSteps, withFirstSteps } from './project-steps.ts'
 import type { Revision } from './project-store.ts'
 import { changesSecrets, isSameRevision } from './revisions.ts'
 import { rollbackRequest } from './rollback-request.ts'
 import type { RevisionBuild } from '../../../builds/contract/build.ts'
-import { buildsOf } from '../../../builds/coordinator/build-results.ts'
 
-export interface StoredProjectsNeeds extends ProjectNeeds {
+export interface StoredProjectsNeeds extends ProjectNeeds, Pick<StoredOrchestratorNeeds, 'reviewPlan'> {
   log: Logger
   random: Random
   reconciler: Reconciler
-  nodeCheck: ClusterCheck
   recovery: Pick<Recovery, 'number'>
   router: () => HostRouter
   /** Has the last word on a deploy, before it changes anything. */
@@ -141,7 +140,8 @@ export class StoredProjects implements Projects {
       throw new DeployError('P2P_DEPLOY_NO_EARLIER', message, { project })
     }
     const running = this.#needs.operations.workingOn(targetOf(project))
-    const builds = running?.revision === number ? buildsOf(running, revision) : (revision.builds ?? [])
+    const { builds = [] } =
+      running?.revision === number ? withResults(this.#needs.features, running, revision) : revision
     return builds.map(({ service, state, nodeId, message, log }) => ({ service, state, nodeId, message, log }))
   }
 
@@ -158,7 +158,7 @@ export class StoredProjects implements Projects {
 
   async plan(request: ProjectRequest): Promise<ProjectPlan> {
     const { plan, plans } = await planProject(this.#needs, withDatabaseSecrets(this.#needs, request))
-    return { ...plan, services: await this.#needs.nodeCheck.withNote(plan.services, plans) }
+    return { ...plan, services: await this.#needs.reviewPlan(plan.services, plans) }
   }
 
   deploy(request: ProjectRequest, hosts: HostSteps, by: string): Promise<ProjectStatus> {
@@ -182,25 +182,22 @@ export class StoredProjects implements Projects {
       await this.#needs.admit(request, by)
       await operations.abandon(replaced.id, `Superseded: ${actorOf(by)} has changed ${project} in the meantime`)
     }
-    const { plan, rollouts, builds, recovery, schedules, deployments, replacedData } = await planProject(
-      this.#needs,
-      request,
-    )
+    const { plan, rollouts, parts, bundles, deployments, replacedData } = await planProject(this.#needs, request)
     requireAccepted(plan)
     await this.#needs.admit(request, by)
     const names = [...services.map(({ service }) => service), ...ownedServices(this.#needs, project)]
     const values = services.flatMap(({ secretValues = [] }) => secretValues)
-    const definitions = services.flatMap(({ service, definition, request: { artifact } }) => {
-      const built = builds.find(({ record }) => record.service === service)?.record.artifact
-      return definition ? { service, artifact: built ?? artifact, definition } : []
-    })
+    const definitions = services.flatMap(({ service, definition, request: { artifact } }) =>
+      definition ? { service, artifact: bundles.get(service) ?? artifact, definition } : [],
+    )
     const owners = [...new Set([...records.get(project).knownServices, ...names])]
     const pruned = prune ? plan.unlisted : []
-    const steps = afterBuilds(
-      [...builds.flatMap(({ step }) => step ?? []), ...recovery],
-      deploySteps({ rollouts, schedules, hosts, owners, pruned }),
+    const last = parts.flatMap((part) => part.last ?? [])
+    const steps = withFirstSteps(
+      parts.flatMap((part) => part.first ?? []),
+      deploySteps({ rollouts, last, hosts, owners, pruned }),
     )
-    for (const { step, record } of builds) if (step) await this.#needs.artifacts.replicate?.(record.source)
+    for (const digest of parts.flatMap((part) => part.inputs ?? [])) await this.#needs.artifacts.replicate?.(digest)
     const [latest] = records.revisions(project)
     const revision: Revision = {
       by,
@@ -208,7 +205,6 @@ export class StoredProjects implements Projects {
       source,
       reason,
       definitions,
-      ...(builds.length > 0 && { builds: builds.map(({ record }) => record) }),
       hosts: hosts.owned,
       unlisted: plan.unlisted,
       replacedData,
@@ -225,9 +221,10 @@ export class StoredProjects implements Projects {
         ),
       ]),
     }
+    for (const part of parts) Object.assign(revision, part.revision)
     const isIdle =
       latest?.state === 'succeeded' &&
-      steps.length === schedules.length &&
+      steps.length === last.length &&
       !changesSecrets(revision) &&
       isSameRevision(latest, revision)
     // A rollback never restores these, so the revision does not list them.
@@ -359,7 +356,7 @@ export class StoredProjects implements Projects {
     const mounted = plans.flatMap((plan) => Object.values(deploymentOf(plan).volumes ?? {}))
     const revision = revisionOf(this.#needs, project)
     const running = operations.workingOn(targetOf(project))
-    const deploy = running?.revision === undefined ? records.get(project).deploy : storedDeployOf(running)
+    const deploy = running?.revision === undefined ? records.get(project).deploy : storedDeployOf(this.#needs, running)
     const stepOf = ({
       service,
       state: result,

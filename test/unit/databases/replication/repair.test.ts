@@ -6,6 +6,7 @@ import type { ReplicaReport, Replication, Standby } from '../../../../src/databa
 import { dataDirectories } from '../../../../src/backups/coordinator/data-directories.ts'
 import { LostData } from '../../../../src/backups/coordinator/lost-data.ts'
 import { planRepair } from '../../../../src/backups/coordinator/plan-repair.ts'
+import { databaseDeployments } from '../../../../src/databases/coordinator/database-deployments.ts'
 import { serviceStatus } from '../../../../src/deploy/coordinator/service-status.ts'
 import type { PlanReport } from '../../../../src/deploy/model.ts'
 import { changeTo, type ServicePlan } from '../../../../src/deploy/plan/index.ts'
@@ -163,7 +164,8 @@ test('the status offers no restore while a standby is online, and mentions one t
   const problem = (b: Fate, c: Fate) => {
     const { plan, reports } = scene({ a: 'offline', b, c })
     const placement = { wanted: 1, problems: [], dataProblem: { nodeId: 'a', text: 'It waits', remedy: 'restore' } }
-    return serviceStatus({ plan, reports, drained: new Set(), placement }).data?.problem?.text
+    return serviceStatus({ plan, reports, drained: new Set(), placement, features: [databaseDeployments] }).data
+      ?.problem?.text
   }
   assert.equal(problem('offline', 'alive'), undefined)
   assert.match(problem('offline', 'empty') ?? '', /^It waits\. Its offline standby on b may have newer data/)

@@ -4,7 +4,8 @@ import { setImmediate as settle } from 'node:timers/promises'
 import type { ArtifactFacts } from '../../../../src/bundles/index.ts'
 import type { Deployment, DeploymentStatus } from '../../../../src/deploy/contract/deployment.ts'
 import { CollationWatch } from '../../../../src/databases/coordinator/collation-watch.ts'
-import { collationWarnings, type ServiceHistory } from '../../../../src/databases/coordinator/database-checks.ts'
+import type { ServiceHistory } from '../../../../src/deploy/coordinator/data-directories.ts'
+import { collationWarnings } from '../../../../src/databases/coordinator/database-checks.ts'
 
 const DEPLOYMENT = { service: 'db', database: { kind: 'postgres', version: '17', form: 'container' } } as Deployment
 const STALE = 'stale={"database": "app", "name": "default", "recorded": "2.36", "other": "2.41"}\n'

@@ -1,0 +1,41 @@
+import type { DeploymentFeature, ObservedService, StatusPart } from '../../deploy/coordinator/deployment-features.ts'
+import type { Placement } from '../../deploy/coordinator/reconciler.ts'
+import { dataSource } from '../plan/data-source.ts'
+import { copiesRemarks } from './copies-checks.ts'
+import { collationWarnings, databaseRefusals, dataProblem as problemOfData, missingServer } from './database-checks.ts'
+import { replicationStatus } from './replication-status.ts'
+
+/** Checks the deployments of databases, and adds their copies to their status. */
+export const databaseDeployments: DeploymentFeature = {
+  dataProblem: (change) => problemOfData(change.deployment, change, change.artifactBefore),
+  check(change, isDataRefused) {
+    const { deployment, plan, placed, nodes, artifact, artifactBefore } = change
+    const copies = copiesRemarks(deployment, placed, change)
+    return {
+      ...copies,
+      invalid: [...databaseRefusals(deployment, artifact), ...missingServer(deployment, plan, nodes, !isDataRefused)],
+      warnings: [...copies.warnings, ...collationWarnings(deployment, change, artifactBefore, artifact)],
+    }
+  },
+  status(service): StatusPart {
+    const replication = replicationStatus(service.plan, service.reportOf, service.isOnline)
+    const { problem } = replication ?? {}
+    return {
+      ...(replication && { fields: { replication } }),
+      placement: withStandbys(service),
+      outages: problem?.kind.startsWith('no-') ? [`${problem.text}. ${problem.remedy}`] : [],
+    }
+  },
+}
+
+/** As long as a standby has the data, the advice to move or restore it would be wrong. One that is offline is mentioned. */
+function withStandbys({ placement, plan, reports }: ObservedService): Placement {
+  const { wanted, problems, dataProblem } = placement
+  if (!dataProblem) return placement
+  const source = dataSource(plan, { reports, isGivenUp: () => false, backupMs: undefined })
+  if (source.kind === 'backup' || source.kind === 'none') return placement
+  if (source.kind !== 'undecided' || source.online.length > 0) return { wanted, problems: [] }
+  const text = `${dataProblem.text}. Its offline standby on ${source.offline.join(' and ')} may have newer data than any backup`
+  const named = problems.map((each) => each.replace(dataProblem.text, () => text))
+  return { ...placement, problems: named, dataProblem: { ...dataProblem, text } }
+}

@@ -1,6 +1,7 @@
 export type { MoveItem } from './directories/copy-ahead.ts'
+export { notEnoughSpace } from './directories/data-directories.ts'
 export type { DataPosition } from './directories/data-stream.ts'
 export { installationId } from './directories/installation.ts'
-export { type DataSize, type ServiceData, createServiceData, notEnoughSpace } from './directories/service-data.ts'
+export { type DataSize, type ServiceData, createServiceData } from './directories/service-data.ts'
 export type { StoredCopy } from './directories/stored-copies.ts'
 export type { OnProgress } from './directories/receive-data.ts'

@@ -6,6 +6,8 @@ export const ASIDE = 'data-moving-'
 export const PACKED = `${ASIDE}packed-`
 /** Name prefix for incomplete incoming data. The move ID is appended. */
 export const ARRIVING = 'data-arriving'
+/** Name that a copy has while it is being deleted. */
+export const DELETED = `${ARRIVING}-deleted`
 /**
  * Name of the directory that keeps the previous contents of the data directory after incoming data has replaced them. Older contents have a
  * number appended.

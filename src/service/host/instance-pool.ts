@@ -1,37 +1,21 @@
 import { messageOf, RpcError } from '../../base/errors.ts'
-import { SERVICE_PORTS_MAX, type ServiceRecord } from '../../base/cluster/member.ts'
-import { type Clock, withDeadline } from '../../base/time.ts'
+import type { ServiceRecord } from '../../base/cluster/member.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
-import type {
-  MethodMetrics,
-  ServiceDescription,
-  ServiceMetricsSnapshot,
-  ServiceStatus,
-} from '../definition/descriptor.ts'
-import type { Reply } from '../../rpc/index.ts'
-import type { MethodDispatcher } from '../calls/dispatch/method-dispatcher.ts'
-import type { MethodCall } from '../sdk/method.ts'
+import type { MethodMetrics, ServiceDescription, ServiceMetricsSnapshot } from '../definition/descriptor.ts'
 import type { MethodCallers, ServiceSpec, ServiceState } from '../definition/service-spec.ts'
 import { stopFirstReason } from '../definition/update-order.ts'
 import { mergedMetrics } from './merged-metrics.ts'
-import type { ReadyInfo, InstanceRun } from '../drivers/instance-run.ts'
+import type { InstanceRun } from '../drivers/instance-run.ts'
 import type { DataFolder } from './data-folder.ts'
 import type { HomeFolder } from './home-folder.ts'
 import type { InstanceOwner, InstanceSupervisor } from './instance-supervisor.ts'
-import { CallGap } from './call-gap.ts'
-import { LeastBusy } from './least-busy.ts'
-import { PublishedMethods } from './published-methods.ts'
+import { allReady, type ReadyOptions } from './all-ready.ts'
+import { PoolCalls, type PoolCallsNeeds } from './pool-calls.ts'
+import { descriptionOf, type PoolSnapshot, recordOf, stateOf } from './pool-reports.ts'
 import type { KeptRun } from '../shim/run-record.ts'
 import { hasSameContent, isSameDeployment, takesSettings } from './spec-changes.ts'
 
-// Length limits for strings in the node record, which is sent to every other node.
-const RECORD_DESCRIPTION_LENGTH_MAX = 200
-const VERSION_LENGTH_MAX = 64
-const DESCRIPTION_LENGTH_MAX = 1_000
-
-export interface PoolNeeds {
-  clock: Clock
-  dispatch: MethodDispatcher
+export interface PoolNeeds extends PoolCallsNeeds {
   /** See `PlannedStops`. */
   stops: { begin(service: string): () => void; drained(service: string): Promise<unknown> | undefined }
   /** @throws {RpcError} P2P_SERVICE_LOAD_FAILED if this node cannot run that kind */
@@ -47,17 +31,12 @@ export interface PoolNeeds {
   onChange(): void
 }
 
-export interface DeployOptions {
-  signal?: AbortSignal | undefined
-  readyTimeoutMs?: number | undefined
+export interface DeployOptions extends ReadyOptions {
   /** Replaces the instances even if nothing has changed. */
   isForced?: boolean
 }
 
-/**
- * The instances of one service. All run the same version, except during an update. The methods are published while at least one instance
- * accepts calls, and each call goes to the least busy instance.
- */
+/** The instances of one service. All run the same version, except during an update. */
 export class InstancePool implements InstanceOwner {
   #name: string
   #origin: 'folder' | 'deployed'
@@ -75,14 +54,7 @@ export class InstancePool implements InstanceOwner {
   #instances: InstanceSupervisor[] = []
   /** Instances that are being added or removed. */
   readonly #others = new Set<InstanceSupervisor>()
-  /** Instances that accept calls. */
-  #ready: InstanceSupervisor[] = []
-  #facts: ReadyInfo | undefined
-  readonly #methods: PublishedMethods
-  #startedAtMs: number | undefined
-  readonly #leastBusy = new LeastBusy()
-  /** Open while no instance accepts calls and a replacement is expected. */
-  readonly #gap: CallGap
+  readonly #calls: PoolCalls
   /** Serialises the operations on this pool. */
   readonly #operations = new SerialQueue()
   /** Why the service must not run, such as a name conflict. */
@@ -93,11 +65,7 @@ export class InstancePool implements InstanceOwner {
   /** @param options for a service folder, `name` is provisional until its code has been loaded */
   constructor(needs: PoolNeeds, spec: ServiceSpec, options: { name: string; origin: 'folder' | 'deployed' }) {
     this.#needs = needs
-    this.#methods = new PublishedMethods(needs, {
-      isAwaited: () => this.#isAwaited,
-      forward: (...call) => this.#forward(...call),
-    })
-    this.#gap = new CallGap(needs.clock)
+    this.#calls = new PoolCalls(needs, this)
     this.#data = needs.dataFolder(() => needs.onChange())
     this.#home = needs.homeFolder?.(() => needs.onChange())
     this.#spec = spec
@@ -115,14 +83,19 @@ export class InstancePool implements InstanceOwner {
     return this.#spec
   }
 
+  /** The current instances, without those that are being added or removed. */
+  get instances(): readonly InstanceSupervisor[] {
+    return this.#instances
+  }
+
   /** Returns the run of an instance that is ready, if any. */
   get run(): InstanceRun | undefined {
-    return this.#ready[0]?.run
+    return this.#calls.ready[0]?.run
   }
 
   /** Returns the IDs of the instances that are ready. */
   get readyIds(): string[] {
-    return this.#ready.map(({ id }) => id)
+    return this.#calls.ready.map(({ id }) => id)
   }
 
   /** Returns the ports of a running instance, or the ports in the manifest if no instance is running. */
@@ -217,12 +190,12 @@ export class InstancePool implements InstanceOwner {
       }
       for (const instance of this.#instances) instance.start()
       this.changed()
-      await this.#allReady(this.#instances, {})
+      await allReady(this.#needs.clock, this, this.#instances, {})
     })
   }
 
   stop(): Promise<void> {
-    this.#gap.close()
+    this.#calls.gap.close()
     this.#abortStart()
     return this.#operations.run(async () => {
       this.#isStopped = true
@@ -256,7 +229,7 @@ export class InstancePool implements InstanceOwner {
   /** See `ServiceHost.whileStopped`. */
   whileStopped(work: () => Promise<void>, undo?: () => Promise<void>): Promise<string | undefined> {
     return this.#operations.run(async () => {
-      const wasRunning = this.#ready.length > 0
+      const wasRunning = this.#calls.ready.length > 0
       // A job that has exited must not run again.
       const isOnce = this.#spec.manifest.restart?.policy === 'never'
       const paused = this.#instances.filter((instance) => {
@@ -264,7 +237,7 @@ export class InstancePool implements InstanceOwner {
         return state !== 'stopped' && !(isOnce && state === 'failed')
       })
       const stoppedFor = async (step: () => Promise<void>): Promise<void> => {
-        this.#gap.close()
+        this.#calls.gap.close()
         await this.#retire(paused)
         try {
           await step()
@@ -277,7 +250,7 @@ export class InstancePool implements InstanceOwner {
         }
       }
       const failure = async (): Promise<string | undefined> => {
-        const reason = await this.#allReady(paused, {}).then(() => undefined, messageOf)
+        const reason = await allReady(this.#needs.clock, this, paused, {}).then(() => undefined, messageOf)
         return this.#isStopped ? undefined : reason
       }
       return this.#whilePaused(paused, async () => {
@@ -295,7 +268,8 @@ export class InstancePool implements InstanceOwner {
   /** Makes requests wait if `work` stops every ready instance. If it fails, they also wait for those instances to start again. */
   async #whilePaused<T>(stopping: readonly InstanceSupervisor[], work: () => Promise<T>): Promise<T> {
     const { stops } = this.#needs
-    if (this.#ready.length === 0 || this.#ready.some((instance) => !stopping.includes(instance))) return work()
+    const { ready } = this.#calls
+    if (ready.length === 0 || ready.some((instance) => !stopping.includes(instance))) return work()
     const resume = stops.begin(this.#name)
     try {
       await stops.drained(this.#name)
@@ -310,7 +284,7 @@ export class InstancePool implements InstanceOwner {
     const drained = this.#needs.stops.drained(this.#name)
     if (drained) await drained
     this.#isStopped = true
-    this.#gap.close()
+    this.#calls.gap.close()
     await this.#retire([...this.#instances, ...this.#others])
     await this.#operations.settled
     await this.#retire([...this.#instances, ...this.#others])
@@ -339,88 +313,39 @@ export class InstancePool implements InstanceOwner {
   }
 
   forgetResults(): void {
-    this.#methods.forgetResults()
+    this.#calls.methods.forgetResults()
   }
 
   changed(): void {
     this.#home?.follow(this.#spec)
-    const tookCalls = this.#ready.length > 0
-    this.#ready = this.#instances.filter((instance) => instance.isReady)
-    this.#updateCallGap(tookCalls)
-    // While a replacement is expected, the methods stay published and calls wait.
-    const facts = this.#ready[0]?.runFacts ?? (this.#gap.isOpen ? this.#facts : undefined)
-    if (facts !== this.#facts) {
-      this.#facts = facts
-      this.#methods.publish(this.#name, facts)
-      this.#startedAtMs = facts && (this.#startedAtMs ?? this.#needs.clock.wallMs())
-    }
+    this.#calls.update()
     this.#needs.onChange()
   }
 
-  #updateCallGap(tookCalls: boolean): void {
-    if (this.#ready.length > 0) this.#gap.instanceReady()
-    else if (this.#isStopped || !this.#instances.some(({ isSoonBack }) => isSoonBack)) this.#gap.restartFailed()
-    else if (tookCalls && !this.#gap.isOpen && !this.#facts?.direct) this.#gap.open('restart', () => this.changed())
-  }
-
   describe(): ServiceDescription {
-    const status = this.#status()
-    const { description = this.#spec.manifest.description ?? '' } = this.#facts ?? {}
-    // During a restart, report the last exit reason.
-    const isDown = status === 'error' || status === 'initializing'
-    const failure = isDown ? (this.#refusal ?? this.#reason()) : undefined
-    const failing = this.#ready.every(({ isHealthy }) => !isHealthy) ? this.#reason() : undefined
-    return {
-      name: this.#name,
-      version: (this.#facts?.version || this.#spec.version).slice(0, VERSION_LENGTH_MAX),
-      description: description.slice(0, DESCRIPTION_LENGTH_MAX),
-      status,
-      ...(failure !== undefined && { failure }),
-      ...(status === 'running' && { health: failing === undefined ? ('healthy' as const) : ('failing' as const) }),
-      ...(status === 'running' && failing !== undefined && { healthReason: failing }),
-      ...(this.#spec.callsOnly && { isOfPreview: true }),
-      isBuiltin: false,
-      methods: this.#methods.descriptors(),
-      startedAtMs: this.#startedAtMs,
-    }
+    return descriptionOf(this.#snapshot())
   }
 
   record(): ServiceRecord {
-    const { name, version, description, status, health, methods } = this.describe()
-    const healthy = this.#ready.filter(({ isHealthy }) => isHealthy).slice(0, SERVICE_PORTS_MAX)
-    const ports = Object.entries(this.#spec.manifest.ports ?? {})
-      .slice(0, SERVICE_PORTS_MAX)
-      .map(([port, fixed]) => [port, healthy.map(({ run }) => run?.ports[port] ?? fixed).filter(Boolean)] as const)
-    return {
-      name,
-      version,
-      description: description.slice(0, RECORD_DESCRIPTION_LENGTH_MAX),
-      // Services that depend on a set-up container may start once it has finished.
-      health: health ?? (status === 'stopped' && this.#completeCount > 0 ? 'healthy' : RECORD_HEALTH[status]),
-      ...(this.#isAwaited && { isAwaited: true as const }),
-      ...(ports.length > 0 && { ports: Object.fromEntries(ports) }),
-      methods: methods.filter(({ isPublic }) => isPublic).map((method) => method.name),
-    }
+    return recordOf(this.#snapshot())
   }
 
   state(): ServiceState {
-    const { version, generation, kind } = this.#spec
+    return stateOf(this.#snapshot())
+  }
+
+  #snapshot(): PoolSnapshot {
     return {
       name: this.#name,
-      version: this.#facts?.version || version,
-      generation,
-      kind,
+      spec: this.#spec,
       origin: this.#origin,
-      ...(this.#origin === 'folder' && { folder: this.#spec.folder }),
       isStopped: this.#isStopped,
-      wanted: this.#spec.instances - this.#completeCount,
-      ...(this.#data?.isUsed && this.#spec.manifest.data !== 'ephemeral' && { hasData: true }),
-      ...(this.#home?.keptEntry !== undefined && { homeEntry: this.#home.keptEntry }),
-      instances: [
-        ...this.#instances.map((instance) => instance.facts()),
-        // One that the node has stopped would look like a job that has succeeded.
-        ...[...this.#others].map((instance) => instance.facts()).filter(({ state }) => state !== 'stopped'),
-      ],
+      refusal: this.#refusal,
+      instances: this.#instances,
+      others: this.#others,
+      calls: this.#calls,
+      data: this.#data,
+      home: this.#home,
     }
   }
 
@@ -430,15 +355,15 @@ export class InstancePool implements InstanceOwner {
   }
 
   methodMetrics(): MethodMetrics[] {
-    return this.#methods.metrics(this.#name)
+    return this.#calls.methods.metrics(this.#name)
   }
 
   takeCallers(): MethodCallers {
-    return this.#methods.takeCallers()
+    return this.#calls.methods.takeCallers()
   }
 
   metrics(): ServiceMetricsSnapshot | undefined {
-    return mergedMetrics(this.#ready.map(({ run }) => run?.metrics()).filter((metrics) => metrics !== undefined))
+    return mergedMetrics(this.#calls.ready.map(({ run }) => run?.metrics()).filter((metrics) => metrics !== undefined))
   }
 
   async #rescale(spec: ServiceSpec, options: DeployOptions): Promise<void> {
@@ -450,7 +375,7 @@ export class InstancePool implements InstanceOwner {
     this.#instances = [...this.#instances.slice(0, spec.instances), ...fresh]
     for (const instance of fresh) instance.start()
     this.changed()
-    await Promise.all([this.#allReady(this.#instances, options), this.#retireInBackground(tooMany)])
+    await Promise.all([allReady(this.#needs.clock, this, this.#instances, options), this.#retireInBackground(tooMany)])
   }
 
   /**
@@ -458,7 +383,7 @@ export class InstancePool implements InstanceOwner {
    * @throws {RpcError} P2P_SERVICE_START_FAILED
    */
   async #reconfigure(spec: ServiceSpec): Promise<void> {
-    this.#methods.forgetResults()
+    this.#calls.methods.forgetResults()
     const before = this.#spec
     const notified: InstanceSupervisor[] = []
     try {
@@ -482,7 +407,7 @@ export class InstancePool implements InstanceOwner {
       this.#instances = fresh
       for (const instance of fresh) instance.start()
       this.changed()
-      await this.#allReady(fresh, options)
+      await allReady(this.#needs.clock, this, fresh, options)
       return
     }
     await this.#startReplacements(old, fresh, spec, options)
@@ -507,9 +432,9 @@ export class InstancePool implements InstanceOwner {
     if (!(await this.#isStopFirst(spec))) return this.#startInstances(fresh, options)
     await this.#whilePaused(old, async () => {
       // An inline service's methods belong to its instance, so calls cannot wait for the next instance.
-      if (!this.#facts?.direct) this.#gap.open('update', () => this.changed())
+      if (!this.#calls.facts?.direct) this.#calls.gap.open('update', () => this.changed())
       await this.#retire(old)
-      this.#gap.oldHaveExited()
+      this.#calls.gap.oldHaveExited()
       try {
         await this.#startInstances(fresh, options)
       } catch (error) {
@@ -537,27 +462,11 @@ export class InstancePool implements InstanceOwner {
       instance.start()
     }
     try {
-      await this.#allReady(fresh, options)
+      await allReady(this.#needs.clock, this, fresh, options)
     } catch (error) {
       await this.#retireInBackground(fresh)
       throw error
     }
-  }
-
-  async #allReady(instances: readonly InstanceSupervisor[], { signal, readyTimeoutMs }: DeployOptions): Promise<void> {
-    const settled = (until?: AbortSignal): Promise<(string | undefined)[]> =>
-      Promise.all(instances.map((instance) => instance.settled(until)))
-    const late = (): Error => {
-      const reason = instances.map((instance) => instance.facts().reason).find((found) => found !== undefined)
-      const reasonSuffix = reason === undefined ? '' : `: ${reason}`
-      return this.#startFailed(`timed out after ${readyTimeoutMs} ms${reasonSuffix}`)
-    }
-    // This timeout comes from the deployment. Each instance also has its own start timeout.
-    const failures = await (readyTimeoutMs === undefined
-      ? settled(signal)
-      : withDeadline(this.#needs.clock, readyTimeoutMs, { signal, late }, settled))
-    const failure = failures.find((reason) => reason !== undefined)
-    if (failure !== undefined) throw this.#startFailed(failure)
   }
 
   #create(spec: ServiceSpec, count: number, beside: readonly InstanceSupervisor[] = []): InstanceSupervisor[] {
@@ -584,61 +493,4 @@ export class InstancePool implements InstanceOwner {
   async #retire(instances: readonly InstanceSupervisor[]): Promise<void> {
     await Promise.all(instances.map((instance) => instance.stop()))
   }
-
-  /** Whether no instance accepts calls and a replacement is expected. */
-  get #isAwaited(): boolean {
-    return this.#gap.isOpen && this.#ready.length === 0
-  }
-
-  #forward(method: string, params: unknown, call: MethodCall, reply: Reply): void {
-    const begin = (): void => this.#leastBusyRun(method).forward(method, params, call, reply)
-    if (!this.#isAwaited) {
-      begin()
-      return
-    }
-    this.#gap.wait(reply, () => {
-      call.signal.throwIfAborted()
-      begin()
-    })
-  }
-
-  #leastBusyRun(method: string): InstanceRun {
-    const run = this.#leastBusy.of(this.#ready)
-    if (run) return run
-    const reason = this.#reason()
-    const message = `No instance of service ${this.#name} is accepting calls${reason === undefined ? '' : `: ${reason}`}`
-    throw new RpcError('P2P_RPC_NO_INSTANCE', message, { method })
-  }
-
-  get #completeCount(): number {
-    return this.#instances.filter(({ isComplete }) => isComplete).length
-  }
-
-  #status(): ServiceStatus {
-    if (this.#refusal !== undefined) return 'error'
-    const states = new Set(this.#instances.map((instance) => instance.facts().state))
-    if (states.has('running')) return 'running'
-    if (this.#isStopped) return states.has('stopping') ? 'stopping' : 'stopped'
-    if (states.has('failed') || states.has('backoff')) return 'error'
-    if (states.has('starting') || states.size === 0) return 'initializing'
-    return states.has('stopping') ? 'stopping' : 'stopped'
-  }
-
-  #reason(): string | undefined {
-    return this.#instances.map((instance) => instance.facts().reason).find((reason) => reason !== undefined)
-  }
-
-  #startFailed(reason: string): RpcError {
-    return new RpcError('P2P_SERVICE_START_FAILED', `Service ${this.#name} did not become ready: ${reason}`, {
-      service: this.#name,
-    })
-  }
 }
-
-const RECORD_HEALTH = {
-  initializing: 'starting',
-  running: 'healthy',
-  stopping: 'stopping',
-  stopped: 'stopping',
-  error: 'failing',
-} as const satisfies Record<ServiceStatus, ServiceRecord['health']>

@@ -1,5 +1,5 @@
 import { Listeners } from '../../base/async/listeners.ts'
-import { isServiceName, runsProgram, type ServiceKind } from '../../base/services/service-name.ts'
+import { runsProgram } from '../../base/services/service-name.ts'
 import type { EventHub } from '../events/event-hub.ts'
 import type { ExpectedServices } from '../calls/routing/expected-services.ts'
 import type { OwnCaller } from '../calls/routing/router.ts'
@@ -8,12 +8,8 @@ import type { Duplex, Writable } from 'node:stream'
 import { firewallBlockText } from '../../base/services/container-ports.ts'
 import { RpcError } from '../../base/errors.ts'
 import { homeFilesText } from '../../base/services/home-files.ts'
-import type { Files } from '../../base/files.ts'
-import type { NodeIdentity } from '../../base/cluster/identity.ts'
-import type { Logger } from '../../base/logging/log.ts'
 import type { Membership } from '../../base/cluster/member.ts'
-import type { Random } from '../../base/random.ts'
-import { type Clock, delay } from '../../base/time.ts'
+import { delay } from '../../base/time.ts'
 import { SecretMask } from '../../base/secrets/secret-mask.ts'
 import type { ContainerEngine } from '../containers/container-engine.ts'
 import { usesThroughBridge } from '../containers/engine-firewall.ts'
@@ -28,23 +24,20 @@ import type {
   ServiceState,
 } from '../definition/service-spec.ts'
 import { dataDirectoryOf, homeDirectoryOf } from '../processes/service-directories.ts'
-import { type KeptRun, outlivesNode, survivorsOf } from '../shim/run-record.ts'
-import type { ShimClient } from '../shim/shim-client.ts'
+import { outlivesNode, survivorsOf } from '../shim/run-record.ts'
 import { checkSpec } from './check-spec.ts'
 import { DataFolder } from './data-folder.ts'
 import { HomeFolder } from './home-folder.ts'
 import { describeService } from './describe-service.ts'
-import type { OutsideOptions, WebClients } from '../drivers/driver-needs.ts'
-import { Drivers } from '../drivers/drivers.ts'
-import type { RunSpec } from '../drivers/instance-run.ts'
+import { Drivers, type DriversOptions } from '../drivers/drivers.ts'
 import type { UseListeners } from '../drivers/use-addresses.ts'
-import { healthProbe } from './health-probe.ts'
-import { findServiceFolders, specOfFolder } from './service-folders.ts'
+import { InstanceFactory, type InstanceFactoryNeeds, type TimeLimits } from './instance-factory.ts'
 import { InstancePool } from './instance-pool.ts'
+import { LocalServices, type LocalServicesNeeds, type LocalServicesOptions } from './local-services.ts'
 import { PlannedStops } from './planned-stops.ts'
-import { PoolOrder } from './pool-order.ts'
+import { PoolOrder, startInOrder } from './pool-order.ts'
+import { nameTaken, PoolTable } from './pool-table.ts'
 import { sortSurvivors } from './sort-survivors.ts'
-import { type InstanceOwner, InstanceSupervisor } from './instance-supervisor.ts'
 
 /** Time for in-flight HTTP requests when the node process restarts and its services continue. */
 const HANDOVER_MS_MAX = 8_000
@@ -55,14 +48,7 @@ export interface StoppedServices {
   save(names: readonly string[]): Promise<void>
 }
 
-export type FolderSettings = (spec: ServiceSpec) => Partial<ServiceSpec>
-
-export interface NodeServiceHostNeeds {
-  clock: Clock
-  random: Random
-  log: Logger
-  files: Files
-  identity: NodeIdentity
+export interface NodeServiceHostNeeds extends InstanceFactoryNeeds, LocalServicesNeeds {
   dispatch: MethodDispatcher
   caller: Caller & OwnCaller
   events: EventHub
@@ -71,40 +57,22 @@ export interface NodeServiceHostNeeds {
   /** Services that are about to run here, because their data or files are being transferred or the node has just started. */
   expected: ExpectedServices
   membership: Membership
-  visitors?: WebClients | undefined
-  hostnamesOf?: ((service: string) => readonly string[]) | undefined
   uses?: UseListeners | undefined
   engine?: ContainerEngine | undefined
-  /** Absent if all services stop with the node process. */
-  shim?: ShimClient | undefined
-  /**
-   * Provides a service folder with settings beyond those in its manifest. If undefined, the service gets no extra settings and no secrets.
-   * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if a setting is missing
-   */
-  settingsOf: FolderSettings | undefined
   isBuiltin(name: string): boolean
   onChange(): void
 }
 
-export interface NodeServiceHostOptions {
-  /** Directory with one subdirectory per service. If undefined, only deployed services run. */
-  servicesDirectory: string | undefined
-  /** Default kind for services whose manifest sets none. */
-  kindDefault: ServiceKind
-  sdkUrl: string
-  callTimeoutMs: number
-  processStartMs: number
-  startTimeoutMs: number
-  stopTimeoutMs: number
-  outside: OutsideOptions | undefined
-}
+export type NodeServiceHostOptions = DriversOptions & TimeLimits & LocalServicesOptions
 
 /** Runs the services in this node's services directory, and the services that are deployed to this node. */
 export class NodeServiceHost implements ServiceHost {
   readonly #needs: NodeServiceHostNeeds
   readonly #options: NodeServiceHostOptions
   readonly #drivers: Drivers
-  readonly #pools = new Map<string, InstancePool>()
+  readonly #factory: InstanceFactory
+  readonly #local: LocalServices
+  readonly #pools = new PoolTable((name) => this.#needs.isBuiltin(name))
   readonly #order: PoolOrder
   readonly #stops: PlannedStops
   /** Services that are being removed, by name. */
@@ -112,10 +80,6 @@ export class NodeServiceHost implements ServiceHost {
   /** Services that are stopped for {@link whileStopped}, by name. */
   readonly #held = new Map<string, Promise<unknown>>()
   readonly #listeners = new Listeners()
-  /** Last instance number by service. */
-  readonly #numbers = new Map<string, number>()
-  /** For each directory that is not a valid service, the reason that was logged most recently. */
-  readonly #loggedUnusable = new Map<string, string>()
   readonly #hidden = new Set<string>()
   #stoppedNames = new Set<string>()
   #isStopping = false
@@ -126,6 +90,8 @@ export class NodeServiceHost implements ServiceHost {
     this.#options = options
     const { callTimeoutMs, sdkUrl, outside } = options
     this.#drivers = new Drivers(needs, { callTimeoutMs, sdkUrl, outside })
+    this.#factory = new InstanceFactory(needs, this.#drivers, options)
+    this.#local = new LocalServices(needs, options)
     this.#order = new PoolOrder(needs.clock, () => this.pools())
     this.#stops = new PlannedStops({
       clock: needs.clock,
@@ -144,7 +110,7 @@ export class NodeServiceHost implements ServiceHost {
 
   /** Sorted by name. */
   pools(): InstancePool[] {
-    return [...this.#pools.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
+    return this.#pools.all().sort((a, b) => (a.name < b.name ? -1 : 1))
   }
 
   get(name: string): InstancePool | undefined {
@@ -159,24 +125,24 @@ export class NodeServiceHost implements ServiceHost {
     this.#stops.start()
     this.#stoppedNames = new Set(await this.#needs.stopped?.load())
     this.#adopt()
-    for (const folder of this.#pools.size > 0 ? await this.#folders() : []) {
-      const spec = await this.#specOf(folder).catch(() => undefined)
+    for (const folder of this.#pools.all().length > 0 ? await this.#local.folders() : []) {
+      const spec = await this.#local.specOf(folder).catch(() => undefined)
       if (spec) this.#pools.get(spec.name)?.replaceFolder(folder)
     }
     const pools = await this.#addFolders()
-    const settled = this.#startInOrder(pools)
+    const settled = startInOrder(pools, (pool) => this.#startQuietly(pool))
     return () => settled
   }
 
   /** Starts services in new folders and removes services whose folder is gone. Other services are not touched. */
   async rescan(): Promise<void> {
-    const current = new Set(await this.#folders())
-    const gone = [...this.#pools.values()].filter(
-      (pool) => pool.origin === 'folder' && pool.folder !== undefined && !current.has(pool.folder),
-    )
+    const current = new Set(await this.#local.folders())
+    const gone = this.#pools
+      .all()
+      .filter((pool) => pool.origin === 'folder' && pool.folder !== undefined && !current.has(pool.folder))
     await Promise.all(gone.map((pool) => this.#removePool(pool)))
     const added = await this.#addFolders()
-    await this.#startInOrder(added)
+    await startInOrder(added, (pool) => this.#startQuietly(pool))
   }
 
   states(): ServiceState[] {
@@ -203,7 +169,7 @@ export class NodeServiceHost implements ServiceHost {
   }
 
   async openWeb(id: string, output?: Writable, portName?: string): Promise<Duplex> {
-    for (const pool of this.#pools.values()) {
+    for (const pool of this.#pools.all()) {
       const instance = pool.instance(id)
       if (instance) return instance.openWeb(output, portName)
     }
@@ -280,9 +246,9 @@ export class NodeServiceHost implements ServiceHost {
     if (!pool || pool.origin !== 'deployed') return
     await this.#persistStopped(name, false)
     const { folder } = pool
-    if (folder !== undefined && (await this.#folders()).includes(folder)) {
+    if (folder !== undefined && (await this.#local.folders()).includes(folder)) {
       pool.setOrigin('folder')
-      await pool.restart(await this.#specOf(folder))
+      await pool.restart(await this.#local.specOf(folder))
       return
     }
     await this.#removePool(pool)
@@ -310,7 +276,7 @@ export class NodeServiceHost implements ServiceHost {
     const pool = await this.#requirePoolAfterRescan(name)
     await this.#persistStopped(name, false)
     const { folder, origin } = pool
-    await pool.restart(origin === 'folder' && folder !== undefined ? await this.#specOf(folder) : pool.spec)
+    await pool.restart(origin === 'folder' && folder !== undefined ? await this.#local.specOf(folder) : pool.spec)
   }
 
   async runCommand(name: string, command: HostCommand, idle?: ServiceSpec): ReturnType<ServiceHost['runCommand']> {
@@ -318,7 +284,7 @@ export class NodeServiceHost implements ServiceHost {
     const { spec, ports, run } = idle
       ? { spec: idle, ports: idle.manifest.ports ?? {}, run: undefined }
       : this.#requirePool(name)
-    const runSpec = this.#runSpecOf(spec, `${name}#0`)
+    const runSpec = this.#factory.runSpecOf(spec, `${name}#0`)
     const mask = new SecretMask(Object.values(spec.secrets))
     const { exit } = await this.#drivers
       .execCommand(runSpec, { ...command, ports, mask }, run)
@@ -365,7 +331,7 @@ export class NodeServiceHost implements ServiceHost {
     this.#isStopping = true
     this.#needs.engine?.beginClosing()
     const kept = this.#keptPools()
-    await this.#order.end([...this.#pools.values()].filter((pool) => !kept.includes(pool)))
+    await this.#order.end(this.#pools.all().filter((pool) => !kept.includes(pool)))
     // A stop signal may have arrived in the meantime.
     if (!this.#needs.shim?.isKeeping) await this.#order.end(kept)
     await this.#drivers.stop()
@@ -386,8 +352,7 @@ export class NodeServiceHost implements ServiceHost {
     for (const [name, runs] of Map.groupBy(survivors, ({ record }) => record.spec.name)) {
       const isStopped = this.#stoppedNames.has(name)
       const { spec, current, outdated } = sortSurvivors(runs, isStopped)
-      const numbers = runs.map(({ record }) => Number(record.instance.split('#').at(-1)))
-      this.#numbers.set(name, Math.max(...numbers))
+      this.#factory.numberAfter(name, runs)
       const pool = this.#add(spec, 'deployed')
       if (isStopped) pool.holdBack()
       pool.adopt(current, outdated)
@@ -398,54 +363,25 @@ export class NodeServiceHost implements ServiceHost {
 
   /** Creates a pool for each folder that has no pool yet, in name order. Does not start the pools. */
   async #addFolders(): Promise<InstancePool[]> {
-    const known = new Set([...this.#pools.values()].map(({ folder }) => folder))
-    const fresh = (await this.#folders()).filter((folder) => !known.has(folder))
+    const known = new Set(this.#pools.all().map(({ folder }) => folder))
+    const fresh = (await this.#local.folders()).filter((folder) => !known.has(folder))
     return Promise.all(fresh.map((folder) => this.#addFolder(folder)))
   }
 
   async #addFolder(folder: string): Promise<InstancePool> {
     try {
-      const pool = this.#add(await this.#specOf(folder), 'folder')
+      const pool = this.#add(await this.#local.specOf(folder), 'folder')
       if (this.#stoppedNames.has(pool.spec.manifest.name ?? pool.name)) pool.holdBack()
       return pool
     } catch (error) {
-      const { files } = this.#needs
       // List the service anyway, with the reason why its manifest is unusable.
-      const pool = this.#add(
-        await specOfFolder(files, folder, this.#options.kindDefault).catch(() => bareSpec(folder)),
-        'folder',
-      )
+      const pool = this.#add(await this.#local.listedSpecOf(folder), 'folder')
       pool.refuse(error instanceof Error ? error.message : String(error))
       return pool
     }
   }
 
-  async #folders(): Promise<string[]> {
-    const { servicesDirectory } = this.#options
-    if (servicesDirectory === undefined) return []
-    const { services, unusable } = await findServiceFolders(this.#needs, servicesDirectory)
-    for (const [folder, { why, remedy }] of unusable) {
-      if (this.#loggedUnusable.get(folder) === why) continue
-      this.#loggedUnusable.set(folder, why)
-      this.#needs.log.warning(`Skipping ${folder}: ${why}. To fix this, ${remedy}`)
-    }
-    return services
-  }
-
-  async #specOf(folder: string): Promise<ServiceSpec> {
-    const found = await specOfFolder(this.#needs.files, folder, this.#options.kindDefault)
-    const spec = { ...found, ...this.#needs.settingsOf?.(found) }
-    checkSpec(spec)
-    if (spec.manifest.singleton) {
-      const message = '"singleton" is not enforced for a local service folder. To enforce it, use p2p deploy'
-      this.#needs.log.warning(message, { folder })
-    }
-    return spec
-  }
-
   #add(spec: ServiceSpec, origin: 'folder' | 'deployed'): InstancePool {
-    const isTaken = this.#pools.has(spec.name) || this.#needs.isBuiltin(spec.name)
-    const name = isTaken ? `${spec.name}@${basename(spec.folder)}` : spec.name
     const { clock, dispatch, files } = this.#needs
     const { outside } = this.#options
     const pool = new InstancePool(
@@ -453,7 +389,7 @@ export class NodeServiceHost implements ServiceHost {
         clock,
         dispatch,
         stops: this.#stops,
-        createInstance: (...instance) => this.#createInstance(...instance),
+        createInstance: (...instance) => this.#factory.create(...instance),
         dataFolder: (onChange) =>
           outside && new DataFolder(files, dataDirectoryOf(outside.stateDirectory, spec.name), onChange),
         homeFolder: (onChange) =>
@@ -467,30 +403,11 @@ export class NodeServiceHost implements ServiceHost {
         onChange: () => this.#changed(),
       },
       spec,
-      { name, origin },
+      { name: this.#pools.nameFor(spec), origin },
     )
-    this.#pools.set(name, pool)
+    this.#pools.add(pool)
     this.#changed()
     return pool
-  }
-
-  /** Starts pools concurrently. If a pool depends on other pools in the list, it waits until those pools are running or have failed. */
-  async #startInOrder(pools: readonly InstancePool[]): Promise<void> {
-    const starts = new Map<InstancePool, Promise<void>>()
-    // Skip dependencies that are already waiting, because a cycle would deadlock.
-    const start = (pool: InstancePool, waiting: readonly InstancePool[]): Promise<void> => {
-      const needed = new Set(pool.spec.manifest.dependsOn?.map(({ service }) => service))
-      const others = pools.filter(
-        ({ spec, name }) =>
-          needed.has(spec.manifest.name ?? name) && ![pool, ...waiting].some((one) => one.name === name),
-      )
-      const started =
-        starts.get(pool) ??
-        Promise.all(others.map((other) => start(other, [pool, ...waiting]))).then(() => this.#startQuietly(pool))
-      starts.set(pool, started)
-      return started
-    }
-    await Promise.all(pools.map((pool) => start(pool, [])))
   }
 
   /** Starts a pool. A failure appears only in the pool's state, so the other services still start. */
@@ -505,85 +422,18 @@ export class NodeServiceHost implements ServiceHost {
     const { name } = pool
     const left = this.#order.end([pool]).finally(() => {
       if (this.#leaving.get(name) === left) this.#leaving.delete(name)
-      if (this.#pools.get(pool.name) === pool) this.#pools.delete(pool.name)
+      this.#pools.delete(pool)
       this.#changed()
     })
     this.#leaving.set(name, left)
     return left
   }
 
-  /**
-   * Assigns a service name to a pool. A deployed service takes precedence over a service folder. If two folders claim the same name, the
-   * folder that sorts first wins, regardless of which was loaded first.
-   */
   #claim(pool: InstancePool, name: string): void {
-    if (!isServiceName(name)) {
-      const message = `invalid service name "${name}": expected 1 to 63 letters, digits, "_" or "-", starting with a letter`
-      throw new RpcError('P2P_SERVICE_LOAD_FAILED', message)
-    }
-    const holder = this.#pools.get(name)
-    if (this.#needs.isBuiltin(name)) throw nameTaken(name, 'a built-in service')
-    if (holder && holder !== pool) {
-      if (holder.origin === 'deployed') throw this.#renameOnConflict(pool, name, 'a deployed service')
-      const [ownFolder, other] = [basename(pool.folder ?? ''), basename(holder.folder ?? '')]
-      if (other < ownFolder) throw this.#renameOnConflict(pool, name, `the service in folder ${other}`)
-      holder.refuse(nameTaken(name, `the service in folder ${ownFolder}`).message)
-      this.#rename(holder, `${name}@${other}`)
-    }
-    this.#rename(pool, name)
+    this.#pools.claim(pool, name)
     if (!this.#stoppedNames.has(name)) return
     pool.holdBack()
     throw new RpcError('P2P_SERVICE_START_FAILED', 'stopped by a user')
-  }
-
-  #renameOnConflict(pool: InstancePool, name: string, holder: string): RpcError {
-    this.#rename(pool, `${name}@${basename(pool.folder ?? '')}`)
-    return nameTaken(name, holder)
-  }
-
-  #rename(pool: InstancePool, name: string): void {
-    if (this.#pools.get(pool.name) === pool) this.#pools.delete(pool.name)
-    pool.rename(name)
-    this.#pools.set(name, pool)
-  }
-
-  #createInstance(spec: ServiceSpec, owner: InstanceOwner, slot: number, kept?: KeptRun): InstanceSupervisor {
-    const { clock, random, log, identity } = this.#needs
-    const number = (this.#numbers.get(spec.name) ?? 0) + (kept ? 0 : 1)
-    this.#numbers.set(spec.name, number)
-    return new InstanceSupervisor(
-      {
-        clock,
-        random,
-        log: log.child('Services'),
-        driver: this.#drivers.of(spec),
-        visitors: this.#needs.visitors,
-        shim: this.#needs.shim,
-        probe: (check, run, runSpec) =>
-          healthProbe(
-            {
-              clock,
-              random,
-              identity,
-              hostnames: () => this.#needs.hostnamesOf?.(spec.name) ?? [],
-              execCommand: (script) => {
-                const request = { ...script, mask: runSpec().mask }
-                return run.container?.runCheck(request) ?? this.#drivers.execCommand(runSpec(), request)
-              },
-            },
-            check,
-            spec.name,
-            run,
-          ),
-      },
-      { ...this.#runSpecOf(spec, kept?.record.instance ?? `${spec.name}#${number}`), slot, kept },
-      owner,
-    )
-  }
-
-  #runSpecOf(spec: ServiceSpec, id: string): RunSpec {
-    const { processStartMs, startTimeoutMs, stopTimeoutMs } = { ...this.#options, ...timesOf(spec) }
-    return { id, spec, processStartMs, startTimeoutMs, stopTimeoutMs }
   }
 
   /** @throws {RpcError} P2P_SERVICE_NOT_FOUND */
@@ -600,7 +450,7 @@ export class NodeServiceHost implements ServiceHost {
 
   /** Rescans the service folders if the name is unknown. */
   async #requirePoolAfterRescan(name: string): Promise<InstancePool> {
-    if (!this.#pools.has(name) && !this.#needs.isBuiltin(name)) await this.rescan()
+    if (!this.#pools.get(name) && !this.#needs.isBuiltin(name)) await this.rescan()
     return this.#requirePool(name)
   }
 
@@ -623,38 +473,4 @@ export class NodeServiceHost implements ServiceHost {
 function withPreviousFolder(spec: ServiceSpec, before: ServiceSpec): ServiceSpec {
   if (spec.manifest.web?.files === undefined) return spec
   return { ...spec, earlierFolder: spec.folder === before.folder ? before.earlierFolder : before.folder }
-}
-
-/** Time for a worker to finish its current task after the stop signal. A web server has finished its requests before it gets the signal. */
-const WORKER_STOP_TIMEOUT_MS = 30_000
-
-/** Returns the time limits in which a service differs from the node's defaults. */
-export function timesOf({ kind, manifest }: ServiceSpec): Partial<NodeServiceHostOptions> {
-  // A container's ports are its only sign of serving HTTP.
-  const isWorker = runsProgram(kind) && !manifest.web && !(kind === 'container' && manifest.ports)
-  const { startTimeoutMs, stopTimeoutMs = isWorker ? WORKER_STOP_TIMEOUT_MS : undefined } = manifest
-  return {
-    ...(startTimeoutMs !== undefined && { startTimeoutMs }),
-    ...(stopTimeoutMs !== undefined && { stopTimeoutMs }),
-  }
-}
-
-/** Returns a placeholder spec for a folder whose manifest cannot be read. */
-function bareSpec(folder: string): ServiceSpec {
-  return {
-    name: basename(folder),
-    version: '',
-    folder,
-    kind: 'process',
-    instances: 1,
-    manifest: {},
-    permissions: { net: false, childProcess: false, read: [], write: [] },
-    config: {},
-    secrets: {},
-  }
-}
-
-function nameTaken(name: string, holder: string): RpcError {
-  const message = `the name ${name} is already used by ${holder}. Rename one of the two services`
-  return new RpcError('P2P_SERVICE_LOAD_FAILED', message, { service: name })
 }

@@ -64,6 +64,28 @@ export class PoolOrder {
   }
 }
 
+/** Starts pools concurrently. If a pool depends on other pools in the list, it waits until those pools are running or have failed. */
+export async function startInOrder(
+  pools: readonly InstancePool[],
+  startPool: (pool: InstancePool) => Promise<void>,
+): Promise<void> {
+  const starts = new Map<InstancePool, Promise<void>>()
+  // Skip dependencies that are already waiting, because a cycle would deadlock.
+  const start = (pool: InstancePool, waiting: readonly InstancePool[]): Promise<void> => {
+    const needed = new Set(pool.spec.manifest.dependsOn?.map(({ service }) => service))
+    const others = pools.filter(
+      ({ spec, name }) =>
+        needed.has(spec.manifest.name ?? name) && ![pool, ...waiting].some((one) => one.name === name),
+    )
+    const started =
+      starts.get(pool) ??
+      Promise.all(others.map((other) => start(other, [pool, ...waiting]))).then(() => startPool(pool))
+    starts.set(pool, started)
+    return started
+  }
+  await Promise.all(pools.map((pool) => start(pool, [])))
+}
+
 /** Lists the services that a pool uses or depends on. */
 export function neededBy({ spec }: Pick<InstancePool, 'spec'>): string[] {
   const { manifest, dependsOn = manifest.dependsOn ?? [], uses = manifest.uses ?? {} } = spec

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { timesOf } from '../../../src/service/host/node-service-host.ts'
+import { timesOf } from '../../../src/service/host/instance-factory.ts'
 import type { ServiceSpec } from '../../../src/service/index.ts'
 
 test('a worker gets 30 s to stop, unless its manifest sets a limit', () => {

@@ -253,3 +253,8 @@ export function messageOf(error: unknown): string {
 export function isErrorCode(code: unknown): code is ErrorCode {
   return typeof code === 'string' && Object.hasOwn(ERROR_CODES, code)
 }
+
+/** Creates the error for a mistake in a command line or a project file. */
+export function usageError(message: string): CliError {
+  return new CliError('P2P_CLI_USAGE', message)
+}

@@ -1,5 +1,5 @@
 import type { NodeConfig } from '../config/index.ts'
-import type { DrillReport, Unlock } from '../node/index.ts'
+import type { DrillReport, FoundBackup, Unlock } from '../node/index.ts'
 
 /** A vault and the key that unlocks it. Paths are absolute. */
 export interface StorageAccess {
@@ -22,13 +22,6 @@ export interface StorageEntry {
   key: string
   sizeBytes: number
   revision: number
-}
-
-/** A scheduled backup that was found. Also lists any locations that could not be searched, each with the reason. */
-export interface FoundBackup {
-  name: string
-  from: string
-  unasked: string[]
 }
 
 /** Result of importing an archive from version 2 (the Python version). */

@@ -10,6 +10,7 @@ export { probeStart, type StartFailure, type StartProbe } from './probe-start.ts
 export { runSelectedRelease } from './upgrade/release-control.ts'
 export type { TaskList } from '../tasks/index.ts'
 export type { DrillReport } from './backup/drill.ts'
+export type { FoundBackup } from './backup/fetch-backup.ts'
 export type { GossipStats } from './system/gossip-stats.ts'
 export { runNode, type RunNodeOptions } from './run-node.ts'
 export { keepOutOfRepository } from './trust/state-files.ts'

@@ -44,6 +44,7 @@ export {
   sourceFilesOf,
 } from './definition/source-imports.ts'
 export {
+  type BuildProcess,
   type RunLease,
   type HostCommand,
   type InstanceFacts,
@@ -108,4 +109,3 @@ export { statOf } from './processes/linux-processes.ts'
 export type { ShimRun } from './shim/shim-run.ts'
 export { signalTo } from './processes/process-group.ts'
 export { builtPath, PYTHON_PACKAGES, RUNTIME_PROGRAMS } from './definition/built-folder.ts'
-export type { BuildProcess } from './definition/service-spec.ts'

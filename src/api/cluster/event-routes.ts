@@ -1,3 +1,4 @@
+import { lastEventIdOf } from '../server/sse-stream.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { memberEvents } from './member-stream.ts'
@@ -20,14 +21,9 @@ export function registerEventRoutes(app: App, needs: RouteNeeds): void {
     },
     handler: async (request, reply) => {
       const slot = needs.watchers.take(request.caller)
-      const events = memberEvents(needs, indexOf(request.headers['last-event-id']))
+      const events = memberEvents(needs, lastEventIdOf(request.headers['last-event-id']))
       events.once('close', () => slot[Symbol.dispose]())
       return reply.type('text/event-stream; charset=utf-8').send(events)
     },
   })
-}
-
-/** Parses a change index. An invalid value is treated as absent, so the stream starts with a snapshot. */
-function indexOf(lastEventId: string | string[] | undefined): number | undefined {
-  return typeof lastEventId === 'string' && /^\d{1,15}$/.test(lastEventId) ? Number(lastEventId) : undefined
 }

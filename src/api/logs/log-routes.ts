@@ -1,6 +1,6 @@
 import type { Readable } from 'node:stream'
 import { didYouMean } from '../../base/text/did-you-mean.ts'
-import { sseStream } from '../server/sse-stream.ts'
+import { lastEventIdOf, sseStream } from '../server/sse-stream.ts'
 import type { StreamLifetimeNeeds } from '../server/stream-lifetime.ts'
 import { LOGS } from './schemas.ts'
 import type { FastifyRequest } from 'fastify'
@@ -116,7 +116,7 @@ export function registerLogRoutes(app: App, needs: RouteNeeds): void {
       if (!logs) throw coordinatorOnly(membership, 'store the cluster log')
       const { after, ...choice } = request.query
       const slot = needs.watchers.take(request.caller)
-      const from = cursorOf(request.headers['last-event-id']) ?? after
+      const from = lastEventIdOf(request.headers['last-event-id']) ?? after
       const events = logEvents({ clock, random, logs, feed }, logFilterOf(choice), from)
       events.once('close', () => slot[Symbol.dispose]())
       return reply.type('text/event-stream; charset=utf-8').send(events)
@@ -201,11 +201,6 @@ function unknownNode(nodeId: string, known: readonly string[]): NetworkError {
       node: nodeId,
     },
   )
-}
-
-/** Parses a cursor. An invalid value is treated as absent. */
-function cursorOf(lastEventId: string | string[] | undefined): number | undefined {
-  return typeof lastEventId === 'string' && /^\d{1,15}$/.test(lastEventId) ? Number(lastEventId) : undefined
 }
 
 /**

@@ -78,3 +78,8 @@ class GroupStream<T> extends Readable {
     this.#lifetime.release()
   }
 }
+
+/** Parses the `Last-Event-ID` header as a position in a stream. An invalid value is treated as absent. */
+export function lastEventIdOf(header: string | string[] | undefined): number | undefined {
+  return typeof header === 'string' && /^\d{1,15}$/.test(header) ? Number(header) : undefined
+}

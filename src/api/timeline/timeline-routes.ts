@@ -5,7 +5,7 @@ import type { TimelineEvent } from '../../telemetry/contract/timeline.ts'
 import { encodePath, formatHost, HostTable, parseHost } from '../../gateway/index.ts'
 import { coordinatorOnly, coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
-import { sseStream } from '../server/sse-stream.ts'
+import { lastEventIdOf, sseStream } from '../server/sse-stream.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import {
   cursorText,
@@ -69,7 +69,7 @@ export function registerTimelineRoutes(app: App, needs: RouteNeeds): void {
     handler: async (request, reply) => {
       const source = timeline(request.rights)
       const { after, ...choice } = request.query
-      const from = idOf(request.headers['last-event-id']) ?? after
+      const from = lastEventIdOf(request.headers['last-event-id']) ?? after
       const slot = needs.watchers.take(request.caller)
       const events = sseStream<TimelineEvent>(
         needs,
@@ -132,9 +132,4 @@ export function registerTimelineRoutes(app: App, needs: RouteNeeds): void {
 /** Formats events as one server-sent event. `JSON.stringify` emits no line breaks, so a single `data:` line is enough. */
 function eventText(events: readonly TimelineEvent[]): string {
   return `event: events\nid: ${events.at(-1)?.id}\ndata: ${JSON.stringify(events.map(timelineEventWire))}\n\n`
-}
-
-/** Parses an event ID. An invalid value is treated as absent. */
-function idOf(lastEventId: string | string[] | undefined): number | undefined {
-  return typeof lastEventId === 'string' && /^\d{1,15}$/.test(lastEventId) ? Number(lastEventId) : undefined
 }

@@ -3,7 +3,7 @@ import { readFile, realpath } from 'node:fs/promises'
 import { join, relative, resolve } from 'node:path'
 import { utf8 } from '../../base/binary/bytes.ts'
 import type { ContainerProgram } from '../../service/index.ts'
-import { bundleError } from '../../bundles/archive/bundle-error.ts'
+import { unbuildableError } from '../../bundles/archive/bundle-error.ts'
 import { fileOnDisk, generatedFile, type PackedFile } from '../../bundles/archive/packed-file.ts'
 import { applyReserved, type ReservedFile } from '../packing/reserved-files.ts'
 import { innerTarget } from '../tool/links.ts'
@@ -60,14 +60,17 @@ export async function imageSource(
   const elsewhere = 'or build the image on a machine with Docker or Podman'
   const [option] = Object.entries(build).find(([key, value]) => !SUPPORTED.includes(key) && isSet(value)) ?? []
   if (option === 'secrets')
-    throw refusal(
+    throw unbuildableError(
       option,
       `are not sent to a node. List secrets of the cluster in "build.secrets" of p2p.yaml, ${elsewhere}`,
     )
   if (option !== undefined)
-    throw refusal(option, `is a build option that a node does not support. Remove it, ${elsewhere}`)
+    throw unbuildableError(option, `is a build option that a node does not support. Remove it, ${elsewhere}`)
   const root = await realpath(resolve(folder, context)).catch(() => {
-    throw refusal(context, `is not a folder, which a node needs as the build context. Correct it, ${elsewhere}`)
+    throw unbuildableError(
+      context,
+      `is not a folder, which a node needs as the build context. Correct it, ${elsewhere}`,
+    )
   })
   const candidates = (build.dockerfile === undefined ? DOCKERFILES : [build.dockerfile]).map((name) =>
     resolve(root, name),
@@ -78,9 +81,10 @@ export async function imageSource(
   const text =
     build.inline ??
     (await readFile(path as string, 'utf8').catch(() => {
-      throw refusal(name, 'cannot be read. Create it, or name an image')
+      throw unbuildableError(name, 'cannot be read. Create it, or name an image')
     }))
-  if (text.length > DOCKERFILE_BYTES_MAX) throw refusal(name, 'is larger than 256 KiB. Move its scripts into files')
+  if (text.length > DOCKERFILE_BYTES_MAX)
+    throw unbuildableError(name, 'is larger than 256 KiB. Move its scripts into files')
 
   const { files, links, leftOut } = await contextFiles(root, path, reserved)
   const dockerfile = { name, text, target, platform }
@@ -131,12 +135,8 @@ async function contextFiles(root: string, dockerfile: string | undefined, reserv
 }
 
 function refuseLink(path: string): never {
-  throw refusal(
+  throw unbuildableError(
     path,
     'is a symbolic link that leaves the folder. Replace it with what it points to, or add it to .dockerignore',
   )
-}
-
-function refusal(entry: string, sentence: string): Error {
-  return bundleError('P2P_BUNDLE_FOLDER_INVALID', 'build', entry, `${sentence}.`)
 }

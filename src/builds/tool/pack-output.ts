@@ -14,7 +14,7 @@ import { writeFile } from 'node:fs/promises'
 import { dirname, join, posix } from 'node:path'
 import { DeployError } from '../../base/errors.ts'
 import { isWebAppManifest, type Manifest, PYTHON_PACKAGES } from '../../service/index.ts'
-import { bundleError } from '../../bundles/archive/bundle-error.ts'
+import { unbuildableError } from '../../bundles/archive/bundle-error.ts'
 import { type BuiltProgram, packBundle, type PackOptions, readJsonFile } from '../packing/pack-bundle.ts'
 import { fileOnDisk, type PackedFile } from '../../bundles/archive/packed-file.ts'
 import { protectPrivateFiles } from '../packing/private-files.ts'
@@ -171,7 +171,7 @@ function entriesOf(root: string, folder: string, listed: readonly string[]): Ent
   const inRoot = (path: string): string => posix.join(folder, path).replace(/\/$/, '')
   const named = listed.filter((each) => !each.startsWith('!'))
   const missing = named.find((path) => !has(root, inRoot(path)))
-  if (missing !== undefined) throw refusal(missing, 'is listed in "files", but the build has not produced it')
+  if (missing !== undefined) throw unbuildableError(missing, 'is listed in "files", but the build has not produced it')
   const tops = named.length === 0 || named.includes('.') ? [''] : [...named, '.p2p', 'package.json'].map(inRoot)
   const excluded = [...listed.flatMap((each) => (each.startsWith('!') ? each.slice(1) : [])), ...CACHE_FOLDERS].map(
     inRoot,
@@ -191,7 +191,7 @@ function entriesOf(root: string, folder: string, listed: readonly string[]): Ent
       if (target !== undefined) entries.push({ type: 'link', path, target })
       // node-gyp leaves a link to the Python that it used.
       else if (!path.includes('/node_gyp_bins/'))
-        throw refusal(
+        throw unbuildableError(
           path,
           `is a symbolic link that leaves the folder, to ${readlinkSync(join(root, path))}. Make the build copy the file, or delete the link`,
         )
@@ -203,8 +203,4 @@ function entriesOf(root: string, folder: string, listed: readonly string[]): Ent
   }
   visit('')
   return entries
-}
-
-function refusal(path: string, sentence: string): Error {
-  return bundleError('P2P_BUNDLE_FOLDER_INVALID', 'build', path, `${sentence}.`)
 }

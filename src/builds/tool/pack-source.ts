@@ -3,7 +3,7 @@ import { realpath } from 'node:fs/promises'
 import { join, posix, relative } from 'node:path'
 import { utf8 } from '../../base/binary/bytes.ts'
 import { isWebAppManifest, MAIN_FILES, type Manifest } from '../../service/index.ts'
-import { bundleError } from '../../bundles/archive/bundle-error.ts'
+import { unbuildableError } from '../../bundles/archive/bundle-error.ts'
 import { checkSubmodules, missingSubmodules, refuseLfsPointers } from '../packing/incomplete-checkout.ts'
 import { addSecretVariables, packBundle, type PackOptions, readJsonFile, readService } from '../packing/pack-bundle.ts'
 import { fileOnDisk, generatedFile, type PackedFile } from '../../bundles/archive/packed-file.ts'
@@ -55,7 +55,7 @@ export async function packSource(
     const key = (['install', 'command'] as const).find((each) => own[each] !== undefined)
     if (key === undefined) return packBundle(folder, output, options)
     const fix = 'Remove it, or set "container: false" to build without the Dockerfile'
-    throw refusal(`build.${key}`, `does not apply to ${service}, which is a container. ${fix}`)
+    throw unbuildableError(`build.${key}`, `does not apply to ${service}, which is a container. ${fix}`)
   }
   const { manifest } = await readService(absolute, { name: service, project: await standIn(absolute, project) })
   await addSecretVariables(manifest, options, true)
@@ -97,7 +97,7 @@ export async function packSource(
     if (runtimesOf(absolute).includes('php')) return packBundle(folder, output, options)
     const files =
       'package.json, requirements.txt, pyproject.toml, Pipfile, composer.json, Gemfile, go.mod, pom.xml or build.gradle'
-    throw refusal(
+    throw unbuildableError(
       service,
       `has nothing to build: it has no ${files}. Add a Dockerfile, set "build" to a command, or remove it`,
     )
@@ -133,7 +133,7 @@ async function isContainer(
 ): Promise<boolean> {
   const { container, kind, exec, web } = await writtenManifest(folder, project)
   if (container?.image !== undefined)
-    throw refusal('container.image', 'names an image that is already built. Remove it or "build"')
+    throw unbuildableError('container.image', 'names an image that is already built. Remove it or "build"')
   if (container !== undefined) return Boolean(container)
   if (!DOCKERFILES.some((file) => has(folder, file))) return false
   // A TypeScript service, `exec` and `web.files` take precedence over a Dockerfile, and may not have been built yet.
@@ -154,9 +154,5 @@ async function standIn(folder: string, project: ProjectSettings): Promise<Projec
 
 function refuseLink(path: string, folder: string): never {
   const fix = `Replace it with what it points to, or exclude it with "files": ["!${posix.relative(folder, path)}"]`
-  throw refusal(path, `is a symbolic link that leaves the folder. ${fix}`)
-}
-
-function refusal(entry: string, sentence: string): Error {
-  return bundleError('P2P_BUNDLE_FOLDER_INVALID', 'build', entry, `${sentence}.`)
+  throw unbuildableError(path, `is a symbolic link that leaves the folder. ${fix}`)
 }

@@ -18,6 +18,11 @@ export function bundleError(
   return new DeployError(code, `${subject} ${toPrintable(sentence)}`, details, options)
 }
 
+/** Creates the error for a source folder that cannot be built. The sentence gets a full stop. */
+export function unbuildableError(entry: string, sentence: string): DeployError {
+  return bundleError('P2P_BUNDLE_FOLDER_INVALID', 'build', entry, `${sentence}.`)
+}
+
 const SHOWN_CHARACTERS_MAX = 300
 
 /** Makes an untrusted name safe to print by quoting, escaping and truncating it. */

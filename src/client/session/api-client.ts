@@ -1,6 +1,7 @@
 import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { request, type RequestOptions } from 'node:https'
 import { checkServerIdentity, type PeerCertificate } from 'node:tls'
+import { recordOf } from '../../base/json/parse-json.ts'
 import type { ApiResult, ApiRoute, CallArguments } from '../../api/types.ts'
 import { endInSlices } from '../../base/async/end-in-slices.ts'
 import { CliError, codeOf, type ErrorCode, isErrorCode, P2PError, PkiError, RpcError } from '../../base/errors.ts'
@@ -318,8 +319,4 @@ export function rpcError(member: unknown): RpcError {
 
 function knownCode(code: unknown): ErrorCode | undefined {
   return isErrorCode(code) ? code : undefined
-}
-
-function recordOf(value: unknown): Record<string, unknown> {
-  return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {}
 }

@@ -1,5 +1,6 @@
 import type { IncomingMessage } from 'node:http'
 import { request } from 'node:https'
+import { tryParseJson } from '../../base/json/parse-json.ts'
 import { CliError, codeOf } from '../../base/errors.ts'
 import { type ApiTarget, connectionError, problemError, requestOptions, watchConnection } from './api-client.ts'
 
@@ -64,7 +65,7 @@ async function opened(
     text += chunk
     if (text.length > REFUSAL_BYTES_MAX) break
   }
-  if (statusCode >= 400) throw problemError({ status: statusCode, headers }, jsonOrUndefined(text), `GET ${path}`)
+  if (statusCode >= 400) throw problemError({ status: statusCode, headers }, tryParseJson(text), `GET ${path}`)
   throw new CliError(
     'P2P_CLI_UNREACHABLE',
     `${target.url} does not appear to be a P2P Core node (status ${statusCode})`,
@@ -87,14 +88,6 @@ function responseTo(
   outgoing.on('error', reject)
   outgoing.end()
   return promise
-}
-
-function jsonOrUndefined(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    return undefined
-  }
 }
 
 /** Parses events, each a block of `field: value` lines ending in a blank line. */

@@ -58,12 +58,6 @@ export interface CaRotationAdmin {
   finish(options: { force: boolean }): Promise<CaRotation>
 }
 
-/** Body of `POST /internal/cert-nonce`. */
-export interface NonceRequest {
-  /** 16 to 128 random base64url characters chosen by the requester. The coordinator includes them when it computes `plot_proof`. */
-  client_nonce: string
-}
-
 /** Response of `POST /internal/cert-nonce`: a single-use nonce, bound to this connection's TLS exporter and valid for 60 s. */
 export type NonceResponse = z.infer<typeof schemas.CERTIFICATE_NONCE>
 

@@ -1,7 +1,7 @@
 import { existsSync, readFileSync, realpathSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { parseDocument } from 'yaml'
-import { CliError } from '../../base/errors.ts'
+import { usageError } from '../../base/errors.ts'
 import { containerCommand, GENERATED_START_MS, volumePath } from '../../builds/languages/generated-form.ts'
 import { dockerfileOf } from '../../builds/detect/detect-service.ts'
 import { generateDockerfile, languageOf } from '../../builds/languages/generate-dockerfile.ts'
@@ -27,10 +27,10 @@ export async function writeDockerfile(cli: CliContext, path: string, name: strin
   const folder = resolve(cli.workingDirectory, path)
   const existing = dockerfileOf(folder)
   if (existing !== undefined)
-    throw usage(`${join(path, existing)} already exists; nothing was changed. Edit or rename it`)
+    throw usageError(`${join(path, existing)} already exists; nothing was changed. Edit or rename it`)
   const root = [folder, cli.workingDirectory].find((each) => existsSync(join(each, 'p2p.yaml')))
   if (root === undefined) await writeProjectFile(cli, path, name)
-  else if (name !== undefined) throw usage('p2p.yaml already names the project. Leave out the name')
+  else if (name !== undefined) throw usageError('p2p.yaml already names the project. Leave out the name')
   const file = join(root ?? folder, 'p2p.yaml')
   const source = readFileSync(file, 'utf8')
   const parsed = parseProjectFile(source, 'p2p.yaml')
@@ -39,10 +39,10 @@ export async function writeDockerfile(cli: CliContext, path: string, name: strin
   )
   const all = services.map(([, keys]) => keys)
   const main = all.find(listens) ?? all[0]
-  if (!main) throw usage(`No service in p2p.yaml has the folder ${path}. Name a service's folder with --from`)
+  if (!main) throw usageError(`No service in p2p.yaml has the folder ${path}. Name a service's folder with --from`)
   const language = languageOf(folder, main.command)
   if (language === undefined)
-    throw usage(
+    throw usageError(
       `${path} has no server in Python, Ruby, PHP, Go or Java. Node.js needs no Dockerfile; for another language, write your own`,
     )
   const build = buildSettings(main.build) ?? {}
@@ -105,8 +105,4 @@ function volumesOf({ volumes = [] }: ServiceKeys): string[] {
     const [name = '', path, ...mode] = volume.split(':')
     return [name, volumePath(name.replace(/=.*/, ''), path), ...mode].join(':')
   })
-}
-
-function usage(message: string): CliError {
-  return new CliError('P2P_CLI_USAGE', message)
 }

@@ -2,7 +2,7 @@ import { existsSync, writeFileSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
 import { major } from 'semver'
 import { stringify } from 'yaml'
-import { CliError, messageOf } from '../../base/errors.ts'
+import { messageOf, usageError } from '../../base/errors.ts'
 import { PINNED_NODE } from '../../base/pinned-node.ts'
 import { nearServiceName } from '../../base/services/service-name.ts'
 import { partsBelow } from '../../builds/detect/app-facts.ts'
@@ -38,12 +38,14 @@ const LINE_CHARACTERS_MAX = 100
  * @throws {P2PError} if the file exists or the folder has nothing to run
  */
 export async function writeProjectFile(cli: CliContext, path: string, chosenName: string | undefined): Promise<void> {
-  if (!isFolder(cli, path)) throw usage(`Directory "${path}" not found. Give --from the folder of your application`)
+  if (!isFolder(cli, path))
+    throw usageError(`Directory "${path}" not found. Give --from the folder of your application`)
   const folder = resolve(cli.workingDirectory, path)
   const declared = (await readSource(folder))?.package?.replace(/\/v\d+$/, '').replace(/.*\//, '')
   const packageName = TEMPLATE_NAME.test(declared ?? '') ? undefined : declared
   const name = chosenName ?? nearServiceName((packageName ?? basename(folder)).slice(0, NAME_CHARACTERS_MAX))
-  if (name === undefined) throw usage('Cannot derive a name for the project. Specify one: p2p init NAME --from FOLDER')
+  if (name === undefined)
+    throw usageError('Cannot derive a name for the project. Specify one: p2p init NAME --from FOLDER')
   const proposal = new Proposal(folder, name)
   const { guesses, warnings } = proposal
   if (!chosenName) guesses.add(`The project is named ${name}, after its ${packageName ? 'package' : 'folder'}`)
@@ -68,7 +70,7 @@ export async function writeProjectFile(cli: CliContext, path: string, chosenName
     writeFileSync(join(folder, 'p2p.yaml'), `${lines.join('\n')}\n`, { flag: 'wx' })
   } catch (error) {
     const exists = (error as NodeJS.ErrnoException).code === 'EEXIST'
-    throw usage(
+    throw usageError(
       exists
         ? `${file} already exists; nothing was changed. Edit or rename it`
         : `Cannot write ${file}: ${messageOf(error)}`,
@@ -156,8 +158,4 @@ function entry(key: string, value: unknown): string {
   }).trimEnd()
   const fits = typeof value === 'object' && flow.length <= LINE_CHARACTERS_MAX && !flow.includes('\n')
   return fits ? `${key}: ${flow}` : stringify({ [key]: value }, { lineWidth: 0 }).trimEnd()
-}
-
-function usage(message: string): CliError {
-  return new CliError('P2P_CLI_USAGE', message)
 }

@@ -1,4 +1,4 @@
-import { CliError, codeOf } from '../../base/errors.ts'
+import { CliError, codeOf, usageError } from '../../base/errors.ts'
 import { ENGINE_LABEL, NODE_FEATURES, type NodeFeature } from '../../base/cluster/member.ts'
 import type { PackedBundle } from '../../bundles/index.ts'
 import type { PackOptions } from '../../builds/packing/pack-bundle.ts'
@@ -26,7 +26,7 @@ export async function secretNames(session: Session, service: string, flags: Depl
   const provided = flagSecrets(flags)
   const invalid = provided.find((name) => !/^[A-Za-z_]\w*$/.test(name))
   if (invalid !== undefined) {
-    throw usage(
+    throw usageError(
       `--secret ${invalid}: an app without "exec" in its manifest receives its secrets as environment variables. Use only letters, digits and "_" in the name`,
     )
   }
@@ -72,7 +72,7 @@ export async function checkOptions(
       ...(spec.cron === undefined ? [] : [nameOf('cron')]),
     ]
     if (provided.length > 0) {
-      throw usage(
+      throw usageError(
         `${name} is a static site and runs no code, so it cannot use ${provided.join(', ')}. Remove these options and set any values when you build the site`,
       )
     }
@@ -127,10 +127,6 @@ function flagSecrets({ secret = [] }: DeployFlags): string[] {
 
 export async function currentDeployment(session: Session, service: string) {
   return (await findDeployment(session, service))?.deployment
-}
-
-function usage(message: string): CliError {
-  return new CliError('P2P_CLI_USAGE', message)
 }
 
 /** A coordinator of an earlier release would ignore the feature. @param probe a request to a route of the feature's release */

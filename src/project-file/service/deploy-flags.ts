@@ -3,7 +3,7 @@ import { resolve } from 'node:path'
 import { Option } from '@commander-js/extra-typings'
 import type { DeployPlan, DeployRequest } from '../../api/types.ts'
 import { DEPLOYED_SERVICE } from '../../base/services/bounds.ts'
-import { CliError } from '../../base/errors.ts'
+import { usageError } from '../../base/errors.ts'
 import { isServiceName } from '../../base/services/service-name.ts'
 import { decodeText } from '../../base/text/text-encoding.ts'
 import { USE_NAME, USE_NAME_RULE, USE_TARGET, USE_TARGET_RULE } from '../../base/services/uses.ts'
@@ -110,7 +110,9 @@ replace the existing values; --env, --env-file, --secret and --uses add to them.
 /** Builds the deploy request from the flags. @throws {CliError} P2P_CLI_USAGE naming the invalid flag */
 export async function deployBody(cli: CliContext, flags: DeployFlags): Promise<DeployRequest> {
   if (flags.name !== undefined && !isServiceName(flags.name)) {
-    throw usage(`Invalid --name "${flags.name}": expected 1 to 63 letters, digits, "_" or "-", starting with a letter`)
+    throw usageError(
+      `Invalid --name "${flags.name}": expected 1 to 63 letters, digits, "_" or "-", starting with a letter`,
+    )
   }
   return {
     ...(await requestOf(cli, specOf(flags), asFlag)),
@@ -140,7 +142,7 @@ export function specOf(flags: DeployFlags & { host?: string[] }): ServiceSetting
 function secretsOf({ secret = [], unsetSecret = [] }: DeployFlags): DeployRequest['secrets'] {
   const provided = pairs('--secret', secret)
   const both = unsetSecret.find((name) => Object.hasOwn(provided, name))
-  if (both !== undefined) throw usage(`--secret ${both} and --unset-secret ${both} cannot be used together`)
+  if (both !== undefined) throw usageError(`--secret ${both} and --unset-secret ${both} cannot be used together`)
   return { ...provided, ...Object.fromEntries(unsetSecret.map((name) => [name, null])) }
 }
 
@@ -152,10 +154,10 @@ function usesOf({ uses = [], unsetUses = [] }: DeployFlags): DeployRequest['uses
   const found = new Map<string, string | null>()
   for (const [i, [name, target]] of provided.entries()) {
     const place = i < uses.length ? `--uses "${uses[i]}"` : `--unset-uses "${name}"`
-    if (target === undefined) throw usage(`Invalid ${place}: expected NAME=SERVICE:PORT, such as db=postgres:sql`)
-    if (!USE_NAME.test(name)) throw usage(`Invalid ${place}: the name ${USE_NAME_RULE}`)
-    if (target !== null && !USE_TARGET.test(target)) throw usage(`Invalid ${place}: the target ${USE_TARGET_RULE}`)
-    if (found.has(name)) throw usage(`The use ${name} is specified twice`)
+    if (target === undefined) throw usageError(`Invalid ${place}: expected NAME=SERVICE:PORT, such as db=postgres:sql`)
+    if (!USE_NAME.test(name)) throw usageError(`Invalid ${place}: the name ${USE_NAME_RULE}`)
+    if (target !== null && !USE_TARGET.test(target)) throw usageError(`Invalid ${place}: the target ${USE_TARGET_RULE}`)
+    if (found.has(name)) throw usageError(`The use ${name} is specified twice`)
     found.set(name, target)
   }
   return Object.fromEntries(found)
@@ -166,7 +168,7 @@ export function durationOf(flag: string, text: string | undefined): number | und
   if (text === undefined) return undefined
   const durationMs = parseDuration(text)
   if (durationMs !== undefined) return durationMs
-  throw usage(`Invalid ${flag} "${text}": expected a duration such as 30s or 5m`)
+  throw usageError(`Invalid ${flag} "${text}": expected a duration such as 30s or 5m`)
 }
 
 /** Parses `name=value` strings and rejects duplicate names. */
@@ -174,9 +176,9 @@ function pairs(flag: string, texts: readonly string[]): Record<string, string> {
   const found = new Map<string, string>()
   for (const text of texts) {
     const at = text.indexOf('=')
-    if (at < 1 || at === text.length - 1) throw usage(`Invalid ${flag} "${text}": expected name=value`)
+    if (at < 1 || at === text.length - 1) throw usageError(`Invalid ${flag} "${text}": expected name=value`)
     const name = text.slice(0, at)
-    if (found.has(name)) throw usage(`${flag} ${name} is specified twice`)
+    if (found.has(name)) throw usageError(`${flag} ${name} is specified twice`)
     found.set(name, text.slice(at + 1))
   }
   return Object.fromEntries(found)
@@ -192,8 +194,4 @@ export function withLocations(cli: CliContext, { config: file }: DeployFlags, pl
     return place === undefined ? refusal : { ...refusal, message: `${place}: ${refusal.message}` }
   })
   return { ...plan, refusals }
-}
-
-function usage(message: string): CliError {
-  return new CliError('P2P_CLI_USAGE', message)
 }

@@ -1,4 +1,4 @@
-import { CliError } from '../../base/errors.ts'
+import { usageError } from '../../base/errors.ts'
 import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/text/variables.ts'
 import type { CliContext } from '../../client/context.ts'
 import { plain } from '../../client/terminal/style.ts'
@@ -25,7 +25,7 @@ export async function variablesOf(cli: CliContext, flags: VariableFlags): Return
 export function assignmentsOf({ env = [], unsetEnv = [] }: VariableFlags): Record<string, string | null> {
   const provided = [...env.map(assignmentOf), ...unsetEnv.map(removalOf)]
   for (const [i, [name]] of provided.entries()) {
-    if (provided.findIndex(([other]) => other === name) < i) throw usage(`The variable ${name} is specified twice`)
+    if (provided.findIndex(([other]) => other === name) < i) throw usageError(`The variable ${name} is specified twice`)
   }
   return Object.fromEntries<string | null>(provided)
 }
@@ -49,7 +49,7 @@ export async function mergeVariables(
     const variables = parseEnvFile(await readEnvFile(cli, file, `${nameOf('env-file')} ${file}`), file)
     // Node.js reads the --env-file itself first, unless it is started with "--", so a pipe may already be empty.
     if (variables.length === 0)
-      throw usage(`${file} contains no variables. If it is a pipe, use a regular file instead`)
+      throw usageError(`${file} contains no variables. If it is a pipe, use a regular file instead`)
     for (const { name, value, line } of variables) set(name, value, `${file}:${line}`)
   }
   for (const [name, value] of Object.entries(provided)) set(name, value, value === null ? '--unset-env' : nameOf('env'))
@@ -76,17 +76,13 @@ export function withoutListenAddress(
 
 function assignmentOf(text: string): [name: string, value: string] {
   const at = text.indexOf('=')
-  if (at < 0) throw usage('Invalid variable: expected NAME=value, or NAME= for an empty value')
+  if (at < 0) throw usageError('Invalid variable: expected NAME=value, or NAME= for an empty value')
   const name = text.slice(0, at)
-  if (!VARIABLE_NAME.test(name)) throw usage(`Invalid variable "${name}": the name ${VARIABLE_NAME_RULE}`)
+  if (!VARIABLE_NAME.test(name)) throw usageError(`Invalid variable "${name}": the name ${VARIABLE_NAME_RULE}`)
   return [name, text.slice(at + 1)]
 }
 
 function removalOf(name: string): [name: string, value: null] {
   if (VARIABLE_NAME.test(name)) return [name, null]
-  throw usage(`Cannot unset "${name.replace(/=.*/s, '=…')}": expected only the name of a variable`)
-}
-
-function usage(message: string): CliError {
-  return new CliError('P2P_CLI_USAGE', message)
+  throw usageError(`Cannot unset "${name.replace(/=.*/s, '=…')}": expected only the name of a variable`)
 }

@@ -1,8 +1,7 @@
 import { isServiceName } from '../../base/services/service-name.ts'
-import { RpcError } from '../../base/errors.ts'
 import { isMethodName } from '../../rpc/index.ts'
 import type { Manifest } from './manifest.ts'
-import { checkMethodOptions } from './method-descriptor.ts'
+import { checkMethodOptions, loadError } from './method-descriptor.ts'
 import type { AroundCall } from '../sdk/around-call.ts'
 import type { BaseService } from '../sdk/base-service.ts'
 import { ATTACH, SERVICE_CLASS, SERVICE_DEFINITION, SERVICE_METHOD } from '../sdk/symbols.ts'
@@ -268,8 +267,4 @@ const RESERVED: ReadonlySet<string> = new Set(['ping', 'get_service_info'])
 /** Accepts a value of any type, because services written in JavaScript are not type-checked. */
 function text(value: unknown): string {
   return typeof value === 'string' ? value : ''
-}
-
-function loadError(reason: string): RpcError {
-  return new RpcError('P2P_SERVICE_LOAD_FAILED', reason)
 }

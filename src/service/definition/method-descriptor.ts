@@ -82,6 +82,6 @@ export function checkMethodOptions(method: string, options: MethodOptions): void
   if (options.item && !options.stream) throw loadError(`${method} sets the item option, which requires stream: true`)
 }
 
-function loadError(reason: string): RpcError {
+export function loadError(reason: string): RpcError {
   return new RpcError('P2P_SERVICE_LOAD_FAILED', reason)
 }

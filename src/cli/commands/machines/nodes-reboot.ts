@@ -1,5 +1,5 @@
 import type { Command } from '@commander-js/extra-typings'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import { parseDuration } from '../../../config/duration.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, collect, type FlagsOf, withConnection } from '../../../client/options.ts'
@@ -36,19 +36,16 @@ Examples:
 /** `p2p nodes reboot NODE… | --all` */
 async function reboot(cli: CliContext, names: string[], flags: FlagsOf<typeof rebootCommand>): Promise<number> {
   const { rebootMachines } = await import('../../../machines/client/reboot/reboot.ts')
-  if (cli.platform === 'win32') refuse('p2p nodes reboot needs the ssh of Linux or macOS. On Windows, run it in WSL')
-  if (names.length > 0 === (flags.all === true)) refuse('Either name the nodes to reboot, or add --all')
+  if (cli.platform === 'win32')
+    throw usageError('p2p nodes reboot needs the ssh of Linux or macOS. On Windows, run it in WSL')
+  if (names.length > 0 === (flags.all === true)) throw usageError('Either name the nodes to reboot, or add --all')
   const timeoutMs = parseDuration(flags.timeout)
-  if (!timeoutMs) refuse(`Invalid --timeout "${plain(flags.timeout)}": expected a duration such as 10m`)
+  if (!timeoutMs) throw usageError(`Invalid --timeout "${plain(flags.timeout)}": expected a duration such as 10m`)
   const destinations = (flags.ssh ?? []).map((text) => {
     const [, nodeId = '', destination = ''] = /^([^=]+)=(.*)$/.exec(text) ?? []
-    if (destination === '') refuse(`Invalid --ssh "${plain(text)}": expected NODE=USER@HOST`)
+    if (destination === '') throw usageError(`Invalid --ssh "${plain(text)}": expected NODE=USER@HOST`)
     return [nodeId, destination] as const
   })
   const request = { ...flags, names, timeoutMs, destinations: new Map(destinations) }
   return rebootMachines(cli, await connect(cli, flags), request)
-}
-
-function refuse(message: string): never {
-  throw new CliError('P2P_CLI_USAGE', message)
 }

@@ -1,6 +1,6 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import { checkNewPassword, isUserName } from '../../../base/secrets/account-rules.ts'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, collect, collectChoice, type FlagsOf } from '../../../client/options.ts'
 import { plain } from '../../../client/terminal/style.ts'
@@ -70,11 +70,13 @@ Examples:
 
 /** `p2p setup USER@HOST…` */
 async function setup(cli: CliContext, machines: string[], flags: SetupFlags): Promise<void> {
-  if (cli.platform === 'win32') refuse('p2p setup needs the ssh of Linux or macOS. On Windows, run it in WSL')
+  if (cli.platform === 'win32') throw usageError('p2p setup needs the ssh of Linux or macOS. On Windows, run it in WSL')
   for (const [index, machine] of machines.entries()) {
     if (!isDestination(machine))
-      refuse(`"${plain(machine)}" is not a machine. Write USER@HOST, ssh://USER@HOST:PORT or a name from ~/.ssh/config`)
-    if (machines.indexOf(machine) < index) refuse(`${machine} is named twice. Name each machine once`)
+      throw usageError(
+        `"${plain(machine)}" is not a machine. Write USER@HOST, ssh://USER@HOST:PORT or a name from ~/.ssh/config`,
+      )
+    if (machines.indexOf(machine) < index) throw usageError(`${machine} is named twice. Name each machine once`)
   }
   await setUp(cli, machines, requestOf(cli, flags), flags)
 }
@@ -82,14 +84,14 @@ async function setup(cli: CliContext, machines: string[], flags: SetupFlags): Pr
 function requestOf(cli: CliContext, flags: SetupFlags): SetupRequest {
   const { email, acmeDirectory: directory, backupTo, without = [], profile = DEFAULT_PROFILE } = flags
   const { environment } = cli
-  if (directory !== undefined && email === undefined) refuse('--acme-directory requires --email')
+  if (directory !== undefined && email === undefined) throw usageError('--acme-directory requires --email')
   if (email !== undefined) checkSetting('--email', { acme: { directory: LETS_ENCRYPT, email } })
   if (directory !== undefined) checkSetting('--acme-directory', { acme: { directory } })
   if (backupTo !== undefined) {
     if (!/^(\/|s3:\/\/)\P{Cc}*$/u.test(backupTo))
-      refuse('Invalid --backup-to: expected an absolute path or s3://BUCKET/FOLDER')
+      throw usageError('Invalid --backup-to: expected an absolute path or s3://BUCKET/FOLDER')
     if (/^\/((var\/)?tmp|usr|etc|boot|root)(\/|$)/.test(backupTo))
-      refuse(`Invalid --backup-to: a node cannot keep files in ${backupTo}. Use a directory such as /mnt/nas`)
+      throw usageError(`Invalid --backup-to: a node cannot keep files in ${backupTo}. Use a directory such as /mnt/nas`)
     checkSetting('--backup-to', { backup: { every: '6h', to: backupTo } })
   }
   const login = readLogin(cli, profile)
@@ -97,7 +99,7 @@ function requestOf(cli: CliContext, flags: SetupFlags): SetupRequest {
   const admin =
     flags.admin ?? usual.find((name) => name !== undefined && name !== 'root' && isUserName(name)) ?? 'admin'
   if (!isUserName(admin))
-    refuse(`Invalid --admin "${plain(admin)}": use a name of lowercase letters and digits, such as ada`)
+    throw usageError(`Invalid --admin "${plain(admin)}": use a name of lowercase letters and digits, such as ada`)
   if (environment.P2P_USER_PASSWORD !== undefined) checkNewPassword(environment.P2P_USER_PASSWORD, admin)
   givenAlertUrl(cli)
   const s3Credentials = ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY', 'AWS_SESSION_TOKEN'].flatMap((name) =>
@@ -116,14 +118,15 @@ function requestOf(cli: CliContext, flags: SetupFlags): SetupRequest {
 }
 
 function repairOf({ replace, withoutData, restore }: SetupFlags): Partial<SetupRequest> {
-  if (withoutData && !replace) refuse('--without-data requires --replace')
+  if (withoutData && !replace) throw usageError('--without-data requires --replace')
   if (replace && restore !== undefined)
-    refuse('--replace and --restore cannot be used together. Use --restore only if all coordinators are lost')
+    throw usageError('--replace and --restore cannot be used together. Use --restore only if all coordinators are lost')
   const invalid = replace?.find((name) => !isNodeId(name))
-  if (invalid !== undefined) refuse(`Invalid --replace "${plain(invalid)}": expected a name that "p2p nodes" lists`)
+  if (invalid !== undefined)
+    throw usageError(`Invalid --replace "${plain(invalid)}": expected a name that "p2p nodes" lists`)
   if (restore !== undefined) {
     if (!/^(\/|s3:\/\/|node:)\P{Cc}*$/u.test(restore))
-      refuse('Invalid --restore: expected an absolute path on the machines, s3://BUCKET/FOLDER or node:NAME')
+      throw usageError('Invalid --restore: expected an absolute path on the machines, s3://BUCKET/FOLDER or node:NAME')
     if (restore.startsWith('s3:')) checkSetting('--restore', { backup: { every: '6h', to: restore } })
   }
   return { replace: replace && [...new Set(replace)], withoutData, restore }
@@ -132,9 +135,5 @@ function repairOf({ replace, withoutData, restore }: SetupFlags): Partial<SetupR
 /** Validates a flag as the node will validate its key. */
 function checkSetting(flag: string, settings: Record<string, unknown>): void {
   const mistake = configMistake(newConfig('node', undefined, settings))
-  if (mistake !== undefined) refuse(`Invalid ${flag}: ${mistake.replace(/^.*?:\d+:\d+: /s, '')}`)
-}
-
-function refuse(message: string): never {
-  throw new CliError('P2P_CLI_USAGE', message)
+  if (mistake !== undefined) throw usageError(`Invalid ${flag}: ${mistake.replace(/^.*?:\d+:\d+: /s, '')}`)
 }

@@ -1,4 +1,5 @@
 import { z } from 'zod'
+import { tryParseJson } from '../../../base/json/parse-json.ts'
 import { messageOf } from '../../../base/errors.ts'
 import { retryAfterMsOf } from '../../../base/net/retry-after.ts'
 import { type Clock, MINUTE_MS } from '../../../base/time.ts'
@@ -193,9 +194,5 @@ async function jsonOf({ body }: Response): Promise<unknown> {
     if ((bytes += chunk.length) > RESPONSE_BYTES_MAX) return undefined
     chunks.push(chunk)
   }
-  try {
-    return JSON.parse(Buffer.concat(chunks).toString())
-  } catch {
-    return undefined
-  }
+  return tryParseJson(Buffer.concat(chunks).toString())
 }

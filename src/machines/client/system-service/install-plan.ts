@@ -1,6 +1,6 @@
 import { existsSync, readdirSync, realpathSync, statSync } from 'node:fs'
 import { delimiter, dirname, join, relative } from 'node:path'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import { isWithin } from '../../../base/system/is-within.ts'
 import type { NodeConfig } from '../../../config/index.ts'
 import { packageRoot } from '../../../client/package-root.ts'
@@ -96,22 +96,24 @@ export function requireUsable(plan: InstallPlan, config: NodeConfig): void {
   const { user, service } = plan
   const { configurationFile, command } = service
   if (!user.ids && (user.name !== SERVICE_USER || process.platform !== 'linux')) {
-    refuse(`User ${user.name} does not exist. Create it, or choose another user with --user`)
+    throw usageError(`User ${user.name} does not exist. Create it, or choose another user with --user`)
   }
   const isTemporary = (path: string): boolean => /^\/(var\/)?tmp\//.test(path)
   const temporary = [...filesOf(plan, config), ...command].find(isTemporary)
   if (temporary !== undefined) {
     const advice = command.includes(temporary) ? INSTALL_FOR_ALL : moveAdvice(temporary, configurationFile, config)
-    refuse(`${temporary} may not survive a reboot. ${advice}`)
+    throw usageError(`${temporary} may not survive a reboot. ${advice}`)
   }
   const cached = command.find((path) => path.includes('/_npx/'))
   if (cached !== undefined) {
-    refuse(`${cached} is in the npx cache, which npm may clear. Install P2P Core first: npm install -g p2p-core`)
+    throw usageError(
+      `${cached} is in the npx cache, which npm may clear. Install P2P Core first: npm install -g p2p-core`,
+    )
   }
   for (const path of command) {
     const [closed] = inaccessibleTo(user, path)
     if (closed === undefined) continue
-    refuse(
+    throw usageError(
       `User ${user.name} cannot run ${path}: no access to ${closed}. ${INSTALL_FOR_ALL}, or choose another user with --user`,
     )
   }
@@ -131,7 +133,7 @@ export function requireVisibleToLaunchd(plan: InstallPlan, config: NodeConfig): 
     const folder = (PRIVATE_ON_MACOS.exec(path) ?? PRIVATE_ON_MACOS.exec(real))?.[0]
     if (folder === undefined) continue
     const advice = command.includes(path) ? INSTALL_FOR_ALL : moveAdvice(path, configurationFile, config)
-    refuse(`macOS does not let launchd jobs read ${folder}, which contains ${path}. ${advice}`)
+    throw usageError(`macOS does not let launchd jobs read ${folder}, which contains ${path}. ${advice}`)
   }
 }
 
@@ -158,15 +160,11 @@ export function requireReadable(plan: InstallPlan, config: NodeConfig): void {
     : `Grant read access to other users (${commandLine(['chmod', 'o+rX', ...places])}); the vault and the key file stay private`
   const { uid } = statSync(first.closed)
   const asOwner = uid === 0 ? '' : `Run the node as the owner with --user ${findUser(uid).name}. Alternatively: `
-  refuse(`User ${user.name} cannot read ${first.path}: no access to ${first.closed}. ${asOwner}${advice}`)
+  throw usageError(`User ${user.name} cannot read ${first.path}: no access to ${first.closed}. ${asOwner}${advice}`)
 }
 
 function filesOf({ service }: InstallPlan, config: NodeConfig): string[] {
   return [service.configurationFile, config.servicesDirectory, config.stateDirectory, config.plotFile]
-}
-
-function refuse(message: string): never {
-  throw new CliError('P2P_CLI_USAGE', message)
 }
 
 function nearestExisting(path: string): string {

@@ -7,7 +7,7 @@ import { plain } from '../../client/terminal/style.ts'
 import { findDeployment } from '../../client/session/all-services.ts'
 import type { Session } from '../../client/session/connect.ts'
 import type { DeployFlags } from './deploy-flags.ts'
-import type { ServiceSettings } from './service-spec.ts'
+import type { ServiceSettings } from './service-settings.ts'
 import { asFlag } from '../../deploy/contract/setting-text.ts'
 import { type NameOf, SpecError } from './spec-keys.ts'
 

@@ -10,7 +10,7 @@ import { USE_NAME, USE_NAME_RULE, USE_TARGET, USE_TARGET_RULE } from '../../base
 import { DataFile, parseDuration } from '../../config/index.ts'
 import type { CliContext } from '../../client/context.ts'
 import { collect, coreCount, countOption, type FlagsOf, instanceCount, optionSet } from '../../client/options.ts'
-import { requestOf, type ServiceSettings } from './service-spec.ts'
+import { requestOf, type ServiceSettings } from './service-settings.ts'
 import { asFlag } from '../../deploy/contract/setting-text.ts'
 import { assignmentsOf } from './variable-flags.ts'
 

@@ -13,7 +13,7 @@ import {
   withDeployment,
   withLocations,
 } from '../../../project-file/service/deploy-flags.ts'
-import { grantedOf } from '../../../project-file/service/service-spec.ts'
+import { grantedOf } from '../../../project-file/service/service-settings.ts'
 import { readSource } from '../../../project-file/service/folder-source.ts'
 import { loginOption } from '../../../project-file/service/host-login.ts'
 import { packAndUpload, withBundle } from '../../../project-file/service/pack-and-upload.ts'

@@ -9,7 +9,7 @@ import {
   powerShellJoinCommand,
 } from '../../../base/cluster/join-command.ts'
 import { plural } from '../../../base/text/plural.ts'
-import { parseDuration } from '../../../config/index.ts'
+import { parseDuration } from '../../../config/duration.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, countOption, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'

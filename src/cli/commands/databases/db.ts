@@ -4,7 +4,6 @@ import { resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
 import { formatBytes } from '../../../base/binary/bytes.ts'
 import { CliError, messageOf } from '../../../base/errors.ts'
-import { serverOf } from '../../../databases/engines/engines.ts'
 import { INPUT_PART_BYTES_MAX } from '../../../deploy/contract/service-command.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext, Input } from '../../../client/context.ts'
@@ -208,6 +207,8 @@ async function reindex(cli: CliContext, name: string, flags: FlagsOf<typeof rein
 async function url(cli: CliContext, name: string, flags: FlagsOf<typeof urlCommand>): Promise<void> {
   const session = await connect(cli, flags)
   const { service, database } = await findDatabase(session, name)
+  // The engines load most of a node, which would double the start time of every other subcommand.
+  const { serverOf } = await import('../../../databases/engines/engines.ts')
   const port = flags.port ?? serverOf(database.kind).url.port + LOCAL_PORT_OFFSET
   const found = await session.call('POST /api/databases/{service}/url', { params: { service }, body: { port } })
   cli.output.write(`${plain(found.url)}\n`)

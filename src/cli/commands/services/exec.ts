@@ -1,6 +1,6 @@
 import type { Command } from '@commander-js/extra-typings'
 import { CliError } from '../../../base/errors.ts'
-import { parseDuration } from '../../../config/index.ts'
+import { parseDuration } from '../../../config/duration.ts'
 import { COMMAND_SECONDS_MAX } from '../../../deploy/contract/service-command.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection } from '../../../client/options.ts'

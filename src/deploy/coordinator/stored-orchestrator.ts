@@ -1,63 +1,40 @@
 import { assert } from '../../base/assert.ts'
-import { DeployError, messageOf, NetworkError } from '../../base/errors.ts'
+import { DeployError, NetworkError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
-import type { Logger } from '../../base/logging/log.ts'
-import { isOnline } from '../../base/cluster/member.ts'
 import type { DataCopies } from '../../data/contract/data-copies.ts'
 import type {
   Deployment,
   DeploymentStatus,
   DeployPlan,
   DeployRequest,
-  HistoryEntry,
   MoveRequest,
   RolloutStatus,
 } from '../contract/deployment.ts'
-import type { DrainState, Orchestrator } from '../contract/orchestrator.ts'
-import {
-  changeTo,
-  commandNode,
-  deploymentOf,
-  usedServices,
-  dueNow,
-  isContainer,
-  isJobRunning,
-  type ServicePlan,
-} from '../plan/index.ts'
+import type { Orchestrator } from '../contract/orchestrator.ts'
+import { changeTo, deploymentOf, dueNow, isContainer, isJobRunning, type ServicePlan } from '../plan/index.ts'
 import { groupPlans } from '../plan/move-group.ts'
 import type { RollbackPreview, RollbackRequest } from '../contract/rollback.ts'
-import type { RetainedBundles } from './retained-versions.ts'
 import { requirePreviewLimit } from './limited-deploy.ts'
-import { assumedPlan, type PreparedDeployment } from './prepare-deployment.ts'
-import {
-  type AssumedState,
-  type BundleContracts,
-  DeploymentPreview,
-  type DeploymentPreviewNeeds,
-} from './deployment-preview.ts'
-import type { EngineCheck } from './engine-check.ts'
+import type { PreparedDeployment } from './prepare-deployment.ts'
+import { type AssumedState, DeploymentPreview } from './deployment-preview.ts'
 import { splitNetworkWarnings } from './container-checks.ts'
 import { PlanSizeLimit } from './plan-size-limit.ts'
 import { startsRelease } from './release-command.ts'
 import { type PreparedRollback, prepareRollback, secretVersionsOf } from './rollback.ts'
 import type { ServiceMover } from './service-mover.ts'
-import { rolloutStatus, serviceStatus, stillWanted } from './service-status.ts'
+import { rolloutStatus } from './service-status.ts'
 import { singletonRefusal } from './singleton-refusal.ts'
-import { checkGroup, earlierRecord, withEmptyStart, withOnlyBackups } from './volume-checks.ts'
+import { checkGroup } from './volume-checks.ts'
 import { type DeployRights, limitsOf } from '../contract/rights.ts'
+import { DeployedServices, knownPlan } from './deployed-services.ts'
+import { DeployPlanner, type DeployPlannerNeeds, refuse } from './deploy-planner.ts'
+import { prepareCommand } from './prepare-command.ts'
+import { type RemovalNeeds, removeOldBundles, removeService } from './remove-service.ts'
 
-export interface StoredOrchestratorNeeds extends DeploymentPreviewNeeds {
-  log: Logger
+export interface StoredOrchestratorNeeds extends DeployPlannerNeeds, RemovalNeeds {
   mover: ServiceMover
-  /** Adds what can be said only about the whole cluster. @param plans all services, as they would be after the deploy */
-  reviewPlan: (previews: readonly DeployPlan[], plans: readonly ServicePlan[]) => Promise<DeployPlan[]>
   /** Says which data of a service's group is on the node that stores its backups. */
   backupWarnings: (service: string) => string[]
-  copies: DataCopies
-  retained: RetainedBundles
-  checkEngines: EngineCheck
-  /** Ends the backup schedules of a service that is about to be removed. */
-  releaseBackups(service: string, isPruned: boolean): Promise<void>
   /** Number of versions of each service for which the bundle is retained. */
   versionsKept: number
 }
@@ -78,104 +55,38 @@ interface Reversal {
 }
 
 const ROLLBACK: ChangeOptions = { release: 'skip', regroup: { force: false } }
-/** Maximum time to wait for nodes to apply a plan. On removal, a service gets 5 s to finish its calls and 5 s to clean up. */
-const APPLY_WAIT_MS_MAX = 15_000
+
 /**
  * Changes the desired state of one service. Each change durably stores a new generation before responding, and triggers a reconciliation pass
  * that starts the rollout. Only operations call the methods that change a service; users reach them through `ServiceChanges`.
  */
-export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData' | 'prepareImport'> {
+export class StoredOrchestrator
+  extends DeployedServices
+  implements Omit<Orchestrator, 'requireStableData' | 'prepareImport'>
+{
   readonly #needs: StoredOrchestratorNeeds
   readonly #sizeLimit: PlanSizeLimit
   readonly #preview: DeploymentPreview
+  readonly #planner: DeployPlanner
 
   constructor(needs: StoredOrchestratorNeeds) {
+    super(needs)
     this.#needs = needs
     this.#sizeLimit = new PlanSizeLimit(needs)
     this.#preview = new DeploymentPreview(needs, this.#sizeLimit)
+    this.#planner = new DeployPlanner(needs, this.#preview)
   }
 
   get copies(): DataCopies {
     return this.#needs.copies
   }
 
-  list(services?: readonly string[]): DeploymentStatus[] {
-    const { state, reconciler } = this.#needs
-    const plans = services?.flatMap((service) => state.plan(service) ?? []) ?? state.plans()
-    const reports = reconciler.reports()
-    return plans.map((plan) => this.#statusOf(withoutReleaseOutput(plan), reports))
+  plan(request: DeployRequest): Promise<DeployPlan> {
+    return this.#planner.plan(request)
   }
 
-  wanted(): ReadonlyMap<string, number> {
-    const { state, reconciler } = this.#needs
-    const reports = reconciler.reports()
-    const countOf = (service: string): number => stillWanted(service, reconciler.placement(service).wanted, reports)
-    return new Map(state.plans().map((plan) => [plan.service, deploymentOf(plan).job ? 0 : countOf(plan.service)]))
-  }
-
-  get(service: string): DeploymentStatus {
-    return this.#statusOf(this.#known(service))
-  }
-
-  variables(service: string): Readonly<Record<string, string>> {
-    return deploymentOf(this.#known(service)).env ?? {}
-  }
-
-  async plan(request: DeployRequest): Promise<DeployPlan> {
-    const { clock, state, reviewPlan } = this.#needs
-    const prepared = await this.prepare(request)
-    if (prepared.preview.refusals.length > 0) return prepared.preview
-    const current = state.plan(request.service)
-    const plans = [...state.plans().filter((plan) => plan !== current), assumedPlan(current, prepared, clock.wallMs())]
-    return (await reviewPlan([prepared.preview], plans))[0] as DeployPlan
-  }
-
-  async prepare(request: DeployRequest, assumed?: AssumedState): Promise<PreparedDeployment> {
-    return this.#checked(request, await this.#preview.contractsFor(request), assumed)
-  }
-
-  /** Previews a request, and checks the engines of the nodes that would run its containers. */
-  async #checked(
-    request: DeployRequest,
-    contracts: BundleContracts,
-    assumed?: AssumedState,
-  ): Promise<PreparedDeployment> {
-    const prepared = await this.#serialise(async () => this.#preview.prepare(request, 'a plan', contracts, assumed))
-    if (prepared.preview.refusals.length === 0 && (await this.#hasLostLeftData(request.service)))
-      prepared.preview = withEmptyStart(
-        prepared.preview,
-        withOnlyBackups(prepared.deployment, request.service),
-        request,
-      )
-    const { preview, deployment } = prepared
-    if (preview.refusals.some(({ code, approver }) => code === 'P2P_RPC_ACCESS_DENIED' && !approver)) {
-      await this.#serialise(() => this.#discardUpload(request))
-      return prepared
-    }
-    if (!isContainer(deployment) || deployment.isStopped) return prepared
-    const problems = await this.#needs.checkEngines(
-      preview.nodes.filter(({ to }) => to > 0).map(({ nodeId }) => nodeId),
-    )
-    if (request.force) return { deployment, preview: { ...preview, warnings: [...preview.warnings, ...problems] } }
-    const refusals = problems.map((message) => ({ code: 'P2P_DEPLOY_REFUSED', message }))
-    return { deployment, preview: { ...preview, refusals: [...preview.refusals, ...refusals] } }
-  }
-
-  /** Whether a removed service has backups, but its nodes no longer have its data. In a project, the directory's record detects a reinstalled node. */
-  async #hasLostLeftData(service: string): Promise<boolean> {
-    const { state, lastBackupOf } = this.#needs
-    const left = state.dataLeftOn(service)
-    if (state.plan(service) || state.formerProjectOf(service) || left.length === 0 || !lastBackupOf(service))
-      return false
-    const { copies, silent_nodes: silent } = await this.copies.list(service)
-    return ![...copies, ...silent].some(({ node_id: nodeId }) => left.includes(nodeId))
-  }
-
-  /** Removes the bundle of a request that the caller was not allowed to make, unless a retained version uses it. */
-  async #discardUpload({ service, artifact }: DeployRequest): Promise<void> {
-    const { artifacts, retained } = this.#needs
-    if (artifact === undefined || artifacts.get(artifact)?.service !== service) return
-    if (!(await retained.all()).kept.has(artifact)) await artifacts.discard(artifact)
+  prepare(request: DeployRequest, assumed?: AssumedState): Promise<PreparedDeployment> {
+    return this.#planner.prepare(request, assumed)
   }
 
   /** @throws {DeployError} the refusal that {@link deploy} would throw now */
@@ -192,7 +103,7 @@ export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData
     if (requested?.isSource)
       throw new DeployError('P2P_DEPLOY_INVALID', 'The bundle is source that has not been built. Deploy its p2p.yaml')
     if (requested?.manifest.kind === 'container' || limitsOf(request.rights))
-      refuse((await this.#checked(request, contracts)).preview)
+      refuse((await this.#planner.checked(request, contracts)).preview)
     if (request.artifact !== undefined && artifacts.get(request.artifact)) await artifacts.replicate?.(request.artifact)
     return this.#serialise(async () => {
       const { preview, deployment } = this.#preview.prepare(request, by, contracts)
@@ -203,7 +114,7 @@ export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData
         release: request.rollback ? 'skip' : isNew ? 'run' : undefined,
         regroup: request,
       })
-      await this.#collect()
+      await removeOldBundles(this.#needs)
       return status
     })
   }
@@ -292,42 +203,8 @@ export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData
   }
 
   /** @param isPruned whether a deploy of its project removes it, which may be a mistake that the next one corrects */
-  async remove(service: string, by: string, isPruned = false): Promise<void> {
-    const holders = await this.#serialise(async () => {
-      const { state, callers, log } = this.#needs
-      const { nodes, move } = this.#known(service)
-      // The others of a group would start before this service's data directory is back in place.
-      if (move?.state === 'copying' || (move?.state === 'cancelled' && (move.group ?? move.carries))) {
-        const message = `Service ${service} is being moved to ${move.to} and has data on both nodes. Wait for the move to finish`
-        throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
-      }
-      const users = state.plans().filter((plan) => {
-        const deployment = deploymentOf(plan)
-        return (
-          deployment.dependsOn.some((needed) => needed.service === service) ||
-          usedServices(deployment).includes(service)
-        )
-      })
-      if (users.length > 0) {
-        const names = users.map((plan) => plan.service)
-        const message = `Service ${service} is required by ${names.join(', ')}. Remove ${names.length > 1 ? 'those services' : 'that service'} first`
-        throw new DeployError('P2P_DEPLOY_REFUSED', message, { service, needed_by: names })
-      }
-      const manifestOf = ({ artifact }: Deployment) => this.#needs.artifacts.get(artifact)?.manifest
-      const earlier = earlierRecord(this.#known(service), { directories: state.directories(), manifestOf })
-      if (earlier) await state.setDirectory(earlier)
-      const { database, secrets } = deploymentOf(this.#known(service))
-      const own = state.directories().find(({ directory }) => directory === service)
-      if (own && (database ?? own.database)) await state.setDirectory({ ...own, database, secrets })
-      await this.#needs.releaseBackups(service, isPruned)
-      await state.removePlan(service)
-      await callers.forget(service)
-      log.info('Deployment removed', { service, by })
-      await this.#passNow()
-      await this.#collect()
-      return nodes.map(({ nodeId }) => nodeId)
-    })
-    await this.#untilStopped(service, holders)
+  remove(service: string, by: string, isPruned = false): Promise<void> {
+    return removeService(this.#needs, service, by, isPruned)
   }
 
   async move(service: string, request: MoveRequest, by: string): Promise<DeploymentStatus> {
@@ -366,32 +243,8 @@ export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData
       throw new DeployError('P2P_DEPLOY_REFUSED', `Cannot move service ${service} to ${problem}`, { service })
   }
 
-  async prepareCommand(service: string, node?: NodeId): ReturnType<Orchestrator['prepareCommand']> {
-    const { reconciler, mover, log } = this.#needs
-    const { nodeId, takeBack } = await this.#serialise(async () => {
-      const chosen = commandNode(this.#known(service), reconciler.planNodes(), node)
-      if ('refusal' in chosen) {
-        throw new DeployError('P2P_DEPLOY_REFUSED', `Cannot run a command for ${service}: ${chosen.refusal}`, {
-          service,
-        })
-      }
-      const takeBack = reconciler.lend(chosen.nodeId, service)
-      await this.#passNow()
-      return { ...chosen, takeBack }
-    })
-    if (!(await this.#until(() => reconciler.isCurrent(nodeId)))) {
-      takeBack()
-      const message = `Cannot run a command for ${service}: ${nodeId} has not accepted its plan. Check it with p2p why ${nodeId}`
-      throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
-    }
-    const release = (): Promise<void> =>
-      mover
-        .noteData(service, nodeId)
-        .catch((error: unknown) =>
-          log.warning('Cannot check whether a command created data', { service, reason: messageOf(error) }),
-        )
-        .finally(takeBack)
-    return { nodeId, release }
+  prepareCommand(service: string, node?: NodeId): ReturnType<Orchestrator['prepareCommand']> {
+    return prepareCommand(this.#needs, service, node)
   }
 
   drain(nodeId: NodeId, by: string): Promise<void> {
@@ -400,63 +253,6 @@ export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData
 
   undrain(nodeId: NodeId, by: string): Promise<void> {
     return this.#setDrained(nodeId, false, by)
-  }
-
-  drains(): ReadonlyMap<NodeId, DrainState> {
-    const { state, reconciler } = this.#needs
-    return new Map([...state.drained()].map((nodeId) => [nodeId, reconciler.mayRun(nodeId) ? 'draining' : 'drained']))
-  }
-
-  async history(service: string): Promise<HistoryEntry[]> {
-    this.#known(service)
-    return this.#needs.state.history(service)
-  }
-
-  async *follow(service: string, signal: AbortSignal): AsyncGenerator<RolloutStatus, void, undefined> {
-    this.#known(service)
-    let wake = Promise.withResolvers<void>()
-    const unsubscribe = this.onChange(() => wake.resolve())
-    const onAbort = (): void => wake.resolve()
-    signal.addEventListener('abort', onAbort, { once: true })
-    try {
-      let shown = ''
-      while (!signal.aborted) {
-        wake = Promise.withResolvers<void>()
-        const plan = this.#needs.state.plan(service)
-        if (!plan) return
-        const status = rolloutStatus(plan)
-        const text = JSON.stringify(status)
-        if (text !== shown) yield status
-        shown = text
-        if (status.state !== 'running') return
-        await wake.promise
-      }
-    } finally {
-      unsubscribe()
-      signal.removeEventListener('abort', onAbort)
-    }
-  }
-
-  onChange(listener: (changed: readonly string[]) => void): () => void {
-    return this.#needs.reconciler.onChange(listener)
-  }
-
-  /** Lists the services whose deployments reference the secret. */
-  usersOf(secret: string): string[] {
-    return this.#needs.state
-      .plans()
-      .filter((plan) => Object.values(deploymentOf(plan).secrets).includes(secret))
-      .map(({ service }) => service)
-  }
-
-  /** Returns those of the secrets of which a service uses an earlier value. A one-off job has none, because it would run again. */
-  outdatedSecrets(service: string, names: readonly string[]): string[] {
-    const plan = this.#needs.state.plan(service)
-    if (!plan || deploymentOf(plan).job?.kind === 'once') return []
-    const { secrets: used, secretVersions } = deploymentOf(plan)
-    return [...new Set(names)].filter(
-      (name) => Object.values(used).includes(name) && secretVersions?.[name] !== this.#needs.secrets.version(name),
-    )
   }
 
   /** Starts a rollout with the latest values of the secrets. */
@@ -538,17 +334,7 @@ export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData
 
   /** Removes the bundles of versions that are no longer retained. Never rejects. */
   async removeOldVersions(): Promise<void> {
-    await this.#serialise(() => this.#collect()).catch(() => {})
-  }
-
-  async #collect(): Promise<void> {
-    const { retained, artifacts, log } = this.#needs
-    try {
-      const { kept, needed } = await retained.all()
-      await artifacts.keepOnly(kept, needed)
-    } catch (error) {
-      log.warning('Failed to remove old bundles', { reason: messageOf(error) })
-    }
+    await this.#serialise(() => removeOldBundles(this.#needs)).catch(() => {})
   }
 
   async #setDrained(nodeId: NodeId, isDrained: boolean, by: string): Promise<void> {
@@ -567,84 +353,15 @@ export class StoredOrchestrator implements Omit<Orchestrator, 'requireStableData
     })
   }
 
-  /** Waits, with a timeout, until every online node reports that the service is gone. */
-  async #untilStopped(service: string, holders: readonly NodeId[]): Promise<void> {
-    const { reconciler, log } = this.#needs
-    const left = (): NodeId[] => holders.filter((nodeId) => reconciler.mayHave(nodeId, service))
-    if (await this.#until(() => left().length === 0)) return
-    log.warning('Timed out waiting for nodes to stop a removed service', { service, nodes: left() })
-  }
-
-  /** Waits, with a timeout, until the nodes' reports meet a condition. @returns whether the condition was met */
-  async #until(isMet: () => boolean): Promise<boolean> {
-    const { clock, reconciler } = this.#needs
-    const { promise, resolve } = Promise.withResolvers<boolean>()
-    const check = (): void => {
-      if (isMet()) resolve(true)
-    }
-    const unsubscribe = reconciler.onChange(check)
-    const timer = clock.after(APPLY_WAIT_MS_MAX, () => resolve(false))
-    check()
-    const hasMet = await promise
-    unsubscribe()
-    timer.cancel()
-    return hasMet
-  }
-
   #nextGeneration(service: string): number {
     return this.#needs.state.lastGeneration(service) + 1
   }
 
-  #statusOf(plan: ServicePlan, reports = this.#needs.reconciler.reports()): DeploymentStatus {
-    const { reconciler, state } = this.#needs
-    const placement = reconciler.placement(plan.service)
-    return serviceStatus({
-      plan,
-      reports,
-      features: this.#needs.features,
-      drained: state.drained(),
-      placement,
-      group: state.index().groups.get(plan.service),
-      manifest: this.#needs.artifacts.get(deploymentOf(plan).artifact)?.manifest,
-      leases: this.#needs.state.leases().leases,
-      isExpected: (nodeId) => isOnline(this.#needs.membership.get(nodeId)),
-      leaseObstacle: (nodeId) => reconciler.leaseObstacle(plan.service, nodeId),
-    })
-  }
-
   #known(service: string): ServicePlan {
-    const plan = this.#needs.state.plan(service)
-    if (plan) return plan
-    const known = this.#needs.state.plans().map((other) => other.service)
-    const message = `Service ${service} is not deployed. Deployed services: ${known.join(', ') || 'none'}`
-    throw new DeployError('P2P_DEPLOY_UNKNOWN_SERVICE', message, { service })
+    return knownPlan(this.#needs.state, service)
   }
 
   #serialise<T>(work: () => Promise<T>): Promise<T> {
     return this.#needs.reconciler.inTurn(work)
   }
 }
-
-/** Keeps the list of deployments small, because dashboards receive it after every change. */
-function withoutReleaseOutput(plan: ServicePlan): ServicePlan {
-  if (!plan.rollout.release?.output) return plan
-  const { output: _output, ...release } = plan.rollout.release
-  return { ...plan, rollout: { ...plan.rollout, release } }
-}
-
-/** Throws if the plan has refusals. If there is only one refusal, the error uses that refusal's code. @throws {DeployError} */
-function refuse({ service, refusals }: Pick<DeployPlan, 'service' | 'refusals'>, action = 'deployed'): void {
-  const [first] = refusals
-  if (!first) return
-  const message = `Service ${service} was not ${action}: ${refusals.map((refusal) => refusal.message).join('; ')}`
-  const code = OWN_CODES.find((candidate) => candidate === first.code)
-  throw new DeployError(refusals.length === 1 && code ? code : 'P2P_DEPLOY_REFUSED', message, { service, refusals })
-}
-
-const OWN_CODES = [
-  'P2P_DEPLOY_BUSY',
-  'P2P_DEPLOY_ARTIFACT_UNKNOWN',
-  'P2P_DEPLOY_INVALID',
-  'P2P_DEPLOY_NO_EARLIER',
-  'P2P_DEPLOY_SECRET_UNKNOWN',
-] as const

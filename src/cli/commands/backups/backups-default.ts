@@ -8,7 +8,6 @@ import { facts, show } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { connect } from '../../../client/session/connect.ts'
 import { PREPARATION_MS_MAX } from '../../../client/session/deployment-path.ts'
-import { engineOfFormat } from '../../../databases/engines/engines.ts'
 
 export function registerDefault(command: Command, wrap: ActionWrapper): void {
   defaultCommand(command).action(wrap(run))
@@ -75,6 +74,8 @@ async function run(cli: CliContext, flags: DefaultFlags): Promise<void> {
   const options = Object.entries(settings ?? { to: 'DESTINATION' }).map(
     ([key, value]) => `--${key} ${/^[\w/:.,@-]+$/.test(String(value)) ? value : `'${value}'`}`,
   )
+  // The engines load most of a node, which would double the start time of every other subcommand.
+  const { engineOfFormat } = await import('../../../databases/engines/engines.ts')
   const lines = [
     ...notes,
     ...(unscheduled.length > 0 ? ['These databases already exist, and have no backups. To set them up:'] : []),

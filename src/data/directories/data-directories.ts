@@ -9,7 +9,7 @@ import { attributesOf, namesIn, pathIn } from './data-entries.ts'
 import { INSIDE, isOfDisk, LOST_AND_FOUND, REPLACED } from './data-names.ts'
 import { setDirectoryAttributes } from './receive-data.ts'
 import { namesIfAny } from './stored-copies.ts'
-import { VolumeData } from './volume-data.ts'
+import type { VolumeData } from './volume-data.ts'
 
 /** The facts of a move that concern one data directory. */
 export interface DirectoryMove {

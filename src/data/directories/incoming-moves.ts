@@ -15,7 +15,7 @@ import { disksOf, freeBytesOf } from './data-disks.ts'
 import { type BytePath, fileError, namesIn, quote } from './data-entries.ts'
 import { ARRIVING, INSIDE, PACKED_VOLUMES } from './data-names.ts'
 import type { DataPosition } from './data-stream.ts'
-import { LiveData } from './live-data.ts'
+import type { LiveData } from './live-data.ts'
 import { DataReceiver, type OnProgress } from './receive-data.ts'
 
 /** Opens a stream of a service's data at the given position. */

@@ -7,7 +7,7 @@ import { disksOf, skipsIn } from './data-disks.ts'
 import { fileError, quote } from './data-entries.ts'
 import { ARRIVING, ASIDE, PACKED, PACKED_VOLUMES } from './data-names.ts'
 import type { DataPosition } from './data-stream.ts'
-import { LiveData, type MoveChanges } from './live-data.ts'
+import type { LiveData, MoveChanges } from './live-data.ts'
 import { type SendOptions, sentData } from './send-data.ts'
 import { namesIfAny } from './stored-copies.ts'
 

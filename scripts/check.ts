@@ -10,7 +10,7 @@ const bin = (name: string, from = name): string => join(root, 'node_modules', fr
 
 /** The files in templates/install are left out, because they are fragments that use each other's variables. */
 const SHELL_SCRIPTS = [
-  '{bin,scripts,src,templates/databases}/**/*.sh',
+  '{bin,scripts,src}/**/*.sh',
   'examples/gallery/*/{fetch,db/start}.sh',
   'scripts/package/debian/{pre,post}{inst,rm}',
   '.ci/run',

@@ -7,10 +7,6 @@ export const STAND_INS = ['debian', 'python', 'ruby', 'php', 'golang', 'maven', 
 export type StandIn = (typeof STAND_INS)[number]
 
 interface GalleryApp {
-  /** Decides which samples include its test (scripts/sample.ts). An app with `standIns` takes its turn among the fault scenarios. */
-  shard: number
-  /** The approximate duration of its test. */
-  seconds: number
   /** What the example's fetch.sh and the nodes need. */
   debianPackages?: readonly string[]
   condaPackage?: string
@@ -23,32 +19,28 @@ interface GalleryApp {
 const RAILS = ['ruby-rails', 'ruby-bundler', 'ruby-sqlite3', 'puma']
 
 const GALLERY = {
-  'node-red': { shard: 1, seconds: 150 },
-  verdaccio: { shard: 3, seconds: 130 },
-  tiddlywiki: { shard: 6, seconds: 80 },
-  gitea: { shard: 4, seconds: 70, condaPackage: 'gitea=1.25' },
+  'node-red': {},
+  verdaccio: {},
+  tiddlywiki: {},
+  gitea: { condaPackage: 'gitea=1.25' },
   wordpress: {
-    shard: 4,
-    seconds: 110,
     debianPackages: ['php-cli', 'php-mysql', 'mariadb-server-core', 'mariadb-client'],
   },
-  dokuwiki: { shard: 2, seconds: 100, debianPackages: ['php-cli', 'php-xml', 'php-phpseclib'] },
-  rails: { shard: 2, seconds: 90, debianPackages: RAILS },
-  radicale: { shard: 5, seconds: 30, debianPackages: ['python3-radicale'] },
-  'new-nextjs': { shard: 5, seconds: 120 },
-  'new-pnpm-workspace': { shard: 6, seconds: 100 },
-  'new-vite': { shard: 1, seconds: 50 },
+  dokuwiki: { debianPackages: ['php-cli', 'php-xml', 'php-phpseclib'] },
+  rails: { debianPackages: RAILS },
+  radicale: { debianPackages: ['python3-radicale'] },
+  'new-nextjs': {},
+  'new-pnpm-workspace': {},
+  'new-vite': {},
   'new-django': {
-    shard: 3,
-    seconds: 50,
     debianPackages: ['python3-django', 'python3-whitenoise', 'python3-gunicorn', 'python3-pip'],
   },
-  'new-rails': { shard: 2, seconds: 60, debianPackages: RAILS },
-  'notes-django': { shard: 1, seconds: 300, standIns: ['python', 'postgres'], parts: ['uv, pip'] },
-  'notes-rails': { shard: 13, seconds: 200, standIns: ['ruby', 'postgres'] },
-  'notes-laravel': { shard: 15, seconds: 200, standIns: ['php', 'postgres'] },
-  'notes-chi': { shard: 16, seconds: 200, standIns: ['golang', 'debian', 'postgres'] },
-  'notes-spring': { shard: 18, seconds: 200, standIns: ['maven', 'postgres'] },
+  'new-rails': { debianPackages: RAILS },
+  'notes-django': { standIns: ['python', 'postgres'], parts: ['uv, pip'] },
+  'notes-rails': { standIns: ['ruby', 'postgres'] },
+  'notes-laravel': { standIns: ['php', 'postgres'] },
+  'notes-chi': { standIns: ['golang', 'debian', 'postgres'] },
+  'notes-spring': { standIns: ['maven', 'postgres'] },
 } satisfies Record<string, GalleryApp>
 
 export type AppName = keyof typeof GALLERY

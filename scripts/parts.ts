@@ -9,8 +9,11 @@ export interface Part {
   /** The tests that are skipped without it. */
   usedBy: string
   isThere(): boolean
-  /** `quick` if `npm test` needs it too, `platforms` if only the platform tests do, `scenarios` if only the scenarios or benchmarks that list it do. */
-  tier?: 'quick' | 'platforms' | 'scenarios'
+  /**
+   * `quick` if `npm test` needs it too. `listed` if it is installed only for the scenarios, platforms and benchmarks that list it, and for the
+   * test files that pass its name to `isLeftOut`. Any other part is installed for every slow test.
+   */
+  tier?: 'quick' | 'listed'
   debianPackages: readonly string[]
   /** Debian packages that are unpacked into one directory under {@link PARTS_DIRECTORY}, named after the first, instead of being installed. */
   unpackedPackages?: readonly string[]
@@ -20,7 +23,7 @@ export interface Part {
   npmPackage?: string
   /**
    * Packages of conda-forge, separated by spaces, that are installed with their libraries in a directory named after the first, if micromamba
-   * is available. They are optional, so CI may skip them.
+   * is available.
    */
   condaPackage?: string | undefined
   /** Where the tests mount the directory of `condaPackage`. Its programs look for their files there. */
@@ -235,7 +238,7 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'postgis, pgvector',
-    tier: 'scenarios',
+    tier: 'listed',
     usedBy: 'upgrades of an installed PostgreSQL, and backups with extensions',
     isThere: () => existsSync(join(POSTGIS, 'bin/postgres')),
     debianPackages: [],
@@ -244,7 +247,7 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'mysql server',
-    tier: 'scenarios',
+    tier: 'listed',
     usedBy: 'backups of MySQL',
     isThere: () => existsSync(join(MYSQL, 'bin/mysqld')),
     debianPackages: [],
@@ -252,7 +255,7 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'valkey server',
-    tier: 'scenarios',
+    tier: 'listed',
     usedBy: 'backups of Valkey',
     isThere: () => existsSync(join(VALKEY, 'bin/valkey-server')),
     debianPackages: [],
@@ -261,7 +264,7 @@ export const PARTS: readonly Part[] = [
   ...['python3-mysqldb', 'python3-gridfs', 'python3-redis'].map(
     (name): Part => ({
       name,
-      tier: 'scenarios',
+      tier: 'listed',
       usedBy: `round trips of databases that ${name} fills`,
       isThere: () => hasPackages([name]),
       debianPackages: [name],
@@ -295,14 +298,14 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'patroni',
-    tier: 'scenarios',
+    tier: 'listed',
     usedBy: 'the benchmark of database copies',
     isThere: () => hasCommand('patroni'),
     debianPackages: ['patroni', 'python3-etcd'],
   },
   {
     name: 'caddy',
-    tier: 'scenarios',
+    tier: 'listed',
     usedBy: "the gateway's benchmark",
     isThere: () => existsSync(CADDY),
     debianPackages: [],
@@ -311,7 +314,7 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'go',
-    tier: 'scenarios',
+    tier: 'listed',
     usedBy: 'the benchmark of Dockerfiles',
     isThere: () => existsSync(join(GO, 'go')),
     debianPackages: [],
@@ -332,6 +335,7 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'old etcd',
+    tier: 'listed',
     usedBy: 'the refusal of an etcd that is too old',
     isThere: () => existsSync(OLD_ETCD),
     debianPackages: [],
@@ -339,6 +343,7 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'actionlint',
+    tier: 'listed',
     usedBy: 'the workflow in docs/guides/ci.md',
     isThere: () => existsSync(ACTIONLINT),
     debianPackages: [],
@@ -393,6 +398,7 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'python3-jwt',
+    tier: 'listed',
     usedBy: 'the example of docs/reference/authentication.md in Python',
     isThere: () => spawnSync('/usr/bin/python3', ['-c', 'import jwt, cryptography'], { stdio: 'ignore' }).status === 0,
     debianPackages: ['python3-jwt', 'python3-cryptography'],
@@ -405,6 +411,7 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'lego',
+    tier: 'listed',
     usedBy: 'certificates by a stock ACME client',
     isThere: () => hasCommand('lego'),
     debianPackages: ['lego'],
@@ -436,13 +443,14 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'dehydrated',
+    tier: 'listed',
     usedBy: 'certificates by another stock ACME client',
     isThere: () => hasCommand('dehydrated'),
     debianPackages: ['dehydrated'],
   },
   {
     name: 'node 24',
-    tier: 'platforms',
+    tier: 'listed',
     usedBy: 'services and stores on the oldest supported Node.js',
     isThere: () => existsSync(OLDEST_NODE),
     debianPackages: [],
@@ -495,6 +503,7 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'apparmor_parser',
+    tier: 'listed',
     usedBy: 'the syntax of the AppArmor profile',
     isThere: () => existsSync(join(APPARMOR, 'usr/sbin/apparmor_parser')),
     debianPackages: [],
@@ -544,6 +553,7 @@ export const PARTS: readonly Part[] = [
   ),
   {
     name: 'needrestart',
+    tier: 'listed',
     usedBy: 'upgrades of the Debian package',
     isThere: () => existsSync(join(NEEDRESTART, 'usr/sbin/needrestart')) && hasPackages(['perl']),
     debianPackages: ['perl'],
@@ -559,7 +569,7 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'server image',
-    tier: 'scenarios',
+    tier: 'listed',
     usedBy: 'p2p setup on a server with its own kernel',
     isThere: () => existsSync(join(SERVER_IMAGE, 'disk')) && existsSync('/dev/net/tun'),
     debianPackages: ['debootstrap', 'debian-archive-keyring', 'dpkg-dev', 'e2fsprogs', 'openssh-client'],
@@ -567,7 +577,7 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'go, composer, bundler',
-    tier: 'scenarios',
+    tier: 'listed',
     usedBy: 'builds with each package manager',
     isThere: () => existsSync(join(GO, 'go')) && hasPackages(['composer', 'ruby-bundler']),
     debianPackages: ['composer', 'ruby-bundler'],
@@ -575,7 +585,7 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'uv, pip',
-    tier: 'scenarios',
+    tier: 'listed',
     usedBy: 'builds with each package manager',
     isThere: () => existsSync(join(UV, 'uv')) && hasPackages(['python3-pip']),
     debianPackages: ['python3-pip'],
@@ -584,7 +594,7 @@ export const PARTS: readonly Part[] = [
   ...STAND_INS.map(
     (name): Part => ({
       name: `${name} image`,
-      tier: 'scenarios',
+      tier: 'listed',
       usedBy: 'generated Dockerfiles',
       isThere: () => existsSync(standInFile(name)),
       debianPackages: ['debootstrap', 'debian-archive-keyring'],
@@ -595,7 +605,7 @@ export const PARTS: readonly Part[] = [
     const hasScript = existsSync(join(exampleOf(name), 'fetch.sh'))
     return {
       name,
-      tier: 'scenarios',
+      tier: 'listed',
       usedBy: `the example of ${name}`,
       isThere: () =>
         hasPackages(debianPackages) &&

@@ -28,7 +28,6 @@ export interface Job {
   node?: string
   /** Set if its arguments have another timeout than the usual one. */
   timeoutMs?: number | undefined
-  estimatedSeconds?: number | undefined
   /** Jobs with the same key do not overlap. A file that is repeated on another platform may use the same ports and paths. */
   exclusiveKey?: string | undefined
   /** It must give the same result every time, so a failure is never retried. */
@@ -152,16 +151,6 @@ export function printSummary(results: readonly JobResult[]): void {
     `\n${passed} tests passed in ${Math.round(process.uptime())} s. ${failed.length} of ${results.length} processes failed, ${flaky.length} flaky.`,
   )
   for (const result of [...flaky, ...failed]) printResult(result)
-}
-
-/** Prints what a run would include, and the sum of the estimates. */
-export function printEstimates(jobs: readonly Pick<Job, 'label' | 'estimatedSeconds'>[]): void {
-  for (const { label, estimatedSeconds } of jobs) console.log(`${`${estimatedSeconds ?? '?'}`.padStart(6)} s  ${label}`)
-  const estimates = jobs.flatMap(({ estimatedSeconds }) => estimatedSeconds ?? [])
-  const seconds = estimates.reduce((sum, each) => sum + each, 0)
-  console.log(
-    `\n${estimates.length} of ${jobs.length} have an estimate, ${seconds} s in total. ${CONCURRENCY} to ${CONCURRENCY_MAX} processes run at once.`,
-  )
 }
 
 function printResult({ job, hasPassed, isFlaky, seconds }: JobResult): void {

@@ -1,9 +1,8 @@
-/* Decides which test files each tier runs, in which processes and in which order. */
-import { globSync, readFileSync, statSync } from 'node:fs'
+/* Decides which test files are quick and which guard data, and in which processes they run. */
+import { globSync, readFileSync } from 'node:fs'
 import { delimiter, join, resolve } from 'node:path'
-import { isOnServer, SCENARIOS, type Scenario } from './fault-scenarios.ts'
+import { isOnServer, SCENARIOS } from './fault-scenarios.ts'
 import { SANDBOX } from './parts.ts'
-import { inSample } from './sample.ts'
 import { type Job, TEST_TIMEOUT_MS } from './test-jobs.ts'
 
 const root = resolve(import.meta.dirname, '..')
@@ -39,65 +38,37 @@ const FEW_SEEDS: Record<string, number> = {
   'test/unit/deploy/plan/simulation.test.ts': 100,
 }
 
-/** Files that guard against losing data, with their approximate durations in seconds. They run in every sample, in a sandbox, and without a retry. */
-const DATA_FILES: Record<string, number> = {
-  'test/e2e/backups/ca-backup.test.ts': 85,
-  'test/e2e/node/coordinators.test.ts': 130,
-  'test/e2e/data/data-transfers.test.ts': 15,
-  'test/e2e/databases/database-containers.test.ts': 95,
-  'test/e2e/databases/database-engines.test.ts': 70,
-  'test/e2e/databases/database-scripts.test.ts': 20,
-  'test/e2e/deploy/disaster-recovery.test.ts': 225,
-  'test/e2e/backups/postgres-log.test.ts': 20,
-  'test/e2e/backups/postgres-timelines.test.ts': 150,
-  'test/e2e/machines/reinstalled-machine.test.ts': 80,
-  'test/e2e/backups/restic-streams.test.ts': 25,
-  'test/e2e/backups/restore-guide.test.ts': 25,
-  'test/e2e/backups/service-backups.test.ts': 250,
-  'test/e2e/backups/undo-migration.test.ts': 120,
-  'test/e2e/storage/vault-crash.test.ts': 15,
-  'test/e2e/storage/etcd-restore.test.ts': 10,
-  'test/faults/backups/continuous-backups.test.ts': 400,
-  'test/faults/backups/continuous-copies.test.ts': 200,
-  'test/faults/storage/linearizability.test.ts': 70,
-}
+/** Files that guard against losing data. They run in a sandbox and without a retry. */
+const DATA_FILES = [
+  'test/e2e/backups/ca-backup.test.ts',
+  'test/e2e/backups/postgres-log.test.ts',
+  'test/e2e/backups/postgres-timelines.test.ts',
+  'test/e2e/backups/restic-streams.test.ts',
+  'test/e2e/backups/restore-guide.test.ts',
+  'test/e2e/backups/service-backups.test.ts',
+  'test/e2e/backups/undo-migration.test.ts',
+  'test/e2e/data/data-transfers.test.ts',
+  'test/e2e/databases/database-containers.test.ts',
+  'test/e2e/databases/database-engines.test.ts',
+  'test/e2e/databases/database-scripts.test.ts',
+  'test/e2e/deploy/disaster-recovery.test.ts',
+  'test/e2e/machines/reinstalled-machine.test.ts',
+  'test/e2e/node/coordinators.test.ts',
+  'test/e2e/storage/etcd-restore.test.ts',
+  'test/e2e/storage/vault-crash.test.ts',
+  'test/faults/backups/continuous-backups.test.ts',
+  'test/faults/backups/continuous-copies.test.ts',
+  'test/faults/backups/round-trip.test.ts',
+  'test/faults/backups/service-backups.test.ts',
+  'test/faults/databases/database-copies.test.ts',
+  'test/faults/databases/database-imports.test.ts',
+  'test/faults/databases/managed-databases.test.ts',
+  'test/faults/node/recovery.test.ts',
+  'test/faults/storage/linearizability.test.ts',
+]
 
 /** The same holds for these unit tests and simulations, but they start no services and need no sandbox. */
 const DATA_UNITS = /^test\/unit\/(backups|data|databases|deploy|machines|pushes|storage|upgrades)\//
-
-/** Files of the full tier that are sampled, with their approximate durations. */
-const SLOW_FILES: Record<string, { shard: number; seconds: number }> = {
-  'test/e2e/api/access-walk.test.ts': { shard: 6, seconds: 170 },
-  'test/e2e/pki/acme.test.ts': { shard: 3, seconds: 85 },
-  'test/e2e/api/api-pages.test.ts': { shard: 5, seconds: 80 },
-  'test/e2e/bench/bench-gateway.test.ts': { shard: 1, seconds: 20 },
-  'test/e2e/bench/bench-logs.test.ts': { shard: 1, seconds: 20 },
-  'test/e2e/bench/bench-membership.test.ts': { shard: 1, seconds: 20 },
-  'test/e2e/bench/bench-page.test.ts': { shard: 5, seconds: 20 },
-  'test/e2e/bench/bench-relay.test.ts': { shard: 1, seconds: 20 },
-  'test/e2e/bench/bench-revocation.test.ts': { shard: 3, seconds: 20 },
-  'test/e2e/bench/bench-rpc.test.ts': { shard: 2, seconds: 20 },
-  'test/e2e/bench/bench-services.test.ts': { shard: 2, seconds: 20 },
-  'test/e2e/builds/builds.test.ts': { shard: 4, seconds: 90 },
-  'test/e2e/project-file/compose-differential.test.ts': { shard: 4, seconds: 125 },
-  'test/e2e/dashboard/dashboard.test.ts': { shard: 1, seconds: 620 },
-  'test/e2e/gateway/gateway-restart.test.ts': { shard: 2, seconds: 80 },
-  'test/e2e/builds/image-builds.test.ts': { shard: 4, seconds: 110 },
-  'test/e2e/gateway/link-differential.test.ts': { shard: 3, seconds: 110 },
-  'test/e2e/machines/machine-reboot.test.ts': { shard: 6, seconds: 240 },
-  'test/e2e/machines/machine-replace.test.ts': { shard: 3, seconds: 220 },
-  'test/e2e/machines/machine-restore.test.ts': { shard: 5, seconds: 380 },
-  'test/e2e/api/member-walk.test.ts': { shard: 4, seconds: 150 },
-  'test/e2e/network/membership-networks.test.ts': { shard: 2, seconds: 75 },
-  'test/e2e/service/node-restarts.test.ts': { shard: 2, seconds: 170 },
-  'test/e2e/cli/packages.test.ts': { shard: 2, seconds: 230 },
-  'test/e2e/pushes/preview-walk.test.ts': { shard: 2, seconds: 100 },
-  'test/e2e/pushes/push-histories.test.ts': { shard: 5, seconds: 220 },
-  'test/e2e/pushes/repositories.test.ts': { shard: 6, seconds: 180 },
-  'test/e2e/machines/setup.test.ts': { shard: 3, seconds: 280 },
-  'test/e2e/machines/systemd-service.test.ts': { shard: 6, seconds: 100 },
-  'test/faults/telemetry/problems.test.ts': { shard: 4, seconds: 230 },
-}
 
 /** Marks of a unit test that changes or measures its whole process, and therefore gets its own. */
 const NEEDS_OWN_PROCESS =
@@ -117,23 +88,15 @@ export function quickFiles(): string[] {
   return filesOf(QUICK).filter((file) => !excluded.includes(file))
 }
 
-/** Returns every file that `npm test` does not run in full, except for the fault scenarios. @param sample keeps only its shard of the slow files */
-export function fullFiles(sample?: number): string[] {
-  const covered = new Set([
-    ...quickFiles(),
-    ...SCENARIOS.map(({ file }) => file),
-    ...Object.keys({ ...DATA_FILES, ...SLOW_FILES }),
-  ])
-  const slow = Object.entries(SLOW_FILES).map(([file, { shard }]) => ({ file, shard }))
-  return [
-    ...Object.keys(DATA_FILES),
-    ...(sample === undefined ? slow : inSample(slow, sample)).map(({ file }) => file),
-    ...filesOf(['test/**/*.test.ts']).filter((file) => !covered.has(file) || file in FEW_SEEDS),
-  ]
+/** Returns every file that `npm test` does not run in full, except for the fault scenarios. */
+export function slowFiles(): string[] {
+  const covered = new Set([...quickFiles(), ...SCENARIOS.map(({ file }) => file)])
+  return filesOf(['test/**/*.test.ts']).filter((file) => !covered.has(file) || file in FEW_SEEDS)
 }
 
-export function quickJobs(env: NodeJS.ProcessEnv): Job[] {
-  const files = quickFiles()
+export const STATIC_CHECKS: Job = { label: 'static checks', args: ['scripts/check.ts'], isDeterministic: true }
+
+export function quickJobs(files: readonly string[], env: NodeJS.ProcessEnv): Job[] {
   const canShare = (file: string): boolean =>
     file.startsWith('test/unit/') &&
     !(file in FEW_SEEDS) &&
@@ -153,28 +116,11 @@ export function quickJobs(env: NodeJS.ProcessEnv): Job[] {
   })
   // The longest jobs start first, so that no core is idle at the end.
   const isShort = ({ label }: Job): boolean => label.startsWith('test/unit/')
-  const checks = { label: 'static checks', args: ['scripts/check.ts'], isDeterministic: true }
-  return [checks, ...alone.filter((job) => !isShort(job)), ...groups, ...alone.filter(isShort)]
-}
-
-/** Returns a job for each file. Large files tend to take long, so they start first. */
-export function fileJobs(files: readonly string[], env: NodeJS.ProcessEnv): Job[] {
-  const size = (file: string): number => statSync(join(root, file)).size
-  return files.toSorted((a, b) => size(b) - size(a)).map((file) => fileJob(file, env))
-}
-
-export function scenarioJobs(scenarios: readonly Scenario[], env: NodeJS.ProcessEnv): Job[] {
-  return scenarios.map(({ name, file, seconds }) => ({
-    ...fileJob(file, env, `--test-name-pattern=^${name}:`),
-    label: `${file}: ${name}`,
-    estimatedSeconds: seconds,
-    exclusiveKey: undefined,
-  }))
-}
-
-/** Starts the longest jobs first, so that no core is idle at the end. Jobs without an estimate follow in the given order. */
-export function longestFirst(jobs: readonly Job[]): Job[] {
-  return jobs.toSorted((a, b) => (b.estimatedSeconds ?? 0) - (a.estimatedSeconds ?? 0))
+  return [
+    ...alone.filter((job) => !isShort(job)),
+    ...groups.toSorted((a, b) => b.args.length - a.args.length),
+    ...alone.filter(isShort),
+  ]
 }
 
 export function fileJob(file: string, env: NodeJS.ProcessEnv, ...flags: string[]): Job {
@@ -186,15 +132,18 @@ export function fileJob(file: string, env: NodeJS.ProcessEnv, ...flags: string[]
     args,
     timeoutMs,
     env: guardsData(file) ? withSandbox(env) : env,
-    estimatedSeconds: DATA_FILES[file] ?? SLOW_FILES[file]?.seconds,
     exclusiveKey: file,
-    isDeterministic: guardsData(file) || DATA_UNITS.test(file),
+    isDeterministic: isDataTest(file),
   }
 }
 
 /** Whether the file has data tests that start real processes. */
 export function guardsData(file: string): boolean {
-  return file in DATA_FILES || SCENARIOS.some((each) => each.file === file && each.shard === 'data')
+  return DATA_FILES.includes(file)
+}
+
+export function isDataTest(file: string): boolean {
+  return guardsData(file) || DATA_UNITS.test(file)
 }
 
 export function withSandbox(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { type Job, printSummary, RETRIES_MAX, retryFailed, runJobs } from '../scripts/test-jobs.ts'
-import { quickJobs } from '../scripts/test-tiers.ts'
+import { quickFiles, quickJobs, STATIC_CHECKS } from '../scripts/test-tiers.ts'
 import { temporaryDirectory } from './support/temporary-directory.ts'
 
 /** Records its start and its end in a file, and fails a given number of times. */
@@ -70,6 +70,10 @@ test('no retry starts after the time limit', async (t) => {
 test('the static checks and the unit tests of stored data are never retried', async (t) => {
   const { failed, retryEvents } = await run(t, { a: 1 }, { isDeterministic: true })
   assert.deepEqual([failed, retryEvents], [['a'], []])
-  for (const { label, args, isDeterministic } of quickJobs({}))
-    assert.equal(isDeterministic, /scripts\/check|test\/unit\/(data|deploy|storage)\//.test(args.join()), label)
+  for (const { label, args, isDeterministic } of [STATIC_CHECKS, ...quickJobs(quickFiles(), {})])
+    assert.equal(
+      isDeterministic,
+      /scripts\/check|test\/unit\/(backups|data|databases|deploy|machines|pushes|storage|upgrades)\//.test(args.join()),
+      label,
+    )
 })

@@ -1,29 +1,62 @@
 import assert from 'node:assert/strict'
-import { execFile, execFileSync } from 'node:child_process'
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { execFile } from 'node:child_process'
+import { globSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { NEEDS } from '../bench/support/needs.ts'
-import { chooseScenarios, isOnServer, needsOf, SCENARIOS } from '../scripts/fault-scenarios.ts'
+import { needsOf, SCENARIOS } from '../scripts/fault-scenarios.ts'
+import { FEATURES, featureOf } from '../scripts/features.ts'
 import * as parts from '../scripts/parts.ts'
-import { skippedSample } from '../scripts/sample.ts'
+import { CORE, DURATIONS, jobsOf, partsOf, recordDurations, type SlowTest, slowTests } from '../scripts/slow-tests.ts'
 import { type Job, neverRun } from '../scripts/test-jobs.ts'
-import { fileJobs, filesOf, fullFiles, guardsData, quickJobs, scenarioJobs } from '../scripts/test-tiers.ts'
+import { PLATFORMS } from '../scripts/test-platforms.ts'
+import { filesOf, guardsData, quickFiles, quickJobs } from '../scripts/test-tiers.ts'
 import { temporaryDirectory } from './support/temporary-directory.ts'
 
 const root = resolve(import.meta.dirname, '..')
 
+const SLOW = slowTests()
+const byId = (id: string): SlowTest => SLOW.find((each) => each.id === id) ?? assert.fail(`no slow test is ${id}`)
+const runner = (...args: string[]) => promisify(execFile)(process.execPath, [join(root, 'scripts/test.ts'), ...args])
+
+/** Returns a pattern for each alternative in braces. */
+function alternativesOf(pattern: string): string[] {
+  const [braces, list = ''] = /\{([^{}]*)\}/.exec(pattern) ?? []
+  if (braces === undefined) return [pattern]
+  return [...new Set(list.split(',').flatMap((each) => alternativesOf(pattern.replace(braces, each))))]
+}
+
 test('every test file runs in a tier', () => {
   const run = new Set([
-    ...quickJobs({}).flatMap(({ args }) => args),
-    ...fullFiles(),
-    ...SCENARIOS.map(({ file }) => file),
+    ...quickJobs(quickFiles(), {}).flatMap(({ args }) => args),
+    ...SLOW.filter(({ isOnlyRepeated }) => !isOnlyRepeated).map(({ file }) => file),
   ])
   assert.deepEqual(
-    filesOf(['test/**/*.test.ts']).filter((file) => !run.has(file)),
+    filesOf(['test/**/*.test.ts', 'test/platforms/*.ts']).filter((file) => !run.has(file)),
     [],
   )
+})
+
+test('every test file is in the folder of a feature, unless it checks the whole project', () => {
+  const outside = filesOf(['test/*/**/*.test.ts']).filter((file) => featureOf(file) === undefined)
+  assert.deepEqual(outside, ['test/unit/bounds.test.ts', 'test/unit/docs.test.ts'])
+})
+
+test('every path in the scripts and workflows matches a file, and so does each alternative of a pattern', () => {
+  const top = '(?:\\.ci|bench|bin|dashboard|docs|examples|scripts|services|src|templates|test)'
+  const path = new RegExp(`(?<![\\w./$}-])(?:${top}|\\{${top}[\\w,/]*\\})/[\\w./*{},-]*[\\w/*}](?![\\w$])`, 'g')
+  // Placeholders, and paths inside a built package.
+  const isElsewhere = /TIER|^bin\/(p2p|node|bwrap|etcd|actionlint|weed|postgres|mysqld|valkey-server)$/
+  const files = filesOf(['scripts/**/*.{ts,mjs}', '.github/workflows/*.yml', '.ci/run'])
+  const unmatched = files.flatMap((file) =>
+    (readFileSync(join(root, file), 'utf8').match(path) ?? [])
+      .flatMap(alternativesOf)
+      .filter((each) => !isElsewhere.test(each) && globSync(each, { cwd: root }).length === 0)
+      .map((each) => `${file}: ${each}`),
+  )
+  assert.deepEqual(unmatched, [])
+  for (const id of [...CORE, ...Object.keys(DURATIONS)]) byId(id)
 })
 
 test('the list of fault scenarios matches their files, which contain no other tests', () => {
@@ -46,7 +79,7 @@ test('a benchmark that needs a build or other programs prepares them before it i
   const prepared = filesOf(['bench/*.ts']).filter((file) => {
     const source = readFileSync(join(root, file), 'utf8')
     const isPrepared = /^import .*/m.exec(source)?.[0] === "import './support/prepare.ts'"
-    assert.ok(isPrepared || !/'\.\.\/test\/(?:e2e|etcd|faults)\//.test(source), file)
+    assert.ok(isPrepared || !/'\.\.\/test\/(?:e2e|faults)\//.test(source), file)
     return isPrepared
   })
   assert.deepEqual(new Set(prepared), new Set(Object.keys(NEEDS).map((name) => `bench/${name}.ts`)))
@@ -78,84 +111,81 @@ test('a benchmark lists the unpacked programs that it and its support files use'
   assert.deepEqual(unlisted, [])
 })
 
-test('consecutive samples take every slow file and fault scenario in turn, and are about equally long', () => {
-  for (const first of [1, 12]) {
-    const samples = Array.from({ length: 18 }, (_, index) => first + index)
-    assert.deepEqual(new Set(samples.flatMap(chooseScenarios)), new Set(SCENARIOS))
-    assert.deepEqual(new Set(samples.slice(0, 6).flatMap((each) => fullFiles(each))), new Set(filesOf(fullFiles())))
-  }
-  const minutes = (jobs: Job[]): number => jobs.reduce((sum, job) => sum + (job.estimatedSeconds ?? 0), 0) / 60
-  for (let sample = 1; sample <= 18; sample++) {
-    const chosen = chooseScenarios(sample)
-    assert.ok(chosen.some(({ file }) => file.includes('gallery')))
-    assert.equal(chosen.filter(isOnServer).length, 1)
-    const sampled = chosen.filter((each) => each.shard !== 'data' && !isOnServer(each))
-    assert.ok(minutes(scenarioJobs(sampled, {})) <= 15, `the scenarios of sample ${sample} take too long`)
-    const slow = fullFiles(sample).filter((file) => !guardsData(file))
-    assert.ok(minutes(fileJobs(slow, {})) <= 12, `the slow files of sample ${sample} take too long`)
-  }
-})
-
-test('every sample runs the data tests, in a sandbox and without a retry', () => {
-  const dataJobs = (scenarios: typeof SCENARIOS, files: string[]): Job[] =>
-    [
-      ...scenarioJobs(
-        scenarios.filter(({ shard }) => shard === 'data'),
-        {},
-      ),
-      ...fileJobs(files, {}),
-    ].filter(({ isDeterministic, env }) => isDeterministic && env?.['PATH']?.endsWith(parts.SANDBOX))
-  const all = dataJobs(SCENARIOS, fullFiles())
-  for (const name of ['disaster-recovery', 'service-backups', 'coordinators', 'continuous-backups', 'managed-postgres'])
+test('the core has each kind of data test, and those that start processes run in a sandbox and without a retry', () => {
+  for (const name of [
+    'service-backups',
+    'continuous-backups',
+    'disaster-recovery',
+    'coordinators',
+    'vault-crash',
+    'managed-postgres',
+    'copies-failover',
+  ])
     assert.ok(
-      all.some(({ label }) => label.includes(name)),
+      SLOW.some(({ id, file, isCore }) => isCore && guardsData(file) && id.includes(name)),
       name,
     )
-  for (let sample = 1; sample <= 18; sample++)
-    assert.deepEqual(dataJobs(chooseScenarios(sample), fullFiles(sample)), all)
-})
-
-test('a sample may not skip a number, whether or not it is committed', (t) => {
-  const cwd = temporaryDirectory(t)
-  const identity = ['-c', 'user.name=Test', '-c', 'user.email=test@example.com']
-  const git = (...args: string[]) =>
-    execFileSync('git', [...identity, ...args], { cwd, env: { PATH: process.env['PATH'] }, stdio: 'pipe' })
-  const commit = (sample: number): void => {
-    writeFileSync(join(cwd, '.ci/sample'), `${sample}\n`)
-    git('add', '.ci')
-    git('commit', '--message', 'advance')
+  for (const each of SLOW.filter(({ isData }) => isData)) {
+    // The repeats on the newest Node.js would download it.
+    for (const { isDeterministic, env } of jobsOf({ ...each, platforms: [] }, {}, assert.fail)) {
+      assert.ok(isDeterministic, each.id)
+      assert.ok(each.file.startsWith('test/unit/') || env?.['PATH']?.endsWith(parts.SANDBOX), each.id)
+    }
   }
-  assert.equal(skippedSample(12, cwd), undefined, 'a source archive has no history')
-  git('init')
-  mkdirSync(join(cwd, '.ci'))
-  for (const sample of [1, 3, 6, 7]) commit(sample)
-  assert.deepEqual(
-    [7, 8, 9].map((sample) => skippedSample(sample, cwd)),
-    [undefined, undefined, 8],
-  )
-  for (const sample of [9, 10]) commit(sample)
-  assert.deepEqual(
-    [10, 8].map((sample) => skippedSample(sample, cwd)),
-    [8, undefined],
-  )
-  git('clone', '--no-local', '--depth=1', '.', 'shallow')
-  assert.deepEqual(
-    [10, 12].map((sample) => skippedSample(sample, join(cwd, 'shallow'))),
-    [undefined, 11],
-  )
 })
 
-test('--list prints the sample in the repository or the given one, and invalid options are refused', async () => {
-  const run = (...args: string[]) => promisify(execFile)(process.execPath, [join(root, 'scripts/test.ts'), ...args])
-  const current = await run('--tier', 'faults', '--list')
-  assert.match(current.stdout, new RegExp(`--sample ${Number(readFileSync(join(root, '.ci/sample'), 'utf8'))}\n`))
-  const { stdout } = await run('--tier', 'full', '--list', '--sample', '6')
-  for (const { name, file, seconds } of chooseScenarios(6))
-    assert.ok(stdout.includes(` ${seconds} s  ${file}: ${name}\n`), name)
-  assert.deepEqual(new Set(stdout.match(/test\/\S+\.ts$/gm)), new Set(fullFiles(6)))
-  assert.deepEqual(stdout.match(/(?<=platform tests ).*/g), ['in a sandbox', 'on the oldest supported Node.js'])
-  await assert.rejects(run('--tier', 'full', '--list', '--sample', '0'), { code: 2, stderr: /Invalid --sample "0"/ })
-  await assert.rejects(run('--tier', 'full', '--list', '--sample', '1', 'all'), { code: 2, stderr: /without names/ })
+test('a file runs with its repeats, and a repeat that cannot run is reported', () => {
+  const containers = byId('test/e2e/service/containers.test.ts')
+  const engines = jobsOf(containers, {}, assert.fail).map(({ env }) => env?.['P2P_TEST_ENGINE'])
+  assert.deepEqual(engines, [undefined, 'podman', 'docker-20'])
+  const skipped: string[] = []
+  assert.equal(jobsOf(containers, { P2P_TEST_LEFT_OUT: 'container engines' }, (what) => skipped.push(what)).length, 1)
+  assert.match(skipped.join(), /on Podman.*on Docker 20\.10/)
+})
+
+test('a test gets the programs that only it needs', () => {
+  assert.ok(partsOf(byId('test/e2e/databases/database-engines.test.ts')).includes('valkey server'))
+  assert.ok(partsOf(byId('test/faults/backups/continuous-copies.test.ts')).includes('postgis, pgvector'))
+  assert.ok(partsOf(byId('test/e2e/telemetry/logs.test.ts')).includes('node 24'))
+  const used = new Set([...SLOW.flatMap(partsOf), ...Object.values(NEEDS).flat()])
+  assert.deepEqual(
+    parts.PARTS.filter(({ tier, name }) => tier === 'listed' && !used.has(name)),
+    [],
+  )
+  for (const { part } of PLATFORMS) assert.ok(part === undefined || parts.PARTS.some(({ name }) => name === part), part)
+})
+
+test('--record stores the durations of the tests that passed at once, and keeps the others', (t) => {
+  const path = join(temporaryDirectory(t), 'durations.json')
+  const containers = 'test/e2e/service/containers.test.ts'
+  const jobs = new Map(
+    [containers, 'restore', 'recover'].map(byId).map((each) => [each, jobsOf(each, {}, assert.fail)]),
+  )
+  const results = [...jobs.values()].flat().map((job: Job) => ({
+    job,
+    hasPassed: !job.label.endsWith(': restore'),
+    isFlaky: job.label.endsWith(': recover'),
+    seconds: 411,
+    output: '',
+  }))
+  recordDurations(jobs, results, path)
+  assert.deepEqual(JSON.parse(readFileSync(path, 'utf8')), { ...DURATIONS, [containers]: 1_235 })
+})
+
+test("a feature's name selects its tests of every tier, and an unknown name is refused", async () => {
+  const { stdout } = await runner('databases', '--list')
+  assert.deepEqual(new Set(stdout.match(/test\/\S+\.ts/g)), new Set(filesOf(['test/*/databases/**/*.test.ts'])))
+  assert.match(stdout, /\d s {2}test\/faults\/databases\/database-copies\.test\.ts: copies-failover\n/)
+  const stderr = `"database" is neither a feature nor a test file. The features are: ${FEATURES.join(', ')}\n`
+  await assert.rejects(runner('database'), { code: 2, stderr })
+  await assert.rejects(runner('--tier', 'faults', 'restor'), { code: 2, stderr: /^Unknown scenario "restor"/ })
+})
+
+test('--list names every slow test, as chosen or as left out', async () => {
+  const { stdout } = await runner('--tier', 'full', '--list')
+  assert.equal(stdout.match(/^ +~?\d+ s {2}test\//gm)?.length, SLOW.length)
+  assert.match(stdout, /^Left out of [\w-]+, because /m)
+  assert.match(stdout, new RegExp(`^ {2}core: ${CORE.length} tests`, 'm'))
 })
 
 test('files that share a process keep their own hooks, and no failure or skipped test is lost', async (t) => {

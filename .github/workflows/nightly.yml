@@ -1,4 +1,4 @@
-# Runs what the test workflow leaves out: fresh seeds, and every sampled test. It passes actionlint, but has never been run.
+# Runs what the test workflow leaves out: fresh seeds, and every slow test. It passes actionlint, but has never been run.
 name: nightly
 
 on:
@@ -28,4 +28,6 @@ jobs:
           fetch-depth: 0
       # The checkout belongs to the runner's user, and the container runs as root.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      # Some test programs come from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
       - run: npm run ${{ matrix.script }}

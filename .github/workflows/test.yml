@@ -14,7 +14,10 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        os: [ubuntu-24.04, ubuntu-24.04-arm]
+        include:
+          - { os: ubuntu-24.04, command: .ci/run }
+          # Some slow tests need x64, and CI may not skip any.
+          - { os: ubuntu-24.04-arm, command: npm test }
     runs-on: ${{ matrix.os }}
     timeout-minutes: 90
     # The tests install Debian 12 packages, and create namespaces and cgroups as root.
@@ -24,11 +27,13 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # The upgrade tests build the previous release from the history.
+          # The history decides which slow tests run, and the upgrade tests build the previous release from it.
           fetch-depth: 0
       # The checkout belongs to the runner's user, and the container runs as root.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+      # Some test programs come from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
+      - run: ${{ matrix.command }}
 
   # Most other tests use Linux tools, such as sh, ip and systemd.
   portable:

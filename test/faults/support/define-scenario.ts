@@ -5,7 +5,7 @@ import { isLeftOut } from '../../e2e/support/left-out.ts'
 import type { Cleanup } from '../../e2e/support/node-process.ts'
 import { withCleanup } from '../../support/cleanup.ts'
 
-/** Defines a test that `npm run test:full` runs for some commits. @param run resolves with what it has observed, which is printed */
+/** Defines a test that `npm run test:full` may choose. @param run resolves with what it has observed, which is printed */
 export function scenario(name: ScenarioName, title: string, run: (cleanup: Cleanup) => Promise<string>): void {
   const missing = needsOf(name).find(isLeftOut)
   test(`${name}: ${title}`, { skip: missing !== undefined && `needs ${missing}` }, async (t) =>

@@ -18,12 +18,10 @@ import {
 import type { UnpackedBundle } from '../../bundles/index.ts'
 import { Delivery } from '../../deploy/delivery.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
-import { UPGRADE_AGENT_SERVICE } from '../releases/prepare-upgrade.ts'
 import type { ReleaseControl } from './release-control.ts'
 import { confirmPointer, type ReleaseVersion, rolledBack, switchedTo } from './release-pointer.ts'
 import { ServiceWatch, type ServiceWatchNeeds } from './service-watch.ts'
-import type { ReleaseReport } from '../contract/upgrade.ts'
-import { UPGRADES_SERVICE } from '../coordinator/upgrades-service.ts'
+import { type ReleaseReport, UPGRADE_AGENT_SERVICE, UPGRADES_SERVICE } from '../contract/upgrade.ts'
 
 /** A new release is confirmed after it has been ready for this long without failing. */
 const HEALTHY_MS = 5_000

@@ -5,6 +5,11 @@ import type { UpgradeStatus, RolloutNodeState, RolloutStatus } from '../../deplo
 /** The name of the npm package. Upgrades appear under this name in the list of rollouts. */
 export const PACKAGE_NAME = 'p2p-core'
 
+/** The coordinators' built-in service that upgrades P2P Core on all nodes. */
+export const UPGRADES_SERVICE = 'upgrades'
+/** The built-in service that switches a node to another release. */
+export const UPGRADE_AGENT_SERVICE = 'program'
+
 /** The stored state of one P2P Core upgrade. */
 export interface Upgrade extends UpgradeStatus {
   /** Unique key by which nodes recognise the upgrade. */

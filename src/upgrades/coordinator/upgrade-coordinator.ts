@@ -12,15 +12,16 @@ import { type Caller, type ServiceDefinition, contextOfNode } from '../../servic
 import type { ArtifactFacts } from '../../bundles/index.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { DeploymentStatus, RolloutStatus } from '../../deploy/contract/deployment.ts'
-import {
-  UPGRADE_AGENT_SERVICE,
-  prepareUpgrade,
-  type UpgradePlan,
-  type UpgradeRequest,
-} from '../releases/prepare-upgrade.ts'
+import { prepareUpgrade, type UpgradePlan, type UpgradeRequest } from '../releases/prepare-upgrade.ts'
 import { stepUpgrade, withReport, withState } from '../plan/step-upgrade.ts'
-import { type ReleaseReport, type Upgrade, upgradeStatus } from '../contract/upgrade.ts'
-import { type BeginRequest, createUpgradesService, UPGRADES_SERVICE } from './upgrades-service.ts'
+import {
+  type ReleaseReport,
+  type Upgrade,
+  UPGRADE_AGENT_SERVICE,
+  UPGRADES_SERVICE,
+  upgradeStatus,
+} from '../contract/upgrade.ts'
+import { type BeginRequest, createUpgradesService } from './upgrades-service.ts'
 import { UPGRADE_KEY } from './watch-upgrades.ts'
 
 /** Maximum time for a node to report success once its turn starts or its download last made progress. A node normally gives up on its own much earlier. */

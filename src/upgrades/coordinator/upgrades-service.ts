@@ -5,11 +5,8 @@ import { toSnakeCase } from '../../base/json/field-names.ts'
 import { defineService, method, type ServiceDefinition, requireUser, requireService } from '../../service/index.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { RolloutStatus } from '../../deploy/contract/deployment.ts'
-import { UPGRADE_AGENT_SERVICE, type UpgradePlan, type UpgradeRequest } from '../releases/prepare-upgrade.ts'
-import type { ReleaseReport } from '../contract/upgrade.ts'
-
-/** The coordinators' built-in service that upgrades P2P Core on all nodes. */
-export const UPGRADES_SERVICE = 'upgrades'
+import type { UpgradePlan, UpgradeRequest } from '../releases/prepare-upgrade.ts'
+import { type ReleaseReport, UPGRADE_AGENT_SERVICE, UPGRADES_SERVICE } from '../contract/upgrade.ts'
 
 export interface BeginRequest extends UpgradeRequest {
   digest: ArtifactDigest

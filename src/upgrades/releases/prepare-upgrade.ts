@@ -2,10 +2,8 @@ import { compare, lt } from 'semver'
 import type { Member } from '../../base/cluster/member.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { DeployPlan } from '../../deploy/contract/deployment.ts'
+import { UPGRADE_AGENT_SERVICE } from '../contract/upgrade.ts'
 import { upgradeWaves } from '../plan/step-upgrade.ts'
-
-/** The built-in service that switches a node to another release. */
-export const UPGRADE_AGENT_SERVICE = 'program'
 
 export interface UpgradeRequest {
   version: string

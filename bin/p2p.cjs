@@ -87,7 +87,7 @@ function preventRestart(code) {
 
 /**
  * Rolls back an upgrade if the new release exits before it is confirmed, or is not confirmed in time. The process restarts with the installed
- * release, which then selects the previous one (src/node/upgrade/release-control.ts).
+ * release, which then selects the previous one (src/upgrades/agent/selected-release.ts).
  * @returns a function that exits the process with an error
  */
 function watchOver(program) {

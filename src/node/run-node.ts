@@ -24,8 +24,12 @@ import type { NodeEvent } from './node-event.ts'
 import type { NodeOptions } from './options.ts'
 import { otlpExporterOf } from './telemetry/otlp.ts'
 import { installedDirectory } from '../platform/release-files.ts'
-import { createReleaseControl, releaseAfterRestart, restartWithSelectedRelease } from './upgrade/release-control.ts'
-import { acceptReloads } from './upgrade/reload.ts'
+import {
+  createReleaseControl,
+  releaseAfterRestart,
+  restartWithSelectedRelease,
+} from '../upgrades/agent/selected-release.ts'
+import { acceptReloads } from '../upgrades/agent/reload.ts'
 import { fixedSettings, problemOfSuccessor } from './upgrade/successor-check.ts'
 import type { Unlock } from './unlock.ts'
 

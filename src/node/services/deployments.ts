@@ -41,7 +41,7 @@ import { createRecovery, type Vault } from '../../storage/index.ts'
 import type { Control } from '../control/control.ts'
 import type { ComponentStack } from '../lifecycle.ts'
 import { buildTool, folderThreadUrl } from '../../platform/release-files.ts'
-import { releasesDirectory, requireCoordinatorSupport } from '../upgrade/release-control.ts'
+import { releasesDirectory, requireCoordinatorSupport } from '../../upgrades/agent/selected-release.ts'
 import { BundleMirror } from './bundle-mirror.ts'
 
 export interface DeploymentsNeeds {

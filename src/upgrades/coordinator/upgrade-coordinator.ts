@@ -12,7 +12,7 @@ import { type Caller, type ServiceDefinition, contextOfNode } from '../../servic
 import type { ArtifactFacts } from '../../bundles/index.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { DeploymentStatus, RolloutStatus } from '../../deploy/contract/deployment.ts'
-import { prepareUpgrade, type UpgradePlan, type UpgradeRequest } from '../releases/prepare-upgrade.ts'
+import { prepareUpgrade, type UpgradePlan, type UpgradeRequest } from '../plan/prepare-upgrade.ts'
 import { stepUpgrade, withReport, withState } from '../plan/step-upgrade.ts'
 import {
   type ReleaseReport,

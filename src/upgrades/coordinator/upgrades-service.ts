@@ -5,7 +5,7 @@ import { toSnakeCase } from '../../base/json/field-names.ts'
 import { defineService, method, type ServiceDefinition, requireUser, requireService } from '../../service/index.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { RolloutStatus } from '../../deploy/contract/deployment.ts'
-import type { UpgradePlan, UpgradeRequest } from '../releases/prepare-upgrade.ts'
+import type { UpgradePlan, UpgradeRequest } from '../plan/prepare-upgrade.ts'
 import { type ReleaseReport, UPGRADE_AGENT_SERVICE, UPGRADES_SERVICE } from '../contract/upgrade.ts'
 
 export interface BeginRequest extends UpgradeRequest {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { prepareUpgrade } from '../../../src/upgrades/releases/prepare-upgrade.ts'
+import { prepareUpgrade } from '../../../src/upgrades/plan/prepare-upgrade.ts'
 import { stepUpgrade, upgradeWaves, withReport, withState } from '../../../src/upgrades/plan/step-upgrade.ts'
 import type { RolloutNodeState } from '../../../src/deploy/contract/deployment.ts'
 import type { Upgrade } from '../../../src/upgrades/contract/upgrade.ts'

@@ -3,7 +3,7 @@ import type { Member } from '../../base/cluster/member.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { DeployPlan } from '../../deploy/contract/deployment.ts'
 import { UPGRADE_AGENT_SERVICE } from '../contract/upgrade.ts'
-import { upgradeWaves } from '../plan/step-upgrade.ts'
+import { upgradeWaves } from './step-upgrade.ts'
 
 export interface UpgradeRequest {
   version: string

@@ -3,17 +3,17 @@ import { existsSync, lstatSync, mkdirSync, readFileSync, readlinkSync, statSync,
 import { createRequire } from 'node:module'
 import { join, resolve } from 'node:path'
 import { suite, test, type TestContext } from 'node:test'
-import { VERSION } from '../../../../src/base/version.ts'
-import { runSelectedRelease } from '../../../../src/node/index.ts'
+import { VERSION } from '../../../src/base/version.ts'
+import { runSelectedRelease } from '../../../src/upgrades/agent/selected-release.ts'
 import {
   createReleaseControl,
   linkDependencies,
   requireCoordinatorSupport,
-} from '../../../../src/node/upgrade/release-control.ts'
-import type { ReleasePointer } from '../../../../src/upgrades/agent/release-pointer.ts'
-import { temporaryDirectory } from '../../../support/temporary-directory.ts'
+} from '../../../src/upgrades/agent/selected-release.ts'
+import type { ReleasePointer } from '../../../src/upgrades/agent/release-pointer.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
-const root = resolve(import.meta.dirname, '../../../..')
+const root = resolve(import.meta.dirname, '../../..')
 
 function folder(t: TestContext): string {
   const path = temporaryDirectory(t, 'p2p-program-')

@@ -5,6 +5,7 @@ import { pathToFileURL } from 'node:url'
 import { codeOf, messageOf } from '../../base/errors.ts'
 import { type ConfigSources, loadSettings, type NodeConfig } from '../../config/index.ts'
 import { listen } from '../../transport/index.ts'
+import type { ReleaseFiles } from '../../upgrades/agent/release-control.ts'
 
 const RELEASE_CHECK_MS_MAX = 60_000
 
@@ -16,12 +17,6 @@ const RELEASE_CHECK = `try {
 } catch (error) {
   process.stdout.write(String(error.message), () => process.exit(1))
 }`
-
-/** A release on this machine's disk. */
-export interface ReleaseFiles {
-  folder: string
-  version: string
-}
 
 /** Returns the settings that running services depend on, by their keys. Only a full restart can change them. */
 export function fixedSettings(config: NodeConfig): Record<string, string | undefined> {

@@ -1,5 +1,11 @@
 import type { ReleasePointer, ReleaseVersion } from './release-pointer.ts'
 
+/** A release on this machine's disk. */
+export interface ReleaseFiles {
+  folder: string
+  version: string
+}
+
 /** Controls the node's own P2P Core files and process. */
 export interface ReleaseControl {
   /** The running release; null if it is the installed release. */

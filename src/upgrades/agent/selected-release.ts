@@ -15,10 +15,9 @@ import { DeployError, messageOf } from '../../base/errors.ts'
 import type { NodeRole } from '../../base/cluster/identity.ts'
 import { VERSION } from '../../base/version.ts'
 import { parsePointer, type ReleasePointer, releaseToStart, type ReleaseVersion } from './release-pointer.ts'
-import type { ReleaseControl } from './release-control.ts'
+import type { ReleaseControl, ReleaseFiles } from './release-control.ts'
 import { canReplaceProcess, replaceProcess } from '../../platform/os/index.ts'
 import { placePackages } from '../releases/release-archive.ts'
-import type { ReleaseFiles } from '../../node/upgrade/successor-check.ts'
 import { installedDirectory, installedPackage, launcherPath, releaseDirectory } from '../../platform/release-files.ts'
 
 /** Environment variable that tells bin/p2p.cjs which release directory to load. */

@@ -17,7 +17,7 @@ import type { Rights } from '../server/rights.ts'
 const tags = ['deployments']
 
 /** Only an admin may begin these, or cancel them. */
-const ADMIN_KINDS: readonly OperationKind[] = ['restore', 'upgrade', 'import', 'remove']
+const ADMIN_KINDS: readonly OperationKind[] = ['restore', 'upgrade', 'import', 'remove', 'cluster-upgrade']
 
 /** Routes that report and cancel operations. Coordinator only. */
 export function registerOperationRoutes(app: App, needs: RouteNeeds): void {

@@ -20,7 +20,7 @@ import { Imports } from '../../backups/coordinator/imports.ts'
 import { moveSteps } from '../../deploy/coordinator/operations/move-steps.ts'
 import { OperationRunner, type OperationRunnerNeeds } from '../../deploy/coordinator/operations/operation-runner.ts'
 import { serviceText } from '../../deploy/coordinator/operations/operation-text.ts'
-import type { StepRunner } from '../../deploy/coordinator/operations/operation.ts'
+import type { OperationHandlers, StepRunner } from '../../deploy/coordinator/operations/operation.ts'
 import { recoverStep } from '../../backups/coordinator/recover-step.ts'
 import { ServiceChanges } from '../../deploy/coordinator/operations/service-changes.ts'
 import { serviceRules } from '../../deploy/coordinator/operations/service-rules.ts'
@@ -45,6 +45,7 @@ export interface OperationsNeeds
   isPreview: (project: string) => boolean
   build: StepRunner<'build'>
   accounts: StepRunner<'accounts'>
+  upgrades: OperationHandlers
 }
 
 /**
@@ -98,6 +99,7 @@ export function createOperations(needs: OperationsNeeds): {
     },
     rules: { restore: restoreRules(needs.state), upgrade: upgradeRules },
   })
+  runner.register(needs.upgrades)
   const replacements = new DataReplacements({ ...needs, runner })
   const operations = {
     list: () => runner.list(),

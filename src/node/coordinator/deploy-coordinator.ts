@@ -62,8 +62,9 @@ import { builtBundles } from '../../builds/coordinator/build-results.ts'
 import { projectBuilds } from '../../builds/coordinator/plan-build.ts'
 import { databaseDeployments } from '../../databases/coordinator/database-deployments.ts'
 import { serverOf } from '../../databases/engines/engines.ts'
+import { ClusterUpgrades, type ClusterUpgradesNeeds } from '../../upgrades/coordinator/cluster-upgrades.ts'
 
-export interface DeployCoordinatorNeeds {
+export interface DeployCoordinatorNeeds extends Pick<ClusterUpgradesNeeds, 'prepareRestart'> {
   clock: Clock
   random: Random
   log: Logger
@@ -99,6 +100,7 @@ export interface DeployCoordinator extends Component {
   readonly runner: OperationRunner
   /** Resumes the stored operations and accepts new ones. They need the hosts, which are loaded after this component has started. */
   startOperations(router: HostRouter): void
+  readonly upgrades: ClusterUpgrades
   readonly nodeCheck: NodeCheck
   readonly secrets: Secrets
   readonly databases: Databases & Pick<ClusterDatabases, 'collations'>
@@ -247,6 +249,16 @@ export function createDeployCoordinator(
   const features = [projectBuilds({ ...shared, artifacts }), projectBackups({ ...shared, backups: serviceBackups })]
   const isPreview = (project: string): boolean => previewStore.previews.get(project) !== undefined
   const databaseNeeds = { ...moverNeeds, membership, identity, artifacts, orchestrator, secrets: secretStore }
+  const upgrades = new ClusterUpgrades(
+    {
+      ...needs,
+      identity,
+      deployments: () => orchestrator.list(),
+      operations: operationStore,
+      beginOperation: (...operation): Promise<OperationStatus> => runner.begin(...operation),
+    },
+    { softwareVersion },
+  )
   const { runner, replacements, changes, imports, operations } = createOperations({
     ...shared,
     features,
@@ -256,6 +268,7 @@ export function createDeployCoordinator(
     isPreview,
     store: operationStore,
     backups: serviceBackups,
+    upgrades: upgrades.handlers,
     accounts: accountsStep(databaseNeeds),
     build: buildStep({ ...moverNeeds, identity, artifacts, isPreview, secrets: secretStore }),
   })
@@ -294,6 +307,7 @@ export function createDeployCoordinator(
     previews,
     operations,
     runner,
+    upgrades,
     nodeCheck,
     startOperations(provided) {
       hosts = provided

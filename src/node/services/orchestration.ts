@@ -3,14 +3,12 @@ import type { Component } from '../../base/component.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { VERSION } from '../../base/version.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
-import type { DeploymentStatus } from '../../deploy/contract/deployment.ts'
 import type { Projects } from '../../deploy/contract/project.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { ClusterRecovery } from '../../deploy/contract/recovery.ts'
 import type { Secrets } from '../../deploy/contract/secrets.ts'
 import type { ServiceBackups } from '../../backups/contract/service-backups.ts'
 import { createDeployCoordinator, type DeployCoordinator } from '../coordinator/deploy-coordinator.ts'
-import { createUpgradeCoordinator } from '../../upgrades/coordinator/upgrade-coordinator.ts'
 import type { ArtifactRepository } from '../../bundles/index.ts'
 import { systemClock as clock, systemRandom as random } from '../../platform/index.ts'
 import type { ServiceDefinition } from '../../service/index.ts'
@@ -57,34 +55,25 @@ export function createOrchestration(
 ): Orchestration {
   const { identity, signer, verifier, services } = node
   const { store, describe } = node.deployments
-  const common = { clock, random, log, membership: node.gossip, calls: services, store: term.store }
-  const options = { identity, softwareVersion: VERSION }
-  const replicate = async (digest: ArtifactDigest): Promise<void> => term.group?.replicate(digest)
-  const deployed = (): DeploymentStatus[] => coordinator.orchestrator.list()
-  const upgrades = createUpgradeCoordinator(
-    {
-      ...common,
-      artifacts: store,
-      deployments: deployed,
-      replicate,
-      prepareRestart: async (nodeId) => term.group?.prepareRestart(nodeId),
-    },
-    options,
-  )
   const withRelease = (digests: ReadonlySet<ArtifactDigest>): ReadonlySet<ArtifactDigest> => {
-    const release = upgrades.artifactInUse()
+    const release = coordinator.upgrades.artifactInUse()
     return release === undefined ? digests : new Set([...digests, release])
   }
   const coordinator = createDeployCoordinator(
     {
-      ...common,
+      clock,
+      random,
+      log,
+      membership: node.gossip,
+      calls: services,
+      store: term.store,
       signer,
       verifier,
       recovery,
       artifacts: {
         get: (digest) => store.get(digest),
         describe,
-        replicate,
+        replicate: async (digest) => term.group?.replicate(digest),
         uploads: repository,
         discard: (digest) => store.discard(digest),
         keepOnly(keep, needed) {
@@ -93,13 +82,14 @@ export function createOrchestration(
         },
       },
       neededForControl: term.group?.neededForControl,
+      prepareRestart: async (nodeId) => term.group?.prepareRestart(nodeId),
       isReserved: isReservedName,
     },
-    { ...options, versionsKept: config.serviceVersionsKept },
+    { identity, softwareVersion: VERSION, versionsKept: config.serviceVersionsKept },
   )
   return {
-    definitions: [upgrades.service, ...coordinator.services],
-    components: [coordinator, upgrades],
+    definitions: [coordinator.upgrades.service, ...coordinator.services],
+    components: [coordinator, coordinator.upgrades],
     secretValue: (name) => coordinator.secretValue(name),
     zoneSecrets: coordinator.zoneSecrets,
     isPreviewService: coordinator.isPreviewService,

@@ -8,8 +8,8 @@ export interface UpgradeStep {
   ask: NodeId[]
 }
 
-const isBad = (state: RolloutNodeState): boolean => state === 'failed' || state === 'returned'
-const isOpen = (state: RolloutNodeState): boolean => state !== 'waiting' && state !== 'done' && !isBad(state)
+export const isBad = (state: RolloutNodeState): boolean => state === 'failed' || state === 'returned'
+export const isOpen = (state: RolloutNodeState): boolean => state !== 'waiting' && state !== 'done' && !isBad(state)
 
 /** Applies a node's report to the upgrade. If the report is about a different upgrade, the node has lost track of the current upgrade. */
 export function withReport(upgrade: Upgrade, { nodeId, upgrade: report }: ReleaseReport): Upgrade {

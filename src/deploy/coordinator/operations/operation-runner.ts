@@ -30,8 +30,11 @@ import {
 const CHECK_MS = 2_000
 /** How long a change waits for a change of one service, which usually takes a few seconds. Clients wait 30 s for a response. */
 const TURN_WAIT_MS = 20_000
-/** These do not keep their target busy. A secret's steps claim it when their turn comes, and hosts do not conflict with anything. */
-const SHARED_KINDS: readonly OperationKind[] = ['secret', 'route']
+/**
+ * These do not keep their target busy. A secret's steps claim it when their turn comes, hosts do not conflict with anything, and an upgrade of
+ * the cluster is guarded by its own record.
+ */
+const SHARED_KINDS: readonly OperationKind[] = ['secret', 'route', 'cluster-upgrade']
 
 export interface OperationRunnerNeeds
   extends Pick<OperationRunNeeds, 'clock' | 'log' | 'store' | 'holds' | 'describe'> {

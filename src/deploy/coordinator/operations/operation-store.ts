@@ -2,11 +2,15 @@ import { type ControlStore, jsonValue, type StoreWrite, parseJsonValue } from '.
 import type { NodeId } from '../../../base/cluster/identity.ts'
 import { SerialQueue } from '../../../base/async/serial-queue.ts'
 import type { ArtifactDigest } from '../../../bundles/contract/artifact.ts'
+import type { OperationKind } from '../../contract/operation.ts'
 import { hasEnded, type Step, stepsOf, type StoredOperation } from './operation.ts'
 import { fromStoredRequest, toStoredRequest } from './stored-rights.ts'
 import type { DeployRequest } from '../../contract/deployment.ts'
 
 const PREFIX = 'deploy/operation/'
+/** A leader of 3.11 or earlier could neither run nor list these kinds, so they are stored under a prefix that it does not read. */
+const NEWER_KINDS: readonly OperationKind[] = ['cluster-upgrade']
+const NEWER_PREFIX = 'deploy/operation-v2/'
 /** Operations that are kept of each kind and target, so that a slow client still finds its result. */
 const KEPT_MAX = 3
 /** Bounds the operations of services and projects that no longer exist. */
@@ -25,8 +29,11 @@ export class OperationStore {
   }
 
   async load(): Promise<void> {
-    for (const { value } of await this.#store.range(PREFIX))
-      this.remember(withRequests(parseJsonValue(value) as StoredOperation, fromStoredRequest))
+    // An earlier release may have used the ID of an operation that it could not see. Its own operation then replaces that one.
+    const entries = [...(await this.#store.range(NEWER_PREFIX)), ...(await this.#store.range(PREFIX))]
+    const operations = entries.map(({ value }) => parseJsonValue(value) as StoredOperation)
+    for (const operation of operations.sort((a, b) => a.id - b.id))
+      this.remember(withRequests(operation, fromStoredRequest))
   }
 
   /** Oldest first. */
@@ -56,7 +63,7 @@ export class OperationStore {
     const expired = [
       ...new Set([...ended.filter(isSameKind).slice(0, 1 - KEPT_MAX), ...ended.slice(0, 1 - TOTAL_MAX)]),
     ].slice(0, EXPIRED_MAX)
-    const deletes = expired.map(({ id }): StoreWrite => ({ type: 'delete', key: keyOf(id) }))
+    const deletes = expired.map((each): StoreWrite => ({ type: 'delete', key: keyOf(each) }))
     await this.#store.transact({ operations: [putOf(operation), ...deletes, ...writes] })
     for (const { id } of expired) this.#operations.delete(id)
     this.remember(operation)
@@ -93,8 +100,8 @@ export class OperationStore {
   }
 }
 
-function keyOf(id: number): string {
-  return PREFIX + String(id).padStart(10, '0')
+function keyOf({ id, kind }: StoredOperation): string {
+  return (NEWER_KINDS.includes(kind) ? NEWER_PREFIX : PREFIX) + String(id).padStart(10, '0')
 }
 
 function putOf(operation: StoredOperation): StoreWrite {
@@ -104,7 +111,7 @@ function putOf(operation: StoredOperation): StoreWrite {
   )
   return {
     type: 'put',
-    key: keyOf(operation.id),
+    key: keyOf(operation),
     value: jsonValue(withRequests({ ...operation, steps }, toStoredRequest)),
   }
 }

@@ -19,6 +19,7 @@ const VERBS: Readonly<Record<OperationKind, string>> = {
   import: 'importing data into',
   route: 'routing hosts to',
   rotate: 'changing a database password in',
+  'cluster-upgrade': 'upgrading',
 }
 
 export function actorOf(by: string): string {

@@ -1,14 +1,13 @@
 import assert from 'node:assert/strict'
 import { suite, test, type TestContext } from 'node:test'
-import type { ControlStore } from '../../../src/base/store/control-store.ts'
+import { type ControlStore, getJson, jsonValue, put } from '../../../src/base/store/control-store.ts'
 import { DeployError, RpcError } from '../../../src/base/errors.ts'
 import type { NodeIdentity, Principal } from '../../../src/base/cluster/identity.ts'
 import { silentLogger } from '../../../src/base/logging/log.ts'
 import type { ArtifactFacts } from '../../../src/bundles/store/artifact-facts.ts'
-import {
-  createUpgradeCoordinator,
-  type UpgradeCoordinator,
-} from '../../../src/upgrades/coordinator/upgrade-coordinator.ts'
+import { OperationRunner } from '../../../src/deploy/coordinator/operations/operation-runner.ts'
+import { OperationStore } from '../../../src/deploy/coordinator/operations/operation-store.ts'
+import { ClusterUpgrades } from '../../../src/upgrades/coordinator/cluster-upgrades.ts'
 import type { RolloutStatus } from '../../../src/deploy/contract/deployment.ts'
 import type { Caller } from '../../../src/service/index.ts'
 import { SimulatedClock, SimulatedRandom } from '../../../src/testing/index.ts'
@@ -20,6 +19,24 @@ const COORDINATOR: NodeIdentity = { cluster: 'test', role: 'coordinator', nodeId
 const ADMIN: Principal = { kind: 'person', name: 'ada', role: 'admin' }
 const digest = 'b'.repeat(64)
 const HOUR_MS = 60 * 60_000
+
+/** What 3.11 has stored when its leader restarts with the new release. */
+const OLDER_UPGRADE = {
+  key: 'a'.repeat(32),
+  number: 4,
+  digest,
+  version: '3.12.0',
+  fromVersion: '3.11.0',
+  waves: [['w1'], ['c1'], ['c2']],
+  nodes: [
+    { nodeId: 'w1', state: 'done' },
+    { nodeId: 'c1', state: 'starting' },
+    { nodeId: 'c2', state: 'waiting' },
+  ],
+  state: 'running',
+  by: 'person:ada',
+  startedAtMs: 1,
+}
 
 interface Order {
   node: string
@@ -37,7 +54,11 @@ class Coordinator {
   kind = 'program'
   /** If set, every write to the store fails with this error. */
   storeFailure: Error | undefined
-  upgrades!: UpgradeCoordinator
+  /** The number of times that the state was restored from a backup. */
+  recoveries = 0
+  upgrades!: ClusterUpgrades
+  runner!: OperationRunner
+  store!: ControlStore
   #vault: Awaited<ReturnType<typeof openVault>> | undefined
   #starts = 0
 
@@ -57,27 +78,59 @@ class Coordinator {
       if (refusal) throw refusal
       return {}
     }
-    this.upgrades = createUpgradeCoordinator(
+    this.store = this.#failing(this.#vault.store)
+    const operations = new OperationStore(this.store)
+    this.runner = new OperationRunner({
+      clock: this.clock,
+      log: silentLogger,
+      store: operations,
+      recovery: { number: this.recoveries },
+      holds: { release: async () => {} },
+      reconciler: { onChange: () => () => {}, requestPass() {}, hasHeardFromNodes: () => true },
+      describe: () => undefined,
+    } as never)
+    this.upgrades = new ClusterUpgrades(
       {
         clock: this.clock,
         random: new SimulatedRandom(++this.#starts),
         log: silentLogger,
-        store: this.#failing(this.#vault.store),
+        identity: COORDINATOR,
+        store: this.store,
+        operations,
+        beginOperation: (...operation) => this.runner.begin(...operation),
         membership: this.members,
         calls: { call } as Caller,
         deployments: () => this.deployments as never,
         artifacts: { get: (asked) => (asked === digest ? this.#facts() : undefined) },
       },
-      { identity: COORDINATOR, softwareVersion: '3.0.0' },
+      { softwareVersion: '3.0.0' },
     )
+    this.runner.register(this.upgrades.handlers)
+    await operations.load()
     await this.upgrades.service.initialize?.({} as never)
-    await this.upgrades.start(new AbortController().signal)
+    await this.upgrades.start()
+    this.runner.start()
+    await this.clock.run(0)
     return this
   }
 
   async stop(): Promise<void> {
     await this.upgrades.stop()
+    await this.runner.stop()
     await this.#vault?.stop()
+  }
+
+  /** Lets a leader of 3.11 change the store, and then leads again. */
+  async afterOlderLeader(entries: Record<string, object>): Promise<void> {
+    await this.runner.stop()
+    for (const [key, value] of Object.entries(entries)) await put(this.store, key, jsonValue(value))
+    await this.stop()
+    await this.start()
+  }
+
+  /** Returns each operation's state and message, followed by the states of its steps. */
+  operations(): (string | undefined)[][] {
+    return this.runner.list().map(({ state, message, steps }) => [state, message, ...steps.map((step) => step.state)])
   }
 
   #failing(store: ControlStore): ControlStore {
@@ -99,11 +152,12 @@ class Coordinator {
     return callMethod(this.upgrades.service, 'begin', params, caller)
   }
 
-  report(node: string, state: string, reason?: string): Promise<unknown> {
-    const key = this.orders.findLast((order) => order.node === node)?.upgrade ?? ''
+  async report(node: string, state: string, reason?: string): Promise<void> {
+    const key = this.orders.findLast((order) => order.node === node)?.upgrade ?? OLDER_UPGRADE.key
     const params = { node_id: node, version: '3.0.0', upgrade: { key, state, ...(reason && { reason }) } }
     const caller: Principal = { kind: 'node', nodeId: node, role: 'worker', service: 'program' }
-    return callMethod(this.upgrades.service, 'report', params, caller)
+    await callMethod(this.upgrades.service, 'report', params, caller)
+    await this.clock.run(0)
   }
 
   async status(): Promise<RolloutStatus> {
@@ -229,6 +283,7 @@ suite('an upgrade of the cluster', () => {
     const before = c.orders.length
     const forgetful: Principal = { kind: 'node', nodeId: 'w3', role: 'worker', service: 'program' }
     await callMethod(c.upgrades.service, 'report', { node_id: 'w3', version: '3.0.0' }, forgetful)
+    await c.clock.run(0)
     assert.deepEqual(c.asked().slice(before), ['w3'])
     assert.equal(new Set(c.orders.map(({ upgrade }) => upgrade)).size, 1, 'one upgrade, one key')
     await c.report('w3', 'done')
@@ -267,5 +322,94 @@ suite('an upgrade of the cluster', () => {
     const other: Principal = { kind: 'node', nodeId: 'w2', role: 'worker', service: 'program' }
     const forged = callMethod(c.upgrades.service, 'report', { node_id: 'w1', version: '3.0.1' }, other)
     await assert.rejects(forged, { code: 'P2P_RPC_ACCESS_DENIED' })
+  })
+})
+
+suite('the operation of an upgrade', () => {
+  test('has a step for each node, and says which one failed', async (t) => {
+    const c = await new Coordinator().start(t)
+    await c.begin()
+    await c.report('w1', 'done')
+    await c.report('w2', 'returned', 'exited with code 1')
+    assert.deepEqual(c.operations(), [['running', undefined, 'succeeded', 'failed', 'running', 'skipped']])
+    await c.report('w3', 'done')
+    const message = 'Nodes upgraded to 3.0.1: 2 of 4. w2: exited with code 1'
+    assert.deepEqual(c.operations(), [['failed', message, 'succeeded', 'failed', 'succeeded', 'skipped']])
+  })
+
+  test('waits for the node that is switching when it is cancelled, and asks no other', async (t) => {
+    const c = await new Coordinator().start(t)
+    await c.begin()
+    await c.report('w1', 'starting')
+    await c.runner.cancel(1, { by: 'person:ada', mayRestorePrivileges: true, isForced: false })
+    await c.clock.run(60_000)
+    await assert.rejects(c.begin(), { code: 'P2P_DEPLOY_BUSY' })
+    await c.report('w1', 'done')
+    const { state, reason } = await c.status()
+    assert.deepEqual([state, reason, c.asked()], ['failed', 'cancelled by ada', ['w1']])
+    assert.equal(c.runner.get(1)?.message, 'Cancelled by ada. Nodes upgraded to 3.0.1: 1 of 4')
+    await c.begin()
+  })
+
+  test('ends the upgrade if the state was restored from a backup', async (t) => {
+    const c = await new Coordinator().start(t)
+    await c.begin()
+    await c.stop()
+    c.recoveries++
+    await c.start()
+    await c.clock.run(60_000)
+    assert.equal((await c.status()).reason, "the coordinator's state was restored from a backup")
+  })
+})
+
+suite('an upgrade that a leader of 3.11 shares', () => {
+  test('finishes if that leader began it', async (t) => {
+    const c = await new Coordinator().start(t)
+    await c.afterOlderLeader({ 'upgrade/latest': OLDER_UPGRADE })
+    await c.afterOlderLeader({})
+    assert.deepEqual(c.operations(), [['running', undefined, 'succeeded', 'running', 'waiting']])
+    assert.deepEqual(c.orders, [])
+    await c.report('c1', 'done')
+    assert.deepEqual(c.orders, [{ node: 'c2', upgrade: OLDER_UPGRADE.key }])
+    await c.report('c2', 'done')
+    const { state, generation } = await c.status()
+    assert.deepEqual([state, generation, c.runner.get(1)?.state], ['succeeded', 4, 'succeeded'])
+  })
+
+  test('leaves that leader the record that it knows, and no operation', async (t) => {
+    const c = await new Coordinator().start(t)
+    await c.begin({ force: true })
+    await c.report('w1', 'done')
+    const record = await getJson<typeof OLDER_UPGRADE>(c.store, 'upgrade/latest')
+    assert.deepEqual(Object.keys(record ?? {}), Object.keys(OLDER_UPGRADE))
+    assert.deepEqual(
+      record?.nodes.map(({ state }) => state),
+      ['done', 'fetching', 'fetching', 'waiting'],
+    )
+    assert.deepEqual(await c.store.range('deploy/operation/'), [])
+
+    const nodes = record?.nodes.map(({ nodeId }) => ({ nodeId, state: 'done' }))
+    await c.afterOlderLeader({ 'upgrade/latest': { ...record, nodes, state: 'succeeded' } })
+    assert.deepEqual([c.runner.get(1)?.state, c.asked()], ['succeeded', ['w1', 'w2', 'w3']])
+  })
+
+  test('ends the operation of an upgrade that this leader replaced with its own', async (t) => {
+    const c = await new Coordinator().start(t)
+    await c.begin()
+    await c.afterOlderLeader({ 'upgrade/latest': OLDER_UPGRADE })
+    assert.match(c.runner.get(1)?.message ?? '', /^A leader of an earlier release continued this upgrade/)
+    assert.deepEqual([(await c.status()).state, c.runner.get(2)?.state], ['running', 'running'])
+  })
+
+  test('gets a new operation if that leader used the ID of the first', async (t) => {
+    const c = await new Coordinator().start(t)
+    await c.begin({ nodes: ['w1'] })
+    const stop = { id: 1, kind: 'stop', scope: 'service', subject: 'web', state: 'succeeded', steps: [] }
+    await c.afterOlderLeader({ 'deploy/operation/0000000001': stop })
+    await c.report('w1', 'done')
+    assert.deepEqual(
+      c.runner.list().map(({ id, kind, state }) => `${id} ${kind} ${state}`),
+      ['2 cluster-upgrade succeeded', '1 stop succeeded'],
+    )
   })
 })

@@ -4,11 +4,11 @@ import { createRequire } from 'node:module'
 import { join, resolve } from 'node:path'
 import { suite, test, type TestContext } from 'node:test'
 import { VERSION } from '../../../src/base/version.ts'
-import { runSelectedRelease } from '../../../src/upgrades/agent/selected-release.ts'
 import {
   createReleaseControl,
   linkDependencies,
   requireCoordinatorSupport,
+  runSelectedRelease,
 } from '../../../src/upgrades/agent/selected-release.ts'
 import type { ReleasePointer } from '../../../src/upgrades/agent/release-pointer.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'

@@ -175,7 +175,10 @@ test('wrong YAML is found wherever a page shows it', async () => {
 function commandsInMessages(program: Command): { page: string; words: string[] }[] {
   const folder = join(root, 'src')
   return readdirSync(folder, { recursive: true, encoding: 'utf8' })
-    .filter((name) => name.endsWith('.ts') && !name.startsWith(`cli${sep}`))
+    .filter(
+      (name) =>
+        name.endsWith('.ts') && !/^(cli|client|project-file|machines\/client)\//.test(name.replaceAll(sep, '/')),
+    )
     .flatMap((page) => {
       const code = readFileSync(join(folder, page), 'utf8').replaceAll(/^\s*(?:\/?\*|\/\/).*$/gm, '')
       return [...code.matchAll(/\bp2p ([a-z][^"'`<\n]*)/g)].map(([, text = '']) => {

@@ -4,13 +4,13 @@ import { existsSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { test } from 'node:test'
 
-const source = (path: string): string => JSON.stringify(resolve(import.meta.dirname, '../../../src/cli', path))
+const source = (path: string): string => JSON.stringify(resolve(import.meta.dirname, '../../../src', path))
 
 test('removes the temporary bundle if the process exits while packing', () => {
   const program = `
     import { writeFileSync, writeSync } from 'node:fs'
-    const { processContext } = await import(${source('process-context.ts')})
-    const { packThenUpload } = await import(${source('deploy/pack-and-upload.ts')})
+    const { processContext } = await import(${source('cli/process-context.ts')})
+    const { packThenUpload } = await import(${source('project-file/service/pack-and-upload.ts')})
     await packThenUpload(processContext(), undefined, (file) => {
       writeFileSync(file, 'part')
       writeSync(1, file)

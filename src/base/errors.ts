@@ -258,3 +258,6 @@ export function isErrorCode(code: unknown): code is ErrorCode {
 export function usageError(message: string): CliError {
   return new CliError('P2P_CLI_USAGE', message)
 }
+
+/** A change failed in such a way that it may have taken effect, as when a server stops responding while it replaces a database. */
+export class UnknownOutcome extends Error {}

@@ -4,7 +4,6 @@ import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { DAY_MS } from '../base/time.ts'
-import type { EngineBuilds } from './agent/engine/engine-builds.ts'
 
 const run = promisify(execFile)
 
@@ -45,7 +44,7 @@ export async function pruneCaches(
   root: string,
   nowMs: number,
   bytesMax = CACHE_BYTES_MAX,
-  engine?: EngineBuilds,
+  engine?: { keepOnly(isWanted: (cache: string) => boolean): Promise<void> },
 ): Promise<void> {
   const measured = async (name: string) => {
     const file = join(root, name, SIZE_FILE)

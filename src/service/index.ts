@@ -84,9 +84,19 @@ export { type StandaloneCall, StandaloneService } from './standalone-service.ts'
 export type { ServiceExitFields } from './supervision/service-exit-report.ts'
 export { dataDirectoryOf, installationFileOf, servicesStateOf, volumesFileOf } from './processes/service-directories.ts'
 export { ContainerEngine } from './containers/container-engine.ts'
-export { EngineClient, EngineError, socketAccessFix } from './containers/engine-client.ts'
+export { attachedStreams } from './containers/attached-streams.ts'
+export { STOP_LABEL } from './containers/container-guard.ts'
+export {
+  EngineClient,
+  EngineError,
+  type EngineRequest,
+  ignoreStatuses,
+  socketAccessFix,
+} from './containers/engine-client.ts'
+export { EngineImages } from './containers/engine-images.ts'
+export type { EngineNetworks } from './containers/engine-networks.ts'
 export { type EngineFiles, engineFiles } from './containers/engine-files.ts'
-export type { NodeProgram } from './containers/node-container.ts'
+export { LIBRARIES, type NodeContainerNeeds, type NodeProgram } from './containers/node-container.ts'
 export { closeGracefully } from './host/local-connection.ts'
 export { requireLeader, requireService, requireUser } from './calls/internal-caller.ts'
 export { contextOfNode } from './calls/node-call.ts'

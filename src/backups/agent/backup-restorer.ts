@@ -8,6 +8,7 @@ import type { BackupFormat, RestoreEffect } from '../contract/service-backups.ts
 import { isOfDisk } from '../../data/directories/data-names.ts'
 import type { DataImport } from '../../data/directories/data-imports.ts'
 import type { ServiceData } from '../../data/directories/service-data.ts'
+import type { DumpRestore } from '../../databases/agent/node-databases.ts'
 import type { CopySource } from '../../databases/engines/engine.ts'
 import { engineOfFormat, physicalCopiesOf } from '../../databases/engines/engines.ts'
 import { withLibrary } from '../../databases/engines/library.ts'
@@ -113,6 +114,13 @@ export class BackupRestorer {
     return previous === undefined
       ? []
       : [`The previous data is kept. To restore or delete it, see: p2p data ${directory}`]
+  }
+
+  restoreDump(
+    { spec, format, read, signal, ...options }: DumpRestore,
+    onEffect: (effect: RestoreEffect | undefined) => void,
+  ): Promise<string[]> {
+    return this.restore({ ...restoreOfFile(spec, format, read, signal), ...options }, onEffect)
   }
 
   async #beginImport({ task: { directory }, spec }: Restore): Promise<DataImport> {

@@ -1,11 +1,11 @@
 import { cutReason } from '../../base/text/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
+import type { WriteChunk } from '../../base/binary/bytes.ts'
 import { dataDirectoryOf } from '../../service/index.ts'
 import { BLOCK_BYTES, writeInBlocks } from '../../data/directories/chunks.ts'
 import type { BackupRestorerNeeds } from './backup-restorer.ts'
 import type { TaskOf } from '../contract/backup-task.ts'
-import type { WriteChunk } from './repository.ts'
 import { Spool } from './spool.ts'
 
 const NOTES_MAX = 10

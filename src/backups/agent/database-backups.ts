@@ -1,6 +1,7 @@
 import { cutReason } from '../../base/text/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
 import { type Clock, delay, HOUR_MS, idleTimer } from '../../base/time.ts'
+import type { WriteChunk } from '../../base/binary/bytes.ts'
 import { dataDirectoryOf, type HostCommand, type ServiceHost, type ServiceSpec } from '../../service/index.ts'
 import { type ServiceBackup, unloggedNotes } from '../contract/service-backups.ts'
 import { entriesBeside } from './backup-restorer.ts'
@@ -9,7 +10,6 @@ import { engineOfFormat, physicalCopiesOf } from '../../databases/engines/engine
 import { engineOf } from '../../databases/engines/recognition.ts'
 import { toolVariables } from '../../databases/engines/tool-variables.ts'
 import { withQueryDeadline } from './log-deadlines.ts'
-import type { WriteChunk } from './repository.ts'
 import { factsOf, runScript, type ScriptRunner } from '../../databases/engines/service-script.ts'
 import { listens } from '../../databases/engines/temporary-copy.ts'
 

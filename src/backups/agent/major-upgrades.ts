@@ -7,9 +7,9 @@ import { type BackupRestorer, type BackupRestorerNeeds, copyNameOf, restoreOfFil
 import type { TaskProgress, TaskResult } from '../contract/backup-task.ts'
 import { isolated } from '../../databases/engines/isolation.ts'
 import { openPrivateNetwork } from '../../databases/engines/private-network.ts'
-import type { WriteChunk } from './repository.ts'
 import { outputOf } from '../../databases/engines/service-script.ts'
 import { TemporaryCopy } from '../../databases/engines/temporary-copy.ts'
+import type { WriteChunk } from '../../base/binary/bytes.ts'
 
 /** Keeps a container running for the commands that use its tools. */
 const IDLE = 'trap exit INT TERM QUIT; while :; do sleep 3600 & wait; done'

@@ -6,6 +6,7 @@ import { messageOf } from '../../base/errors.ts'
 import { isWithin } from '../../base/system/is-within.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import { delay, HOUR_MS, isoTime } from '../../base/time.ts'
+import type { WriteChunk } from '../../base/binary/bytes.ts'
 import {
   dataDirectoryOf,
   type HostCommand,
@@ -34,7 +35,7 @@ import { DatabaseBackups } from './database-backups.ts'
 import { BackupRestorer, type BackupRestorerNeeds } from './backup-restorer.ts'
 import { copyFiles, type CopyFilesNeeds } from './copy-files.ts'
 import type { Destinations, OpenRepository } from './destinations.ts'
-import { failureKindOf, type WriteChunk } from './repository.ts'
+import { failureKindOf } from './repository.ts'
 import { MajorUpgrades } from './major-upgrades.ts'
 import { startRestic } from './restic-process.ts'
 import { checkRestore } from './restore-check.ts'

@@ -3,6 +3,8 @@ import { escape, unescape } from 'node:querystring'
 import { z } from 'zod'
 import { cutText } from '../../base/text/cut-text.ts'
 import { abortAfter, type Clock, HOUR_MS, isoTime, MINUTE_MS, untilAborted } from '../../base/time.ts'
+import type { WriteChunk } from '../../base/binary/bytes.ts'
+import type { LogRepository } from '../../databases/engines/engine.ts'
 import {
   BACKUP_ID,
   COPIED_SERVER,
@@ -115,9 +117,6 @@ export function failureKindOf(error: unknown): RepositoryError['kind'] {
   return error instanceof RepositoryError ? error.kind : undefined
 }
 
-/** Takes one chunk of a backup, and resolves when it no longer needs the chunk's memory. */
-export type WriteChunk = (chunk: Uint8Array) => Promise<void>
-
 /** Written as tags of the form NAME=VALUE. */
 type Tags = Readonly<Record<string, string | number | undefined>>
 
@@ -131,7 +130,7 @@ interface Snapshot {
 type Produce = (write: WriteChunk, signal: AbortSignal) => Promise<void>
 
 /** One restic repository, for the duration of one task. */
-export class Repository {
+export class Repository implements LogRepository {
   readonly #clock: Clock
   readonly #place: string
   readonly #env: Readonly<Record<string, string>>
@@ -186,6 +185,10 @@ export class Repository {
       backups: backupsOf([...snapshotsOf(group?.keep ?? []), ...removed]),
       expired: backupsOf(removed).map(({ id }) => id),
     }
+  }
+
+  isDamage(error: unknown): boolean {
+    return failureKindOf(error) === 'damaged'
   }
 
   /** Removes the locks of processes that are gone, which also proves that the repository can be opened. */

@@ -1,7 +1,7 @@
 import { EventEmitter, once } from 'node:events'
 import type { FileHandle } from 'node:fs/promises'
 import { freeBytesOf, openTemporaryFile } from '../../data/directories/data-disks.ts'
-import type { WriteChunk } from './repository.ts'
+import type { WriteChunk } from '../../base/binary/bytes.ts'
 
 const READ_BYTES = 1_024 * 1_024
 /** The file grows in steps of this size. */

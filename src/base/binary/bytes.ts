@@ -30,3 +30,6 @@ export function formatBytes(count: number): string {
   }
   return `${unit === 0 ? value : value.toFixed(1)} ${units[unit]}`
 }
+
+/** Takes one chunk of a stream, and resolves when it no longer needs the chunk's memory. */
+export type WriteChunk = (chunk: Uint8Array) => Promise<void>

@@ -1,31 +1,40 @@
 import { assert } from '../../base/assert.ts'
-import { messageOf } from '../../base/errors.ts'
+import { messageOf, UnknownOutcome } from '../../base/errors.ts'
 import { abortAfter, HOUR_MS, isoTime } from '../../base/time.ts'
 import { type ServiceSpec, systemTools } from '../../service/index.ts'
-import { type BackupRestorer, restoreOfFile } from '../../backups/agent/backup-restorer.ts'
-import type { WriteChunk } from '../../backups/agent/repository.ts'
+import type { BackupFormat, RestoreEffect } from '../../backups/contract/service-backups.ts'
+import type { DatabaseDumps, DumpImport } from '../../deploy/agent/agent-features.ts'
 import { outputOf, runScript, type ScriptRunner } from '../engines/service-script.ts'
 import type { TemporaryCopy, TemporaryCopyNeeds } from '../engines/temporary-copy.ts'
-import { type DumpFile, openDump, UnknownOutcome } from '../engines/dump-file.ts'
+import { type DumpFile, openDump } from '../engines/dump-file.ts'
 import type { ManagedServer, Staging } from '../engines/engine.ts'
 import { engineOfKind, serverOf } from '../engines/engines.ts'
 import { withLibrary } from '../engines/library.ts'
 import { DatabaseSession } from '../engines/session.ts'
 import { quoteForShell } from '../../base/text/shell-words.ts'
+import type { WriteChunk } from '../../base/binary/bytes.ts'
+
+/** A dump that replaces a server's data in the same way as a backup. */
+export interface DumpRestore {
+  spec: ServiceSpec
+  format: BackupFormat
+  read: () => AsyncIterable<Uint8Array>
+  isIsolated: boolean
+  /** Runs in the temporary copy after the load. */
+  check: (copy: TemporaryCopy) => Promise<void>
+  signal: AbortSignal
+}
+
+interface DumpRestorer {
+  /** @param onEffect reports whether the live data has been replaced. @returns notes for the user */
+  restoreDump(dump: DumpRestore, onEffect: (effect: RestoreEffect | undefined) => void): Promise<string[]>
+}
 
 interface NodeDatabasesNeeds extends TemporaryCopyNeeds {
   /** A simulated node has none. */
-  restorer: BackupRestorer | undefined
+  restorer: DumpRestorer | undefined
   /** Returns a service as this node's plan has it. */
   planned(service: string, signal: AbortSignal): Promise<{ spec: ServiceSpec }>
-}
-
-interface DumpImport {
-  input: AsyncIterable<Uint8Array>
-  /** Whether the user has agreed to replace existing data. */
-  replaces: boolean
-  say: (line: string) => void
-  signal: AbortSignal
 }
 
 interface OpenDatabase {
@@ -35,7 +44,7 @@ interface OpenDatabase {
 }
 
 /** Works with the running services on this node that have the key `database`. */
-export class NodeDatabases {
+export class NodeDatabases implements DatabaseDumps {
   readonly #needs: NodeDatabasesNeeds
 
   constructor(needs: NodeDatabasesNeeds) {
@@ -128,14 +137,10 @@ export class NodeDatabases {
       )
       if (this.#portOf(spec) !== undefined) await requireConsent(session, request)
     }
-    const restore = {
-      ...restoreOfFile(spec, engineOfKind(server.kind).name, () => dump.bytes, signal),
-      isIsolated,
-      check,
-    }
+    const restore = { spec, format: engineOfKind(server.kind).name, read: () => dump.bytes, isIsolated, check, signal }
     let mayHaveChanged = false
     const notes = await restorer
-      .restore(restore, (effect) => (mayHaveChanged = effect !== undefined))
+      .restoreDump(restore, (effect) => (mayHaveChanged = effect !== undefined))
       .catch((error: unknown) => {
         throw mayHaveChanged ? new UnknownOutcome(messageOf(error), { cause: error }) : error
       })

@@ -32,9 +32,6 @@ const UNREADABLE: readonly [RegExp, string][] = [
   [/^53514c69746520666f726d6174/, 'The file is an SQLite database, which this server cannot read'],
 ]
 
-/** The server stopped answering while it replaced the live database. */
-export class UnknownOutcome extends Error {}
-
 /** A dump that a user imports. */
 export interface DumpFile {
   /** Its first bytes, as characters. */

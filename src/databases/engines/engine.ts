@@ -1,7 +1,7 @@
 import type { DatabaseForm, DatabaseKind } from '../../base/services/databases.ts'
+import type { WriteChunk } from '../../base/binary/bytes.ts'
 import type { ImageProgram, Manifest, ServiceSpec } from '../../service/index.ts'
 import type { LogDamage, TaskOf, TaskResult } from '../../backups/contract/backup-task.ts'
-import type { Repository, WriteChunk } from '../../backups/agent/repository.ts'
 import type { Facts, ScriptRunner } from './service-script.ts'
 import type { TemporaryCopy } from './temporary-copy.ts'
 import type { BackupFormat, CopiedServer, Database } from '../../backups/contract/service-backups.ts'
@@ -90,9 +90,25 @@ export interface PhysicalCopies {
   recover(copy: TemporaryCopy, source: CopySource, isApart: boolean): Promise<void>
 }
 
+/** Stores the pieces of a log, as snapshots with one file each. */
+export interface LogRepository {
+  /** @returns undefined if the repository is missing */
+  snapshotsIfExists(): Promise<{ id: string; tags: Partial<Record<string, string>> }[] | undefined>
+  storeFile(
+    file: { host: string; file: string; tags: Readonly<Record<string, string | number | undefined>> },
+    produce: (write: WriteChunk, signal: AbortSignal) => Promise<void>,
+  ): Promise<unknown>
+  readFile(id: string, file: string): AsyncIterable<Uint8Array>
+  /** Whether an error of `readFile` means that the stored data is damaged. */
+  isDamage(error: unknown): boolean
+  prune(ids: readonly string[]): Promise<void>
+  unlock(): Promise<void>
+  unlocking<T>(work: () => Promise<T>): Promise<T>
+}
+
 export interface LogWork {
   run: ScriptRunner
-  repository: Repository
+  repository: LogRepository
   signal: AbortSignal
   onProgress: () => void
 }
@@ -106,10 +122,10 @@ export interface WriteAheadLog {
   ): Promise<{ chain: string; hasSetLimit: boolean }>
   /** Stores a piece, unless nothing has been committed since the last one, or the server's history is not that of the chain. */
   store(work: LogWork, task: TaskOf<'store_log'>): Promise<TaskResult>
-  scan(repository: Repository, keep: TaskOf<'scan_log'>['keep']): Promise<TaskResult>
+  scan(repository: LogRepository, keep: TaskOf<'scan_log'>['keep']): Promise<TaskResult>
   /** @throws if the log does not reach from the copy to the task's time */
   open(
-    repository: Repository,
+    repository: LogRepository,
     task: CopySource['task'],
     onDamage: (damage: LogDamage) => void,
   ): ReturnType<CopySource['openLog']>

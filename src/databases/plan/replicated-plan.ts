@@ -8,34 +8,28 @@ import { type ReplicaReport, type Replication, type Standby, standbyOn } from '.
 import type { AssignmentReport } from '../../deploy/model.ts'
 import { withLagTimers } from './copies-verdict.ts'
 import { restartCount } from '../../deploy/plan/instance-health.ts'
-import { isEligible, isGone, type PlanNode } from '../../deploy/plan/plan-node.ts'
+import { isEligible, isGone } from '../../deploy/plan/plan-node.ts'
+import type { PassFacts, ReplicationPlanner } from '../../deploy/plan/replication-planner.ts'
 import { waitingNode } from '../../deploy/plan/rollout.ts'
 import { deploymentOf, placeableDeployment, type ServicePlan } from '../../deploy/plan/service-plan.ts'
 import { type CopyFacts, currentReport } from './copy-facts.ts'
 import { primaryObstacle, standbyNodes } from './standby-nodes.ts'
-import { isPrimaryDue, updateStandbys } from './standby-updates.ts'
-import { beginReplication, stepReplication, suspend, withoutWaiting } from './step-replication.ts'
+import { isPrimaryDue, rolloutHold, updateStandbys } from './standby-updates.ts'
+import { afterRecovery, beginReplication, stepReplication, suspend, withoutWaiting } from './step-replication.ts'
 import { REPLACE_STANDBY_AFTER_MS } from './step-standbys.ts'
 
 const TICK_MS = 1_000
 const BACKUP_CHECK_MS = 15_000
 
-export interface ClusterFacts {
-  input: {
-    elapsedMs: number
-    wallMs: number
-    slowdown?: number | undefined
-    nodes: readonly PlanNode[]
-    plans: readonly ServicePlan[]
-    backedUpMs?: ((service: string) => number | undefined) | undefined
-  }
-  node(nodeId: NodeId): PlanNode | undefined
-  report(nodeId: NodeId, service: string): AssignmentReport | undefined
-  installation(nodeId: NodeId): string | undefined
+export const REPLICATION_PLANNER: ReplicationPlanner = {
+  beforePlacement: stepReplicatedPlan,
+  afterPlacement: withReplication,
+  rolloutHold,
+  dueMs: replicationDueMs,
+  afterRecovery,
 }
 
-/** Call this after placement, so that a node learns of its role together with the generation that has copies. */
-export function withReplication(plan: ServicePlan, wallMs: number): ServicePlan {
+function withReplication(plan: ServicePlan, wallMs: number): ServicePlan {
   const {
     nodes: [node],
     replication,
@@ -48,8 +42,7 @@ export function withReplication(plan: ServicePlan, wallMs: number): ServicePlan 
   return { ...plan, replication: beginReplication(node.nodeId, !isInUse, wallMs) }
 }
 
-/** Call this before placement. */
-export function stepReplicatedPlan(before: ServicePlan, cluster: ClusterFacts): ServicePlan {
+function stepReplicatedPlan(before: ServicePlan, cluster: PassFacts): ServicePlan {
   if (!before.replication && !before.formerStandbys) return before
   const report = (nodeId: NodeId): ReplicaReport | undefined => cluster.report(nodeId, before.service)?.replica
   const plan = withLagTimers(stepRoles(before, cluster), before, { report }, cluster.input.elapsedMs)
@@ -62,7 +55,7 @@ export function stepReplicatedPlan(before: ServicePlan, cluster: ClusterFacts): 
   return { ...plan, formerStandbys: former.length > 0 ? former : undefined }
 }
 
-function stepRoles(before: ServicePlan, cluster: ClusterFacts): ServicePlan {
+function stepRoles(before: ServicePlan, cluster: PassFacts): ServicePlan {
   if (!before.replication) return before
   const { wallMs } = cluster.input
   const reportOf = (nodeId: NodeId): AssignmentReport | undefined => cluster.report(nodeId, before.service)
@@ -99,8 +92,7 @@ function stepRoles(before: ServicePlan, cluster: ClusterFacts): ServicePlan {
   return plan.data || next.phase === 'adopting' ? stepped : { ...stepped, data: [{ nodeId, instances: 1 }] }
 }
 
-/** Returns the time until a limit may be reached without a new report. */
-export function replicationDueMs({ replication, replicationTimers: timers }: ServicePlan): number | undefined {
+function replicationDueMs({ replication, replicationTimers: timers }: ServicePlan): number | undefined {
   if (!replication || !timers) return undefined
   if (replication.change || Object.values(timers.downMs).some((ms) => ms < REPLACE_STANDBY_AFTER_MS)) return TICK_MS
   return replication.losslessPeriod?.awaitsBackupOfMs === undefined ? undefined : BACKUP_CHECK_MS
@@ -115,7 +107,7 @@ type Timers = NonNullable<ServicePlan['replicationTimers']>
 function advanceTimers(
   { service, replicationTimers: before }: ServicePlan,
   replication: Replication,
-  cluster: ClusterFacts,
+  cluster: PassFacts,
 ): Timers {
   const { revision } = replication
   const elapsedMs = cluster.input.elapsedMs / (cluster.input.slowdown ?? 1)
@@ -134,7 +126,7 @@ function advanceTimers(
   }
 }
 
-function copyFacts(plan: ServicePlan, replication: Replication, timers: Timers, cluster: ClusterFacts): CopyFacts {
+function copyFacts(plan: ServicePlan, replication: Replication, timers: Timers, cluster: PassFacts): CopyFacts {
   const deployment = deploymentOf(plan)
   const reportOf = (nodeId: NodeId): AssignmentReport | undefined => cluster.report(nodeId, plan.service)
   const isUnsuitable = (nodeId: NodeId): boolean => {
@@ -162,7 +154,7 @@ function copyFacts(plan: ServicePlan, replication: Replication, timers: Timers, 
   }
 }
 
-function withPrimary(plan: ServicePlan, { nodeId, generation }: Standby, cluster: ClusterFacts): ServicePlan {
+function withPrimary(plan: ServicePlan, { nodeId, generation }: Standby, cluster: PassFacts): ServicePlan {
   const { rollout, service } = plan
   const installation = cluster.installation(nodeId)
   const restartsBefore = restartCount(cluster.report(nodeId, service), rollout.toProcess)

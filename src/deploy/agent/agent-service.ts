@@ -44,9 +44,7 @@ export type ControlAction = 'start' | 'stop' | 'restart'
 export interface AgentServiceNeeds {
   membership: Membership
   load(): Promise<void>
-  backupMethods?: ServiceDefinition['methods']
-  buildMethods?: ServiceDefinition['methods']
-  databaseMethods?: ServiceDefinition['methods']
+  featureMethods: ServiceDefinition['methods']
   removeBuildCaches?: ((project: string) => Promise<void>) | undefined
   take(signed: SignedPlan): Promise<{ revision: number }>
   /** Returns the current plan with its signature. */
@@ -212,9 +210,7 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
           return { problem: (await needs.engineProblem()) ?? null }
         },
       }),
-      ...needs.backupMethods,
-      ...needs.buildMethods,
-      ...needs.databaseMethods,
+      ...needs.featureMethods,
       read_ahead: method({
         description:
           'Streams a first pass of the data of a service that is being moved and still runs; called by the target node',

@@ -2,15 +2,14 @@ import { once } from 'node:events'
 import { PassThrough } from 'node:stream'
 import { finished } from 'node:stream/promises'
 import { cutReason } from '../../base/text/cut-text.ts'
-import { DeployError, messageOf } from '../../base/errors.ts'
+import { DeployError, messageOf, UnknownOutcome } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import type { Clock } from '../../base/time.ts'
 import type { HostCommand, ServiceHost } from '../../service/index.ts'
 import { type DataDirection, type ServiceCommand, TRANSFER_EXIT } from '../contract/service-command.ts'
-import type { NodeDatabases } from '../../databases/agent/node-databases.ts'
 import type { ServiceData } from '../../data/index.ts'
-import { UnknownOutcome } from '../../databases/engines/dump-file.ts'
 import { joinChunks } from '../../bundles/index.ts'
+import type { DatabaseDumps } from './agent-features.ts'
 import type { DataUsers } from './data-users.ts'
 import type { DumpOptions } from '../../databases/contract/database-schemas.ts'
 
@@ -43,7 +42,7 @@ export interface DataTransfersNeeds {
   requireIdle(service: string, directory: string): void
   /** @throws {DeployError} if the service is being moved */
   requireSettled(service: string): void
-  databases: Pick<NodeDatabases, 'import' | 'export'>
+  databases: DatabaseDumps
 }
 
 export interface TransferOptions {

@@ -1,36 +1,33 @@
 import type { Component } from '../../base/component.ts'
 import type { ControlStore } from '../../base/store/control-store.ts'
 import type { NodeVerifier } from '../../base/secrets/credentials.ts'
-import { DeployError, messageOf, RpcError } from '../../base/errors.ts'
-import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
+import { DeployError, messageOf } from '../../base/errors.ts'
+import type { NodeIdentity } from '../../base/cluster/identity.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
 import type { Timer } from '../../base/time.ts'
 import type { ReplicaRoutes } from '../../base/services/uses.ts'
 import type { HostCommand, ServiceDefinition, ServiceHost, ServiceSpec } from '../../service/index.ts'
-import { type BackupAgent, createBackupAgent } from '../../backups/agent/backup-agent.ts'
-import { NodeDatabases } from '../../databases/agent/node-databases.ts'
 import type { ServiceData } from '../../data/index.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import { type Assignment, deploymentsIn, type NodePlan, type PlanReport } from '../model.ts'
-import { lostData } from '../plan/data-problem.ts'
 import { isRunning } from '../plan/instance-health.ts'
 import { AgentClient, type AgentClientNeeds } from './agent-client.ts'
-import { type ControlAction, createAgentService } from './agent-service.ts'
+import type { AgentFeatures, AgentReplicas, AgentTasks, FeatureNeeds, TasksNeeds } from './agent-features.ts'
+import { createAgentService } from './agent-service.ts'
 import { AgentState } from './agent-state.ts'
 import { commandOutput } from './command-output.ts'
+import { controlService } from './control-service.ts'
 import { CurrentPlan, type RejectedPlans } from './current-plan.ts'
 import { DataMoves } from './data-moves.ts'
 import { DataTransfers, transferCommand } from './data-transfers.ts'
 import { DataUsers } from './data-users.ts'
-import { databaseMethods } from '../../databases/agent/database-method.ts'
 import { type AgentArtifacts, loadSecrets, specOf, type SpecNeeds } from './deployment-spec.ts'
 import { NodeCopies } from './node-copies.ts'
 import { NodeLeases } from './node-leases.ts'
 import { Prefetcher } from './prefetcher.ts'
 import { RecentCallers } from './recent-callers.ts'
 import { ReleaseRunner } from './release-runner.ts'
-import { NodeReplicas, type NodeReplicasNeeds, replicaDuty } from '../../databases/agent/node-replicas.ts'
 import { RunningCommands } from './running-command.ts'
 import { ServiceCommands } from './service-commands.ts'
 import { ServicePauses } from './service-pauses.ts'
@@ -49,12 +46,8 @@ export interface DeployAgentNeeds extends Omit<AgentClientNeeds, 'identity'> {
   data: ServiceData
   /** The node's container engine, if it has one. `problem` returns why it does not respond. */
   engine?: { problem(): Promise<string | undefined> } | undefined
-  /** The node's state directory. A simulated node has none, and cannot make backups. */
-  stateDirectory?: string
-  /** A simulated node cannot build either. */
-  buildMethods?: ServiceDefinition['methods']
+  features: AgentFeatures
   removeBuildCaches?: (project: string) => Promise<void>
-  enforceRoutes?: NodeReplicasNeeds['enforceRoutes']
   /** Returns the ID assigned to this node's disk at setup. @throws {Error} if the ID is unavailable */
   installation(): Promise<string>
   /** Returns the time since the machine booted, including any time spent suspended. */
@@ -69,7 +62,7 @@ export interface DeployAgentOptions {
 }
 
 /** Runs on every node and applies the deployments assigned to it. */
-export interface DeployAgent extends Component {
+export interface DeployAgent extends Component, Pick<AgentReplicas, 'routesOf' | 'handOver'> {
   /** The built-in service through which coordinators and users reach the agent. Register it before the services start. */
   readonly service: ServiceDefinition
   /** Returns the current plan, or undefined if none has arrived yet. */
@@ -78,10 +71,6 @@ export interface DeployAgent extends Component {
   vouchesFor(digest: ArtifactDigest): boolean
   report(): PlanReport
   rejected(): RejectedPlans
-  /** Returns undefined unless the service is a database with copies. */
-  routesOf(service: string): ReplicaRoutes | undefined
-  /** See {@link NodeReplicas.handOver}. */
-  handOver(): Promise<void>
 }
 
 /**
@@ -109,8 +98,8 @@ class VaultDeployAgent implements DeployAgent {
   readonly #leases: NodeLeases
   readonly #transfers: DataTransfers
   readonly #copies: NodeCopies
-  readonly #replicas: NodeReplicas
-  readonly #backups: BackupAgent | undefined
+  readonly #replicas: AgentReplicas
+  readonly #tasks: AgentTasks
   /** The services and moves in the plan when the disk was last scanned for unused data, as JSON. */
   #scannedFor: string | undefined
   readonly #commands: ServiceCommands
@@ -135,9 +124,10 @@ class VaultDeployAgent implements DeployAgent {
     this.#reports = new StatusReporter({ ...shared, client, report: () => this.report() })
     this.#specNeeds = {
       artifacts: needs.artifacts,
+      runnableManifest: needs.features.runnableManifest,
       secretsOf: (deployment, signal) => loadSecrets(this.#state, client, deployment, signal),
     }
-    this.#replicas = new NodeReplicas({
+    this.#replicas = needs.features.createReplicas({
       ...shared,
       plan: this.#plan,
       onChange: () => this.#reports.request(),
@@ -169,11 +159,10 @@ class VaultDeployAgent implements DeployAgent {
       reconcilers: this.#reconcilers,
       onChange: () => this.#reports.request(),
     })
-    this.#backups = this.#createBackups(users, shared.data)
-    const databases = new NodeDatabases({ ...needs, planned: this.#planned, restorer: this.#backups?.restorer })
+    this.#tasks = needs.features.createTasks({ ...shared, ...this.#dataAccess(users) })
     this.#transfers = new DataTransfers({
       ...shared,
-      databases,
+      databases: this.#tasks.dumps,
       requireSettled: (service) => this.#commands.requireSettled(service),
       users,
       requireIdle: (...names) => this.#commands.requireIdle(...names),
@@ -202,13 +191,12 @@ class VaultDeployAgent implements DeployAgent {
       {
         membership: needs.membership,
         load: () => this.#load(),
-        backupMethods: this.#backups?.methods,
-        buildMethods: needs.buildMethods,
-        databaseMethods: databaseMethods(needs.membership, databases),
+        featureMethods: this.#tasks.methods,
         removeBuildCaches: needs.removeBuildCaches,
         take: (signed) => this.#planQueue.run(() => this.#plan.accept(signed)),
         signedPlan: () => this.#plan.signed,
-        control: (service, action, by) => this.#control(service, action, by),
+        control: (service, action, by) =>
+          controlService(shared, this.#reconcilers.get(service), { service, action, by }),
         measure: (service) => needs.data.measure(service),
         copies: this.#copies,
         engineProblem: async () => needs.engine?.problem(),
@@ -249,7 +237,7 @@ class VaultDeployAgent implements DeployAgent {
     this.#callerTimer?.cancel()
     this.#leases.stop()
     this.#replicas.stop()
-    await Promise.all([this.#transfers.stop(), this.#backups?.stop()])
+    await Promise.all([this.#transfers.stop(), this.#tasks.stop()])
     await Promise.all([this.#prefetcher, ...this.#reconcilers.values()].map((each) => each.stop()))
     await this.#copies.settled
     await this.#reports.stop()
@@ -305,15 +293,8 @@ class VaultDeployAgent implements DeployAgent {
     return { isSelfContained, spec: await specOf(this.#specNeeds, assignment, signal) }
   }
 
-  #createBackups(users: DataUsers, data: ServiceData): BackupAgent | undefined {
-    const { stateDirectory } = this.#needs
-    if (stateDirectory === undefined) return undefined
-    return createBackupAgent({
-      ...this.#needs,
-      log: this.#log,
-      identity: this.#identity,
-      data,
-      stateDirectory,
+  #dataAccess(users: DataUsers): Omit<TasksNeeds, keyof FeatureNeeds> {
+    return {
       planned: this.#planned,
       runCommand: (service, command) => this.#commands.run(service, command),
       whileStopped: (...request) => users.whileStopped(...request),
@@ -326,11 +307,11 @@ class VaultDeployAgent implements DeployAgent {
           else this.#commands.requireIdle(service, directory)
           return work()
         }),
-    })
+    }
   }
 
   async #load(): Promise<void> {
-    await this.#backups?.load()
+    await this.#tasks.load()
     await this.#state.load()
     this.#plan.load()
     const planned = this.#plan.value?.assignments.map(({ service }) => service) ?? []
@@ -377,7 +358,7 @@ class VaultDeployAgent implements DeployAgent {
           ...assignment,
           release: undefined,
           replication: undefined,
-          replicaDuty: replicaDuty(assignment, this.#identity.nodeId),
+          replicaDuty: this.#needs.features.replicaDuty(assignment, this.#identity.nodeId),
         },
       )
       if (!assignment && adopted.includes(service)) this.#reconciler(service).retryNow()
@@ -480,30 +461,11 @@ class VaultDeployAgent implements DeployAgent {
   #requiredArtifacts(): Set<ArtifactDigest> {
     const { upcoming = [] } = this.#plan.value ?? {}
     const recent = [...this.#state.artifacts().values()].flat()
-    return new Set([...this.#assignedArtifacts(), ...upcoming, ...recent, ...(this.#backups?.bundlesInUse() ?? [])])
+    return new Set([...this.#assignedArtifacts(), ...upcoming, ...recent, ...this.#tasks.bundlesInUse()])
   }
 
   #assignedArtifacts(): ArtifactDigest[] {
     return this.#plan.value?.assignments.flatMap(deploymentsIn).map(({ artifact }) => artifact) ?? []
-  }
-
-  async #control(service: string, action: ControlAction, by: string): Promise<void> {
-    const { host } = this.#needs
-    const { nodeId } = this.#identity
-    const isHere = host.states().some(({ name }) => name === service)
-    const reconciler = this.#reconcilers.get(service)
-    this.#log.info('Service control requested by user', { service, action, by })
-    if (isHere || !reconciler) {
-      await host[action](service)
-      return
-    }
-    // The service is in the plan, but the service host does not have it: it is either still waiting to start or has failed to start.
-    reconciler.retryNow()
-    await reconciler.settled()
-    const why = whyNot(reconciler, nodeId)
-    if (why === undefined) return
-    const message = `Service ${service} is not running on node ${nodeId}: ${why}`
-    throw new RpcError('P2P_SERVICE_START_FAILED', message, { service, node: nodeId })
   }
 
   /** Resumes work that was waiting for a membership change or for a service on another node. */
@@ -518,19 +480,4 @@ class VaultDeployAgent implements DeployAgent {
 /** Returns the name under which a service's last release command is stored among the job runs. No service name contains a slash. */
 function releaseKey(service: string): string {
   return `${service}/release`
-}
-
-/** Returns the reason why a planned service is not running on this node. */
-function whyNot(
-  { service, failure, lacksData, waitsFor, waitsForLease }: ServiceReconciler,
-  nodeId: NodeId,
-): string | undefined {
-  if (failure !== undefined) return failure
-  if (waitsForLease)
-    return `it is a singleton, and the node does not hold its lease. For details, run: p2p why ${service}`
-  if (lacksData) {
-    const { text, remedy } = lostData(service, nodeId)
-    return `${text}: ${remedy}`
-  }
-  return waitsFor === undefined ? undefined : `it is waiting for service ${waitsFor}`
 }

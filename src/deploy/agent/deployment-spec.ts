@@ -7,7 +7,6 @@ import type { Deployment } from '../contract/deployment.ts'
 import { effectivePermissions } from '../../bundles/index.ts'
 import type { AgentClient } from './agent-client.ts'
 import type { AgentState, SecretVersion } from './agent-state.ts'
-import { withCurrentLibrary } from '../../databases/engines/library.ts'
 
 /** Maximum number of secrets per request. It keeps the response within the message size limit even if every secret has the maximum size. */
 const SECRETS_PER_REQUEST = 8
@@ -43,6 +42,8 @@ export interface AgentArtifacts {
 
 export interface SpecNeeds {
   artifacts: AgentArtifacts
+  /** Returns the manifest with which this node runs a service. */
+  runnableManifest: (packed: Manifest) => Manifest
   /** Returns the deployment's secret values, keyed by the names the service uses. @throws {P2PError} if a secret is unavailable */
   secretsOf(deployment: Deployment, signal: AbortSignal): Promise<Record<string, string>>
 }
@@ -71,7 +72,7 @@ export async function specOf(
     kind,
     ...(image && { image }),
     instances,
-    manifest: withPreviewLimit(withCurrentLibrary(manifest), deployment),
+    manifest: withPreviewLimit(needs.runnableManifest(manifest), deployment),
     permissions: effectivePermissions(requestedPermissions(manifest, folder), granted),
     granted,
     config: { ...manifest.config, ...deployment.config },

@@ -17,7 +17,7 @@ import { usedServices } from '../plan/uses.ts'
 import type { JobRun } from './agent-state.ts'
 import type { DataMoves } from './data-moves.ts'
 import { specOf, type SpecNeeds } from './deployment-spec.ts'
-import type { NodeReplicas } from '../../databases/agent/node-replicas.ts'
+import type { AgentReplicas } from './agent-features.ts'
 
 /** Backoff after failed attempts. */
 const RETRY = { minMs: 1_000, maxMs: 60_000 }
@@ -44,7 +44,7 @@ export interface ServiceReconcilerNeeds extends SpecNeeds {
   run(service: string): JobRun | undefined
   saveRun(service: string, run: JobRun): Promise<void>
   moves: Pick<DataMoves, 'follow' | 'progress'>
-  replicas: Pick<NodeReplicas, 'prepare'>
+  replicas: Pick<AgentReplicas, 'prepare'>
   /** Returns this node's right to run the service as a singleton. */
   lease(): RunLease
   /** Whether the service's data on this node has been lost. */

@@ -117,7 +117,7 @@ export class PlanRecovery implements ClusterRecovery {
     const services = new Set([...state.plans().map(({ service }) => service), ...named])
     return [...services].sort().flatMap((service) => {
       const before = state.plan(service)
-      const after = recoveredPlan(service, before, known, clock.wallMs())
+      const after = recoveredPlan(service, before, known, clock.wallMs(), this.#needs.reconciler.replication)
       return after && after !== before ? { service, after } : []
     })
   }

@@ -1,21 +1,13 @@
 import { toHex } from '../../base/binary/bytes.ts'
 import type { NodeSigner, NodeVerifier } from '../../base/secrets/credentials.ts'
-import { serverLabels } from '../../base/services/databases.ts'
 import { DeployError, messageOf } from '../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
 import { Listeners } from '../../base/async/listeners.ts'
 import type { Logger } from '../../base/logging/log.ts'
-import {
-  type EngineOutage,
-  isOnline,
-  type Member,
-  type Membership,
-  type MemberStatus,
-} from '../../base/cluster/member.ts'
+import { isOnline, type Member } from '../../base/cluster/member.ts'
 import type { Random } from '../../base/random.ts'
 import { type Recovery, requireConfirmed } from '../../base/cluster/recovery.ts'
-import type { Clock, Timer } from '../../base/time.ts'
-import { parseUse, type UsePermit } from '../../base/services/uses.ts'
+import type { Timer } from '../../base/time.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
 import { type Caller, contextOfNode } from '../../service/index.ts'
 import type { Assignment, AssignmentReport, PlanReport } from '../model.ts'
@@ -24,25 +16,21 @@ import type { DataProblem } from '../contract/deployment.ts'
 import {
   AWAY_GRACE_MS,
   deploymentOf,
-  healthyCount,
-  idleAssignment,
-  leasesOf,
   leaseBlocker,
   PlacementCache,
   type PlanNode,
   type Presence,
   reconcile,
+  type ReplicationPlanner,
   type ServicePlan,
   stepLeases,
-  usePermits,
   withoutNode,
 } from '../plan/index.ts'
-import { type BackedUpData, backedUpMs } from '../../backups/plan/backup-cover.ts'
 import type { SignedPlan } from '../signed-plan.ts'
-import type { DesiredState } from './desired-state.ts'
+import { ClusterView, type ClusterViewNeeds } from './cluster-view.ts'
 import { heldPlan } from './held-plan.ts'
+import { NodePlans, type NodePlansNeeds } from './node-plans.ts'
 import { PlanSender } from './plan-sender.ts'
-import type { siteHostnames } from './site-hostnames.ts'
 import { standbyOn } from '../../databases/contract/replication.ts'
 
 const CALL_TIMEOUT_MS = 10_000
@@ -52,23 +40,16 @@ const PASS_RETRY_MS = 1_000
 const FIRST_GOSSIP_MS = 10_000
 const LEASE_ID_BYTES = 12
 
-export interface ReconcilerNeeds {
-  clock: Clock
+export interface ReconcilerNeeds extends ClusterViewNeeds, NodePlansNeeds {
   random: Random
   log: Logger
-  membership: Membership
   calls: Caller
   signer: NodeSigner
   verifier: NodeVerifier
-  state: DesiredState
   recovery: Recovery
-  /** See `PlanNode.backupsOf`. */
-  backupNodes(): ReadonlyMap<NodeId, readonly string[]>
-  backedUpData(): readonly BackedUpData[]
-  /** See `NodePlan.upcoming`. */
-  upcomingBundles(): ReadonlyMap<NodeId, readonly ArtifactDigest[]>
-  /** Is called once for all nodes. */
-  sites(): ReturnType<typeof siteHostnames>
+  replication: ReplicationPlanner
+  /** See `ReconcileInput.backedUpMs`. */
+  backedUpMs(service: string, nodes: readonly PlanNode[]): number | undefined
 }
 
 interface StoredReport {
@@ -89,23 +70,17 @@ export interface Placement {
  * pass. Passes and user commands run one at a time.
  */
 export class Reconciler {
+  readonly replication: ReplicationPlanner
   readonly #needs: ReconcilerNeeds
   readonly #identity: NodeIdentity
   readonly #sender: PlanSender
   readonly #reports = new Map<NodeId, StoredReport>()
-  readonly #awaySinceMs = new Map<NodeId, number>()
-  readonly #engineDownSinceMs = new Map<NodeId, number>()
+  readonly #view: ClusterView
+  readonly #nodePlans: NodePlans
   readonly #listeners = new Listeners<[changed: readonly string[]]>()
   /** The plans as they were when the listeners were last called. */
   #announced: readonly ServicePlan[] = []
   readonly #placementCache = new PlacementCache()
-  /**
-   * Services that are kept in a node's plan because a `p2p exec` command is using them. This set is not persisted, because a command is killed
-   * when its connection to this coordinator closes.
-   */
-  readonly #lent = new Set<{ nodeId: NodeId; service: string }>()
-  /** The nodes of each service in the latest permits. */
-  #permitted: ReadonlyMap<string, readonly NodeId[]> = new Map()
   #placements: ReadonlyMap<string, Placement> = new Map()
   readonly #queue = new SerialQueue()
   #isPassDue = false
@@ -119,6 +94,10 @@ export class Reconciler {
     const { clock, random, log, state, signer, membership, recovery } = needs
     this.#needs = needs
     this.#identity = identity
+    this.replication = needs.replication
+    const reportOf = (nodeId: NodeId): PlanReport | undefined => this.#reports.get(nodeId)?.report
+    this.#view = new ClusterView(needs, reportOf, (nodeId) => this.#sender.failure(nodeId))
+    this.#nodePlans = new NodePlans(needs, reportOf, identity.cluster)
     this.#sender = new PlanSender({
       clock,
       random,
@@ -200,27 +179,11 @@ export class Reconciler {
 
   /** Keeps a service in a node's plan, even if it has no instances there. @returns a function that undoes this */
   lend(nodeId: NodeId, service: string): () => void {
-    const entry = { nodeId, service }
-    this.#lent.add(entry)
-    return () => {
-      if (this.#lent.delete(entry)) this.requestPass()
-    }
+    return this.#nodePlans.lend(nodeId, service, () => this.requestPass())
   }
 
-  /** Returns the planner's assignments for a node, plus the assignments added by {@link lend}. */
   assignmentsOf(nodeId: NodeId): readonly Assignment[] {
-    const { state } = this.#needs
-    const planned = state.index().assignments.get(nodeId) ?? []
-    const lent = new Set([...this.#lent].filter((entry) => entry.nodeId === nodeId).map(({ service }) => service))
-    if (lent.size === 0) return planned
-    for (const { service } of planned) lent.delete(service)
-    return [
-      ...planned,
-      ...state
-        .plans()
-        .filter(({ service }) => lent.has(service))
-        .map(idleAssignment),
-    ]
+    return this.#nodePlans.assignmentsOf(nodeId)
   }
 
   /** Whether this coordinator knows the state of every node, or has waited long enough for it. */
@@ -400,7 +363,8 @@ export class Reconciler {
       nodes: this.planNodes(),
       reports: this.reports(),
       services: this.servicesUp(),
-      backedUpMs: (service: string) => backedUpMs(this.#needs.backedUpData(), service, this.planNodes()),
+      replication: this.replication,
+      backedUpMs: (service: string) => this.#needs.backedUpMs(service, this.planNodes()),
     }
     const { plans, changed, placements, nextMs } = reconcile(input, this.#placementCache)
     this.#lastPassMs = nowMs
@@ -443,144 +407,19 @@ export class Reconciler {
     )
   }
 
-  /**
-   * Returns the planner's view of the nodes. If a node has instances or data but has not been seen since this coordinator started, it is
-   * treated as dead since startup.
-   */
   planNodes(): PlanNode[] {
-    const { clock, membership, state } = this.#needs
-    const drained = state.drained()
-    const backups = this.#needs.backupNodes()
-    const nodes = membership.members().map(({ record, status }): PlanNode => {
-      const { nodeId, role, capacity, features, addresses, paths, platform } = record
-      const labels = record.servers?.length ? { ...record.labels, ...serverLabels(record.servers) } : record.labels
-      const awayForMs = this.#awayForMs(nodeId, status)
-      const backupsOf = backups.get(nodeId)
-      const planFailure = this.#sender.failure(nodeId)
-      const engineOutage = this.#engineOutageOf(nodeId, isOnline({ status }) ? record.engineOutage : undefined)
-      const node = { nodeId, role, labels, capacity, features, status, awayForMs, isDraining: drained.has(nodeId) }
-      return {
-        ...node,
-        ...listeningAt(addresses),
-        ...(backupsOf && { backupsOf }),
-        ...(paths && { paths }),
-        ...(platform !== undefined && { platform }),
-        ...(record.isRestarting && { isRestarting: true }),
-        ...(planFailure !== undefined && { planFailure }),
-        ...(engineOutage && { engineOutage }),
-      }
-    })
-    const known = new Set(nodes.map(({ nodeId }) => nodeId))
-    const missing = [...state.index().holders].filter((nodeId) => !known.has(nodeId))
-    const awayForMs = clock.nowMs() - this.#startedMs
-    return [
-      ...nodes,
-      ...missing.map((nodeId): PlanNode => {
-        const isDraining = drained.has(nodeId)
-        const capacity = { cpus: 0, memoryBytes: 0 }
-        return { nodeId, role: 'worker', labels: {}, capacity, status: 'dead', awayForMs, isUnseen: true, isDraining }
-      }),
-    ]
+    return this.#view.planNodes(this.#startedMs)
   }
 
-  /** Returns how long the node has been offline. Uses the monotonic clock, so that coordinator downtime and wall clock changes do not count. */
-  #awayForMs(nodeId: NodeId, status: MemberStatus): number {
-    if (isOnline({ status })) {
-      this.#awaySinceMs.delete(nodeId)
-      return 0
-    }
-    const nowMs = this.#needs.clock.nowMs()
-    const sinceMs = this.#awaySinceMs.get(nodeId) ?? nowMs
-    this.#awaySinceMs.set(nodeId, sinceMs)
-    return nowMs - sinceMs
-  }
-
-  #engineOutageOf(nodeId: NodeId, outage: EngineOutage | undefined): PlanNode['engineOutage'] {
-    if (!outage) {
-      this.#engineDownSinceMs.delete(nodeId)
-      return undefined
-    }
-    const nowMs = this.#needs.clock.nowMs()
-    const sinceMs = this.#engineDownSinceMs.get(nodeId) ?? nowMs
-    this.#engineDownSinceMs.set(nodeId, sinceMs)
-    return { forMs: nowMs - sinceMs, haveContainersExited: outage.haveContainersExited === true }
-  }
-
-  /**
-   * Returns, for each service, the number of nodes on which it is running and the number on which it is healthy. Includes services that were
-   * not installed with `p2p deploy`.
-   */
   servicesUp(): ReadonlyMap<string, Presence> {
-    const up = new Map<string, Presence>()
-    for (const { record } of this.#needs.membership.members().filter(isOnline)) {
-      const healths = new Map(record.services.map(({ name, health }) => [name, health]))
-      // A report arrives before the gossip record that says the same.
-      for (const assignment of this.#reports.get(record.nodeId)?.report.assignments ?? [])
-        if (healths.get(assignment.service) === 'starting' && healthyCount(assignment, undefined) > 0)
-          healths.set(assignment.service, 'healthy')
-      for (const [name, health] of healths) {
-        if (health !== 'healthy' && health !== 'failing') continue
-        const { running, healthy } = up.get(name) ?? { running: 0, healthy: 0 }
-        up.set(name, { running: running + 1, healthy: healthy + (health === 'healthy' ? 1 : 0) })
-      }
-    }
-    return up
+    return this.#view.servicesUp()
   }
 
+  /** Waits for all nodes, even if one fails, because the next step must not overlap with them. */
   async #sendAll(): Promise<void> {
-    const { membership, state } = this.#needs
-    const { cluster } = this.#identity
-    const nodeIds = new Set([...membership.members().map(({ record }) => record.nodeId), ...state.sentNodes()])
-    const assigned = new Map([...nodeIds].map((nodeId) => [nodeId, this.assignmentsOf(nodeId)]))
-    const all = this.#permits(assigned)
-    const bundles = this.#needs.upcomingBundles()
-    const sitesOf = this.#needs.sites()
-    await allDone(
-      [...assigned].map(([nodeId, planned]) => {
-        const isDraining = state.drained().has(nodeId)
-        const permits = all.filter(({ from, to }) => from.includes(nodeId) || to.includes(nodeId))
-        const leases = leasesOf(state.leases(), nodeId)
-        const upcoming = bundles.get(nodeId)
-        const held = state.index().held.get(nodeId)
-        // A node that was downgraded would run a singleton without a lease.
-        const canLease = this.#reports.get(nodeId)?.report.leases !== undefined
-        const assignments = canLease ? planned : planned.filter(({ deployment }) => !deployment.isSingleton)
-        const sites = sitesOf(assignments)
-        return this.#sender.set({
-          cluster,
-          nodeId,
-          assignments,
-          ...(permits.length > 0 && { permits }),
-          ...(upcoming && { upcoming }),
-          ...(sites.length > 0 && { sites }),
-          ...(held && { held }),
-          isDraining,
-          ...(leases && { leases }),
-        })
-      }),
-    )
-  }
-
-  /**
-   * Returns the permits for `uses`. A node that loses a service keeps its permit until it reports that the service has stopped, so that draining
-   * instances can finish their work. A report alone never earns a permit.
-   */
-  #permits(assigned: ReadonlyMap<NodeId, readonly Assignment[]>): UsePermit[] {
-    const deployments = this.#needs.state.index().withUses
-    if (deployments.length === 0) return []
-    const places = new Map<string, NodeId[]>()
-    for (const [nodeId, assignments] of assigned) {
-      const draining = (this.#reports.get(nodeId)?.report.assignments ?? []).filter(({ service }) =>
-        this.#permitted.get(service)?.includes(nodeId),
-      )
-      for (const { service } of [...assignments, ...draining])
-        places.set(service, [...(places.get(service) ?? []), nodeId])
-    }
-    this.#permitted = places
-    return usePermits(deployments, (service) => places.get(service) ?? []).map((permit) => {
-      const { primary, phase } = this.#needs.state.plan(parseUse(permit.target).service)?.replication ?? {}
-      return primary ? { ...permit, to: phase === 'electing' ? [] : [primary.nodeId], isExclusive: true } : permit
-    })
+    const outcomes = await Promise.allSettled(this.#nodePlans.all().map((plan) => this.#sender.set(plan)))
+    const failed = outcomes.find((outcome) => outcome.status === 'rejected')
+    if (failed) throw failed.reason
   }
 
   async #send(nodeId: NodeId, { plan, signature, chain }: SignedPlan, signal: AbortSignal): Promise<void> {
@@ -606,18 +445,4 @@ export class Reconciler {
     // Round up: the planner accumulates elapsed time, and a tiny remainder would trigger pass after pass.
     this.#nextPass = this.#needs.clock.after(Math.ceil(delayMs), () => this.requestPass())
   }
-}
-
-/** Waits for all promises, even if one rejects, because the next step must not overlap with them. */
-async function allDone(work: Promise<void>[]): Promise<void> {
-  const failed = (await Promise.allSettled(work)).find((outcome) => outcome.status === 'rejected')
-  if (failed) throw failed.reason
-}
-
-/** Returns a node's port and whether the node is reachable only from its own machine. */
-function listeningAt(addresses: readonly string[]): Pick<PlanNode, 'port' | 'isLocal'> {
-  const urls = addresses.map((address) => URL.parse(`https://${address}`)).filter((url) => url !== null)
-  const [first] = urls
-  if (!first) return {}
-  return { port: Number(first.port), isLocal: urls.every(({ hostname }) => /^(127\.|\[::1\]$)/.test(hostname)) }
 }

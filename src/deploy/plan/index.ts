@@ -5,6 +5,7 @@ export { type Layout, overfullPlan } from './plan-bytes.ts'
 export { indexPlans, type PlanIndex } from './plan-index.ts'
 export { PlacementCache } from './placement-cache.ts'
 export { reconcile, type ReconcileResult, type ReconcileInput } from './reconcile.ts'
+export type { ReplicationPlanner } from './replication-planner.ts'
 export {
   cancelChange,
   changeTo,

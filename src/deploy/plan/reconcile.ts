@@ -11,6 +11,7 @@ import { moveDueMs, stepMoves } from './step-move.ts'
 import type { ServicePlacement } from './place.ts'
 import { PlacementCache } from './placement-cache.ts'
 import { AWAY_GRACE_MS, hasLostEngine, isGone, lacksEngine, type PlanNode, isEligible } from './plan-node.ts'
+import type { ReplicationPlanner } from './replication-planner.ts'
 import { isKeptStopped } from './rollout.ts'
 import {
   type DataPlace,
@@ -23,8 +24,6 @@ import {
 } from './service-plan.ts'
 import { stepRollout } from './step-rollout.ts'
 import { withStrays } from './stray-copies.ts'
-import { replicationDueMs, stepReplicatedPlan, withReplication } from '../../databases/plan/replicated-plan.ts'
-import { rolloutHold } from '../../databases/plan/standby-updates.ts'
 
 export interface ReconcileInput {
   /**
@@ -42,6 +41,7 @@ export interface ReconcileInput {
   reports: ReadonlyMap<NodeId, PlanReport>
   /** All services in the cluster by name, including services that were not installed with `p2p deploy`. Used to check dependencies. */
   services: ReadonlyMap<string, Presence>
+  replication: ReplicationPlanner
   /** Returns the latest time that a usable backup of a service's data can restore. */
   backedUpMs?: ((service: string) => number | undefined) | undefined
 }
@@ -61,18 +61,19 @@ export interface ReconcileResult {
  * @param cache saves work if the same one is given to each pass; it never affects the result
  */
 export function reconcile(input: ReconcileInput, cache: PlacementCache = new PlacementCache()): ReconcileResult {
+  const { replication } = input
   const facts = new NodeFacts(input)
   const known = stepMoves(
-    input.plans.map((plan) => stepReplicatedPlan(withData(plan, facts), facts)),
+    input.plans.map((plan) => replication.beforePlacement(withData(plan, facts), facts)),
     facts,
     input.elapsedMs,
   )
   let round = pass(known, facts, cache, input.elapsedMs)
   // A rollout that has just finished or started rolling back needs a different placement.
   if (round.hasTurned) round = pass(round.plans, facts, cache, 0)
-  const plans = round.plans.map((plan) => withReplication(plan, input.wallMs))
+  const plans = round.plans.map((plan) => replication.afterPlacement(plan, input.wallMs))
   const changed = plans.filter((plan, i) => isChanged(input.plans[i] as ServicePlan, plan))
-  const dueMs = [round.nextMs, ...plans.map(replicationDueMs)].filter((ms) => ms !== undefined)
+  const dueMs = [round.nextMs, ...plans.map((plan) => replication.dueMs(plan))].filter((ms) => ms !== undefined)
   return {
     plans,
     changed: new Set(changed.map(({ service }) => service)),
@@ -103,7 +104,7 @@ function pass(plans: readonly ServicePlan[], facts: NodeFacts, cache: PlacementC
     const isJobMoving = plan.job !== undefined && plan.move !== undefined && plan.move.state !== 'over'
     const heldBy =
       plan.hold?.reason ??
-      rolloutHold(plan, facts.input.nodes) ??
+      facts.input.replication.rolloutHold(plan, facts.input.nodes) ??
       (isJobMoving ? 'it is being moved' : services && unmetDependency(deployment, services))
     const at = { ...(placement.services[i] as ServicePlacement), heldBy }
     const step = plan.job ? jobPass(plan, at, facts, elapsedMs) : rolloutPass(plan, at, facts, elapsedMs)

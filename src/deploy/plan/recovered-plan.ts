@@ -2,10 +2,10 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import type { Assignment } from '../model.ts'
 import { resumeJob } from './job.ts'
+import type { ReplicationPlanner } from './replication-planner.ts'
 import { beginRollout, immediateRollout } from './rollout.ts'
 import { changeTo, deploymentOf, type PlannedNode, type ServicePlan } from './service-plan.ts'
 import { standbyOn } from '../../databases/contract/replication.ts'
-import { afterRecovery } from '../../databases/plan/step-replication.ts'
 
 /** A node's current plan, as signed by the coordinator. */
 export interface KnownPlan {
@@ -26,6 +26,7 @@ export function recoveredPlan(
   plan: ServicePlan | undefined,
   known: readonly KnownPlan[],
   wallMs: number,
+  planner: ReplicationPlanner,
 ): ServicePlan | undefined {
   const held = known.flatMap(({ assignments }) => assignments.filter((each) => each.service === service))
   const newest = [...held, plan].flatMap((each) => each?.replication ?? []).sort((a, b) => b.revision - a.revision)[0]
@@ -44,7 +45,7 @@ export function recoveredPlan(
   const writer = found.nodes[0]?.nodeId ?? nodeId
   const data = found.data?.[0]?.nodeId === writer ? found.data : [{ nodeId: writer, instances: 1 }]
   const standbys = newest.standbys.map((standby) => ({ ...standby, generation: found.generation }))
-  return { ...found, data, replication: hasCopies ? afterRecovery({ ...newest, standbys }, wallMs) : undefined }
+  return { ...found, data, replication: hasCopies ? planner.afterRecovery({ ...newest, standbys }, wallMs) : undefined }
 }
 
 function withKnownNodes(

@@ -46,7 +46,8 @@ import { StoredPreviews } from '../../pushes/coordinator/previews/stored-preview
 import { bundlesOf } from '../../deploy/coordinator/projects/revisions.ts'
 import { ProjectStore } from '../../deploy/coordinator/projects/project-store.ts'
 import { StoredProjects } from '../../deploy/coordinator/projects/stored-projects.ts'
-import type { BackedUpData } from '../../backups/plan/backup-cover.ts'
+import { backedUpMs } from '../../backups/plan/backup-cover.ts'
+import { REPLICATION_PLANNER } from '../../databases/plan/replicated-plan.ts'
 import { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import { RetainedBundles } from '../../deploy/coordinator/retained-versions.ts'
 import { secretsForNode } from '../../deploy/coordinator/secrets-for-node.ts'
@@ -167,7 +168,8 @@ export function createDeployCoordinator(
       state,
       recovery,
       backupNodes: (): Map<NodeId, string[]> => serviceBackups.byNode(),
-      backedUpData: (): BackedUpData[] => serviceBackups.backedUpData(),
+      backedUpMs: (service, nodes): number | undefined => backedUpMs(serviceBackups.backedUpData(), service, nodes),
+      replication: REPLICATION_PLANNER,
       upcomingBundles: () => operationStore.upcomingBundles(),
       sites: () => siteHostnames(hosts?.list() ?? [], operationStore.running(), artifacts),
     },

@@ -19,6 +19,7 @@ import {
 } from '../../bundles/index.ts'
 import { createArtifactExchange, createDeployAgent, deploymentsIn, type NodeVerifier } from '../../deploy/index.ts'
 import { createUpgradeAgent } from '../../upgrades/agent/upgrade-agent.ts'
+import { EngineBuilds } from '../../builds/agent/engine/engine-builds.ts'
 import { NodeBuilds } from '../../builds/agent/node-builds.ts'
 import type { ReleaseControl } from '../../upgrades/agent/release-control.ts'
 import { createServiceData, installationId } from '../../data/index.ts'
@@ -42,6 +43,7 @@ import type { Control } from '../control/control.ts'
 import type { ComponentStack } from '../lifecycle.ts'
 import { buildTool, folderThreadUrl } from '../../platform/release-files.ts'
 import { releasesDirectory, requireCoordinatorSupport } from '../../upgrades/agent/selected-release.ts'
+import { agentFeatures } from './agent-features.ts'
 import { BundleMirror } from './bundle-mirror.ts'
 
 export interface DeploymentsNeeds {
@@ -158,7 +160,7 @@ export async function createDeployments(
     ...common,
     log: log.child('DeployAgent'),
     host: services.host,
-    engine: engine?.builds,
+    engine: engine && new EngineBuilds(clock, engine, engine.installation),
     store,
     tool,
     stateDirectory,
@@ -169,8 +171,7 @@ export async function createDeployments(
   const agent = createDeployAgent(
     {
       ...common,
-      buildMethods: builds.methods,
-      enforceRoutes,
+      features: agentFeatures({ stateDirectory, buildMethods: builds.methods, enforceRoutes }),
       removeBuildCaches: (project) => builds.removeCaches(project),
       store: vault.store,
       host: services.host,
@@ -190,7 +191,6 @@ export async function createDeployments(
       verifier,
       data,
       engine,
-      stateDirectory,
       uptimeMs: () => uptime() * 1_000,
       recoveryNumber: () => recovery.number,
       installation: () => installationId({ files, random }, installationFileOf(stateDirectory)),

@@ -13,7 +13,6 @@ import { filesOf, survivorsOf } from '../shim/run-record.ts'
 import type { ShimClient } from '../shim/shim-client.ts'
 import { AddressFile } from './address-file.ts'
 import { type GuardedContainer, guardContainers, STOP_LABEL, stopScript } from './container-guard.ts'
-import { EngineBuilds } from '../../builds/agent/engine/engine-builds.ts'
 import { EngineClient, ignoreStatuses } from './engine-client.ts'
 import { EngineFirewall } from './engine-firewall.ts'
 import { EngineHealth } from './engine-health.ts'
@@ -49,12 +48,11 @@ export class ContainerEngine implements Component {
   readonly images: EngineImages
   readonly networks: EngineNetworks
   readonly firewall: EngineFirewall
-  readonly builds: EngineBuilds
+  readonly installation: string
   readonly stateDirectory: string
   /** Labels for everything that this process creates. */
   readonly labels: Readonly<Record<string, string>>
   readonly #needs: ContainerEngineNeeds
-  readonly #installation: string
   readonly #stopFile: string | undefined
   /** Names of the containers that may exist, and that must stop with this process. */
   readonly #containers = new Set<string>()
@@ -73,7 +71,7 @@ export class ContainerEngine implements Component {
     { socketPath, stateDirectory, installation, stopFile }: ContainerEngineOptions,
   ) {
     this.#needs = { ...needs, log: needs.log.child('Containers') }
-    this.#installation = installation
+    this.installation = installation
     this.#stopFile = stopFile
     this.stateDirectory = realpathSync(stateDirectory)
     this.client = new EngineClient(needs.clock, socketPath)
@@ -86,7 +84,6 @@ export class ContainerEngine implements Component {
     const addresses = new AddressFile(this.#needs.log, join(stateDirectory, 'container-addresses.json'))
     this.networks = new EngineNetworks(this.client, installation, addresses)
     this.firewall = new EngineFirewall(needs.clock, this)
-    this.builds = new EngineBuilds(needs.clock, this, installation)
     this.labels = { [INSTALLATION_LABEL]: installation, [PROCESS_LABEL]: toHex(needs.random.bytes(8)) }
     for (const { record } of survivorsOf(needs.shim)) {
       if (!record.container) continue
@@ -228,7 +225,7 @@ export class ContainerEngine implements Component {
 
   #list<T>(path: string): Promise<T> {
     return this.client.call('GET', path, {
-      query: { all: true, filters: { label: [`${INSTALLATION_LABEL}=${this.#installation}`] } },
+      query: { all: true, filters: { label: [`${INSTALLATION_LABEL}=${this.installation}`] } },
     })
   }
 
@@ -264,7 +261,7 @@ export class ContainerEngine implements Component {
     await Promise.allSettled((Volumes ?? []).map(({ Name }) => this.client.call('DELETE', `/volumes/${Name}`)))
     await ExecFiles.sweep(this.#filesKey, filesOf(survivors))
     if (this.#stopFile === undefined) return
-    await writeFile(this.#stopFile, stopScript(await this.guarded(INSTALLATION_LABEL, this.#installation)), {
+    await writeFile(this.#stopFile, stopScript(await this.guarded(INSTALLATION_LABEL, this.installation)), {
       mode: 0o600,
     })
   }

@@ -6,6 +6,7 @@ import type { Recovery } from '../../../src/base/cluster/recovery.ts'
 import type { Clock } from '../../../src/base/time.ts'
 import { createDeployCoordinator, type DeployCoordinator } from '../../../src/node/coordinator/deploy-coordinator.ts'
 import { createDeployAgent, type DeployAgent } from '../../../src/deploy/index.ts'
+import { agentFeatures } from '../../../src/node/services/agent-features.ts'
 import { createServiceData } from '../../../src/data/index.ts'
 import type { Gossip } from '../../../src/network/index.ts'
 import { systemFiles } from '../../../src/platform/index.ts'
@@ -74,6 +75,7 @@ export class Deployments {
         artifacts: new StubArtifacts(),
         verifier: place.identity.verifier,
         data: createServiceData({ files: systemFiles }, { directoryOf: () => '' }),
+        features: agentFeatures(),
         uptimeMs: () => place.clock.nowMs(),
         recoveryNumber: () => 0,
         installation: async () => 'as ever',

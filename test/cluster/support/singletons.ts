@@ -6,6 +6,7 @@ import type { Clock } from '../../../src/base/time.ts'
 import type { DeployRequest } from '../../../src/deploy/contract/deployment.ts'
 import { createDeployCoordinator, type DeployCoordinator } from '../../../src/node/coordinator/deploy-coordinator.ts'
 import { createDeployAgent } from '../../../src/deploy/index.ts'
+import { agentFeatures } from '../../../src/node/services/agent-features.ts'
 import { createServiceData } from '../../../src/data/index.ts'
 import { systemFiles } from '../../../src/platform/index.ts'
 import type { Caller, Manifest, ServiceDefinition, ServiceSpec } from '../../../src/service/index.ts'
@@ -186,6 +187,7 @@ export class SingletonCluster {
           recoverImport: async () => {},
         }),
         installation: async () => 'as ever',
+        features: agentFeatures(),
         uptimeMs: () => clock.nowMs(),
         recoveryNumber: () => recovery.number,
       },

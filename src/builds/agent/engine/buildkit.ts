@@ -4,13 +4,18 @@ import { join } from 'node:path'
 import { addAbortSignal, type Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { type Clock, delay } from '../../../base/time.ts'
-import type { ContainerImage } from '../../../service/definition/container.ts'
-import { attachedStreams } from '../../../service/containers/attached-streams.ts'
-import { STOP_LABEL } from '../../../service/containers/container-guard.ts'
-import { EngineClient, EngineError, ignoreStatuses } from '../../../service/containers/engine-client.ts'
-import { EngineImages } from '../../../service/containers/engine-images.ts'
-import type { EngineNetworks } from '../../../service/containers/engine-networks.ts'
-import { LIBRARIES, type NodeContainerNeeds } from '../../../service/containers/node-container.ts'
+import {
+  attachedStreams,
+  type ContainerImage,
+  EngineClient,
+  EngineError,
+  EngineImages,
+  type EngineNetworks,
+  ignoreStatuses,
+  LIBRARIES,
+  type NodeContainerNeeds,
+  STOP_LABEL,
+} from '../../../service/index.ts'
 import { progressPrinter } from './buildkit-progress.ts'
 import { openSession, type SessionContent } from './buildkit-session.ts'
 import { BUILD_CPU_SHARES, BUILD_NETWORK, type EngineBuild, requestBuild } from './engine-build.ts'

@@ -3,10 +3,14 @@ import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import type { Clock } from '../../../base/time.ts'
-import type { ContainerImage } from '../../../service/definition/container.ts'
-import { type EngineClient, EngineError, ignoreStatuses } from '../../../service/containers/engine-client.ts'
-import { EngineImages } from '../../../service/containers/engine-images.ts'
-import type { EngineNetworks } from '../../../service/containers/engine-networks.ts'
+import {
+  type ContainerImage,
+  type EngineClient,
+  EngineError,
+  EngineImages,
+  type EngineNetworks,
+  ignoreStatuses,
+} from '../../../service/index.ts'
 import { BUILD_CPU_SHARES, BUILD_NETWORK, contextEntries, type EngineBuild, requestBuild } from './engine-build.ts'
 
 interface ListedImage {

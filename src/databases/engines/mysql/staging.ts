@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { cutReason } from '../../../base/text/cut-text.ts'
-import { messageOf } from '../../../base/errors.ts'
-import { STAGING, UnknownOutcome } from '../dump-file.ts'
+import { messageOf, UnknownOutcome } from '../../../base/errors.ts'
+import { STAGING } from '../dump-file.ts'
 import type { Staging } from '../engine.ts'
 import type { DatabaseSession } from '../session.ts'
 import {

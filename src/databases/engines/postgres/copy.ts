@@ -1,10 +1,10 @@
 import { posix } from 'node:path'
-import type { WriteChunk } from '../../../backups/agent/repository.ts'
 import { factsOf, type ScriptRunner } from '../service-script.ts'
 import { COPIED_SERVER } from '../../../backups/contract/service-backups.ts'
 import type { PhysicalCopies } from '../engine.ts'
 import { script } from '../script.ts'
 import { CONNECTION, passwordsOf } from './dump.ts'
+import type { WriteChunk } from '../../../base/binary/bytes.ts'
 
 const RECORD = /lsn: ([\dA-F]+)\/([\dA-F]+),.* desc: (?:COMMIT|ABORT|PREPARE).*?(\d+-\d+-\d+ [\d:]+\.\d+)/
 

@@ -1,13 +1,13 @@
 import { z } from 'zod'
 import { messageOf } from '../../../base/errors.ts'
+import type { WriteChunk } from '../../../base/binary/bytes.ts'
 import { TAR_BLOCK_BYTES } from '../../../bundles/index.ts'
 import { type LogDamage, PRUNED_MAX, type TaskOf, type TaskResult } from '../../../backups/contract/backup-task.ts'
 import { essential, expiredPieces, type LogPiece, nextPiece, piecesToReplay, spansOf } from './log-pieces.ts'
-import { failureKindOf, type Repository, type WriteChunk } from '../../../backups/agent/repository.ts'
 import { factsOf, type ScriptRunner } from '../service-script.ts'
 import { LOG_CHAIN } from '../../../backups/contract/service-backups.ts'
 import { encodeHeaders, TAR_TYPES } from '../../../data/directories/tar-format.ts'
-import type { CopySource, LogWork, WriteAheadLog } from '../engine.ts'
+import type { CopySource, LogRepository, LogWork, WriteAheadLog } from '../engine.ts'
 import { script } from '../script.ts'
 
 /*
@@ -187,7 +187,7 @@ function segmentArchive(
 }
 
 /** @returns undefined if the repository is missing */
-async function listPieces(repository: Repository): Promise<LogPiece[] | undefined> {
+async function listPieces(repository: LogRepository): Promise<LogPiece[] | undefined> {
   return (await repository.snapshotsIfExists())?.flatMap(({ id, tags }) => {
     const { data } = PIECE.safeParse(tags)
     return data ? { ...data, id } : []
@@ -200,7 +200,7 @@ function contentsOf(pieces: readonly LogPiece[] | undefined): TaskResult {
   return { log_spans: spans, log_ends: ends, is_log_missing: !pieces }
 }
 
-async function scanLog(repository: Repository, keep: TaskOf<'scan_log'>['keep']): Promise<TaskResult> {
+async function scanLog(repository: LogRepository, keep: TaskOf<'scan_log'>['keep']): Promise<TaskResult> {
   const pieces = await listPieces(repository)
   // Only the machine that has left a lock can tell that it is stale, and that may not be the one that stores the log.
   if (pieces && keep) await repository.unlock()
@@ -211,7 +211,7 @@ async function scanLog(repository: Repository, keep: TaskOf<'scan_log'>['keep'])
 }
 
 async function openLog(
-  repository: Repository,
+  repository: LogRepository,
   { id: base, server, replay }: CopySource['task'],
   onDamage: (damage: LogDamage) => void,
 ): ReturnType<CopySource['openLog']> {
@@ -224,7 +224,7 @@ async function openLog(
       try {
         yield* repository.readFile(id, FILE)
       } catch (cause) {
-        if (failureKindOf(cause) === 'damaged') onDamage({ after: reached, until: time })
+        if (repository.isDamage(cause)) onDamage({ after: reached, until: time })
         const others = `Restore to an earlier time with --at, or backup ${base} alone by its ID`
         throw new Error(`The log cannot be read after ${reached}. ${others}. ${messageOf(cause)}`, { cause })
       }

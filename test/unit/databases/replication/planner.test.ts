@@ -14,7 +14,7 @@ import {
   type ServicePlan,
 } from '../../../../src/deploy/plan/index.ts'
 import { LossPredictor } from '../../../../src/machines/plan/predict-loss.ts'
-import { copyNodes } from '../../../../src/databases/plan/replicated-plan.ts'
+import { copyNodes, REPLICATION_PLANNER } from '../../../../src/databases/plan/replicated-plan.ts'
 import { deployment, node, nodes } from '../../deploy/plan/fixture.ts'
 
 const SINGLE = { kind: 'postgres', version: '17', form: 'program' } as const
@@ -68,6 +68,7 @@ class Cluster {
     for (let i = 0; i < seconds; i++) {
       for (const each of this.nodes) each.awayForMs += 1_000
       const input = {
+        replication: REPLICATION_PLANNER,
         elapsedMs: 1_000,
         wallMs: (this.#wallMs += 1_000),
         nodes: this.nodes,
@@ -252,7 +253,7 @@ test('a restored coordinator takes the roles from the nodes, and promotes nothin
   const known = [...indexPlans([cluster.plan]).assignments].flatMap(([nodeId, assignments]) =>
     nodeId === b ? [] : { nodeId, isNewer: true, assignments },
   )
-  cluster.plan = recoveredPlan('db', backup, known, 0) as ServicePlan
+  cluster.plan = recoveredPlan('db', backup, known, 0, REPLICATION_PLANNER) as ServicePlan
   assert.deepEqual(
     [cluster.run(100).copies[0], cluster.plan.data?.[0]?.nodeId, cluster.status?.problem?.kind],
     [b, b, 'no-primary'],

@@ -11,7 +11,7 @@ import { describeLoss } from '../../../../src/machines/coordinator/describe-loss
 import type { PlanReport } from '../../../../src/deploy/model.ts'
 import { changeTo, indexPlans, type PlanNode, reconcile, type ServicePlan } from '../../../../src/deploy/plan/index.ts'
 import { LossPredictor } from '../../../../src/machines/plan/predict-loss.ts'
-import { copyNodes } from '../../../../src/databases/plan/replicated-plan.ts'
+import { copyNodes, REPLICATION_PLANNER } from '../../../../src/databases/plan/replicated-plan.ts'
 import { copyProblems } from '../../../../src/telemetry/problems/copy-problems.ts'
 import { fc } from '../../../support/fast-check.ts'
 import { deployment, nodes } from '../../deploy/plan/fixture.ts'
@@ -105,7 +105,13 @@ class Cluster {
   run(seconds = 20): this {
     for (let i = 0; i < seconds; i++) {
       for (const each of this.nodes) if (each.status !== 'alive') each.awayForMs += 1_000
-      const input = { elapsedMs: 1_000, wallMs: (this.#wallMs += 1_000), nodes: this.nodes, services: new Map() }
+      const input = {
+        elapsedMs: 1_000,
+        wallMs: (this.#wallMs += 1_000),
+        nodes: this.nodes,
+        services: new Map(),
+        replication: REPLICATION_PLANNER,
+      }
       this.plan = reconcile({ ...input, reports: this.reports(), plans: [this.plan] }).plans[0] as ServicePlan
     }
     return this

@@ -1,6 +1,7 @@
 import { type Logger, silentLogger } from '../../../../src/base/logging/log.ts'
 import type { NodeIdentity, Principal } from '../../../../src/base/cluster/identity.ts'
 import { createDeployAgent, type DeployAgent, type NodePlan, type PlanReport } from '../../../../src/deploy/index.ts'
+import { agentFeatures } from '../../../../src/node/services/agent-features.ts'
 import { createServiceData } from '../../../../src/data/index.ts'
 import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'
 import { type SignedPlan, signPlan } from '../../../../src/deploy/signed-plan.ts'
@@ -62,6 +63,7 @@ export class TestNode {
         membership: this.members,
         calls: this.#coordinator(),
         data: createServiceData({ files: systemFiles }, { directoryOf: () => '' }),
+        features: agentFeatures(),
         uptimeMs: () => this.clock.nowMs(),
         recoveryNumber: () => 0,
         installation: async () => 'as ever',

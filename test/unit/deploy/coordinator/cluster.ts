@@ -10,6 +10,7 @@ import type { HostRouter, RoutedHost } from '../../../../src/deploy/contract/hos
 import { createDeployCoordinator, type DeployCoordinator } from '../../../../src/node/coordinator/deploy-coordinator.ts'
 import type { OrchestratorArtifacts } from '../../../../src/deploy/coordinator/index.ts'
 import { createDeployAgent, type DeployAgent } from '../../../../src/deploy/index.ts'
+import { agentFeatures } from '../../../../src/node/services/agent-features.ts'
 import { createServiceData } from '../../../../src/data/index.ts'
 import type { Orchestrator } from '../../../../src/deploy/contract/orchestrator.ts'
 import { systemFiles } from '../../../../src/platform/index.ts'
@@ -188,6 +189,7 @@ export class Cluster {
           },
         ),
         engine: { problem: async () => this.engineProblems.get(nodeId) },
+        features: agentFeatures(),
         uptimeMs: () => this.clock.nowMs(),
         recoveryNumber: () => 0,
         installation: async () => `installation ${this.#setUps.get(nodeId) ?? 0}`,

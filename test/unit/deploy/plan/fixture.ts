@@ -1,6 +1,7 @@
 import type { PlanReport } from '../../../../src/deploy/model.ts'
 import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'
 import { changeTo, type PlanNode, reconcile, type ServicePlan } from '../../../../src/deploy/plan/index.ts'
+import { REPLICATION_PLANNER } from '../../../../src/databases/plan/replicated-plan.ts'
 
 /** Creates a plain deployment. */
 export function deployment(fields: Partial<Deployment> = {}): Deployment {
@@ -99,6 +100,7 @@ export class Cluster {
       nodes: [...this.nodes.values()],
       reports: this.reports(),
       services: this.services,
+      replication: REPLICATION_PLANNER,
     })
     this.plan = JSON.parse(JSON.stringify(plans[0])) as ServicePlan
     this.changed += changed.size

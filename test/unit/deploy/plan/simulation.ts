@@ -12,6 +12,7 @@ import {
 } from '../../../../src/deploy/plan/index.ts'
 import { SimulatedRandom } from '../../../../src/testing/simulated-random.ts'
 import { node } from './fixture.ts'
+import { REPLICATION_PLANNER } from '../../../../src/databases/plan/replicated-plan.ts'
 
 /** How processes of one generation behave. */
 export type Nature = 'good' | 'crashes' | 'crashes-later' | 'fails-check' | 'fails-later' | 'hangs' | 'sick-on-one-node'
@@ -233,6 +234,7 @@ export class Simulation {
       nodes: this.planNodes(),
       reports: this.#reports,
       services: this.#services(),
+      replication: REPLICATION_PLANNER,
     }
     const reconciled = reconcile(input, this.#cache)
     assert.deepEqual(reconciled, reconcile(input), 'the cache changed the result')

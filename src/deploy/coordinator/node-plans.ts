@@ -1,0 +1,120 @@
+import type { NodeId } from '../../base/cluster/identity.ts'
+import type { Membership } from '../../base/cluster/member.ts'
+import { parseUse, type UsePermit } from '../../base/services/uses.ts'
+import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
+import type { Assignment, NodePlan, PlanReport } from '../model.ts'
+import { idleAssignment, leasesOf, usePermits } from '../plan/index.ts'
+import type { DesiredState } from './desired-state.ts'
+import type { PlanContent } from './plan-sender.ts'
+import type { siteHostnames } from './site-hostnames.ts'
+
+export interface NodePlansNeeds {
+  membership: Membership
+  state: DesiredState
+  /** See `NodePlan.upcoming`. */
+  upcomingBundles(): ReadonlyMap<NodeId, readonly ArtifactDigest[]>
+  /** Is called once for all nodes. */
+  sites(): ReturnType<typeof siteHostnames>
+}
+
+/** Derives the content of each node's plan from the plans of the services. */
+export class NodePlans {
+  readonly #needs: NodePlansNeeds
+  readonly #reportOf: (nodeId: NodeId) => PlanReport | undefined
+  readonly #cluster: NodePlan['cluster']
+  /**
+   * Services that are kept in a node's plan because a `p2p exec` command is using them. This set is not persisted, because a command is killed
+   * when its connection to this coordinator closes.
+   */
+  readonly #lent = new Set<{ nodeId: NodeId; service: string }>()
+  /** The nodes of each service in the latest permits. */
+  #permitted: ReadonlyMap<string, readonly NodeId[]> = new Map()
+
+  constructor(
+    needs: NodePlansNeeds,
+    reportOf: (nodeId: NodeId) => PlanReport | undefined,
+    cluster: NodePlan['cluster'],
+  ) {
+    this.#needs = needs
+    this.#reportOf = reportOf
+    this.#cluster = cluster
+  }
+
+  /** See `Reconciler.lend`. */
+  lend(nodeId: NodeId, service: string, onReturn: () => void): () => void {
+    const entry = { nodeId, service }
+    this.#lent.add(entry)
+    return () => {
+      if (this.#lent.delete(entry)) onReturn()
+    }
+  }
+
+  /** Returns the planner's assignments for a node, plus the assignments added by {@link lend}. */
+  assignmentsOf(nodeId: NodeId): readonly Assignment[] {
+    const { state } = this.#needs
+    const planned = state.index().assignments.get(nodeId) ?? []
+    const lent = new Set([...this.#lent].filter((entry) => entry.nodeId === nodeId).map(({ service }) => service))
+    if (lent.size === 0) return planned
+    for (const { service } of planned) lent.delete(service)
+    return [
+      ...planned,
+      ...state
+        .plans()
+        .filter(({ service }) => lent.has(service))
+        .map(idleAssignment),
+    ]
+  }
+
+  all(): PlanContent[] {
+    const { membership, state } = this.#needs
+    const nodeIds = new Set([...membership.members().map(({ record }) => record.nodeId), ...state.sentNodes()])
+    const assigned = new Map([...nodeIds].map((nodeId) => [nodeId, this.assignmentsOf(nodeId)]))
+    const all = this.#permits(assigned)
+    const bundles = this.#needs.upcomingBundles()
+    const sitesOf = this.#needs.sites()
+    return [...assigned].map(([nodeId, planned]) => {
+      const isDraining = state.drained().has(nodeId)
+      const permits = all.filter(({ from, to }) => from.includes(nodeId) || to.includes(nodeId))
+      const leases = leasesOf(state.leases(), nodeId)
+      const upcoming = bundles.get(nodeId)
+      const held = state.index().held.get(nodeId)
+      // A node that was downgraded would run a singleton without a lease.
+      const canLease = this.#reportOf(nodeId)?.leases !== undefined
+      const assignments = canLease ? planned : planned.filter(({ deployment }) => !deployment.isSingleton)
+      const sites = sitesOf(assignments)
+      return {
+        cluster: this.#cluster,
+        nodeId,
+        assignments,
+        ...(permits.length > 0 && { permits }),
+        ...(upcoming && { upcoming }),
+        ...(sites.length > 0 && { sites }),
+        ...(held && { held }),
+        isDraining,
+        ...(leases && { leases }),
+      }
+    })
+  }
+
+  /**
+   * Returns the permits for `uses`. A node that loses a service keeps its permit until it reports that the service has stopped, so that draining
+   * instances can finish their work. A report alone never earns a permit.
+   */
+  #permits(assigned: ReadonlyMap<NodeId, readonly Assignment[]>): UsePermit[] {
+    const deployments = this.#needs.state.index().withUses
+    if (deployments.length === 0) return []
+    const places = new Map<string, NodeId[]>()
+    for (const [nodeId, assignments] of assigned) {
+      const draining = (this.#reportOf(nodeId)?.assignments ?? []).filter(({ service }) =>
+        this.#permitted.get(service)?.includes(nodeId),
+      )
+      for (const { service } of [...assignments, ...draining])
+        places.set(service, [...(places.get(service) ?? []), nodeId])
+    }
+    this.#permitted = places
+    return usePermits(deployments, (service) => places.get(service) ?? []).map((permit) => {
+      const { primary, phase } = this.#needs.state.plan(parseUse(permit.target).service)?.replication ?? {}
+      return primary ? { ...permit, to: phase === 'electing' ? [] : [primary.nodeId], isExclusive: true } : permit
+    })
+  }
+}

@@ -1,0 +1,32 @@
+import { createBackupAgent } from '../../backups/agent/backup-agent.ts'
+import { databaseMethods } from '../../databases/agent/database-method.ts'
+import { NodeDatabases } from '../../databases/agent/node-databases.ts'
+import { NodeReplicas, type NodeReplicasNeeds, replicaDuty } from '../../databases/agent/node-replicas.ts'
+import { withCurrentLibrary } from '../../databases/engines/library.ts'
+import type { AgentFeatures } from '../../deploy/index.ts'
+import type { ServiceDefinition } from '../../service/index.ts'
+
+interface RealNode extends Pick<NodeReplicasNeeds, 'enforceRoutes'> {
+  stateDirectory: string
+  buildMethods: ServiceDefinition['methods']
+}
+
+/** Connects databases, backups and builds to the deploy agent. A simulated node passes nothing, and can neither back up nor build. */
+export function agentFeatures(node?: RealNode): AgentFeatures {
+  return {
+    runnableManifest: withCurrentLibrary,
+    replicaDuty,
+    createReplicas: (needs) => new NodeReplicas({ ...needs, enforceRoutes: node?.enforceRoutes }),
+    createTasks(needs) {
+      const backups = node && createBackupAgent({ ...needs, stateDirectory: node.stateDirectory })
+      const databases = new NodeDatabases({ ...needs, restorer: backups?.restorer })
+      return {
+        methods: { ...backups?.methods, ...node?.buildMethods, ...databaseMethods(needs.membership, databases) },
+        dumps: databases,
+        load: async () => backups?.load(),
+        stop: async () => backups?.stop(),
+        bundlesInUse: () => backups?.bundlesInUse() ?? [],
+      }
+    },
+  }
+}

@@ -5,7 +5,8 @@ import type { Logger } from '../../base/logging/log.ts'
 import { type Clock, DAY_MS } from '../../base/time.ts'
 import type { ServiceData, StoredCopy } from '../../data/index.ts'
 import type { ReplicaReport } from '../contract/replication.ts'
-import type { RedundantData, ReplicaNeeds } from './replica.ts'
+import type { RedundantData } from '../contract/replica-mark.ts'
+import type { ReplicaNeeds } from './replica.ts'
 
 const REDUNDANT_KEPT_MS = 7 * DAY_MS
 const MEASURE_MS_MAX = 3_000

@@ -9,6 +9,7 @@ import {
   type Standby,
   standbyOn,
 } from '../contract/replication.ts'
+import type { RedundantData, ReplicaMark } from '../contract/replica-mark.ts'
 import type { ReplicaRoutes } from '../../base/services/uses.ts'
 import { LogAges } from './log-ages.ts'
 
@@ -19,29 +20,6 @@ const HISTORIES_PER_EPOCH = 1_000
 /** Older set-aside data is no longer deleted automatically. */
 const REDUNDANT_MAX = 32
 const OLDER_EPOCH = 'it has taken part in a later failover than the coordinator knows of'
-
-/** What a node stores about its copy. */
-export interface ReplicaMark {
-  epoch: number
-  dataId: number
-  state: 'cloning' | 'complete' | 'replaced'
-  /** See `ServerState.identity`. */
-  identity?: string
-  /** The last history that this copy has begun as a primary. See `ServerState.isAsynchronous`. */
-  history?: number | undefined
-  /** Where the log of that history ends, from a switchover until the server is the primary again. */
-  end?: LogPosition | undefined
-  /** Set-aside data whose confirmed commits were all on the next primary. An import clears this list, because that data may be in use again. */
-  redundant?: readonly RedundantData[] | undefined
-}
-
-export interface RedundantData {
-  /** See `StoredCopy.key`. */
-  key: string
-  /** The ID of the data that has replaced it. */
-  dataId: number
-  setAsideMs: number
-}
 
 export interface ReplicaNeeds {
   nodeId: NodeId

@@ -9,7 +9,7 @@ import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { JobExit } from '../contract/deployment.ts'
 import { transactSteps } from '../../base/store/transact-steps.ts'
 import type { SignedPlan } from '../signed-plan.ts'
-import type { ReplicaMark } from '../../databases/agent/replica.ts'
+import type { ReplicaMark } from '../../databases/contract/replica-mark.ts'
 
 /** One version of a secret. Services on the same node may use different versions during an update or after a rollback. */
 export interface SecretVersion {

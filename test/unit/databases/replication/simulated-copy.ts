@@ -1,6 +1,7 @@
 /* A node with the real Replica, and a model of PostgreSQL. Each effect waits for its turn, so a crash can come between any two. */
 import { type ReplicaServer, standbyName } from '../../../../src/databases/engines/replication.ts'
-import { Replica, type ReplicaFiles, type ReplicaMark } from '../../../../src/databases/agent/replica.ts'
+import { Replica, type ReplicaFiles } from '../../../../src/databases/agent/replica.ts'
+import type { ReplicaMark } from '../../../../src/databases/contract/replica-mark.ts'
 import { replicaDuty } from '../../../../src/databases/agent/node-replicas.ts'
 import type { Replication } from '../../../../src/databases/contract/replication.ts'
 

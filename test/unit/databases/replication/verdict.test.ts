@@ -180,12 +180,12 @@ test('a heavy load with recent lag changes no verdict, and a standby can catch u
   for (const [mib, seconds] of [
     [300, 2],
     [10, 9],
-    [63, 6],
+    [15, 6],
     [500, 4],
   ] as const)
     assert.deepEqual([cluster.lag(b, mib, seconds).run(5).status.failuresTolerated, cluster.findings], [1, []])
   for (const [mib, seconds] of [
-    [100, 6],
+    [17, 6],
     [1, 20],
     [2_000, 1],
   ] as const) {

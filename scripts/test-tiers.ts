@@ -23,6 +23,7 @@ const ONLY_IN_FULL = [
   'test/unit/bundles/{store/patches,archive/{redeploy,spare-folders}}.test.ts',
   'test/unit/{deploy/coordinator/{data-copies,generated-operations,moves},machines/machine-loss,data/directories/{archive,read-archive}}.test.ts',
   'test/unit/databases/replication/simulation.test.ts',
+  'test/unit/project-file/init-from.test.ts',
   'test/unit/telemetry/{logs/log-store,metrics/metric-store}.test.ts',
   'test/unit/{api/users/sign-ins,transport/streams/relay}.test.ts',
   // These need programs that `npm test` does not install.
@@ -73,7 +74,8 @@ const DATA_UNITS = /^test\/unit\/(backups|data|databases|deploy|machines|pushes|
 /** Marks of a unit test that changes or measures its whole process, and therefore gets its own. */
 const NEEDS_OWN_PROCESS =
   /process\.(env\b[^\n]*[^=!]=[^=>]|argv|chdir|on\(|once\(|exitCode|getActiveResources|memoryUsage|umask|std)|delete process|createRequire|defineProperty\(process|globalThis|\bgc\b|WeakRef|node:v8|async_hooks|monitorEventLoop|mock\.(module|timers)|syncBuiltin|registerHooks|setDefault|contract\/peers|e2e\/support/
-const GROUP_FILES_MAX = 16
+/** Each process spends about a second of CPU time loading src/. A larger group would still be running when the others have finished. */
+const GROUP_FILES_MAX = 48
 
 export function filesOf(patterns: readonly string[]): string[] {
   return patterns.flatMap((pattern) =>

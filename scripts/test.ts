@@ -90,7 +90,8 @@ function prepare(slow: readonly SlowTest[], isQuick: boolean): NodeJS.ProcessEnv
     FORCE_COLOR: undefined,
     // Tests may skip themselves only if their dependency is listed here as missing.
     P2P_TEST_LEFT_OUT: leftOut.map(({ name }) => name).join(','),
-    [PROGRAM_VARIABLE]: installedProgram(),
+    // The few quick tests that need the package install it while the others run.
+    ...(isQuick ? {} : { [PROGRAM_VARIABLE]: installedProgram() }),
   }
 }
 

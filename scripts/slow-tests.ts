@@ -21,6 +21,8 @@ export const CORE = [
   'test/e2e/backups/restore-guide.test.ts',
   'test/e2e/backups/service-backups.test.ts',
   'test/e2e/deploy/disaster-recovery.test.ts',
+  'test/unit/backups/coordinator/lost-machines.test.ts',
+  'test/unit/backups/coordinator/restores.test.ts',
   // Continuous backups
   'test/e2e/backups/postgres-log.test.ts',
   'test/faults/backups/continuous-backups.test.ts',
@@ -40,6 +42,7 @@ export const CORE = [
   'test/e2e/data/data-transfers.test.ts',
   'test/e2e/machines/reinstalled-machine.test.ts',
   'test/e2e/upgrades/previous-release.test.ts',
+  'test/unit/deploy/coordinator/volumes.test.ts',
 ]
 
 const DEFAULT_SECONDS = { unit: 15, file: 30, scenario: 180 }

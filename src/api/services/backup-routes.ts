@@ -112,7 +112,7 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
     schema: { ...STARTS, operationId: 'setServiceBackups', summary: 'Schedule backups', body: SET_BACKUPS },
     handler: async (request, reply) => {
       request.actNote = `to ${request.body.settings.to}`
-      return reply.code(202).send(api().set(request.params.name, request.body, principalLabel(request.caller)))
+      return reply.code(202).send(await api().set(request.params.name, request.body, principalLabel(request.caller)))
     },
   })
   app.route({
@@ -138,7 +138,7 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
       url: `/api/backups/:name/${action}`,
       schema: { ...STARTS, operationId: `${action}ServiceBackup`, summary },
       handler: async ({ params, caller }, reply) =>
-        reply.code(202).send(api()[action](params.name, principalLabel(caller))),
+        reply.code(202).send(await api()[action](params.name, principalLabel(caller))),
     })
   }
   app.route({
@@ -151,7 +151,7 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
       body: SCAN_BACKUPS,
     },
     handler: async ({ params, body, caller }, reply) =>
-      reply.code(202).send(api().scan(params.name, body, principalLabel(caller))),
+      reply.code(202).send(await api().scan(params.name, body, principalLabel(caller))),
   })
   app.route({
     method: 'POST',
@@ -197,7 +197,7 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
     handler: async (request, reply) => {
       request.actNote = `${request.body.action} ${request.body.names.join(', ')}`
       for (const name of request.body.names) request.rights.requireTarget('POST /api/backups/{name}/run', name)
-      return reply.code(202).send(api().startAll(request.body, principalLabel(request.caller)))
+      return reply.code(202).send(await api().startAll(request.body, principalLabel(request.caller)))
     },
   })
   app.route({

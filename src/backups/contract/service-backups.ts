@@ -251,7 +251,7 @@ export const SERVICE_BACKUP_STATUS = z
       z.string().optional(),
       'Set if the data is lost or offline: a node to restore it on, or `NODE`',
     ),
-    operations: describe(z.array(BACKUP_OPERATION), 'Recent operations of this leader, newest first'),
+    operations: describe(z.array(BACKUP_OPERATION), 'Recent operations, newest first'),
   })
   .register(SCHEMA_DOCS, { id: 'ServiceBackupStatus' })
 export type ServiceBackupStatus = z.infer<typeof SERVICE_BACKUP_STATUS>
@@ -330,7 +330,7 @@ export const BACKUP_KEY = KEY.extend({
 export type BackupKey = z.infer<typeof KEY>
 
 /**
- * Schedules, makes and tests the backups of service data; leader only. An operation runs in the background, after the earlier ones on the
+ * Schedules, makes and tests the backups of service data; leader only. An operation is stored, runs after the earlier ones on the
  * same directory, and reports its progress in the status.
  */
 export interface ServiceBackups {
@@ -338,15 +338,15 @@ export interface ServiceBackups {
   list(): ServiceBackupStatus[]
   /** This method and those below throw P2P_DEPLOY_UNKNOWN_SERVICE, P2P_DEPLOY_INVALID, P2P_DEPLOY_REFUSED and P2P_DEPLOY_BUSY. */
   get(name: string): z.infer<typeof SERVICE_BACKUP_DETAILS>
-  set(name: string, request: z.infer<typeof SET_BACKUPS>, by: string): BackupOperation
+  set(name: string, request: z.infer<typeof SET_BACKUPS>, by: string): Promise<BackupOperation>
   /** Ends the schedule. The repository and its key stay, so the backups can still be restored. */
   unset(name: string, by: string): Promise<void>
-  run(name: string, by: string): BackupOperation
-  verify(name: string, by: string): BackupOperation
+  run(name: string, by: string): Promise<BackupOperation>
+  verify(name: string, by: string): Promise<BackupOperation>
   /** Replaces the list of backups with the repository's, which may be newer after the coordinator was restored. */
-  scan(name: string, request: z.infer<typeof SCAN_BACKUPS>, by: string): BackupOperation
+  scan(name: string, request: z.infer<typeof SCAN_BACKUPS>, by: string): Promise<BackupOperation>
   changeAll(request: z.infer<typeof CHANGE_BACKUPS>, by: string): Promise<z.infer<typeof STARTED_BACKUPS>>
-  startAll(request: z.infer<typeof START_BACKUPS>, by: string): z.infer<typeof STARTED_BACKUPS>
+  startAll(request: z.infer<typeof START_BACKUPS>, by: string): Promise<z.infer<typeof STARTED_BACKUPS>>
   key(name: string): z.infer<typeof BACKUP_KEY>
   getDefault(): z.infer<typeof DEFAULT_BACKUPS>
   /** Checks the destination first. Without settings, it clears the default. No existing schedule changes. */

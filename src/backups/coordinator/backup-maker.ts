@@ -26,7 +26,7 @@ import {
 } from '../contract/backup-task.ts'
 import { engineOf } from '../../databases/engines/recognition.ts'
 import { engineOfFormat, physicalCopiesOf } from '../../databases/engines/engines.ts'
-import type { BackupWork } from './backup-operations.ts'
+import type { BackupWork } from './backup-work.ts'
 import { type BackupRecord, type BackupRecords, withFailedAttempt } from './backup-records.ts'
 import type { BackupStores } from './backup-stores.ts'
 import type { BackupTasks } from './backup-tasks.ts'

@@ -2,7 +2,8 @@ import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import { type Clock, MINUTE_MS } from '../../base/time.ts'
 import type { BackupMaker } from './backup-maker.ts'
-import type { BackupOperations, BackupWork } from './backup-operations.ts'
+import { type BackupOperations, SCHEDULE } from './backup-operations.ts'
+import type { BackupWork } from './backup-work.ts'
 import type { BackupRecords } from './backup-records.ts'
 import type { BackupStores } from './backup-stores.ts'
 import type { ContinuousBackups } from './continuous-backups.ts'
@@ -47,10 +48,7 @@ export class BackupRelocations {
       if (!this.#relocationOf(directories?.get(name), false) || this.#needs.operations.running(name) > 0) continue
       if (clock.nowMs() - (this.#stuckMs.get(name) ?? -Infinity) < RELOCATION.retryMs || this.#needs.isFullyBusy())
         continue
-      this.#needs.operations.start(name, 'set', 'schedule', async (operation) => {
-        await this.relocate(name, operation, false)
-        return operation.status.notes.at(-1) ?? 'The destination stays'
-      })
+      this.#needs.operations.startUnattended(name, { type: 'relocate' }, SCHEDULE)
       void this.#needs.operations.settled(name).then(() => this.#needs.startDue())
     }
     // Releases before 3.10 did not record it.

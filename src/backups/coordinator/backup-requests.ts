@@ -1,6 +1,6 @@
 import { toHex } from '../../base/binary/bytes.ts'
 import { scheduleProblem } from '../../base/text/cron.ts'
-import { DeployError, messageOf } from '../../base/errors.ts'
+import { DeployError } from '../../base/errors.ts'
 import { requireConfirmed } from '../../base/cluster/recovery.ts'
 import { isServiceName } from '../../base/services/service-name.ts'
 import {
@@ -11,25 +11,23 @@ import {
   type DefaultSettings,
   type ServiceBackups,
 } from '../contract/service-backups.ts'
-import { busyError } from '../../deploy/coordinator/operations/operation-text.ts'
-import { type ConfiguredRecord, separateDataText } from './backup-maker.ts'
+import { separateDataText } from './backup-maker.ts'
 import type { Step, StepContext, StepResult } from '../../deploy/coordinator/operations/operation.ts'
 import { type DataDirectory, engineIn, holdsVolumes, noBackups, refusal } from './data-directories.ts'
 import { LOG_SUFFIX } from './log-periods.ts'
 import type { BackupParts } from './cluster-backups.ts'
-import { type backupSchedule, SCHEDULE } from './backup-schedule.ts'
-import type { TaskContext } from './restore-work.ts'
+import type { TaskContext } from './backup-work.ts'
 
 const POINT_BYTES = 4
 
 type Request<Method extends 'set' | 'scan'> = Parameters<ServiceBackups[Method]>[1]
-type Started = ReturnType<ServiceBackups['startAll']>
+type Started = Awaited<ReturnType<ServiceBackups['startAll']>>
 
 /** Checks the requests of users and deploys, and starts their operations. */
-export function backupRequests(parts: BackupParts, { open, relocations }: ReturnType<typeof backupSchedule>) {
-  const { needs, facts, records, operations, continuous, defaults, maker, restores } = parts
+export function backupRequests(parts: BackupParts, open: (name: string) => void) {
+  const { needs, facts, records, operations, continuous, defaults } = parts
 
-  function set(name: string, request: Request<'set'>, by: string): BackupOperation {
+  async function set(name: string, request: Request<'set'>, by: string): Promise<BackupOperation> {
     const { settings } = request
     requireValid(settings)
     const directory = facts.directory(name)
@@ -37,14 +35,7 @@ export function backupRequests(parts: BackupParts, { open, relocations }: Return
     const { project } = directory.deployment
     const ofProject = [...facts.directories().values()].filter((each) => project && each.deployment.project === project)
     requireLog(settings, [directory, ...ofProject])
-    return operations.start(name, 'set', by, async (operation) => {
-      const message = await maker.configure(() => facts.directory(name), request, operation)
-      if (request.dry_run) return message
-      await continuous.scan(name, facts.reachableNode(directory), operation).catch((error: unknown) => {
-        operation.status.notes.push(`Warning: the log could not be read. ${messageOf(error)}`)
-      })
-      return message
-    })
+    return operations.start(name, { type: 'set', change: request }, by)
   }
 
   async function unset(name: string, by: string): Promise<void> {
@@ -65,49 +56,34 @@ export function backupRequests(parts: BackupParts, { open, relocations }: Return
         wanted.settings,
         names.map((name) => facts.directory(name)),
       )
-    if (wanted) return { operations: names.map((name) => ({ ...set(name, wanted, by), name })) }
+    if (wanted) return { operations: await startEach(names, (name) => set(name, wanted, by)) }
     for (const name of names) await unset(name, by)
     return { operations: [] }
   }
 
-  function run(name: string, by: string, point?: string): BackupOperation {
-    requireRunnable(name)
+  async function run(name: string, by: string, point?: string): Promise<BackupOperation> {
+    facts.requireRunnable(name)
     open(name)
-    return operations.start(name, 'backup', by, async (operation) => {
-      await relocations.relocate(name, operation, true)
-      return maker.backUp(facts.directory(name), { isScheduled: by === SCHEDULE, point }, operation)
-    })
+    return operations.start(name, { type: 'backup', point }, by)
   }
 
-  function verify(name: string, by: string): BackupOperation {
+  async function verify(name: string, by: string): Promise<BackupOperation> {
     facts.newest(name)
-    return operations.start(name, 'verify', by, (operation) => {
-      const part = facts.newest(name)
-      return continuous.replaying(name, part.backup.server?.chain, operation, (work) => restores.verify(part, work))
-    })
+    return operations.start(name, { type: 'verify' }, by)
   }
 
-  function startAll({ names, action }: Parameters<ServiceBackups['startAll']>[0], by: string): Started {
-    for (const name of names) void (action === 'run' ? requireRunnable(name) : facts.newest(name))
+  async function startAll({ names, action }: Parameters<ServiceBackups['startAll']>[0], by: string): Promise<Started> {
+    for (const name of names) void (action === 'run' ? facts.requireRunnable(name) : facts.newest(name))
     const point = action === 'run' && names.length > 1 ? toHex(needs.random.bytes(POINT_BYTES)) : undefined
     const start = (name: string) => (action === 'run' ? run(name, by, point) : verify(name, by))
-    return { operations: names.map((name) => ({ ...start(name), name })), restore_point: point }
+    return { operations: await startEach(names, start), restore_point: point }
   }
 
-  function scan(name: string, { node }: Request<'scan'>, by: string): BackupOperation {
+  async function scan(name: string, { node }: Request<'scan'>, by: string): Promise<BackupOperation> {
     if (!facts.configured(name).location && !facts.isPending(name)) throw noBackups(name)
     open(name)
     const nodeId = node ?? facts.reachableNode(facts.directories().get(name))
-    return operations.start(name, 'scan', by, async (operation) => {
-      const message = await maker.scan(name, records.all.get(name) as ConfiguredRecord, nodeId, operation)
-      await continuous.flush(facts.directories().get(name), operation.signal)
-      await continuous.scan(name, nodeId, operation)
-      if (await continuous.forgetDamage(name))
-        operation.status.notes.push(
-          'Warning: a part of the log was damaged, and a scan does not read it. The times after it are listed again, but restore only if you have repaired the repository',
-        )
-      return message
-    })
+    return operations.start(name, { type: 'scan', nodeId }, by)
   }
 
   function getDefault(): ReturnType<ServiceBackups['getDefault']> {
@@ -170,8 +146,8 @@ export function backupRequests(parts: BackupParts, { open, relocations }: Return
       await records.update(name, { isScheduled: true, pausedFor: undefined })
       return { state: 'succeeded', message: `${name} is backed up to ${facts.record(name)?.settings?.to} again` }
     }
-    const status = set(name, { settings, is_from_file: true }, by)
-    await context.waitFor(operations.settled(name))
+    const started = await set(name, { settings, is_from_file: true }, by)
+    const status = await context.waitFor(operations.ended(started))
     return { state: status.state === 'failed' ? 'failed' : 'succeeded', message: status.message, notes: status.notes }
   }
 
@@ -182,7 +158,7 @@ export function backupRequests(parts: BackupParts, { open, relocations }: Return
       const { name, deployment } = directory
       if (deployment.project !== project || !continuous.needsCopy(directory)) continue
       context.report(`waiting for a backup of ${name}, so that the release command can be undone`)
-      if (operations.running(name) === 0) run(name, context.operation().by)
+      if (operations.running(name) === 0) await run(name, context.operation().by)
       await context.waitFor(operations.settled(name))
       if (continuous.needsCopy(directory))
         warnings.push(
@@ -204,14 +180,17 @@ export function backupRequests(parts: BackupParts, { open, relocations }: Return
     )
   }
 
-  function requireRunnable(name: string): void {
-    facts.directory(name)
-    facts.configured(name)
-    const restore = facts.restoresOf(name).find(({ state }) => state === 'running')
-    if (restore) throw busyError(restore)
-  }
-
   return { set, unset, changeAll, run, verify, startAll, scan, getDefault, setDefault, release, schedule, beginPeriods }
+}
+
+/** A refusal leaves the later directories untouched. */
+async function startEach(
+  names: readonly string[],
+  start: (name: string) => Promise<BackupOperation>,
+): Promise<Started['operations']> {
+  const started = []
+  for (const name of names) started.push({ ...(await start(name)), name })
+  return started
 }
 
 function requireValid(settings: BackupSettings): void {

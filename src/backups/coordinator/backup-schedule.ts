@@ -1,10 +1,8 @@
-import { cutReason } from '../../base/text/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
-import { isoTime, type Timer } from '../../base/time.ts'
-import type { ServiceBackups } from '../contract/service-backups.ts'
-import { scheduleOf, withFailedAttempt } from './backup-records.ts'
+import type { Timer } from '../../base/time.ts'
+import { SCHEDULE } from './backup-operations.ts'
+import { scheduleOf } from './backup-records.ts'
 import { BackupRelocations } from './backup-relocations.ts'
-import type { DataDirectory } from './data-directories.ts'
 import { scheduledPointId } from './restore-points.ts'
 import type { BackupParts } from './cluster-backups.ts'
 
@@ -12,14 +10,10 @@ import type { BackupParts } from './cluster-backups.ts'
 const CHECK_MS = 10_000
 /** The schedule starts no operation while this many directories are busy, because most backups are due at the same time. */
 const BUSY_MAX = 2
-export const SCHEDULE = 'schedule'
 
 /** Starts the backups and test restores that are due, and opens the repositories that they need. */
-export function backupSchedule(
-  parts: BackupParts,
-  requests: () => Pick<ServiceBackups, 'verify'> & { run(name: string, by: string, point?: string): unknown },
-) {
-  const { needs, facts, records, stores, operations, maker, continuous, defaults, lost } = parts
+export function backupSchedule(parts: BackupParts) {
+  const { needs, facts, records, stores, operations, continuous, defaults, lost } = parts
   const relocations = new BackupRelocations({
     ...needs,
     ...parts,
@@ -75,29 +69,10 @@ export function backupSchedule(
     }
   }
 
-  /** Completes a default schedule as `set` would, unless that is done or in progress. A failure counts as that of the first backup. */
+  /** Completes a default schedule by opening its repository, unless that is done or in progress. */
   function open(name: string): void {
     if (!facts.isPending(name) || operations.running(name) > 0) return
-    const deployed = (): DataDirectory => {
-      if (facts.isPending(name)) return facts.directory(name)
-      throw new Error('Its schedule has ended in the meantime')
-    }
-    operations.start(name, 'set', 'the default', async (operation) => {
-      try {
-        const settings = await defaults.placed(deployed(), facts.reachableNode(deployed()), operation)
-        return await maker.configure(deployed, { settings, isDefault: true }, operation)
-      } catch (error) {
-        operation.signal.throwIfAborted()
-        const attemptedMs = needs.clock.wallMs()
-        const failure = { time: isoTime(attemptedMs), reason: cutReason(messageOf(error)) }
-        await records.update(name, {
-          failure,
-          attemptedMs,
-          failedAttempts: withFailedAttempt(facts.configured(name)),
-        })
-        throw error
-      }
-    })
+    operations.startUnattended(name, { type: 'open' }, 'the default')
     void operations.settled(name).then(() => facts.isPending(name) || startDue())
   }
 
@@ -125,8 +100,9 @@ export function backupSchedule(
       const point = isRetry ? all.get(name)?.attemptedPoint : scheduledPointId(project, backupMs)
       const mayVerify = verifyMs <= nowMs && directory.writer !== undefined && !facts.isUnavailable(directory)
       const isReadable = !stores.isUnavailable(facts.configured(name))
-      if (mayVerify && isReadable && facts.recoverable(name, directory).latest) requests().verify(name, SCHEDULE)
-      if (backupMs <= nowMs) requests().run(name, SCHEDULE, point)
+      if (mayVerify && isReadable && facts.recoverable(name, directory).latest)
+        operations.startUnattended(name, { type: 'verify' }, SCHEDULE)
+      if (backupMs <= nowMs) operations.startUnattended(name, { type: 'backup', point }, SCHEDULE)
     }
   }
 

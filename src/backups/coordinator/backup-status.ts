@@ -20,7 +20,7 @@ import type { BackupParts } from './cluster-backups.ts'
 
 /** Reports the state of every directory's backups. */
 export function backupStatus(parts: BackupParts) {
-  const { needs, facts, records, stores, tasks, operations, continuous, defaults, lost } = parts
+  const { needs, facts, records, stores, tasks, turns, operations, continuous, defaults, lost } = parts
 
   function list(): ServiceBackupStatus[] {
     const directories = facts.directories()
@@ -93,15 +93,16 @@ export function backupStatus(parts: BackupParts) {
     }
   }
 
-  /** A restore is listed as a whole, in place of the task that stages its backup. */
+  /** Newest first. A running restore has the progress of the task that stages its backup. */
   function operationsOf(name: string): BackupOperation[] {
-    const tasks = operations.of(name)
-    const staging = tasks.find(({ kind, state }) => kind === 'restore' && state === 'running')
-    const restores = facts
-      .restoresOf(name)
-      .map((each) => restoreStatus(each, each.state === 'running' ? staging : undefined))
-    const others = tasks.filter(({ kind }) => kind !== 'restore')
-    return (tasks[0]?.kind ?? 'restore') === 'restore' ? [...restores, ...others] : [...others, ...restores]
+    const staging = turns.of(name).findLast(({ kind }) => kind === 'restore')
+    return [...facts.restoresOf(name), ...operations.of(name)]
+      .sort((a, b) => b.atMs - a.atMs)
+      .map((each) =>
+        each.kind === 'restore'
+          ? restoreStatus(each, each.state === 'running' ? staging : undefined)
+          : operations.statusOf(each),
+      )
   }
 
   function coverOf(name: string, directory: DataDirectory | undefined): ReturnType<typeof backupCover> {

@@ -17,7 +17,7 @@ import {
   TASK_IDLE_MS_MAX,
   type TaskResult,
 } from '../contract/backup-task.ts'
-import type { BackupWork } from './backup-operations.ts'
+import type { BackupWork } from './backup-work.ts'
 
 const RESUME_PAUSE_MS = 1_000
 const TASK_ID_BYTES = 16

@@ -1,12 +1,11 @@
 import type { ControlStore } from '../../base/store/control-store.ts'
-import type { Logger } from '../../base/logging/log.ts'
 import type { Membership } from '../../base/cluster/member.ts'
-import type { Recovery } from '../../base/cluster/recovery.ts'
 import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import { BackupMaker, type BackupMakerNeeds } from './backup-maker.ts'
-import { BackupOperations } from './backup-operations.ts'
-import type { OperationStore } from '../../deploy/coordinator/operations/operation-store.ts'
+import { BackupOperations, type BackupOperationsNeeds } from './backup-operations.ts'
+import { backupStep } from './backup-step.ts'
+import { BackupTurns } from './backup-work.ts'
 import { BackupRecords } from './backup-records.ts'
 import { BackupRestores } from './backup-restores.ts'
 import { BackupStores } from './backup-stores.ts'
@@ -21,12 +20,12 @@ import { backupRequests } from './backup-requests.ts'
 import { restoreWork } from './restore-work.ts'
 import { backupSchedule } from './backup-schedule.ts'
 
-export interface ClusterBackupsNeeds extends BackupTasksNeeds, Pick<BackupMakerNeeds, 'artifacts'> {
-  operations: Pick<OperationStore, 'all' | 'get'>
-  log: Logger
+export interface ClusterBackupsNeeds
+  extends BackupTasksNeeds,
+    BackupOperationsNeeds,
+    Pick<BackupMakerNeeds, 'artifacts'> {
   membership: Pick<Membership, 'get' | 'members'>
   store: ControlStore
-  recovery: Recovery
   state: DesiredState
   reconciler: Reconciler
 }
@@ -38,6 +37,7 @@ export interface BackupParts {
   records: BackupRecords
   stores: BackupStores
   tasks: BackupTasks
+  turns: BackupTurns
   operations: BackupOperations
   lost: LostData
   defaults: DefaultBackups
@@ -52,7 +52,9 @@ export type ClusterBackups = ReturnType<typeof createClusterBackups>
 export function createClusterBackups(needs: ClusterBackupsNeeds) {
   const leader = needs.identity.nodeId
   const records = new BackupRecords(needs)
-  const operations = new BackupOperations(needs)
+  const turns = new BackupTurns(needs)
+  const serviceOf = (name: string): string => facts.directories().get(name)?.deployment.service ?? name
+  const operations = new BackupOperations({ ...needs, turns, serviceOf })
   const tasks = new BackupTasks(needs)
   const stores = new BackupStores({ ...needs, leader })
   const lost = new LostData({ ...needs, records, isOnline: (nodeId): boolean => facts.isOnline(nodeId) })
@@ -74,7 +76,10 @@ export function createClusterBackups(needs: ClusterBackupsNeeds) {
         ? facts.reachableNode(directory)
         : undefined,
     isBusy: (name) => operations.running(name) > 0 || facts.isRestoring(name),
-    startBackup: (name): void => void requests.run(name, 'continuous backup'),
+    startBackup(name): void {
+      schedule.open(name)
+      operations.startUnattended(name, { type: 'backup' }, 'continuous backup')
+    },
   })
   const parts: BackupParts = {
     needs,
@@ -82,6 +87,7 @@ export function createClusterBackups(needs: ClusterBackupsNeeds) {
     records,
     stores,
     tasks,
+    turns,
     operations,
     lost,
     defaults,
@@ -89,18 +95,21 @@ export function createClusterBackups(needs: ClusterBackupsNeeds) {
     restores,
     continuous,
   }
-  const schedule = backupSchedule(parts, () => requests)
-  const requests: ReturnType<typeof backupRequests> = backupRequests(parts, schedule)
+  const schedule = backupSchedule(parts)
+  let lastInherited = 0
   return {
     ...backupStatus(parts),
-    ...requests,
+    ...backupRequests(parts, schedule.open),
     ...restoreWork(parts),
+    handlers: backupStep(parts, schedule.relocations, (id) => id <= lastInherited),
     defaults,
     lost,
     record: (name: string) => facts.record(name),
     backedUpData: () => facts.backedUpData(),
     restoreNode: (directory: DataDirectory) => facts.restoreNode(directory),
+    /** Call it once the operations are loaded. */
     async load(): Promise<void> {
+      lastInherited = needs.operations.background().at(-1)?.id ?? 0
       await records.load()
       await defaults.load()
     },

@@ -3,6 +3,7 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline } from '../../base/cluster/member.ts'
 import { delay } from '../../base/time.ts'
 import { directoriesOf } from '../../deploy/contract/volumes.ts'
+import { busyError } from '../../deploy/coordinator/operations/operation-text.ts'
 import type { BackedUpData, BackupStore } from '../plan/backup-cover.ts'
 import { deploymentOf } from '../../deploy/plan/index.ts'
 import { beginGroupMove, groupPlans } from '../../deploy/plan/move-group.ts'
@@ -190,6 +191,14 @@ export class DirectoryFacts {
       .all()
       .filter((operation) => operation.kind === 'restore' && stepsOf(operation, 'stage').some(concerns))
       .toReversed()
+  }
+
+  /** @throws {DeployError} if the directory cannot be backed up now */
+  requireRunnable(name: string): void {
+    this.directory(name)
+    this.configured(name)
+    const restore = this.restoresOf(name).find(({ state }) => state === 'running')
+    if (restore) throw busyError(restore)
   }
 
   isRestoring(name: string): boolean {

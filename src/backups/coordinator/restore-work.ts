@@ -1,25 +1,19 @@
-import { formatBytes } from '../../base/binary/bytes.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { BackupSettings } from '../contract/service-backups.ts'
-import { BACKUP_PHASES } from '../contract/backup-progress.ts'
 import { separateDataText } from './backup-maker.ts'
 import type { TaskResult } from '../contract/backup-task.ts'
 import { type PlannedUpgrade, planUpgrade } from './major-upgrade.ts'
-import { type BackupWork, newBackupWork } from './backup-operations.ts'
-import type { Step, StepContext, StepResult } from '../../deploy/coordinator/operations/operation.ts'
+import { type BackupWork, newBackupWork, type TaskContext } from './backup-work.ts'
+import type { Step, StepResult } from '../../deploy/coordinator/operations/operation.ts'
 import { differingAccounts, refusal } from './data-directories.ts'
 import { differencesOf } from './left-out.ts'
 import { replayFor, type RestoreFacts, type RestorePart } from './plan-restore.ts'
 import type { BackupParts } from './cluster-backups.ts'
 import type { BackupSource } from './data-actions.ts'
 
-const PROGRESS_MS = 5_000
-
-export type TaskContext = Pick<StepContext, 'operation' | 'report' | 'signal' | 'waitFor'>
-
 /** What restores, recoveries and major upgrades need from the backups. */
 export function restoreWork(parts: BackupParts) {
-  const { needs, facts, records, stores, tasks, operations, maker, restores, continuous, lost } = parts
+  const { needs, facts, records, stores, tasks, turns, maker, restores, continuous, lost } = parts
 
   function restoreFacts(): RestoreFacts {
     const known = [...records.all]
@@ -156,16 +150,11 @@ export function restoreWork(parts: BackupParts) {
     context: TaskContext,
     work: (operation: BackupWork) => Promise<string>,
   ): Promise<StepResult | undefined> {
-    const status = operations.start(name, 'restore', context.operation().by, (operation) =>
-      work({ ...operation, signal: AbortSignal.any([operation.signal, context.signal]) }),
-    )
-    const timer = needs.clock.every(PROGRESS_MS, () =>
-      context.report(
-        `${target}: ${BACKUP_PHASES[status.phase]}${status.bytes > 0 ? `, ${formatBytes(status.bytes)}` : ''}`,
-      ),
-    )
-    await context.waitFor(operations.settled(name)).finally(() => timer.cancel())
-    return status.state === 'failed' ? { state: 'failed', message: status.message } : undefined
+    const { state, message } = await turns.take({ name, kind: 'restore', target }, context, (operation) => {
+      operation.signal.throwIfAborted()
+      return work(operation)
+    })
+    return state === 'failed' ? { state, message } : undefined
   }
 
   return { restoreFacts, requireRestorable, stage, planUpgrade: upgradeOf, convert, existAt, rediscover, replaced }

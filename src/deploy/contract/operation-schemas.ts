@@ -30,6 +30,7 @@ export const OPERATION = z
       'route',
       'rotate',
       'cluster-upgrade',
+      'backup',
     ]),
     scope: describe(z.enum(['project', 'service', 'node', 'cluster']), 'What `subject` names'),
     subject: z.string(),

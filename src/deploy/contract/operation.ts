@@ -13,7 +13,7 @@ export type OperationTarget = Pick<OperationStatus, 'scope' | 'subject'>
 
 /** Reports the operations of this cluster; leader only. */
 export interface Operations {
-  /** Returns the running operations and the last few of each kind and target, newest first. */
+  /** Returns the running operations and the last few of each kind and target, newest first. Backups come last, and only while they run. */
   list(): OperationStatus[]
   get(id: number): OperationStatus | undefined
   /** Resolves once the operation has ended. Rejects if this node stops leading first. */

@@ -100,6 +100,7 @@ export function createOperations(needs: OperationsNeeds): {
     rules: { restore: restoreRules(needs.state), upgrade: upgradeRules },
   })
   runner.register(needs.upgrades)
+  runner.register(backups.handlers)
   const replacements = new DataReplacements({ ...needs, runner })
   const operations = {
     list: () => runner.list(),

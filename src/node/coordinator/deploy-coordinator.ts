@@ -241,6 +241,7 @@ export function createDeployCoordinator(
     ...moverNeeds,
     identity,
     operations: operationStore,
+    runner: (): OperationRunner => runner,
     secretValue,
   })
   const router = (): HostRouter => {

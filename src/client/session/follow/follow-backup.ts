@@ -2,13 +2,13 @@ import { formatBytes } from '../../../base/binary/bytes.ts'
 import { CliError } from '../../../base/errors.ts'
 import { BACKUP_PHASES, hasKnownTotal } from '../../../backups/contract/backup-progress.ts'
 import type { BackupOperation } from '../../../backups/contract/service-backups.ts'
-import type { CliContext } from '../../context.ts'
+import type { CliContext, Output } from '../../context.ts'
 import { canRedraw, createLiveText } from '../../terminal/live-text.ts'
 import { progressBar } from '../../terminal/progress-bar.ts'
 import { plain } from '../../terminal/style.ts'
 import type { Session } from '../connect.ts'
+import { watchUntil } from './watch-until.ts'
 
-const POLL_MS = { first: 100, max: 500 }
 /** Without a terminal, a long operation prints a line this often. */
 const LINE_EVERY_MS = 10_000
 const BAR_WIDTH = 20
@@ -17,7 +17,7 @@ const BAR_WIDTH = 20
  * Shows an operation's progress until it ends, and then its result.
  * @param subject the directory that the operation changes, if that is not the one whose backups it uses
  * @param showsSuccess whether to print a result other than a failure
- * @throws {CliError} if the leader changes, which cancels the operation
+ * @throws {CliError} if a leader before 3.12 begins or stops leading, which ends the operation
  */
 export async function followBackup(
   cli: CliContext,
@@ -29,28 +29,40 @@ export async function followBackup(
   const live = canRedraw(cli) ? createLiveText(cli.stderr) : undefined
   let operation = started
   let printedMs = cli.wallMs()
-  try {
-    for (let waitMs = POLL_MS.first; operation.state === 'running'; waitMs = Math.min(2 * waitMs, POLL_MS.max)) {
-      const line = `${plain(subject)}: ${progressText(operation)}\n`
-      if (live) live.draw(line)
-      else if (cli.wallMs() - printedMs >= LINE_EVERY_MS) {
-        cli.stderr.write(line)
-        printedMs = cli.wallMs()
-      }
-      await cli.pause(waitMs, new AbortController().signal)
-      const { operations } = await session
-        .call('GET /api/backups/{name}', { params: { name } })
-        .catch((error: unknown) => {
-          cli.stderr.write(
-            `The operation may still be running.${outcomeText(subject, started)} Check it with: p2p backups\n`,
-          )
-          throw error
-        })
-      operation = operations.find(({ id }) => id === started.id) ?? interrupted(subject, started)
+  const isEnough = (): boolean => {
+    if (operation.state !== 'running') return true
+    const line = `${plain(subject)}: ${progressText(operation)}\n`
+    if (live) live.draw(line)
+    else if (cli.wallMs() - printedMs >= LINE_EVERY_MS) {
+      cli.stderr.write(line)
+      printedMs = cli.wallMs()
     }
+    return false
+  }
+  const write: Output['write'] = (text) => {
+    live?.draw('')
+    return cli.stderr.write(text)
+  }
+  let isKnown = true
+  try {
+    if (!isEnough())
+      await watchUntil(Object.create(cli, { stderr: { value: { write } } }), session, 'GET /api/backups/{name}', {
+        params: { name },
+        signal: new AbortController().signal,
+        isEnough({ operations }) {
+          const found = operations.find(({ id }) => id === started.id)
+          isKnown = found !== undefined
+          operation = found ?? operation
+          return !isKnown || isEnough()
+        },
+      })
+  } catch (error) {
+    write(`The operation may still be running.${outcomeText(subject, started)} Check it with: p2p backups\n`)
+    throw error
   } finally {
     live?.draw('')
   }
+  if (!isKnown) interrupted(subject, started)
   const { kind, state, data, message = '', notes } = operation
   const title = {
     set: 'set up the backups of',

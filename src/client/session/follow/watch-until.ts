@@ -21,6 +21,7 @@ type WatchedRoute =
   | 'GET /api/projects/{project}'
   | 'GET /api/operations/{id}'
   | 'GET /api/previews'
+  | 'GET /api/backups/{name}'
 
 /**
  * Polls `route`, as a long poll if it has `X-P2P-Index`, until `isEnough` returns true. Retries if the coordinator is unreachable or restarts, since the

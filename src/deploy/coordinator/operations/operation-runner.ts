@@ -31,10 +31,10 @@ const CHECK_MS = 2_000
 /** How long a change waits for a change of one service, which usually takes a few seconds. Clients wait 30 s for a response. */
 const TURN_WAIT_MS = 20_000
 /**
- * These do not keep their target busy. A secret's steps claim it when their turn comes, hosts do not conflict with anything, and an upgrade of
- * the cluster is guarded by its own record.
+ * These do not keep their target busy. A secret's steps claim it when their turn comes, hosts do not conflict with anything, an upgrade of
+ * the cluster is guarded by its own record, and backups take turns per data directory.
  */
-const SHARED_KINDS: readonly OperationKind[] = ['secret', 'route', 'cluster-upgrade']
+const SHARED_KINDS: readonly OperationKind[] = ['secret', 'route', 'cluster-upgrade', 'backup']
 
 export interface OperationRunnerNeeds
   extends Pick<OperationRunNeeds, 'clock' | 'log' | 'store' | 'holds' | 'describe'> {
@@ -76,7 +76,8 @@ export class OperationRunner implements Operations {
     const { store, reconciler, holds } = this.#needs
     this.#unsubscribe = reconciler.onChange(() => this.#wake())
     // Without the nodes' reports, a service would look stopped, and a node dead.
-    for (const { id } of store.running()) this.#run(id, () => reconciler.hasHeardFromNodes())
+    for (const { id } of [...store.runningInBackground(), ...store.running()])
+      this.#run(id, () => reconciler.hasHeardFromNodes())
     // A release without holds may have led meanwhile. A state that is still unconfirmed refuses this, and has its operations cancelled.
     holds.release(({ operation }) => store.get(operation)?.state !== 'running').catch(() => {})
   }
@@ -179,7 +180,8 @@ export class OperationRunner implements Operations {
   }
 
   list(): OperationStatus[] {
-    const operations = this.#needs.store.all().toReversed()
+    const { store } = this.#needs
+    const operations = [...store.runningInBackground(), ...store.all()].toReversed()
     return operations.map((operation) => this.#statusOf(operation, operation.state === 'running'))
   }
 

@@ -9,10 +9,12 @@ import type { DeployRequest } from '../../contract/deployment.ts'
 
 const PREFIX = 'deploy/operation/'
 /** A leader of 3.11 or earlier could neither run nor list these kinds, so they are stored under a prefix that it does not read. */
-const NEWER_KINDS: readonly OperationKind[] = ['cluster-upgrade']
+const NEWER_KINDS: readonly OperationKind[] = ['cluster-upgrade', 'backup']
 const NEWER_PREFIX = 'deploy/operation-v2/'
-/** Operations that are kept of each kind and target, so that a slow client still finds its result. */
-const KEPT_MAX = 3
+/** `keptMax` operations are kept of each kind and target, so that a slow client still finds its result. */
+const CHANGES = { firstId: 1, keptMax: 3 }
+/** Backups have their own IDs and limits, because they are frequent enough to displace the changes. */
+const BACKGROUND = { firstId: 10_000_001, keptMax: 8 }
 /** Bounds the operations of services and projects that no longer exist. */
 const TOTAL_MAX = 500
 /** One transaction deletes at most this many. */
@@ -21,7 +23,8 @@ const EXPIRED_MAX = 16
 /** The operations, held in the control store and in memory. */
 export class OperationStore {
   readonly #store: ControlStore
-  readonly #operations = new Map<number, StoredOperation>()
+  readonly #changes = new Map<number, StoredOperation>()
+  readonly #background = new Map<number, StoredOperation>()
   readonly #additions = new SerialQueue()
 
   constructor(store: ControlStore) {
@@ -36,17 +39,26 @@ export class OperationStore {
       this.remember(withRequests(operation, fromStoredRequest))
   }
 
-  /** Oldest first. */
+  /** Lists the changes, oldest first. */
   all(): StoredOperation[] {
-    return [...this.#operations.values()]
+    return [...this.#changes.values()]
   }
 
   running(): StoredOperation[] {
     return this.all().filter(({ state }) => state === 'running')
   }
 
+  /** Lists the operations of the kind `backup`, oldest first. */
+  background(): StoredOperation[] {
+    return [...this.#background.values()]
+  }
+
+  runningInBackground(): StoredOperation[] {
+    return this.background().filter(({ state }) => state === 'running')
+  }
+
   get(id: number): StoredOperation | undefined {
-    return this.#operations.get(id)
+    return this.#mapOf(id).get(id)
   }
 
   /** Stores a new operation together with other writes, and drops the oldest of its kind. */
@@ -55,24 +67,25 @@ export class OperationStore {
   }
 
   async #add(fields: Omit<StoredOperation, 'id'>, writes: readonly StoreWrite[]): Promise<StoredOperation> {
-    const all = this.all()
-    const operation = { ...fields, id: (all.at(-1)?.id ?? 0) + 1 }
+    const { firstId, keptMax } = fields.kind === 'backup' ? BACKGROUND : CHANGES
+    const all = [...this.#mapOf(firstId).values()]
+    const operation = { ...fields, id: (all.at(-1)?.id ?? firstId - 1) + 1 }
     const isSameKind = (other: StoredOperation): boolean =>
       (['kind', 'scope', 'subject', 'service'] as const).every((key) => other[key] === fields[key])
     const ended = all.filter(({ state }) => state !== 'running')
     const expired = [
-      ...new Set([...ended.filter(isSameKind).slice(0, 1 - KEPT_MAX), ...ended.slice(0, 1 - TOTAL_MAX)]),
+      ...new Set([...ended.filter(isSameKind).slice(0, 1 - keptMax), ...ended.slice(0, 1 - TOTAL_MAX)]),
     ].slice(0, EXPIRED_MAX)
     const deletes = expired.map((each): StoreWrite => ({ type: 'delete', key: keyOf(each) }))
     await this.#store.transact({ operations: [putOf(operation), ...deletes, ...writes] })
-    for (const { id } of expired) this.#operations.delete(id)
+    for (const { id } of expired) this.#mapOf(id).delete(id)
     this.remember(operation)
     return operation
   }
 
   /** Changes an operation in memory only. */
   remember(operation: StoredOperation): void {
-    this.#operations.set(operation.id, operation)
+    this.#mapOf(operation.id).set(operation.id, operation)
   }
 
   /** Changes an operation in the store only. */
@@ -93,6 +106,10 @@ export class OperationStore {
       for (const nodeId of prefetchOn) bundles.set(nodeId, [...(bundles.get(nodeId) ?? []), request.artifact])
     }
     return bundles
+  }
+
+  #mapOf(id: number): Map<number, StoredOperation> {
+    return id < BACKGROUND.firstId ? this.#changes : this.#background
   }
 
   #pendingDeploys(): Step<'deploy'>[] {

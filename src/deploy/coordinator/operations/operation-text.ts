@@ -20,6 +20,7 @@ const VERBS: Readonly<Record<OperationKind, string>> = {
   route: 'routing hosts to',
   rotate: 'changing a database password in',
   'cluster-upgrade': 'upgrading',
+  backup: 'backing up',
 }
 
 export function actorOf(by: string): string {

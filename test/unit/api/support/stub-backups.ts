@@ -1,6 +1,6 @@
 import type { BackupOperation, ServiceBackups } from '../../../../src/backups/contract/service-backups.ts'
 
-const started = (kind: BackupOperation['kind']) => (): BackupOperation => ({
+const started = (kind: BackupOperation['kind']) => async (): Promise<BackupOperation> => ({
   id: '1',
   kind,
   state: 'running',
@@ -18,7 +18,7 @@ export const stubBackups: ServiceBackups = {
   verify: started('verify'),
   scan: started('scan'),
   changeAll: async () => ({ operations: [] }),
-  startAll: () => ({ operations: [] }),
+  startAll: async () => ({ operations: [] }),
   getDefault: () => ({ unscheduled: [], notes: [] }),
   setDefault: async (settings) => ({ settings, unscheduled: [], notes: [] }),
   key: (name) => ({ repository: `/backups/${name}`, password: 'x' }),

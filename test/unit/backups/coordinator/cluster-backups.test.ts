@@ -10,6 +10,11 @@ import {
   type ClusterBackupsNeeds,
 } from '../../../../src/backups/coordinator/cluster-backups.ts'
 import type { BackupOperation, ServiceBackup } from '../../../../src/backups/contract/service-backups.ts'
+import {
+  OperationRunner,
+  type OperationRunnerNeeds,
+} from '../../../../src/deploy/coordinator/operations/operation-runner.ts'
+import { OperationStore } from '../../../../src/deploy/coordinator/operations/operation-store.ts'
 import { systemRandom } from '../../../../src/platform/index.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'
@@ -74,11 +79,13 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
     throw new TransportError('P2P_TRANSPORT_CHANNEL_CLOSED', 'the peer stopped responding')
   }
   const clock = new ManualClock()
+  const store = new MemoryStore()
+  const operations = new OperationStore(store)
   const needs = {
     clock,
     random: systemRandom,
     log: silentLogger,
-    store: new MemoryStore(),
+    store,
     identity: { cluster: 'test', role: 'coordinator', nodeId: 'c1' },
     recovery: {},
     membership: {
@@ -87,10 +94,19 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
         record: { features: ['backupResume'] },
       }),
     },
-    operations: { all: () => [] },
+    operations,
+    runner: () => runner,
     state: { plans: () => [plan] },
     artifacts: { get: () => undefined },
-    reconciler: { lend: () => () => {}, inTurn: async () => {}, isCurrent: () => true, reports: () => new Map() },
+    reconciler: {
+      lend: () => () => {},
+      inTurn: async () => {},
+      isCurrent: () => true,
+      reports: () => new Map(),
+      onChange: () => () => {},
+      requestPass() {},
+      planNodes: () => [],
+    },
     secretValue: () => 'old key',
     calls: {
       call: async (_method: string, { task }: { task?: BackupTask }) =>
@@ -98,8 +114,19 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
     },
   } as unknown as ClusterBackupsNeeds
   const backups = createClusterBackups(needs)
-  const ended = async (operation: BackupOperation): Promise<string> => {
-    await until(() => operation.state !== 'running')
+  const runner = new OperationRunner({
+    ...needs,
+    store: operations,
+    holds: { release: async () => {} },
+  } as unknown as OperationRunnerNeeds)
+  runner.register(backups.handlers)
+  runner.start()
+  const statusOf = ({ id }: BackupOperation) =>
+    backups.get('db').operations.find((each) => each.id === id) ?? assert.fail(id)
+  const ended = async (starting: Promise<BackupOperation>): Promise<string> => {
+    const started = await starting
+    await until(() => statusOf(started).state !== 'running')
+    const operation = statusOf(started)
     return [`${operation.state}: ${operation.message}`, ...operation.notes].join('\n')
   }
   return {
@@ -108,6 +135,8 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
     node,
     deployment,
     backups,
+    runner,
+    statusOf,
     ended,
     set: (more: Partial<Parameters<ClusterBackups['set']>[1]> = {}) =>
       ended(backups.set('db', { settings: NAS, ...more }, 'ada')),
@@ -246,7 +275,7 @@ test("warns of a missing restic for a project's service that has no data yet", a
 })
 
 test('the next leader lists a backup that was interrupted', async () => {
-  const { needs, clock, node, backups, set, run } = leader()
+  const { needs, clock, node, backups, runner, set, run } = leader()
   const failureOfNext = async () => {
     const next = createClusterBackups(needs)
     await next.load()
@@ -257,14 +286,14 @@ test('the next leader lists a backup that was interrupted', async () => {
   assert.equal(await failureOfNext(), undefined)
   clock.advance(5_000)
   node.isFailing = true
-  backups.run('db', 'ada')
+  await backups.run('db', 'ada')
   await until(() => !node.isOnline)
-  await backups.stop()
+  await Promise.all([runner.stop(), backups.stop()])
   assert.match((await failureOfNext()) ?? '', /interrupted/)
 })
 
 test('a backup waits for a lost node, but only until a restore is requested', async () => {
-  const { clock, node, backups, ended, set, run } = leader()
+  const { clock, node, backups, statusOf, ended, set, run } = leader()
   await set()
   await run()
   node.isFailing = true
@@ -277,7 +306,7 @@ test('a backup waits for a lost node, but only until a restore is requested', as
     }
   }
   await passSeconds(30)
-  assert.equal(backup.state, 'running')
+  assert.equal(statusOf(await backup).state, 'running')
   const context = {
     operation: () => ({ by: 'ada' }),
     signal: new AbortController().signal,

@@ -113,7 +113,7 @@ async function start(t: TestContext, to: string | undefined) {
         mkdirSync(directory, { recursive: true })
         writeFileSync(join(directory, file), '')
       }
-      backups().startAll({ names, action: 'run' }, 'ada')
+      await cluster.awaited(backups().startAll({ names, action: 'run' }, 'ada'))
       await wait(6)
     },
     reinstall: async (nodeId: string): Promise<void> => {
@@ -186,7 +186,7 @@ test('default backups leave a dead node, whose backups can be restored once it r
 test('a chosen node stays the destination, and its backups do not count after a reinstall', async (t) => {
   const { cluster, backups, backUp, covers, deploy, reinstall, wait } = await start(t, 'node:w2')
   await deploy()
-  backups().set('shop-db', { settings: { to: 'node:w2' } }, 'ada')
+  await cluster.awaited(backups().set('shop-db', { settings: { to: 'node:w2' } }, 'ada'))
   await backUp('monday')
   await cluster.killWorker('w2')
   await wait(100)
@@ -204,7 +204,7 @@ test('a chosen node stays the destination, and its backups do not count after a 
 test('data that moves onto its backups gets another default destination, or a warning', async (t) => {
   const { cluster, backups, backUp, covers, deploy, problems, wait } = await start(t, 'node:w2')
   await deploy()
-  backups().set('shop_volumes', { settings: { to: 'node:w2' } }, 'ada')
+  await cluster.awaited(backups().set('shop_volumes', { settings: { to: 'node:w2' } }, 'ada'))
   await backUp('monday')
   await cluster.killWorker('w2')
   await cluster.startWorker('w2', APPS)
@@ -243,9 +243,12 @@ for (const node of ['w1', 'w3'])
     })
 
 test('lost data without a backup starts empty only with consent', async (t) => {
-  const { backups, backUp, backUpCoordinator, deploy, leader, request, reinstall, starts } = await start(t, undefined)
+  const { cluster, backups, backUp, backUpCoordinator, deploy, leader, request, reinstall, starts } = await start(
+    t,
+    undefined,
+  )
   await deploy()
-  backups().set('shop-db', { settings: { to: '/nas' } }, 'ada')
+  await cluster.awaited(backups().set('shop-db', { settings: { to: '/nas' } }, 'ada'))
   await deploy()
   await backUp('monday', ['shop-db'])
   await backUpCoordinator()(() => reinstall('w1'))
@@ -272,7 +275,10 @@ test('a test restore that a stopping node interrupts does not count as failed', 
   const { cluster, backups, deploy, problems, wait } = await start(t, '/nas')
   await deploy()
   cluster.backupTask = () => Readable.from([{ failure: 'The node is stopping', is_stopping: true }])
-  const operation = backups().verify('shop_volumes', 'ada')
+  const { id } = await cluster.awaited(backups().verify('shop_volumes', 'ada'))
   await wait(4)
-  assert.deepEqual([operation.state, problems('shop_volumes')], ['failed', []])
+  const operation = backups()
+    .get('shop_volumes')
+    .operations.find((each) => each.id === id)
+  assert.deepEqual([operation?.state, problems('shop_volumes')], ['failed', []])
 })

@@ -97,7 +97,8 @@ async function start() {
   const points: Record<string, string | undefined> = {}
   for (const day of ['monday', 'tuesday']) {
     write(day)
-    points[day] = leader().serviceBackups.startAll({ names: SERVICES, action: 'run' }, 'ada').restore_point
+    const started = await cluster.awaited(leader().serviceBackups.startAll({ names: SERVICES, action: 'run' }, 'ada'))
+    points[day] = started.restore_point
     await settle()
     await cluster.pass(5_000)
   }
@@ -147,8 +148,7 @@ test('the ID of a restore point, or of any of its backups, restores the whole pr
 
 test('says which backup it guesses for a directory that the restore point lacks', async () => {
   await using shop = await start()
-  shop.leader().serviceBackups.run('shop-db', 'ada')
-  await shop.settle()
+  await shop.settle(shop.leader().serviceBackups.run('shop-db', 'ada'))
   const [alone] = shop.leader().operations.restorePoints('shop')
   const { consequences, summary, warnings } = shop.leader().operations.planRestore({ name: 'shop', id: alone?.id })
   assert.deepEqual(alone?.missing, ['shop-app'])
@@ -176,7 +176,7 @@ test('refuses an unknown restore point, an older node and a busy project before 
   await assert.rejects(shop.restore({ node: 'w2' }), /w2 runs an earlier release.*p2p upgrade/)
   const first = shop.restore()
   await assert.rejects(shop.restore(), /still restoring shop/)
-  assert.throws(() => shop.leader().serviceBackups.run('shop-db', 'ada'), /still restoring shop/)
+  await assert.rejects(shop.leader().serviceBackups.run('shop-db', 'ada'), /still restoring shop/)
   await shop.settle(first)
 })
 

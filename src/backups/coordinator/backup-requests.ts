@@ -15,7 +15,7 @@ import { separateDataText } from './backup-maker.ts'
 import type { Step, StepContext, StepResult } from '../../deploy/coordinator/operations/operation.ts'
 import { type DataDirectory, engineIn, holdsVolumes, noBackups, refusal } from './data-directories.ts'
 import { LOG_SUFFIX } from './log-periods.ts'
-import type { BackupParts } from './cluster-backups.ts'
+import type { BackupParts } from './backup-parts.ts'
 import type { TaskContext } from './backup-work.ts'
 
 const POINT_BYTES = 4

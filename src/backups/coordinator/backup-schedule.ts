@@ -4,7 +4,7 @@ import { SCHEDULE } from './backup-operations.ts'
 import { scheduleOf } from './backup-records.ts'
 import { BackupRelocations } from './backup-relocations.ts'
 import { scheduledPointId } from './restore-points.ts'
-import type { BackupParts } from './cluster-backups.ts'
+import type { BackupParts } from './backup-parts.ts'
 
 /** The first check also leaves a new leader time to hear from the nodes. */
 const CHECK_MS = 10_000

@@ -16,7 +16,7 @@ import { adviceFor, leftOutOf } from './left-out.ts'
 import { hasChains, LOG_SUFFIX } from './log-periods.ts'
 import { baseFor } from './recoverable.ts'
 import { restoreStatus } from './restore-status.ts'
-import type { BackupParts } from './cluster-backups.ts'
+import type { BackupParts } from './backup-parts.ts'
 
 /** Reports the state of every directory's backups. */
 export function backupStatus(parts: BackupParts) {

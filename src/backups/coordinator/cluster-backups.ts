@@ -1,50 +1,21 @@
-import type { ControlStore } from '../../base/store/control-store.ts'
-import type { Membership } from '../../base/cluster/member.ts'
-import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
-import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
-import { BackupMaker, type BackupMakerNeeds } from './backup-maker.ts'
-import { BackupOperations, type BackupOperationsNeeds } from './backup-operations.ts'
+import { BackupMaker } from './backup-maker.ts'
+import { BackupOperations } from './backup-operations.ts'
 import { backupStep } from './backup-step.ts'
 import { BackupTurns } from './backup-work.ts'
 import { BackupRecords } from './backup-records.ts'
 import { BackupRestores } from './backup-restores.ts'
 import { BackupStores } from './backup-stores.ts'
 import { LostData } from './lost-data.ts'
-import { BackupTasks, type BackupTasksNeeds } from './backup-tasks.ts'
+import { BackupTasks } from './backup-tasks.ts'
 import type { DataDirectory } from './data-directories.ts'
 import { ContinuousBackups } from './continuous-backups.ts'
 import { DefaultBackups } from './default-backups.ts'
-import { DirectoryFacts } from './directory-facts.ts'
+import { DirectoryFacts, type ClusterBackupsNeeds } from './directory-facts.ts'
 import { backupStatus } from './backup-status.ts'
 import { backupRequests } from './backup-requests.ts'
 import { restoreWork } from './restore-work.ts'
 import { backupSchedule } from './backup-schedule.ts'
-
-export interface ClusterBackupsNeeds
-  extends BackupTasksNeeds,
-    BackupOperationsNeeds,
-    Pick<BackupMakerNeeds, 'artifacts'> {
-  membership: Pick<Membership, 'get' | 'members'>
-  store: ControlStore
-  state: DesiredState
-  reconciler: Reconciler
-}
-
-/** What the status, the requests, the schedule and the restores share. */
-export interface BackupParts {
-  needs: ClusterBackupsNeeds
-  facts: DirectoryFacts
-  records: BackupRecords
-  stores: BackupStores
-  tasks: BackupTasks
-  turns: BackupTurns
-  operations: BackupOperations
-  lost: LostData
-  defaults: DefaultBackups
-  maker: BackupMaker
-  restores: BackupRestores
-  continuous: ContinuousBackups
-}
+import type { BackupParts } from './backup-parts.ts'
 
 export type ClusterBackups = ReturnType<typeof createClusterBackups>
 

@@ -1,28 +1,41 @@
 import { DeployError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
-import { isOnline } from '../../base/cluster/member.ts'
+import { isOnline, type Membership } from '../../base/cluster/member.ts'
 import { delay } from '../../base/time.ts'
 import { directoriesOf } from '../../deploy/contract/volumes.ts'
 import { busyError } from '../../deploy/coordinator/operations/operation-text.ts'
 import type { BackedUpData, BackupStore } from '../plan/backup-cover.ts'
 import { deploymentOf } from '../../deploy/plan/index.ts'
 import { beginGroupMove, groupPlans } from '../../deploy/plan/move-group.ts'
-import type { ConfiguredRecord } from './backup-maker.ts'
+import type { ConfiguredRecord, BackupMakerNeeds } from './backup-maker.ts'
 import { majorVersionOf } from '../../databases/engines/recognition.ts'
 import { type Step, stepsOf, type StoredOperation } from '../../deploy/coordinator/operations/operation.ts'
 import type { BackupRecord, BackupRecords } from './backup-records.ts'
 import type { BackupToRead } from './backup-restores.ts'
 import type { BackupStores } from './backup-stores.ts'
 import type { LostData } from './lost-data.ts'
-import type { BackupTasks } from './backup-tasks.ts'
+import type { BackupTasks, BackupTasksNeeds } from './backup-tasks.ts'
 import { type DataDirectory, engineIn, dataDirectories, holdsData, refusal } from './data-directories.ts'
 import type { ContinuousBackups } from './continuous-backups.ts'
 import { isContinuous } from './log-periods.ts'
 import { latestOf } from './plan-restore.ts'
 import { periodOf, type Recoverable } from './recoverable.ts'
-import type { ClusterBackupsNeeds } from './cluster-backups.ts'
+import type { ControlStore } from '../../base/store/control-store.ts'
+import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
+import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
+import type { BackupOperationsNeeds } from './backup-operations.ts'
 
 const PLAN_WAIT = { pollMs: 50, msMax: 15_000 }
+
+export interface ClusterBackupsNeeds
+  extends BackupTasksNeeds,
+    BackupOperationsNeeds,
+    Pick<BackupMakerNeeds, 'artifacts'> {
+  membership: Pick<Membership, 'get' | 'members'>
+  store: ControlStore
+  state: DesiredState
+  reconciler: Reconciler
+}
 
 interface DirectoryFactsNeeds extends ClusterBackupsNeeds {
   records: BackupRecords

@@ -8,7 +8,7 @@ import type { Step, StepResult } from '../../deploy/coordinator/operations/opera
 import { differingAccounts, refusal } from './data-directories.ts'
 import { differencesOf } from './left-out.ts'
 import { replayFor, type RestoreFacts, type RestorePart } from './plan-restore.ts'
-import type { BackupParts } from './cluster-backups.ts'
+import type { BackupParts } from './backup-parts.ts'
 import type { BackupSource } from './data-actions.ts'
 
 /** What restores, recoveries and major upgrades need from the backups. */

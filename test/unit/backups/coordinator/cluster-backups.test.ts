@@ -4,11 +4,8 @@ import { TransportError } from '../../../../src/base/errors.ts'
 import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { isoTime } from '../../../../src/base/time.ts'
 import type { BackupTask, TaskEvent, TaskResult } from '../../../../src/backups/contract/backup-task.ts'
-import {
-  type ClusterBackups,
-  createClusterBackups,
-  type ClusterBackupsNeeds,
-} from '../../../../src/backups/coordinator/cluster-backups.ts'
+import { type ClusterBackups, createClusterBackups } from '../../../../src/backups/coordinator/cluster-backups.ts'
+import type { ClusterBackupsNeeds } from '../../../../src/backups/coordinator/directory-facts.ts'
 import type { BackupOperation, ServiceBackup } from '../../../../src/backups/contract/service-backups.ts'
 import {
   OperationRunner,

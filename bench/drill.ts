@@ -5,7 +5,7 @@ import { request } from 'node:http'
 import { loadavg } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import type { Coordinators } from '../src/api/types.ts'
+import type { ApiCoordinators } from '../src/api/types.ts'
 import { type Cleanup, eventually, p2p } from '../test/e2e/support/node-process.ts'
 import { shopOwner } from '../test/e2e/support/server-shop.ts'
 import { bootServers, type Laptop, reinstall, type Server } from '../test/e2e/support/ssh-servers.ts'
@@ -146,7 +146,7 @@ interface Copies {
 }
 
 async function cutPower(lost: Server, laptop: Laptop, { resolver, visits }: Visitor): Promise<void> {
-  const leader = (await read<Coordinators>(laptop, 'coordinators'))?.leader
+  const leader = (await read<ApiCoordinators>(laptop, 'coordinators'))?.leader
   const role = (await read<Copies>(laptop, 'db', 'status', 'shop-db'))?.copies.find(
     ({ node_id: id }) => id === lost.name,
   )?.role

@@ -3,7 +3,7 @@ import { get } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { setTimeout as pause } from 'node:timers/promises'
-import type { Alerts, Coordinators } from '../src/api/types.ts'
+import type { ApiAlerts, ApiCoordinators } from '../src/api/types.ts'
 import { eventually, p2pRunner } from '../test/e2e/support/node-process.ts'
 import { bootServers, type Laptop, reinstall, type Server } from '../test/e2e/support/ssh-servers.ts'
 import { withCleanup } from '../test/support/cleanup.ts'
@@ -83,7 +83,7 @@ await withCleanup(async (cleanup) => {
   await measureLoss(laptop, servers, b, c)
   await reinstall(b)
   for (const { host } of servers) host.filter()
-  const alerts = (await read<Alerts>(laptop, 'alerts', 'list', '--all'))?.alerts ?? []
+  const alerts = (await read<ApiAlerts>(laptop, 'alerts', 'list', '--all'))?.alerts ?? []
   for (const { severity, title, detail } of alerts) log(`Alert (${severity}): ${title}. ${detail}`)
   const replacedMs = performance.now()
   await run(...setup, '--replace', b.name)
@@ -100,7 +100,7 @@ async function measureLoss(laptop: Laptop, servers: Server[], lost: Server, data
   const holders = async (): Promise<string[] | undefined> =>
     (await request(database, 'locks.example'))?.trim().split('\n')
   const held = (await eventually(holders, (pids) => pids?.length === servers.length)) ?? []
-  const leader = (await read<Coordinators>(laptop, 'coordinators'))?.leader
+  const leader = (await read<ApiCoordinators>(laptop, 'coordinators'))?.leader
   const services = await read<{ service: string; nodes: string[] }[]>(laptop, 'services')
   const own =
     services?.flatMap(({ service, nodes }) =>
@@ -130,7 +130,7 @@ async function measureLoss(laptop: Laptop, servers: Server[], lost: Server, data
 /** Waits for three healthy coordinators, three gateways that serve the app, and exactly the wanted instances. */
 async function untilWhole(laptop: Laptop, servers: readonly Server[]): Promise<void> {
   await eventually(
-    () => read<Coordinators>(laptop, 'coordinators'),
+    () => read<ApiCoordinators>(laptop, 'coordinators'),
     (view) => view?.failures_tolerated === 1,
   )
   await eventually(

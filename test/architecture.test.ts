@@ -326,3 +326,12 @@ test('only src/databases/engines/ compares with the name of a database', () => {
     [],
   )
 })
+
+test('no two files export a type of the same name', () => {
+  const declaration = /^export (?:abstract )?(?:type|interface|class) (\w+)/gm
+  const types = sources('src').flatMap((file) =>
+    [...readFileSync(join(root, file), 'utf8').matchAll(declaration)].map((match) => ({ name: match[1], file })),
+  )
+  const repeated = [...Map.groupBy(types, ({ name }) => name).values()].filter((group) => group.length > 1)
+  assert.deepEqual(repeated, [])
+})

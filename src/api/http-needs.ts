@@ -17,7 +17,7 @@ import type { GossipStats } from '../network/index.ts'
 import type { Transport } from '../transport/index.ts'
 import type { Authenticator } from './auth/authenticator.ts'
 import type { BACKUP_STATUS } from './cluster/schemas.ts'
-import type { ChangedCoordinators, Coordinators } from './types.ts'
+import type { ApiChangedCoordinators, ApiCoordinators } from './types.ts'
 import type { Oidc } from './users/oidc/oidc.ts'
 import type { UserServices } from './users/user-services.ts'
 import type { TokenIssuer } from './auth/token-issuer.ts'
@@ -44,7 +44,7 @@ import type { ServiceBackups } from '../backups/contract/service-backups.ts'
 import type { RequestGuard, RateLimits } from './server/request-guard.ts'
 import type { MachineInstaller } from './install/machine-installer.ts'
 import type { MemberFeed } from './cluster/member-feed.ts'
-import type { RequestCounts } from './server/request-counts.ts'
+import type { RouteCounters } from './server/request-counts.ts'
 import type { DashboardCounts, LogStats } from '../telemetry/contract/telemetry-stats.ts'
 import type { WatcherSlots } from './server/watcher-slots.ts'
 import type { ProblemSource } from '../telemetry/contract/problem.ts'
@@ -54,11 +54,11 @@ import type { NodeCheck } from '../machines/contract/node-check.ts'
 /** Shows and changes the set of coordinators. A change continues if its caller disconnects, and repeating it completes an interrupted one. */
 interface CoordinatorAdmin {
   /** Works on every coordinator, also without a quorum. */
-  view(): Promise<Coordinators>
+  view(): Promise<ApiCoordinators>
   /** Resolves once the new coordinators can take over. @throws {P2PError} P2P_CLUSTER_REFUSED listing every problem */
-  add(request: { nodes: readonly string[]; voters: readonly string[] }): Promise<ChangedCoordinators>
+  add(request: { nodes: readonly string[]; voters: readonly string[] }): Promise<ApiChangedCoordinators>
   /** @throws {P2PError} P2P_CLUSTER_REFUSED; P2P_CLUSTER_NO_LEADER if the next leader must complete the change */
-  remove(request: { nodes: readonly string[] }): Promise<ChangedCoordinators>
+  remove(request: { nodes: readonly string[] }): Promise<ApiChangedCoordinators>
 }
 
 /** Process details for `GET /api/status`. Undefined fields are omitted from the response. */
@@ -90,7 +90,7 @@ export interface HttpApiNeeds {
   /** On one of several coordinators: returns why no leader can be elected, if that is known. */
   leaderBlocker?: () => string | undefined
   /** On a coordinator or voter that knows no leader: returns the members and whether they are reachable. */
-  leaderlessView?: () => Coordinators | undefined
+  leaderlessView?: () => ApiCoordinators | undefined
   /** Reads the credential in this coordinator's `operator.json`, which it can check without a leader. */
   ownOperatorCredential?: () => Promise<string | undefined>
   /** Passes an ACME request to the leader. @throws {RpcError} P2P_HTTP_COORDINATOR_ONLY, P2P_CLUSTER_NO_LEADER */
@@ -169,7 +169,7 @@ export interface HttpApiOptions {
 /** All dependencies of the routes. */
 export interface RouteNeeds extends HttpApiNeeds, HttpApiOptions {
   gate: RequestGuard
-  counts: RequestCounts
+  counts: RouteCounters
   dashboards: DashboardCounts
   feed: MemberFeed
   watchers: WatcherSlots

@@ -343,13 +343,13 @@ type BodyOption<Route extends ApiRoute> = RouteSchemas[Route] extends { body: in
   : { body?: never }
 
 /** The `params`, `query` and `body` of a call. Each is required, optional or forbidden, depending on the route. */
-export type CallOptions<Route extends ApiRoute> = ParamsOption<Route> & QueryOption<Route> & BodyOption<Route>
+export type ApiCallOptions<Route extends ApiRoute> = ParamsOption<Route> & QueryOption<Route> & BodyOption<Route>
 
 /**
  * The arguments that follow the route in a call. The only such argument is an options object, which may be omitted if the route requires no
  * options. `Extra` adds a client's own options, such as an abort signal.
  */
 export type CallArguments<Route extends ApiRoute, Extra = unknown> =
-  Record<string, never> extends CallOptions<Route>
-    ? [options?: CallOptions<Route> & Extra]
-    : [options: CallOptions<Route> & Extra]
+  Record<string, never> extends ApiCallOptions<Route>
+    ? [options?: ApiCallOptions<Route> & Extra]
+    : [options: ApiCallOptions<Route> & Extra]

@@ -1,5 +1,6 @@
 /*
  * Types of the HTTP API's JSON requests and responses. The CLI and the dashboard import them with `import type`.
+ * A type that is defined here begins with `Api`, which tells it from the form that the node uses. One that has a single form is re-exported.
  * This file has no runtime code, and nothing it imports may depend on Node.js, because the dashboard is checked without Node.js types.
  */
 import type { z } from 'zod'
@@ -11,17 +12,8 @@ import type {
   HISTORY_ENTRY,
   ROLLOUT,
 } from '../deploy/contract/deployment-schemas.ts'
-import type { ALERT_TEST, ALERTS, SILENCE } from '../telemetry/contract/alert-schemas.ts'
-import type {
-  CALL_EDGE,
-  DASHBOARD_METRICS,
-  SERVICE_STATS,
-  SERVICE_POINT,
-  SERVICE_USAGE_POINT,
-} from '../telemetry/contract/dashboard-schemas.ts'
-import type { HISTORY_POINT } from '../telemetry/contract/machine-metrics.ts'
+import type { ALERTS, SILENCE } from '../telemetry/contract/alert-schemas.ts'
 import type { EVENT_PAGE, TIMELINE_EVENT } from '../telemetry/contract/timeline-schemas.ts'
-import type { WHY_ANSWER } from '../telemetry/contract/why-schemas.ts'
 import type * as certificates from '../pki/contract/api-schemas.ts'
 import type * as cluster from './cluster/schemas.ts'
 import type * as coordinators from './coordinators/schemas.ts'
@@ -37,134 +29,133 @@ import type * as people from './users/schemas.ts'
 import type * as services from './services/schemas.ts'
 import type * as timeline from './timeline/schemas.ts'
 
-export type { ApiQuery, ApiResult, ApiRoute, CallArguments, CallOptions, RouteSchemas } from './route-types.ts'
+export type { ApiQuery, ApiResult, ApiRoute, CallArguments, ApiCallOptions, RouteSchemas } from './route-types.ts'
+export type { AlertTest } from '../telemetry/contract/alert-schemas.ts'
+export type {
+  CallEdge,
+  DashboardMetrics,
+  NodeService,
+  ServicePoint,
+  ServiceStats,
+  ServiceUsagePoint,
+} from '../telemetry/contract/dashboard-schemas.ts'
+export type { HistoryPoint, MachineMetrics } from '../telemetry/contract/machine-metrics.ts'
+export type { WhyAnswer } from '../telemetry/contract/why-schemas.ts'
+export type { CaRotation, IssuedCertificate, NodeBan } from '../pki/contract/enrolment.ts'
 export type { UserRole } from '../base/cluster/identity.ts'
 export type { LogLevel } from '../base/logging/log.ts'
 
-export type ClusterNode = z.infer<typeof cluster.CLUSTER_NODE>
-export type ClusterNodes = z.infer<typeof cluster.CLUSTER_NODES>
+export type ApiClusterNode = z.infer<typeof cluster.CLUSTER_NODE>
+export type ApiClusterNodes = z.infer<typeof cluster.CLUSTER_NODES>
 /** Payload of a `member` event from `GET /cluster/events`. */
-export type MemberEvent = z.infer<typeof cluster.MEMBER_EVENT>
-export type NodeStatus = z.infer<typeof cluster.NODE_STATUS>
-export type Coordinators = z.infer<typeof coordinators.COORDINATORS>
-export type Coordinator = Coordinators['coordinators'][number]
-export type ChangedCoordinators = z.infer<typeof coordinators.CHANGED_COORDINATORS>
+export type ApiMemberEvent = z.infer<typeof cluster.MEMBER_EVENT>
+export type ApiNodeStatus = z.infer<typeof cluster.NODE_STATUS>
+export type ApiCoordinators = z.infer<typeof coordinators.COORDINATORS>
+export type ApiCoordinator = ApiCoordinators['coordinators'][number]
+export type ApiChangedCoordinators = z.infer<typeof coordinators.CHANGED_COORDINATORS>
 
 /** The JSON Schema (2020-12) keywords that are used to build forms and help text and to convert values. */
-export interface JsonSchema {
+export interface ApiJsonSchema {
   type?: string | string[]
   description?: string
-  properties?: Record<string, JsonSchema>
+  properties?: Record<string, ApiJsonSchema>
   required?: string[]
   enum?: unknown[]
   default?: unknown
-  items?: JsonSchema
-  anyOf?: JsonSchema[]
-  additionalProperties?: boolean | JsonSchema
+  items?: ApiJsonSchema
+  anyOf?: ApiJsonSchema[]
+  additionalProperties?: boolean | ApiJsonSchema
   minimum?: number
   maximum?: number
 }
 
-/** A version of `T` in which the fields that hold a JSON Schema have the type {@link JsonSchema}. */
+/** A version of `T` in which the fields that hold a JSON Schema have the type {@link ApiJsonSchema}. */
 type WithSchemas<T> = {
-  [Key in keyof T]: Record<string, unknown> extends T[Key] ? JsonSchema | Extract<T[Key], null | undefined> : T[Key]
+  [Key in keyof T]: Record<string, unknown> extends T[Key] ? ApiJsonSchema | Extract<T[Key], null | undefined> : T[Key]
 }
 
-export type Service = z.infer<typeof services.SERVICE>
-export type Services = z.infer<typeof services.SERVICES>
-export type ServiceInstance = NonNullable<Service['runtime']>['instances'][number]
-export type MethodDetails = WithSchemas<z.infer<typeof services.METHOD_DETAILS>>
-export type ServiceDetails = Service & { method_details: MethodDetails[] }
+export type ApiService = z.infer<typeof services.SERVICE>
+export type ApiServices = z.infer<typeof services.SERVICES>
+export type ApiServiceInstance = NonNullable<ApiService['runtime']>['instances'][number]
+export type ApiMethodDetails = WithSchemas<z.infer<typeof services.METHOD_DETAILS>>
+export type ApiServiceDetails = ApiService & { method_details: ApiMethodDetails[] }
 
-export type Deployments = z.infer<typeof deployments.DEPLOYMENTS>
-export type DeploymentStatus = z.infer<typeof DEPLOYMENT_STATUS>
-export type DeploymentHistory = z.infer<typeof deployments.DEPLOYMENT_HISTORY>
-export type DeploymentHistoryEntry = z.infer<typeof HISTORY_ENTRY>
-export type DeployRequest = z.input<typeof DEPLOY_REQUEST>
-export type DeployPlan = z.infer<typeof DEPLOY_PLAN>
-export type Deployment = DeploymentStatus['deployment']
-export type Preview = z.infer<typeof previews.PREVIEW>
-export type PreviewSettings = z.infer<typeof previews.PREVIEW_SETTINGS>
-export type Project = z.infer<typeof projects.PROJECT>
-export type Operation = z.infer<typeof OPERATION>
-export type Revision = z.infer<typeof projects.REVISION>
-export type ProjectPlan = z.infer<typeof projects.PROJECT_PLAN>
-export type ProjectRequest = z.input<typeof projects.PROJECT_REQUEST>
-export type InstanceCount = z.infer<typeof COUNT>
-export type Rollout = z.infer<typeof ROLLOUT>
-export type LatestRollout = z.infer<typeof deployments.LATEST_ROLLOUT>
-export type Artifacts = z.infer<typeof artifacts.ARTIFACTS>
-export type Upload = z.infer<typeof artifacts.UPLOAD>
-export type Gateway = z.infer<typeof hosts.GATEWAY>
-export type Gateways = z.infer<typeof hosts.GATEWAYS>
-export type Host = z.infer<typeof hosts.HOST>
-export type Hosts = z.infer<typeof hosts.HOSTS>
-export type HostFindings = z.infer<typeof hosts.HOST_FINDINGS>
-export type CustomCertificate = z.infer<typeof hosts.CUSTOM_CERTIFICATE>
-export type CustomCertificates = z.infer<typeof hosts.CUSTOM_CERTIFICATES>
+export type ApiDeployments = z.infer<typeof deployments.DEPLOYMENTS>
+export type ApiDeploymentStatus = z.infer<typeof DEPLOYMENT_STATUS>
+export type ApiDeploymentHistory = z.infer<typeof deployments.DEPLOYMENT_HISTORY>
+export type ApiDeploymentHistoryEntry = z.infer<typeof HISTORY_ENTRY>
+export type ApiDeployRequest = z.input<typeof DEPLOY_REQUEST>
+export type ApiDeployPlan = z.infer<typeof DEPLOY_PLAN>
+export type ApiDeployment = ApiDeploymentStatus['deployment']
+export type ApiPreview = z.infer<typeof previews.PREVIEW>
+export type ApiPreviewSettings = z.infer<typeof previews.PREVIEW_SETTINGS>
+export type ApiProject = z.infer<typeof projects.PROJECT>
+export type ApiOperation = z.infer<typeof OPERATION>
+export type ApiRevision = z.infer<typeof projects.REVISION>
+export type ApiProjectPlan = z.infer<typeof projects.PROJECT_PLAN>
+export type ApiProjectRequest = z.input<typeof projects.PROJECT_REQUEST>
+export type ApiInstanceCount = z.infer<typeof COUNT>
+export type ApiRollout = z.infer<typeof ROLLOUT>
+export type ApiLatestRollout = z.infer<typeof deployments.LATEST_ROLLOUT>
+export type ApiArtifacts = z.infer<typeof artifacts.ARTIFACTS>
+export type ApiUpload = z.infer<typeof artifacts.UPLOAD>
+export type ApiGateway = z.infer<typeof hosts.GATEWAY>
+export type ApiGateways = z.infer<typeof hosts.GATEWAYS>
+export type ApiHost = z.infer<typeof hosts.HOST>
+export type ApiHosts = z.infer<typeof hosts.HOSTS>
+export type ApiHostFindings = z.infer<typeof hosts.HOST_FINDINGS>
+export type ApiCustomCertificate = z.infer<typeof hosts.CUSTOM_CERTIFICATE>
+export type ApiCustomCertificates = z.infer<typeof hosts.CUSTOM_CERTIFICATES>
 /** Response of `POST /auth/hosts`. */
-export type HostVisit = z.infer<typeof hosts.HOST_SIGN_IN>
-export type Secret = z.infer<typeof deployments.SECRET>
-export type Secrets = z.infer<typeof deployments.SECRETS>
-export type Recovery = z.infer<typeof deployments.RECOVERY>
+export type ApiHostVisit = z.infer<typeof hosts.HOST_SIGN_IN>
+export type ApiSecret = z.infer<typeof deployments.SECRET>
+export type ApiSecrets = z.infer<typeof deployments.SECRETS>
+export type ApiRecovery = z.infer<typeof deployments.RECOVERY>
 
 /** CA certificates, which a new client verifies against a fingerprint. */
-export type Trust = z.infer<typeof certificates.TRUST>
-export type Ca = z.infer<typeof certificates.CA>
-export type IssuedCertificate = Ca['issued'][number]
-export type CaRotation = z.infer<typeof certificates.CA_ROTATION>
-export type LatestCaRotation = z.infer<typeof certificates.LATEST_CA_ROTATION>
-export type PendingNode = z.infer<typeof certificates.PENDING_NODE>
-export type PendingNodes = z.infer<typeof certificates.PENDING_NODES>
-export type RevokedCertificates = z.infer<typeof certificates.REVOKED_CERTIFICATES>
-export type NodeBan = z.infer<typeof certificates.NODE_BAN>
-export type BannedNodes = z.infer<typeof certificates.BANNED_NODES>
-export type JoinTokens = z.infer<typeof certificates.JOIN_TOKENS>
-export type CreatedJoinToken = z.infer<typeof certificates.CREATED_JOIN_TOKEN>
-export type AcmeCredentials = z.infer<typeof certificates.ACME_CREDENTIALS>
-export type CreatedAcmeCredential = z.infer<typeof certificates.CREATED_ACME_CREDENTIAL>
+export type ApiTrust = z.infer<typeof certificates.TRUST>
+export type ApiCa = z.infer<typeof certificates.CA>
+export type ApiLatestCaRotation = z.infer<typeof certificates.LATEST_CA_ROTATION>
+export type ApiPendingNode = z.infer<typeof certificates.PENDING_NODE>
+export type ApiPendingNodes = z.infer<typeof certificates.PENDING_NODES>
+export type ApiRevokedCertificates = z.infer<typeof certificates.REVOKED_CERTIFICATES>
+export type ApiBannedNodes = z.infer<typeof certificates.BANNED_NODES>
+export type ApiJoinTokens = z.infer<typeof certificates.JOIN_TOKENS>
+export type ApiCreatedJoinToken = z.infer<typeof certificates.CREATED_JOIN_TOKEN>
+export type ApiAcmeCredentials = z.infer<typeof certificates.ACME_CREDENTIALS>
+export type ApiCreatedAcmeCredential = z.infer<typeof certificates.CREATED_ACME_CREDENTIAL>
 
-export type Account = z.infer<typeof people.ACCOUNT>
-export type Session = z.infer<typeof people.SESSION>
-export type AccessToken = z.infer<typeof people.ACCESS_TOKEN>
-export type LoginLink = z.infer<typeof people.LOGIN_LINK>
-export type SignInMethods = z.infer<typeof people.SIGN_IN_METHODS>
-export type TotpSecret = z.infer<typeof people.TOTP_SECRET>
-export type RecoveryCodes = z.infer<typeof people.RECOVERY_CODES>
-export type User = z.infer<typeof people.USER>
-export type Users = z.infer<typeof people.USERS>
-export type InvitedUser = z.infer<typeof people.INVITED_USER>
+export type ApiAccount = z.infer<typeof people.ACCOUNT>
+export type ApiSession = z.infer<typeof people.SESSION>
+export type ApiAccessToken = z.infer<typeof people.ACCESS_TOKEN>
+export type ApiLoginLink = z.infer<typeof people.LOGIN_LINK>
+export type ApiSignInMethods = z.infer<typeof people.SIGN_IN_METHODS>
+export type ApiTotpSecret = z.infer<typeof people.TOTP_SECRET>
+export type ApiRecoveryCodes = z.infer<typeof people.RECOVERY_CODES>
+export type ApiUser = z.infer<typeof people.USER>
+export type ApiUsers = z.infer<typeof people.USERS>
+export type ApiInvitedUser = z.infer<typeof people.INVITED_USER>
 /** The user that an invitation is for. */
-export type Invitee = z.infer<typeof people.INVITEE>
+export type ApiInvitee = z.infer<typeof people.INVITEE>
 
-export type Logs = z.infer<typeof logs.LOGS>
-export type LogLine = Logs['logs'][number]
-export type TimelineEvent = z.infer<typeof TIMELINE_EVENT>
-export type TimelinePage = z.infer<typeof EVENT_PAGE>
-export type WhyAnswer = z.infer<typeof WHY_ANSWER>
-export type AuditRecords = z.infer<typeof timeline.AUDIT_RECORDS>
-export type AuditRecord = AuditRecords['records'][number]
-export type AuditVerdict = z.infer<typeof timeline.AUDIT_VERDICT>
-export type Alerts = z.infer<typeof ALERTS>
-export type Alert = Alerts['alerts'][number]
-export type AlertTest = z.infer<typeof ALERT_TEST>
-export type Silence = z.infer<typeof SILENCE>
+export type ApiLogs = z.infer<typeof logs.LOGS>
+export type ApiLogLine = ApiLogs['logs'][number]
+export type ApiTimelineEvent = z.infer<typeof TIMELINE_EVENT>
+export type ApiTimelinePage = z.infer<typeof EVENT_PAGE>
+export type ApiAuditRecords = z.infer<typeof timeline.AUDIT_RECORDS>
+export type ApiAuditRecord = ApiAuditRecords['records'][number]
+export type ApiAuditVerdict = z.infer<typeof timeline.AUDIT_VERDICT>
+export type ApiAlerts = z.infer<typeof ALERTS>
+export type ApiAlert = ApiAlerts['alerts'][number]
+export type ApiSilence = z.infer<typeof SILENCE>
 
-export type DashboardMetrics = z.infer<typeof DASHBOARD_METRICS>
-export type MachineMetrics = NonNullable<DashboardMetrics['coordinator']['metrics']>
-export type NodeService = DashboardMetrics['coordinator']['services'][string]
-export type HistoryPoint = z.infer<typeof HISTORY_POINT>
-export type NodeHistory = z.infer<typeof dashboard.NODE_HISTORY>
-export type ServicePoint = z.infer<typeof SERVICE_POINT>
-export type ServiceUsagePoint = z.infer<typeof SERVICE_USAGE_POINT>
-export type HostHistory = z.infer<typeof dashboard.HOST_HISTORY>
-export type ServiceHistory = z.infer<typeof dashboard.SERVICE_HISTORY>
+export type ApiNodeHistory = z.infer<typeof dashboard.NODE_HISTORY>
+export type ApiHostHistory = z.infer<typeof dashboard.HOST_HISTORY>
+export type ApiServiceHistory = z.infer<typeof dashboard.SERVICE_HISTORY>
 
 /** Parts of the `initial` and `update` messages of `/ws/dashboard`. */
-export type ClusterFacts = z.infer<typeof dashboard.CLUSTER_FACTS>
-export type ServiceStats = z.infer<typeof SERVICE_STATS>
-export type CallEdge = z.infer<typeof CALL_EDGE>
+export type ApiClusterFacts = z.infer<typeof dashboard.CLUSTER_FACTS>
 export type { Problem as AttentionItem } from '../telemetry/contract/problem.ts'
 /** A node as sent to the dashboard. For a node that is alive, `last_seen` is omitted because it would change with every message. */
-export type LiveNode = Omit<ClusterNode, 'last_seen'> & Partial<Pick<ClusterNode, 'last_seen'>>
+export type ApiLiveNode = Omit<ApiClusterNode, 'last_seen'> & Partial<Pick<ApiClusterNode, 'last_seen'>>
 export type { TaskList } from '../tasks/contract/task-list.ts'

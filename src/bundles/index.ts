@@ -1,7 +1,7 @@
 export { bundleError } from './archive/bundle-error.ts'
 export { BundleFolders, type UnpackedBundle } from './archive/bundle-folders.ts'
 export { BUNDLE_LIMITS } from './archive/bundle-limits.ts'
-export { ByteReader } from './archive/byte-reader.ts'
+export { ByteStreamReader } from './archive/byte-reader.ts'
 export { checkNames } from './archive/entry-name.ts'
 export { DEVELOPMENT_CONFIG, exclusionOf } from './archive/exclusions.ts'
 export { joinChunks } from './archive/join-chunks.ts'

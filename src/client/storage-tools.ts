@@ -31,7 +31,7 @@ export interface ImportReport {
   recoveryKey: string | undefined
 }
 
-export interface PlotFacts {
+export interface PlotFileFacts {
   path: string
   sizeBytes: number
   /** File mode, such as `0600`. */
@@ -88,8 +88,8 @@ export interface StorageTools {
     file: string,
     onProgress: (fraction: number, text: string) => void,
     signal: AbortSignal,
-  ): Promise<PlotFacts>
-  plotInfo(file: string): Promise<PlotFacts>
+  ): Promise<PlotFileFacts>
+  plotInfo(file: string): Promise<PlotFileFacts>
 }
 
 /** A new way to unlock the vault. A key file or password replaces the current key; a new recovery key works alongside the current key. */

@@ -2,7 +2,7 @@ import { didYouMean } from '../base/text/did-you-mean.ts'
 import { isLoopback } from '../base/net/is-loopback.ts'
 import { ENGINE_LABEL } from '../base/cluster/member.ts'
 import { redisUrlProblem } from '../base/net/redis-url.ts'
-import type { ConfigIssue, Place } from './issue.ts'
+import type { ConfigIssue, SettingOrigin } from './issue.ts'
 import { REMOVED_KEYS } from './removed-keys.ts'
 import {
   CONFIG_KEYS,
@@ -23,7 +23,7 @@ import type { SourcePosition } from './yaml-source.ts'
  */
 export function checkValues(
   placed: ReadonlyMap<string, SourcePosition>,
-  start: Place,
+  start: SettingOrigin,
 ): { values: ConfigValues; issues: ConfigIssue[] } {
   const issues: ConfigIssue[] = []
   for (const [name, { keyPlace }] of placed) {

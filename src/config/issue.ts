@@ -1,7 +1,7 @@
 import { ConfigError } from '../base/errors.ts'
 
 /** Where a setting came from: a file with line and column, or the name of a flag or environment variable. */
-export interface Place {
+export interface SettingOrigin {
   /** The file name as given, or a name such as `--port` or `P2P_REDIS_URL`. */
   source: string
   /** Starts at 1. 0 if the source has no lines. */
@@ -11,7 +11,7 @@ export interface Place {
 
 /** An error in a configuration. */
 export interface ConfigIssue {
-  place: Place
+  place: SettingOrigin
   /** The YAML key, or undefined for a syntax error. */
   key: string | undefined
   /** The error and its fix, without a trailing full stop. */
@@ -35,6 +35,6 @@ export function configError(issues: readonly ConfigIssue[]): ConfigError {
   })
 }
 
-export function showPlace({ source, line, column }: Place): string {
+export function showPlace({ source, line, column }: SettingOrigin): string {
   return line === 0 ? source : `${source}:${line}:${column}`
 }

@@ -1,5 +1,5 @@
 /** Secrets. They come from the environment, never from the configuration file. */
-export interface Secrets {
+export interface NodeSecrets {
   /** P2P_PASSWORD: a password that is used instead of the key file to unlock the vault. */
   readonly password: string | undefined
   /** P2P_JOIN_TOKEN: lets a new worker join the cluster. */
@@ -13,7 +13,7 @@ export interface Secrets {
 export type Environment = Readonly<Record<string, string | undefined>>
 
 /** Reads the secrets from the environment. An empty variable counts as absent. */
-export function secretsFrom(environment: Environment): Secrets {
+export function secretsFrom(environment: Environment): NodeSecrets {
   return Object.freeze({
     password: environment.P2P_PASSWORD || undefined,
     joinToken: environment.P2P_JOIN_TOKEN?.trim() || undefined,

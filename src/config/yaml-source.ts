@@ -13,7 +13,7 @@ import {
   type YAMLError,
 } from 'yaml'
 import { findJsonError, type JsonSyntaxError, MISSING_COMMA } from '../base/json/json-text.ts'
-import type { ConfigIssue, Place } from './issue.ts'
+import type { ConfigIssue, SettingOrigin } from './issue.ts'
 
 /** Maximum length of a file, in characters. */
 const CONFIG_TEXT_MAX = 64 * 1024
@@ -21,9 +21,9 @@ const CONFIG_TEXT_MAX = 64 * 1024
 /** A value and its position in the file. */
 export interface SourcePosition {
   value: unknown
-  place: Place
+  place: SettingOrigin
   /** Position of the key, for issues with the key itself. */
-  keyPlace: Place
+  keyPlace: SettingOrigin
   /** Returns the source text of the value or of a nested value, such as `1.10` for the number 1.1. */
   writtenAt?: (path: readonly PropertyKey[]) => string | undefined
 }
@@ -41,12 +41,12 @@ export interface YamlSource {
  */
 export function readYaml(text: string, file: string): YamlSource {
   const lines = new LineCounter()
-  const at = (offset: number): Place => {
+  const at = (offset: number): SettingOrigin => {
     const { line, col } = lines.linePos(offset)
     return { source: file, line: Math.max(line, 1), column: Math.max(col, 1) }
   }
   const source: YamlSource = { values: new Map(), issues: [] }
-  const report = (place: Place, message: string): void => {
+  const report = (place: SettingOrigin, message: string): void => {
     source.issues.push({ place, key: undefined, message, isUnknownKey: false })
   }
   if (text.length > CONFIG_TEXT_MAX) {

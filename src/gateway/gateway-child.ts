@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:net'
 import { messageOf, TransportError } from '../base/errors.ts'
-import type { GatewayCommand, GatewayReport, GatewaySettings } from './contract/gateway-settings.ts'
+import type { GatewayCommand, GatewayProcessMessage, GatewaySettings } from './contract/gateway-settings.ts'
 import { portHolder } from './port-holder.ts'
 
 /** The command that starts the gateway process, including its permission flags. */
@@ -16,7 +16,7 @@ export interface GatewayChild {
   /** Rejects if the process could not be started. */
   readonly exited: Promise<{ code: number | null; signal: NodeJS.Signals | null }>
   send(command: GatewayCommand): void
-  onReport(listener: (report: GatewayReport) => void): void
+  onReport(listener: (report: GatewayProcessMessage) => void): void
   kill(): void
 }
 

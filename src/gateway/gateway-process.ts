@@ -11,7 +11,7 @@ import type { GatewayTraffic } from './contract/host-traffic.ts'
 import type {
   GatewayCommand,
   GatewayCalls,
-  GatewayReport,
+  GatewayProcessMessage,
   GatewaySettings,
   GatewayStart,
   SignInFacts,
@@ -265,7 +265,7 @@ export class GatewayProcess {
   /** Handles a call from the gateway process and sends it the result. Never rejects. */
   async #reply(
     running: RunningProcess,
-    { id, method, params, coordinator }: Extract<GatewayReport, { type: 'question' }>,
+    { id, method, params, coordinator }: Extract<GatewayProcessMessage, { type: 'question' }>,
   ): Promise<void> {
     try {
       running.child.send({ type: 'answer', id, answer: await this.#handleCall(method, params, coordinator) })

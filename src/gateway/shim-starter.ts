@@ -1,6 +1,6 @@
 import { VERSION } from '../base/version.ts'
 import { type ShimClient, type ShimRun, signalTo } from '../service/index.ts'
-import type { GatewayReport, GatewaySettings } from './contract/gateway-settings.ts'
+import type { GatewayProcessMessage, GatewaySettings } from './contract/gateway-settings.ts'
 import { type GatewayChild, type GatewayLaunchCommand, type GatewayStarter, listenError } from './gateway-child.ts'
 
 /** What the next node process needs to adopt a gateway process. Other releases read it, so only add to it. */
@@ -52,7 +52,7 @@ function childOf(run: ShimRun<GatewayRecord>, spawned: Promise<unknown> = Promis
       if (command.type === 'settings') run.note({ services: command.settings.services })
       run.send(command)
     },
-    onReport: (listener) => run.onMessage((report) => listener(report as GatewayReport)),
+    onReport: (listener) => run.onMessage((report) => listener(report as GatewayProcessMessage)),
     kill: () => void (run.pid !== undefined && signalTo(run.pid, 'SIGKILL')),
   }
 }

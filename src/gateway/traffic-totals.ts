@@ -1,4 +1,4 @@
-import type { GatewayReport } from './contract/gateway-settings.ts'
+import type { GatewayProcessMessage } from './contract/gateway-settings.ts'
 import { type GatewayTraffic, type HostTraffic, type CurrentTraffic, noTraffic } from './contract/host-traffic.ts'
 
 /** Accumulates the gateway process's traffic reports since the node started. Only current hosts are retained. */
@@ -9,7 +9,7 @@ export class TrafficTotals implements GatewayTraffic {
   crashes: string | undefined
 
   /** @param isCurrent whether the report is from the current process; gauges from a process that is shutting down are ignored */
-  add({ connections, hosts }: Extract<GatewayReport, { type: 'traffic' }>, isCurrent: boolean): void {
+  add({ connections, hosts }: Extract<GatewayProcessMessage, { type: 'traffic' }>, isCurrent: boolean): void {
     if (isCurrent) this.connections = connections
     for (const [host, counted] of hosts) {
       const total = this.hosts.get(host) ?? { ...noTraffic(), open: 0 }

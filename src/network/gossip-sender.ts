@@ -10,7 +10,7 @@ const WAITING_FRAMES_MAX = 64
 /** Maximum depth to search in the cause chain of a dial error. */
 const CAUSE_DEPTH_MAX = 5
 
-export interface OutboxNeeds {
+export interface GossipSenderNeeds {
   peers: Peers
   log: Logger
   targetOf: (nodeId: NodeId) => PeerTarget | undefined
@@ -20,7 +20,7 @@ export interface OutboxNeeds {
 
 /** Sends frames to members, opening a channel first if necessary. */
 export class GossipSender {
-  readonly #needs: OutboxNeeds
+  readonly #needs: GossipSenderNeeds
   readonly #stopped = new AbortController()
   readonly #waiting = new Map<NodeId, Uint8Array[]>()
   readonly #dials = new Set<Promise<void>>()
@@ -30,7 +30,7 @@ export class GossipSender {
   #bytesSent = 0
   #framesUnsent = 0
 
-  constructor(needs: OutboxNeeds) {
+  constructor(needs: GossipSenderNeeds) {
     this.#needs = needs
   }
 

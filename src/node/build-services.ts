@@ -20,7 +20,7 @@ import {
 import { createUseTunnels, OpenTunnels, type PortConnector } from '../gateway/index.ts'
 import { createLogCollectorService } from '../telemetry/index.ts'
 import type { LazyCoordination } from './control/lazy-coordination.ts'
-import { createDeployments, type Deployments } from './services/deployments.ts'
+import { createDeployments, type DeploymentComponents } from './services/deployments.ts'
 import { createGatewayParts, type GatewayParts } from './gateway/gateway-parts.ts'
 import { developmentSettings } from './development.ts'
 import type { ClusterAccess } from './join-cluster.ts'
@@ -35,7 +35,7 @@ import { createTasks } from './services/tasks.ts'
 /** A complete node, including its services and the deployment and telemetry components. */
 export interface BuiltNode extends ClusterAccess {
   services: ServiceManager & Component
-  deployments: Deployments
+  deployments: DeploymentComponents
   metrics: Metrics
   tasks: Component
   gatewayParts: GatewayParts
@@ -60,9 +60,9 @@ export async function buildServices(
   const { nodeId } = identity
   const { stateDirectory } = config
   const tunnels = new OpenTunnels()
-  let permits: Deployments['permits'] = () => []
-  let hostnamesOf: Deployments['hostnamesOf'] = () => []
-  let routesOf: Deployments['routesOf'] = () => undefined
+  let permits: DeploymentComponents['permits'] = () => []
+  let hostnamesOf: DeploymentComponents['hostnamesOf'] = () => []
+  let routesOf: DeploymentComponents['routesOf'] = () => undefined
   const uses: ReturnType<typeof createUseTunnels> = await stack.start(
     createUseTunnels({
       clock,

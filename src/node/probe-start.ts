@@ -2,7 +2,7 @@ import { parseJsonValue } from '../base/store/control-store.ts'
 import { messageOf, P2PError } from '../base/errors.ts'
 import type { NodeRole } from '../base/cluster/identity.ts'
 import { explainSystemError } from '../base/system/system-errors.ts'
-import type { NodeConfig, Secrets } from '../config/index.ts'
+import type { NodeConfig, NodeSecrets } from '../config/index.ts'
 import { type CertificateFacts, parseJoinToken, readCertificate } from '../pki/index.ts'
 import { systemFiles as files, systemRandom as random } from '../platform/index.ts'
 import {
@@ -39,7 +39,7 @@ export interface StartProbe {
 }
 
 /** Runs the read-only steps of a node's start and collects their errors. Safe to call while the node is running. */
-export async function probeStart(config: NodeConfig, secrets: Secrets): Promise<StartProbe> {
+export async function probeStart(config: NodeConfig, secrets: NodeSecrets): Promise<StartProbe> {
   const { storagePath, plotFile, acme } = config
   const probe: StartProbe = { failures: [], isLocked: false, vault: 'unread' }
   const attempt = async (step: StartFailure['step'], run: () => unknown): Promise<boolean> => {
@@ -66,7 +66,7 @@ export async function probeStart(config: NodeConfig, secrets: Secrets): Promise<
   return probe
 }
 
-async function readVault(config: NodeConfig, { password, recoveryKey }: Secrets): Promise<Partial<StartProbe>> {
+async function readVault(config: NodeConfig, { password, recoveryKey }: NodeSecrets): Promise<Partial<StartProbe>> {
   const { storagePath: vaultPath, plotFile: plotPath } = config
   // Stop here if there is no vault, because `resolveUnlock` would create a key file.
   if (!(await vaultExists(files, vaultPath))) return {}

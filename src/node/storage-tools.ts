@@ -30,7 +30,7 @@ import { ETCD_MEMBERSHIP_KEY } from './control/stored-role.ts'
 import { entry } from './trust/identity-options.ts'
 import { ComponentStack } from './lifecycle.ts'
 import type { Unlock } from './unlock.ts'
-import type { BackupSource } from './backup/open-backup.ts'
+import type { CoordinatorBackupSource } from './backup/open-backup.ts'
 
 interface Access {
   storagePath: string
@@ -103,7 +103,7 @@ export function createStorageTools() {
       return withNewestBackup(backup, cluster, (file) => restore(access, key, file))
     },
 
-    openBackup: async (source: BackupSource, recoveryKey: string, only?: string) =>
+    openBackup: async (source: CoordinatorBackupSource, recoveryKey: string, only?: string) =>
       (await import('./backup/open-backup.ts')).openBackup(source, recoveryKey, only),
 
     rekey: async (access: Access, next: NewKey) => {

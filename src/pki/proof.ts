@@ -31,7 +31,7 @@ export function joinMac(key: Uint8Array, facts: JoinFacts): string {
 }
 
 /** The values that the coordinator includes in its proof of having the same key file. */
-export interface PlotFacts {
+export interface PlotProofInput {
   exporter: Uint8Array
   clientNonce: string
   caFingerprint: string
@@ -41,7 +41,7 @@ export interface PlotFacts {
  * Computes the coordinator's proof that it has the same key file as the node. This proof uses a different label from {@link joinMac}, so
  * neither proof can be passed off as the other.
  */
-export function plotProof(key: Uint8Array, facts: PlotFacts): string {
+export function plotProof(key: Uint8Array, facts: PlotProofInput): string {
   return mac(key, [utf8('p2p-core plot proof v1'), facts.exporter, utf8(facts.clientNonce), utf8(facts.caFingerprint)])
 }
 

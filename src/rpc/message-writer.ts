@@ -58,7 +58,7 @@ export function requestLane(id: number, isOrdered: boolean | undefined): number 
   return isOrdered ? ORDERED_LANE : -id
 }
 
-export interface Request {
+export interface RequestMessage {
   id: number
   method: string
   params: RawJson | undefined
@@ -103,7 +103,7 @@ export class MessageWriter {
   }
 
   /** @throws the same errors as {@link RpcChannel.send}; failures of batched messages are reported through `unsent` */
-  request({ id, method, params, timeoutMs, context, isOrdered }: Request): void {
+  request({ id, method, params, timeoutMs, context, isOrdered }: RequestMessage): void {
     const lane = requestLane(id, isOrdered)
     const headings = this.#headings
     const mustQueue = isOrdered && this.#channel.lanes?.isSending('rpc', lane)

@@ -1,4 +1,4 @@
-import type { CallOptions, SignInMethods, UserRole } from '../../../src/api/types.ts'
+import type { ApiCallOptions, ApiSignInMethods, UserRole } from '../../../src/api/types.ts'
 import { ApiError, call, setBearer } from './http.ts'
 import { type Grant, grantOf } from '../../../src/base/cluster/identity.ts'
 
@@ -77,14 +77,14 @@ export async function loginByName(credential: NameAndPassword): Promise<Session>
 }
 
 /** Opens a session with a credential. @throws {ApiError} */
-export async function openSession(credential: CallOptions<'POST /auth/session'>['body']): Promise<Session> {
+export async function openSession(credential: ApiCallOptions<'POST /auth/session'>['body']): Promise<Session> {
   setBearer(undefined)
   await call('POST /auth/session', { body: credential, isLogin: true })
   return (await sessionByCookie()) ?? refuse()
 }
 
 /** Fetches the available sign-in methods. If the node does not support this request, assumes that password sign-in is the only method. */
-export async function readSignInMethods(): Promise<SignInMethods> {
+export async function readSignInMethods(): Promise<ApiSignInMethods> {
   try {
     return await call('GET /auth/methods', { isLogin: true })
   } catch {

@@ -1,5 +1,5 @@
 import { useQueryClient } from '@tanstack/react-query'
-import type { Operation } from '../../../src/api/types.ts'
+import type { ApiOperation } from '../../../src/api/types.ts'
 import { call } from '../api/http.ts'
 import { useLatestOperation } from '../live/use-operations.ts'
 import { ConfirmButton } from './confirm-button.tsx'
@@ -19,7 +19,7 @@ const SHOWN_MS = { succeeded: 600_000, failed: 86_400_000 }
 /** The rest of a build's log is with its revision. */
 const BUILD_LINES_MAX = 20
 
-const STEPS: Column<Operation['steps'][number] & { index: number }>[] = [
+const STEPS: Column<ApiOperation['steps'][number] & { index: number }>[] = [
   {
     title: 'Step',
     kind: 'fits',
@@ -50,7 +50,7 @@ function ProgressState({ state, prefix = '' }: { state: string; prefix?: string 
  * The steps of the running or recently ended operation on a project, service or node. Renders nothing if there is none.
  * @param service set on that service's page, which shows its rollouts and their results itself
  */
-export function LatestOperation({ scope, subject, service }: Pick<Operation, 'scope' | 'subject' | 'service'>) {
+export function LatestOperation({ scope, subject, service }: Pick<ApiOperation, 'scope' | 'subject' | 'service'>) {
   const operation = useLatestOperation(scope, subject)
   const now = useNow()
   if (!operation) return null
@@ -104,7 +104,7 @@ export function LatestOperation({ scope, subject, service }: Pick<Operation, 'sc
   )
 }
 
-function CancelButton({ operation }: { operation: Operation }) {
+function CancelButton({ operation }: { operation: ApiOperation }) {
   const queries = useQueryClient()
   const { id, kind, subject, service = subject } = operation
   const force = operation.is_undoing === true || operation.cancelled_by !== undefined

@@ -1,4 +1,4 @@
-import type { LiveNode } from '../../../src/api/types.ts'
+import type { ApiLiveNode } from '../../../src/api/types.ts'
 import type { Tone } from './tone.ts'
 
 const TONES: Record<string, Tone> = {
@@ -58,7 +58,7 @@ export function State({ word, tone = toneOf(word) }: { word: string; tone?: Tone
 }
 
 /** A node's status and drain state. */
-export function NodeState({ node: { status, drain } }: { node: Pick<LiveNode, 'status' | 'drain'> }) {
+export function NodeState({ node: { status, drain } }: { node: Pick<ApiLiveNode, 'status' | 'drain'> }) {
   if (drain === undefined) return <State word={status} />
   return (
     <span className="states">

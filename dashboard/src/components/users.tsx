@@ -1,7 +1,7 @@
 import { Button, TextInput } from '@mantine/core'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { type FormEvent, useState } from 'react'
-import type { InvitedUser, UserRole, User, Users as UserList } from '../../../src/api/types.ts'
+import type { ApiInvitedUser, UserRole, ApiUser, ApiUsers } from '../../../src/api/types.ts'
 import { call, messageOf } from '../api/http.ts'
 import { ConfirmButton } from './confirm-button.tsx'
 import { CopyButton } from './copy-button.tsx'
@@ -18,7 +18,7 @@ const ROLES: UserRole[] = ['viewer', 'operator', 'admin']
 /** Lists and manages users and service accounts. */
 export function Users() {
   const queries = useQueryClient()
-  const [invited, setInvited] = useState<InvitedUser>()
+  const [invited, setInvited] = useState<ApiInvitedUser>()
   const users = useQuery({
     queryKey: ['users'],
     queryFn: ({ signal }) => call('GET /api/users', { signal }),
@@ -104,7 +104,7 @@ export function Users() {
   )
 }
 
-type SsoUser = NonNullable<UserList['signed_in_by_provider']>[number]
+type SsoUser = NonNullable<ApiUsers['signed_in_by_provider']>[number]
 
 /** Lists the users who signed in through the identity provider, which determines their identity and role. */
 function SsoUsers({ people, onDone }: { people: SsoUser[]; onDone: () => void }) {
@@ -145,7 +145,7 @@ function SsoUsers({ people, onDone }: { people: SsoUser[]; onDone: () => void })
   )
 }
 
-function SignInMethod({ user }: { user: User }) {
+function SignInMethod({ user }: { user: ApiUser }) {
   if (user.program !== undefined) return 'service account token'
   if (user.has_password) return user.has_code ? 'password and 2FA' : 'password'
   if (user.invitation_ends_ms === undefined) return 'none'
@@ -156,7 +156,7 @@ function SignInMethod({ user }: { user: User }) {
   )
 }
 
-function AddUser({ onAdded }: { onAdded: (created: InvitedUser) => void }) {
+function AddUser({ onAdded }: { onAdded: (created: ApiInvitedUser) => void }) {
   const [name, setName] = useState('')
   const [grant, setGrant] = useState<Grant>({ role: 'viewer' })
   const adding = useMutation({
@@ -209,7 +209,7 @@ function ServiceAccountToken({ name, token }: { name: string; token: string }) {
 }
 
 /** Shows an invitation link once. The node stores only a hash of its secret. */
-function InvitationLink({ invited: { user, invitation } }: { invited: InvitedUser }) {
+function InvitationLink({ invited: { user, invitation } }: { invited: ApiInvitedUser }) {
   if (!invitation) return null
   const link = `${window.location.origin}/dashboard#invitation=${invitation.secret}`
   return (
@@ -227,7 +227,7 @@ function InvitationLink({ invited: { user, invitation } }: { invited: InvitedUse
   )
 }
 
-function RoleButton({ user, onDone }: { user: User; onDone: () => void }) {
+function RoleButton({ user, onDone }: { user: ApiUser; onDone: () => void }) {
   const [grant, setGrant] = useState<Grant>(user.program ? { role: user.role } : grantOf(user))
   return (
     <ConfirmButton

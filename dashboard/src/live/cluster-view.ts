@@ -1,15 +1,15 @@
 import type {
-  Account,
-  Alerts,
+  ApiAccount,
+  ApiAlerts,
   CallEdge,
-  ClusterFacts,
+  ApiClusterFacts,
   DashboardMetrics,
   HistoryPoint,
-  LiveNode,
+  ApiLiveNode,
   MachineMetrics,
   NodeService,
   ServiceStats,
-  TimelineEvent,
+  ApiTimelineEvent,
 } from '../../../src/api/types.ts'
 import type { ProblemGroup } from './problems.ts'
 
@@ -20,7 +20,7 @@ const CALL_POINTS_MAX = 60
 /** Maximum number of pushed events to keep. */
 const EVENTS_MAX = 1_000
 
-type ShownCluster = Pick<ClusterFacts, 'name' | 'node_id' | 'version'>
+type ShownCluster = Pick<ApiClusterFacts, 'name' | 'node_id' | 'version'>
 type CallStats = Pick<ServiceStats, 'calls_per_s' | 'error_ratio' | 'p50_ms' | 'p99_ms'>
 
 /** Summary of a service across all nodes. Call stats are absent when metrics are unavailable. */
@@ -35,7 +35,7 @@ export interface ClusterView {
   /** Whether the first data has arrived. */
   isLoaded: boolean
   cluster: ShownCluster | undefined
-  nodes: LiveNode[]
+  nodes: ApiLiveNode[]
   metrics: Record<string, MachineMetrics>
   /** Latest service stats, by node and then by service name. Empty when metrics are unavailable. */
   nodeServices: Record<string, Record<string, NodeService>>
@@ -53,9 +53,9 @@ export interface ClusterView {
   problems: ProblemGroup[] | undefined
   loggers: string[]
   /** Pushed alerts, or undefined if the node does not push them. */
-  alerts: Alerts | undefined
+  alerts: ApiAlerts | undefined
   /** Events pushed since the page was opened, newest first, or undefined if the node does not push them. */
-  events: TimelineEvent[] | undefined
+  events: ApiTimelineEvent[] | undefined
   /** Number of log lines that the node dropped from the current subscription, because the lines were too old or the page could not keep up. */
   droppedLines: number
   /** When the last message from the node arrived, in Unix milliseconds. The value is 0 until the first message arrives. */
@@ -90,14 +90,14 @@ interface NodeMetrics {
 
 /** The `data` of the `initial` and `update` messages. An update contains only the changes. */
 export interface ClusterData {
-  me?: Pick<Account, 'name' | 'role'>
+  me?: Pick<ApiAccount, 'name' | 'role'>
   cluster?: ShownCluster
   metrics?: {
     coordinator?: NodeMetrics & { node_id: string }
     workers?: Record<string, NodeMetrics>
     stats?: Pick<DashboardMetrics['stats'], 'uptime_start' | 'next_full_disk'>
   }
-  nodes?: LiveNode[]
+  nodes?: ApiLiveNode[]
   history?: Record<string, HistoryPoint[]>
   services?: ServiceSummary[]
   calls?: CallEdge[]
@@ -113,7 +113,7 @@ export function viewOf(data: ClusterData, before: ClusterView, connection: Conne
 }
 
 /** Adds pushed events, which arrive oldest first, to the view. */
-export function withEvents(view: ClusterView, pushed: readonly TimelineEvent[]): ClusterView {
+export function withEvents(view: ClusterView, pushed: readonly ApiTimelineEvent[]): ClusterView {
   const newest = [...pushed].reverse()
   const ids = new Set(newest.map(({ id }) => id))
   const known = (view.events ?? []).filter(({ id }) => !ids.has(id))

@@ -1,4 +1,4 @@
-import type { ApiQuery, DeploymentStatus, LiveNode, Logs } from '../../../src/api/types.ts'
+import type { ApiQuery, ApiDeploymentStatus, ApiLiveNode, ApiLogs } from '../../../src/api/types.ts'
 import { call } from '../api/http.ts'
 import type { ClusterData, ServiceSummary } from './cluster-view.ts'
 
@@ -18,12 +18,12 @@ export async function fetchCluster(signal: AbortSignal): Promise<ClusterData> {
 }
 
 /** Fetches a page of log lines, newest first. Pass `cursor=next_cursor` for older lines. @throws {ApiError} */
-export function fetchLogs(query: ApiQuery<'GET /api/logs'>, signal?: AbortSignal): Promise<Logs> {
+export function fetchLogs(query: ApiQuery<'GET /api/logs'>, signal?: AbortSignal): Promise<ApiLogs> {
   return call('GET /api/logs', { query, signal })
 }
 
 /** Fetches the deployments. Returns an empty list on a worker, which does not store them. */
-async function fetchDeployments(signal: AbortSignal): Promise<DeploymentStatus[]> {
+async function fetchDeployments(signal: AbortSignal): Promise<ApiDeploymentStatus[]> {
   try {
     return (await call('GET /api/deployments', { signal })).deployments
   } catch (error) {
@@ -36,7 +36,7 @@ async function fetchDeployments(signal: AbortSignal): Promise<DeploymentStatus[]
  * Summarises each service. For services installed with `p2p deploy`, the instance counts come from the coordinator. For other services, they
  * come from the nodes' reports.
  */
-function summariesOf(nodes: LiveNode[], deployments: DeploymentStatus[]): ServiceSummary[] {
+function summariesOf(nodes: ApiLiveNode[], deployments: ApiDeploymentStatus[]): ServiceSummary[] {
   const byName = new Map<string, ServiceSummary>()
   for (const node of nodes) {
     for (const [name, { version, status }] of Object.entries(node.services)) {

@@ -1,6 +1,6 @@
 import { useInfiniteQuery } from '@tanstack/react-query'
 import { useMemo } from 'react'
-import type { ApiQuery, LogLine, Logs } from '../../../src/api/types.ts'
+import type { ApiQuery, ApiLogLine, ApiLogs } from '../../../src/api/types.ts'
 import { fetchLogs } from './fetch-cluster.ts'
 import { byTime } from './log-buffer.ts'
 import { logQueryOf, type LogFilter } from './log-filter.ts'
@@ -16,7 +16,7 @@ const TRIES_MAX = 8
 
 /** The lines of one time window after the selected time, and the start of the next window. */
 interface LaterLines {
-  lines: LogLine[]
+  lines: ApiLogLine[]
   untilMs: number
   spanMs: number
 }
@@ -56,7 +56,7 @@ export function useLinesAround(filter: LogFilter, at: string) {
   }
 }
 
-function ask(filter: LogFilter, range: ApiQuery<'GET /api/logs'>, signal: AbortSignal): Promise<Logs> {
+function ask(filter: LogFilter, range: ApiQuery<'GET /api/logs'>, signal: AbortSignal): Promise<ApiLogs> {
   return fetchLogs({ ...logQueryOf(filter), limit: PAGE_LINES, ...range }, signal)
 }
 

@@ -1,4 +1,4 @@
-import type { ApiQuery, LogLevel, LogLine } from '../../../src/api/types.ts'
+import type { ApiQuery, LogLevel, ApiLogLine } from '../../../src/api/types.ts'
 
 /** Log levels, least severe first. */
 export const LOG_LEVELS: readonly LogLevel[] = ['DEBUG', 'INFO', 'WARNING', 'ERROR', 'CRITICAL']
@@ -37,7 +37,7 @@ export function matcherOf({
   host,
   search,
   traceId,
-}: LogFilter): (line: LogLine) => boolean {
+}: LogFilter): (line: ApiLogLine) => boolean {
   const minLevel = level === '' ? 0 : LOG_LEVELS.indexOf(level)
   const loggerPart = logger.toLowerCase()
   const loggers = service.split(',').map((name) => `Service.${name}.`)

@@ -1,6 +1,6 @@
-import type { Alert, Alerts, NodeStatus } from '../../../src/api/types.ts'
+import type { ApiAlert, ApiAlerts, ApiNodeStatus } from '../../../src/api/types.ts'
 
-export type ProblemGroup = NonNullable<NodeStatus['problems']>[number]
+export type ProblemGroup = NonNullable<ApiNodeStatus['problems']>[number]
 
 /** One of the coordinator's problems, which arrive grouped and ranked, together with its alert. */
 export interface Problem extends ProblemGroup {
@@ -12,10 +12,10 @@ export interface Problem extends ProblemGroup {
   /** Set if the problem is with this project's repository or its last push. */
   project: string | undefined
   /** The alert to acknowledge or silence. Absent until the problem has lasted long enough for an alert to fire. */
-  alert: Alert | undefined
+  alert: ApiAlert | undefined
 }
 
-export function withAlerts(groups: readonly ProblemGroup[], alerts: Alerts | undefined): Problem[] {
+export function withAlerts(groups: readonly ProblemGroup[], alerts: ApiAlerts | undefined): Problem[] {
   return groups.map((group) => {
     const { id, ids, cause, subject, severity, title } = group
     const firing = alerts?.alerts.filter((alert) => alert.state === 'firing' && ids.includes(alert.id)) ?? []
@@ -31,7 +31,7 @@ export function withAlerts(groups: readonly ProblemGroup[], alerts: Alerts | und
   })
 }
 
-function isHandled(alert: Alert | undefined): boolean {
+function isHandled(alert: ApiAlert | undefined): boolean {
   return alert?.acknowledged !== undefined || alert?.silenced_until !== undefined
 }
 

@@ -1,4 +1,4 @@
-import type { Project } from '../../../src/api/types.ts'
+import type { ApiProject } from '../../../src/api/types.ts'
 import { formatCount } from '../components/format.ts'
 import type { Tone } from '../components/tone.ts'
 import { isUnhealthy, type ShownService } from './shown-service.ts'
@@ -39,7 +39,7 @@ export function projectState(project: ShownProject, all: readonly ShownService[]
 export function environmentsOf(name: string, projects: readonly ShownProject[]): string[] {
   const all = projects.filter(({ preview, services }) => !preview && services.length > 0)
   if (!all.some((project) => project.name === name)) return []
-  const placeOf = (project?: Project): string =>
+  const placeOf = (project?: ApiProject): string =>
     [project?.source?.remote, project?.source?.path, project?.file].join('/')
   const place = placeOf(all.find((project) => project.name === name))
   const names = all.flatMap((other) => (placeOf(other) === place ? other.name : []))

@@ -1,4 +1,4 @@
-import type { DeploymentStatus } from '../../../src/api/types.ts'
+import type { ApiDeploymentStatus } from '../../../src/api/types.ts'
 import { shortTime } from '../components/format.ts'
 import type { Tone } from '../components/tone.ts'
 import { actorName } from '../components/visible-text.ts'
@@ -7,7 +7,7 @@ import { isQuiet, type Problem, problemOfService } from './problems.ts'
 
 /** View model of a service: the stats from its nodes, its deployment and any problem. */
 export interface ShownService extends ServiceSummary {
-  status: DeploymentStatus | undefined
+  status: ApiDeploymentStatus | undefined
   trouble: Problem | undefined
   isBuiltIn: boolean
   tone: Tone
@@ -21,7 +21,7 @@ const COPY_TONES = { changing: 'busy', unprotected: 'warn', 'no-standby': 'bad',
 
 interface Facts {
   services: readonly ServiceSummary[]
-  deployments: readonly DeploymentStatus[]
+  deployments: readonly ApiDeploymentStatus[]
   troubles: readonly Problem[]
   isBuiltIn: (name: string) => boolean
   nowMs: number
@@ -43,7 +43,7 @@ export function shownServices({ services, deployments, troubles, isBuiltIn, nowM
     .sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }))
 }
 
-function summaryOf({ deployment, wanted, running, healthy }: DeploymentStatus): ServiceSummary {
+function summaryOf({ deployment, wanted, running, healthy }: ApiDeploymentStatus): ServiceSummary {
   return { name: deployment.service, wanted, running, healthy, versions: [deployment.version], nodes: [] }
 }
 
@@ -62,7 +62,7 @@ export function isUnhealthy({ tone, trouble, isBuiltIn }: ShownService): boolean
 
 function stateOf(
   { wanted, running, healthy }: ServiceSummary,
-  status: DeploymentStatus | undefined,
+  status: ApiDeploymentStatus | undefined,
   trouble: Problem | undefined,
   nowMs: number,
 ): { tone: Tone; word: string } {
@@ -92,7 +92,7 @@ function stateOf(
 }
 
 function jobState(
-  { next_run_ms: next, runs }: NonNullable<DeploymentStatus['job']>,
+  { next_run_ms: next, runs }: NonNullable<ApiDeploymentStatus['job']>,
   trouble: Problem | undefined,
   nowMs: number,
 ): { tone: Tone; word: string } {
@@ -110,7 +110,7 @@ function jobState(
     : { tone: 'off', word: 'has not run yet' }
 }
 
-function reasonOf(status: DeploymentStatus | undefined, trouble: Problem | undefined): string {
+function reasonOf(status: ApiDeploymentStatus | undefined, trouble: Problem | undefined): string {
   const run = status?.job?.runs[0]
   const exit = run?.state === 'failed' ? run.exit : undefined
   return (

@@ -1,14 +1,14 @@
-import type { Alerts, LogLine, TimelineEvent } from '../../../src/api/types.ts'
+import type { ApiAlerts, ApiLogLine, ApiTimelineEvent } from '../../../src/api/types.ts'
 import type { ClusterData } from './cluster-view.ts'
 
 /** Messages of `/ws/dashboard`. */
 export type ServerMessage =
-  | { type: 'initial'; data: ClusterData & { logs?: { logs: LogLine[] }; cursor?: string }; cursor?: string }
+  | { type: 'initial'; data: ClusterData & { logs?: { logs: ApiLogLine[] }; cursor?: string }; cursor?: string }
   | { type: 'update'; data: ClusterData; cursor?: string }
-  | { type: 'new_logs'; logs: LogLine[]; cursor?: string }
-  | { type: 'alerts'; data: Alerts }
+  | { type: 'new_logs'; logs: ApiLogLine[]; cursor?: string }
+  | { type: 'alerts'; data: ApiAlerts }
   /** Oldest first. `missed` means that earlier events were skipped. */
-  | { type: 'new_events'; events: TimelineEvent[]; cursor: string; missed?: boolean }
+  | { type: 'new_events'; events: ApiTimelineEvent[]; cursor: string; missed?: boolean }
   | { type: 'dropped'; count: number; reason: string }
   | { type: 'pong' }
 

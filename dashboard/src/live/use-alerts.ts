@@ -1,5 +1,5 @@
 import { useQuery } from '@tanstack/react-query'
-import type { Alerts } from '../../../src/api/types.ts'
+import type { ApiAlerts } from '../../../src/api/types.ts'
 import { pollEvery } from '../api/polling.ts'
 import { call } from '../api/http.ts'
 import { useCluster } from './use-live.ts'
@@ -7,7 +7,7 @@ import { useCluster } from './use-live.ts'
 const EVERY_MS = 4_000
 
 /** Returns the node's alerts, pushed or polled. Undefined before the first response, and on a node that does not store alerts. */
-export function useAlerts(): Alerts | undefined {
+export function useAlerts(): ApiAlerts | undefined {
   const pushed = useCluster((view) => view.alerts)
   const alerts = useQuery({
     queryKey: ['alerts'],

@@ -1,14 +1,14 @@
 import { useMemo, useRef } from 'react'
-import type { LogLine } from '../../../src/api/types.ts'
+import type { ApiLogLine } from '../../../src/api/types.ts'
 import { type LogFilter, matcherOf } from './log-filter.ts'
 import { useLogLines } from './use-live.ts'
 
 interface FilterCache {
-  matches: (line: LogLine) => boolean
-  source: readonly LogLine[]
+  matches: (line: ApiLogLine) => boolean
+  source: readonly ApiLogLine[]
   /** Number of source lines that have already been filtered. */
   seen: number
-  lines: LogLine[]
+  lines: ApiLogLine[]
 }
 
 /**
@@ -16,7 +16,7 @@ interface FilterCache {
  * when the filter changed. Only new lines are checked, because checking all 100,000 on every frame would be too slow.
  * @param filter must be the same object as long as its values are unchanged
  */
-export function useFilteredLines(filter: LogFilter): { lines: readonly LogLine[]; version: number } {
+export function useFilteredLines(filter: LogFilter): { lines: readonly ApiLogLine[]; version: number } {
   const { lines: source, version } = useLogLines(filter)
   const retained = useRef<FilterCache>(undefined)
   const matches = useMemo(() => matcherOf(filter), [filter])

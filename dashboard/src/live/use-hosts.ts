@@ -1,5 +1,5 @@
 import { useQuery } from '@tanstack/react-query'
-import type { Gateway, Host } from '../../../src/api/types.ts'
+import type { ApiGateway, ApiHost } from '../../../src/api/types.ts'
 import { HOST_PROBLEMS } from '../../../src/base/net/host-problems.ts'
 import { pollEvery } from '../api/polling.ts'
 import { call } from '../api/http.ts'
@@ -25,15 +25,15 @@ export function useGateways(everyMs = EVERY_MS) {
   })
 }
 
-const TONES: Record<NonNullable<Host['state']>, Tone> = { well: 'ok', degraded: 'warn', down: 'bad', paused: 'off' }
+const TONES: Record<NonNullable<ApiHost['state']>, Tone> = { well: 'ok', degraded: 'warn', down: 'bad', paused: 'off' }
 
 /** Returns the tone and a short label for the state of a host. */
-export function hostState({ state = 'well', trouble }: Host): { tone: Tone; word: string } {
+export function hostState({ state = 'well', trouble }: ApiHost): { tone: Tone; word: string } {
   return { tone: TONES[state], word: trouble ? HOST_PROBLEMS[trouble.what] : state === 'paused' ? 'paused' : 'healthy' }
 }
 
 /** Returns the URL to open in a browser, or undefined for a wildcard host. */
-export function addressOf({ host, certificate }: Host, gateway?: Gateway): string | undefined {
+export function addressOf({ host, certificate }: ApiHost, gateway?: ApiGateway): string | undefined {
   if (host.startsWith('*')) return undefined
   // Without a publicly trusted certificate, HTTPS would show a browser warning.
   const [scheme, port, usual] = certificate?.is_public

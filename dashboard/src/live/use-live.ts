@@ -1,5 +1,5 @@
 import { createContext, useContext, useEffect, useSyncExternalStore } from 'react'
-import type { LogLine } from '../../../src/api/types.ts'
+import type { ApiLogLine } from '../../../src/api/types.ts'
 import type { Session } from '../api/session.ts'
 import type { ClusterView } from './cluster-view.ts'
 import type { LiveCluster } from './live-cluster.ts'
@@ -29,7 +29,7 @@ export function useCluster<T>(select: (view: ClusterView) => T): T {
 }
 
 /** Streams the log lines that match the filter while the calling component is mounted. Oldest first. */
-export function useLogLines(filter: LogFilter): { lines: readonly LogLine[]; version: number } {
+export function useLogLines(filter: LogFilter): { lines: readonly ApiLogLine[]; version: number } {
   const { cluster } = useLive()
   const version = useSyncExternalStore(cluster.subscribe, () => cluster.logs.version)
   useEffect(() => cluster.readLogs(filter), [cluster, filter])

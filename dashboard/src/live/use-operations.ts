@@ -1,14 +1,14 @@
 import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useEffect, useRef } from 'react'
-import type { Operation } from '../../../src/api/types.ts'
+import type { ApiOperation } from '../../../src/api/types.ts'
 import { call } from '../api/http.ts'
 import { pollEvery } from '../api/polling.ts'
 
 const EVERY_MS = { idle: 5_000, busy: 1_000 }
 
 /** Polls the latest operation on a project, service or node, often enough to show its progress. */
-export function useLatestOperation(scope: Operation['scope'], subject: string): Operation | undefined {
-  const latestOf = (data?: { operations: Operation[] }): Operation | undefined => {
+export function useLatestOperation(scope: ApiOperation['scope'], subject: string): ApiOperation | undefined {
+  const latestOf = (data?: { operations: ApiOperation[] }): ApiOperation | undefined => {
     const own = data?.operations.filter((each) => each.scope === scope) ?? []
     // Later ones wait for the oldest that is running.
     return own.findLast(({ state }) => state === 'running') ?? own[0]

@@ -1,5 +1,5 @@
 import { useQuery } from '@tanstack/react-query'
-import type { Preview, Project } from '../../../src/api/types.ts'
+import type { ApiPreview, ApiProject } from '../../../src/api/types.ts'
 import { call } from '../api/http.ts'
 import { pollEvery } from '../api/polling.ts'
 import type { ListQuery } from '../components/empty.tsx'
@@ -10,15 +10,15 @@ import { pushesOf, type Repository, type RepositoryPush, useRepositories } from 
 const EVERY_MS = 5_000
 const PREVIEWS_EVERY_MS = 10_000
 
-export interface ShownProject extends Project {
+export interface ShownProject extends ApiProject {
   repository: Repository | undefined
   /** Unlike the repository, viewers may read this. */
   repositoryProblem: Problem | undefined
   /** The last push to its branch, also for a preview. */
   pushed: RepositoryPush | undefined
   /** Set if this project is a preview of another. */
-  preview: Preview | undefined
-  previews: Preview[]
+  preview: ApiPreview | undefined
+  previews: ApiPreview[]
 }
 
 /** Polls the projects. */

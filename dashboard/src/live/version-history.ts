@@ -1,11 +1,11 @@
-import type { DeploymentHistoryEntry, DeploymentStatus } from '../../../src/api/types.ts'
+import type { ApiDeploymentHistoryEntry, ApiDeploymentStatus } from '../../../src/api/types.ts'
 
-type Deployment = DeploymentStatus['deployment']
+type Deployment = ApiDeploymentStatus['deployment']
 
 /** The period during which a version ran: from its deployment until it was replaced, regardless of restarts or scaling. */
 export interface RanVersion {
   /** The generation that introduced this version. */
-  entry: DeploymentHistoryEntry
+  entry: ApiDeploymentHistoryEntry
   fromMs: number
   /** Undefined for the current version. */
   toMs: number | undefined
@@ -19,7 +19,7 @@ function isSame(a: Deployment, b: Deployment): boolean {
 }
 
 /** Returns the successive versions of a service, newest first. @param history newest first */
-export function versionsOf(history: readonly DeploymentHistoryEntry[]): RanVersion[] {
+export function versionsOf(history: readonly ApiDeploymentHistoryEntry[]): RanVersion[] {
   const versions: RanVersion[] = []
   for (const entry of history) {
     const known = versions.at(-1)

@@ -1,7 +1,7 @@
 import { Button } from '@mantine/core'
 import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
-import type { Ca, CaRotation, IssuedCertificate } from '../../../src/api/types.ts'
+import type { ApiCa, CaRotation, IssuedCertificate } from '../../../src/api/types.ts'
 import { pollEvery } from '../api/polling.ts'
 import { ApiError, call, callMethod, messageOf } from '../api/http.ts'
 import { hasRole } from '../api/session.ts'
@@ -51,7 +51,7 @@ export function CertificatesPage() {
 }
 
 /** Chain of trust: the root CA, the issuing CA and the node certificates. */
-function Chain({ ca }: { ca: Ca }) {
+function Chain({ ca }: { ca: ApiCa }) {
   const now = useNow()
   const root = certificateFacts(ca.ca_certificate)
   const issuing = certificateFacts(ca.issuing_certificate)
@@ -250,7 +250,7 @@ const VIEWS = [
   { value: 'all', text: 'All issued' },
 ] as const
 
-function Issued({ ca, isAdmin }: { ca: Ca; isAdmin: boolean }) {
+function Issued({ ca, isAdmin }: { ca: ApiCa; isAdmin: boolean }) {
   const queries = useQueryClient()
   const now = useNow()
   const [view, setView] = useState<'present' | 'all'>('present')

@@ -1,7 +1,7 @@
 import { Button, NativeSelect } from '@mantine/core'
 import { keepPreviousData, useInfiniteQuery, useQuery } from '@tanstack/react-query'
 import { getRouteApi } from '@tanstack/react-router'
-import type { ApiQuery, TimelineEvent } from '../../../src/api/types.ts'
+import type { ApiQuery, ApiTimelineEvent } from '../../../src/api/types.ts'
 import { pollEvery, isRejected } from '../api/polling.ts'
 import { call } from '../api/http.ts'
 import { hasRole } from '../api/session.ts'
@@ -141,7 +141,7 @@ function Timeline() {
   )
 }
 
-function isChosen(event: TimelineEvent, { kind, node, service }: Chosen): boolean {
+function isChosen(event: ApiTimelineEvent, { kind, node, service }: Chosen): boolean {
   return (
     (kind === '' || event.kind === kind) &&
     (node === '' || event.node_id === node) &&

@@ -1,5 +1,5 @@
 import { getRouteApi, Link } from '@tanstack/react-router'
-import type { Host } from '../../../src/api/types.ts'
+import type { ApiHost } from '../../../src/api/types.ts'
 import { messageOf } from '../api/http.ts'
 import { PageHeader } from '../components/page-header.tsx'
 import { type Column, DataTable } from '../components/data-table.tsx'
@@ -65,7 +65,7 @@ export function HostsPage() {
 const RANKS = { down: 0, degraded: 1, well: 2, paused: 2 } as const
 const FAILED_BAD = 0.05
 
-const COLUMNS: Column<Host>[] = [
+const COLUMNS: Column<ApiHost>[] = [
   {
     title: 'Host',
     kind: 'grow',

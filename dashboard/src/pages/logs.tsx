@@ -1,7 +1,7 @@
 import { useDebouncedValue } from '@mantine/hooks'
 import { getRouteApi } from '@tanstack/react-router'
 import { useCallback, useState } from 'react'
-import type { LogLine } from '../../../src/api/types.ts'
+import type { ApiLogLine } from '../../../src/api/types.ts'
 import { LogAround } from '../components/logs/log-around.tsx'
 import { LogDetail } from '../components/logs/log-detail.tsx'
 import { LogFilters, TimeField } from '../components/logs/log-filters.tsx'
@@ -24,7 +24,7 @@ export function LogsPage() {
   const [filter, change] = useFields(filterOf(search), ({ nodeId: node, traceId: trace, ...rest }) =>
     changeAddress({ ...rest, node, trace }),
   )
-  const [selected, setSelected] = useState<LogLine>()
+  const [selected, setSelected] = useState<ApiLogLine>()
   const [debouncedFilter] = useDebouncedValue(filter, TYPING_MS)
   const onMoment = (at: string | undefined): void => void changeAddress({ at }, true)
   const shown = {
@@ -36,7 +36,7 @@ export function LogsPage() {
     ),
     filter: debouncedFilter,
     selected,
-    onSelect: useCallback((line: LogLine) => setSelected((known) => (known === line ? undefined : line)), []),
+    onSelect: useCallback((line: ApiLogLine) => setSelected((known) => (known === line ? undefined : line)), []),
   }
   return (
     <div className="page-full">

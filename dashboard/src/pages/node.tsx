@@ -2,7 +2,7 @@ import { versionText, withVersion } from '../../../src/deploy/contract/deploymen
 import { describePaths } from '../../../src/base/cluster/peer-paths.ts'
 import { useQuery } from '@tanstack/react-query'
 import { getRouteApi, Link } from '@tanstack/react-router'
-import type { HistoryPoint, LiveNode, NodeService } from '../../../src/api/types.ts'
+import type { HistoryPoint, ApiLiveNode, NodeService } from '../../../src/api/types.ts'
 import { call, messageOf } from '../api/http.ts'
 import { hasRole } from '../api/session.ts'
 import { LatestOperation } from '../components/operation-progress.tsx'
@@ -104,12 +104,12 @@ export function NodePage() {
   )
 }
 
-function stateWord({ status, drain }: LiveNode): string {
+function stateWord({ status, drain }: ApiLiveNode): string {
   return drain === undefined ? status : `${status}, ${drain}`
 }
 
 /** Shown only to admins, and only for a node that is dead or has left. */
-function RemoveButton({ node: { node_id: nodeId, status } }: { node: LiveNode }) {
+function RemoveButton({ node: { node_id: nodeId, status } }: { node: ApiLiveNode }) {
   const { session } = useLive()
   if (!hasRole(session.me, 'admin') || (status !== 'dead' && status !== 'left')) return null
   const remove = () => call('DELETE /api/nodes/{id}', { params: { id: nodeId } })
@@ -128,7 +128,7 @@ function RemoveButton({ node: { node_id: nodeId, status } }: { node: LiveNode })
   )
 }
 
-function DrainButton({ node: { node_id: nodeId, drain } }: { node: LiveNode }) {
+function DrainButton({ node: { node_id: nodeId, drain } }: { node: ApiLiveNode }) {
   if (!useMayOperate()) return null
   if (drain === undefined) {
     return (
@@ -157,7 +157,7 @@ function DrainButton({ node: { node_id: nodeId, drain } }: { node: LiveNode }) {
   )
 }
 
-function Graphs({ node, trouble }: { node: LiveNode; trouble: Problem | undefined }) {
+function Graphs({ node, trouble }: { node: ApiLiveNode; trouble: Problem | undefined }) {
   const { node_id: nodeId, status } = node
   const { data, error } = useMetricsHistory('node', nodeId)
   const known = useCluster((view) => view.history[nodeId])
@@ -217,7 +217,7 @@ function Graphs({ node, trouble }: { node: LiveNode; trouble: Problem | undefine
   )
 }
 
-function NodeServices({ node }: { node: LiveNode }) {
+function NodeServices({ node }: { node: ApiLiveNode }) {
   const reported = useCluster((view) => view.nodeServices[node.node_id])
   const isSilent = node.status === 'dead'
   const rows = Object.entries(node.services)
@@ -289,7 +289,7 @@ function stat(
   }
 }
 
-function NodeFacts({ node }: { node: LiveNode }) {
+function NodeFacts({ node }: { node: ApiLiveNode }) {
   const { metadata, node_id: nodeId, status, last_seen: seen } = node
   const ca = useQuery({
     queryKey: ['ca'],

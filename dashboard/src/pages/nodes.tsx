@@ -1,5 +1,5 @@
 import { Link } from '@tanstack/react-router'
-import type { LiveNode } from '../../../src/api/types.ts'
+import type { ApiLiveNode } from '../../../src/api/types.ts'
 import { hasRole } from '../api/session.ts'
 import { PageHeader } from '../components/page-header.tsx'
 import { type Column, DataTable } from '../components/data-table.tsx'
@@ -59,7 +59,7 @@ export function NodesPage() {
 
 /** Counts the nodes that are down, have another problem or are awaiting approval. */
 function summaryOf(
-  members: readonly LiveNode[],
+  members: readonly ApiLiveNode[],
   troubles: readonly Problem[],
   waiting: number,
 ): { tone: 'bad' | 'warn'; text: string } | undefined {
@@ -74,20 +74,20 @@ function summaryOf(
 }
 
 /** Sort rank that puts nodes with problems first. Other nodes stay in name order. */
-function rankOf({ node_id: nodeId, status }: LiveNode, troubles: readonly Problem[]): number {
+function rankOf({ node_id: nodeId, status }: ApiLiveNode, troubles: readonly Problem[]): number {
   const trouble = status === 'left' ? undefined : problemOfNode(troubles, nodeId)
   return !trouble || isQuiet(trouble) ? 2 : trouble.tone === 'bad' ? 0 : 1
 }
 
-function columnsOf(metrics: ClusterView['metrics'], troubles: readonly Problem[]): Column<LiveNode>[] {
+function columnsOf(metrics: ClusterView['metrics'], troubles: readonly Problem[]): Column<ApiLiveNode>[] {
   const stat = (
     title: string,
     kind: string,
     of: (known: ClusterView['metrics'][string]) => number | undefined,
     format: (value: number | undefined) => string,
-  ): Column<LiveNode> => {
+  ): Column<ApiLiveNode> => {
     // Hide the metrics of a dead node, because they are stale.
-    const valueOf = ({ node_id: nodeId, status }: LiveNode): number | undefined => {
+    const valueOf = ({ node_id: nodeId, status }: ApiLiveNode): number | undefined => {
       const known = status === 'dead' ? undefined : metrics[nodeId]
       return known && of(known)
     }

@@ -1,5 +1,5 @@
 import { Link } from '@tanstack/react-router'
-import type { DeploymentStatus, LiveNode } from '../../../src/api/types.ts'
+import type { ApiDeploymentStatus, ApiLiveNode } from '../../../src/api/types.ts'
 import { PageHeader } from '../components/page-header.tsx'
 import { Calls, Meter } from '../components/services/calls.tsx'
 import { type Column, DataTable } from '../components/data-table.tsx'
@@ -150,7 +150,10 @@ function Projects({ isClusterEmpty }: { isClusterEmpty: boolean }) {
   )
 }
 
-function statusOf(deployments: readonly DeploymentStatus[], service: string | undefined): DeploymentStatus | undefined {
+function statusOf(
+  deployments: readonly ApiDeploymentStatus[],
+  service: string | undefined,
+): ApiDeploymentStatus | undefined {
   return deployments.find(({ deployment }) => deployment.service === service)
 }
 
@@ -210,7 +213,7 @@ function busiestFirst(a: ShownService, b: ShownService): number {
 }
 
 function urgencyOf(
-  { node_id: nodeId, status }: LiveNode,
+  { node_id: nodeId, status }: ApiLiveNode,
   troubles: readonly Problem[],
   { metrics }: ClusterView,
 ): number {
@@ -221,13 +224,13 @@ function urgencyOf(
 
 const FULL_PERCENT = 90
 
-function nodeColumns(troubles: readonly Problem[], metrics: ClusterView['metrics']): Column<LiveNode>[] {
+function nodeColumns(troubles: readonly Problem[], metrics: ClusterView['metrics']): Column<ApiLiveNode>[] {
   const meter = (
     title: string,
     of: (nodeId: string) => number | undefined,
     kind = 'num',
     warnsWhenFull = false,
-  ): Column<LiveNode> => ({
+  ): Column<ApiLiveNode> => ({
     title,
     kind,
     cell: ({ node_id: nodeId, status }) => {

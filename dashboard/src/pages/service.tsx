@@ -1,7 +1,7 @@
 import { versionText } from '../../../src/deploy/contract/deployment.ts'
 import { useQuery } from '@tanstack/react-query'
 import { getRouteApi, Link } from '@tanstack/react-router'
-import type { DeploymentStatus, Rollout, ServicePoint, ServiceUsagePoint } from '../../../src/api/types.ts'
+import type { ApiDeploymentStatus, ApiRollout, ServicePoint, ServiceUsagePoint } from '../../../src/api/types.ts'
 import { ApiError, call, messageOf } from '../api/http.ts'
 import { BackupSummary } from '../components/backups/backup-summary.tsx'
 import { ServiceBackups } from '../components/backups/service-backups.tsx'
@@ -143,7 +143,7 @@ async function orNull<T>(response: Promise<T>): Promise<T | null> {
 }
 
 /** Whether to show a rollout on the page. Only running and failed rollouts are shown; successful ones appear in the history. */
-function isShownRollout({ state }: Rollout): boolean {
+function isShownRollout({ state }: ApiRollout): boolean {
   return state === 'running' || state === 'failed' || state === 'rolled-back'
 }
 
@@ -155,7 +155,7 @@ function Head({
 }: {
   name: string
   shown: ShownService | undefined
-  status: DeploymentStatus | undefined
+  status: ApiDeploymentStatus | undefined
   /** Whether it is known to have no deployment. */
   isLocal: boolean
 }) {
@@ -224,7 +224,7 @@ function Head({
   )
 }
 
-function leadOf(status: DeploymentStatus): { lead?: string } {
+function leadOf(status: ApiDeploymentStatus): { lead?: string } {
   const lead = moveText(status) ?? escapeInvisible(status.problems.join(' '))
   return lead === '' ? {} : { lead }
 }
@@ -236,7 +236,7 @@ function Now({
 }: {
   name: string
   shown: ShownService | undefined
-  status: DeploymentStatus | undefined
+  status: ApiDeploymentStatus | undefined
 }) {
   const query = useHistory(name, status !== undefined)
   const history = query.data ?? []

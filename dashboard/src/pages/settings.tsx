@@ -2,7 +2,7 @@ import { Button, TextInput } from '@mantine/core'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
 import { type FormEvent, useState } from 'react'
-import type { Account } from '../../../src/api/types.ts'
+import type { ApiAccount } from '../../../src/api/types.ts'
 import { call, messageOf } from '../api/http.ts'
 import { PageHeader } from '../components/page-header.tsx'
 import { ConfirmButton } from '../components/confirm-button.tsx'
@@ -102,7 +102,7 @@ function Password() {
   )
 }
 
-function TwoFactor({ account }: { account: Account }) {
+function TwoFactor({ account }: { account: ApiAccount }) {
   const renew = useRenew()
   const [password, setPassword] = useState('')
   const [code, setCode] = useState('')
@@ -201,7 +201,7 @@ function TwoFactor({ account }: { account: Account }) {
   )
 }
 
-function Sessions({ account }: { account: Account }) {
+function Sessions({ account }: { account: ApiAccount }) {
   const renew = useRenew()
   return (
     <Section title="Sessions" note={`${account.sessions.length}`}>

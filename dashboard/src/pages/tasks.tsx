@@ -1,5 +1,5 @@
 import { useQuery, useQueryClient } from '@tanstack/react-query'
-import type { LiveNode, TaskList } from '../../../src/api/types.ts'
+import type { ApiLiveNode, TaskList } from '../../../src/api/types.ts'
 import { callMethod, messageOf } from '../api/http.ts'
 import { ConfirmButton } from '../components/confirm-button.tsx'
 import { type Column, DataTable } from '../components/data-table.tsx'
@@ -79,7 +79,7 @@ export function TasksPage() {
 }
 
 /** Never rejects. */
-async function readTasks({ node_id: node, status }: LiveNode): Promise<NodeTasks> {
+async function readTasks({ node_id: node, status }: ApiLiveNode): Promise<NodeTasks> {
   if (status === 'dead') return { node, unknown: 'the node is not responding' }
   try {
     const { result, error } = await callMethod<TaskList>(node, 'system/list_tasks', { limit: PER_NODE_MAX })

@@ -1,7 +1,7 @@
 import { versionText } from '../../../src/deploy/contract/deployment.ts'
 import { useQuery } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
-import type { DeploymentStatus, LiveNode, Rollout } from '../../../src/api/types.ts'
+import type { ApiDeploymentStatus, ApiLiveNode, ApiRollout } from '../../../src/api/types.ts'
 import { callMethod, messageOf } from '../api/http.ts'
 import { PageHeader } from '../components/page-header.tsx'
 import { CopyButton } from '../components/copy-button.tsx'
@@ -65,7 +65,7 @@ function useUpgrade() {
   return useQuery({
     queryKey: ['upgrade'],
     queryFn: async () => {
-      return (await callMethod<Rollout | null>('local', 'upgrades/get_upgrade', {})).result ?? null
+      return (await callMethod<ApiRollout | null>('local', 'upgrades/get_upgrade', {})).result ?? null
     },
     refetchInterval: ({ state }) => (state.data?.state === 'running' ? UPGRADE_EVERY_MS : false),
   })
@@ -132,7 +132,7 @@ function Deployments() {
 }
 
 /** Shows which P2P Core release each node runs. */
-function ReleaseStatus({ upgrade }: { upgrade: Rollout | undefined }) {
+function ReleaseStatus({ upgrade }: { upgrade: ApiRollout | undefined }) {
   const nodes = useCluster((view) => view.nodes).filter(({ status }) => status !== 'left')
   const versions = versionsOf(nodes)
   return (
@@ -169,8 +169,8 @@ function ReleaseStatus({ upgrade }: { upgrade: Rollout | undefined }) {
   )
 }
 
-function versionsOf(nodes: LiveNode[]): [version: string, nodes: LiveNode[]][] {
-  const byVersion = new Map<string, LiveNode[]>()
+function versionsOf(nodes: ApiLiveNode[]): [version: string, nodes: ApiLiveNode[]][] {
+  const byVersion = new Map<string, ApiLiveNode[]>()
   for (const node of nodes) {
     const { version } = node.metadata
     byVersion.set(version, [...(byVersion.get(version) ?? []), node])
@@ -179,7 +179,7 @@ function versionsOf(nodes: LiveNode[]): [version: string, nodes: LiveNode[]][] {
 }
 
 /** Lists every deployable version, including the versions of services that have been removed. */
-function Bundles({ deployments }: { deployments: DeploymentStatus[] }) {
+function Bundles({ deployments }: { deployments: ApiDeploymentStatus[] }) {
   const artifacts = useArtifacts()
   const rows = artifacts.data ?? []
   if (rows.length === 0) return null

@@ -1,6 +1,6 @@
 import { type ControlStore, jsonValue, parseJsonValue } from '../../base/store/control-store.ts'
 import { Listeners } from '../../base/async/listeners.ts'
-import { type Step, transactSteps } from '../../base/store/transact-steps.ts'
+import { type TransactionStep, transactSteps } from '../../base/store/transact-steps.ts'
 
 /** `expires_at_ms` is the wall time by which every token with this ID has expired. */
 interface StoredRevocation {
@@ -46,7 +46,7 @@ export class RevokedTokens {
   async add(
     ids: readonly { id: string; endsMs: number }[],
     wallMs: number,
-    extraSteps: readonly Step[] = [],
+    extraSteps: readonly TransactionStep[] = [],
   ): Promise<void> {
     const dead = this.#evictable(wallMs)
     try {

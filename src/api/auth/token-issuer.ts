@@ -15,7 +15,7 @@ import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { Recovery } from '../../base/cluster/recovery.ts'
 import type { Clock } from '../../base/time.ts'
-import type { Step } from '../../base/store/transact-steps.ts'
+import type { TransactionStep } from '../../base/store/transact-steps.ts'
 import { type Assertion, ASSERTION_TYPE } from '../../gateway/contract/assertion.ts'
 import {
   ACCESS_TOKEN_AUDIENCE,
@@ -34,7 +34,7 @@ import { loadSigningKey, replaceSigningKey, type SigningKey } from './signing-ke
 import type { TokenVerifier, VerifiedToken } from './token-verifier.ts'
 
 /** Response of `POST /auth/token` (RFC 6749 section 5.1, plus the role). */
-export interface AccessToken extends Grant {
+export interface TokenResponse extends Grant {
   access_token: string
   token_type: 'bearer'
   /** Lifetime in seconds. */
@@ -42,7 +42,7 @@ export interface AccessToken extends Grant {
 }
 
 /** The user that a token is issued to. */
-export interface SignedInUser extends Grant {
+export interface TokenUser extends Grant {
   name: string
   /** ID of the session that the token belongs to. Omitted for a standalone token. */
   sid?: string
@@ -196,7 +196,7 @@ export class TokenIssuer implements Component {
   async issue(
     credential: string,
     options: { role?: UserRole; ttlS?: number; record: RecordAction },
-  ): Promise<AccessToken> {
+  ): Promise<TokenResponse> {
     const stored = this.#checked(credential)
     const { role = stored.role, ttlS = TOKEN_TTL_S_DEFAULT } = options
     assert(ttlS >= 1 && ttlS <= TOKEN_TTL_S_MAX, `token lifetime of ${ttlS} s is out of range`)
@@ -223,7 +223,7 @@ export class TokenIssuer implements Component {
   }
 
   /** Redeems a link secret for a token. @throws {RpcError} P2P_AUTH_CREDENTIAL_INVALID if it is unknown, used or expired */
-  async issueForLink(secret: string, { ttlS, record }: { ttlS: number; record: RecordAction }): Promise<AccessToken> {
+  async issueForLink(secret: string, { ttlS, record }: { ttlS: number; record: RecordAction }): Promise<TokenResponse> {
     const role = this.#links.redeem(secret)
     if (!role) {
       throw new RpcError(
@@ -241,7 +241,7 @@ export class TokenIssuer implements Component {
    * @returns undefined if the expiry cannot be extended
    * @throws {RpcError} P2P_AUTH_TOKEN_INVALID, P2P_AUTH_TOKEN_EXPIRED, P2P_AUTH_TOKEN_REVOKED
    */
-  async renew(token: string, { ttlS }: { ttlS: number }): Promise<AccessToken | undefined> {
+  async renew(token: string, { ttlS }: { ttlS: number }): Promise<TokenResponse | undefined> {
     const { principal, expiresAtMs, signedInMs, jti, sid = jti } = await this.read(token)
     assert(principal.kind === 'person', 'a token must belong to a user')
     const nowS = Math.floor(this.#needs.clock.wallMs() / 1000)
@@ -268,7 +268,7 @@ export class TokenIssuer implements Component {
   }
 
   /** Issues a token for a user whom the caller has already authenticated. */
-  async sign(user: SignedInUser, ttlS: number): Promise<AccessToken> {
+  async sign(user: TokenUser, ttlS: number): Promise<TokenResponse> {
     const { name, role, sid, signedInS } = user
     const { SignJWT, importJWK } = await import('jose')
     const { kid, privateJwk } = this.#signingKey()
@@ -322,7 +322,10 @@ export class TokenIssuer implements Component {
    * Revokes tokens and sessions by ID and then applies the steps in `extraSteps`. The change is durable once this resolves.
    * @param ids the IDs to revoke, each with the time (Unix milliseconds) by which every token with that ID will have expired
    */
-  async withdraw(ids: readonly { id: string; endsMs: number }[], extraSteps: readonly Step[] = []): Promise<void> {
+  async withdraw(
+    ids: readonly { id: string; endsMs: number }[],
+    extraSteps: readonly TransactionStep[] = [],
+  ): Promise<void> {
     await this.#revoked.add(ids, this.#needs.clock.wallMs(), extraSteps)
   }
 

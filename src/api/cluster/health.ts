@@ -4,14 +4,14 @@ import type { RouteHandler } from '../../transport/index.ts'
 import type { ServiceDirectory } from '../../service/index.ts'
 import type { RequestGuard } from '../server/request-guard.ts'
 import { problemResponse } from '../server/problem.ts'
-import type { RequestCounts } from '../server/request-counts.ts'
+import type { RouteCounters } from '../server/request-counts.ts'
 import { SECURITY_HEADERS } from '../server/security-headers.ts'
 import { traceIdOf } from '../server/trace.ts'
 import type { z } from 'zod'
 import type { HEALTH } from './schemas.ts'
 
 /** The health of a node's services. This is the only information that an anonymous caller can see. */
-export type Health = z.infer<typeof HEALTH>
+export type PublicHealth = z.infer<typeof HEALTH>
 
 export interface HealthNeeds {
   clock: Clock
@@ -19,7 +19,7 @@ export interface HealthNeeds {
   nodeId: () => string
 }
 
-export function healthOf({ clock, services, nodeId }: HealthNeeds): Health {
+export function healthOf({ clock, services, nodeId }: HealthNeeds): PublicHealth {
   const all = services.list()
   const healthy = all.filter(({ status, health }) => status === 'running' && health !== 'failing').length
   const degraded = all.filter(
@@ -39,7 +39,7 @@ export function healthOf({ clock, services, nodeId }: HealthNeeds): Health {
  * response.
  */
 export function createHealthRoute(
-  needs: HealthNeeds & { random: Random; gate: RequestGuard; counts: RequestCounts },
+  needs: HealthNeeds & { random: Random; gate: RequestGuard; counts: RouteCounters },
 ): RouteHandler {
   return async (request) => {
     try {

@@ -1,5 +1,5 @@
 import { Readable } from 'node:stream'
-import type { MemberEvent } from '../types.ts'
+import type { ApiMemberEvent } from '../types.ts'
 import type { Membership } from '../../base/cluster/member.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
@@ -98,7 +98,7 @@ function bytesOf(change: MemberChange): Buffer {
   const known = CHANGE_BYTES.get(change)
   if (known) return known
   const { index, member, previous, isRemoved, wallMs, remarks } = change
-  const data: MemberEvent = {
+  const data: ApiMemberEvent = {
     node: clusterNode(member, wallMs, remarks),
     previous_status: previous ? STATUS_NAMES[previous] : null,
     ...(isRemoved && { is_removed: isRemoved }),

@@ -43,7 +43,7 @@ export type LogSubscription = z.output<typeof SUBSCRIBE>['logs']
 /** A socket's event filter, or null for no events. */
 export type EventSubscription = z.output<typeof SUBSCRIBE>['events']
 
-export interface Subscription {
+export interface DashboardSubscription {
   /** Node IDs, or `*` for all. */
   nodes: readonly string[]
   logs: LogSubscription
@@ -56,7 +56,7 @@ export interface Subscription {
   resumeEvents: number | undefined
 }
 
-export type ClientMessage = { type: 'ping' } | ({ type: 'subscribe' } & Subscription)
+export type ClientMessage = { type: 'ping' } | ({ type: 'subscribe' } & DashboardSubscription)
 
 /** @returns undefined if the text is not one of the messages in docs/reference/http.md */
 export function parseClientMessage(text: string): ClientMessage | undefined {

@@ -4,7 +4,7 @@ import { LOG_LIMIT_DEFAULT, logLineText } from '../../telemetry/contract/log-sch
 import type { RouteNeeds } from '../http-needs.ts'
 import { CredentialWatch } from '../server/credential-watch.ts'
 import { AlertsFeed } from './alerts-feed.ts'
-import type { Subscription } from './client-message.ts'
+import type { DashboardSubscription } from './client-message.ts'
 import { CLOSE_CODES, DashboardSocket, type DashboardSocketNeeds } from './dashboard-socket.ts'
 import { DashboardState } from './dashboard-state.ts'
 import { EventFeed } from './event-feed.ts'
@@ -106,7 +106,7 @@ export class DashboardAudience {
   }
 
   /** Never rejects. */
-  async #subscribe(socket: DashboardSocket, requested: Subscription): Promise<void> {
+  async #subscribe(socket: DashboardSocket, requested: DashboardSubscription): Promise<void> {
     socket.nodes = requested.nodes
     socket.wanted = requested
     this.#withSnapshot.delete(socket)

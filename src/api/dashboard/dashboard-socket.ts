@@ -3,7 +3,12 @@ import type { Duplex } from 'node:stream'
 import type { WebSocket } from 'ws'
 import type { Principal } from '../../base/cluster/identity.ts'
 import type { ConnectionFacts } from '../../transport/index.ts'
-import { type ClientMessage, type LogSubscription, parseClientMessage, type Subscription } from './client-message.ts'
+import {
+  type ClientMessage,
+  type LogSubscription,
+  parseClientMessage,
+  type DashboardSubscription,
+} from './client-message.ts'
 import type { FeedTarget } from './shared-feed.ts'
 import { TextMessage } from './text-message.ts'
 
@@ -40,7 +45,7 @@ export interface DashboardSocketNeeds {
   stream: Duplex
   opener: SocketOpener
   after: (delayMs: number, fn: () => void) => { cancel(): void }
-  onSubscribe: (subscription: Subscription) => void
+  onSubscribe: (subscription: DashboardSubscription) => void
   /** @param isCut whether the client was disconnected for reading too slowly */
   onClose: (isCut: boolean) => void
 }
@@ -62,7 +67,7 @@ export class DashboardSocket {
   /** Whether `initial` has been sent. It is always the first message. */
   isOpened = false
   /** The client's latest subscription. */
-  wanted: Subscription | undefined
+  wanted: DashboardSubscription | undefined
   #messages = 0
   #isResponsive = true
   #isClosing = false

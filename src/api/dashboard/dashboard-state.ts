@@ -1,4 +1,4 @@
-import type { ClusterFacts } from '../types.ts'
+import type { ApiClusterFacts } from '../types.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Member, Membership } from '../../base/cluster/member.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
@@ -138,7 +138,7 @@ export class DashboardState {
     const nodeIds = dashboard.machines().map(({ nodeId }) => nodeId)
     const points = pointsPerNode(nodeIds.length)
     const history = new Map(nodeIds.map((nodeId) => [nodeId, dashboard.recent(nodeId, 0, points)]))
-    const cluster: ClusterFacts = {
+    const cluster: ApiClusterFacts = {
       name: record.cluster,
       node_id: record.nodeId,
       version: record.softwareVersion,

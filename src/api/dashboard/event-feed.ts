@@ -3,7 +3,7 @@ import type { Logger } from '../../base/logging/log.ts'
 import { type Clock, isoTime } from '../../base/time.ts'
 import type { Timeline, TimelineEvent, TimelineFilter } from '../../telemetry/contract/timeline.ts'
 import { eventFilterOf, timelineEventWire } from '../../telemetry/contract/timeline-schemas.ts'
-import type { Subscription } from './client-message.ts'
+import type { DashboardSubscription } from './client-message.ts'
 import type { DashboardSocket } from './dashboard-socket.ts'
 import { type FeedMessage, SharedFeed } from './shared-feed.ts'
 import { TextMessage } from './text-message.ts'
@@ -36,7 +36,7 @@ export class EventFeed {
   }
 
   /** Replaces the socket's event subscription. Never rejects. */
-  async subscribe(socket: DashboardSocket, requested: Subscription): Promise<void> {
+  async subscribe(socket: DashboardSocket, requested: DashboardSubscription): Promise<void> {
     const { timeline, clock, log } = this.#needs
     socket.events?.abort()
     socket.events = undefined

@@ -3,7 +3,7 @@ import type { Logger } from '../../base/logging/log.ts'
 import type { Clock } from '../../base/time.ts'
 import type { LogFilter, LogLine, LogPage, LogReader, LogSources } from '../../telemetry/contract/log-line.ts'
 import { LOG_LIMIT_DEFAULT, logFilterOf, logLineText } from '../../telemetry/contract/log-schemas.ts'
-import type { LogSubscription, Subscription } from './client-message.ts'
+import type { LogSubscription, DashboardSubscription } from './client-message.ts'
 import type { DashboardSocket } from './dashboard-socket.ts'
 import { type FeedMessage, SharedFeed } from './shared-feed.ts'
 import { TextMessage } from './text-message.ts'
@@ -80,7 +80,7 @@ export class LogFeed {
   }
 
   /** Applies the client's log filter, resuming after the lines it already has. */
-  async subscribe(socket: DashboardSocket, { logs, resume }: Subscription): Promise<void> {
+  async subscribe(socket: DashboardSocket, { logs, resume }: DashboardSubscription): Promise<void> {
     // Refresh the cached cursor. It may be several seconds old, and a stale cursor would replay every line stored in the meantime.
     await this.readEnd()
     const latest = this.#latest

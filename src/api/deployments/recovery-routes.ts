@@ -5,7 +5,7 @@ import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses } from '../server/response-schemas.ts'
-import type { Recovery } from '../types.ts'
+import type { ApiRecovery } from '../types.ts'
 import { RECOVERY } from '../../deploy/contract/api-schemas.ts'
 import { CONFIRM_RECOVERY_BODY } from './requests.ts'
 
@@ -70,7 +70,7 @@ export function registerRecoveryRoutes(app: App, needs: RouteNeeds): void {
 async function revokedNodes(
   { trustAdmin, membership }: RouteNeeds,
   sinceMs: number,
-): Promise<NonNullable<Recovery['revoked_nodes']>> {
+): Promise<NonNullable<ApiRecovery['revoked_nodes']>> {
   const { issued = [] } = (await trustAdmin?.describeCa()) ?? {}
   const revoked = new Set(issued.filter(({ revoked_at_ms: atMs }) => atMs !== undefined).map(({ serial }) => serial))
   const isMember = (nodeId: string): boolean => {

@@ -24,7 +24,7 @@ import { addLeaderlessDetails } from './leaderless-details.ts'
 import { recordRejectedToken } from './rejected-tokens.ts'
 import { pathOf, toProblem } from './fastify-problem.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { type Problem, problemHeaders } from './problem.ts'
+import { type ProblemResponse, problemHeaders } from './problem.ts'
 import { coordinatorHeaders } from './coordinator-headers.ts'
 import { SECURITY_HEADERS, VERSION_HEADERS } from './security-headers.ts'
 import { traceIdOf } from './trace.ts'
@@ -322,7 +322,7 @@ function parseJson(body: Buffer): unknown {
  * Serialises a problem as bytes rather than as a string. For a string, Fastify would add a charset parameter to the content type, and JSON
  * media types do not have that parameter (RFC 8259 section 11).
  */
-function problemBytes(problem: Problem): Buffer {
+function problemBytes(problem: ProblemResponse): Buffer {
   return Buffer.from(JSON.stringify(problem))
 }
 

@@ -2,7 +2,7 @@ import type { FastifyRequest } from 'fastify'
 import { hasZodFastifySchemaValidationErrors } from 'fastify-type-provider-zod'
 import { P2PError, RpcError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
-import { type Problem, problemOf } from './problem.ts'
+import { type ProblemResponse, problemOf } from './problem.ts'
 
 /** Returns the request's path without the query string. The query may contain values that must not appear in logs or responses. */
 export function pathOf(request: FastifyRequest): string {
@@ -10,7 +10,7 @@ export function pathOf(request: FastifyRequest): string {
 }
 
 /** Converts any error from a route into problem details (RFC 9457). Unexpected errors are logged here with their stack trace. */
-export function toProblem(error: unknown, request: FastifyRequest, log: Logger): Problem {
+export function toProblem(error: unknown, request: FastifyRequest, log: Logger): ProblemResponse {
   const problem = describedProblem(error, request, log)
   return problem.instance.startsWith('/acme/') ? { ...problem, type: acmeType(problem.status) } : problem
 }
@@ -24,7 +24,7 @@ function acmeType(status: number): string {
   return `urn:ietf:params:acme:error:${type}`
 }
 
-function describedProblem(error: unknown, request: FastifyRequest, log: Logger): Problem {
+function describedProblem(error: unknown, request: FastifyRequest, log: Logger): ProblemResponse {
   const path = pathOf(request)
   const place = { path, traceId: request.id }
   if (hasZodFastifySchemaValidationErrors(error)) {

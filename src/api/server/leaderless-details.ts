@@ -3,7 +3,7 @@ import { ANONYMOUS, type Principal } from '../../base/cluster/identity.ts'
 import { hashOfCredential, matchesCredential } from '../auth/operator-credential.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorAddresses } from './coordinator-headers.ts'
-import type { Problem } from './problem.ts'
+import type { ProblemResponse } from './problem.ts'
 
 /**
  * Adds what this node knows about a missing leader to an error. Only authenticated callers may see the coordinators' names and addresses.
@@ -11,7 +11,7 @@ import type { Problem } from './problem.ts'
  */
 export async function addLeaderlessDetails(
   needs: RouteNeeds,
-  problem: Problem,
+  problem: ProblemResponse,
   request: FastifyRequest,
 ): Promise<void> {
   const { code } = problem

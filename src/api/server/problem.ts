@@ -11,7 +11,7 @@ import type { PROBLEM } from './response-schemas.ts'
  * An error response (RFC 9457). `type` identifies the kind of error, and `trace_id` identifies the request in the logs. Never includes a stack
  * trace.
  */
-export interface Problem extends z.infer<typeof PROBLEM> {
+export interface ProblemResponse extends z.infer<typeof PROBLEM> {
   code: ErrorCode
   details?: ErrorDetails
 }
@@ -25,11 +25,11 @@ export interface ProblemPlace {
 }
 
 /** Converts an error into problem details. Any error other than a P2PError indicates a bug, so in that case the caller gets only the trace ID. */
-export function problemOf(error: unknown, place: ProblemPlace): Problem {
+export function problemOf(error: unknown, place: ProblemPlace): ProblemResponse {
   const known = error instanceof P2PError ? error : undefined
   const code: ErrorCode = known?.code ?? 'P2P_RPC_INTERNAL'
   const { http: status, retryable } = ERROR_CODES[code]
-  const problem: Problem = {
+  const problem: ProblemResponse = {
     type: `urn:p2p-core:error:${code}`,
     title: STATUS_CODES[status] ?? 'Error',
     status,
@@ -45,7 +45,7 @@ export function problemOf(error: unknown, place: ProblemPlace): Problem {
 }
 
 /** Returns the headers for a problem: its content type and hints for the client (RFC 6750 section 3, RFC 9110 section 10.2). */
-export function problemHeaders(problem: Problem): Record<string, string> {
+export function problemHeaders(problem: ProblemResponse): Record<string, string> {
   const headers: Record<string, string> = { 'content-type': PROBLEM_TYPE }
   if (problem.status === 401) {
     const isTokenError = problem.code.startsWith('P2P_AUTH_TOKEN_')

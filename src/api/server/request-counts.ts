@@ -1,13 +1,13 @@
 import type { RouteKey } from '../auth/access.ts'
 
 /** Counts the requests handled since startup, by route and status. The counters are plain numbers, so counting costs almost nothing. */
-export interface RequestCounts {
+export interface RouteCounters {
   /** @param route undefined for paths that do not exist */
   add(route: RouteKey | undefined, status: number): void
   list(): { route: string; status: number; count: number }[]
 }
 
-export function createRequestCounts(): RequestCounts {
+export function createRequestCounts(): RouteCounters {
   const counts = new Map<string, Map<number, number>>()
   return {
     add(route = 'unknown' as RouteKey, status) {

@@ -15,7 +15,7 @@ import { recordRejectedToken } from '../server/rejected-tokens.ts'
 import type { RequestGuard } from '../server/request-guard.ts'
 import { coordinatorHeaders, hasElections } from '../server/coordinator-headers.ts'
 import { problemResponse } from '../server/problem.ts'
-import type { RequestCounts } from '../server/request-counts.ts'
+import type { RouteCounters } from '../server/request-counts.ts'
 import { VERSION_HEADERS } from '../server/security-headers.ts'
 import { Cancellation, newSpanId } from '../../rpc/index.ts'
 import { isSampledBy, parentSpanIdOf, traceIdOf } from '../server/trace.ts'
@@ -31,7 +31,7 @@ export interface RpcRouteNeeds {
   authenticator: Authenticator
   services: RpcEndpoint
   rightsOf: (caller: Principal) => Rights
-  counts: RequestCounts
+  counts: RouteCounters
   /** If undefined, forged tokens are not audited. */
   audit?: AuditTrail
 }

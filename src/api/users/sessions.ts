@@ -6,13 +6,13 @@ import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
 import { type Recovery, requireConfirmed } from '../../base/cluster/recovery.ts'
 import type { Clock } from '../../base/time.ts'
-import type { Step } from '../../base/store/transact-steps.ts'
+import type { TransactionStep } from '../../base/store/transact-steps.ts'
 import { TOKEN_TTL_S_DEFAULT, TOKEN_TTL_S_MAX } from '../auth/access-token.ts'
 import { expiredSessionsId } from '../auth/expired-sessions.ts'
 import { hashOfCredential } from '../auth/operator-credential.ts'
 import type { RecordAction } from '../auth/record-action.ts'
 import { newRefreshToken, refreshedBy, sessionIdOf } from './refresh-token.ts'
-import type { AccessToken, TokenIssuer } from '../auth/token-issuer.ts'
+import type { TokenResponse, TokenIssuer } from '../auth/token-issuer.ts'
 import type { SessionKind, SessionView, SignedInUser, StoredSession } from './session.ts'
 
 /** Options for a sign-in. */
@@ -26,7 +26,7 @@ export interface SessionOptions {
 
 export interface SignedIn {
   name: string
-  token: AccessToken
+  token: TokenResponse
   /** A token that can be exchanged once for a new access token. Browsers do not get a refresh token, because their cookie is renewed instead. */
   refreshToken?: string
   /** When the session expires regardless of renewals, in Unix milliseconds. */
@@ -181,7 +181,10 @@ export class Sessions {
   ): Promise<void> {
     const endings = ids.map((id) => ({ id, endsMs: (this.#sessions.get(id) as StoredSession).ends_at_ms }))
     const gone = [...ids, ...over].map(
-      (id): Step => ({ operations: [{ type: 'delete', key: PREFIX + id }], onDurable: () => this.#remove(id) }),
+      (id): TransactionStep => ({
+        operations: [{ type: 'delete', key: PREFIX + id }],
+        onDurable: () => this.#remove(id),
+      }),
     )
     await this.#needs.tokens.withdraw([...others, ...endings], [{ operations: extraOperations }, ...gone])
   }

@@ -18,7 +18,7 @@ import {
 import type { SignedIn } from './sessions.ts'
 import type { SignIns } from './sign-ins.ts'
 import { OPERATOR } from '../../base/secrets/account-rules.ts'
-import type { AccessToken } from '../auth/token-issuer.ts'
+import type { TokenResponse } from '../auth/token-issuer.ts'
 import type { App } from '../server/fastify-app.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { RouteNeeds } from '../http-needs.ts'
@@ -125,7 +125,7 @@ export function registerSignInRoutes(
   })
 
   /** Returns the session cookie and the session details for the page. */
-  const sessionResponse = ({ access_token: token, expires_in: lifetimeS, ...grant }: AccessToken, name: string) => ({
+  const sessionResponse = ({ access_token: token, expires_in: lifetimeS, ...grant }: TokenResponse, name: string) => ({
     cookie: sessionCookie(token, lifetimeS),
     session: { name, ...grantOf(grant), expires_at: isoTime(clock.wallMs() + lifetimeS * 1_000) },
   })

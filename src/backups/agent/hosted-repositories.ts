@@ -8,7 +8,7 @@ import { RepositoryFiles } from './repository-files.ts'
 const HEARTBEAT_MS = 10_000
 const LIST_ITEM_FILES_MAX = 1_000
 
-export interface Grant {
+export interface RepositoryGrant {
   name: string
   node: NodeId
   access: StoreAccess
@@ -24,7 +24,7 @@ export interface HostedRepositoriesNeeds {
 export class HostedRepositories {
   readonly #needs: HostedRepositoriesNeeds
   readonly #root: string
-  readonly #grants = new Set<Grant>()
+  readonly #grants = new Set<RepositoryGrant>()
   /** An upload can outlast its grant, which the leader renews after a lost connection. */
   readonly #writes = new Set<{ name: string }>()
 
@@ -34,7 +34,7 @@ export class HostedRepositories {
   }
 
   /** Lets one node use one repository for as long as the leader reads this stream. */
-  async *grant(grant: Grant, signal: AbortSignal): AsyncGenerator<{ path: string }> {
+  async *grant(grant: RepositoryGrant, signal: AbortSignal): AsyncGenerator<{ path: string }> {
     const path = join(this.#root, grant.name)
     const revoke = (): void => void this.#grants.delete(grant)
     const isInUse = [...this.#grants, ...this.#writes].some(({ name }) => name === grant.name)

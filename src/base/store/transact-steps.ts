@@ -13,7 +13,7 @@ import {
 const TRANSACTION_BYTES = 1024 * 1024
 
 /** Operations that are committed atomically. A step may have at most {@link TRANSACTION_OPERATIONS_MAX} operations and comparisons in total. */
-export interface Step {
+export interface TransactionStep {
   operations: readonly StoreWrite[]
   /** Called once the operations are durable, so that in-memory state matches the store even if a later step fails. */
   onDurable?: (revision: number) => void
@@ -28,7 +28,7 @@ export interface Step {
  */
 export async function transactSteps(
   store: ControlStore,
-  steps: Iterable<Step>,
+  steps: Iterable<TransactionStep>,
   compares: readonly Compare[] = [],
 ): Promise<TransactionResult> {
   const expected = new Map(compares.map(({ key, revision }) => [key, revision]))
@@ -53,7 +53,7 @@ interface Batch {
   callbacks: ((revision: number) => void)[]
 }
 
-function* transactionsOf(steps: Iterable<Step>, operationsMax: number): Generator<Batch, void, undefined> {
+function* transactionsOf(steps: Iterable<TransactionStep>, operationsMax: number): Generator<Batch, void, undefined> {
   let batch: Batch = { operations: new Map(), callbacks: [] }
   let bytes = 0
   for (const { operations, onDurable } of steps) {

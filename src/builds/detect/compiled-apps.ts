@@ -1,5 +1,5 @@
 import { basename } from 'node:path'
-import { type LookupResult, has, type KnownProgram, names, statsOf, text } from './project.ts'
+import { type DetectedProgram, has, type KnownProgram, names, statsOf, text } from './project.ts'
 
 /** Returns the name that a build gives to a module's server. Hugo has a go.mod only for its themes. */
 export function goModuleName(folder: string): string | undefined {
@@ -8,7 +8,7 @@ export function goModuleName(folder: string): string | undefined {
   return module === undefined || isHugo ? undefined : basename(module.replace(/\/v\d+$/, ''))
 }
 
-export function goProgram(folder: string): LookupResult {
+export function goProgram(folder: string): DetectedProgram {
   const name = 'a Go program'
   const own = goModuleName(folder)
   if (own === undefined) return undefined
@@ -47,14 +47,14 @@ function archiveProgram(jar: string, why: string): KnownProgram {
  * Detects a folder that contains a single JAR but no Java project. The other files in the folder, such as application.properties, are packed
  * too.
  */
-export function loneArchive(folder: string): LookupResult {
+export function loneArchive(folder: string): DetectedProgram {
   const [jar, ...others] = names(folder, '.').filter((file) => file.endsWith('.jar') && !SIDE_ARCHIVE.test(file))
   return jar === undefined || others.length > 0 ? undefined : archiveProgram(jar, `${jar} is its only JAR`)
 }
 
-export function javaProgram(folder: string): LookupResult {
+export function javaProgram(folder: string): DetectedProgram {
   const name = JAVA_PROGRAM
-  const run = (jar: string, why: string): LookupResult => ({ ...archiveProgram(jar, why), files: [jar] })
+  const run = (jar: string, why: string): DetectedProgram => ({ ...archiveProgram(jar, why), files: [jar] })
   const quarkus = QUARKUS.find((path) => has(folder, `${path}/quarkus-run.jar`))
   if (quarkus !== undefined) {
     const env = { QUARKUS_HTTP_PORT: '{port}', QUARKUS_HTTP_HOST: '127.0.0.1' }

@@ -19,7 +19,7 @@ import { knownProgram, projectsBelow } from './known-program.ts'
 import { builtSite, packagedApp, shellStartScript, startWords } from './node-apps.ts'
 import { phpServer } from './php-site.ts'
 import { procfileApp, procfileOf, procfileRelease } from './procfile.ts'
-import { type LookupResult, has, isRunnable, type KnownProgram, names, text } from './project.ts'
+import { type DetectedProgram, has, isRunnable, type KnownProgram, names, text } from './project.ts'
 import { runtimesOf } from './runtime-pins.ts'
 
 /** The result of detection. `described` means that the manifest or main file defines how the folder runs. */
@@ -115,7 +115,7 @@ async function detectWithPage(folder: string, raw: Record<string, unknown>, page
   throw conflict(`server code: ${serverCodeText(code)}${found ? `. ${found.first}` : ''}`)
 }
 
-function programOf(folder: string, found: NonNullable<LookupResult>): Detection {
+function programOf(folder: string, found: NonNullable<DetectedProgram>): Detection {
   if (isRunnable(found)) return { kind: 'program', program: found }
   throw refusalError('not-built', basename(folder), `is ${found.name}. ${found.first}.`)
 }

@@ -1,6 +1,6 @@
 import type { DatabaseKind } from '../../base/services/databases.ts'
 
-export type Variables = Record<string, string>
+export type FrameworkVariables = Record<string, string>
 
 export interface Framework {
   name: string
@@ -12,12 +12,12 @@ export interface Framework {
   /** Set if its build runs the app's code, which may insist on its keys. */
   loadsInBuild?: true
   /** The variables that select production. */
-  env?: Variables
+  env?: FrameworkVariables
   /** Returns the variables that tell it its hostname. */
-  atHost?: (host: string) => Variables
+  atHost?: (host: string) => FrameworkVariables
   /** Matches the variables that its generated files mention, and that few apps need. */
   optional?: RegExp
-  buildEnv?: Variables
+  buildEnv?: FrameworkVariables
   /** A step of the build that is not detected. */
   build?: string | undefined
   /** The variable from which it reads the URL of Redis, if its code need not. */
@@ -25,9 +25,9 @@ export interface Framework {
   /** The database that its settings choose, in the words of a driver. */
   driver?: string | undefined
   /** Returns the variables for an SQL server whose URLs have this scheme. @param url returns the placeholder of its URL, or of a part such as `.host` */
-  connect?: (scheme: string, url: (part?: string) => string, kind: DatabaseKind) => Variables
+  connect?: (scheme: string, url: (part?: string) => string, kind: DatabaseKind) => FrameworkVariables
   /** Returns the variables that put SQLite in the first of `volumes`. */
-  sqlite?: (directory: string) => Variables
+  sqlite?: (directory: string) => FrameworkVariables
   migration?: string | undefined
   migratesAtStart?: boolean
   /** The command that runs background jobs. */

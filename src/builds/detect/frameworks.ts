@@ -5,7 +5,7 @@ import { readPackageJson } from '../packing/installed-packages.ts'
 import { javaBuild } from '../tool/commands.ts'
 import { dependencyNames, javaModules } from './dependencies.ts'
 import { describeDjango } from './django.ts'
-import type { Framework, Variables } from './framework.ts'
+import type { Framework, FrameworkVariables } from './framework.ts'
 import { standalonePlace } from './node-apps.ts'
 import { has, names, text } from './project.ts'
 
@@ -50,7 +50,7 @@ const rails: Description = ({ folder, hasAll, uses }) => {
         !/execution_mode.*:async/.test(settings) &&
         (gem !== 'solid_queue' || (adapter === gem && !isQueueInPuma)),
     ) ?? []
-  const urls = (of: (suffix: string) => string): Variables => ({
+  const urls = (of: (suffix: string) => string): FrameworkVariables => ({
     [named ?? 'DATABASE_URL']: of(''),
     ...Object.fromEntries(others.map((name) => [`${name.toUpperCase()}_DATABASE_URL`, of(`_${name}`)])),
   })
@@ -227,7 +227,7 @@ const yii: Description = ({ folder, uses }) =>
     ],
   }
 
-function partVariables(prefix: string, database: string, url: (part: string) => string): Variables {
+function partVariables(prefix: string, database: string, url: (part: string) => string): FrameworkVariables {
   const parts = { HOST: '.host', PORT: '.port', [database]: '.name', USERNAME: '.user', PASSWORD: '.password' }
   return Object.fromEntries(Object.entries(parts).map(([name, part]) => [prefix + name, url(part)]))
 }

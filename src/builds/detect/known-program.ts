@@ -4,7 +4,7 @@ import { goProgram, javaProgram } from './compiled-apps.ts'
 import { builtApp, nextApp, nodeApp } from './node-apps.ts'
 import { phpSite } from './php-site.ts'
 import { procfileApp } from './procfile.ts'
-import { type LookupResult, has, isRunnable, type KnownProgram, names, text } from './project.ts'
+import { type DetectedProgram, has, isRunnable, type KnownProgram, names, text } from './project.ts'
 import { pythonApp } from './python-apps.ts'
 import { RAILS_ENV } from './frameworks.ts'
 
@@ -14,7 +14,7 @@ import { RAILS_ENV } from './frameworks.ts'
  * @param folder an absolute path
  * @returns undefined if no server is recognised
  */
-export function knownProgram(folder: string): LookupResult {
+export function knownProgram(folder: string): DetectedProgram {
   const built = nextApp(folder) ?? builtApp(folder)
   const declared = procfileApp(folder)
   if (isRunnable(declared) && isRunnable(built)) return withBuild(declared, built)
@@ -47,7 +47,7 @@ function withBuild(declared: KnownProgram, { exec, files, copies }: KnownProgram
   }
 }
 
-export function rubyApp(folder: string): LookupResult {
+export function rubyApp(folder: string): DetectedProgram {
   if (!has(folder, 'config.ru')) return undefined
   if (has(folder, 'bin/rails') && has(folder, 'config/application.rb')) {
     const env = { ...RAILS_ENV }

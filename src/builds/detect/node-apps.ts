@@ -1,7 +1,7 @@
 import { sep } from 'node:path'
 import { commandsOf, dependenciesOf, findPackage, readPackageJson } from '../packing/installed-packages.ts'
 import {
-  type LookupResult,
+  type DetectedProgram,
   has,
   isRunnable,
   type KnownProgram,
@@ -17,7 +17,7 @@ const BUILD = 'Build it (npm run build) and deploy again'
 const NODE_PROGRAM = 'a Node.js program'
 
 /** Detects a server produced by a framework's build. */
-export function builtApp(folder: string): LookupResult {
+export function builtApp(folder: string): DetectedProgram {
   const node = (...args: string[]): KnownProgram['exec'] => ({ command: 'node', args, env: { ...NODE_ENV } })
   const nitro = '.output/server/index.mjs'
   if (has(folder, nitro)) return { name: 'a Nuxt app', why: `it has ${nitro}`, exec: node(nitro), files: ['.output'] }
@@ -47,7 +47,7 @@ export function builtApp(folder: string): LookupResult {
   return { name: 'an Astro app', why: `it has ${astro}`, exec: node(astro), hint }
 }
 
-export function nextApp(folder: string): LookupResult {
+export function nextApp(folder: string): DetectedProgram {
   const name = 'a Next.js app'
   const config = ['js', 'mjs', 'ts'].map((end) => `next.config.${end}`).find((path) => has(folder, path))
   const settings = config === undefined ? '' : text(folder, config).replaceAll(/^\s*\/\/.*/gm, '')
@@ -118,7 +118,7 @@ const APP_SERVER = /^(next|tsx|ts-node|fastify|nest|remix-serve|react-router-ser
  * Detects an app whose start script runs either `node` or an application server from an npm package. Examples are Express, Fastify and NestJS
  * apps.
  */
-export function nodeApp(folder: string): LookupResult {
+export function nodeApp(folder: string): DetectedProgram {
   const { why, exec } = startScript(folder)
   if (APP_SERVER.test(exec.command)) return packagedApp(folder)
   if (exec.command !== 'node') return undefined
@@ -130,7 +130,7 @@ export function nodeApp(folder: string): LookupResult {
 }
 
 /** Detects an app whose start script runs a command provided by one of the app's dependencies. */
-export function packagedApp(folder: string): LookupResult {
+export function packagedApp(folder: string): DetectedProgram {
   const { why, exec } = startScript(folder)
   const { command, args } = exec
   if (!isPackageCommand(folder, command)) {

@@ -1,7 +1,7 @@
 import { posix } from 'node:path'
 import { utf8 } from '../../base/binary/bytes.ts'
 import { generatedFile, type PackedFile } from '../../bundles/archive/packed-file.ts'
-import { type LookupResult, has, type KnownProgram, text } from './project.ts'
+import { type DetectedProgram, has, type KnownProgram, text } from './project.ts'
 
 /**
  * Common document roots, in the order they are tried: `public` for Laravel and Symfony, `webroot` for CakePHP, `.` for plain sites, `web` for
@@ -9,7 +9,7 @@ import { type LookupResult, has, type KnownProgram, text } from './project.ts'
  */
 const ROOTS = ['public', 'webroot', '.', 'web', 'public_html', 'htdocs', 'www']
 
-export function phpSite(folder: string): LookupResult {
+export function phpSite(folder: string): DetectedProgram {
   const root = ROOTS.find((path) => has(folder, `${path}/index.php`))
   if (root === undefined) return undefined
   const site = phpServer(root, `it has ${posix.join(root, 'index.php')}`)

@@ -3,7 +3,7 @@ import { escapePlaceholders } from '../../service/index.ts'
 import { readPackageJson } from '../packing/installed-packages.ts'
 import { isPackageCommand, NODE_ENV, SCRIPT_DEPTH_MAX, withoutNodemon } from './node-apps.ts'
 import { phpServer } from './php-site.ts'
-import { has, type KnownProgram, type LookupResult, parseCommand, text } from './project.ts'
+import { has, type KnownProgram, type DetectedProgram, parseCommand, text } from './project.ts'
 
 /** Programs expected to be installed on the machine. Any other is left to a shell to find. */
 const SERVERS =
@@ -44,7 +44,7 @@ export function expandScript(folder: string, line: string, depth = 0): string {
 }
 
 /** Returns the Procfile's `web` process, or undefined if it has none. */
-export function procfileApp(folder: string): LookupResult {
+export function procfileApp(folder: string): DetectedProgram {
   const declared = procfileOf(folder).get('web')
   return declared === undefined ? undefined : programOfLine(folder, declared, PROCFILE)
 }
@@ -61,7 +61,7 @@ interface LineOptions {
 const PROCFILE: LineOptions = { origin: `Its Procfile's "web" line`, listens: true, escape: escapePlaceholders }
 
 /** Returns how to run a command line. A plain command runs without a shell. */
-export function programOfLine(folder: string, declared: string, options: LineOptions): NonNullable<LookupResult> {
+export function programOfLine(folder: string, declared: string, options: LineOptions): NonNullable<DetectedProgram> {
   const { origin, listens } = options
   const line = withoutNodemon(expandScript(folder, declared))
   if (options === PROCFILE && /\bhttp\.server\b/.test(line)) {

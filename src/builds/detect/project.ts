@@ -27,9 +27,9 @@ export interface UnreadyProgram {
   first: string
 }
 
-export type LookupResult = KnownProgram | UnreadyProgram | undefined
+export type DetectedProgram = KnownProgram | UnreadyProgram | undefined
 
-export function isRunnable(found: LookupResult): found is KnownProgram {
+export function isRunnable(found: DetectedProgram): found is KnownProgram {
   return found !== undefined && 'exec' in found
 }
 

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
-import { type LookupResult, has, isRunnable, type KnownProgram, names, text } from './project.ts'
+import { type DetectedProgram, has, isRunnable, type KnownProgram, names, text } from './project.ts'
 
-export function pythonApp(folder: string): LookupResult {
+export function pythonApp(folder: string): DetectedProgram {
   const found = djangoSite(folder) ?? pythonModule(folder)
   return isRunnable(found) ? found : (appBelow(folder) ?? found)
 }
@@ -42,7 +42,7 @@ function djangoSite(folder: string): KnownProgram | undefined {
 }
 
 /** Detects a Django project in a subfolder, or a package in `src`. */
-function appBelow(folder: string): LookupResult {
+function appBelow(folder: string): DetectedProgram {
   const root = djangoRoot(folder) ?? 'src'
   const found = hasAppBelow(folder) ? (djangoSite(join(folder, root)) ?? pythonModule(join(folder, root))) : undefined
   const option = isRunnable(found) && { gunicorn: '--pythonpath', uvicorn: '--app-dir' }[found.exec.command]
@@ -67,7 +67,7 @@ const REFERENCE =
   /^(server)(?= = \w+\.server$)|^(app|application)\b[^=\n.[(]*=\s*[\w.]*(?:app|App|API|Dash)\w*\(|^from [\w.]+ import (app|application)$|^def (app|application)\(environ/m
 const ASGI = /\b(fastapi|starlette|quart|litestar|fasthtml)\b/i
 
-function pythonModule(folder: string): LookupResult {
+function pythonModule(folder: string): DetectedProgram {
   const top = names(folder, '.').filter((name) => !NOT_AN_APP.test(name))
   const nested = top.flatMap((name) => ['main.py', 'app.py', '__init__.py'].map((file) => `${name}/${file}`))
   // An app in a subfolder is a separate project unless the parent folder is a Python project.

@@ -1,5 +1,11 @@
 /* Frozen: it only keeps builds working on nodes without a current BuildKit, and learns no new features. See docs/adr/0058-buildkit.md. */
-import { type Dockerfile, dockerfileError, type DockerfilePlan, type Step, withPlatformArguments } from './stages.ts'
+import {
+  type Dockerfile,
+  dockerfileError,
+  type DockerfilePlan,
+  type DockerfileStep,
+  withPlatformArguments,
+} from './stages.ts'
 import { expand, jsonList, wordsOf } from './syntax.ts'
 
 /**
@@ -19,7 +25,7 @@ export function forClassicBuilder({ file, globals, stages }: DockerfilePlan, lab
   return `${lines.join('\n')}\n`
 }
 
-function linesOf(file: Dockerfile, step: Step): string[] {
+function linesOf(file: Dockerfile, step: DockerfileStep): string[] {
   const { keyword, flags, text } = step
   if (keyword === 'RUN') return run(file, step)
   if (keyword === 'COPY' || keyword === 'ADD') return [copy(file, step)]
@@ -27,7 +33,7 @@ function linesOf(file: Dockerfile, step: Step): string[] {
   return [[keyword, ...flags.map((flag) => `--${flag.join('=')}`), text].join(' ')]
 }
 
-function run(file: Dockerfile, step: Step): string[] {
+function run(file: Dockerfile, step: DockerfileStep): string[] {
   const { flags, text, heredoc, shell } = step
   const lines = flags.flatMap(([name, value]) => {
     if (name === 'mount') return mount(file, step, value)
@@ -42,18 +48,18 @@ function run(file: Dockerfile, step: Step): string[] {
 }
 
 /** The classic builder has no mounts, so their files stay in the stage. */
-function mount(file: Dockerfile, step: Step, text: string): string[] {
+function mount(file: Dockerfile, step: DockerfileStep, text: string): string[] {
   const fields = new Map(text.split(',').map((field) => field.split(/=(.*)/s, 2) as [string, string]))
   const type = fields.get('type') ?? 'bind'
   const target = fields.get('target') ?? fields.get('dst') ?? fields.get('destination')
   if (!target || !['bind', 'cache', 'tmpfs'].includes(type)) throw unsupported(file, step, `RUN --mount=${text}`)
   if (type !== 'bind') return []
   const paths = [fields.get('source') ?? fields.get('src') ?? '.', target]
-  const flags: Step['flags'] = fields.has('from') ? [['from', fields.get('from') ?? 'scratch']] : []
+  const flags: DockerfileStep['flags'] = fields.has('from') ? [['from', fields.get('from') ?? 'scratch']] : []
   return [copy(file, { ...step, keyword: 'COPY', flags, text: JSON.stringify(paths), heredoc: [] })]
 }
 
-function copy(file: Dockerfile, step: Step): string {
+function copy(file: Dockerfile, step: DockerfileStep): string {
   const { keyword, flags, text, heredoc, variables } = step
   if (heredoc.length > 0) throw unsupported(file, step, `${keyword} with a here-document`)
   const options = flags.flatMap(([name, value]) => {

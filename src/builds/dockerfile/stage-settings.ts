@@ -1,5 +1,5 @@
 import type { ImageConfig } from '../../bundles/image/bundle-image.ts'
-import { expand, type Instruction, jsonList, type Variables, wordsOf } from './syntax.ts'
+import { expand, type Instruction, jsonList, type DockerfileVariables, wordsOf } from './syntax.ts'
 
 /** The settings of an image that decide its service's manifest. */
 export type DeclaredSettings = Pick<ImageConfig, 'ExposedPorts' | 'Volumes' | 'Healthcheck'>
@@ -23,7 +23,7 @@ export class StageSettings {
     return this.#shell
   }
 
-  get variables(): Variables {
+  get variables(): DockerfileVariables {
     return new Map([...this.#args, ...this.#env])
   }
 
@@ -36,7 +36,11 @@ export class StageSettings {
    * @param given the build's arguments
    * @param globals the arguments that are declared before the first stage
    */
-  apply({ keyword, flags, text }: Instruction, given: Variables, globals: Variables = new Map()): void {
+  apply(
+    { keyword, flags, text }: Instruction,
+    given: DockerfileVariables,
+    globals: DockerfileVariables = new Map(),
+  ): void {
     const { declared, variables } = this
     const expanded = (word: string): string => expand(word, variables)
     const words = wordsOf(text)
@@ -71,7 +75,7 @@ function portsOf(word: string): string[] {
   return Array.from({ length }, (_, index) => `${Number(first) + index}/${protocol.toLowerCase()}`)
 }
 
-function healthcheckOf(text: string, flags: Variables): ImageConfig['Healthcheck'] {
+function healthcheckOf(text: string, flags: DockerfileVariables): ImageConfig['Healthcheck'] {
   const command = /^CMD\s+(.*)$/is.exec(text)?.[1]
   if (command === undefined) return { Test: ['NONE'] }
   const duration = (name: string): number =>

@@ -2,7 +2,7 @@ import { cutText } from '../../base/text/cut-text.ts'
 import { DeployError } from '../../base/errors.ts'
 import type { ImageConfig } from '../../bundles/image/bundle-image.ts'
 import { type DeclaredSettings, StageSettings } from './stage-settings.ts'
-import { directivesOf, expand, type Instruction, instructionsOf, type Variables, wordsOf } from './syntax.ts'
+import { directivesOf, expand, type Instruction, instructionsOf, type DockerfileVariables, wordsOf } from './syntax.ts'
 
 export interface Dockerfile {
   /** The file's name, for messages. */
@@ -19,13 +19,13 @@ interface StageOptions {
 }
 
 /** An instruction, with the shell and the variables that apply to it. The `from` of its options is the tag of a stage or base image. */
-export type Step = Instruction & { shell: readonly string[]; variables: Variables }
+export type DockerfileStep = Instruction & { shell: readonly string[]; variables: DockerfileVariables }
 
 export interface Stage {
   from: Instruction
   tag: string
   base: { name: string; tag: string; hasTriggers: boolean }
-  steps: Step[]
+  steps: DockerfileStep[]
 }
 
 export interface DockerfilePlan {
@@ -142,7 +142,7 @@ class Planner {
     const earlier = this.#named(name, this.#written.slice(0, this.#written.indexOf(stage)))
     const { tag, config } = await this.#source(from, earlier ?? name)
     const settings = new StageSettings(config)
-    const steps: Step[] = []
+    const steps: DockerfileStep[] = []
     for (const step of stage.steps) {
       steps.push({ ...step, flags: await this.#flags(step), shell: settings.shell, variables: settings.variables })
       settings.apply(step, this.#given, variables)

@@ -12,7 +12,7 @@ export interface Instruction {
   heredoc: string[]
 }
 
-export type Variables = ReadonlyMap<string, string>
+export type DockerfileVariables = ReadonlyMap<string, string>
 
 /** With this comment, a Dockerfile asks for the service's variables. Others may declare the same names for another purpose. */
 export const WANTS_VARIABLES = '# p2p: fill ARG from env'
@@ -83,7 +83,7 @@ export function jsonList(text: string): string[] | undefined {
 }
 
 /** Replaces the variables in a word, and removes its quotes. */
-export function expand(word: string, variables: Variables): string {
+export function expand(word: string, variables: DockerfileVariables): string {
   let quote = ''
   let length = 0
   const replace = (token: string, ...[escaped, bare, braced, colon, operator, other = '']: (string | undefined)[]) => {

@@ -3,7 +3,7 @@ import { goModuleName } from '../detect/compiled-apps.ts'
 import { rubyApp } from '../detect/known-program.ts'
 import { phpSite } from '../detect/php-site.ts'
 import { procfileOf } from '../detect/procfile.ts'
-import { isRunnable, type LookupResult } from '../detect/project.ts'
+import { isRunnable, type DetectedProgram } from '../detect/project.ts'
 import { pythonApp } from '../detect/python-apps.ts'
 import type { Language } from '../detect/runtime-pins.ts'
 import { shellWord } from './template.ts'
@@ -75,7 +75,7 @@ export function documentRoot(folder: string, line = procfileOf(folder).get('web'
   )
 }
 
-function lineOf(found: LookupResult): string | undefined {
+function lineOf(found: DetectedProgram): string | undefined {
   if (!isRunnable(found)) return undefined
   const { command, args, env = {} } = found.exec
   const variables = Object.entries(env).map((pair) => pair.join('='))

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { quoteForShell } from '../../base/text/shell-words.ts'
 import { javascript } from '../tool/javascript-commands.ts'
-import type { Source } from '../tool/source-files.ts'
+import type { BuildSourceFiles } from '../tool/source-files.ts'
 import { frameworkOf } from '../detect/frameworks.ts'
 import { has, statsOf, text } from '../detect/project.ts'
 import type { Runtime } from '../detect/runtime-pins.ts'
@@ -36,14 +36,14 @@ export type Template = (app: TemplateApp) => string[]
 
 /** Writes the instructions for one app. Text from its repository only ever becomes part of a shell command or of a JSON string. */
 export class TemplateApp {
-  readonly source: Source
+  readonly source: BuildSourceFiles
   readonly folder: string
   readonly settings: TemplateSettings
   /** The guesses, as sentences without final full stops. */
   readonly notes: string[] = []
   #isOutdated = false
 
-  constructor(source: Source, settings: TemplateSettings) {
+  constructor(source: BuildSourceFiles, settings: TemplateSettings) {
     this.source = source
     this.folder = join(source.root, source.folder)
     this.settings = settings

@@ -5,7 +5,7 @@ import { wordsOf } from './ignored-files.ts'
 import { readPackageJson } from './installed-packages.ts'
 import type { PackedFile } from '../../bundles/archive/packed-file.ts'
 import { has, statsOf, text } from '../detect/project.ts'
-import { type Finding, isOwnFile, type LocalBuild, someOf, textsOf } from './local-build.ts'
+import { type BuildFinding, isOwnFile, type LocalBuild, someOf, textsOf } from './local-build.ts'
 
 const OUTPUT_FOLDERS = ['dist', 'build', 'out', '_site', '.next', '.output', 'target', 'public/build']
 const NOT_SOURCE =
@@ -43,7 +43,7 @@ interface Output {
   sources: string[]
 }
 
-export async function outputFindings(build: LocalBuild): Promise<Finding[]> {
+export async function outputFindings(build: LocalBuild): Promise<BuildFinding[]> {
   const output = outputOf(build)
   return output ? [...staleFindings(output), ...(await variableFindings(build, output))] : []
 }
@@ -88,7 +88,7 @@ function pathsIn(root: string, skipped: readonly string[]): string[] {
   return paths
 }
 
-function staleFindings({ root, command, files, sources }: Output): Finding[] {
+function staleFindings({ root, command, files, sources }: Output): BuildFinding[] {
   const builtMs = files.reduce(
     (newest, { absolute = '' }) => Math.max(newest, statsOf(dirname(absolute), basename(absolute))?.mtimeMs ?? 0),
     0,
@@ -100,7 +100,7 @@ function staleFindings({ root, command, files, sources }: Output): Finding[] {
 }
 
 /** Values are never shown. */
-async function variableFindings({ variables, environment }: LocalBuild, output: Output): Promise<Finding[]> {
+async function variableFindings({ variables, environment }: LocalBuild, output: Output): Promise<BuildFinding[]> {
   const { root, command, files, sources } = output
   const local = new Map<string, { value: string; origin: string }>()
   const origins = [

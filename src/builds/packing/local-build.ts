@@ -25,7 +25,7 @@ export interface TargetNode {
 }
 
 /** Sentences have no final full stop. */
-export interface Finding {
+export interface BuildFinding {
   problem: string
   /** How to fix it by hand. It begins in lower case. */
   fix: string

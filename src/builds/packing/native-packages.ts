@@ -2,7 +2,7 @@ import { dirname } from 'node:path'
 import { platformOf } from '../../base/system/native-platform.ts'
 import { readPackageJson } from './installed-packages.ts'
 import { firstPart } from '../../bundles/archive/packed-file.ts'
-import { type Finding, importedPackages, type LocalBuild, runsNode, someOf } from './local-build.ts'
+import { type BuildFinding, importedPackages, type LocalBuild, runsNode, someOf } from './local-build.ts'
 
 /** Packages that need their native code only to build an app, or that fall back to JavaScript. */
 const WORKS_WITHOUT =
@@ -13,7 +13,7 @@ const PACKAGE_JSON = /(?:^|\/)node_modules\/((?:@[^/]+\/)?[^/]+)\/package\.json$
 const PYTHON_EXTENSION = /\.(cpython-[\w-]+|abi3)\.so$|\.pyd$/
 
 /** Finds native code that nodes cannot load. That is fatal only if the app imports it, has no fallback, and no node can load it. */
-export async function nativeFindings(build: LocalBuild): Promise<Finding[]> {
+export async function nativeFindings(build: LocalBuild): Promise<BuildFinding[]> {
   const { files, native } = build
   const extension = files.find(({ path }) => PYTHON_EXTENSION.test(path))
   if (native.length === 0 && !extension) return []
@@ -36,7 +36,7 @@ export async function nativeFindings(build: LocalBuild): Promise<Finding[]> {
   if (extension && python !== undefined) platformsOf.set(extension.path, [python])
 
   const nodes = await build.nodes()
-  const findings: Finding[] = []
+  const findings: BuildFinding[] = []
   let needed: Set<string> | undefined
   const isNeeded = async (name: string): Promise<boolean> => {
     if (WORKS_WITHOUT.test(name) || (build.manifest.exec && !runsNode(build))) return false

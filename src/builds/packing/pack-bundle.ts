@@ -38,8 +38,8 @@ import { releaseFiles, releasePackages } from './release-files.ts'
 import { onlyExcludes, type Selection, selectFiles, type SelectOptions } from './service-folder.ts'
 import { addShared, usedPackages } from './source-imports.ts'
 import { versionInSource } from './version-in-source.ts'
-import { type PackedBundle, packFiles, type SegmentOptions } from '../../bundles/archive/write-bundle.ts'
-export interface PackOptions extends SegmentOptions {
+import { type PackedBundle, packFiles, type SegmentedBundleOptions } from '../../bundles/archive/write-bundle.ts'
+export interface PackOptions extends SegmentedBundleOptions {
   /** Service name to use instead of the folder's own. */
   name?: string | undefined
   /**

@@ -4,7 +4,7 @@ import { type ContainerProgram, type Manifest, manifestNotes, parseManifest } fr
 import { bundleError } from '../../bundles/archive/bundle-error.ts'
 import { generatedFile } from '../../bundles/archive/packed-file.ts'
 import { protectPrivateFiles } from './private-files.ts'
-import { type PackedBundle, packFiles, type SegmentOptions } from '../../bundles/archive/write-bundle.ts'
+import { type PackedBundle, packFiles, type SegmentedBundleOptions } from '../../bundles/archive/write-bundle.ts'
 import type { StoredLayer } from '../../bundles/contract/artifact-uploads.ts'
 import type { ImageSource } from '../dockerfile/image-source.ts'
 import { parseImageConfig } from '../../bundles/image/bundle-image.ts'
@@ -24,7 +24,7 @@ export interface LocalImage {
   upload(): Promise<StoredLayer[]>
 }
 
-export interface ContainerOptions extends SegmentOptions {
+export interface ContainerOptions extends SegmentedBundleOptions {
   imageOf(container: ContainerProgram, service: string, folder: string): Promise<LocalImage>
   /** Whether no manifest describes the container, so that it gets the image's port. */
   isDetected?: boolean

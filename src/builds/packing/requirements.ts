@@ -1,13 +1,13 @@
 import { tryParseJson } from '../../base/json/parse-json.ts'
 import { findPackage, readPackageJson } from './installed-packages.ts'
 import { has, text } from '../detect/project.ts'
-import { type Finding, importedPackages, type LocalBuild, runsNode, someOf } from './local-build.ts'
+import { type BuildFinding, importedPackages, type LocalBuild, runsNode, someOf } from './local-build.ts'
 
 /** Finds packages that a program needs and that are not in its bundle. None is fatal, because the nodes may have them. */
-export async function requirementFindings(build: LocalBuild): Promise<Finding[]> {
+export async function requirementFindings(build: LocalBuild): Promise<BuildFinding[]> {
   const { folder, manifest, files } = build
   if (!manifest.exec) return []
-  const findings: Finding[] = []
+  const findings: BuildFinding[] = []
   const add = (file: string, missing: readonly string[], fix: string, isUsual = false): void => {
     if (missing.length > 0)
       findings.push({ problem: `${file} needs packages that are not in the bundle: ${someOf(missing)}`, fix, isUsual })

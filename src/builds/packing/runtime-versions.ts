@@ -1,11 +1,11 @@
 import { intersects, validRange } from 'semver'
 import { type Runtime, runtimePins, RUNTIMES, runtimesOf } from '../detect/runtime-pins.ts'
-import { type Finding, type LocalBuild, runsNode, someOf } from './local-build.ts'
+import { type BuildFinding, type LocalBuild, runsNode, someOf } from './local-build.ts'
 
 type Target = Pick<LocalBuild, 'folder' | 'nodes' | 'variables'>
 
 /** Finds nodes whose runtime is not the version that the app asks for. That is not fatal, because many apps run on others. */
-export async function runtimeFindings(build: LocalBuild): Promise<Finding[]> {
+export async function runtimeFindings(build: LocalBuild): Promise<BuildFinding[]> {
   const { manifest, files, variables } = build
   const { exec, env } = manifest
   // Such a program chooses its own runtime.
@@ -18,7 +18,7 @@ export async function runtimeFindings(build: LocalBuild): Promise<Finding[]> {
     ['php', packs(/\.php$/)],
     ['ruby', packs(/\.r[bu]$/)],
   ]
-  const findings: Finding[] = []
+  const findings: BuildFinding[] = []
   for (const [runtime, isUsed] of used) if (isUsed) findings.push(...(await versionFindings(build, runtime)))
   return findings
 }
@@ -27,9 +27,9 @@ export async function runtimeFindings(build: LocalBuild): Promise<Finding[]> {
  * Finds runtimes that a node's build will lack. None is fatal, because nodes report only what they had when they started. The build decides,
  * and installs Node.js itself.
  */
-export async function sourceRuntimeFindings(target: Target): Promise<Finding[]> {
+export async function sourceRuntimeFindings(target: Target): Promise<BuildFinding[]> {
   if ('PATH' in target.variables) return []
-  const findings: Finding[] = []
+  const findings: BuildFinding[] = []
   for (const runtime of runtimesOf(target.folder).filter((each) => each !== 'node')) {
     const nodes = await target.nodes()
     const lacking = nodes.filter(({ runtimes }) => runtimes && !runtimes[runtime]).map(({ nodeId }) => nodeId)
@@ -45,7 +45,7 @@ export async function sourceRuntimeFindings(target: Target): Promise<Finding[]> 
   return findings
 }
 
-async function versionFindings(target: Target, runtime: Runtime): Promise<Finding[]> {
+async function versionFindings(target: Target, runtime: Runtime): Promise<BuildFinding[]> {
   for (const { file, shown, range = '*' } of runtimePins(target.folder, runtime)) {
     const others = (await target.nodes()).flatMap(({ nodeId, runtimes: installed }) => {
       const version = validRange(installed?.[runtime] ?? '*')

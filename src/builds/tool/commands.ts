@@ -5,7 +5,7 @@ import { has, text } from '../detect/project.ts'
 import { runtimesOf } from '../detect/runtime-pins.ts'
 import { javascript } from './javascript-commands.ts'
 import { python } from './python-commands.ts'
-import type { Source } from './source-files.ts'
+import type { BuildSourceFiles } from './source-files.ts'
 import { type BuildCommands, locked, type Toolchain } from './toolchain.ts'
 
 const composer: Toolchain = ({ folder }, absolute) => {
@@ -39,7 +39,7 @@ export function railsAssets(absolute: string): string[] {
 }
 
 /** Lists a module's programs: its server, which is named after it, and the others in `cmd`. */
-export function goTargets({ folder, paths }: Source, absolute: string): { name: string; from: string }[] {
+export function goTargets({ folder, paths }: BuildSourceFiles, absolute: string): { name: string; from: string }[] {
   const name = goModuleName(absolute)
   if (name === undefined) return []
   const isMain = (source: string): boolean => /^func main\(/m.test(source) && !/^\/\/go:build .*ignore/m.test(source)
@@ -90,7 +90,7 @@ const java: Toolchain = ({ folder }, absolute) =>
 const TOOLCHAINS = [composer, javascript, bundler, python, go, java]
 
 /** Returns the commands that a service's files call for. */
-export function buildCommands(source: Source): Required<BuildCommands> {
+export function buildCommands(source: BuildSourceFiles): Required<BuildCommands> {
   const found = TOOLCHAINS.flatMap((toolchain) => toolchain(source, join(source.root, source.folder)) ?? [])
   return {
     install: found.flatMap(({ install }) => install),

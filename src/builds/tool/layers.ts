@@ -24,11 +24,11 @@ import { formatBytes } from '../../base/binary/bytes.ts'
 import { tryParseJson } from '../../base/json/parse-json.ts'
 import { Semaphore } from '../../base/async/semaphore.ts'
 import { bundleError } from '../../bundles/archive/bundle-error.ts'
-import { ByteReader } from '../../bundles/archive/byte-reader.ts'
+import { ByteStreamReader } from '../../bundles/archive/byte-reader.ts'
 import { type BundleOutput, LISTS_FOLDER, OUTPUT_FOLDER, OUTPUT_LIMITS } from '../../bundles/contract/build.ts'
 import { staysInside } from './links.ts'
 
-export type Entry =
+export type LayerFileEntry =
   | { type: 'file'; path: string; sizeBytes: number; isExecutable: boolean }
   | { type: 'link'; path: string; target: string }
   | { type: 'folder'; path: string }
@@ -56,7 +56,7 @@ const COMPRESSING_MAX = 4
 /** The first bytes of an ELF and of a Mach-O file. */
 const NATIVE = [0x7f454c46, 0xcffaedfe]
 
-const sizeOf = (entry: Entry): number => (entry.type === 'file' ? entry.sizeBytes : 0)
+const sizeOf = (entry: LayerFileEntry): number => (entry.type === 'file' ? entry.sizeBytes : 0)
 
 /** @throws {DeployError} P2P_BUNDLE_TOO_LARGE */
 export function checkLimits(count: number, bytes: number): void {
@@ -67,11 +67,11 @@ export function checkLimits(count: number, bytes: number): void {
 }
 
 /** Whether a layer ends after an entry depends only on that entry, so a change leaves the other layers as they were. */
-function divide(entries: readonly Entry[]): Entry[][] {
-  const weightOf = (entry: Entry): number => sizeOf(entry) + 100
+function divide(entries: readonly LayerFileEntry[]): LayerFileEntry[][] {
+  const weightOf = (entry: LayerFileEntry): number => sizeOf(entry) + 100
   const average = entries.reduce((sum, entry) => sum + weightOf(entry), 0) / LAYERS_PER_GROUP
   const targetBytes = 2 ** Math.ceil(Math.log2(Math.max(average, LAYER_BYTES_MIN)))
-  const layers: Entry[][] = [[]]
+  const layers: LayerFileEntry[][] = [[]]
   for (const entry of entries) {
     layers.at(-1)?.push(entry)
     if (hash('sha256', entry.path, 'buffer').readUInt32BE() / 2 ** 32 < weightOf(entry) / targetBytes) layers.push([])
@@ -80,7 +80,7 @@ function divide(entries: readonly Entry[]): Entry[][] {
 }
 
 /** Yields a layer's uncompressed bytes. */
-function* contentOf(root: string, entries: readonly Entry[], onNative?: () => void): Generator<Buffer> {
+function* contentOf(root: string, entries: readonly LayerFileEntry[], onNative?: () => void): Generator<Buffer> {
   let [chunk, filled] = [Buffer.allocUnsafe(CHUNK_BYTES), 0]
   function* makeRoom(): Generator<Buffer> {
     if (filled + 2 * HEADER_BYTES_MAX <= CHUNK_BYTES) return
@@ -113,7 +113,7 @@ function* contentOf(root: string, entries: readonly Entry[], onNative?: () => vo
 }
 
 /** Changes whenever one of the files does, because no program can set a file's change time. */
-function stampOf(root: string, entries: readonly Entry[]): string {
+function stampOf(root: string, entries: readonly LayerFileEntry[]): string {
   const files = entries.filter(({ type }) => type === 'file')
   const versions = files.map(({ path }) => {
     const { ino, ctimeMs, mtimeMs } = lstatSync(join(root, path))
@@ -122,7 +122,7 @@ function stampOf(root: string, entries: readonly Entry[]): string {
   return hash('sha256', JSON.stringify([entries, versions]))
 }
 
-function examine(root: string, entries: readonly Entry[]): KnownContent {
+function examine(root: string, entries: readonly LayerFileEntry[]): KnownContent {
   let hasNativeCode = false
   const plain = createHash('sha256')
   for (const chunk of contentOf(root, entries, () => (hasNativeCode = true))) plain.update(chunk)
@@ -135,7 +135,7 @@ function examine(root: string, entries: readonly Entry[]): KnownContent {
  */
 export async function packLayers(
   root: string,
-  entries: readonly Entry[],
+  entries: readonly LayerFileEntry[],
   directory: string,
   existing: readonly Layer[],
 ): Promise<{ layers: Layer[]; hasNativeCode: boolean }> {
@@ -143,7 +143,7 @@ export async function packLayers(
   const earlier = existsSync(stampsFile) ? tryParseJson(readFileSync(stampsFile, 'utf8')) : undefined
   const stamps: Record<string, KnownContent> = {}
   const { packages = [], app = [] } = Object.groupBy(entries, ({ path }) => (PACKAGES.test(path) ? 'packages' : 'app'))
-  const pack = async (own: readonly Entry[]): Promise<Layer> => {
+  const pack = async (own: readonly LayerFileEntry[]): Promise<Layer> => {
     const stamp = stampOf(root, own)
     const { diffId } = (stamps[stamp] = (earlier as typeof stamps | undefined)?.[stamp] ?? examine(root, own))
     return existing.find((layer) => layer.diffId === diffId) ?? compress(contentOf(root, own), diffId, directory)
@@ -184,7 +184,7 @@ export async function unpackLayers(layers: readonly LayerSource[], directory: st
   const folders = new Set<string>()
   const links: { path: string; target: string }[] = []
   let [count, bytes] = [0, 0]
-  const admit = (entry: Entry): void => {
+  const admit = (entry: LayerFileEntry): void => {
     if (!isSafe(entry)) throw forbidden(entry.path)
     checkLimits(++count, (bytes += sizeOf(entry)))
     const folder = entry.type === 'folder' ? entry.path : dirname(entry.path)
@@ -204,19 +204,19 @@ export async function unpackLayers(layers: readonly LayerSource[], directory: st
 async function writeLayer(
   content: AsyncIterable<Uint8Array>,
   root: string,
-  admit: (entry: Entry) => void,
-): Promise<Entry[]> {
-  const reader = new ByteReader(content)
+  admit: (entry: LayerFileEntry) => void,
+): Promise<LayerFileEntry[]> {
+  const reader = new ByteStreamReader(content)
   const take = async (length: number): Promise<Buffer> => {
     const parts: Uint8Array[] = []
     for await (const part of reader.stream(length, undefined)) parts.push(part)
     return Buffer.concat(parts)
   }
-  const entries: Entry[] = []
+  const entries: LayerFileEntry[] = []
   while (!(await reader.isAtEnd())) {
     const length = (await take(4)).readUInt32BE()
     if (length > HEADER_BYTES_MAX) throw forbidden(undefined)
-    const entry = JSON.parse((await take(length)).toString()) as Entry
+    const entry = JSON.parse((await take(length)).toString()) as LayerFileEntry
     admit(entry)
     entries.push(entry)
     if (entry.type !== 'file') continue
@@ -228,10 +228,15 @@ async function writeLayer(
 }
 
 /** Hard links take no space, and a fraction of the time. @throws {Error} if a file has changed since it was unpacked */
-function linkLayer(earlier: string, digest: string, root: string, admit: (entry: Entry) => void): Entry[] {
+function linkLayer(
+  earlier: string,
+  digest: string,
+  root: string,
+  admit: (entry: LayerFileEntry) => void,
+): LayerFileEntry[] {
   const list = join(earlier, LISTS_FOLDER, digest)
   const unpackedAtMs = lstatSync(list).mtimeMs
-  const entries = JSON.parse(readFileSync(list, 'utf8')) as Entry[]
+  const entries = JSON.parse(readFileSync(list, 'utf8')) as LayerFileEntry[]
   for (const entry of entries) {
     admit(entry)
     if (entry.type !== 'file') continue
@@ -248,7 +253,7 @@ function forbidden(path: string | undefined): Error {
   return bundleError('P2P_BUNDLE_ENTRY_FORBIDDEN', 'layer-entry', path, 'is not allowed in a layer.')
 }
 
-function isSafe(entry: Entry): boolean {
+function isSafe(entry: LayerFileEntry): boolean {
   const invalid = process.platform === 'win32' ? /^[. ]*$|[\\:]/ : /^\.{0,2}$/
   if (entry.path.split('/').some((name) => invalid.test(name))) return false
   if (entry.type === 'file') return Number.isSafeInteger(entry.sizeBytes) && entry.sizeBytes >= 0

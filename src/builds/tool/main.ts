@@ -9,7 +9,7 @@ import { json, text } from 'node:stream/consumers'
 import { promisify } from 'node:util'
 import { createGunzip } from 'node:zlib'
 import { messageOf } from '../../base/errors.ts'
-import { ByteReader } from '../../bundles/archive/byte-reader.ts'
+import { ByteStreamReader } from '../../bundles/archive/byte-reader.ts'
 import { BUILD_NOTE_PREFIX, type BuiltImage, type ContextRequest, KEPT_PACKAGES } from '../../bundles/contract/build.ts'
 import type { SourceSettings } from './pack-source.ts'
 
@@ -41,7 +41,7 @@ try {
     await packBuiltImage(directory, built as BuiltImage, output)
   } else {
     const { unpackLayers } = await import('./layers.ts')
-    const input = new ByteReader(process.stdin)
+    const input = new ByteStreamReader(process.stdin)
     // Each layer comes from the earlier directory, or else as that many bytes of the input.
     const [earlier = '', ...listed] = rest
     let [flushing, unflushedBytes] = [Promise.resolve(), 0]

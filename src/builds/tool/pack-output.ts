@@ -26,7 +26,7 @@ import { knownProgram } from '../detect/known-program.ts'
 import { shellStartScript, siteFolder, startScriptName, startsPreview } from '../detect/node-apps.ts'
 import { hasRouter } from '../detect/php-site.ts'
 import { has, isRunnable, text } from '../detect/project.ts'
-import { checkLimits, type Entry, packLayers, STAMPS_NAME } from './layers.ts'
+import { checkLimits, type LayerFileEntry, packLayers, STAMPS_NAME } from './layers.ts'
 import { innerTarget } from './links.ts'
 import type { SourceSettings } from './pack-source.ts'
 import { CACHE_FOLDERS } from './prepare-folder.ts'
@@ -140,7 +140,8 @@ async function packProgram(
   // A release command may need more than the server does, and a Go program may open any file.
   const listed =
     (hasRelease || has(folder, 'go.mod')) && program?.files === manifest['files'] ? undefined : manifest['files']
-  const select = (): Entry[] => entriesOf(root, settings.folder, Array.isArray(listed) ? listed.map(String) : [])
+  const select = (): LayerFileEntry[] =>
+    entriesOf(root, settings.folder, Array.isArray(listed) ? listed.map(String) : [])
   let entries = select()
   if (exec && (hasRouter(exec) || manifest.web?.files !== undefined)) {
     const files = new Map<string, PackedFile>()
@@ -167,7 +168,7 @@ async function packProgram(
 }
 
 /** @param listed the manifest's `files`, which are relative to `folder` */
-function entriesOf(root: string, folder: string, listed: readonly string[]): Entry[] {
+function entriesOf(root: string, folder: string, listed: readonly string[]): LayerFileEntry[] {
   const inRoot = (path: string): string => posix.join(folder, path).replace(/\/$/, '')
   const named = listed.filter((each) => !each.startsWith('!'))
   const missing = named.find((path) => !has(root, inRoot(path)))
@@ -176,7 +177,7 @@ function entriesOf(root: string, folder: string, listed: readonly string[]): Ent
   const excluded = [...listed.flatMap((each) => (each.startsWith('!') ? each.slice(1) : [])), ...CACHE_FOLDERS].map(
     inRoot,
   )
-  const entries: Entry[] = []
+  const entries: LayerFileEntry[] = []
   let bytes = 0
   const visit = (path: string): void => {
     if (excluded.includes(path) || /(^|\/)(\.git|node_modules\/\.cache)$/.test(path)) return

@@ -5,7 +5,7 @@ import { requirementsFile } from '../detect/dependencies.ts'
 import { has, isRunnable, text } from '../detect/project.ts'
 import { pythonApp } from '../detect/python-apps.ts'
 import { settingOf } from '../detect/settings-files.ts'
-import type { Source } from './source-files.ts'
+import type { BuildSourceFiles } from './source-files.ts'
 import { locked, type Toolchain, unusedLocks } from './toolchain.ts'
 
 const EXPORTED = '"$TMPDIR/requirements.txt"'
@@ -92,7 +92,7 @@ export function pythonInstallation(absolute: string) {
   return { hasUv, exporter, wanted, notes }
 }
 
-export function collectsStatic({ folder, paths }: Source, absolute: string): boolean {
+export function collectsStatic({ folder, paths }: BuildSourceFiles, absolute: string): boolean {
   const own = paths.map((path) => posix.relative(folder, path))
   return (
     has(absolute, 'manage.py') &&

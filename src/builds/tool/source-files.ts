@@ -8,7 +8,7 @@ import { readPackageJson } from '../packing/installed-packages.ts'
 import { has, text } from '../detect/project.ts'
 
 /** What a build starts from. */
-export interface Source {
+export interface BuildSourceFiles {
   /** The real path of the service's folder, or of its workspace. */
   root: string
   /** The service's folder within `root`. This and the other paths have "/" as the separator. */
@@ -34,7 +34,10 @@ const SETTINGS = /^\.(npmrc|yarnrc\.yml)$/
 const LITERAL_TOKEN = /(_auth|_authToken|_password|npmAuth\w+)\s*[=:]\s*(?!["']?\$\{)\S/
 
 /** Lists the files that git does not ignore, or outside a checkout, all but the installed packages. @param absolute a real path */
-export async function findSource(absolute: string, root = workspaceOf(absolute) ?? absolute): Promise<Source> {
+export async function findSource(
+  absolute: string,
+  root = workspaceOf(absolute) ?? absolute,
+): Promise<BuildSourceFiles> {
   const { committed, others } = (await listedByGit(root)) ?? { committed: [], others: walk(root, '') }
   const leftOut: string[] = []
   const isWanted = (path: string, isCommitted: boolean): boolean => {
@@ -98,7 +101,7 @@ export function isPackageOf(root: string, folder: string): boolean {
 }
 
 /** Returns the service's folder, after those of the workspace's packages that it depends on. */
-export function workspaceNeeds({ root, folder, paths }: Source): string[] {
+export function workspaceNeeds({ root, folder, paths }: BuildSourceFiles): string[] {
   const packages = paths
     .filter((path) => path.endsWith('/package.json'))
     .map((path) => posix.dirname(path))
@@ -121,7 +124,7 @@ const INSTALLATION_FILE = /(^|\/)(package\.json|pnpm-workspace\.yaml|\.npmrc|\.y
 const READS_SOURCE = /"((pre|post)?install|(pre|post)?prepare|prepublish)"\s*:|"(file|link|portal):|prisma|"injected"/
 
 /** Returns a hash of the files that decide what a JavaScript package manager installs, or undefined if others may too. */
-export function installationInputs({ root, paths }: Source): string | undefined {
+export function installationInputs({ root, paths }: BuildSourceFiles): string | undefined {
   const locks = LOCK_FILES.filter((file) => paths.includes(file))
   if (locks.length === 0 || paths.some((path) => /^(\.yarnrc\.yml|bun\.lockb?)$|binding\.gyp$/.test(path)))
     return undefined

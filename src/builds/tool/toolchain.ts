@@ -1,6 +1,6 @@
 import type { BuildCommand } from '../../bundles/contract/build.ts'
 import { has } from '../detect/project.ts'
-import type { Source } from './source-files.ts'
+import type { BuildSourceFiles } from './source-files.ts'
 
 export interface BuildCommands {
   install: BuildCommand[]
@@ -10,7 +10,7 @@ export interface BuildCommands {
 }
 
 /** @returns undefined if the service does not use this toolchain */
-export type Toolchain = (source: Source, absolute: string) => BuildCommands | undefined
+export type Toolchain = (source: BuildSourceFiles, absolute: string) => BuildCommands | undefined
 
 export function locked(line: string, folder: string, file: string, command: string): BuildCommand {
   return { line, folder, advice: `If ${file} is out of date, run "${command}" and commit it` }

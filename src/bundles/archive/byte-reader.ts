@@ -1,7 +1,7 @@
 import { bundleError } from './bundle-error.ts'
 
 /** Reads pieces of known length from a stream of chunks, buffering only one chunk or piece at a time. */
-export class ByteReader {
+export class ByteStreamReader {
   readonly #source: AsyncIterator<Uint8Array>
   #chunk: Uint8Array = new Uint8Array(0)
 

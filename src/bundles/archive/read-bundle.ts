@@ -12,7 +12,7 @@ import {
 } from './bundle-manifest.ts'
 import { FILES_PER_TURN } from './entry-name.ts'
 import { BUNDLE_MANIFEST_NAME } from './exclusions.ts'
-import { ByteReader } from './byte-reader.ts'
+import { ByteStreamReader } from './byte-reader.ts'
 import { unexpectedEntry } from './unexpected-entry.ts'
 import { inflate, inflateAhead, MeasuredSource } from './inflate.ts'
 import { checkSegmentCount, idOfFiles, notASegment, peekHeader } from './segments.ts'
@@ -56,7 +56,7 @@ export async function readBundle(
   source: AsyncIterable<Uint8Array>,
   options: ReadBundleOptions,
 ): Promise<BundleManifest> {
-  const input = new ByteReader(source)
+  const input = new ByteStreamReader(source)
   try {
     options.signal.throwIfAborted()
     return await ((await peekHeader(input)) ? readSegments : readStream)(input.rest(), options)
@@ -78,7 +78,7 @@ function readStream(source: AsyncIterable<Uint8Array>, options: ReadBundleOption
 async function readSegments(source: AsyncIterable<Uint8Array>, options: ReadBundleOptions): Promise<BundleManifest> {
   const { signal, onFile = readThrough } = options
   const measured = new MeasuredSource(source)
-  const input = new ByteReader(measured)
+  const input = new ByteStreamReader(measured)
   let [count, offset] = [0, 0]
   const peek = async (): Promise<BundleSegment | undefined> => {
     signal.throwIfAborted()
@@ -127,7 +127,7 @@ async function readSegments(source: AsyncIterable<Uint8Array>, options: ReadBund
     const entryBytes = files.reduce((sum, { sizeBytes }) => sum + tarEntryBytes(sizeBytes), 0)
     const isSmall = Math.max(entryBytes, segment.sizeBytes) <= AHEAD_BYTES_MAX
     const content = isSmall
-      ? inflateAhead(await new ByteReader(take(segment)).take(segment.sizeBytes, undefined), entryBytes, signal)
+      ? inflateAhead(await new ByteStreamReader(take(segment)).take(segment.sizeBytes, undefined), entryBytes, signal)
       : inflate(take(segment), undefined, signal)
     pending.push({ files, content })
     await verifyPending(isSmall ? AHEAD_SEGMENTS_MAX : 0)
@@ -144,8 +144,11 @@ function wrongSegment(): Error {
   return bundleError('P2P_BUNDLE_DAMAGED', 'segment-mismatch', undefined, sentence)
 }
 
-async function reading<T>(source: AsyncIterable<Uint8Array>, read: (reader: ByteReader) => Promise<T>): Promise<T> {
-  const reader = new ByteReader(source)
+async function reading<T>(
+  source: AsyncIterable<Uint8Array>,
+  read: (reader: ByteStreamReader) => Promise<T>,
+): Promise<T> {
+  const reader = new ByteStreamReader(source)
   try {
     return await read(reader)
   } finally {
@@ -153,7 +156,7 @@ async function reading<T>(source: AsyncIterable<Uint8Array>, read: (reader: Byte
   }
 }
 
-async function takeHead(reader: ByteReader, options: ReadBundleOptions): Promise<BundleManifest> {
+async function takeHead(reader: ByteStreamReader, options: ReadBundleOptions): Promise<BundleManifest> {
   const bytes = await takeManifest(reader)
   const manifest = await decodeBundleManifest(bytes)
   checkRatio(manifest, options.sizeBytes)
@@ -181,7 +184,7 @@ export function checkRatio(manifest: BundleManifest, bundleBytes: number): void 
   throw bundleError('P2P_BUNDLE_TOO_LARGE', 'bomb', undefined, sentence)
 }
 
-async function takeManifest(reader: ByteReader): Promise<Uint8Array> {
+async function takeManifest(reader: ByteStreamReader): Promise<Uint8Array> {
   const header = await reader.take(TAR_BLOCK_BYTES, undefined)
   const sizeBytes = Number.parseInt(Buffer.from(header.subarray(124, 135)).toString('latin1'), 8)
   if (!(sizeBytes >= 0) || !isEqual(header, tarHeader(BUNDLE_MANIFEST_NAME, sizeBytes, false))) {
@@ -201,7 +204,7 @@ async function takeManifest(reader: ByteReader): Promise<Uint8Array> {
 }
 
 async function takeFile(
-  reader: ByteReader,
+  reader: ByteStreamReader,
   file: BundleFile,
   manifest: BundleManifest,
   onFile: (file: BundleFile, content: FileContent) => Promise<void>,
@@ -243,7 +246,7 @@ async function readThrough(_file: BundleFile, content: FileContent): Promise<voi
 }
 
 /** Reads the padding up to the next block, which must be zeros. */
-async function takePadding(reader: ByteReader, sizeBytes: number, entry: string): Promise<void> {
+async function takePadding(reader: ByteStreamReader, sizeBytes: number, entry: string): Promise<void> {
   const length = -sizeBytes & (TAR_BLOCK_BYTES - 1)
   const padding = reader.takeBuffered(length) ?? (await reader.take(length, entry))
   if (!isZero(padding)) {
@@ -251,7 +254,7 @@ async function takePadding(reader: ByteReader, sizeBytes: number, entry: string)
   }
 }
 
-async function takeEnd(reader: ByteReader, manifest: BundleManifest): Promise<void> {
+async function takeEnd(reader: ByteStreamReader, manifest: BundleManifest): Promise<void> {
   const block = await reader.take(TAR_BLOCK_BYTES, undefined)
   if (!isZero(block)) throw unexpectedEntry(block, undefined, manifest)
   const second = await reader.take(END_BYTES - TAR_BLOCK_BYTES, undefined)

@@ -8,7 +8,7 @@ import type { ArtifactDigest } from '../contract/artifact.ts'
 import { bundleError } from './bundle-error.ts'
 import { BUNDLE_LIMITS } from './bundle-limits.ts'
 import type { BundleFile } from './bundle-manifest.ts'
-import { ByteReader } from './byte-reader.ts'
+import { ByteStreamReader } from './byte-reader.ts'
 
 /** Stands for a range of a stored bundle in a patch. */
 export interface Reference {
@@ -40,7 +40,7 @@ export function encodeHeader(part: BundleSegment | Reference): Buffer {
 }
 
 /** Reads the next header without consuming it. @returns undefined if neither a segment nor a reference comes next */
-export async function peekHeader(reader: ByteReader): Promise<BundleSegment | Reference | undefined> {
+export async function peekHeader(reader: ByteStreamReader): Promise<BundleSegment | Reference | undefined> {
   const header = Buffer.from(await reader.peek(SEGMENT_HEADER_BYTES))
   if (header.byteLength < SEGMENT_HEADER_BYTES) return undefined
   const [start, digest] = [header.subarray(0, 16), header.toString('hex', 24)]
@@ -61,7 +61,7 @@ export function idOfFiles(files: readonly BundleFile[]): string {
  * @throws {DeployError} P2P_BUNDLE_DAMAGED, P2P_BUNDLE_TOO_LARGE
  */
 export async function listParts(source: AsyncIterable<Uint8Array>): Promise<(ListedSegment | Reference)[]> {
-  const reader = new ByteReader(source)
+  const reader = new ByteStreamReader(source)
   const parts: (ListedSegment | Reference)[] = []
   try {
     let offset = 0

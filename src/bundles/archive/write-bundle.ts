@@ -49,7 +49,7 @@ export interface PackedBundle {
 }
 
 /** Enables segments for a large bundle. */
-export interface SegmentOptions {
+export interface SegmentedBundleOptions {
   /** Returns the stored bundle that the output may be a patch of. */
   baseOf?: ((service: string) => Promise<BaseBundle | undefined>) | undefined
   /** Remembers the hashes of files, so that several bundles of one folder read it once. */
@@ -78,7 +78,7 @@ export async function packFiles(
   metadata: Omit<BundleManifest, 'format' | 'files'>,
   output: string,
   signal: AbortSignal | undefined,
-  segmenting?: SegmentOptions,
+  segmenting?: SegmentedBundleOptions,
 ): Promise<PackedBundle> {
   const archiveBytes = files.reduce((sum, file) => sum + TAR_BLOCK_BYTES + file.sizeBytes, 0)
   const large = archiveBytes >= SEGMENTED_BYTES_MIN ? segmenting : undefined
@@ -118,7 +118,7 @@ async function measure(path: string): Promise<{ digest: ArtifactDigest; sizeByte
 async function listFiles(
   files: readonly PackedFile[],
   signal: AbortSignal | undefined,
-  { hashes, onProgress }: SegmentOptions = {},
+  { hashes, onProgress }: SegmentedBundleOptions = {},
 ): Promise<BundleFile[]> {
   const listed: BundleFile[] = []
   for (const file of files) {

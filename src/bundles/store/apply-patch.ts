@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { bundleError } from '../archive/bundle-error.ts'
 import { BUNDLE_LIMITS } from '../archive/bundle-limits.ts'
-import { ByteReader } from '../archive/byte-reader.ts'
+import { ByteStreamReader } from '../archive/byte-reader.ts'
 import { isSegment, type ListedSegment, type Reference, SEGMENT_HEADER_BYTES } from '../archive/segments.ts'
 import type { ArtifactDigest } from '../contract/artifact.ts'
 import type { ArtifactStore } from './artifact-store.ts'
@@ -39,7 +39,7 @@ export async function applyPatch(
     throw bundleError('P2P_BUNDLE_TOO_LARGE', 'bundle-too-large', undefined, sentence)
   }
   const content = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
-    const reader = new ByteReader(patch.content())
+    const reader = new ByteStreamReader(patch.content())
     for (const part of parts) {
       signal.throwIfAborted()
       if (isSegment(part)) yield* reader.stream(part.sizeBytes, undefined)

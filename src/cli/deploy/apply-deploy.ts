@@ -1,4 +1,4 @@
-import type { DeployRequest, Operation, Rollout } from '../../api/types.ts'
+import type { ApiDeployRequest, ApiOperation, ApiRollout } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
 import type { CliContext } from '../../client/context.ts'
 import type { FlagsOf, withChange } from '../../client/options.ts'
@@ -24,7 +24,7 @@ export async function applyDeploy(
   cli: CliContext,
   session: Session,
   service: string,
-  body: DeployRequest,
+  body: ApiDeployRequest,
   flags: ApplyFlags,
 ): Promise<number> {
   const rollout = await sendWithSource(body, (sent) =>
@@ -59,7 +59,7 @@ export async function setHosts(cli: CliContext, session: Session, service: strin
 interface Routing {
   requests: Awaited<ReturnType<typeof hostRequests>>
   /** Absent if the coordinator runs an earlier release. */
-  operation: Operation | undefined
+  operation: ApiOperation | undefined
 }
 
 /** @param rollout the rollout that must succeed first */
@@ -67,7 +67,7 @@ async function routeHosts(
   session: Session,
   service: string,
   flags: ApplyFlags,
-  rollout?: Rollout,
+  rollout?: ApiRollout,
 ): Promise<Routing | undefined> {
   const requests = await hostRequests(session, service, flags)
   if (requests.length === 0) return undefined
@@ -84,7 +84,7 @@ async function reportHosts(
   session: Session,
   service: string,
   routing: Routing | undefined,
-  failed?: Rollout,
+  failed?: ApiRollout,
 ): Promise<number> {
   if (!routing) return 0
   const { requests, operation } = routing

@@ -1,4 +1,4 @@
-import type { DeployPlan } from '../../api/types.ts'
+import type { ApiDeployPlan } from '../../api/types.ts'
 import { confirm } from '../../client/confirm.ts'
 import type { CliContext } from '../../client/context.ts'
 import { plain } from '../../client/terminal/style.ts'
@@ -9,7 +9,7 @@ import { plain } from '../../client/terminal/style.ts'
  * @returns the values for `--grant`, or undefined if there is nothing to grant or no terminal
  * @throws {CliError} P2P_CLI_USAGE if the user declines
  */
-export async function askGrants(cli: CliContext, service: string, plan: DeployPlan): Promise<string[] | undefined> {
+export async function askGrants(cli: CliContext, service: string, plan: ApiDeployPlan): Promise<string[] | undefined> {
   // A push asks for what it needs, and the coordinator decides whether that takes an approval.
   if (cli.pushVariables) return plan.refusals.find(({ grant }) => grant)?.grant
   const [refusal, ...others] = plan.refusals

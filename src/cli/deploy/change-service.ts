@@ -1,4 +1,4 @@
-import type { DeploymentStatus, Rollout } from '../../api/types.ts'
+import type { ApiDeploymentStatus, ApiRollout } from '../../api/types.ts'
 import type { CliContext } from '../../client/context.ts'
 import type { FlagsOf, withChange } from '../../client/options.ts'
 import { type OutputFormat, show } from '../../client/terminal/show.ts'
@@ -16,7 +16,7 @@ export async function reportStart(
   cli: CliContext,
   session: Session,
   service: string,
-  rollout: Rollout,
+  rollout: ApiRollout,
   flags: ChangeFlags,
 ): Promise<number> {
   // Jobs have no rollout to follow.
@@ -62,7 +62,7 @@ export async function stopService(
     const { signal } = interruption
     try {
       // Also wait for instances that are still shutting down, because they may be writing files.
-      const isEnough = ({ instances }: DeploymentStatus): boolean => !instances.some(({ state }) => isActive(state))
+      const isEnough = ({ instances }: ApiDeploymentStatus): boolean => !instances.some(({ state }) => isActive(state))
       status = await watchUntil(cli, session, 'GET /api/deployments/{service}', {
         params: { service },
         signal,

@@ -1,4 +1,4 @@
-import type { Project } from '../../api/types.ts'
+import type { ApiProject } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
 import { plural } from '../../base/text/plural.ts'
 import { git } from '../../builds/packing/git.ts'
@@ -9,7 +9,7 @@ import { plain } from '../../client/terminal/style.ts'
 import { allDeployments } from '../../client/session/all-services.ts'
 import type { Session } from '../../client/session/connect.ts'
 import { currentDeployment } from '../../project-file/service/check-options.ts'
-import type { Source } from '../../project-file/service/folder-source.ts'
+import type { DeploySource } from '../../project-file/service/folder-source.ts'
 
 /**
  * Keeps a folder from silently replacing the service of another application, or duplicating its own. A service is named after its folder, so
@@ -20,7 +20,7 @@ import type { Source } from '../../project-file/service/folder-source.ts'
 export async function checkSource(
   cli: CliContext,
   session: Session,
-  { service, source, folder }: { service: string; source: Source | undefined; folder: string },
+  { service, source, folder }: { service: string; source: DeploySource | undefined; folder: string },
   flags: { name?: string | undefined; force?: boolean | undefined },
 ): Promise<void> {
   const current = await currentDeployment(session, service)
@@ -41,8 +41,8 @@ export async function checkSource(
 /** Like {@link checkSource}, for a project. A Compose project is named after its folder too. @throws {CliError} P2P_CLI_USAGE */
 export async function checkProjectSource(
   cli: CliContext,
-  projects: readonly Project[],
-  { name, file, folder, source = {} }: Pick<Project, 'name' | 'file' | 'source'> & { folder: string },
+  projects: readonly ApiProject[],
+  { name, file, folder, source = {} }: Pick<ApiProject, 'name' | 'file' | 'source'> & { folder: string },
   flags: {
     name?: string | undefined
     environment?: string | undefined
@@ -79,8 +79,8 @@ async function warnOfOlderCommit(
   cli: CliContext,
   name: string,
   folder: string,
-  { commit }: Source = {},
-  running: Source = {},
+  { commit }: DeploySource = {},
+  running: DeploySource = {},
 ): Promise<void> {
   if (commit === undefined || running.commit === undefined || commit.startsWith(running.commit)) return
   const ask = (...args: string[]): Promise<string | undefined> => git(folder, ...args).catch(() => undefined)
@@ -96,7 +96,12 @@ async function warnOfOlderCommit(
   if (text !== undefined) cli.stderr.write(`warning: ${plain(text)}\n`)
 }
 
-async function warnOfDuplicate(cli: CliContext, session: Session, service: string, source: Source): Promise<void> {
+async function warnOfDuplicate(
+  cli: CliContext,
+  session: Session,
+  service: string,
+  source: DeploySource,
+): Promise<void> {
   const names = (await allDeployments(session))
     .filter(({ deployment }) => deployment.project === undefined && isSame(deployment.source ?? {}, source))
     .map(({ deployment }) => deployment.service)
@@ -106,23 +111,23 @@ async function warnOfDuplicate(cli: CliContext, session: Session, service: strin
 }
 
 /** A missing remote proves nothing, because an archive of the same code has none. An application may also gain a package name later. */
-function isDifferent(deployed: Source, folder: Source): boolean {
+function isDifferent(deployed: DeploySource, folder: DeploySource): boolean {
   const hasRemotes = deployed.remote !== undefined && folder.remote !== undefined
   if (hasRemotes && placeOf(deployed)?.toLowerCase() !== placeOf(folder)?.toLowerCase()) return true
   if (deployed.package === undefined) return false
   return folder.package === undefined ? !hasRemotes : folder.package !== deployed.package
 }
 
-function isSame(deployed: Source, folder: Source): boolean {
+function isSame(deployed: DeploySource, folder: DeploySource): boolean {
   const isComparable = (deployed.package && folder.package) || (deployed.remote && folder.remote)
   return Boolean(isComparable) && !isDifferent(deployed, folder)
 }
 
-function placeOf({ remote, path }: Source): string | undefined {
+function placeOf({ remote, path }: DeploySource): string | undefined {
   return remote !== undefined && path !== undefined ? `${remote}/${path}` : remote
 }
 
-function originText(source: Source): string {
+function originText(source: DeploySource): string {
   const place = placeOf(source)
   if (source.package === undefined) return place ?? 'not a named package'
   return `package ${source.package}${place === undefined ? '' : ` (${place})`}`

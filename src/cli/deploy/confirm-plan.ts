@@ -1,4 +1,4 @@
-import type { DeployPlan } from '../../api/types.ts'
+import type { ApiDeployPlan } from '../../api/types.ts'
 import { confirm } from '../../client/confirm.ts'
 import type { CliContext } from '../../client/context.ts'
 import { scalingConfirmations } from '../older-coordinators/scaling-confirmations.ts'
@@ -12,7 +12,7 @@ import type { Session } from '../../client/session/connect.ts'
 export async function confirmPlans(
   cli: CliContext,
   session: Session,
-  plans: readonly DeployPlan[],
+  plans: readonly ApiDeployPlan[],
   flags: { yes?: boolean; force?: boolean },
 ): Promise<void> {
   if (flags.yes || flags.force) return
@@ -29,7 +29,7 @@ export async function confirmPlans(
  */
 export async function wantsEmptyVolumes(
   cli: CliContext,
-  plans: readonly DeployPlan[],
+  plans: readonly ApiDeployPlan[],
   flags: { emptyVolumes?: boolean },
   mayPrompt: boolean,
 ): Promise<boolean> {

@@ -1,4 +1,4 @@
-import type { DeployRequest } from '../../api/types.ts'
+import type { ApiDeployRequest } from '../../api/types.ts'
 import { confirm } from '../../client/confirm.ts'
 import type { CliContext } from '../../client/context.ts'
 import { plain } from '../../client/terminal/style.ts'
@@ -13,7 +13,7 @@ import { currentDeployment } from '../../project-file/service/check-options.ts'
 export async function confirmReplacement(
   cli: CliContext,
   session: Session,
-  { service, secrets = {} }: { service: string } & Pick<DeployRequest, 'secrets'>,
+  { service, secrets = {} }: { service: string } & Pick<ApiDeployRequest, 'secrets'>,
   { host: names = [], force = false }: { host?: string[]; force?: boolean },
 ): Promise<void> {
   if (names.length === 0 || Object.keys(secrets).length === 0) return

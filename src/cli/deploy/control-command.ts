@@ -1,5 +1,5 @@
 import type { Command } from '@commander-js/extra-typings'
-import type { Project } from '../../api/types.ts'
+import type { ApiProject } from '../../api/types.ts'
 import type { CliContext } from '../../client/context.ts'
 import { controlEach } from '../older-coordinators/project-commands.ts'
 import { unlessMissing } from '../../client/session/unless-missing.ts'
@@ -55,7 +55,7 @@ export function registerControl(action: Action): (command: Command, wrap: Action
 async function controlProject(
   cli: CliContext,
   session: Session,
-  project: Project,
+  project: ApiProject,
   action: Action,
   flags: Flags,
 ): Promise<number> {

@@ -1,5 +1,5 @@
 import { basename } from 'node:path'
-import type { DeployPlan, ProjectPlan, ProjectRequest } from '../../api/types.ts'
+import type { ApiDeployPlan, ApiProjectPlan, ApiProjectRequest } from '../../api/types.ts'
 import { CliError, codeOf, messageOf, P2PError } from '../../base/errors.ts'
 import { isForceable } from '../../deploy/contract/deployment.ts'
 import type { CliContext } from '../../client/context.ts'
@@ -31,7 +31,7 @@ import { applyBackups, backupChanges } from '../older-coordinators/project-backu
 import { followDeploy } from '../older-coordinators/project-commands.ts'
 import { unlessMissing } from '../../client/session/unless-missing.ts'
 import type { ProjectFlags } from '../../project-file/project/project-flags.ts'
-import type { Member, Project } from '../../project-file/project/project.ts'
+import type { ProjectFileService, Project } from '../../project-file/project/project.ts'
 import { withSharedLists } from '../../project-file/project/uploads.ts'
 
 type PlanFlags = ProjectFlags & FlagsOf<typeof withConnection> & FlagsOf<typeof withOutput>
@@ -140,13 +140,13 @@ async function waitUntilSeeded(cli: CliContext, session: Session, project: strin
   return problem === undefined ? 0 : 1
 }
 
-function addsData({ from_version: from, changes }: DeployPlan): boolean {
+function addsData({ from_version: from, changes }: ApiDeployPlan): boolean {
   return from === undefined || changes.some(({ path, to }) => path.startsWith('volumes.') && to !== undefined)
 }
 
 interface Prepared {
-  body: ProjectRequest
-  members: readonly Member[]
+  body: ApiProjectRequest
+  members: readonly ProjectFileService[]
   hasOldCoordinator: boolean
   hasOperations: boolean
 }
@@ -177,7 +177,7 @@ async function prepare(
     { ...flags, force: flags.force === true || !mayPrompt || cli.pushVariables !== undefined },
   )
   const members = await project.members(shared, hasOldCoordinator)
-  const problems: { member: Member; error: P2PError }[] = []
+  const problems: { member: ProjectFileService; error: P2PError }[] = []
   const services = await prepareMembers(cli, shared, project.name, members, (member, error) => {
     if (!member.placeOf || !(error instanceof P2PError)) throw error
     if (!isImageError(error) && !/^P2P_(BUNDLE_|CLI_USAGE)/.test(error.code)) throw error
@@ -233,7 +233,7 @@ async function requestPlan(
   session: Session,
   project: Project,
   { body, members, hasOldCoordinator, hasOperations }: Prepared,
-): Promise<ProjectPlan> {
+): Promise<ApiProjectPlan> {
   if (hasOldCoordinator) return planOneByOne(session, project.name, body)
   const request = { params: { project: project.name }, body, timeoutMs: PREPARATION_MS_MAX }
   const plan = await session.call('POST /api/projects/{project}/plan', request).catch((error: unknown) => {
@@ -243,7 +243,7 @@ async function requestPlan(
     throw isUnknown ? outdatedCoordinator('generated secrets') : error
   })
   const worded = (text: string): string => (hasOperations ? text : withKeys(text))
-  const located = (each: DeployPlan): DeployPlan => {
+  const located = (each: ApiDeployPlan): ApiDeployPlan => {
     const member = members.find(({ name }) => name === each.service)
     if (!member?.placeOf) return each
     const refusals = each.refusals.map((refusal) => {
@@ -265,7 +265,7 @@ async function requestPlan(
 }
 
 /** Offers to grant what the services request. @returns whether the user granted something */
-async function addGrants(cli: CliContext, body: ProjectRequest, plan: ProjectPlan): Promise<boolean> {
+async function addGrants(cli: CliContext, body: ApiProjectRequest, plan: ApiProjectPlan): Promise<boolean> {
   let hasGranted = false
   for (const each of plan.services) {
     const grant = await askGrants(cli, each.service, each)
@@ -277,14 +277,14 @@ async function addGrants(cli: CliContext, body: ProjectRequest, plan: ProjectPla
   return hasGranted
 }
 
-function refusalsOf({ refusals, services }: ProjectPlan): DeployPlan['refusals'] {
+function refusalsOf({ refusals, services }: ApiProjectPlan): ApiDeployPlan['refusals'] {
   return [...refusals, ...services.flatMap((plan) => plan.refusals)]
 }
 
 function projectText(
   cli: CliContext,
   stream: CliContext['output'],
-  planned: ProjectPlan,
+  planned: ApiProjectPlan,
   { members, body: { prune } }: Prepared,
   serviceText = planText,
 ): string {

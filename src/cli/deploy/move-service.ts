@@ -1,4 +1,4 @@
-import type { CallOptions, DeploymentStatus } from '../../api/types.ts'
+import type { ApiCallOptions, ApiDeploymentStatus } from '../../api/types.ts'
 import { P2PError } from '../../base/errors.ts'
 import { toCamelCase } from '../../base/json/field-names.ts'
 import { moveProgress } from '../../deploy/contract/move-progress.ts'
@@ -8,7 +8,7 @@ import { plain } from '../../client/terminal/style.ts'
 import type { Session } from '../../client/session/connect.ts'
 import { watchUntil } from '../../client/session/follow/watch-until.ts'
 
-type MoveBody = NonNullable<CallOptions<'POST /api/deployments/{service}/move'>['body']>
+type MoveBody = NonNullable<ApiCallOptions<'POST /api/deployments/{service}/move'>['body']>
 
 export interface MoveFlags {
   from?: string | undefined
@@ -23,7 +23,7 @@ export async function moveService(
   session: Session,
   { service, node }: { service: string; node: string },
   flags: MoveFlags,
-): Promise<DeploymentStatus | undefined> {
+): Promise<ApiDeploymentStatus | undefined> {
   const print = (text: string): void => void cli.stderr.write(`${plain(text)}\n`)
   let status = await requestMove(cli, node, flags, (body) =>
     session.call('POST /api/deployments/{service}/move', { params: { service }, body }),
@@ -35,7 +35,7 @@ export async function moveService(
     const interruption = cli.interruption()
     const { signal } = interruption
     let lastPrinted = ''
-    const isEnough = (now: DeploymentStatus): boolean => {
+    const isEnough = (now: ApiDeploymentStatus): boolean => {
       const { state, text } = moveProgress(toCamelCase(now), node)
       if (text !== lastPrinted) print(text)
       lastPrinted = text

@@ -1,4 +1,4 @@
-import type { DeployPlan, DeployRequest } from '../../api/types.ts'
+import type { ApiDeployPlan, ApiDeployRequest } from '../../api/types.ts'
 import { CliError, codeOf, messageOf } from '../../base/errors.ts'
 import type { Session } from '../../client/session/connect.ts'
 import { PREPARATION_MS_MAX } from '../../client/session/deployment-path.ts'
@@ -7,7 +7,7 @@ import { PREPARATION_MS_MAX } from '../../client/session/deployment-path.ts'
  * Asks the coordinator what a deploy would change.
  * @throws {CliError} P2P_DEPLOY_REFUSED naming the coordinator if its release is too old for the request
  */
-export async function requestPlan(session: Session, service: string, body: DeployRequest): Promise<DeployPlan> {
+export async function requestPlan(session: Session, service: string, body: ApiDeployRequest): Promise<ApiDeployPlan> {
   const request = { params: { service }, timeoutMs: PREPARATION_MS_MAX }
   try {
     return await sendWithSource(body, (sent) =>
@@ -33,8 +33,8 @@ async function outdatedCoordinator(session: Session, service: string): Promise<s
 
 /** Sends a request, and repeats it without `source` and `grows_batches` if the coordinator's release rejects them. A rejected request changes nothing. */
 export async function sendWithSource<Result>(
-  body: DeployRequest,
-  send: (body: DeployRequest) => Promise<Result>,
+  body: ApiDeployRequest,
+  send: (body: ApiDeployRequest) => Promise<Result>,
 ): Promise<Result> {
   try {
     return await send(body)

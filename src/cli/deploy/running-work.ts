@@ -1,4 +1,4 @@
-import type { Deployments } from '../../api/types.ts'
+import type { ApiDeployments } from '../../api/types.ts'
 import type { CliContext } from '../../client/context.ts'
 import { plain } from '../../client/terminal/style.ts'
 import type { Session } from '../../client/session/connect.ts'
@@ -8,7 +8,7 @@ import { watchUntil } from '../../client/session/follow/watch-until.ts'
  * Describes the jobs and `p2p exec` commands that are running on these nodes. Each run of a job has its own map key, so that two runs of the
  * same job are not confused.
  */
-function workOn({ deployments }: Deployments, nodeIds: readonly string[]): Map<string, string> {
+function workOn({ deployments }: ApiDeployments, nodeIds: readonly string[]): Map<string, string> {
   const work = new Map<string, string>()
   for (const { deployment, job, commands_on: commandsOn = [] } of deployments) {
     const add = (what: string, nodeId: string, atMs = 0): void => {
@@ -44,7 +44,7 @@ export async function announceWork(
   if (action !== 'wait') return true
   const interruption = cli.interruption()
   const { signal } = interruption
-  const isEnough = (now: Deployments): boolean => ![...workOn(now, nodeIds).keys()].some((key) => work.has(key))
+  const isEnough = (now: ApiDeployments): boolean => ![...workOn(now, nodeIds).keys()].some((key) => work.has(key))
   try {
     await watchUntil(cli, session, 'GET /api/deployments', { signal, isEnough })
     return true

@@ -1,4 +1,4 @@
-import type { DeployPlan, DeployRequest, ProjectPlan, ProjectRequest } from '../../api/types.ts'
+import type { ApiDeployPlan, ApiDeployRequest, ApiProjectPlan, ApiProjectRequest } from '../../api/types.ts'
 import type { CliContext } from '../../client/context.ts'
 import { changesAnything } from '../output/plan-text.ts'
 import { plain } from '../../client/terminal/style.ts'
@@ -12,10 +12,14 @@ import { deployedServices } from '../../project-file/compose/deployed-services.t
  * Plans a Compose project on a coordinator before 3.2, which knows only single services. A `node` label, which this adds to each request, keeps
  * them together. A later release recognises their volumes by it.
  */
-export async function planOneByOne(session: Session, project: string, body: ProjectRequest): Promise<ProjectPlan> {
+export async function planOneByOne(
+  session: Session,
+  project: string,
+  body: ApiProjectRequest,
+): Promise<ApiProjectPlan> {
   const deployed = (await deployedServices(session, project)).map(({ deployment }) => deployment)
   let node = body.services[0]?.request.placement?.labels?.['node'] ?? deployed[0]?.placement.labels['node']
-  const services: DeployPlan[] = []
+  const services: ApiDeployPlan[] = []
   for (const wanted of body.services) {
     const { service, request } = wanted
     await checkHosts(session, service, { ...hostFlagsOf(wanted), output: 'table' })
@@ -32,7 +36,7 @@ export async function planOneByOne(session: Session, project: string, body: Proj
 }
 
 /** Plans one service as if its secrets were set and the services before it were deployed. */
-async function planService(session: Session, body: ProjectRequest, wanted: WantedService): Promise<DeployPlan> {
+async function planService(session: Session, body: ApiProjectRequest, wanted: WantedService): Promise<ApiDeployPlan> {
   const plan = await requestPlan(session, wanted.service, requestOf(body, wanted))
   for (const { name, value } of wanted.secret_values ?? []) {
     const found = await session.call('PUT /api/secrets/{name}', { params: { name }, body: { value, mode: 'compare' } })
@@ -55,12 +59,12 @@ async function planService(session: Session, body: ProjectRequest, wanted: Wante
 export async function deployOneByOne(
   cli: CliContext,
   session: Session,
-  body: ProjectRequest,
-  { services: plans }: ProjectPlan,
+  body: ApiProjectRequest,
+  { services: plans }: ApiProjectPlan,
   flags: ApplyFlags,
 ): Promise<number> {
   for (const [index, wanted] of body.services.entries()) {
-    const plan = plans[index] as DeployPlan
+    const plan = plans[index] as ApiDeployPlan
     // The deploy picks up the new values, so the old image never runs with them.
     for (const { name, value } of wanted.secret_values ?? []) {
       if (plan.changes.some(({ path }) => path === `secret ${name}`))
@@ -78,7 +82,7 @@ export async function deployOneByOne(
   return 0
 }
 
-function requestOf({ force, reason }: ProjectRequest, { request }: WantedService): DeployRequest {
+function requestOf({ force, reason }: ApiProjectRequest, { request }: WantedService): ApiDeployRequest {
   const { volumes: _volumes, ...known } = request
   return { ...known, force, reason }
 }

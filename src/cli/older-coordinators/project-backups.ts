@@ -3,7 +3,7 @@ import { codeOf, ERROR_CODES } from '../../base/errors.ts'
 import type { BackupSettings } from '../../backups/contract/service-backups.ts'
 import { settingsOfDirectory } from '../../backups/contract/shared-backups.ts'
 import type { CliContext } from '../../client/context.ts'
-import type { Member } from '../../project-file/project/project.ts'
+import type { ProjectFileService } from '../../project-file/project/project.ts'
 import { plain } from '../../client/terminal/style.ts'
 import { backupDirectories } from '../../client/session/backup-directories.ts'
 import type { Session } from '../../client/session/connect.ts'
@@ -19,7 +19,7 @@ interface BackupChange {
 }
 
 /** Compares a file's backup settings with the cluster's. A schedule that was set by hand stays unless the file replaces it. */
-export async function backupChanges(session: Session, members: readonly Member[]): Promise<BackupChange[]> {
+export async function backupChanges(session: Session, members: readonly ProjectFileService[]): Promise<BackupChange[]> {
   const directories = await backupDirectories(session)
   const changes = members
     .filter(({ name, backup }) => backup && !directories.some(({ services }) => services.includes(name)))
@@ -37,7 +37,11 @@ export async function backupChanges(session: Session, members: readonly Member[]
 }
 
 /** Applies a file's backup settings after its deploy. A deploy token may not, and must still be able to deploy. @returns the exit code */
-export async function applyBackups(cli: CliContext, session: Session, members: readonly Member[]): Promise<number> {
+export async function applyBackups(
+  cli: CliContext,
+  session: Session,
+  members: readonly ProjectFileService[],
+): Promise<number> {
   const changes = await backupChanges(session, members)
   let exitCode = 0
   for (const { name, settings, isDeployed } of changes) {

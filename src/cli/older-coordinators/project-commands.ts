@@ -1,4 +1,4 @@
-import type { DeploymentStatus, Operation, Project } from '../../api/types.ts'
+import type { ApiDeploymentStatus, ApiOperation, ApiProject } from '../../api/types.ts'
 import { CliError, messageOf } from '../../base/errors.ts'
 import { toCamelCase } from '../../base/json/field-names.ts'
 import { isUntied, moveProgress, servicesToMove } from '../../deploy/contract/move-progress.ts'
@@ -19,9 +19,9 @@ import { watchUntil } from '../../client/session/follow/watch-until.ts'
 type Flags = { detach?: boolean; output: OutputFormat }
 
 /** Follows the project's latest deploy. @returns the exit code */
-export function followDeploy(cli: CliContext, session: Session, started: Project, flags: Flags): Promise<number> {
+export function followDeploy(cli: CliContext, session: Session, started: ApiProject, flags: Flags): Promise<number> {
   const { name } = started
-  const operationOf = ({ deploy }: Project): Operation => {
+  const operationOf = ({ deploy }: ApiProject): ApiOperation => {
     const common = { id: 0, kind: 'deploy', scope: 'project', subject: name, by: '', at_ms: 0 } as const
     if (!deploy || deploy.number !== started.deploy?.number) {
       const message = `Superseded: ${actorName(deploy?.by ?? 'someone')} has changed ${name} in the meantime`
@@ -32,8 +32,8 @@ export function followDeploy(cli: CliContext, session: Session, started: Project
     const steps = deploy.steps.map((step) => ({ ...step, title: step.service, message: step.reason }))
     return { ...common, state: deploy.state, steps, ...(deploy.state === 'failed' && { message: failure }) }
   }
-  const poll = async (signal: AbortSignal, isEnough: (operation: Operation) => boolean): Promise<Operation> => {
-    const options = { params: { project: name }, signal, isEnough: (now: Project) => isEnough(operationOf(now)) }
+  const poll = async (signal: AbortSignal, isEnough: (operation: ApiOperation) => boolean): Promise<ApiOperation> => {
+    const options = { params: { project: name }, signal, isEnough: (now: ApiProject) => isEnough(operationOf(now)) }
     return operationOf(await watchUntil(cli, session, 'GET /api/projects/{project}', options))
   }
   const watch = { poll, command: `p2p history ${plain(name)} --follow` }
@@ -43,7 +43,7 @@ export function followDeploy(cli: CliContext, session: Session, started: Project
 export async function controlEach(
   cli: CliContext,
   session: Session,
-  project: Project,
+  project: ApiProject,
   action: 'stop' | 'start' | 'restart',
   flags: Flags,
 ): Promise<number> {
@@ -66,7 +66,7 @@ export async function controlEach(
 export async function rollBackEach(
   cli: CliContext,
   session: Session,
-  project: Project,
+  project: ApiProject,
   {
     revision,
     force,
@@ -112,7 +112,7 @@ export async function rollBackEach(
 export async function moveEach(
   cli: CliContext,
   session: Session,
-  project: Project,
+  project: ApiProject,
   node: string,
   flags: MoveFlags,
 ): Promise<number> {
@@ -136,11 +136,11 @@ export async function drainByHand(
   session: Session,
   node: string,
   keepsData = false,
-): Promise<Pick<Operation, 'state' | 'message'> | undefined> {
+): Promise<Pick<ApiOperation, 'state' | 'message'> | undefined> {
   const tried = new Set<string>()
-  const isLeft = ({ instances }: DeploymentStatus): boolean => instances.some(({ node_id: id }) => id === node)
+  const isLeft = ({ instances }: ApiDeploymentStatus): boolean => instances.some(({ node_id: id }) => id === node)
   let lastPrinted = ''
-  const isEnough = ({ deployments }: { deployments: DeploymentStatus[] }): boolean => {
+  const isEnough = ({ deployments }: { deployments: ApiDeploymentStatus[] }): boolean => {
     const left = deployments.filter(isLeft)
     const text = left
       .map(
@@ -176,7 +176,7 @@ export async function drainByHand(
   }
 }
 
-async function statusesOf(session: Session, { services }: Project): Promise<DeploymentStatus[]> {
+async function statusesOf(session: Session, { services }: ApiProject): Promise<ApiDeploymentStatus[]> {
   const { deployments } = await session.call('GET /api/deployments')
   return services.flatMap((service) => deployments.filter(({ deployment }) => deployment.service === service))
 }

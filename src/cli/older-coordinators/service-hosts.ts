@@ -1,7 +1,7 @@
-import type { CallOptions, Operation, Rollout } from '../../api/types.ts'
+import type { ApiCallOptions, ApiOperation, ApiRollout } from '../../api/types.ts'
 import type { Session } from '../../client/session/connect.ts'
 
-type HostRequest = NonNullable<CallOptions<'PUT /api/hosts'>['body']>
+type HostRequest = NonNullable<ApiCallOptions<'PUT /api/hosts'>['body']>
 
 /**
  * Routes the hosts of a service after its rollout, as a coordinator of 3.5 does by itself.
@@ -10,13 +10,13 @@ type HostRequest = NonNullable<CallOptions<'PUT /api/hosts'>['body']>
 export async function routeEach(
   session: Session,
   requests: readonly HostRequest[],
-  failed: Rollout | undefined,
-): Promise<Pick<Operation, 'state' | 'message' | 'steps'>> {
+  failed: ApiRollout | undefined,
+): Promise<Pick<ApiOperation, 'state' | 'message' | 'steps'>> {
   const hosts = failed ? (await session.call('GET /api/hosts')).hosts : []
   const hostname = (name: string): string => name.toLowerCase().replace(/\/.*/, '')
   const isServed = (name: string): boolean =>
     hosts.some(({ host }) => [hostname(name), hostname(name).replace(/^[^.]+/, '*')].includes(hostname(host)))
-  const steps: Operation['steps'] = []
+  const steps: ApiOperation['steps'] = []
   for (const body of requests) {
     if (hosts.some(({ host, service }) => host === body.host.toLowerCase() && service === body.service)) continue
     const isRouted = !failed || (failed.from_version === undefined && !isServed(body.host))

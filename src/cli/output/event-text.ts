@@ -1,11 +1,11 @@
-import type { TimelineEvent } from '../../api/types.ts'
+import type { ApiTimelineEvent } from '../../api/types.ts'
 import { plain, type styler } from '../../client/terminal/style.ts'
 
 const MARKS = { info: ['dim', '·'], warning: ['yellow', '!'], error: ['red', '✗'] } as const
 const KIND_WIDTH = 'certificate'.length
 
 /** Formats an event as time, severity, kind and title, with any detail on a second line. */
-export function eventText(event: TimelineEvent, style: ReturnType<typeof styler>): string {
+export function eventText(event: ApiTimelineEvent, style: ReturnType<typeof styler>): string {
   const { time, severity, kind, title, detail } = event
   const [format, mark] = MARKS[severity] ?? MARKS.info
   const when = style('dim', plain(time).slice(0, 19).replace('T', ' '))

@@ -1,4 +1,4 @@
-import type { ClusterNode } from '../../api/types.ts'
+import type { ApiClusterNode } from '../../api/types.ts'
 import { describePaths } from '../../base/cluster/peer-paths.ts'
 import { formatAddress } from '../../config/address.ts'
 import type { CliContext } from '../../client/context.ts'
@@ -10,13 +10,13 @@ import { type Column, NAME, TEXT_WIDTH_MIN } from '../../client/terminal/table.t
 /** Width of the longest IPv4 address with a port. */
 const IPV4_WIDTH = 21
 
-const ATTENTION: Column<ClusterNode> = {
+const ATTENTION: Column<ApiClusterNode> = {
   title: 'ATTENTION',
   value: ({ attention = [] }) => attention.join('; '),
   widthMin: TEXT_WIDTH_MIN,
 }
 
-const NETWORK: Column<ClusterNode> = {
+const NETWORK: Column<ApiClusterNode> = {
   title: 'NETWORK',
   value: ({ paths }) => describePaths(paths).join('; '),
   widthMin: TEXT_WIDTH_MIN,
@@ -27,23 +27,23 @@ const STATUS_STYLES = {
   suspected: 'yellow',
   dead: 'red',
   left: 'dim',
-} as const satisfies Record<ClusterNode['status'], Format>
+} as const satisfies Record<ApiClusterNode['status'], Format>
 
 /** Returns the node's status, including its drain state. */
-export function nodeStatus({ status, drain }: ClusterNode): string {
+export function nodeStatus({ status, drain }: ApiClusterNode): string {
   return drain === undefined ? status : `${status}, ${drain}`
 }
 
-export function nodeStyle({ status, drain, attention }: ClusterNode): Format {
+export function nodeStyle({ status, drain, attention }: ApiClusterNode): Format {
   return status === 'alive' && (drain !== undefined || attention) ? 'yellow' : STATUS_STYLES[status]
 }
 
 /** Returns the columns of `p2p nodes`. The ATTENTION and NETWORK columns appear only if a node has something to show there. */
 export function nodeColumns(
   cli: CliContext,
-  nodes: readonly ClusterNode[],
+  nodes: readonly ApiClusterNode[],
   showsBuiltIn = false,
-): Column<ClusterNode>[] {
+): Column<ApiClusterNode>[] {
   const since = (iso: string): string => relativeTime(Date.parse(iso), cli.wallMs())
   return [
     { title: 'NODE', value: (node) => node.node_id, ...NAME },
@@ -69,7 +69,7 @@ export function nodeColumns(
   ]
 }
 
-function servicesText({ services }: ClusterNode, showsBuiltIn: boolean): string | undefined {
+function servicesText({ services }: ApiClusterNode, showsBuiltIn: boolean): string | undefined {
   const names = Object.entries(services).flatMap(([name, { status }]) => {
     if (!isBuiltInService(name)) return name
     if (status === 'failing') return `${name} (failing)`

@@ -1,6 +1,6 @@
 import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 import { versionText, withVersion } from '../../deploy/contract/deployment.ts'
-import type { DeployPlan } from '../../api/types.ts'
+import type { ApiDeployPlan } from '../../api/types.ts'
 import type { RollbackPreview } from '../../deploy/contract/rollback.ts'
 import { actorName } from '../../client/terminal/actor-name.ts'
 import { type Format, plain } from '../../client/terminal/style.ts'
@@ -10,19 +10,19 @@ const NAME_WIDTH_MAX = 32
 type Style = (format: Format, text: string) => string
 
 /** Whether a plan would change anything. */
-export function changesAnything({ changes, nodes }: DeployPlan): boolean {
+export function changesAnything({ changes, nodes }: ApiDeployPlan): boolean {
   return changes.length > 0 || nodes.some(({ from, to, replaces }) => from !== to || replaces)
 }
 
 /** Formats a plan as a diff: changed fields, affected nodes, breaking changes, warnings and refusals. */
-export function planText(plan: DeployPlan, style: Style): string {
+export function planText(plan: ApiDeployPlan, style: Style): string {
   return [headLine(plan, style), ...fieldLines(plan, style), ...nodeLines(plan, style), ...remarkLines(plan, style)]
     .map((line) => `${line}\n`)
     .join('')
 }
 
 /** Like {@link planText}, but without the fields of a new service, which only repeat its file. */
-export function briefPlanText(plan: DeployPlan, style: Style): string {
+export function briefPlanText(plan: ApiDeployPlan, style: Style): string {
   return planText(plan.from_version === undefined ? { ...plan, changes: [], nodes: [] } : plan, style)
 }
 
@@ -36,7 +36,7 @@ export function rollbackText(preview: RollbackPreview, style: Style): string {
     .join('')
 }
 
-function headLine({ service, from_version: from, to_version: to, ...plan }: DeployPlan, style: Style): string {
+function headLine({ service, from_version: from, to_version: to, ...plan }: ApiDeployPlan, style: Style): string {
   const name = style('bold', plain(service))
   const withName = (version: string): string => withVersion(name, plain(version))
   if (from === undefined) return `${withName(to)}, new`
@@ -44,7 +44,7 @@ function headLine({ service, from_version: from, to_version: to, ...plan }: Depl
   return `${withName(to)}${changesAnything({ service, to_version: to, ...plan }) ? '' : ': nothing to change'}`
 }
 
-function fieldLines(plan: Pick<DeployPlan, 'changes'>, style: Style): string[] {
+function fieldLines(plan: Pick<ApiDeployPlan, 'changes'>, style: Style): string[] {
   const textOf = (path: string, value?: string): string | undefined =>
     value !== undefined && path === 'version' ? versionText(value) : value
   const changes = plan.changes
@@ -59,7 +59,7 @@ function fieldLines(plan: Pick<DeployPlan, 'changes'>, style: Style): string[] {
   })
 }
 
-function nodeLines({ nodes }: DeployPlan, style: Style): string[] {
+function nodeLines({ nodes }: ApiDeployPlan, style: Style): string[] {
   const changed = nodes.filter(({ from, to, replaces }) => from !== to || replaces)
   if (changed.length === 0) return []
   const width = columnWidth(changed.map(({ node_id: id }) => id))
@@ -91,7 +91,7 @@ export function remarkLines(
     incompatible,
     warnings,
     refusals,
-  }: Pick<DeployPlan, 'notes' | 'loss_note' | 'incompatible' | 'warnings' | 'refusals'>,
+  }: Pick<ApiDeployPlan, 'notes' | 'loss_note' | 'incompatible' | 'warnings' | 'refusals'>,
   style: Style,
 ): string[] {
   return [

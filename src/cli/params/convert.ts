@@ -1,4 +1,4 @@
-import type { JsonSchema } from '../../api/types.ts'
+import type { ApiJsonSchema } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
 import { keepsDigits, parseExactJson } from '../../base/json/exact-number.ts'
 import { describeJsonError } from '../../base/json/json-text.ts'
@@ -8,7 +8,7 @@ import { describeJsonError } from '../../base/json/json-text.ts'
  * @param texts one value, or several for an array
  * @throws {CliError} P2P_CLI_USAGE
  */
-export function convert(name: string, texts: readonly string[], schema: JsonSchema): unknown {
+export function convert(name: string, texts: readonly string[], schema: ApiJsonSchema): unknown {
   const types = typesOf(schema)
   const [first = '', ...others] = texts
   if (types.has('array') && (others.length > 0 || !first.trimStart().startsWith('['))) {
@@ -19,7 +19,7 @@ export function convert(name: string, texts: readonly string[], schema: JsonSche
   return convertOne(name, first, schema)
 }
 
-function convertOne(name: string, text: string, schema: JsonSchema): unknown {
+function convertOne(name: string, text: string, schema: ApiJsonSchema): unknown {
   const allowed = schema.enum
   if (allowed) {
     const found = allowed.find((value) => String(value) === text)
@@ -49,7 +49,7 @@ function convertOne(name: string, text: string, schema: JsonSchema): unknown {
   throw mismatch(name, text, [...types].join(' or '))
 }
 
-function typesOf(schema: JsonSchema): Set<string> {
+function typesOf(schema: ApiJsonSchema): Set<string> {
   const own = schema.type === undefined ? [] : [schema.type].flat()
   return new Set([...own, ...(schema.anyOf ?? []).flatMap((option) => [...typesOf(option)])])
 }

@@ -1,4 +1,4 @@
-import type { JsonSchema, MethodDetails } from '../../api/types.ts'
+import type { ApiJsonSchema, ApiMethodDetails } from '../../api/types.ts'
 import { spanText } from '../../base/text/relative-time.ts'
 import { type Format, plain } from '../../client/terminal/style.ts'
 import { renderTable } from '../../client/terminal/table.ts'
@@ -6,7 +6,7 @@ import { renderTable } from '../../client/terminal/table.ts'
 /** Builds a method's help text from its description and schema. */
 export function methodHelp(
   service: string,
-  method: MethodDetails,
+  method: ApiMethodDetails,
   style: (format: Format, text: string) => string,
 ): string {
   const name = `${service}/${method.name}`
@@ -37,13 +37,13 @@ Required role: ${method.required_role}. Timeout: ${spanText(method.timeout_ms)}.
 `
 }
 
-function typeText(schema: JsonSchema): string {
+function typeText(schema: ApiJsonSchema): string {
   if (schema.enum) return schema.enum.map(String).join(' | ')
   if (schema.anyOf) return schema.anyOf.map(typeText).join(' | ')
   if (schema.type === 'array') return `${typeText(schema.items ?? {})} (repeatable)`
   return schema.type === undefined ? 'any' : [schema.type].flat().join(' | ')
 }
 
-function defaultText(schema: JsonSchema): string | undefined {
+function defaultText(schema: ApiJsonSchema): string | undefined {
   return schema.default === undefined ? undefined : JSON.stringify(schema.default)
 }

@@ -1,4 +1,4 @@
-import type { JsonSchema, MethodDetails } from '../../api/types.ts'
+import type { ApiJsonSchema, ApiMethodDetails } from '../../api/types.ts'
 import { didYouMean } from '../../base/text/did-you-mean.ts'
 import { CliError } from '../../base/errors.ts'
 import { convert } from './convert.ts'
@@ -9,7 +9,7 @@ import { convert } from './convert.ts'
  */
 export function paramsFrom(
   method: string,
-  { params: schema }: MethodDetails,
+  { params: schema }: ApiMethodDetails,
   texts: readonly string[],
 ): Record<string, unknown> {
   const properties = schema?.properties ?? {}
@@ -35,7 +35,7 @@ export function paramsFrom(
   )
 }
 
-function refuseUnknown(method: string, name: string, schema: JsonSchema | null): void {
+function refuseUnknown(method: string, name: string, schema: ApiJsonSchema | null): void {
   // If the schema is missing or allows any name, leave validation to the method.
   if (schema === null || schema.properties === undefined) return
   if (schema.additionalProperties !== undefined && schema.additionalProperties !== false) return

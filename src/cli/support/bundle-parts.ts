@@ -1,5 +1,5 @@
 import { arch, cpus, platform, release, totalmem } from 'node:os'
-import type { LogLine } from '../../api/types.ts'
+import type { ApiLogLine } from '../../api/types.ts'
 import { messageOf } from '../../base/errors.ts'
 import { VERSION } from '../../base/version.ts'
 import { callMethod } from '../../client/session/call-method.ts'
@@ -7,13 +7,13 @@ import type { Session } from '../../client/session/connect.ts'
 import { redactValue } from './redact.ts'
 
 /** One file of a support bundle: JSON, without secrets. */
-export interface BundleFile {
+export interface SupportFile {
   name: string
   text: string
 }
 
 export interface BundleParts {
-  files: BundleFile[]
+  files: SupportFile[]
   /** Parts that could not be read, and why. */
   missing: { name: string; why: string }[]
 }
@@ -114,8 +114,8 @@ function machineFacts() {
 }
 
 /** Returns the last `count` log lines, oldest first. */
-async function lastLines(session: Session, count: number): Promise<LogLine[]> {
-  const found: LogLine[] = []
+async function lastLines(session: Session, count: number): Promise<ApiLogLine[]> {
+  const found: ApiLogLine[] = []
   let cursor: number | undefined
   do {
     const limit = Math.min(LINES_PER_PAGE, count - found.length)

@@ -1,5 +1,5 @@
 import type { DescribedService } from '../../client/session/find-service.ts'
-import type { MethodDetails } from '../../api/types.ts'
+import type { ApiMethodDetails } from '../../api/types.ts'
 import { docComment, memberName, typeOfSchema } from './type-of-schema.ts'
 
 /**
@@ -30,7 +30,7 @@ function serviceInterface({ info, method_details: methods }: DescribedService, n
   return `\n${docComment(`${info.description} (${info.name} ${info.version})`, '')}export interface ${name} {\n${methods.map(methodMember).join('')}}\n`
 }
 
-function methodMember(method: MethodDetails): string {
+function methodMember(method: ApiMethodDetails): string {
   const { name, description, params, stream } = method
   const result = stream ? (method.item ?? null) : method.result
   const resultType = result === null ? 'unknown' : typeOfSchema(result, { isInput: false, indent: '  ' })

@@ -1,7 +1,7 @@
-import type { JsonSchema } from '../../api/types.ts'
+import type { ApiJsonSchema } from '../../api/types.ts'
 
 /** JSON Schema 2020-12 with all keywords that Zod writes. */
-interface FullSchema extends Omit<JsonSchema, 'items' | 'anyOf' | 'properties' | 'additionalProperties'> {
+interface FullSchema extends Omit<ApiJsonSchema, 'items' | 'anyOf' | 'properties' | 'additionalProperties'> {
   const?: unknown
   items?: FullSchema | boolean
   prefixItems?: FullSchema[]
@@ -22,7 +22,7 @@ const IDENTIFIER = /^[A-Za-z_$][\w$]*$/
  * @param isInput whether properties with a default are optional
  * @returns the type's source, with continuation lines indented by `indent`
  */
-export function typeOfSchema(schema: JsonSchema, options: { isInput: boolean; indent: string }): string {
+export function typeOfSchema(schema: ApiJsonSchema, options: { isInput: boolean; indent: string }): string {
   return new TypeWriter(schema as FullSchema, options.isInput).write(schema as FullSchema, options.indent, 0)
 }
 

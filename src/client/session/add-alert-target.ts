@@ -1,4 +1,4 @@
-import type { CallOptions } from '../../api/types.ts'
+import type { ApiCallOptions } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
 import { isWebhookUrl, WEBHOOK_URL_RULE } from '../../base/net/webhook-url.ts'
 import type { CliContext } from '../context.ts'
@@ -21,7 +21,7 @@ export function parseTargetUrl(text: string, source = 'The URL'): string {
 export async function addAlertTarget(
   cli: CliContext,
   session: Pick<Session, 'call'>,
-  body: CallOptions<'POST /api/alerts/targets'>['body'],
+  body: ApiCallOptions<'POST /api/alerts/targets'>['body'],
 ): Promise<boolean> {
   const target = await session.call('POST /api/alerts/targets', { body }).catch(unlessMissing)
   if (!target)

@@ -1,4 +1,4 @@
-import type { ClusterNode, DeploymentStatus, Project } from '../../api/types.ts'
+import type { ApiClusterNode, ApiDeploymentStatus, ApiProject } from '../../api/types.ts'
 import { codeOf, P2PError } from '../../base/errors.ts'
 import type { Session } from './connect.ts'
 
@@ -27,8 +27,8 @@ export async function allServices(session: Session): Promise<ServiceSummary[]> {
 
 /** Combines what the nodes report with the deployments, sorted by name. */
 export function summarizeServices(
-  nodes: readonly ClusterNode[],
-  deployments: readonly DeploymentStatus[],
+  nodes: readonly ApiClusterNode[],
+  deployments: readonly ApiDeploymentStatus[],
 ): ServiceSummary[] {
   const liveNodes = nodes.filter((node) => node.status === 'alive' || node.status === 'suspected')
   const deployed = new Map(deployments.map((status) => [status.deployment.service, status]))
@@ -51,19 +51,19 @@ export const SERVICE_STATUSES = [
 ]
 
 /** Returns a project's status from those of its services. A status that is not listed above, such as `unknown`, counts as the worst. */
-export function combinedStatus(statuses: readonly string[], project?: Project): string {
+export function combinedStatus(statuses: readonly string[], project?: ApiProject): string {
   // A service that is still being built has no status of its own.
   const all = isDeploying(project) ? [...statuses, 'updating'] : statuses
   const [worst = 'failed'] = all.toSorted((a, b) => SERVICE_STATUSES.indexOf(a) - SERVICE_STATUSES.indexOf(b))
   return worst === 'healthy' && statuses.includes('stopped') ? 'partly stopped' : worst
 }
 
-function isDeploying(project: Project | undefined): boolean {
+function isDeploying(project: ApiProject | undefined): boolean {
   return project?.operation?.kind === 'deploy' && project.operation.state === 'running'
 }
 
 /** Returns all deployments, or none if the node is not a coordinator. */
-export async function allDeployments(session: Session): Promise<DeploymentStatus[]> {
+export async function allDeployments(session: Session): Promise<ApiDeploymentStatus[]> {
   try {
     return (await session.call('GET /api/deployments')).deployments
   } catch (error) {
@@ -73,7 +73,7 @@ export async function allDeployments(session: Session): Promise<DeploymentStatus
 }
 
 /** Returns a service's deployment, or undefined if it is not deployed or the node is not a coordinator. */
-export async function findDeployment(session: Session, service: string): Promise<DeploymentStatus | undefined> {
+export async function findDeployment(session: Session, service: string): Promise<ApiDeploymentStatus | undefined> {
   try {
     return await session.call('GET /api/deployments/{service}', { params: { service } })
   } catch (error) {
@@ -89,8 +89,8 @@ function isUnsupported(error: unknown): boolean {
 
 function summary(
   service: string,
-  liveNodes: readonly ClusterNode[],
-  deployed: DeploymentStatus | undefined,
+  liveNodes: readonly ApiClusterNode[],
+  deployed: ApiDeploymentStatus | undefined,
 ): ServiceSummary {
   const owners = liveNodes.filter((node) => Object.hasOwn(node.services, service))
   const records = owners.flatMap((node) => node.services[service] ?? [])
@@ -122,7 +122,7 @@ function summary(
   }
 }
 
-function statusOf({ deployment, rollout, healthy, running, wanted, job, hold }: DeploymentStatus): string {
+function statusOf({ deployment, rollout, healthy, running, wanted, job, hold }: ApiDeploymentStatus): string {
   if (deployment.is_stopped || hold) return 'stopped'
   if (rollout?.state === 'running') return 'updating'
   if (job) return 'job'

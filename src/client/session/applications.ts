@@ -1,4 +1,4 @@
-import type { NodeStatus, Project } from '../../api/types.ts'
+import type { ApiNodeStatus, ApiProject } from '../../api/types.ts'
 import { isBuiltInService } from '../../base/services/service-name.ts'
 import { unlessMissing } from './unless-missing.ts'
 import { combinedStatus, SERVICE_STATUSES, summarizeServices } from './all-services.ts'
@@ -18,7 +18,7 @@ export interface Application {
 
 /** The part of a status that only the leader has. */
 type ClusterProblems = Pick<
-  NodeStatus,
+  ApiNodeStatus,
   | 'attention'
   | 'problems'
   | 'notices'
@@ -38,7 +38,7 @@ type ClusterProblems = Pick<
  */
 export async function readApplications(
   session: Session,
-  node: NodeStatus,
+  node: ApiNodeStatus,
   signal: AbortSignal,
 ): Promise<ClusterProblems & { applications: Application[] }> {
   const { url } = session
@@ -51,7 +51,7 @@ export async function readApplications(
     session.call('GET /api/hosts', { signal }).catch(unlessMissing),
   ])
   const summaries = summarizeServices(nodes, deployments).filter(({ service }) => !isBuiltInService(service))
-  const describe = (name: string, services: string[], project?: Project): Application => {
+  const describe = (name: string, services: string[], project?: ApiProject): Application => {
     const own = summaries.filter(({ service }) => services.includes(service))
     const running = own.filter(({ status }) => status !== 'job' && status !== 'stopped')
     const hosts = (routed?.hosts ?? []).flatMap(({ host, service = '' }) => (services.includes(service) ? host : []))
@@ -97,7 +97,7 @@ export async function readApplications(
 }
 
 /** Healthy instances do not make an application well while its site is down or its job fails. */
-function withProblems(status: string, problems: NonNullable<NodeStatus['attention']>): string {
+function withProblems(status: string, problems: NonNullable<ApiNodeStatus['attention']>): string {
   if (status === 'stopped' || rankOf(status) < rankOf('degraded') || problems.length === 0) return status
   const isDown = problems.some(({ impact }) => impact === 'site-down' || impact === 'service-down')
   return isDown ? 'failing' : 'degraded'

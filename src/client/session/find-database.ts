@@ -1,4 +1,4 @@
-import type { Deployment } from '../../api/types.ts'
+import type { ApiDeployment } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
 import { plain } from '../terminal/style.ts'
 import { allDeployments } from './all-services.ts'
@@ -9,7 +9,7 @@ export const DATABASE_ARGUMENT = ['<name>', 'a database, or a project that has o
 export async function findDatabase(
   session: Session,
   name: string,
-): Promise<Required<Pick<Deployment, 'service'>> & { database: NonNullable<Deployment['database']> }> {
+): Promise<Required<Pick<ApiDeployment, 'service'>> & { database: NonNullable<ApiDeployment['database']> }> {
   const all = (await allDeployments(session)).flatMap(({ deployment: { service, project, database } }) =>
     database ? { service, project, database } : [],
   )

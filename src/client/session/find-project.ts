@@ -1,10 +1,10 @@
-import type { Project } from '../../api/types.ts'
+import type { ApiProject } from '../../api/types.ts'
 import { codeOf, P2PError } from '../../base/errors.ts'
 import { findDeployment } from './all-services.ts'
 import type { Session } from './connect.ts'
 
 /** Returns the project of this name, unless a deployed service has the same name. */
-export async function findProject(session: Session, name: string): Promise<Project | undefined> {
+export async function findProject(session: Session, name: string): Promise<ApiProject | undefined> {
   const project = await projectNamed(session, name)
   return project && !(await findDeployment(session, name)) ? project : undefined
 }
@@ -13,7 +13,7 @@ export async function findProject(session: Session, name: string): Promise<Proje
 export async function forServiceOrProject<Result>(
   session: Session,
   name: string,
-  run: { service: () => Promise<Result>; project: (project: Project) => Promise<Result> },
+  run: { service: () => Promise<Result>; project: (project: ApiProject) => Promise<Result> },
 ): Promise<Result> {
   try {
     return await run.service()
@@ -25,7 +25,7 @@ export async function forServiceOrProject<Result>(
 }
 
 /** A worker and a coordinator of an earlier release know no projects. */
-async function projectNamed(session: Session, project: string): Promise<Project | undefined> {
+async function projectNamed(session: Session, project: string): Promise<ApiProject | undefined> {
   try {
     return await session.call('GET /api/projects/{project}', { params: { project } })
   } catch (error) {

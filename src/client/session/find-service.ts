@@ -1,4 +1,4 @@
-import type { ClusterNode, ServiceDetails } from '../../api/types.ts'
+import type { ApiClusterNode, ApiServiceDetails } from '../../api/types.ts'
 import { didYouMean } from '../../base/text/did-you-mean.ts'
 import { CliError, codeOf } from '../../base/errors.ts'
 import { formatAddress } from '../../config/address.ts'
@@ -10,9 +10,9 @@ import type { Session } from './connect.ts'
 const LIMITS_DEFAULT = { timeout_ms: 30_000, cache_ttl_ms: 0 }
 
 /** A service description. It is complete if it comes from a node that runs the service, and partial if it was obtained through another node. */
-export type DescribedService = Omit<ServiceDetails, 'health' | 'info'> & {
+export type DescribedService = Omit<ApiServiceDetails, 'health' | 'info'> & {
   health: string | null
-  info: Omit<ServiceDetails['info'], 'exposed_methods'>
+  info: Omit<ApiServiceDetails['info'], 'exposed_methods'>
 }
 
 /**
@@ -62,9 +62,9 @@ async function describeLocalService(session: Session, name: string): Promise<Des
  * Asks the session's node to describe a service that runs on another node. Used when that other node cannot be reached directly. The result
  * has no instance details.
  */
-async function describeThrough(session: Session, name: string, owner: ClusterNode): Promise<DescribedService> {
+async function describeThrough(session: Session, name: string, owner: ApiClusterNode): Promise<DescribedService> {
   const call = { method: 'system/describe_service', params: { name }, node: owner.node_id }
-  const response = (await callMethod(session, call)) as Pick<ServiceDetails, 'method_details'>
+  const response = (await callMethod(session, call)) as Pick<ApiServiceDetails, 'method_details'>
   const { version, description, status: health } = owner.services[name] ?? { version: '', description: '', status: '' }
   const methods = response.method_details.map((method) => ({ ...LIMITS_DEFAULT, ...method }))
   return {
@@ -76,7 +76,7 @@ async function describeThrough(session: Session, name: string, owner: ClusterNod
   }
 }
 
-async function runsNowhere(session: Session, name: string, nodes: readonly ClusterNode[]): Promise<CliError> {
+async function runsNowhere(session: Session, name: string, nodes: readonly ApiClusterNode[]): Promise<CliError> {
   const deployed = await findDeployment(session, name)
   if (deployed) {
     const why = deployed.deployment.is_stopped

@@ -1,4 +1,4 @@
-import type { Host } from '../../api/types.ts'
+import type { ApiHost } from '../../api/types.ts'
 import { addressForDns, isPrivateAddress } from '../../base/net/private-address.ts'
 import type { CliContext } from '../context.ts'
 import { plain } from '../terminal/style.ts'
@@ -6,7 +6,7 @@ import type { Session } from './connect.ts'
 import { confirmedGateways, gatewayWarnings } from './host-coverage.ts'
 
 /** Describes the target of each host's route or redirect, how to test the hosts, and which setup steps remain. */
-export async function hostAdvice(cli: CliContext, session: Session, hosts: readonly Host[]): Promise<string> {
+export async function hostAdvice(cli: CliContext, session: Session, hosts: readonly ApiHost[]): Promise<string> {
   const { gateways } = await confirmedGateways(cli, session)
   const lines = hosts.map(({ host, service, redirect }) =>
     service === undefined
@@ -65,7 +65,7 @@ export async function addressLines(session: Session, services: readonly string[]
       session.call('GET /api/gateways'),
     ])
     const { http_port: httpPort = 80, https_port: httpsPort = 443 } = gateways[0] ?? {}
-    const lineOf = ({ host, certificate, login }: Host): string => {
+    const lineOf = ({ host, certificate, login }: ApiHost): string => {
       const [scheme, port] = certificate?.is_public || login ? ['https', httpsPort] : ['http', httpPort]
       return `Address: ${new URL(`${scheme}://${host.replace(/\/|$/, `:${port}/`)}`).href}\n`
     }
@@ -94,7 +94,7 @@ function dnsAdvice(addresses: readonly string[], isBehindProxy: boolean): string
  * Whether any service that requires sign-in listens on its own port. If a service was not installed with `p2p deploy`, its ports are unknown
  * and it is assumed to have one.
  */
-async function havePorts(session: Session, hosts: readonly Host[]): Promise<boolean> {
+async function havePorts(session: Session, hosts: readonly ApiHost[]): Promise<boolean> {
   const behindLogin = hosts.flatMap(({ login, service, is_dashboard: isDashboard }) =>
     login === undefined || service === undefined || isDashboard ? [] : service,
   )

@@ -1,4 +1,4 @@
-import type { Gateways, Host } from '../../api/types.ts'
+import type { ApiGateways, ApiHost } from '../../api/types.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
 import { plain } from '../terminal/style.ts'
@@ -10,7 +10,7 @@ const PAUSES_MS = [50, 100, 200, 400, 800, 1_600, 2_000]
 const RULES = { login: 'login', password: 'password', pause: 'pause', allow: 'allow list' } as const
 
 /** Describes the access rules that a host inherits. Also describes which other hosts the rules of this host do and do not protect. */
-export async function hostCoverage(session: Session, changed: Host): Promise<string> {
+export async function hostCoverage(session: Session, changed: ApiHost): Promise<string> {
   const { hosts } = await session.call('GET /api/hosts')
   const lines = hosts.flatMap((each) => {
     const isChanged = each.host === changed.host
@@ -27,7 +27,7 @@ export async function hostCoverage(session: Session, changed: Host): Promise<str
 }
 
 /** Waits briefly for the reachable gateways to confirm the current hosts. @returns the gateways, whether or not they did */
-export async function confirmedGateways(cli: CliContext, session: Session): Promise<Gateways> {
+export async function confirmedGateways(cli: CliContext, session: Session): Promise<ApiGateways> {
   const { signal } = new AbortController()
   for (const pauseMs of PAUSES_MS) {
     const response = await session.call('GET /api/gateways')
@@ -56,14 +56,14 @@ export async function reportUnreachableGateways(cli: CliContext, session: Sessio
 }
 
 /** Returns a warning for each gateway that has not applied or stored the current hosts, or is too old to support their settings. */
-export function gatewayWarnings({ gateways }: Gateways): string[] {
+export function gatewayWarnings({ gateways }: ApiGateways): string[] {
   return gateways
     .flatMap(({ warning, plan_problem: problem }) => [warning, problem])
     .flatMap((text) => (text === undefined ? [] : `Warning: ${plain(text)}`))
 }
 
 /** Whether `site` is a name that the wildcard matches, and the wildcard has access rules. */
-function isLeftOut(site: Host, wildcard: Host): boolean {
+function isLeftOut(site: ApiHost, wildcard: ApiHost): boolean {
   const hasRules = (wildcard.login ?? wildcard.has_password ?? wildcard.is_paused ?? wildcard.allow) !== undefined
   return hasRules && /^[^*/]+$/.test(site.host) && site.host.replace(/^[^.]+/, '*') === wildcard.host.split('/')[0]
 }

@@ -3,7 +3,7 @@ import type { ApiResult, ApiRoute } from '../../api/types.ts'
 import { CliError, type ErrorCode, P2PError } from '../../base/errors.ts'
 import type { CliContext } from '../context.ts'
 import { type ApiRequest, type ApiTarget, callApi, requestFor, type RouteArguments, wasNotSent } from './api-client.ts'
-import { RevocationList } from './revocation-list.ts'
+import { KnownRevocations } from './revocation-list.ts'
 import { type CoordinatorUrls, readCoordinators, writeCoordinators } from './sign-in/login-file.ts'
 
 /** How long to wait for a leader after the first failure. An election takes up to 10 s. */
@@ -58,7 +58,7 @@ export class LeaderFinder {
   #known: CoordinatorUrls
   #url: string
   #hasResponse = false
-  readonly #revocations = new Map<string, RevocationList>()
+  readonly #revocations = new Map<string, KnownRevocations>()
 
   constructor(cli: CliContext, options: LeaderFinderOptions) {
     const { url, profile } = options
@@ -116,8 +116,8 @@ export class LeaderFinder {
     return this.send(access, request)
   }
 
-  #revocationsOf({ caCertificate }: Access): RevocationList {
-    const list = this.#revocations.get(caCertificate) ?? new RevocationList(this.#cli, caCertificate, this.#options)
+  #revocationsOf({ caCertificate }: Access): KnownRevocations {
+    const list = this.#revocations.get(caCertificate) ?? new KnownRevocations(this.#cli, caCertificate, this.#options)
     this.#revocations.set(caCertificate, list)
     return list
   }

@@ -1,4 +1,4 @@
-import type { ClusterNode } from '../../api/types.ts'
+import type { ApiClusterNode } from '../../api/types.ts'
 import { codeOf, messageOf } from '../../base/errors.ts'
 import type { TaskList } from '../../node/index.ts'
 import { plain } from '../terminal/style.ts'
@@ -27,7 +27,7 @@ export type NodeTasks = { node: string } & (
 )
 
 /** Returns why a node cannot be queried, or undefined if it can. */
-export function absenceOf(status: ClusterNode['status']): string | undefined {
+export function absenceOf(status: ApiClusterNode['status']): string | undefined {
   return status === 'dead' ? 'node is dead' : status === 'left' ? 'node has left the cluster' : undefined
 }
 

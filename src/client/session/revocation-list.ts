@@ -22,7 +22,7 @@ type EntryKind = 'revoked' | 'ca' | 'version' | 'failed'
  * The revoked certificates of a cluster, as far as this machine knows them. All profiles share one file for each root CA. Lines are only ever
  * appended to it, so neither an older list nor a concurrent command can undo a revocation.
  */
-export class RevocationList {
+export class KnownRevocations {
   readonly #cli: CliContext
   readonly #roots: string[]
   readonly #paths: string[]

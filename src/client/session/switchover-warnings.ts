@@ -1,4 +1,4 @@
-import type { DeploymentStatus } from '../../api/types.ts'
+import type { ApiDeploymentStatus } from '../../api/types.ts'
 import type { CliContext } from '../context.ts'
 import { plain } from '../terminal/style.ts'
 import type { Session } from './connect.ts'
@@ -10,7 +10,7 @@ import type { Session } from './connect.ts'
 export async function warnOfSwitchovers(
   cli: CliContext,
   session: Session,
-  isAffected: (status: DeploymentStatus) => boolean,
+  isAffected: (status: ApiDeploymentStatus) => boolean,
 ): Promise<boolean> {
   const { deployments = [] } = (await session.call('GET /api/deployments').catch(() => undefined)) ?? {}
   const warnings = deployments.filter(isAffected).flatMap(({ replication }) => replication?.switchover_warning ?? [])

@@ -1,5 +1,5 @@
 import { type FileHandle, open } from 'node:fs/promises'
-import type { Upload } from '../../api/types.ts'
+import type { ApiUpload } from '../../api/types.ts'
 import { codeOf, messageOf, P2PError } from '../../base/errors.ts'
 import type { Session } from './connect.ts'
 
@@ -56,7 +56,7 @@ export async function uploadBundle(session: Session, upload: BundleUpload): Prom
 }
 
 /** Starts an upload. If an upload of this bundle has already begun, returns its offset instead; this works even after a coordinator restart. */
-function begin(session: Session, { digest, sizeBytes, diffId, signal }: BundleUpload): Promise<Upload> {
+function begin(session: Session, { digest, sizeBytes, diffId, signal }: BundleUpload): Promise<ApiUpload> {
   const body = { digest, size_bytes: sizeBytes, ...(diffId && { diff_id: diffId }) }
   return session.call('POST /api/artifacts', { body, signal })
 }
@@ -65,8 +65,8 @@ async function sendFrom(
   session: Session,
   file: FileHandle,
   upload: BundleUpload,
-  started: Upload | undefined,
-): Promise<Upload> {
+  started: ApiUpload | undefined,
+): Promise<ApiUpload> {
   const { signal, wallMs } = upload
   let partBytes = PART_BYTES_FIRST
   let failures = 0
@@ -105,7 +105,7 @@ async function sendPart(
   file: FileHandle,
   { digest, sizeBytes, diffId, signal }: BundleUpload,
   { offset, partBytes }: { offset: number; partBytes: number },
-): Promise<Upload> {
+): Promise<ApiUpload> {
   const { buffer, bytesRead } = await file.read({ buffer: Buffer.alloc(partBytes), position: offset })
   return session.call('PUT /api/artifacts/{digest}', {
     params: { digest },

@@ -1,6 +1,6 @@
 import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 import { withVersion, type RolloutNodeState, type RolloutState } from '../../deploy/contract/deployment.ts'
-import type { Rollout } from '../../api/types.ts'
+import type { ApiRollout } from '../../api/types.ts'
 import { progressBar } from './progress-bar.ts'
 import { spanText } from '../../base/text/relative-time.ts'
 import { type Format, plain } from './style.ts'
@@ -30,7 +30,7 @@ const BAR_WIDTH = 20
 const NAME_WIDTH_MAX = 30
 
 /** Formats a progress bar for each node, followed by a summary line. */
-export function rolloutText(rollout: Rollout, style: Style): string {
+export function rolloutText(rollout: ApiRollout, style: Style): string {
   const width = Math.min(NAME_WIDTH_MAX, Math.max(0, ...rollout.nodes.map(({ node_id: id }) => plain(id).length)))
   const lines = rollout.nodes.map(({ node_id: id, state, reason }) => {
     const { fraction, format } = NODE_STATES[state]
@@ -42,18 +42,18 @@ export function rolloutText(rollout: Rollout, style: Style): string {
 }
 
 /** Formats progress as `2 of 3 healthy`. */
-function countText({ done, wanted }: Rollout): string {
+function countText({ done, wanted }: ApiRollout): string {
   return `${done} of ${wanted} healthy`
 }
 
 /** Formats the number of healthy instances. If the rollout is waiting for something, appends the reason. */
-export function progressText(rollout: Rollout): string {
+export function progressText(rollout: ApiRollout): string {
   const { state, reason } = rollout
   return state === 'running' && reason ? `${countText(rollout)}: ${plain(reason)}` : countText(rollout)
 }
 
 /** Summarises the outcome of a rollout in one line. */
-export function outcomeText(rollout: Rollout, style: Style): string {
+export function outcomeText(rollout: ApiRollout, style: Style): string {
   const { service, from_version: from, to_version: to, state, started_at_ms: startMs, ended_at_ms: endMs } = rollout
   const why = rollout.reason === undefined ? '' : `: ${plain(rollout.reason)}`
   const durationText = endMs === undefined ? '' : `, after ${spanText(endMs - startMs)}`

@@ -1,4 +1,4 @@
-import type { ApiResult, Operation } from '../../api/types.ts'
+import type { ApiResult, ApiOperation } from '../../api/types.ts'
 import type { CliContext } from '../context.ts'
 import { unlessMissing } from '../session/unless-missing.ts'
 import type { Session } from '../session/connect.ts'
@@ -7,7 +7,7 @@ import { plain } from './style.ts'
 type Revision = ApiResult<'GET /api/projects/{project}/revisions'>['revisions'][number]
 
 /** Offers the restore that undoes the release command of a revision or of one service's change, if there is one. */
-export function offerUndoRelease(cli: CliContext, change: Revision | Operation | undefined): void {
+export function offerUndoRelease(cli: CliContext, change: Revision | ApiOperation | undefined): void {
   if (!change?.undo_release) return
   const commands = change.undo_release.map((command) => `  ${plain(command)}\n`).join('')
   const name = 'number' in change ? `revision ${change.number}` : plain(`${change.service} (operation ${change.id})`)
@@ -22,7 +22,7 @@ export async function offerUndoServiceRelease(
   generation?: number,
 ): Promise<void> {
   const { operations = [] } = (await session.call('GET /api/operations').catch(unlessMissing)) ?? {}
-  const isMeant = ({ subject, service, steps: [first] }: Operation): boolean =>
+  const isMeant = ({ subject, service, steps: [first] }: ApiOperation): boolean =>
     [subject, service].includes(name) && (generation === undefined || first?.rollout?.generation === generation)
   offerUndoRelease(
     cli,

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { text } from 'node:stream/consumers'
 import { cutReason } from '../../base/text/cut-text.ts'
 import { codeOf, DeployError, messageOf } from '../../base/errors.ts'
-import { ByteReader } from '../../bundles/index.ts'
+import { ByteStreamReader } from '../../bundles/index.ts'
 import { asWorkload, portableMode } from '../../platform/os/index.ts'
 import type { EngineFiles, NodeProgram } from '../../service/index.ts'
 import { freeAfterUse, readInBlocks } from './chunks.ts'
@@ -35,13 +35,13 @@ export interface TreeOptions {
  */
 export class DataTree implements AsyncDisposable {
   readonly #program: NodeProgram
-  readonly #reader: ByteReader
+  readonly #reader: ByteStreamReader
   readonly #errors: Promise<string>
   readonly #skipped: readonly BytePath[]
 
   constructor(program: NodeProgram, skipped: readonly BytePath[], freesChunks: boolean) {
     this.#program = program
-    this.#reader = new ByteReader(freesChunks ? freeAfterUse(readInBlocks(program.stdout, 1)) : program.stdout)
+    this.#reader = new ByteStreamReader(freesChunks ? freeAfterUse(readInBlocks(program.stdout, 1)) : program.stdout)
     this.#errors = text(program.stderr).catch(messageOf)
     this.#skipped = skipped
     program.stdin.on('error', () => {})

@@ -4,7 +4,7 @@ import { createGunzip } from 'node:zlib'
 import { formatBytes } from '../../base/binary/bytes.ts'
 import { codeOf, messageOf } from '../../base/errors.ts'
 import { systemCode } from '../../base/system/system-errors.ts'
-import { ByteReader, TAR_BLOCK_BYTES } from '../../bundles/index.ts'
+import { ByteStreamReader, TAR_BLOCK_BYTES } from '../../bundles/index.ts'
 import { freeAfterUse } from './chunks.ts'
 import { type BytePath, quote } from './data-entries.ts'
 import { type DataItem, FORMAT } from './data-stream.ts'
@@ -37,7 +37,7 @@ export async function* readArchive(
   onFile: (sizeBytes: number) => void,
   freesChunks = false,
 ): AsyncGenerator<DataItem, void, undefined> {
-  const reader = new ByteReader(freesChunks ? freeAfterUse(decompress(source)) : decompress(source))
+  const reader = new ByteStreamReader(freesChunks ? freeAfterUse(decompress(source)) : decompress(source))
   const directories = new Map<BytePath, { mode: number; modifiedMs: number }>([
     ['', { mode: 0o700, modifiedMs: nowMs }],
   ])
@@ -107,7 +107,7 @@ export function isLinkInside(path: BytePath, target: BytePath): boolean {
 }
 
 /** Yields each entry's header with its extensions applied. The caller must read a file's content before it continues. */
-export async function* headers(reader: ByteReader): AsyncGenerator<TarEntry> {
+export async function* headers(reader: ByteStreamReader): AsyncGenerator<TarEntry> {
   let extension: Partial<TarEntry> = {}
   for (let isFirst = true; ; isFirst = false) {
     const block = Buffer.from(await reader.take(TAR_BLOCK_BYTES, undefined))
@@ -130,7 +130,7 @@ export async function* headers(reader: ByteReader): AsyncGenerator<TarEntry> {
 }
 
 /** Reads the zeros that end an archive. Reading to the very end also verifies the gzip checksum. */
-async function readPadding(reader: ByteReader): Promise<void> {
+async function readPadding(reader: ByteStreamReader): Promise<void> {
   do {
     if (!isZero(await reader.take(TAR_BLOCK_BYTES, undefined)))
       throw invalidArchive('data follows its end marker, so it is corrupt or consists of several archives')

@@ -3,7 +3,7 @@ import { basename, dirname, posix } from 'node:path'
 import { codeOf, DeployError, messageOf } from '../../base/errors.ts'
 import { systemCode } from '../../base/system/system-errors.ts'
 import type { EngineFiles } from '../../service/index.ts'
-import { ByteReader, TAR_BLOCK_BYTES } from '../../bundles/index.ts'
+import { ByteStreamReader, TAR_BLOCK_BYTES } from '../../bundles/index.ts'
 import { disksOf, removeData } from './data-disks.ts'
 import { type BytePath, bytePathOf, namesIn, pathIn, quote } from './data-entries.ts'
 import { archiveError, decompress, headers, innerPath } from './read-archive.ts'
@@ -60,7 +60,7 @@ export class VolumeData {
       root ??= posix.resolve('/', path)
       return innerPath(posix.relative(root, posix.resolve('/', path)))
     }
-    const reader = new ByteReader(this.engine.read(directory))
+    const reader = new ByteStreamReader(this.engine.read(directory))
     try {
       const ownerOf = (await this.engine.keepsOwners()) ? undefined : visibleOwners(directory)
       const missing = new Set(await namesIn(directory))
@@ -100,7 +100,7 @@ export class VolumeData {
     onFile: (sizeBytes: number) => void,
   ): Promise<void> {
     async function* verifiedChunks(): AsyncGenerator<Uint8Array> {
-      const reader = new ByteReader(decompress(source))
+      const reader = new ByteStreamReader(decompress(source))
       const links = new Set<BytePath>()
       const safe = (written: BytePath): BytePath => {
         const path = innerPath(written)
@@ -169,7 +169,7 @@ export class VolumeData {
   }
 }
 
-async function* copyEntryContent(reader: ByteReader, entry: TarEntry): AsyncGenerator<Uint8Array> {
+async function* copyEntryContent(reader: ByteStreamReader, entry: TarEntry): AsyncGenerator<Uint8Array> {
   const sizeBytes = entry.type === TAR_TYPES.file ? entry.sizeBytes : 0
   yield encodeHeaders({
     ...entry,

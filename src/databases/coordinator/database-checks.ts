@@ -9,7 +9,7 @@ import { seriesOf } from '../engines/library.ts'
 import type { ServiceDatabase } from '../contract/database-schemas.ts'
 import type { Deployment } from '../../deploy/contract/deployment.ts'
 import { deploymentOf, type PlanNode, type ServicePlan } from '../../deploy/plan/index.ts'
-import { databaseOfData, hasData, type ServiceHistory } from '../../deploy/coordinator/data-directories.ts'
+import { databaseOfData, hasData, type ServiceDataState } from '../../deploy/coordinator/data-directories.ts'
 
 /** Returns what is wrong with a database's bundle, whatever its data. */
 export function databaseRefusals({ database, env }: Deployment, service: PackedService | undefined): string[] {
@@ -58,7 +58,7 @@ export function missingServer(
  */
 export function dataProblem(
   { service, database: next }: Deployment,
-  history: ServiceHistory,
+  history: ServiceDataState,
   before: PackedService | undefined,
 ): string | undefined {
   if (!next || !hasData(service, history)) return undefined
@@ -86,7 +86,7 @@ export function dataProblem(
 /** Warns if existing data gets an image that may sort text differently. Another major version builds its indexes again anyway. */
 export function collationWarnings(
   { service, database }: Deployment,
-  history: ServiceHistory,
+  history: ServiceDataState,
   before: ArtifactFacts | undefined,
   next: ArtifactFacts | undefined,
 ): string[] {

@@ -1,5 +1,5 @@
 import type { DeploymentFeature, ObservedService, StatusPart } from '../../deploy/coordinator/deployment-features.ts'
-import type { Placement } from '../../deploy/coordinator/reconciler.ts'
+import type { PlacementStatus } from '../../deploy/coordinator/reconciler.ts'
 import { dataSource } from '../plan/data-source.ts'
 import { copiesRemarks } from './copies-checks.ts'
 import { collationWarnings, databaseRefusals, dataProblem as problemOfData, missingServer } from './database-checks.ts'
@@ -29,7 +29,7 @@ export const databaseDeployments: DeploymentFeature = {
 }
 
 /** As long as a standby has the data, the advice to move or restore it would be wrong. One that is offline is mentioned. */
-function withStandbys({ placement, plan, reports }: ObservedService): Placement {
+function withStandbys({ placement, plan, reports }: ObservedService): PlacementStatus {
   const { wanted, problems, dataProblem } = placement
   if (!dataProblem) return placement
   const source = dataSource(plan, { reports, isGivenUp: () => false, backupMs: undefined })

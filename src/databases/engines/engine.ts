@@ -2,7 +2,7 @@ import type { DatabaseForm, DatabaseKind } from '../../base/services/databases.t
 import type { WriteChunk } from '../../base/binary/bytes.ts'
 import type { ImageProgram, Manifest, ServiceSpec } from '../../service/index.ts'
 import type { LogDamage, TaskOf, TaskResult } from '../../backups/contract/backup-task.ts'
-import type { Facts, ScriptRunner } from './service-script.ts'
+import type { ScriptFacts, ScriptRunner } from './service-script.ts'
 import type { TemporaryCopy } from './temporary-copy.ts'
 import type { BackupFormat, CopiedServer, Database } from '../../backups/contract/service-backups.ts'
 import type { DumpFile } from './dump-file.ts'
@@ -85,7 +85,7 @@ export interface PhysicalCopies {
   /** A script that prints the copy. */
   copy: string
   /** Describes the server for a copy that begins now. */
-  describe(run: ScriptRunner, facts: Facts, signal: AbortSignal): Promise<CopiedServer>
+  describe(run: ScriptRunner, facts: ScriptFacts, signal: AbortSignal): Promise<CopiedServer>
   /** Unpacks a copy, lets the server recover, and leaves it running. @param isApart whether it has a network of its own */
   recover(copy: TemporaryCopy, source: CopySource, isApart: boolean): Promise<void>
 }

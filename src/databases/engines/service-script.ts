@@ -12,7 +12,7 @@ const SHOWN = { linesMax: 3, charactersMax: 1_000 }
 
 const OUTPUT_BYTES_MAX = 16 * 1_024 * 1_024
 
-export type Facts = Partial<Record<string, string>>
+export type ScriptFacts = Partial<Record<string, string>>
 
 export interface ServiceScript {
   /** Begins the error message, as in `The dump command`. */
@@ -45,8 +45,8 @@ export async function outputOf(
 }
 
 /** Returns the NAME=VALUE lines that a script prints. The first line with a name counts, except that `tables` and `unlogged` add up. */
-export async function factsOf(run: ScriptRunner, script: Parameters<ScriptRunner>[0]): Promise<Facts> {
-  const facts: Facts = {}
+export async function factsOf(run: ScriptRunner, script: Parameters<ScriptRunner>[0]): Promise<ScriptFacts> {
+  const facts: ScriptFacts = {}
   for (const [, name = '', value = ''] of (await outputOf(run, script)).matchAll(/^(\w+)=(.*)$/gm)) {
     const earlier = facts[name]
     if (name === 'tables') facts[name] = String(Number(earlier ?? 0) + Number(value))

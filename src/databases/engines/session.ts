@@ -1,7 +1,7 @@
 import { DATABASE_SECRETS, type DatabaseKind } from '../../base/services/databases.ts'
 import { quoteForShell } from '../../base/text/shell-words.ts'
 import type { ServiceSpec } from '../../service/index.ts'
-import { type Facts, factsOf, outputOf, type ScriptRunner, type ServiceScript } from './service-script.ts'
+import { type ScriptFacts, factsOf, outputOf, type ScriptRunner, type ServiceScript } from './service-script.ts'
 
 /** Calls the library of a running service with the key `database`. */
 export class DatabaseSession {
@@ -40,7 +40,7 @@ export class DatabaseSession {
   }
 
   /** @param args for the client, to choose another database */
-  facts(...args: string[]): Promise<Facts> {
+  facts(...args: string[]): Promise<ScriptFacts> {
     return factsOf(this.#run, this.#script(['facts', ...args]))
   }
 

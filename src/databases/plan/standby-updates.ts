@@ -4,7 +4,7 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Deployment } from '../../deploy/contract/deployment.ts'
 import type { Replication, Standby } from '../contract/replication.ts'
 import type { AssignmentReport } from '../../deploy/model.ts'
-import { type Health, healthOf } from '../../deploy/plan/instance-health.ts'
+import { type InstanceHealth, healthOf } from '../../deploy/plan/instance-health.ts'
 import type { PlanNode } from '../../deploy/plan/plan-node.ts'
 import { cancelChange, deploymentOf, type ServicePlan } from '../../deploy/plan/service-plan.ts'
 import { followers, isRunningStandby } from './copy-facts.ts'
@@ -87,7 +87,7 @@ function healthOfStandby(
   { nodeId, generation }: Standby,
   reportOf: ReportOf,
   restartsMax?: number,
-): Health {
+): InstanceHealth {
   const { processGeneration } = deploymentOf(plan, generation)
   return healthOf(reportOf(nodeId), { generation, processGeneration, instances: 1 }, undefined, restartsMax)
 }

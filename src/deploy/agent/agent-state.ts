@@ -24,7 +24,7 @@ interface StoredSecret {
 }
 
 /** The last run of a job on this node. `exit` is a human-readable exit reason. */
-export interface JobRun extends JobExit {
+export interface LocalJobRun extends JobExit {
   id: string
   state: 'running' | 'succeeded' | 'failed'
 }
@@ -46,7 +46,7 @@ export class AgentState {
   /** Secrets by name and version. `key` is the name of the secret's entry in the vault. */
   readonly #secrets = new Map<string, { key: string; value: string }>()
   readonly #artifacts = new Map<string, ArtifactDigest[]>()
-  readonly #runs = new Map<string, JobRun>()
+  readonly #runs = new Map<string, LocalJobRun>()
   readonly #arrived = new Map<string, string>()
   readonly #replicas = new Map<string, ReplicaMark>()
 
@@ -62,7 +62,7 @@ export class AgentState {
       this.#secrets.set(idOf({ name, version }), { key: keyOf(SECRETS, id), value })
     }
     for (const [name, digests] of await this.#entries<ArtifactDigest[]>(ARTIFACTS)) this.#artifacts.set(name, digests)
-    for (const [name, run] of await this.#entries<JobRun>(RUNS)) this.#runs.set(name, run)
+    for (const [name, run] of await this.#entries<LocalJobRun>(RUNS)) this.#runs.set(name, run)
     for (const [name, move] of await this.#entries<string>(ARRIVED)) this.#arrived.set(name, move)
     for (const [name, mark] of await this.#entries<ReplicaMark>(REPLICAS)) this.#replicas.set(name, mark)
   }
@@ -111,11 +111,11 @@ export class AgentState {
     return true
   }
 
-  run(service: string): JobRun | undefined {
+  run(service: string): LocalJobRun | undefined {
     return this.#runs.get(service)
   }
 
-  async saveRun(service: string, run: JobRun): Promise<void> {
+  async saveRun(service: string, run: LocalJobRun): Promise<void> {
     await this.#commit({ type: 'put', key: keyOf(RUNS, service), value: jsonValue(run) })
     this.#runs.set(service, run)
   }

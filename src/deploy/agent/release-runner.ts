@@ -10,7 +10,7 @@ import type { HostCommand, ServiceHost, ServiceSpec } from '../../service/index.
 import { type Deployment, RELEASE_TIMEOUT_MS, type ReleaseProgress } from '../contract/deployment.ts'
 import { isImageFailure } from '../../bundles/index.ts'
 import type { Assignment, AssignmentReport } from '../model.ts'
-import type { JobRun } from './agent-state.ts'
+import type { LocalJobRun } from './agent-state.ts'
 import { OutputTail } from '../output-tail.ts'
 
 /** Delay before the bundle and secrets are requested again. */
@@ -22,8 +22,8 @@ export interface ReleaseRunnerNeeds {
   specOf(deployment: Deployment, signal: AbortSignal): Promise<ServiceSpec>
   run(command: HostCommand, spec: ServiceSpec): ReturnType<ServiceHost['runCommand']>
   /** Returns the last run on this node. It is stored, so it survives node restarts. */
-  lastRun(): JobRun | undefined
-  saveRun(run: JobRun): Promise<void>
+  lastRun(): LocalJobRun | undefined
+  saveRun(run: LocalJobRun): Promise<void>
   /** Called when {@link ReleaseRunner.report} has changed. */
   onChange: () => void
 }
@@ -96,7 +96,7 @@ export class ReleaseRunner {
     const failure = await this.#execute(deployment, spec, output, signal)
     if (failure === undefined) log.info('Release command succeeded', fields)
     else log.warning('Release command failed', { ...fields, reason: failure })
-    const run: JobRun = failure === undefined ? { id, state: 'succeeded' } : { id, state: 'failed', exit: failure }
+    const run: LocalJobRun = failure === undefined ? { id, state: 'succeeded' } : { id, state: 'failed', exit: failure }
     await this.#needs.saveRun(run)
     return resultOf(run)
   }
@@ -148,7 +148,7 @@ export class ReleaseRunner {
   }
 }
 
-function resultOf({ state, exit }: JobRun): ReleaseProgress {
+function resultOf({ state, exit }: LocalJobRun): ReleaseProgress {
   if (state === 'running')
     return { state: 'failed', reason: 'was interrupted by a node restart and may have run in part' }
   return { state, ...(exit !== undefined && { reason: exit }) }

@@ -14,7 +14,7 @@ import type { Deployment } from '../contract/deployment.ts'
 import { isImageFailure } from '../../bundles/index.ts'
 import { isRunning } from '../plan/instance-health.ts'
 import { usedServices } from '../plan/uses.ts'
-import type { JobRun } from './agent-state.ts'
+import type { LocalJobRun } from './agent-state.ts'
 import type { DataMoves } from './data-moves.ts'
 import { specOf, type SpecNeeds } from './deployment-spec.ts'
 import type { AgentReplicas } from './agent-features.ts'
@@ -41,8 +41,8 @@ export interface ServiceReconcilerNeeds extends SpecNeeds {
   /** Records that the artifact now runs here. */
   onInUse(service: string, digest: ArtifactDigest): Promise<void>
   /** Returns the job's last run on this node. The result is stored, so it survives node restarts. */
-  run(service: string): JobRun | undefined
-  saveRun(service: string, run: JobRun): Promise<void>
+  run(service: string): LocalJobRun | undefined
+  saveRun(service: string, run: LocalJobRun): Promise<void>
   moves: Pick<DataMoves, 'follow' | 'progress'>
   replicas: Pick<AgentReplicas, 'prepare'>
   /** Returns this node's right to run the service as a singleton. */
@@ -411,12 +411,12 @@ export class ServiceReconciler {
     }
   }
 
-  async #saveRun(run: JobRun): Promise<void> {
+  async #saveRun(run: LocalJobRun): Promise<void> {
     await this.#needs.saveRun(this.service, run)
   }
 
   /** Returns the result of the current run, or undefined while it is in progress. */
-  #runResult(): Omit<JobRun, 'id'> | undefined {
+  #runResult(): Omit<LocalJobRun, 'id'> | undefined {
     const { isStopped = false, instances = [] } = this.#hostState() ?? {}
     if (isStopped) return { state: 'failed', exit: 'stopped by a user on this node' }
     if (instances.length === 0) return { state: 'failed', exit: 'the node restarted during the run' }

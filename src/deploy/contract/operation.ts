@@ -23,10 +23,10 @@ export interface Operations {
    * the cancellation is not forced.
    * @returns the operation's status, without waiting for its end
    */
-  cancel(id: number, cancellation: Cancellation): Promise<OperationStatus>
+  cancel(id: number, cancellation: OperationCancellation): Promise<OperationStatus>
 }
 
-export interface Cancellation {
+export interface OperationCancellation {
   by: string
   /** Whether undoing may give a service back privileges that the operation took away. */
   mayRestorePrivileges: boolean

@@ -47,18 +47,18 @@ export function dataDirectories(plans: readonly ServicePlan[]): Map<string, Data
 }
 
 /** The state that says which data a service has. */
-export interface ServiceHistory {
+export interface ServiceDataState {
   plan: ServicePlan | undefined
   directories: readonly DirectoryRecord[]
 }
 
 /** Whether a service has data on a node. A removed service has it until it is deleted. */
-export function hasData(service: string, { plan, directories }: ServiceHistory): boolean {
+export function hasData(service: string, { plan, directories }: ServiceDataState): boolean {
   return plan ? Boolean(plan.data?.length) : directories.some((each) => each.directory === service && each.place)
 }
 
 /** Returns the database that has written a service's data. */
-export function databaseOfData(service: string, history: ServiceHistory): ServiceDatabase | undefined {
+export function databaseOfData(service: string, history: ServiceDataState): ServiceDatabase | undefined {
   const { plan, directories } = history
   if (!hasData(service, history)) return undefined
   return plan ? deploymentOf(plan).database : directories.find(({ directory }) => directory === service)?.database

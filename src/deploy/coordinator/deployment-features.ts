@@ -3,8 +3,8 @@ import type { ArtifactFacts } from '../../bundles/index.ts'
 import type { Deployment, DeploymentStatus, DeployPlan, DeployRequest } from '../contract/deployment.ts'
 import type { AssignmentReport, PlanReport } from '../model.ts'
 import type { PlanNode, ServicePlan } from '../plan/index.ts'
-import type { ServiceHistory } from './data-directories.ts'
-import type { Placement } from './reconciler.ts'
+import type { ServiceDataState } from './data-directories.ts'
+import type { PlacementStatus } from './reconciler.ts'
 
 /** What a feature adds to the checks, the deploy and the status of each service. The features are asked in the order of their list. */
 export interface DeploymentFeature {
@@ -20,7 +20,7 @@ export interface DeploymentFeature {
 }
 
 /** A requested deployment, and the cluster as it is before. */
-export interface DeploymentChange extends ServiceHistory {
+export interface DeploymentChange extends ServiceDataState {
   deployment: Deployment
   /** Where it would run. */
   placed: DeployPlan['nodes']
@@ -47,7 +47,7 @@ interface AcceptedDeploy {
 
 export interface ObservedService {
   plan: ServicePlan
-  placement: Placement
+  placement: PlacementStatus
   /** Reports from the online nodes. */
   reports: ReadonlyMap<NodeId, PlanReport>
   reportOf: (nodeId: NodeId) => AssignmentReport | undefined
@@ -57,7 +57,7 @@ export interface ObservedService {
 export interface StatusPart {
   fields?: Partial<DeploymentStatus>
   /** Replaces the planner's account of why the service is not placed. */
-  placement?: Placement
+  placement?: PlacementStatus
   /** Why the service cannot use its data. */
   outages?: readonly string[]
 }

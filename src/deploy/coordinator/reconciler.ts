@@ -59,7 +59,7 @@ interface StoredReport {
 }
 
 /** A service's desired instance count and any human-readable placement problems. */
-export interface Placement {
+export interface PlacementStatus {
   wanted: number
   problems: readonly string[]
   dataProblem?: DataProblem
@@ -81,7 +81,7 @@ export class Reconciler {
   /** The plans as they were when the listeners were last called. */
   #announced: readonly ServicePlan[] = []
   readonly #placementCache = new PlacementCache()
-  #placements: ReadonlyMap<string, Placement> = new Map()
+  #placements: ReadonlyMap<string, PlacementStatus> = new Map()
   readonly #queue = new SerialQueue()
   #isPassDue = false
   #isRunning = false
@@ -133,7 +133,7 @@ export class Reconciler {
     return this.#listeners.add(listener)
   }
 
-  placement(service: string): Placement {
+  placement(service: string): PlacementStatus {
     if (this.#isHeld)
       return { wanted: 0, problems: ['no changes are applied until the restored state is confirmed: run p2p recovery'] }
     return this.#placements.get(service) ?? { wanted: 0, problems: [] }

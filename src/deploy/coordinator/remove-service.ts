@@ -8,7 +8,7 @@ import type { DeploymentPreviewNeeds } from './deployment-preview.ts'
 import { earlierRecord } from './volume-checks.ts'
 import { knownPlan, untilReported } from './deployed-services.ts'
 
-export interface RemovalNeeds
+export interface ServiceRemovalNeeds
   extends Pick<DeploymentPreviewNeeds, 'clock' | 'state' | 'reconciler' | 'artifacts' | 'callers'> {
   log: Logger
   retained: RetainedBundles
@@ -18,7 +18,7 @@ export interface RemovalNeeds
 
 /** Removes a service, and waits a short while for it to stop. Its data stays. */
 export async function removeService(
-  needs: RemovalNeeds,
+  needs: ServiceRemovalNeeds,
   service: string,
   by: string,
   isPruned: boolean,
@@ -60,7 +60,7 @@ export async function removeService(
 }
 
 /** Waits, with a timeout, until every online node reports that the service is gone. */
-async function untilStopped(needs: RemovalNeeds, service: string, holders: readonly NodeId[]): Promise<void> {
+async function untilStopped(needs: ServiceRemovalNeeds, service: string, holders: readonly NodeId[]): Promise<void> {
   const { reconciler, log } = needs
   const left = (): NodeId[] => holders.filter((nodeId) => reconciler.mayHave(nodeId, service))
   if (await untilReported(needs, () => left().length === 0)) return
@@ -68,7 +68,7 @@ async function untilStopped(needs: RemovalNeeds, service: string, holders: reado
 }
 
 /** Call it in the reconciler's turn. Never rejects. */
-export async function removeOldBundles({ retained, artifacts, log }: RemovalNeeds): Promise<void> {
+export async function removeOldBundles({ retained, artifacts, log }: ServiceRemovalNeeds): Promise<void> {
   try {
     const { kept, needed } = await retained.all()
     await artifacts.keepOnly(kept, needed)

@@ -8,7 +8,7 @@ import { deploymentOf, isKeptStopped, movePhase, type ServicePlan } from '../pla
 import { isPinnedToData } from '../plan/data-problem.ts'
 import { usesDataOn } from '../plan/move.ts'
 import type { DeploymentFeature, ObservedService } from './deployment-features.ts'
-import type { Placement } from './reconciler.ts'
+import type { PlacementStatus } from './reconciler.ts'
 import { standbyOn } from '../../databases/contract/replication.ts'
 
 export interface StatusInput {
@@ -16,7 +16,7 @@ export interface StatusInput {
   /** Reports from the online nodes. */
   reports: ReadonlyMap<NodeId, PlanReport>
   drained: ReadonlySet<NodeId>
-  placement: Placement
+  placement: PlacementStatus
   features?: readonly DeploymentFeature[]
   group?: readonly string[] | undefined
   manifest?: Pick<Manifest, 'data' | 'container'> | undefined

@@ -29,9 +29,9 @@ import { type DeployRights, limitsOf } from '../contract/rights.ts'
 import { DeployedServices, knownPlan } from './deployed-services.ts'
 import { DeployPlanner, type DeployPlannerNeeds, refuse } from './deploy-planner.ts'
 import { prepareCommand } from './prepare-command.ts'
-import { type RemovalNeeds, removeOldBundles, removeService } from './remove-service.ts'
+import { type ServiceRemovalNeeds, removeOldBundles, removeService } from './remove-service.ts'
 
-export interface StoredOrchestratorNeeds extends DeployPlannerNeeds, RemovalNeeds {
+export interface StoredOrchestratorNeeds extends DeployPlannerNeeds, ServiceRemovalNeeds {
   mover: ServiceMover
   /** Says which data of a service's group is on the node that stores its backups. */
   backupWarnings: (service: string) => string[]

@@ -7,7 +7,7 @@ export interface DesiredInstances {
   instances: number
 }
 
-export type Health =
+export type InstanceHealth =
   | { kind: 'good' }
   | { kind: 'fetching'; reason?: string }
   /** The previous instances must exit first. */
@@ -52,7 +52,7 @@ export function healthOf(
   desired: DesiredInstances,
   planFailure: string | undefined,
   restartsMax: number | undefined,
-): Health {
+): InstanceHealth {
   // The node has not accepted its plan yet. This does not mean that the version is faulty.
   if (!report || report.generation !== desired.generation) {
     return {

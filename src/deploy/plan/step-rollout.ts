@@ -1,7 +1,7 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { AssignmentReport } from '../model.ts'
 import type { RolloutState } from '../contract/deployment.ts'
-import { type Health, healthOf, healthyCount, mayRetry, restartCount } from './instance-health.ts'
+import { type InstanceHealth, healthOf, healthyCount, mayRetry, restartCount } from './instance-health.ts'
 import { isReleasing, releaseDueMs, type ReleaseInput, releaseText, stepRelease } from './release.ts'
 import { type Rollout, type RolloutNode, waitingNode } from './rollout.ts'
 
@@ -226,7 +226,7 @@ class Step {
     generation: number,
     processGeneration: number,
     restartsMax: number | undefined,
-  ): Health | undefined {
+  ): InstanceHealth | undefined {
     if (!this.#input.isUp(node.nodeId)) {
       node.isAway = true
       node.healthyForMs = 0

@@ -71,7 +71,7 @@ export type GatewayCommand =
  * A message from the gateway process to its node. A `closed` message means that the process has released its ports and is finishing in-flight
  * requests.
  */
-export type GatewayReport =
+export type GatewayProcessMessage =
   | { type: 'ready' }
   | { type: 'closed' }
   | { type: 'question'; id: number; method: keyof GatewayCalls; params: object; coordinator: NodeId }

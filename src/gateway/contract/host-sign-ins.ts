@@ -11,7 +11,7 @@ export interface SignInRequest {
 }
 
 /** A user who is signed in to the dashboard. */
-export interface SignedInUser {
+export interface DashboardUser {
   name: string
   role: UserRole
   /** Session ID. */
@@ -28,5 +28,5 @@ export interface HostSignIns {
    * @throws {RpcError} P2P_GATEWAY_HOST_INVALID if the host does not exist or does not require sign-in; P2P_RPC_ACCESS_DENIED if it requires a
    * higher role
    */
-  begin(visitor: SignedInUser, visit: SignInRequest): string
+  begin(visitor: DashboardUser, visit: SignInRequest): string
 }

@@ -39,7 +39,7 @@ import { type PublicAuthority, PublicCertificates } from './public-certificates.
 import { FORMER_GATEWAYS, GATEWAYS, StoredGateways, type StoredGatewaysNeeds } from './stored-gateways.ts'
 import { HOSTS, StoredHosts } from './stored-hosts.ts'
 import { ClusterZones, type ZoneSecrets } from './zones/cluster-zones.ts'
-import type { GatewayFacts } from './zones/gateway-health.ts'
+import type { GatewayHealthFacts } from './zones/gateway-health.ts'
 
 const THUMBPRINT = 'gateway/thumbprint'
 const ROUTES_MS_MAX = 5_000
@@ -344,7 +344,7 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
     return this.#needs.drains.has(nodeId) && !this.zones.withdrawalOf(nodeId)
   }
 
-  #gatewayFacts(): GatewayFacts[] {
+  #gatewayFacts(): GatewayHealthFacts[] {
     const { membership, drains, hasFailed } = this.#needs
     return this.gateways().map((gateway) => {
       const { nodeId } = gateway

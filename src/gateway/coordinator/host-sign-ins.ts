@@ -8,7 +8,7 @@ import { AssertionVerifier } from '../assertion-verifier.ts'
 import type { Assertion } from '../contract/assertion.ts'
 import type { GatewayAdmin } from '../contract/gateway-admin.ts'
 import type { GatewayCalls } from '../contract/gateway-settings.ts'
-import type { HostSignIns, SignInRequest, SignedInUser } from '../contract/host-sign-ins.ts'
+import type { HostSignIns, SignInRequest, DashboardUser } from '../contract/host-sign-ins.ts'
 import { httpsPortOf } from '../https-port.ts'
 import { requestedName } from '../host-name.ts'
 import { HostTable } from '../host-table.ts'
@@ -33,7 +33,7 @@ interface PendingCode {
   host: string
   browser: string
   path: string
-  visitor: SignedInUser
+  visitor: DashboardUser
   endsMs: number
 }
 
@@ -48,7 +48,7 @@ export class CodedSignIns implements HostSignIns {
     this.#cluster = cluster
   }
 
-  begin(visitor: SignedInUser, { host, browser, path }: SignInRequest): string {
+  begin(visitor: DashboardUser, { host, browser, path }: SignInRequest): string {
     const name = this.#requireAllowed(visitor, host)
     const code = toBase64Url(this.#needs.random.bytes(CODE_BYTES))
     this.#codes.set(hashOf(code), { host: name, browser, path, visitor, endsMs: this.#needs.clock.nowMs() + CODE_MS })
@@ -85,7 +85,7 @@ export class CodedSignIns implements HostSignIns {
   }
 
   /** @returns the hostname without its port */
-  #requireAllowed({ name: user, role }: SignedInUser, host: string): string {
+  #requireAllowed({ name: user, role }: DashboardUser, host: string): string {
     const gatewayAdmin = this.#needs.gatewayAdmin()
     const name = requestedName(host)
     const login = name === undefined ? undefined : new HostTable(gatewayAdmin.hosts()).loginOf(name)

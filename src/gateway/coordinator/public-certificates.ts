@@ -13,7 +13,7 @@ import {
   checkIntervalMs,
   defaultRenewalMs,
   earliestRenewalMs,
-  type FailureKind,
+  type RenewalFailureKind,
   failureKindOf,
   type RenewalInfo,
   retryDelayMs,
@@ -95,7 +95,7 @@ interface RenewalState {
   jitter: number
   /** Set by {@link PublicCertificates.renew} until a new certificate arrives. */
   isRequested?: boolean
-  failures: Partial<Record<FailureKind | 'check', number>>
+  failures: Partial<Record<RenewalFailureKind | 'check', number>>
   /** Number of consecutive early renewals. */
   earlyRenewals: number
   issuedAtMs?: number

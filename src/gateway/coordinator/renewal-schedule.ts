@@ -25,7 +25,7 @@ const RENEWAL_AT_MAX = 3 / 4
 const EARLY_RENEWAL = { minMs: HOUR_MS, maxMs: DAY_MS }
 const CHECK = { minMs: MINUTE_MS, defaultMs: 6 * HOUR_MS, maxMs: DAY_MS }
 
-export type FailureKind = keyof typeof RETRY
+export type RenewalFailureKind = keyof typeof RETRY
 
 /** The CA's suggested renewal window (RFC 9773), and when to check again. */
 export interface RenewalInfo {
@@ -65,7 +65,7 @@ export function earliestRenewalMs(chainPem: string, earlyRenewals: number, nowMs
   return nowMs + Math.min(backoffMs(EARLY_RENEWAL, earlyRenewals), remainingMs > 0 ? remainingMs / 2 : Infinity)
 }
 
-export function failureKindOf(error: unknown): FailureKind {
+export function failureKindOf(error: unknown): RenewalFailureKind {
   return codeOf(error) === 'P2P_PKI_BUSY' ? 'outage' : 'refusal'
 }
 
@@ -74,7 +74,7 @@ export function failureKindOf(error: unknown): FailureKind {
  * @param chainPem the certificate that is being served
  */
 export function retryDelayMs(
-  { kind, error, failures }: { kind: FailureKind; error: unknown; failures: number },
+  { kind, error, failures }: { kind: RenewalFailureKind; error: unknown; failures: number },
   chainPem: string | undefined,
   nowMs: number,
   jitter: number,

@@ -5,14 +5,18 @@ import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
 import { AddressRanges } from '../address-ranges.ts'
 import type { AccessRules } from '../host-table.ts'
-import type { Admission } from './admission.ts'
-import type { Request } from './host-headers.ts'
-import type { Refusal, Response } from './response-page.ts'
+import type { UserAdmission } from './admission.ts'
+import type { GatewayRequest } from './host-headers.ts'
+import type { GatewayRefusal, Response } from './response-page.ts'
 import { PasswordCheck, type PasswordResult, THROTTLE_WINDOW_MS } from './password-check.ts'
 import { BUSY, PASSWORD_REQUIRED, PAUSED } from './refusals.ts'
 
-const FORBIDDEN: Refusal = { status: 403, title: 'Forbidden', text: 'This site is not available from your address.' }
-const THROTTLED: Refusal = {
+const FORBIDDEN: GatewayRefusal = {
+  status: 403,
+  title: 'Forbidden',
+  text: 'This site is not available from your address.',
+}
+const THROTTLED: GatewayRefusal = {
   status: 429,
   title: 'Too many failed password attempts',
   text: 'Please try again in a minute.',
@@ -20,7 +24,7 @@ const THROTTLED: Refusal = {
 }
 
 interface Needs {
-  admission: Admission
+  admission: UserAdmission
   clock: Clock
   random: Random
   log: Logger
@@ -31,7 +35,7 @@ export class AccessCheck {
   readonly #needs: Needs
   readonly #passwords: PasswordCheck
   readonly #ranges = new WeakMap<readonly string[], AddressRanges>()
-  readonly #withOurPassword = new WeakSet<Request>()
+  readonly #withOurPassword = new WeakSet<GatewayRequest>()
 
   constructor(needs: Needs) {
     this.#needs = needs
@@ -47,12 +51,12 @@ export class AccessCheck {
   async refusalOf(
     { allowLists, pause, passwordHashes, login }: AccessRules,
     visit: { name: string; address: string },
-    request: Request,
+    request: GatewayRequest,
     connection: Response | Duplex,
-  ): Promise<Refusal | undefined> {
+  ): Promise<GatewayRefusal | undefined> {
     if (!allowLists.every((list) => this.#rangesOf(list).check(visit.address))) return FORBIDDEN
     if (pause) return { ...PAUSED, page: pause.page }
-    let refusal: Refusal | undefined
+    let refusal: GatewayRefusal | undefined
     if (passwordHashes.length > 0) {
       refusal = await this.#passwordRefusal(passwordHashes, visit, request)
       if (!refusal) return undefined
@@ -64,15 +68,15 @@ export class AccessCheck {
   }
 
   /** Whether the request's `Authorization` header holds the gateway's password, which the service must not see. */
-  hasOurPassword(request: Request): boolean {
+  hasOurPassword(request: GatewayRequest): boolean {
     return this.#withOurPassword.has(request)
   }
 
   async #passwordRefusal(
     hashes: readonly string[],
     { name, address }: { name: string; address: string },
-    request: Request,
-  ): Promise<Refusal | undefined> {
+    request: GatewayRequest,
+  ): Promise<GatewayRefusal | undefined> {
     for (const hash of hashes) {
       let result: PasswordResult
       try {

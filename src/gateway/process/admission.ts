@@ -5,24 +5,24 @@ import type { GatewayPlan } from '../contract/gateway-admin.ts'
 import type { SignInFacts } from '../contract/gateway-settings.ts'
 import { HostTable, hostsOf } from '../host-table.ts'
 import { LOGOUT_PATH } from '../sign-in-paths.ts'
-import type { Request } from './host-headers.ts'
-import type { Refusal, Response } from './response-page.ts'
+import type { GatewayRequest } from './host-headers.ts'
+import type { GatewayRefusal, Response } from './response-page.ts'
 import { SignIn, type SignInNeeds } from './sign-in.ts'
 
 const CHECK_MS = 5_000
 
-const ROLE_TOO_LOW: Refusal = {
+const ROLE_TOO_LOW: GatewayRefusal = {
   status: 403,
   title: 'Access denied',
   text: `This site requires a higher role than yours. <a href="${LOGOUT_PATH}">Sign out</a>`,
 }
 
 /** Admits users to hosts that require sign-in, for as long as the user's session is valid. */
-export class Admission {
+export class UserAdmission {
   readonly #signIn: SignIn
   /** Open requests and WebSockets, with their hostname. */
   readonly #open = new Map<Response | Duplex, { name: string; assertion: Assertion }>()
-  readonly #headers = new WeakMap<Request, readonly string[]>()
+  readonly #headers = new WeakMap<GatewayRequest, readonly string[]>()
   #hosts = new HostTable([])
 
   constructor(needs: SignInNeeds) {
@@ -49,9 +49,9 @@ export class Admission {
    */
   async refusalOf(
     { name, address }: { name: string; address: string },
-    request: Request,
+    request: GatewayRequest,
     connection: Response | Duplex,
-  ): Promise<Refusal | undefined> {
+  ): Promise<GatewayRefusal | undefined> {
     const needed = this.#hosts.loginOf(name)
     if (needed === undefined) return undefined
     const own = await this.#signIn.handleOwnPath(name, request, address)
@@ -71,7 +71,7 @@ export class Admission {
   }
 
   /** Returns the headers that identify the user to the instance, as alternating names and values. */
-  headersOf(request: Request): readonly string[] {
+  headersOf(request: GatewayRequest): readonly string[] {
     return this.#headers.get(request) ?? []
   }
 

@@ -1,10 +1,10 @@
 import type { IncomingMessage } from 'node:http'
 import type { Http2ServerRequest } from 'node:http2'
 import type { Host } from '../contract/gateway-admin.ts'
-import type { Refusal, Response } from './response-page.ts'
+import type { GatewayRefusal, Response } from './response-page.ts'
 import type { ResponseHeaders } from './response-headers.ts'
 
-export type Request = IncomingMessage | Http2ServerRequest
+export type GatewayRequest = IncomingMessage | Http2ServerRequest
 
 /** Applies a host's `--header` options to the headers of an instance's response. */
 export function applyHostHeaders(sent: ResponseHeaders, { headers = [] }: Host): void {
@@ -15,7 +15,7 @@ export function applyHostHeaders(sent: ResponseHeaders, { headers = [] }: Host):
 }
 
 /** Whether the request is a CORS preflight that the gateway can answer itself, using the host's `--header` options. */
-export function handlesPreflight({ headers = [] }: Host, request: Request): boolean {
+export function handlesPreflight({ headers = [] }: Host, request: GatewayRequest): boolean {
   if (request.method !== 'OPTIONS' || request.headers['access-control-request-method'] === undefined) return false
   return headers.some(({ name, value }) => name.toLowerCase() === 'access-control-allow-origin' && value !== '')
 }
@@ -35,7 +35,7 @@ export function withHostHeaders(sent: readonly [string, string][], { headers = [
 }
 
 /** Adds a host's `--header` options to the gateway's refusal of a WebSocket handshake. The refusal's own headers take precedence. */
-export function socketRefusal(refusal: Refusal, host: Host): Refusal {
+export function socketRefusal(refusal: GatewayRefusal, host: Host): GatewayRefusal {
   const added = withHostHeaders([], host).map(([name, value]) => [name.toLowerCase(), value] as const)
   return { ...refusal, headers: { ...Object.fromEntries(added), ...refusal.headers } }
 }

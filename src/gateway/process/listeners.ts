@@ -9,8 +9,8 @@ import { type Clock, delay } from '../../base/time.ts'
 import { addressPrefix, plainAddress } from '../../transport/index.ts'
 import type { HostCertificate } from '../contract/gateway-admin.ts'
 import { GATEWAY_SERVER_NAME, TUNNELS_PROTOCOL } from '../tunnel/tunnel-protocol.ts'
-import type { Request } from './host-headers.ts'
-import { respondWithPage, abortResponse, type Refusal, refusalText, type Response } from './response-page.ts'
+import type { GatewayRequest } from './host-headers.ts'
+import { respondWithPage, abortResponse, type GatewayRefusal, refusalText, type Response } from './response-page.ts'
 import type { DialBacks } from './dial-backs.ts'
 import { HostCertificates } from './host-certificates.ts'
 import { OpenResponses } from './open-responses.ts'
@@ -68,7 +68,7 @@ interface ListenerNeeds {
 }
 
 /** The gateway's HTTP and HTTPS servers. Timeouts apply to idle time, never to the total duration of a transfer. */
-export class Listeners {
+export class GatewayServers {
   readonly #http: Server
   readonly #https: Http2SecureServer
   readonly #clock: Clock
@@ -91,7 +91,7 @@ export class Listeners {
       keepAliveTimeout: IDLE_MS_MAX,
       maxHeaderSize: HEADER_BYTES_MAX,
     }
-    const handleRequest = (request: Request, response: Response): void => {
+    const handleRequest = (request: GatewayRequest, response: Response): void => {
       this.#responses.add(request, response)
       proxy.handleRequest(request, response).catch((error: unknown) => {
         traffic.failed(response, messageOf(error))
@@ -255,10 +255,14 @@ function refuseRequest(error: NodeJS.ErrnoException, socket: Duplex): void {
     socket.end(refusalText(isTooLarge ? HEADERS_TOO_LARGE : isLate ? HEADERS_LATE : NO_REQUEST), () => socket.destroy())
 }
 
-const HEADERS_TOO_LARGE: Refusal = {
+const HEADERS_TOO_LARGE: GatewayRefusal = {
   status: 431,
   title: 'Request Header Fields Too Large',
   text: 'Your browser sent more than 32 KiB of headers. Try clearing the cookies for this site.',
 }
-const HEADERS_LATE: Refusal = { status: 408, title: 'Request Timeout', text: 'The request did not arrive in time.' }
-const NO_REQUEST: Refusal = { status: 400, title: 'Bad Request', text: 'The request is malformed.' }
+const HEADERS_LATE: GatewayRefusal = {
+  status: 408,
+  title: 'Request Timeout',
+  text: 'The request did not arrive in time.',
+}
+const NO_REQUEST: GatewayRefusal = { status: 400, title: 'Bad Request', text: 'The request is malformed.' }

@@ -2,16 +2,16 @@ import { messageOf } from '../../base/errors.ts'
 import type { LogFields, Logger, LogLevel } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
 import { type Clock, delay } from '../../base/time.ts'
-import type { GatewayCommand, GatewayReport } from '../contract/gateway-settings.ts'
+import type { GatewayCommand, GatewayProcessMessage } from '../contract/gateway-settings.ts'
 import { DRAIN_MS_MAX, LAST_MS_MAX, NOTICE_MS } from '../shutdown.ts'
-import { Admission } from './admission.ts'
+import { UserAdmission } from './admission.ts'
 import { DialBacks } from './dial-backs.ts'
 import { Compression } from './compression.ts'
-import { Listeners } from './listeners.ts'
+import { GatewayServers } from './listeners.ts'
 import { NodeCalls } from './node-calls.ts'
 import { Proxy } from './proxy.ts'
 import { ProxyProtocol } from './proxy-protocol.ts'
-import { Readiness } from './readiness.ts'
+import { GatewayReadiness } from './readiness.ts'
 import { RequestLog } from './request-log.ts'
 import { Traffic } from './traffic.ts'
 import { Tunnels } from './tunnels.ts'
@@ -26,7 +26,7 @@ const UNCAUGHT_LOG_MS = 1_000
 
 /** The IPC link between the gateway process and its node. */
 export interface NodeLink {
-  send(report: GatewayReport): void
+  send(report: GatewayProcessMessage): void
   onCommand(listener: (command: GatewayCommand) => void): void
   /** Routes uncaught errors to the listener instead of letting them crash the process. */
   onUncaught(listener: (error: unknown) => void): void
@@ -46,14 +46,14 @@ export function runGateway(
     link.send({ type: 'log', logger: 'Requests', level, message, fields })
   const requests = new RequestLog({ ...needs, log: { info: write('INFO'), warning: write('WARNING') } })
   const traffic = new Traffic({ ...needs, log: requests })
-  const admission = new Admission({ ...needs, questions })
-  const readiness = new Readiness({
+  const admission = new UserAdmission({ ...needs, questions })
+  const readiness = new GatewayReadiness({
     ...needs,
     probe: async (service, node) => tunnels.release(service, await tunnels.open(service, node), false),
   })
   const proxyProtocol = new ProxyProtocol(needs)
   const proxy = new Proxy({ ...needs, tunnels, traffic, admission, readiness, compression: new Compression() })
-  const listeners = new Listeners({ ...needs, callBacks, traffic, proxyProtocol }, proxy)
+  const listeners = new GatewayServers({ ...needs, callBacks, traffic, proxyProtocol }, proxy)
   let isListening = false
   let uncaughtLoggedMs = -Infinity
 

@@ -1,7 +1,7 @@
 import { type ErrorCode, RpcError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Clock } from '../../base/time.ts'
-import type { GatewayCommand, GatewayCalls, GatewayReport } from '../contract/gateway-settings.ts'
+import type { GatewayCommand, GatewayCalls, GatewayProcessMessage } from '../contract/gateway-settings.ts'
 
 const RESPONSE_MS_MAX = 10_000
 const WAITING_MAX = 200
@@ -9,11 +9,11 @@ const WAITING_MAX = 200
 /** Calls the coordinator through the gateway's node. */
 export class NodeCalls {
   readonly #clock: Clock
-  readonly #send: (report: GatewayReport) => void
+  readonly #send: (report: GatewayProcessMessage) => void
   readonly #waiting = new Map<number, (response: Extract<GatewayCommand, { type: 'answer' }>) => void>()
   #last = 0
 
-  constructor(clock: Clock, send: (report: GatewayReport) => void) {
+  constructor(clock: Clock, send: (report: GatewayProcessMessage) => void) {
     this.#clock = clock
     this.#send = send
   }

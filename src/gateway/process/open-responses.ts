@@ -1,7 +1,7 @@
 import type { Http2Session } from 'node:http2'
 import type { Readable } from 'node:stream'
 import { type Clock, delay } from '../../base/time.ts'
-import type { Request } from './host-headers.ts'
+import type { GatewayRequest } from './host-headers.ts'
 import { closeEmitter, type Response } from './response-page.ts'
 import type { Traffic } from './traffic.ts'
 
@@ -44,7 +44,7 @@ export class OpenResponses {
     clock.every(CHECK_MS, () => this.#abortStalled())
   }
 
-  add(request: Request, response: Response): void {
+  add(request: GatewayRequest, response: Response): void {
     this.#open.set(response, undefined)
     const output = closeEmitter(response)
     output.on('finish', () => this.#discardUpload(request))
@@ -91,7 +91,7 @@ export class OpenResponses {
    * Reads and discards the rest of an upload for a while before resetting it. This is needed because browsers show a response only after their
    * upload has finished.
    */
-  #discardUpload(request: Request): void {
+  #discardUpload(request: GatewayRequest): void {
     if (request.complete || ('stream' in request && request.stream.endAfterHeaders)) return
     const stop = (): void => {
       if ('stream' in request) request.stream.close()

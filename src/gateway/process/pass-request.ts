@@ -6,7 +6,7 @@ import { targetOf } from '../tunnel/tunnel-target.ts'
 import type { Affinity } from './affinity.ts'
 import { closeEmitter, type Response } from './response-page.ts'
 import type { Compression } from './compression.ts'
-import { applyHostHeaders, type Request } from './host-headers.ts'
+import { applyHostHeaders, type GatewayRequest } from './host-headers.ts'
 import { CLIENT_GONE, passResponse } from './pass-response.ts'
 import { passHttp2 } from './pass-http2.ts'
 import { BodyError, isTimeout } from './refusals.ts'
@@ -46,7 +46,7 @@ interface Needs {
 /** A request being proxied to its host's service. */
 export interface ProxiedRequest {
   host: Host
-  request: Request
+  request: GatewayRequest
   response: Response
   /** Headers for the instance, as alternating names and values. */
   headers: string[]
@@ -179,16 +179,16 @@ async function exchange(
   }
 }
 
-function hasBody(request: Request): boolean {
+function hasBody(request: GatewayRequest): boolean {
   if ('stream' in request) return !request.stream.endAfterHeaders
   const { 'content-length': length = '0', 'transfer-encoding': encoding } = request.headers
   return encoding !== undefined || length !== '0'
 }
 
-function isGrpcCall({ headers }: Request): boolean {
+function isGrpcCall({ headers }: GatewayRequest): boolean {
   return headers['content-type']?.startsWith('application/grpc') ?? false
 }
 
-function isAsset({ method, url = '' }: Request): boolean {
+function isAsset({ method, url = '' }: GatewayRequest): boolean {
   return (method === 'GET' || method === 'HEAD') && isNamedByContent(url.split('?', 1)[0] as string)
 }

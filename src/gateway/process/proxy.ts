@@ -13,14 +13,14 @@ import { type AccessRules, encodePath, HostTable, hostsOf, withoutPrefix } from 
 import { isDashboard, isForMachines } from '../dashboard-host.ts'
 import { httpsPortOf } from '../https-port.ts'
 import { AccessCheck } from './access-check.ts'
-import type { Admission } from './admission.ts'
+import type { UserAdmission } from './admission.ts'
 import { Affinity } from './affinity.ts'
 import { respondWithPage, abortResponse, isGone, refusalText, type Response } from './response-page.ts'
 import type { Compression } from './compression.ts'
-import { handlesPreflight, type Request, setHostHeaders, socketRefusal } from './host-headers.ts'
+import { handlesPreflight, type GatewayRequest, setHostHeaders, socketRefusal } from './host-headers.ts'
 import { passRequest } from './pass-request.ts'
 import { passSocket } from './pass-socket.ts'
-import type { Readiness } from './readiness.ts'
+import type { GatewayReadiness } from './readiness.ts'
 import { failureOf, NO_SITE, PASSWORD_REQUIRED } from './refusals.ts'
 import { CHALLENGE_PATH } from '../tunnel/tunnel-protocol.ts'
 import { targetOf } from '../tunnel/tunnel-target.ts'
@@ -40,11 +40,11 @@ interface RoutedRequest {
   client: Client
 }
 
-export interface ProxyNeeds {
+export interface GatewayProxyNeeds {
   tunnels: Tunnels
   traffic: Traffic
-  admission: Admission
-  readiness: Readiness
+  admission: UserAdmission
+  readiness: GatewayReadiness
   compression: Compression
   clock: Clock
   random: Random
@@ -80,7 +80,7 @@ class TraceParents {
 
 /** The reverse proxy: routes each client request to the service of its host. */
 export class Proxy {
-  readonly #needs: ProxyNeeds
+  readonly #needs: GatewayProxyNeeds
   #hosts = new HostTable([])
   /** Whether each certificate is publicly trusted, by hostname. */
   #isPublic: ReadonlyMap<string, boolean> = new Map()
@@ -93,7 +93,7 @@ export class Proxy {
   readonly #traceParents: TraceParents
   #isShuttingDown = false
 
-  constructor(needs: ProxyNeeds) {
+  constructor(needs: GatewayProxyNeeds) {
     this.#needs = needs
     this.#access = new AccessCheck(needs)
     this.#traceParents = new TraceParents(needs.random)
@@ -123,7 +123,7 @@ export class Proxy {
   }
 
   /** Handles an HTTP request. Never rejects. */
-  async handleRequest(request: Request, response: Response): Promise<void> {
+  async handleRequest(request: GatewayRequest, response: Response): Promise<void> {
     if (this.#isShuttingDown && request.httpVersionMajor === 1) response.setHeader('connection', 'close')
     if (request.url === READY_PATH) {
       const problem = this.#whyNotReady()
@@ -219,7 +219,7 @@ export class Proxy {
    * Returns the response to an ACME HTTP-01 challenge. It is safe to respond for any hostname, because the response is valid only for this
    * cluster's ACME account.
    */
-  #challengeOf({ url = '' }: Request): string | undefined {
+  #challengeOf({ url = '' }: GatewayRequest): string | undefined {
     if (this.#thumbprint === undefined || !url.startsWith(CHALLENGE_PATH)) return undefined
     const token = url.slice(CHALLENGE_PATH.length)
     return /^[\w-]{1,128}$/.test(token) ? `${token}.${this.#thumbprint}` : undefined
@@ -242,7 +242,7 @@ export class Proxy {
     return this.#trusted.check(address) || this.#cloudflare.ranges.check(address)
   }
 
-  #clientOf(request: Request, host: Host): Client {
+  #clientOf(request: GatewayRequest, host: Host): Client {
     const { socket } = request
     const remoteAddress = plainAddress(socket.remoteAddress)
     const client = clientOf({ remoteAddress, isEncrypted: 'encrypted' in socket }, request.headers, this.#trusted)
@@ -250,7 +250,7 @@ export class Proxy {
     return ranges.check(client.address) ? behindCloudflare(client, request.headers, names.has(host.name)) : client
   }
 
-  #route(request: Request): RoutedRequest | undefined {
+  #route(request: GatewayRequest): RoutedRequest | undefined {
     const { url = '' } = request
     // An absolute-form target (`GET http://other/`) could contradict the Host header.
     if (!url.startsWith('/') || hasTwoHosts(request)) return undefined
@@ -267,7 +267,7 @@ export class Proxy {
   /** Builds the request to send to the instance. */
   #forInstance(
     { host, client }: RoutedRequest,
-    request: Request,
+    request: GatewayRequest,
   ): { path: string; headers: string[]; affinity: Affinity | undefined } {
     const { url = '/' } = request
     const traceParent = (): string => this.#traceParents.next()
@@ -298,14 +298,17 @@ function withoutQuery(url: string): string {
  * Returns a redirect target with a trailing slash (`/app/`) when a browser opens the bare path (`/app`) of a host that strips its prefix.
  * Without the slash, relative links would resolve outside the prefix.
  */
-function withTrailingSlash({ stripPrefix, path }: Host, { method, url = '', headers }: Request): string | undefined {
+function withTrailingSlash(
+  { stripPrefix, path }: Host,
+  { method, url = '', headers }: GatewayRequest,
+): string | undefined {
   if (!stripPrefix || method !== 'GET' || !headers.accept?.startsWith('text/html')) return undefined
   const prefix = encodePath(path)
   return withoutQuery(url) === prefix ? `${prefix}/${url.slice(prefix.length)}` : undefined
 }
 
 /** Returns any paths given in override headers. Some frameworks use such a header instead of the path in the request line. */
-function pathOverrides({ headers, url }: Request): string[] {
+function pathOverrides({ headers, url }: GatewayRequest): string[] {
   const overrides: string[] = []
   for (const name in headers) {
     if (/^x.(?:original|rewrite).url$/.test(name) && headers[name] !== url)
@@ -314,12 +317,12 @@ function pathOverrides({ headers, url }: Request): string[] {
   return overrides
 }
 
-function authorityOf({ headers }: Request): string | undefined {
+function authorityOf({ headers }: GatewayRequest): string | undefined {
   return (headers[':authority'] as string | undefined) ?? headers.host
 }
 
 /** Whether the request has more than one Host header. Node.js uses the first and ignores the others, whereas an instance may use the last. */
-function hasTwoHosts({ rawHeaders }: Request): boolean {
+function hasTwoHosts({ rawHeaders }: GatewayRequest): boolean {
   let count = 0
   for (let at = 0; at < rawHeaders.length; at += 2) {
     const name = rawHeaders[at] as string

@@ -24,7 +24,7 @@ interface ReadinessNeeds {
  * Decides whether a load balancer should send requests to this gateway. One reachable instance of any service is enough: a service that is down
  * is down for every gateway, and taking them all out would stop the other sites too.
  */
-export class Readiness {
+export class GatewayReadiness {
   readonly #needs: ReadinessNeeds
   /** Nodes with a probe in flight. A node that hangs must not delay the probes of the others. */
   readonly #probing = new Set<NodeId>()

@@ -1,40 +1,48 @@
 import { codeOf } from '../../base/errors.ts'
-import type { Refusal } from './response-page.ts'
+import type { GatewayRefusal } from './response-page.ts'
 import type { BodyFault } from './request-body.ts'
 
 /* Error pages that the gateway sends when a request gets no response from an instance. */
 
-export const NO_SITE: Refusal = {
+export const NO_SITE: GatewayRefusal = {
   status: 404,
   title: 'Site not found',
   text: 'No site is configured for this address.',
 }
-const UNAVAILABLE: Refusal = {
+const UNAVAILABLE: GatewayRefusal = {
   status: 503,
   title: 'Back in a moment',
   text: 'This site is starting or cannot be reached. Please try again.',
   headers: { 'retry-after': '5' },
 }
-export const PAUSED: Refusal = {
+export const PAUSED: GatewayRefusal = {
   status: 503,
   title: 'Under maintenance',
   text: 'This site is down for maintenance and will be back soon.',
   headers: { 'retry-after': '60' },
 }
-export const BUSY: Refusal = { ...UNAVAILABLE, title: 'Too many requests', text: 'Please try again in a moment.' }
-export const PASSWORD_REQUIRED: Refusal = {
+export const BUSY: GatewayRefusal = {
+  ...UNAVAILABLE,
+  title: 'Too many requests',
+  text: 'Please try again in a moment.',
+}
+export const PASSWORD_REQUIRED: GatewayRefusal = {
   status: 401,
   title: 'Password required',
   text: 'Enter the password to access this site.',
   headers: { 'www-authenticate': 'Basic realm="This site", charset="UTF-8"' },
 }
-const FAILED: Refusal = {
+const FAILED: GatewayRefusal = {
   status: 502,
   title: 'Something went wrong',
   text: 'This site failed to respond to the request.',
 }
-const TIMED_OUT: Refusal = { status: 504, title: 'Request timed out', text: 'This site took too long to respond.' }
-const BODY_REFUSALS: Readonly<Record<BodyFault, Refusal>> = {
+const TIMED_OUT: GatewayRefusal = {
+  status: 504,
+  title: 'Request timed out',
+  text: 'This site took too long to respond.',
+}
+const BODY_REFUSALS: Readonly<Record<BodyFault, GatewayRefusal>> = {
   'too-large': { status: 413, title: 'Upload too large', text: 'The upload exceeds the size limit of this site.' },
   silent: { status: 408, title: 'Upload timed out', text: 'No data was received for a minute.' },
 }
@@ -59,7 +67,7 @@ export class ResponseTimeout extends Error {
 }
 
 /** Returns the error page for a request that failed with this error. */
-export function failureOf(error: unknown): Refusal {
+export function failureOf(error: unknown): GatewayRefusal {
   if (error instanceof BodyError) return BODY_REFUSALS[error.fault]
   if (isTimeout(error)) return TIMED_OUT
   return codeOf(error) === 'P2P_GATEWAY_NO_INSTANCE' ? UNAVAILABLE : FAILED

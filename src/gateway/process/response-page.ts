@@ -4,7 +4,7 @@ import { constants, type Http2ServerResponse } from 'node:http2'
 export type Response = ServerResponse | Http2ServerResponse
 
 /** A response that the gateway sends instead of the service's response. */
-export interface Refusal {
+export interface GatewayRefusal {
   status: number
   title: string
   text: string
@@ -38,7 +38,7 @@ export function abortResponse(response: Response): void {
 }
 
 /** Responds with a small HTML page that never includes request data. Never throws. */
-export function respondWithPage(response: Response, refusal: Refusal): void {
+export function respondWithPage(response: Response, refusal: GatewayRefusal): void {
   if (response.headersSent) return
   const { status, headers = {}, page = pageOf(refusal) } = refusal
   try {
@@ -54,7 +54,7 @@ export function respondWithPage(response: Response, refusal: Refusal): void {
 }
 
 /** Formats the same page as a raw HTTP/1.1 response, for sockets without a response object. It closes the connection. */
-export function refusalText(refusal: Refusal): string {
+export function refusalText(refusal: GatewayRefusal): string {
   const { status, title, headers = {}, page = pageOf(refusal) } = refusal
   const length = String(Buffer.byteLength(page))
   const all = { ...headers, 'content-type': 'text/html; charset=utf-8', 'content-length': length, connection: 'close' }
@@ -62,7 +62,7 @@ export function refusalText(refusal: Refusal): string {
   return `HTTP/1.1 ${status} ${title}\r\n${lines.join('')}\r\n${page}`
 }
 
-function pageOf({ title, text }: Refusal): string {
+function pageOf({ title, text }: GatewayRefusal): string {
   return `<!doctype html><html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width">
 <title>${title}</title><style>:root{color-scheme:light dark}body{font:1.1rem/1.5 system-ui;max-width:32rem;margin:20vh auto;padding:0 1rem}</style>
 <h1>${title}</h1><p>${text}</p></html>

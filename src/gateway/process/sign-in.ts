@@ -12,8 +12,8 @@ import type { GatewayPlan, SignInEndpoint } from '../contract/gateway-admin.ts'
 import type { SignInFacts } from '../contract/gateway-settings.ts'
 import { httpsPortOf } from '../https-port.ts'
 import { KEYS_PATH, LOGOUT_PATH, SIGNED_IN_PATH } from '../sign-in-paths.ts'
-import type { Request } from './host-headers.ts'
-import type { Refusal } from './response-page.ts'
+import type { GatewayRequest } from './host-headers.ts'
+import type { GatewayRefusal } from './response-page.ts'
 import type { NodeCalls } from './node-calls.ts'
 
 /**
@@ -32,28 +32,28 @@ const PATH_LENGTH_MAX = 2_000
 /** Rate limit on sign-in codes per address. Generous, because many users may share an address. */
 const CODES_LIMIT = { perMinute: 300, burst: 100 }
 
-const CODE_REFUSED: Refusal = {
+const CODE_REFUSED: GatewayRefusal = {
   status: 403,
   title: 'Please sign in again',
   text: 'This sign-in link was already used, is more than a minute old, or belongs to another browser. <a href="/">Sign in</a>',
 }
-const TOO_MANY: Refusal = {
+const TOO_MANY: GatewayRefusal = {
   status: 429,
   title: 'Too many sign-ins',
   text: 'Please wait a minute and <a href="/">try again</a>.',
 }
-const SIGN_IN_UNAVAILABLE: Refusal = {
+const SIGN_IN_UNAVAILABLE: GatewayRefusal = {
   status: 503,
   title: 'Back in a moment',
   text: 'Sign-in is temporarily unavailable. <a href="/">Try again</a>',
 }
-const LOGOUT_QUESTION: Refusal = {
+const LOGOUT_QUESTION: GatewayRefusal = {
   status: 200,
   title: 'Sign out?',
   text: `</p><form method="post" action="${LOGOUT_PATH}"><button>Sign out</button></form><p>`,
 }
-const SIGNED_OUT: Refusal = { status: 200, title: 'You are signed out', text: '<a href="/">Sign in again</a>' }
-const SIGNED_OUT_HERE: Refusal = {
+const SIGNED_OUT: GatewayRefusal = { status: 200, title: 'You are signed out', text: '<a href="/">Sign in again</a>' }
+const SIGNED_OUT_HERE: GatewayRefusal = {
   status: 200,
   title: 'You are signed out of this site',
   text: 'The dashboard is not responding, so you are still signed in to the dashboard and other sites.',
@@ -125,7 +125,7 @@ export class SignIn {
   }
 
   /** Serves the gateway's own paths. Never rejects. @returns undefined for any other path */
-  async handleOwnPath(name: string, request: Request, address: string): Promise<Refusal | undefined> {
+  async handleOwnPath(name: string, request: GatewayRequest, address: string): Promise<GatewayRefusal | undefined> {
     const { url = '' } = request
     const [path, query = ''] = url.split('?', 2) as [string, string?]
     if (path === KEYS_PATH) {
@@ -138,7 +138,7 @@ export class SignIn {
   }
 
   /** Redirects a page load to the dashboard. Other requests get 401. */
-  begin(name: string, request: Request): Refusal {
+  begin(name: string, request: GatewayRequest): GatewayRefusal {
     if (!this.#place || !isPageLoad(request)) {
       const text = '<a href="/" target="_top">Open this site</a> and sign in.'
       return { status: 401, title: 'Sign in first', text, headers: { 'www-authenticate': `Cookie realm="${name}"` } }
@@ -156,7 +156,12 @@ export class SignIn {
     return redirect(`${this.#place.origin}/dashboard#${visit.toString()}`, `${BROWSER_COOKIE}=${secret}; ${ATTRIBUTES}`)
   }
 
-  async #finish(name: string, code: string, { method, headers }: Request, address: string): Promise<Refusal> {
+  async #finish(
+    name: string,
+    code: string,
+    { method, headers }: GatewayRequest,
+    address: string,
+  ): Promise<GatewayRefusal> {
     if (!this.#limiter.take(addressPrefix(address)).ok) return TOO_MANY
     try {
       if (!this.#place || method !== 'GET' || !SECRET.test(code)) throw new Error('The URL has no valid sign-in code')
@@ -172,7 +177,7 @@ export class SignIn {
     }
   }
 
-  async #logOut(name: string, { headers }: Request): Promise<Refusal> {
+  async #logOut(name: string, { headers }: GatewayRequest): Promise<GatewayRefusal> {
     const visitor = await this.userOf(name, headers)
     // Another site must not be able to sign a user out.
     if (visitor && !isFromHost(name + this.#port, headers)) return LOGOUT_QUESTION
@@ -197,7 +202,7 @@ export class SignIn {
 }
 
 /** Whether the request is a top-level page load. Requests from scripts and other clients are not redirected. */
-function isPageLoad({ method, headers }: Request): boolean {
+function isPageLoad({ method, headers }: GatewayRequest): boolean {
   if (method !== 'GET') return false
   const { 'sec-fetch-mode': mode, 'sec-fetch-dest': destination } = headers
   if (mode !== undefined) return mode === 'navigate' && destination === 'document'
@@ -220,7 +225,7 @@ function cookieOf({ cookie = '' }: IncomingHttpHeaders, name: string): string | 
   return found?.slice(found.indexOf('=') + 1).trim()
 }
 
-function redirect(location: string, cookie?: string): Refusal {
+function redirect(location: string, cookie?: string): GatewayRefusal {
   const headers = { location, 'referrer-policy': 'no-referrer', ...(cookie !== undefined && { 'set-cookie': cookie }) }
   return { status: 303, title: '', text: '', page: '', headers }
 }

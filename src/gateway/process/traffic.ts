@@ -5,7 +5,7 @@ import type { Clock } from '../../base/time.ts'
 import type { Host } from '../contract/gateway-admin.ts'
 import { RESPONSE_BOUNDS_MS, type GatewayTraffic, type CurrentTraffic, noTraffic } from '../contract/host-traffic.ts'
 import { formatHost } from '../host-name.ts'
-import type { Request } from './host-headers.ts'
+import type { GatewayRequest } from './host-headers.ts'
 import { closeEmitter, isGone, type Response } from './response-page.ts'
 import type { RequestLog } from './request-log.ts'
 import { RouteCounter } from './route-counter.ts'
@@ -62,7 +62,7 @@ export class Traffic {
   }
 
   /** Tracks a request until it completes. */
-  began(host: Host, request: Request, response: Response, client: string): void {
+  began(host: Host, request: GatewayRequest, response: Response, client: string): void {
     const visit = this.#begin(host, response, client)
     this.#countSent(visit, response as ServerResponse)
     closeEmitter(response).on('close', () => {
@@ -73,7 +73,7 @@ export class Traffic {
   }
 
   /** Tracks a WebSocket until it closes. The handshake status is recorded separately by {@link responded}. */
-  socketOpened(host: Host, request: Request, socket: Duplex, client: string): void {
+  socketOpened(host: Host, request: GatewayRequest, socket: Duplex, client: string): void {
     const visit = this.#begin(host, socket, client)
     const { bytesRead, bytesWritten } = request.socket
     socket.once('close', () => {
@@ -150,7 +150,7 @@ export class Traffic {
 
   #end(
     visit: TrackedRequest,
-    request: Request,
+    request: GatewayRequest,
     { status, receivedBytes }: { status: number; receivedBytes: number },
   ): void {
     const { host, isPaused, service, client, beganMs, answeredMs, sentBytes, nodeId, traceId, failure } = visit
@@ -178,7 +178,7 @@ export class Traffic {
   }
 
   /** Notes how a request ended. @returns whether its client is one of several in a row that gave up waiting */
-  #isHanging({ host, answeredMs }: TrackedRequest, { method }: Request, durationMs: number): boolean {
+  #isHanging({ host, answeredMs }: TrackedRequest, { method }: GatewayRequest, durationMs: number): boolean {
     if (answeredMs !== undefined) this.#giveUps.delete(host)
     // The time of any other method may have gone into a slow upload.
     if (answeredMs !== undefined || method !== 'GET' || durationMs < GIVE_UP_MS_MIN) return false

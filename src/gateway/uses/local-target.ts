@@ -2,15 +2,15 @@ import type { Socket } from 'node:net'
 import { parseUse } from '../../base/services/uses.ts'
 import type { InstanceFacts, ServiceHost } from '../../service/index.ts'
 
-export type LocalServices = Pick<ServiceHost, 'states' | 'openWeb'>
+export type LocalTargetHost = Pick<ServiceHost, 'states' | 'openWeb'>
 
 /** Connects to the named ports of this node's instances. Healthy instances are used round-robin; a failing instance is used only if there is no other. */
 export class LocalTargets {
-  readonly #services: () => LocalServices
+  readonly #services: () => LocalTargetHost
   readonly #isOpen: (service: string) => boolean
   #turn = 0
 
-  constructor(services: () => LocalServices, isOpen: (service: string) => boolean = () => true) {
+  constructor(services: () => LocalTargetHost, isOpen: (service: string) => boolean = () => true) {
     this.#isOpen = isOpen
     this.#services = services
   }

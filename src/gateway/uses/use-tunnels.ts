@@ -8,7 +8,7 @@ import { isOnline } from '../../base/cluster/member.ts'
 import { pausedOn } from '../../base/services/planned-stop.ts'
 import { parseUse, unreachableUse, UPSTREAM, type UsePermit, type Uses } from '../../base/services/uses.ts'
 import type { ListenerOptions, ShimListeners, UseListeners } from '../../service/index.ts'
-import { type LocalServices, LocalTargets } from './local-target.ts'
+import { type LocalTargetHost, LocalTargets } from './local-target.ts'
 import { UseConnections, type UseConnectionsNeeds } from './use-connections.ts'
 import { UseListener, type UseListenerNeeds } from './use-listener.ts'
 import { connectToTarget, type UseRouterNeeds } from './use-router.ts'
@@ -24,7 +24,7 @@ export interface UseTunnelsNeeds
   log: Logger
   shim?: ShimListeners | undefined
   /** A function, because the service runner is created after this component. */
-  services: () => LocalServices
+  services: () => LocalTargetHost
   /** Returns the permits in this node's current plan. */
   permits(): readonly UsePermit[]
 }

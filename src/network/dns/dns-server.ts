@@ -21,7 +21,7 @@ import {
   writeTruncated,
 } from './message.ts'
 import { frameMessage, MessageSplitter } from './message-splitter.ts'
-import { Zone, type ZoneNeeds } from './zone.ts'
+import { ClusterZone, type ZoneNeeds } from './zone.ts'
 
 export interface DnsServerNeeds extends ZoneNeeds {
   clock: Clock
@@ -73,7 +73,7 @@ export class DnsServer implements Component {
   readonly #clock: Clock
   readonly #log: Logger
   readonly #options: DnsServerOptions
-  readonly #zone: Zone
+  readonly #zone: ClusterZone
   readonly #udpLimiter: RateLimiter
   readonly #tcpLimiter: RateLimiter
   readonly #stats: DnsStats = {
@@ -93,7 +93,7 @@ export class DnsServer implements Component {
     this.#clock = needs.clock
     this.#log = needs.log.child('DNS')
     this.#options = options
-    this.#zone = new Zone(needs, options.cluster)
+    this.#zone = new ClusterZone(needs, options.cluster)
     this.#udpLimiter = new RateLimiter(needs, LIMIT)
     this.#tcpLimiter = new RateLimiter(needs, LIMIT)
   }

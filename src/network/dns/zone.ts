@@ -38,7 +38,7 @@ const NO_RECORDS: Records = { answers: [] }
  * The cluster as a DNS zone: `<service>.service.<cluster>`, `_<port>._tcp.<service>.service.<cluster>` and `<node>.node.<cluster>`. Every
  * query is answered from the current membership. Names are case-insensitive (RFC 4343).
  */
-export class Zone {
+export class ClusterZone {
   readonly #needs: ZoneNeeds
   readonly #cluster: string
 

@@ -30,14 +30,18 @@ export interface OpenedBackup {
   acme: SavedSettings['acme']
 }
 
-export type BackupSource = BackupTarget | Pick<BackupDestination, 'list' | 'read'>
+export type CoordinatorBackupSource = BackupTarget | Pick<BackupDestination, 'list' | 'read'>
 
 /**
  * Opens the newest backup. If several clusters share the source, the key selects one of them.
  * @param only the name of the backup to use instead
  * @throws {StorageError} P2P_STORAGE_NOT_FOUND, P2P_STORAGE_UNLOCK_FAILED or P2P_STORAGE_DAMAGED
  */
-export async function openBackup(source: BackupSource, recoveryKey: string, only?: string): Promise<OpenedBackup> {
+export async function openBackup(
+  source: CoordinatorBackupSource,
+  recoveryKey: string,
+  only?: string,
+): Promise<OpenedBackup> {
   trustSystemAuthorities()
   const place = 'kind' in source ? openPlace(source) : source
   const all = await place.list()

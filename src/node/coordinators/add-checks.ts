@@ -3,9 +3,16 @@ import { messageOf } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { NodeRecord } from '../../base/cluster/member.ts'
 import { versionProblem } from '../../storage/etcd/index.ts'
-import type { Readiness } from './actions.ts'
+import type { CandidateReadiness } from './actions.ts'
 import { type Group, isPresent, refusal, requireControl } from './group.ts'
-import { entryOf, type PeerAddress, type Roster, type RosterEntry, type SharedStore, withEntries } from './roster.ts'
+import {
+  entryOf,
+  type PeerAddress,
+  type Roster,
+  type RosterEntry,
+  type SharedStoreKind,
+  withEntries,
+} from './roster.ts'
 import { settingDigests, settingsProblem } from './shared-settings.ts'
 import { clockProblem, survey } from './status.ts'
 
@@ -23,7 +30,7 @@ export interface AddRequest {
  * @returns the roster entries of the nodes that are not members yet, and of this node if it is the only coordinator
  * @throws {StorageError} P2P_CLUSTER_REFUSED with all problems
  */
-export async function checkAddition(group: Group, store: SharedStore, addition: AddRequest): Promise<Roster> {
+export async function checkAddition(group: Group, store: SharedStoreKind, addition: AddRequest): Promise<Roster> {
   const { gossip } = group.node
   const self = group.config.nodeId
   const roster = group.leadership?.roster ?? []
@@ -88,7 +95,7 @@ function releaseProblems(group: Group): string[] {
     )
 }
 
-function sizeProblems(store: SharedStore, members: Roster): string[] {
+function sizeProblems(store: SharedStoreKind, members: Roster): string[] {
   const voters = members.filter(({ isVoter }) => isVoter).length
   if (store === 'external-etcd') {
     return voters > 0 ? ['An external etcd has its own quorum and needs no voter. Omit --voter'] : []
@@ -117,10 +124,10 @@ function placementProblems(group: Group, joiners: Roster): string[] {
 /** Collects the problems that each new member finds on its own machine, and those of the current members. */
 async function inspectAll(
   group: Group,
-  store: SharedStore,
+  store: SharedStoreKind,
   entering: Roster,
   problems: string[],
-): Promise<Map<NodeId, Readiness>> {
+): Promise<Map<NodeId, CandidateReadiness>> {
   const { config, clock } = group
   const surveyed = await survey(group)
   const members = surveyed.filter(({ state }) => state === 'active')
@@ -137,7 +144,7 @@ async function inspectAll(
     if (!status?.hasQuorum) problems.push(...own.map(({ text }) => `${nodeId}: ${text}`))
   }
   const versions = members.flatMap(({ status }) => status?.etcdVersion ?? [])
-  const inspected = new Map<NodeId, Readiness>()
+  const inspected = new Map<NodeId, CandidateReadiness>()
   // This node goes first, because the first member determines the etcd cluster's version.
   const isSelf = ({ nodeId }: RosterEntry): number => Number(nodeId === config.nodeId)
   for (const { nodeId, isVoter } of entering.toSorted((a, b) => isSelf(b) - isSelf(a))) {
@@ -164,7 +171,7 @@ async function inspectAll(
 async function choosePeers(
   group: Group,
   remaining: Roster,
-  inspected: ReadonlyMap<NodeId, Readiness>,
+  inspected: ReadonlyMap<NodeId, CandidateReadiness>,
   problems: string[],
 ): Promise<Map<NodeId, PeerAddress>> {
   const offers = [

@@ -1,4 +1,4 @@
-import type { ChangedCoordinators } from '../../api/types.ts'
+import type { ApiChangedCoordinators } from '../../api/types.ts'
 import { toBase64Url } from '../../base/binary/bytes.ts'
 import { getJson, jsonValue, type StoreWrite } from '../../base/store/control-store.ts'
 import { messageOf, StorageError } from '../../base/errors.ts'
@@ -19,7 +19,7 @@ import {
   type PeerAddress,
   type Roster,
   type RosterEntry,
-  type SharedStore,
+  type SharedStoreKind,
   withEntries,
 } from './roster.ts'
 import { coordinatorsView, survey, type SurveyedMember } from './status.ts'
@@ -37,7 +37,7 @@ const RESUME_MS = 1_000
 type PeerAuthority = Awaited<ReturnType<typeof createPeerAuthority>>
 
 /** Makes workers coordinators or voters. Every step can be repeated, so a second call finishes an interrupted one. */
-export async function addCoordinators(group: Group, addition: AddRequest): Promise<ChangedCoordinators> {
+export async function addCoordinators(group: Group, addition: AddRequest): Promise<ApiChangedCoordinators> {
   const { participant, config } = group
   requireConfirmed(requireControl(group).authority.recovery, 'Coordinators cannot be added yet')
   const store = participant.stored?.store ?? (config.etcd.endpoints.length > 0 ? 'external-etcd' : 'etcd')
@@ -71,7 +71,7 @@ export async function addCoordinators(group: Group, addition: AddRequest): Promi
 }
 
 /** Copies the cluster's state into etcd and leads from there. If that fails, the node goes on with its vault. */
-async function moveToEtcd(group: Group, store: SharedStore, roster: Roster): Promise<void> {
+async function moveToEtcd(group: Group, store: SharedStoreKind, roster: Roster): Promise<void> {
   const { node, participant, config, log, signal } = group
   const { vault, control, rootKeyEntry, joinKey } = node
   const { cluster } = node.identity

@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { preloadHttpApp } from '../../api/index.ts'
-import type { ChangedCoordinators, Coordinators } from '../../api/types.ts'
+import type { ApiChangedCoordinators, ApiCoordinators } from '../../api/types.ts'
 import { assert } from '../../base/assert.ts'
 import { fromBase64Url } from '../../base/binary/bytes.ts'
 import { getJson } from '../../base/store/control-store.ts'
@@ -12,12 +12,7 @@ import { delay } from '../../base/time.ts'
 import { contextOfNode } from '../../service/index.ts'
 import type { AcmeCall, AcmeResult } from '../../pki/contract/acme.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
-import {
-  type EtcdNeeds,
-  type Keyspace,
-  type Term as ElectedTerm,
-  writeClusterBackup,
-} from '../../storage/etcd/index.ts'
+import { type EtcdNeeds, type Keyspace, type EtcdTerm, writeClusterBackup } from '../../storage/etcd/index.ts'
 import type { Finding } from '../../telemetry/contract/problem.ts'
 import { alertSenders, LeaderAlert, readStoredTargets } from '../../telemetry/coordinator/index.ts'
 import type { BuiltNode } from '../build-services.ts'
@@ -25,7 +20,7 @@ import type { Control } from '../control/control.ts'
 import { closableStore } from '../control/term.ts'
 import type { NodeStorage } from '../open-storage.ts'
 import type { NodeOptions } from '../options.ts'
-import type { Action, Actions, SendAction } from './actions.ts'
+import type { CoordinatorAction, Actions, SendAction } from './actions.ts'
 import { addCoordinators } from './add.ts'
 import type { AddRequest } from './add-checks.ts'
 import { replicateBundle } from './bundle-mirror.ts'
@@ -58,9 +53,9 @@ const TERM_MS = 10_000
 const CRL_CACHE_MS = 10_000
 
 /** The actions that only the leader may ask for. */
-const ORDERS: ReadonlySet<Action> = new Set(['inspect', 'reach', 'release', 'join', 'sync'])
+const ORDERS: ReadonlySet<CoordinatorAction> = new Set(['inspect', 'reach', 'release', 'join', 'sync'])
 /** The actions that a worker may ask for. A former coordinator still gets the requests of its ACME clients. */
-const OPEN_ACTIONS: ReadonlySet<Action> = new Set(['roster', 'acme'])
+const OPEN_ACTIONS: ReadonlySet<CoordinatorAction> = new Set(['roster', 'acme'])
 
 /** Loading these modules takes longer than loading the state, so a standby does it before it is elected. Never rejects. */
 async function preloadControlPlane(): Promise<void> {
@@ -169,12 +164,12 @@ export class Coordination {
     await this.#participant.saveChanges()
   }
 
-  view(): Promise<Coordinators> {
+  view(): Promise<ApiCoordinators> {
     return coordinatorsView(this.#active.group)
   }
 
   /** Returns the members as far as gossip knows them. Undefined if there is a leader, or if this node is not a member. */
-  leaderlessView(): Coordinators | undefined {
+  leaderlessView(): ApiCoordinators | undefined {
     const group = this.#joined?.group
     return group && !leaderOf(group.node.gossip) ? leaderlessView(group) : undefined
   }
@@ -183,11 +178,11 @@ export class Coordination {
     return forwardAcme(this.#active.group.node.gossip, this.#ask, call)
   }
 
-  add(addition: AddRequest): Promise<ChangedCoordinators> {
+  add(addition: AddRequest): Promise<ApiChangedCoordinators> {
     return this.#changes.run(() => addCoordinators(this.#active.group, addition))
   }
 
-  remove({ nodes }: { nodes: readonly NodeId[] }): Promise<ChangedCoordinators> {
+  remove({ nodes }: { nodes: readonly NodeId[] }): Promise<ApiChangedCoordinators> {
     return this.#changes.run(() => removeCoordinators(this.#active.group, nodes))
   }
 
@@ -195,7 +190,7 @@ export class Coordination {
   async serve(name: string, params: unknown, caller: Extract<Principal, { kind: 'node' }>): Promise<unknown> {
     const { group, actions } = this.#active
     if (!Object.hasOwn(actions.handlers, name)) throw new RpcError('P2P_RPC_INVALID_PARAMS', `Unknown action "${name}"`)
-    const action = name as Action
+    const action = name as CoordinatorAction
     const isCoordinator = caller.role === 'coordinator'
     if (!isCoordinator && !OPEN_ACTIONS.has(action)) {
       throw new RpcError('P2P_RPC_ACCESS_DENIED', `${caller.nodeId} is not a coordinator`)
@@ -239,7 +234,7 @@ export class Coordination {
   }
 
   /** Runs the control plane for one term. Returning early resigns. */
-  async #lead(term: ElectedTerm, keyspace: Keyspace): Promise<void> {
+  async #lead(term: EtcdTerm, keyspace: Keyspace): Promise<void> {
     const { config } = this.#options
     const { unlock, rootKeyEntry } = this.#storage
     const roster = await getJson<Roster>(term.store, ROSTER_KEY)

@@ -17,13 +17,13 @@ import {
   type MemberOptions,
   prepareMember,
   type SeenChanges,
-  type Term as ElectedTerm,
+  type EtcdTerm,
 } from '../../storage/etcd/index.ts'
 import { ETCD_MEMBERSHIP_KEY, storeRole } from '../control/stored-role.ts'
 import type { NodeStorage } from '../open-storage.ts'
 import type { NodeOptions } from '../options.ts'
 import { identityOptions } from '../trust/identity-options.ts'
-import { canLead, entryOf, type Roster, type SharedStore } from './roster.ts'
+import { canLead, entryOf, type Roster, type SharedStoreKind } from './roster.ts'
 import { connectToEtcd, etcdDirectory, keyspaceOf, type StoredEtcdMembership } from './stored-etcd-membership.ts'
 
 /** Separate from the membership record, so that a late write cannot bring back a membership record that was released. */
@@ -34,7 +34,7 @@ export interface EtcdParticipantNeeds extends EtcdNeeds {
   storage: NodeStorage
   /** Whether the node's certificate and clock allow it to lead. */
   isFit: () => boolean
-  lead: (term: ElectedTerm, keyspace: Keyspace) => Promise<void>
+  lead: (term: EtcdTerm, keyspace: Keyspace) => Promise<void>
 }
 
 /** This node's place among several coordinators: its etcd member or client, and its candidacy in elections. */
@@ -85,7 +85,7 @@ export class EtcdParticipant {
   }
 
   /** Starts the etcd member, or creates the client of an external etcd. @param fresh replaces the member and all its data */
-  connect(store: SharedStore, fresh?: Omit<MemberOptions, 'bindAddress'>): Promise<EtcdClient> {
+  connect(store: SharedStoreKind, fresh?: Omit<MemberOptions, 'bindAddress'>): Promise<EtcdClient> {
     const { config, signal } = this.#options
     return this.#queue.run(async () => {
       signal.throwIfAborted()
@@ -175,7 +175,7 @@ export class EtcdParticipant {
       const isEligible = canLead(stored && entryOf(stored.roster, config.nodeId)) && this.#needs.isFit()
       if (!keyspace || !isEligible || this.#withdrawals > 0) return this.#stopElection()
       if (this.election) return
-      const lead = (term: ElectedTerm): Promise<void> => this.#needs.lead(term, keyspace)
+      const lead = (term: EtcdTerm): Promise<void> => this.#needs.lead(term, keyspace)
       this.election = createElection(this.#needs, keyspace, { nodeId: config.nodeId, lead })
       await this.election.start(signal)
     })

@@ -1,6 +1,6 @@
-import type { EtcdNeeds, Keyspace, Term as ElectedTerm } from '../../storage/etcd/index.ts'
+import type { EtcdNeeds, Keyspace, EtcdTerm } from '../../storage/etcd/index.ts'
 import { createRecovery } from '../../storage/index.ts'
-import type { MemberStatus } from './actions.ts'
+import type { CoordinatorSelfReport } from './actions.ts'
 
 /**
  * Checks whether etcd has lost changes that this node or one of the members has seen. If so, marks the state as restored, so that the operator
@@ -9,9 +9,9 @@ import type { MemberStatus } from './actions.ts'
  */
 export async function noticeRestore(
   { clock, log }: Pick<EtcdNeeds, 'clock' | 'log'>,
-  term: ElectedTerm,
+  term: EtcdTerm,
   keyspace: Keyspace,
-  members: readonly { status: Pick<MemberStatus, 'seenChanges'> | undefined }[] = [],
+  members: readonly { status: Pick<CoordinatorSelfReport, 'seenChanges'> | undefined }[] = [],
 ): Promise<boolean> {
   const { changes } = keyspace
   if (!changes) return false

@@ -1,16 +1,16 @@
 import { type ControlStore, getJson, jsonValue, type StoreWrite } from '../../base/store/control-store.ts'
 import type { NodeId, NodeRole } from '../../base/cluster/identity.ts'
-import type { Term as ElectedTerm } from '../../storage/etcd/index.ts'
+import type { EtcdTerm } from '../../storage/etcd/index.ts'
 import { CERTIFIED_KEY, entryOf, type Roster, ROSTER_KEY } from './roster.ts'
 
 /** The state of an elected leader. Only the leader changes the roster, so its copy is always current. */
 export class Leadership {
-  readonly term: ElectedTerm
+  readonly term: EtcdTerm
   roster: Roster
   /** The workers whose next certificate is a coordinator's. Only a running `add` puts a node here. */
   readonly promoting = new Set<NodeId>()
 
-  constructor(term: ElectedTerm, roster: Roster) {
+  constructor(term: EtcdTerm, roster: Roster) {
     this.term = term
     this.roster = roster
   }

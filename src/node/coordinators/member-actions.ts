@@ -10,9 +10,9 @@ import { checkExternalEtcd, findEtcd, holdPeerPort, peerPortProblem } from '../.
 import { readStoredTargets } from '../../telemetry/coordinator/index.ts'
 import { parseHostPort } from '../../transport/index.ts'
 import { readOperatorFile, removeCoordinatorFiles, writeOperatorFile } from '../trust/state-files.ts'
-import type { Actions, Handlers, Readiness } from './actions.ts'
+import type { Actions, Handlers, CandidateReadiness } from './actions.ts'
 import { type Group, requireControl } from './group.ts'
-import { canLead, entryOf, type PeerAddress, type Roster, ROSTER_KEY, type SharedStore } from './roster.ts'
+import { canLead, entryOf, type PeerAddress, type Roster, ROSTER_KEY, type SharedStoreKind } from './roster.ts'
 import { settingDigests } from './shared-settings.ts'
 import { ownStatus } from './status.ts'
 import { connectToEtcd } from './stored-etcd-membership.ts'
@@ -109,7 +109,7 @@ export class MemberActions {
     return roster ? { roster, bundles: await plane.deployments.bundles(), alertTargets } : null
   }
 
-  async #inspect(store: SharedStore): Promise<Readiness> {
+  async #inspect(store: SharedStoreKind): Promise<CandidateReadiness> {
     const { config, clock } = this.#group
     const problems: string[] = []
     const attempt = <T>(check: () => Promise<T>): Promise<T | undefined> =>
@@ -125,7 +125,7 @@ export class MemberActions {
     }
   }
 
-  async #etcdVersion(store: SharedStore): Promise<string | undefined> {
+  async #etcdVersion(store: SharedStoreKind): Promise<string | undefined> {
     const { config } = this.#group
     if (store === 'etcd') return (await findEtcd(config.etcd.path)).version
     // The leader reports missing endpoints as a difference in the configuration.

@@ -1,11 +1,11 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { LeaderOutage } from '../../telemetry/coordinator/index.ts'
-import type { MemberStatus } from './actions.ts'
-import { canLead, quorumOf, type RosterEntry, type SharedStore } from './roster.ts'
+import type { CoordinatorSelfReport } from './actions.ts'
+import { canLead, quorumOf, type RosterEntry, type SharedStoreKind } from './roster.ts'
 
 /** A member of the roster. `status` is undefined if the member does not respond. */
 export interface OutageWitness extends RosterEntry {
-  status: Partial<Pick<MemberStatus, 'leaderAlert' | 'problems'>> | undefined
+  status: Partial<Pick<CoordinatorSelfReport, 'leaderAlert' | 'problems'>> | undefined
 }
 
 /**
@@ -20,7 +20,7 @@ export function reporterAmong(members: readonly OutageWitness[]): NodeId | undef
 }
 
 /** Describes a cluster without a leader, as seen from the node `self`. */
-export function describeOutage(members: readonly OutageWitness[], self: NodeId, store: SharedStore): LeaderOutage {
+export function describeOutage(members: readonly OutageWitness[], self: NodeId, store: SharedStoreKind): LeaderOutage {
   const active = members.filter(({ state }) => state === 'active')
   const missing = active.filter(({ status }) => !status).map(({ nodeId }) => nodeId)
   const isQuorumLost = store === 'etcd' && active.length - missing.length < quorumOf(active.length)

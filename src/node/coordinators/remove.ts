@@ -1,4 +1,4 @@
-import type { ChangedCoordinators } from '../../api/types.ts'
+import type { ApiChangedCoordinators } from '../../api/types.ts'
 import { messageOf, StorageError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { clearKeyspace, moveOut, removeMember } from '../../storage/etcd/index.ts'
@@ -15,7 +15,7 @@ const ELECTION_MS = 10_000
  * Demotes coordinators or voters to workers. The request is stored first, so that a new leader can finish the change.
  * @throws {StorageError} P2P_CLUSTER_REFUSED; P2P_CLUSTER_NO_LEADER after this node has handed over to the leader that will finish the change
  */
-export async function removeCoordinators(group: Group, nodes: readonly NodeId[]): Promise<ChangedCoordinators> {
+export async function removeCoordinators(group: Group, nodes: readonly NodeId[]): Promise<ApiChangedCoordinators> {
   const self = group.config.nodeId
   const { ca } = requireControl(group).authority
   let outcome = await preview(group, nodes)

@@ -11,7 +11,7 @@ export const JOIN_KEY = `${COORDINATORS_PREFIX}join-key`
  */
 export const CERTIFIED_KEY = 'pki/coordinators'
 
-export type SharedStore = 'etcd' | 'external-etcd'
+export type SharedStoreKind = 'etcd' | 'external-etcd'
 
 /** A coordinator or voter. */
 export interface RosterEntry {

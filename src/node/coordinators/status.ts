@@ -1,11 +1,11 @@
-import type { Coordinators } from '../../api/types.ts'
+import type { ApiCoordinators } from '../../api/types.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { NodeRecord } from '../../base/cluster/member.ts'
 import { inspectEtcd, peerPortProblem } from '../../storage/etcd/index.ts'
 import { parseHostPort } from '../../transport/index.ts'
 import { singleCoordinatorView } from '../control/single-coordinator.ts'
-import type { MemberStatus, Problem } from './actions.ts'
+import type { CoordinatorSelfReport, CoordinatorProblem } from './actions.ts'
 import { type Group, isPresent } from './group.ts'
 import { entryOf, quorumOf, type RosterEntry } from './roster.ts'
 import { settingDigests, settingsProblem } from './shared-settings.ts'
@@ -20,23 +20,23 @@ const SKEW_MS_MAX = 120_000
 /** A member of the roster, as seen from this node now. */
 export interface SurveyedMember extends RosterEntry {
   /** Undefined if the node did not respond. */
-  status: MemberStatus | undefined
+  status: CoordinatorSelfReport | undefined
   /** Whether it counts towards the quorum and, unless it is a voter, could take over. */
   isHealthy: boolean
-  problems: Problem[]
+  problems: CoordinatorProblem[]
 }
 
 interface TimedResult {
   nodeId: NodeId
-  status: Pick<MemberStatus, 'wallMs'> | undefined
+  status: Pick<CoordinatorSelfReport, 'wallMs'> | undefined
 }
 
 /** Reports on this node. Never rejects. */
-export async function ownStatus(group: Group): Promise<MemberStatus> {
+export async function ownStatus(group: Group): Promise<CoordinatorSelfReport> {
   const { participant, disk, node, config, clock, leadership, leaderAlert } = group
   const health = participant.client && (await inspectEtcd(participant.client))
   const entry = participant.stored && entryOf(participant.stored.roster, config.nodeId)
-  const problems: Problem[] = []
+  const problems: CoordinatorProblem[] = []
   const readd = addAgainAdvice(config.nodeId)
   const etcd = participant.problem ?? health?.problems[0]
   if (etcd !== undefined) problems.push({ kind: 'etcd', text: etcd })
@@ -119,7 +119,7 @@ export function clockProblem(wallMs: number, expectedMs: number, from: NodeId): 
 }
 
 /** Returns the body of `GET /api/coordinators`. */
-export async function coordinatorsView(group: Group): Promise<Coordinators> {
+export async function coordinatorsView(group: Group): Promise<ApiCoordinators> {
   const { gossip, control } = group.node
   const store = group.participant.stored?.store
   if (store === undefined) return singleCoordinatorView(gossip, control)
@@ -142,7 +142,7 @@ export async function coordinatorsView(group: Group): Promise<Coordinators> {
 }
 
 /** Returns the members of a cluster without a leader, judged by gossip alone. Undefined if this node is not a member. */
-export function leaderlessView(group: Group): Coordinators | undefined {
+export function leaderlessView(group: Group): ApiCoordinators | undefined {
   const { stored } = group.participant
   if (!stored) return undefined
   const members = stored.roster.map((entry) => ({ ...entry, status: isPresent(group, entry.nodeId) ? {} : undefined }))
@@ -189,8 +189,8 @@ export function neededForControl(
 
 async function surveyMember(group: Group, entry: RosterEntry): Promise<SurveyedMember> {
   const { nodeId, state, isVoter } = entry
-  const problems: Problem[] = []
-  let status: MemberStatus | undefined
+  const problems: CoordinatorProblem[] = []
+  let status: CoordinatorSelfReport | undefined
   let reason = ''
   try {
     if (isPresent(group, nodeId)) status = await group.ask(nodeId, 'status', {}, STATUS_MS)

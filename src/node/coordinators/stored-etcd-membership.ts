@@ -3,12 +3,12 @@ import { fromBase64Url } from '../../base/binary/bytes.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { NodeConfig } from '../../config/index.ts'
 import { createEtcdClient, type EtcdClient, type EtcdNeeds, type Keyspace } from '../../storage/etcd/index.ts'
-import type { Roster, SharedStore } from './roster.ts'
+import type { Roster, SharedStoreKind } from './roster.ts'
 
 /** What a coordinator or voter keeps in its own vault. While this entry exists, the cluster's state is in etcd and not in the vault. */
 export interface StoredEtcdMembership {
   cluster: string
-  store: SharedStore
+  store: SharedStoreKind
   /** Seals the values in etcd; base64url. Absent on a voter. */
   dataKey?: string
   /** The roster as this node last saw it, for use without a quorum. */
@@ -20,7 +20,7 @@ export function etcdDirectory({ stateDirectory }: NodeConfig): string {
 }
 
 /** @throws {StorageError} P2P_CLUSTER_REFUSED if the cluster uses an external etcd and the configuration names none */
-export function connectToEtcd(needs: EtcdNeeds, store: SharedStore, config: NodeConfig): EtcdClient {
+export function connectToEtcd(needs: EtcdNeeds, store: SharedStoreKind, config: NodeConfig): EtcdClient {
   if (store === 'etcd') return createEtcdClient(needs, { directory: etcdDirectory(config) })
   const { endpoints, caFile, certFile, keyFile } = config.etcd
   if (endpoints.length > 0) return createEtcdClient(needs, { endpoints, caFile, certFile, keyFile })

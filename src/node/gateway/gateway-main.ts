@@ -1,11 +1,11 @@
 import type { LogEntry } from '../../base/logging/log.ts'
-import type { GatewayCommand, GatewayReport } from '../../gateway/contract/gateway-settings.ts'
+import type { GatewayCommand, GatewayProcessMessage } from '../../gateway/contract/gateway-settings.ts'
 import { runGateway } from '../../gateway/process/index.ts'
 import { createLogger, systemClock as clock, systemRandom as random } from '../../platform/index.ts'
 
 /** Entry point of the gateway process. The node controls this process over IPC, directly or through its shim. The process exits with its parent. */
 export function runGatewayProcess(): void {
-  const send = (report: GatewayReport): void => void process.send?.(report)
+  const send = (report: GatewayProcessMessage): void => void process.send?.(report)
   const log = createLogger({
     level: 'INFO',
     format: 'text',

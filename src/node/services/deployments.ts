@@ -69,7 +69,7 @@ export interface DeploymentsOptions {
 }
 
 /** The deployment components that every node has. They apply the node's plan. */
-export interface Deployments {
+export interface DeploymentComponents {
   /** Built-in services, to be registered before the services start. */
   definitions: ServiceDefinition[]
   /** Start these after services and gossip. */
@@ -97,7 +97,7 @@ export async function createDeployments(
   stack: ComponentStack,
   { log, vault, control, verifier, membership, services, program, engine, enforceRoutes }: DeploymentsNeeds,
   { identity, configuredRole, stateDirectory, artifactStoreBytesMax }: DeploymentsOptions,
-): Promise<Deployments> {
+): Promise<DeploymentComponents> {
   const { cluster } = identity
   const common = { clock, random, log, membership, calls: services }
   const options = { identity, softwareVersion: VERSION }
@@ -218,7 +218,7 @@ export async function createDeployments(
     },
     options,
   )
-  const fetchBundle: Deployments['fetchBundle'] = async (digest, signal) => {
+  const fetchBundle: DeploymentComponents['fetchBundle'] = async (digest, signal) => {
     const { fetcher } = installerNeeds
     // Coordinators come first, because a new bundle is on no worker yet.
     const sources = () => exchange.sourcesOf(digest).toReversed()

@@ -3,11 +3,11 @@ import type { Membership } from '../../base/cluster/member.ts'
 import type { Peers } from '../../base/cluster/peer.ts'
 import type { Clock } from '../../base/time.ts'
 import { method } from '../../service/index.ts'
-import type { GossipStats as GossipCounters } from '../../network/index.ts'
+import type { GossipStats } from '../../network/index.ts'
 
 export interface GossipStatsNeeds {
   clock: Clock
-  gossip: Pick<Membership, 'self' | 'members'> & { stats(): GossipCounters }
+  gossip: Pick<Membership, 'self' | 'members'> & { stats(): GossipStats }
   peers: Pick<Peers, 'list'>
 }
 
@@ -41,7 +41,7 @@ const GOSSIP_STATS = z.object({
 })
 
 /** Result of `system/get_gossip_stats`. */
-export type GossipStats = z.infer<typeof GOSSIP_STATS>
+export type GossipStatsResult = z.infer<typeof GOSSIP_STATS>
 
 /** Defines the `get_gossip_stats` method. */
 export function gossipStatsMethod({ clock, gossip, peers }: GossipStatsNeeds) {

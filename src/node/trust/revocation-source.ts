@@ -3,7 +3,7 @@ import { codeOf } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
-import { type Step, transactSteps } from '../../base/store/transact-steps.ts'
+import { type TransactionStep, transactSteps } from '../../base/store/transact-steps.ts'
 import type { Clock } from '../../base/time.ts'
 import type { RevocationSource } from '../../network/index.ts'
 import { RECALLED_MAX } from '../../pki/index.ts'
@@ -39,7 +39,7 @@ export function createRevocationSource(needs: {
   async function saveRecords(serials: readonly string[], records: readonly string[]): Promise<void> {
     const pages = Map.groupBy(serials.keys(), (index) => pageOf(serials[index] as string))
     // Batch the writes, because a node that joins an old cluster receives hundreds of records.
-    const steps: Step[] = []
+    const steps: TransactionStep[] = []
     for (const [key, indexes] of pages) {
       const page = (await getJson<Page>(store, key)) ?? {}
       const added = indexes.filter((index) => records[index] && !((serials[index] as string) in page))
@@ -50,7 +50,7 @@ export function createRevocationSource(needs: {
   }
 
   async function deleteRecords(serials: readonly string[]): Promise<void> {
-    const steps: Step[] = []
+    const steps: TransactionStep[] = []
     for (const [key, ofPage] of Map.groupBy(serials, pageOf)) {
       const left = Object.entries((await getJson<Page>(store, key)) ?? {}).filter(
         ([serial]) => !ofPage.includes(serial),

@@ -13,7 +13,7 @@ import type { RenewableCredentials } from '../../pki/index.ts'
 import { systemFiles as files } from '../../platform/index.ts'
 import type { Architecture } from '../../base/system/architecture.ts'
 import type { MachineInstaller, ReleaseDownload } from '../../api/index.ts'
-import { type Build, foreignBuild } from '../../upgrades/releases/foreign-build.ts'
+import { type ForeignArchive, foreignBuild } from '../../upgrades/releases/foreign-build.ts'
 import { type NodeLibraries, nodeLibraries } from '../../upgrades/releases/node-libraries.ts'
 import { type ReleaseArchive, writeReleaseArchive } from '../../upgrades/releases/release-archive.ts'
 import { releaseDirectory } from '../../platform/release-files.ts'
@@ -57,7 +57,7 @@ class ArchiveInstaller implements MachineInstaller, Component {
   readonly #directory: string
   /** Undefined if this coordinator's Node.js runs on none of the supported machines. */
   readonly #machine: string | undefined
-  readonly #foreign = new Map<Architecture, Promise<Build>>()
+  readonly #foreign = new Map<Architecture, Promise<ForeignArchive>>()
   #archive: Promise<ReleaseArchive> | undefined
   #libraries: NodeLibraries | undefined
   #downloads = 0
@@ -133,7 +133,7 @@ class ArchiveInstaller implements MachineInstaller, Component {
   }
 
   /** Starts the build if necessary. A failure is reported to one request, and the next request tries again. */
-  async #foreignBuild(architecture: Architecture): Promise<Build> {
+  async #foreignBuild(architecture: Architecture): Promise<ForeignArchive> {
     const { clock, log } = this.#needs
     let build = this.#foreign.get(architecture)
     if (!build) {

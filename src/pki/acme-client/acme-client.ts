@@ -12,7 +12,7 @@ import {
   describeProblem,
   detailsOf,
   invalidResponse,
-  type Problem,
+  type ReceivedAcmeProblem,
   refusalError,
 } from './acme-request.ts'
 
@@ -50,7 +50,7 @@ interface Challenge {
   type: string
   url: string
   status: string
-  error?: Problem
+  error?: ReceivedAcmeProblem
 }
 
 /** OID 2.5.29.35. */

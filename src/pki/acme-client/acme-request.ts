@@ -26,7 +26,7 @@ export interface AcmeResponse {
 }
 
 /** A problem document (RFC 8555 section 6.7). */
-export interface Problem {
+export interface ReceivedAcmeProblem {
   type?: unknown
   detail?: unknown
   subproblems?: unknown
@@ -95,8 +95,8 @@ export function requireSuccess(response: AcmeResponse): AcmeResponse {
 }
 
 /** Formats the CA's error message, including subproblems. Returns an empty string if the argument is not a problem document. */
-export function describeProblem(problem: Problem): string {
-  const subproblems = Array.isArray(problem.subproblems) ? (problem.subproblems as (Problem | null)[]) : []
+export function describeProblem(problem: ReceivedAcmeProblem): string {
+  const subproblems = Array.isArray(problem.subproblems) ? (problem.subproblems as (ReceivedAcmeProblem | null)[]) : []
   const text = [problem, ...subproblems]
     .map((one) => [typeOf(one ?? {}), typeof one?.detail === 'string' && one.detail].filter(Boolean).join(': '))
     .filter(Boolean)
@@ -116,6 +116,6 @@ export function invalidResponse(reason: string): PkiError {
   return new PkiError('P2P_PKI_REJECTED', `Invalid response from the certificate authority: ${reason}`)
 }
 
-function typeOf({ type }: Problem): string {
+function typeOf({ type }: ReceivedAcmeProblem): string {
   return typeof type !== 'string' || type === 'about:blank' ? '' : type.replace('urn:ietf:params:acme:error:', '')
 }

@@ -2,7 +2,7 @@ import type { JWK } from 'jose'
 import type { AcmeResult } from '../contract/acme.ts'
 import { fromBase64Url } from '../../base/binary/bytes.ts'
 import { AcmeProblem } from '../acme/problem.ts'
-import type { AcmeAccount } from './acme-records.ts'
+import type { AcmeAccountRecord } from './acme-records.ts'
 import { type AcmeContext, json, type SignedRequest } from './acme-context.ts'
 import { accountKey, bindingKid, bindingRefused, checkBinding, readJws, thumbprintOf, verifiedPayload } from './jws.ts'
 
@@ -23,7 +23,7 @@ export class AcmeAccounts {
   }
 
   /** @throws {AcmeProblem} accountDoesNotExist, unauthorized */
-  async byKid(base: string, kid: string): Promise<AcmeAccount> {
+  async byKid(base: string, kid: string): Promise<AcmeAccountRecord> {
     const prefix = `${base}/acme/account/`
     const account = kid.startsWith(prefix) ? await this.#context.records.account(kid.slice(prefix.length)) : undefined
     if (!account) throw new AcmeProblem('accountDoesNotExist', 'Account not found. Register a new account')
@@ -44,7 +44,7 @@ export class AcmeAccounts {
       }
       const contact = contacts(payload.contact)
       const { kid, names } = await this.#binding(request, thumbprint)
-      const account: AcmeAccount = {
+      const account: AcmeAccountRecord = {
         id: this.#context.newId(),
         thumbprint,
         jwk,
@@ -65,9 +65,9 @@ export class AcmeAccounts {
     )
   }
 
-  async update(account: AcmeAccount, { payload, base }: SignedRequest): Promise<AcmeResult> {
+  async update(account: AcmeAccountRecord, { payload, base }: SignedRequest): Promise<AcmeResult> {
     if (payload === undefined) return json(200, view(account, base), location(account, base))
-    const changed: AcmeAccount = {
+    const changed: AcmeAccountRecord = {
       ...account,
       ...(payload.contact !== undefined && { contact: contacts(payload.contact) }),
       ...(payload.status === 'deactivated' && { status: 'deactivated' as const }),
@@ -77,7 +77,7 @@ export class AcmeAccounts {
   }
 
   /** Rolls over the account key. The outer JWS is signed with the old key and the inner JWS with the new key (RFC 8555 section 7.3.5). */
-  async changeKey(account: AcmeAccount, { payload, base, path }: SignedRequest): Promise<AcmeResult> {
+  async changeKey(account: AcmeAccountRecord, { payload, base, path }: SignedRequest): Promise<AcmeResult> {
     const { jws, header } = readJws(payload)
     if (!header.jwk || header.nonce !== undefined || header.url !== base + path) {
       throw new AcmeProblem(
@@ -140,7 +140,7 @@ export class AcmeAccounts {
 }
 
 /** Requests from a deactivated or revoked account get status 401 (RFC 8555 section 7.3.6). */
-function notValid({ status }: AcmeAccount): AcmeProblem {
+function notValid({ status }: AcmeAccountRecord): AcmeProblem {
   return new AcmeProblem(
     'unauthorized',
     `The account for this key is ${status}. Register a new account with a new key`,
@@ -150,11 +150,11 @@ function notValid({ status }: AcmeAccount): AcmeProblem {
   )
 }
 
-function location(account: AcmeAccount, base: string): Record<string, string> {
+function location(account: AcmeAccountRecord, base: string): Record<string, string> {
   return { location: `${base}/acme/account/${account.id}` }
 }
 
-function view(account: AcmeAccount, base: string): object {
+function view(account: AcmeAccountRecord, base: string): object {
   const { status, contact, externalAccountBinding } = account
   const orders = `${base}/acme/account/${account.id}/orders`
   return { status, contact, ...(externalAccountBinding && { externalAccountBinding }), orders }

@@ -6,7 +6,7 @@ import { HOUR_MS, isoSecond } from '../../base/time.ts'
 import { identifierKey, namesText } from '../acme/identifier.ts'
 import { provedKeys } from '../acme/order.ts'
 import { AcmeProblem } from '../acme/problem.ts'
-import type { AcmeAccount, AcmeCertificate } from './acme-records.ts'
+import type { AcmeAccountRecord, AcmeCertificate } from './acme-records.ts'
 import { type AcmeContext, json, type SignedRequest } from './acme-context.ts'
 
 const SERIAL = /^[0-9a-f]{40}$/
@@ -23,7 +23,7 @@ export class AcmeCertificates {
     this.#context = context
   }
 
-  async download(account: AcmeAccount, { segments }: SignedRequest): Promise<AcmeResult> {
+  async download(account: AcmeAccountRecord, { segments }: SignedRequest): Promise<AcmeResult> {
     const certificate = await this.#certificate(segments[1])
     if (certificate?.accountId !== account.id) {
       throw new AcmeProblem('malformed', 'Certificate not found for this account', { status: 404 })
@@ -32,7 +32,7 @@ export class AcmeCertificates {
     return { status: 200, headers: {}, contentType: 'application/pem-certificate-chain', body: chainPem }
   }
 
-  async revokeByAccount(account: AcmeAccount, request: SignedRequest): Promise<AcmeResult> {
+  async revokeByAccount(account: AcmeAccountRecord, request: SignedRequest): Promise<AcmeResult> {
     const certificate = await this.#certificateInRequest(request)
     if (certificate.accountId === account.id || (await this.#isAuthorizedFor(account, certificate))) {
       return this.#revoke(certificate, request)
@@ -45,7 +45,7 @@ export class AcmeCertificates {
   }
 
   /** Whether the account holds authorizations for all names of the certificate. */
-  async #isAuthorizedFor(account: AcmeAccount, { identifiers }: AcmeCertificate): Promise<boolean> {
+  async #isAuthorizedFor(account: AcmeAccountRecord, { identifiers }: AcmeCertificate): Promise<boolean> {
     const { records, clock } = this.#context
     const orders = (await records.orders()).filter(({ accountId }) => accountId === account.id)
     const proved = new Set(orders.flatMap((order) => provedKeys(order, clock.wallMs())))

@@ -24,7 +24,7 @@ import { AcmeProblem } from '../acme/problem.ts'
 import type { IssuedChain } from '../authority/certificate-issuer.ts'
 import type { ServerSigningRequest } from '../x509/signing.ts'
 import { certificateSerial, hasFingerprint } from './acme-certificates.ts'
-import type { AcmeAccount, AcmeCertificate } from './acme-records.ts'
+import type { AcmeAccountRecord, AcmeCertificate } from './acme-records.ts'
 import { type AcmeContext, json, type SignedRequest } from './acme-context.ts'
 
 const TOKEN_BYTES = 24
@@ -64,7 +64,7 @@ export class AcmeOrders {
     await Promise.allSettled(this.#validations.values())
   }
 
-  async create(account: AcmeAccount, { payload = {}, base, onKnown }: SignedRequest): Promise<AcmeResult> {
+  async create(account: AcmeAccountRecord, { payload = {}, base, onKnown }: SignedRequest): Promise<AcmeResult> {
     const { records, clock, random, names, newId } = this.#context
     const identifiers = checkedIdentifiers(payload.identifiers, names)
     onKnown({ names: namesText(identifiers) })
@@ -119,19 +119,19 @@ export class AcmeOrders {
     throw new AcmeProblem('malformed', `"notAfter" must be between now and ${isoSecond(ca.latestEndMs)}, or omitted`)
   }
 
-  async list(account: AcmeAccount, { base }: SignedRequest): Promise<AcmeResult> {
+  async list(account: AcmeAccountRecord, { base }: SignedRequest): Promise<AcmeResult> {
     const nowMs = this.#context.clock.wallMs()
     const orders = (await this.#ordersOf(account)).filter((order) => orderStatus(order, nowMs) !== 'invalid')
     return json(200, { orders: orders.map(({ id }) => `${base}/acme/order/${id}`) })
   }
 
-  async show(account: AcmeAccount, { segments, base }: SignedRequest): Promise<AcmeResult> {
+  async show(account: AcmeAccountRecord, { segments, base }: SignedRequest): Promise<AcmeResult> {
     const order = await this.#own(account, segments[1])
     const location = { location: `${base}/acme/order/${order.id}` }
     return json(200, orderView(order, base, this.#context.clock.wallMs()), location)
   }
 
-  async authorization(account: AcmeAccount, { segments, base, payload }: SignedRequest): Promise<AcmeResult> {
+  async authorization(account: AcmeAccountRecord, { segments, base, payload }: SignedRequest): Promise<AcmeResult> {
     const { records, clock } = this.#context
     const index = indexOf(segments[2])
     let order = await this.#own(account, segments[1])
@@ -143,7 +143,7 @@ export class AcmeOrders {
   }
 
   /** Starts validating a challenge if the request has a payload, then waits briefly so that a fast result can be included in the response. */
-  async challenge(account: AcmeAccount, request: SignedRequest): Promise<AcmeResult> {
+  async challenge(account: AcmeAccountRecord, request: SignedRequest): Promise<AcmeResult> {
     const { segments, base, payload, onKnown } = request
     const { records, clock } = this.#context
     const place = { index: indexOf(segments[2]), type: challengeType(segments[3]) }
@@ -168,7 +168,7 @@ export class AcmeOrders {
     return json(200, challengeView(order, place.index, challenge, base), { link: up, ...retry })
   }
 
-  async finalize(account: AcmeAccount, { segments, base, payload, onKnown }: SignedRequest): Promise<AcmeResult> {
+  async finalize(account: AcmeAccountRecord, { segments, base, payload, onKnown }: SignedRequest): Promise<AcmeResult> {
     const { records, clock, ca } = this.#context
     const found = await this.#own(account, segments[1])
     onKnown({ names: namesText(found.identifiers) })
@@ -192,7 +192,7 @@ export class AcmeOrders {
   }
 
   /** Issues the certificate. The order, the certificate and the CA's record of that certificate are written in one commit. */
-  async #issue(account: AcmeAccount, order: AcmeOrder, csr: ServerSigningRequest): Promise<void> {
+  async #issue(account: AcmeAccountRecord, order: AcmeOrder, csr: ServerSigningRequest): Promise<void> {
     const { ca, records } = this.#context
     const replaced = order.replaces === undefined ? undefined : await records.certificate(order.replaces)
     const ofType = (type: AcmeIdentifier['type']): string[] =>
@@ -216,7 +216,7 @@ export class AcmeOrders {
 
   #startValidation(
     key: string,
-    account: AcmeAccount,
+    account: AcmeAccountRecord,
     order: AcmeOrder,
     { index, type }: { index: number; type: ChallengeType },
     { isSameHost, onChallengeFailed }: SignedRequest,
@@ -269,7 +269,7 @@ export class AcmeOrders {
    * Rejects a CSR that uses a revoked key or the account's own key. A TLS server that held the account key could place orders itself (RFC 8555
    * section 11.1).
    */
-  #checkCsrKey(account: AcmeAccount, csr: ServerSigningRequest): void {
+  #checkCsrKey(account: AcmeAccountRecord, csr: ServerSigningRequest): void {
     if (hasFingerprint(account.jwk, csr.keyFingerprint)) {
       throw new AcmeProblem('badCSR', 'The certificate key must differ from the account key')
     }
@@ -280,7 +280,7 @@ export class AcmeOrders {
 
   /** @throws {AcmeProblem} malformed, unauthorized, alreadyReplaced */
   async #replaced(
-    account: AcmeAccount,
+    account: AcmeAccountRecord,
     id: unknown,
     identifiers: readonly AcmeIdentifier[],
   ): Promise<AcmeCertificate | undefined> {
@@ -308,7 +308,7 @@ export class AcmeOrders {
     return certificate
   }
 
-  async #ordersOf(account: AcmeAccount): Promise<AcmeOrder[]> {
+  async #ordersOf(account: AcmeAccountRecord): Promise<AcmeOrder[]> {
     return (await this.#context.records.orders()).filter(({ accountId }) => accountId === account.id)
   }
 
@@ -316,7 +316,7 @@ export class AcmeOrders {
    * Returns an order that belongs to this account.
    * @throws {AcmeProblem} malformed if the order does not exist or belongs to another account; the client cannot tell which
    */
-  async #own(account: AcmeAccount, id = ''): Promise<AcmeOrder> {
+  async #own(account: AcmeAccountRecord, id = ''): Promise<AcmeOrder> {
     const order = await this.#context.records.order(id)
     if (order?.accountId === account.id) return order
     throw new AcmeProblem('malformed', 'Order not found for this account', { status: 404 })

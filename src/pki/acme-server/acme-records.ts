@@ -4,10 +4,10 @@ import { type ControlStore, getJson, jsonValue, type StoreWrite } from '../../ba
 import type { AcmeIdentifier } from '../acme/identifier.ts'
 import type { AcmeOrder } from '../acme/order.ts'
 import { AcmeProblem } from '../acme/problem.ts'
-import { type Step, transactSteps } from '../../base/store/transact-steps.ts'
+import { type TransactionStep, transactSteps } from '../../base/store/transact-steps.ts'
 
 /** An ACME account: a key that may order certificates. */
-export interface AcmeAccount {
+export interface AcmeAccountRecord {
   id: string
   /** Thumbprint of the account's key: RFC 7638, SHA-256, base64url. */
   thumbprint: string
@@ -64,21 +64,21 @@ export class AcmeRecords {
     this.#store = store
   }
 
-  account(id: string): Promise<AcmeAccount | undefined> {
-    return getJson<AcmeAccount>(this.#store, KEYS.account + id)
+  account(id: string): Promise<AcmeAccountRecord | undefined> {
+    return getJson<AcmeAccountRecord>(this.#store, KEYS.account + id)
   }
 
-  async accountOfKey(thumbprint: string): Promise<AcmeAccount | undefined> {
+  async accountOfKey(thumbprint: string): Promise<AcmeAccountRecord | undefined> {
     const id = await getJson<string>(this.#store, KEYS.thumbprint + thumbprint)
     return id === undefined ? undefined : this.account(id)
   }
 
-  async accounts(): Promise<AcmeAccount[]> {
-    return this.#all<AcmeAccount>(KEYS.account)
+  async accounts(): Promise<AcmeAccountRecord[]> {
+    return this.#all<AcmeAccountRecord>(KEYS.account)
   }
 
   /** Creates the account and consumes one use of its credential. @returns false if the key or the credential was changed concurrently */
-  async openAccount(account: AcmeAccount): Promise<boolean> {
+  async openAccount(account: AcmeAccountRecord): Promise<boolean> {
     const entry = await this.#store.get(KEYS.credential + account.kid)
     const credential = entry && (JSON.parse(decoder.decode(entry.value)) as StoredCredential)
     if (!entry || !credential || credential.uses_left < 1) return false
@@ -96,12 +96,12 @@ export class AcmeRecords {
     return succeeded
   }
 
-  async putAccount(account: AcmeAccount): Promise<void> {
+  async putAccount(account: AcmeAccountRecord): Promise<void> {
     await this.#store.transact({ operations: [putJson(KEYS.account + account.id, account)] })
   }
 
   /** Replaces the account key. @returns false if another account already uses the new key */
-  async changeKey(account: AcmeAccount, jwk: JWK, thumbprint: string): Promise<boolean> {
+  async changeKey(account: AcmeAccountRecord, jwk: JWK, thumbprint: string): Promise<boolean> {
     const { succeeded } = await this.#store.transact({
       compares: [{ key: KEYS.thumbprint + thumbprint, revision: 0 }],
       operations: [
@@ -215,7 +215,7 @@ export class AcmeRecords {
 
 const decoder = new TextDecoder()
 
-function deletion(key: string): Step {
+function deletion(key: string): TransactionStep {
   return { operations: [{ type: 'delete', key }] }
 }
 

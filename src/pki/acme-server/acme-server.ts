@@ -11,7 +11,7 @@ import { canonicalAddress, isHostName } from '../address.ts'
 import { AcmeAccounts } from './acme-accounts.ts'
 import { AcmeCertificates } from './acme-certificates.ts'
 import { AcmeOrders } from './acme-orders.ts'
-import { type AcmeAccount, AcmeRecords } from './acme-records.ts'
+import { type AcmeAccountRecord, AcmeRecords } from './acme-records.ts'
 import type { AcmeContext, AcmeServerNeeds, SignedRequest } from './acme-context.ts'
 import { ChallengeProver } from './challenge-prover.ts'
 import { createAcmeCredentials } from './credentials.ts'
@@ -186,7 +186,7 @@ class StoredAcmeServer implements Acme, AcmeAdmin, Component {
     return this.#route(account, known)
   }
 
-  #route(account: AcmeAccount, request: SignedRequest): Promise<AcmeResult> {
+  #route(account: AcmeAccountRecord, request: SignedRequest): Promise<AcmeResult> {
     const [resource = '', id = '', part] = request.segments
     switch (resource) {
       // POST-as-GET (RFC 8555 section 6.3).

@@ -36,7 +36,7 @@ const VALID_PER_NODE_MAX = 1_000
  * The decision to issue a certificate. It is made just before the certificate is recorded, and the commit fails if the underlying state has
  * changed in between.
  */
-export interface Admission {
+export interface IssuingDecision {
   holder: NodeHolder | undefined
   approvedDnsNames?: string[]
   /** Set to revoke the node's earlier certificates. */
@@ -59,7 +59,7 @@ export interface IssueRequest {
    * Decides whether to issue the certificate, and throws to refuse it. Called again after a write conflict. By default, a request is refused
    * only if its node ID is registered with a different role.
    */
-  admit?: () => Promise<Admission>
+  admit?: () => Promise<IssuingDecision>
 }
 
 /** A request for a server certificate. All of its names have been validated. */
@@ -228,7 +228,7 @@ export class CertificateIssuer {
     throw new PkiError('P2P_PKI_BUSY', `Cannot record the certificate for ${nodeId}: too many concurrent changes`)
   }
 
-  async #admitOwnRole(nodeId: NodeId, role: NodeRole): Promise<Admission> {
+  async #admitOwnRole(nodeId: NodeId, role: NodeRole): Promise<IssuingDecision> {
     const holder = this.#needs.register.holder(nodeId)
     if (holder && holder.role !== role) {
       throw new PkiError(

@@ -11,7 +11,7 @@ import { isGatewayHolder, type IssuedCertificate } from '../contract/enrolment.t
 import type { NodeId, NodeRole } from '../../base/cluster/identity.ts'
 import { BACKDATE_MS_MAX } from './authority-store.ts'
 import type { IssuedRecord, RevokedRecord } from './sealed-record.ts'
-import { type Step, transactSteps } from '../../base/store/transact-steps.ts'
+import { type TransactionStep, transactSteps } from '../../base/store/transact-steps.ts'
 
 export const ISSUED_PREFIX = 'pki/issued/'
 const NODE_PREFIX = 'pki/nodes/'
@@ -167,7 +167,7 @@ export class IssuedRegister implements RevocationList {
       approved_dns_names: registration.approvedDnsNames,
     }
     let isRecorded = false
-    const recording: Step = {
+    const recording: TransactionStep = {
       operations: [putCertificate(certificate), putNode(entry), ...(alongside?.operations ?? [])],
       onDurable: (revision) => {
         isRecorded = true
@@ -199,7 +199,7 @@ export class IssuedRegister implements RevocationList {
   /** Records a server certificate, which has no node ID. */
   async registerServer(record: IssuedRecord, alongside: StoreWrite[], nowMs: number): Promise<void> {
     const evicted = outdatedRecords(this.#recordsOf(record.node_id), nowMs)
-    const recording: Step = {
+    const recording: TransactionStep = {
       operations: [putCertificate(record), ...alongside],
       onDurable: () => this.#remember(record),
     }
@@ -235,7 +235,7 @@ export class IssuedRegister implements RevocationList {
         ...(isRemoved && { is_removed: true }),
       }
       let isRevoked = false
-      const revocation: Step = {
+      const revocation: TransactionStep = {
         operations: [putNode(entry)],
         onDurable: (revision) => {
           isRevoked = true
@@ -310,11 +310,11 @@ export class IssuedRegister implements RevocationList {
   }
 
   /** Marks a certificate's own record as revoked, to match its node's entry. */
-  #revocationStep(record: IssuedRecord): Step {
+  #revocationStep(record: IssuedRecord): TransactionStep {
     return { operations: [putCertificate(record)], onDurable: () => this.#unmarked.delete(record.serial) }
   }
 
-  #deletionStep(record: IssuedRecord): Step {
+  #deletionStep(record: IssuedRecord): TransactionStep {
     return {
       operations: [{ type: 'delete', key: ISSUED_PREFIX + record.serial }],
       onDurable: () => this.#forget(record),

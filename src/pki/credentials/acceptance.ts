@@ -1,5 +1,5 @@
 /** Why the cluster does not accept a node that has a certificate. */
-export interface Refusal {
+export interface NodeRefusal {
   reason: string
   /** Fingerprint of the key that is awaiting approval. */
   fingerprint?: string
@@ -7,15 +7,15 @@ export interface Refusal {
 
 /** Tracks whether the cluster accepts a node's certificate. */
 export class Acceptance {
-  #refusal: Refusal | undefined
+  #refusal: NodeRefusal | undefined
   #end: PromiseWithResolvers<void> | undefined
 
-  get refusal(): Refusal | undefined {
+  get refusal(): NodeRefusal | undefined {
     return this.#refusal
   }
 
   /** Records a rejection, or updates the current one. */
-  refuse(refusal: Partial<Refusal> & Pick<Refusal, 'reason'>): void {
+  refuse(refusal: Partial<NodeRefusal> & Pick<NodeRefusal, 'reason'>): void {
     this.#refusal = refusal
     if (this.#end) return
     this.#end = Promise.withResolvers()

@@ -10,7 +10,7 @@ import type { NodeId, NodeIdentity, NodeRole } from '../../base/cluster/identity
 import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
 import { type Clock, delay } from '../../base/time.ts'
-import { Acceptance, type Refusal } from './acceptance.ts'
+import { Acceptance, type NodeRefusal } from './acceptance.ts'
 import type { CertificateOutcome, CertificateSource, Rejoin } from './certificate-source.ts'
 import {
   type IdentityEntries,
@@ -173,7 +173,7 @@ export class CredentialRenewer implements RenewableCredentials, Component {
     this.renewNow()
   }
 
-  refusal(): Refusal | undefined {
+  refusal(): NodeRefusal | undefined {
     return this.#acceptance.refusal
   }
 

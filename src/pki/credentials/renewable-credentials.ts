@@ -1,7 +1,7 @@
 import type { Credentials } from '../../base/secrets/credentials.ts'
 import type { NodeIdentity } from '../../base/cluster/identity.ts'
 import type { CertificateFacts } from '../x509/certificate-facts.ts'
-import type { Refusal } from './acceptance.ts'
+import type { NodeRefusal } from './acceptance.ts'
 
 /** A node's key and certificate, kept in the control store and renewed without a restart. */
 export interface RenewableCredentials extends Credentials {
@@ -20,7 +20,7 @@ export interface RenewableCredentials extends Credentials {
    */
   notAccepted(refusal: { reason: string; isCopy?: boolean }): void
   /** Returns why the cluster currently rejects the node, if it does. */
-  refusal(): Refusal | undefined
+  refusal(): NodeRefusal | undefined
   /** Resolves once the cluster accepts the node. @throws {PkiError} P2P_PKI_REJECTED if an admin rejects it; the signal's reason if aborted */
   accepted(signal: AbortSignal): Promise<void>
   /** Roots that the node trusts, and the issuing CA of its certificate. */

@@ -6,7 +6,7 @@ import type { Recovery } from '../../base/cluster/recovery.ts'
 import { type Clock, isoTime } from '../../base/time.ts'
 import type { Bans } from '../authority/bans.ts'
 import { type CertificateAuthority, DEMOTED } from '../authority/certificate-authority.ts'
-import type { Admission } from '../authority/certificate-issuer.ts'
+import type { IssuingDecision } from '../authority/certificate-issuer.ts'
 import { issuedAtMs } from '../authority/issued-register.ts'
 import type { CertificateRequest } from '../contract/enrolment.ts'
 import { isSameMac, type JoinFacts, joinMac } from '../proof.ts'
@@ -58,7 +58,7 @@ export class AdmissionPolicy {
    * when the certificate is issued. The commit succeeds only if the state read here has not changed.
    * @throws {PkiError} if the request is rejected
    */
-  async decide(checked: CheckedRequest): Promise<Admission | 'pending'> {
+  async decide(checked: CheckedRequest): Promise<IssuingDecision | 'pending'> {
     const { request, csr, applicant } = checked
     this.#needs.bans.check(applicant)
     if (this.#needs.ca.isRevokedKey(csr.keyFingerprint)) {
@@ -83,7 +83,7 @@ export class AdmissionPolicy {
   }
 
   /** Like {@link decide}, but throws instead of returning `pending`. @throws {PkiError} P2P_PKI_PENDING */
-  async decideNow(checked: CheckedRequest): Promise<Admission> {
+  async decideNow(checked: CheckedRequest): Promise<IssuingDecision> {
     const admission = await this.decide(checked)
     if (admission === 'pending') {
       throw new PkiError(
@@ -100,7 +100,7 @@ export class AdmissionPolicy {
    * Allows the holder of a certificate from this CA, even an expired one, to renew it under the same name. Certificates from other CAs are
    * ignored.
    */
-  #renewal({ request, csr, peerCertificateDer }: CheckedRequest): Admission | undefined {
+  #renewal({ request, csr, peerCertificateDer }: CheckedRequest): IssuingDecision | undefined {
     if (!peerCertificateDer) return undefined
     const { ca } = this.#needs
     const certificate = new X509Certificate(peerCertificateDer)
@@ -175,7 +175,7 @@ export class AdmissionPolicy {
     )
   }
 
-  #admitApproved(applicant: Applicant): Admission | 'pending' {
+  #admitApproved(applicant: Applicant): IssuingDecision | 'pending' {
     const found = this.#needs.pending.find(applicant)
     if (!found || found.decision === 'none') return 'pending'
     if (found.decision === 'rejected') {
@@ -205,7 +205,7 @@ export class AdmissionPolicy {
     key: Uint8Array | undefined,
     mac: string,
     checked: CheckedRequest,
-  ): Admission {
+  ): IssuingDecision {
     if (!key || !isSameMac(joinMac(key, checked.join), mac)) {
       throw new PkiError('P2P_PKI_PROOF_REJECTED', `The ${kind} proof does not match this coordinator's ${kind} key`)
     }
@@ -223,7 +223,7 @@ export class AdmissionPolicy {
    * key may claim the ID with a token that was created after the revocation.
    * @throws {PkiError} P2P_PKI_NODE_ID_TAKEN, P2P_PKI_REVOKED
    */
-  #claim(applicant: Applicant, tokenCreatedAtMs: number | undefined): Admission {
+  #claim(applicant: Applicant, tokenCreatedAtMs: number | undefined): IssuingDecision {
     const nodeId = applicant.node_id
     const holder = this.#needs.ca.holder(nodeId)
     if (!holder) return { holder }

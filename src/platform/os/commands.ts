@@ -1,7 +1,7 @@
 import { win32 } from 'node:path'
 
 /** Arguments for `spawn`. */
-export interface Invocation {
+export interface SpawnArguments {
   command: string
   args: string[]
   /** Variables to add to the environment. */
@@ -34,10 +34,10 @@ export function commandExtensions(command: string, platform = process.platform):
  * Returns how to spawn a program so that it receives exactly these arguments. On Windows, a batch file runs in cmd.exe.
  * @throws {Error} if an argument of a batch file contains a line break
  */
-export function invocationOf([command = '', ...args]: readonly string[], platform = process.platform): Invocation {
+export function invocationOf([command = '', ...args]: readonly string[], platform = process.platform): SpawnArguments {
   const plain = { command, args, env: {}, windowsVerbatimArguments: false }
   if (platform !== 'win32') return plain
-  const inCmd = (line: string): Invocation => ({
+  const inCmd = (line: string): SpawnArguments => ({
     command: systemProgram('cmd.exe'),
     args: [...CMD_FLAGS, `"${line}"`],
     env: { [PERCENT_VARIABLE]: '%' },

@@ -2,7 +2,7 @@ import type { ComposeProject, ComposeService } from './compose-file.ts'
 import { splitMounts } from './compose-options.ts'
 
 /** An entry of `volumes`, and the service that lists it. */
-export type Mount = ComposeService['volumes'][number] & { owner: string }
+export type ComposeMount = ComposeService['volumes'][number] & { owner: string }
 
 /** Lists a service's volumes and bind mounts, including those that it takes from other services with `volumes_from`. */
 export function mountsOf(
@@ -10,7 +10,7 @@ export function mountsOf(
   name: string,
   refuse: (problem: string) => void = () => {},
   visited: readonly string[] = [],
-): Mount[] {
+): ComposeMount[] {
   const service = project.services[name]
   if (!service || visited.includes(name)) return []
   const taken = (service.volumes_from ?? []).flatMap((entry) => {

@@ -1,5 +1,5 @@
 import { dirname, resolve } from 'node:path'
-import type { Deployment, DeployRequest } from '../../api/types.ts'
+import type { ApiDeployment, ApiDeployRequest } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
 import { ENGINE_LABEL } from '../../base/cluster/member.ts'
 import { missingGrants, NO_PERMISSIONS } from '../../bundles/index.ts'
@@ -13,7 +13,7 @@ import { grantedOf } from '../service/service-settings.ts'
 import { loginBody } from '../service/host-login.ts'
 import { previewNameFrom, withPreviewName } from '../project/preview.ts'
 import { type ProjectFlags, refuseServiceFlags } from '../project/project-flags.ts'
-import type { Member, Project } from '../project/project.ts'
+import type { ProjectFileService, Project } from '../project/project.ts'
 import { composeExtensions } from './compose-extensions.ts'
 import { type ComposeProject, placeInFiles, readComposeFile, refusal } from './compose-file.ts'
 import { type ProjectService, projectServices } from './compose-services.ts'
@@ -130,9 +130,9 @@ interface MemberContext {
   folder: string
   flags: ProjectFlags
   /** What the flags ask of every service. */
-  requested: DeployRequest
+  requested: ApiDeployRequest
   /** The project's current services. */
-  deployed: readonly Deployment[]
+  deployed: readonly ApiDeployment[]
   hosts: readonly string[]
   startEmpty: ReadonlyMap<string, string[]>
 }
@@ -140,7 +140,7 @@ interface MemberContext {
 function memberOf(
   service: ProjectService,
   { placeOf, folder, flags, requested, deployed, hosts, startEmpty }: MemberContext,
-): Member {
+): ProjectFileService {
   const { name, manifest, texts, platform = flags.platform } = service
   const current = deployed.find((deployment) => deployment.service === name)
   const labels = labelsOf(requested, current ?? deployed[0])
@@ -159,7 +159,7 @@ function memberOf(
         ),
       )
       if (!bundle) return undefined
-      const request: DeployRequest = {
+      const request: ApiDeployRequest = {
         deadline_ms: current?.deadline_ms ?? Math.max(DEADLINE_MS_MIN, bundle.manifest.startTimeoutMs ?? 0),
         // A service that is new in the file gets the network access that the project already has.
         ...(!current && deployed.some(({ granted }) => granted.net) && { granted: grantedOf(['net']) }),
@@ -181,7 +181,7 @@ function memberOf(
   }
 }
 
-function labelsOf(requested: DeployRequest, current: Deployment | undefined): Record<string, string> {
+function labelsOf(requested: ApiDeployRequest, current: ApiDeployment | undefined): Record<string, string> {
   const { [ENGINE_LABEL]: _engine, ...existing } = current?.placement.labels ?? {}
   return requested.placement?.labels ?? existing
 }

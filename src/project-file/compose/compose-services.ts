@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto'
-import type { DeployRequest } from '../../api/types.ts'
+import type { ApiDeployRequest } from '../../api/types.ts'
 import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 import { healthFields } from '../../builds/packing/image-defaults.ts'
 import { escapePlaceholders, type Manifest, manifestProblems, privilegesOf } from '../../service/index.ts'
@@ -25,7 +25,7 @@ export interface ProjectService {
   /** Its name in the cluster. */
   name: string
   manifest: Manifest
-  request: Required<Pick<DeployRequest, 'count' | 'job' | 'reserve' | 'depends_on' | 'volumes'>>
+  request: Required<Pick<ApiDeployRequest, 'count' | 'job' | 'reserve' | 'depends_on' | 'volumes'>>
   platform: string | undefined
   /** Secret values by their names in the manifest. */
   secrets: Record<string, string>

@@ -8,7 +8,7 @@ import { systemCode } from '../../base/system/system-errors.ts'
 import { exclusionOf } from '../../bundles/index.ts'
 import { volumeName } from '../../builds/packing/image-defaults.ts'
 import type { ContainerProgram } from '../../service/index.ts'
-import { lendsVolumes, type Mount, mountsOf } from './compose-mounts.ts'
+import { lendsVolumes, type ComposeMount, mountsOf } from './compose-mounts.ts'
 import type { ComposeProject, ComposeService } from './compose-file.ts'
 import { splitMounts } from './compose-options.ts'
 
@@ -85,7 +85,7 @@ export class ComposeStorage {
     }
   }
 
-  #addMount(mount: Mount): void {
+  #addMount(mount: ComposeMount): void {
     const { type, source, target, read_only: isReadOnly } = mount
     if (type === 'volume' || source === undefined) return this.#addVolume(mount)
     const path = this.#inFolder(source)
@@ -140,7 +140,7 @@ export class ComposeStorage {
     this.#keep(mount, path, `./${path}`, isSeed ? path : undefined)
   }
 
-  #addVolume(mount: Mount): void {
+  #addVolume(mount: ComposeMount): void {
     const { project, note } = this.#context
     const { source, target, owner } = mount
     if (!source) return this.#keep(mount, target, lendsVolumes(project, owner) ? `${owner}:${target}` : undefined)
@@ -175,7 +175,7 @@ export class ComposeStorage {
    * @param source determines the volume's folder, by the same rule as in release 3.0, so that existing data is found
    * @param shared the project's name for the volume, unless it is private to the service
    */
-  #keep({ target, read_only: isReadOnly, volume }: Mount, source: string, shared?: string, seed?: string): void {
+  #keep({ target, read_only: isReadOnly, volume }: ComposeMount, source: string, shared?: string, seed?: string): void {
     const same = [...this.#sources].find(([, known]) => known === (shared ?? source))?.[0]
     const folder = same ?? volumeName(source, [...this.#sources.keys()])
     this.#sources.set(folder, shared ?? source)

@@ -1,4 +1,4 @@
-import type { ClusterNode } from '../../api/types.ts'
+import type { ApiClusterNode } from '../../api/types.ts'
 import { ENGINE_LABEL } from '../../base/cluster/member.ts'
 import { CONTAINER_OPTIONS } from '../../service/index.ts'
 import type { ComposeService } from './compose-file.ts'
@@ -8,8 +8,8 @@ import type { ProjectService } from './compose-services.ts'
 const PROCESSES_MAX = 65_536
 
 interface Placement {
-  nodes: readonly (Pick<ClusterNode, 'node_id' | 'role' | 'status'> & {
-    metadata: Pick<ClusterNode['metadata'], 'version' | 'labels'>
+  nodes: readonly (Pick<ApiClusterNode, 'node_id' | 'role' | 'status'> & {
+    metadata: Pick<ApiClusterNode['metadata'], 'version' | 'labels'>
   })[]
   labels: Readonly<Record<string, string>>
   /** The nodes on which the project runs now. */

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import type { ProjectRequest } from '../../api/types.ts'
+import type { ApiProjectRequest } from '../../api/types.ts'
 import { CliError, codeOf } from '../../base/errors.ts'
 import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/text/variables.ts'
 import type { PackedBundle } from '../../bundles/index.ts'
@@ -59,7 +59,7 @@ export function buildRequest(
   { secrets: listed = {}, env, label, memory, timeout }: BuildSettings,
   detected: NonNullable<PackedBundle['build']>,
   { ofService, inCluster }: { ofService: Readonly<Record<string, string>>; inCluster: (name: string) => string },
-): ProjectRequest['services'][number]['build'] {
+): ApiProjectRequest['services'][number]['build'] {
   const named =
     typeof listed === 'string' || Array.isArray(listed)
       ? [listed].flat().map((variable) => [variable, ofService[variable] ?? variable] as const)

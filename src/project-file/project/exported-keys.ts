@@ -1,4 +1,4 @@
-import type { Deployment, Host } from '../../api/types.ts'
+import type { ApiDeployment, ApiHost } from '../../api/types.ts'
 import { serverLabel } from '../../base/services/databases.ts'
 import { toCamelCase } from '../../base/json/field-names.ts'
 import { ENGINE_LABEL } from '../../base/cluster/member.ts'
@@ -11,11 +11,11 @@ export interface ExportedService {
   project: string
   /** The key of each exported service, by its name in the cluster. */
   keys: ReadonlyMap<string, string>
-  deployment: Deployment
+  deployment: ApiDeployment
   /** The keys that describe its bundle. */
   definition: Readonly<Record<string, unknown>>
   env: Readonly<Record<string, string>>
-  hosts: readonly Host[]
+  hosts: readonly ApiHost[]
   /** Reports something that the file cannot express. */
   note: (text: string) => void
 }

@@ -1,7 +1,7 @@
 import { createReadStream } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { buffer } from 'node:stream/consumers'
-import type { DeployRequest } from '../../api/types.ts'
+import type { ApiDeployRequest } from '../../api/types.ts'
 import { CliError, DeployError, messageOf } from '../../base/errors.ts'
 import { isServiceName } from '../../base/services/service-name.ts'
 import { decodeText } from '../../base/text/text-encoding.ts'
@@ -30,7 +30,7 @@ import { previewFile, previewNameFrom } from './preview.ts'
 import { resolveBackup } from './project-backups.ts'
 import { fileError, type ParsedFile, parseProjectFile } from './project-file.ts'
 import { type ProjectFlags, refuseServiceFlags } from './project-flags.ts'
-import type { Member, Project } from './project.ts'
+import type { ProjectFileService, Project } from './project.ts'
 import { reservedFiles } from './reserved-files.ts'
 import { resolveServices } from './resolve-keys.ts'
 import { MANIFEST_KEYS, type ResolvedKeys, type ServiceKeys } from './service-keys.ts'
@@ -87,7 +87,7 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
     programs: new Set<string>(),
   }
   const problems = [...nameProblems(context), ...cycleProblems(file)]
-  const members: Member[] = []
+  const members: ProjectFileService[] = []
   for (const [key, { keys, database, problems: unexpanded }] of resolved) {
     const found = [...unexpanded, ...(database ? databaseProblems(keys, database) : []), ...keyProblems(context, keys)]
     const own = found.map(([name, text]) => problemAt(file, key, name, text))
@@ -308,8 +308,8 @@ async function databaseMember(
   key: string,
   keys: ResolvedKeys,
   database: FileDatabase,
-): Promise<Member> {
-  const memberAs = (manifest: Manifest): Promise<Member> =>
+): Promise<ProjectFileService> {
+  const memberAs = (manifest: Manifest): Promise<ProjectFileService> =>
     memberOf(context, key, expandedKeys(keys, database, manifest))
   const member = await memberAs({ container: {} })
   const request = {
@@ -327,7 +327,7 @@ async function databaseMember(
 }
 
 /** @throws {SpecError} */
-async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): Promise<Member> {
+async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): Promise<ProjectFileService> {
   const { cli, file, names, reserved } = context
   const name = names.get(key) as string
   // A deployment's variables are passed as written. Those with placeholders go into the manifest, where the node expands them.
@@ -436,7 +436,7 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
         return names.has(service) ? [[use, `${names.get(service)}:${targetPort}`] as const] : []
       })
       const ownSecrets = [...secrets, ...placeholdersOf(keys, 'secret')].map((own) => [own, `${file.name}/${own}`])
-      const request: DeployRequest = {
+      const request: ApiDeployRequest = {
         ...(dependsOn && {
           depends_on: dependsOn
             .map((each) => (typeof each === 'string' ? { service: each, healthy: false } : each))

@@ -1,7 +1,7 @@
-import type { ProjectPlan } from '../../api/types.ts'
+import type { ApiProjectPlan } from '../../api/types.ts'
 import { PRIVILEGE } from '../../base/services/privileges.ts'
 import { commandLine } from '../../client/run-tool.ts'
-import type { Member } from './project.ts'
+import type { ProjectFileService } from './project.ts'
 
 /**
  * Replaces the `--grant` flag in each refusal of a Compose file with one command. The flag replaces the grants of every service, so the
@@ -9,10 +9,10 @@ import type { Member } from './project.ts'
  * @param argv the command that was refused
  */
 export function withGrantCommand(
-  plan: ProjectPlan,
-  members: readonly Pick<Member, 'grants'>[],
+  plan: ApiProjectPlan,
+  members: readonly Pick<ProjectFileService, 'grants'>[],
   argv: readonly string[],
-): { plan: ProjectPlan; advice: string } {
+): { plan: ApiProjectPlan; advice: string } {
   const refused = plan.services.flatMap(({ refusals }) => refusals.flatMap(({ grant }) => grant ?? []))
   if (refused.length === 0 || !members.some(({ grants }) => grants)) return { plan, advice: '' }
   const all = [...new Set([...members.flatMap(({ grants }) => grants ?? []), ...refused])]

@@ -1,7 +1,7 @@
 import { Semaphore } from '../../base/async/semaphore.ts'
 import type { CliContext, Output } from '../../client/context.ts'
 import type { Session } from '../../client/session/connect.ts'
-import type { Member, WantedService } from './project.ts'
+import type { ProjectFileService, WantedService } from './project.ts'
 import { createUploads } from './uploads.ts'
 
 /** Each may hold an exported image in the temporary directory. */
@@ -17,8 +17,8 @@ export async function prepareMembers(
   cli: CliContext,
   session: Session,
   project: string,
-  members: readonly Member[],
-  onError: (member: Member, error: unknown) => void,
+  members: readonly ProjectFileService[],
+  onError: (member: ProjectFileService, error: unknown) => void,
 ): Promise<WantedService[] | undefined> {
   const interruption = cli.interruption()
   const cancelled = new AbortController()

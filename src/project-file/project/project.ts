@@ -1,4 +1,4 @@
-import type { ProjectRequest } from '../../api/types.ts'
+import type { ApiProjectRequest } from '../../api/types.ts'
 import type { BackupSettings } from '../../backups/contract/service-backups.ts'
 import type { ContainerOptions } from '../../builds/packing/pack-container.ts'
 import type { PackedBundle } from '../../bundles/index.ts'
@@ -19,11 +19,11 @@ export interface Project {
   /** Whether the file says everything. A Compose file does not: the project keeps the hosts, grants and labels that it has. */
   isComplete: boolean
   /** @param hasOldCoordinator whether the coordinator predates projects, which only a Compose file can cope with */
-  members(session: Session, hasOldCoordinator?: boolean): Promise<Member[]>
+  members(session: Session, hasOldCoordinator?: boolean): Promise<ProjectFileService[]>
 }
 
 /** One service of a project. */
-export interface Member {
+export interface ProjectFileService {
   /** Its name in the cluster. */
   name: string
   /** False declines the default for new databases. */
@@ -38,7 +38,7 @@ export interface Member {
   placeOf?(key?: string): string
 }
 
-export type WantedService = ProjectRequest['services'][number]
+export type WantedService = ApiProjectRequest['services'][number]
 
 /** Uploads the bundles of one project, without building or sending anything twice. */
 export interface Uploads {

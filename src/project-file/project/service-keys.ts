@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import type { ProjectRequest } from '../../api/types.ts'
+import type { ApiProjectRequest } from '../../api/types.ts'
 import { USER_ROLES } from '../../base/cluster/identity.ts'
 import { DEPLOYED_SERVICE } from '../../base/services/bounds.ts'
 import { isServiceName } from '../../base/services/service-name.ts'
@@ -119,7 +119,7 @@ export type ServiceKeys = z.input<typeof SERVICE>
 export interface ResolvedKeys extends Omit<ServiceKeys, 'secrets'>, Pick<Manifest, 'managedDatabase'> {
   secrets?: Record<string, string> | undefined
   /** The secrets that the coordinator creates, as the file would name them. */
-  generated: NonNullable<ProjectRequest['services'][number]['generated_secrets']>
+  generated: NonNullable<ApiProjectRequest['services'][number]['generated_secrets']>
   /** The keys as the file has them. */
   written: ServiceKeys
 }

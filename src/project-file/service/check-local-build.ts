@@ -1,5 +1,5 @@
 import { DeployError } from '../../base/errors.ts'
-import type { Finding, TargetNode } from '../../builds/packing/local-build.ts'
+import type { BuildFinding, TargetNode } from '../../builds/packing/local-build.ts'
 import { inspectLocalBuild, inspectSource } from '../../builds/packing/inspect-build.ts'
 import type { PackedBundle } from '../../bundles/index.ts'
 import type { CliContext } from '../../client/context.ts'
@@ -40,7 +40,7 @@ export async function checkLocalBuild(
     environment: cli.environment,
     nodes: () => (nodes ??= eligibleNodes(session, settings)),
   })
-  const textOf = (finding: Finding): string => withAdvice(finding, settings.isInProject)
+  const textOf = (finding: BuildFinding): string => withAdvice(finding, settings.isInProject)
   const fatal = settings.force ? [] : findings.filter(({ isFatal }) => isFatal)
   const warnings = findings.map((each) => `${each.isUsual ? '' : 'Warning: '}${textOf(each)}`)
   if (fatal.length === 0) return { ...packed, notes: [...notes, ...warnings] }
@@ -49,7 +49,7 @@ export async function checkLocalBuild(
 }
 
 /** The one place that recommends building on a node. */
-function withAdvice({ problem, fix, remainsWithBuild }: Finding, isInProject: boolean): string {
+function withAdvice({ problem, fix, remainsWithBuild }: BuildFinding, isInProject: boolean): string {
   if (remainsWithBuild) return `${problem}. To fix that, ${fix}`
   const file = isInProject ? 'p2p.yaml' : 'a p2p.yaml (p2p init --from FOLDER)'
   return `${problem}. Set "build: true" in ${file} to install and build on a node, or ${fix}`

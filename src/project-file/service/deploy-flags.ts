@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { Option } from '@commander-js/extra-typings'
-import type { DeployPlan, DeployRequest } from '../../api/types.ts'
+import type { ApiDeployPlan, ApiDeployRequest } from '../../api/types.ts'
 import { DEPLOYED_SERVICE } from '../../base/services/bounds.ts'
 import { usageError } from '../../base/errors.ts'
 import { isServiceName } from '../../base/services/service-name.ts'
@@ -108,7 +108,7 @@ For a single service, omitted options keep their current values. --label, --gran
 replace the existing values; --env, --env-file, --secret and --uses add to them.`
 
 /** Builds the deploy request from the flags. @throws {CliError} P2P_CLI_USAGE naming the invalid flag */
-export async function deployBody(cli: CliContext, flags: DeployFlags): Promise<DeployRequest> {
+export async function deployBody(cli: CliContext, flags: DeployFlags): Promise<ApiDeployRequest> {
   if (flags.name !== undefined && !isServiceName(flags.name)) {
     throw usageError(
       `Invalid --name "${flags.name}": expected 1 to 63 letters, digits, "_" or "-", starting with a letter`,
@@ -139,14 +139,14 @@ export function specOf(flags: DeployFlags & { host?: string[] }): ServiceSetting
   }
 }
 
-function secretsOf({ secret = [], unsetSecret = [] }: DeployFlags): DeployRequest['secrets'] {
+function secretsOf({ secret = [], unsetSecret = [] }: DeployFlags): ApiDeployRequest['secrets'] {
   const provided = pairs('--secret', secret)
   const both = unsetSecret.find((name) => Object.hasOwn(provided, name))
   if (both !== undefined) throw usageError(`--secret ${both} and --unset-secret ${both} cannot be used together`)
   return { ...provided, ...Object.fromEntries(unsetSecret.map((name) => [name, null])) }
 }
 
-function usesOf({ uses = [], unsetUses = [] }: DeployFlags): DeployRequest['uses'] {
+function usesOf({ uses = [], unsetUses = [] }: DeployFlags): ApiDeployRequest['uses'] {
   const provided: (readonly [string, string | null | undefined])[] = [
     ...uses.map((text) => text.split(/=(.*)/s, 2) as [string, string]),
     ...unsetUses.map((name) => [name, null] as const),
@@ -185,7 +185,7 @@ function pairs(flag: string, texts: readonly string[]): Record<string, string> {
 }
 
 /** For each refusal caused by the `--config` file, adds the file name, line and column of the invalid value. */
-export function withLocations(cli: CliContext, { config: file }: DeployFlags, plan: DeployPlan): DeployPlan {
+export function withLocations(cli: CliContext, { config: file }: DeployFlags, plan: ApiDeployPlan): ApiDeployPlan {
   if (file === undefined || plan.refusals.every(({ key }) => key === undefined)) return plan
   const data = new DataFile(decodeText(readFileSync(resolve(cli.workingDirectory, file))), file)
   const refusals = plan.refusals.map((refusal) => {

@@ -1,12 +1,12 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { DeployRequest } from '../../api/types.ts'
+import type { ApiDeployRequest } from '../../api/types.ts'
 import { cutText } from '../../base/text/cut-text.ts'
 import { decodeText } from '../../base/text/text-encoding.ts'
 import { SOURCE_CHARACTERS_MAX } from '../../deploy/contract/source.ts'
 import { git, isInCheckout } from '../../builds/packing/git.ts'
 
-export type Source = NonNullable<DeployRequest['source']>
+export type DeploySource = NonNullable<ApiDeployRequest['source']>
 
 const SUBJECT_CHARACTERS_MAX = 100
 
@@ -28,7 +28,7 @@ const PACKAGE_FILES: Readonly<Record<string, (text: string) => unknown>> = {
  * @param folder an absolute path
  * @returns undefined if the folder has no package name and is not in a git checkout
  */
-export async function readSource(folder: string): Promise<Source | undefined> {
+export async function readSource(folder: string): Promise<DeploySource | undefined> {
   const [name, checkout] = await Promise.all([packageName(folder), readCheckout(folder)])
   const known = Object.entries({ package: name, ...checkout }).filter(
     ([, value]) => value === true || (typeof value === 'string' && value && value.length <= SOURCE_CHARACTERS_MAX),
@@ -46,7 +46,7 @@ async function packageName(folder: string): Promise<string | undefined> {
   return undefined
 }
 
-async function readCheckout(folder: string): Promise<Source> {
+async function readCheckout(folder: string): Promise<DeploySource> {
   if (!isInCheckout(folder)) return {}
   const read = (...args: string[]): Promise<string | undefined> => git(folder, ...args).catch(() => undefined)
   const [commit, subject, prefix, changes, remotes] = await Promise.all([

@@ -7,7 +7,7 @@ import { setFlagsFromString } from 'node:v8'
 import { formatBytes } from '../../base/binary/bytes.ts'
 import { CliError, codeOf, messageOf, P2PError } from '../../base/errors.ts'
 import { isDiskFull } from '../../base/system/system-errors.ts'
-import type { DeployRequest } from '../../api/types.ts'
+import type { ApiDeployRequest } from '../../api/types.ts'
 import type { BaseBundle } from '../../bundles/contract/artifact-uploads.ts'
 import type { ContainerOptions } from '../../builds/packing/pack-container.ts'
 import { packBundle, packImage } from '../../builds/packing/pack-bundle.ts'
@@ -48,10 +48,10 @@ const BAR_WIDTH = 24
 /** Completes a deploy request with the bundle that it deploys. */
 export function withBundle(
   cli: CliContext,
-  body: DeployRequest,
+  body: ApiDeployRequest,
   { digest: artifact, manifest }: UploadedBundle,
   flags: PackFlags,
-): DeployRequest {
+): ApiDeployRequest {
   const { exec, container, web, env, release, renamedFrom, uses, singleton } = manifest
   const provided =
     body.env && (exec ?? container) && web ? withoutListenAddress(cli, body.env, specOf(flags).env) : body.env

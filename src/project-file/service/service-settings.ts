@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import type { DeployRequest } from '../../api/types.ts'
+import type { ApiDeployRequest } from '../../api/types.ts'
 import { messageOf } from '../../base/errors.ts'
 import { PRIVILEGE, PRIVILEGE_RULE } from '../../base/services/privileges.ts'
 import { decodeText } from '../../base/text/text-encoding.ts'
@@ -27,7 +27,7 @@ export interface ServiceSettings
 }
 
 /** Checks how the settings combine, and builds the deploy request. @throws {SpecError} */
-export async function requestOf(cli: CliContext, spec: ServiceSettings, nameOf: NameOf): Promise<DeployRequest> {
+export async function requestOf(cli: CliContext, spec: ServiceSettings, nameOf: NameOf): Promise<ApiDeployRequest> {
   if (spec.every && spec.count !== undefined)
     throw new SpecError('count', `${nameOf('count')} and ${nameOf('every')} cannot be used together`)
   if (spec.platform !== undefined && !/^linux\/\w+(\/\w+)?$/.test(spec.platform)) {
@@ -72,7 +72,7 @@ export async function requestOf(cli: CliContext, spec: ServiceSettings, nameOf: 
 function placementOf(
   { label, 'spread-by': spreadBy, 'per-node': perNode }: ServiceSettings,
   nameOf: NameOf,
-): DeployRequest['placement'] {
+): ApiDeployRequest['placement'] {
   if (!label && spreadBy === undefined && perNode === undefined) return undefined
   const empty = Object.entries(label ?? {}).find(([name, value]) => name === '' || value === '')
   if (empty)
@@ -89,7 +89,7 @@ const RETRIES_DEFAULT = 3
 function jobOf(
   { once, cron, 'time-zone': timeZone, retries, job }: ServiceSettings,
   nameOf: NameOf,
-): DeployRequest['job'] {
+): ApiDeployRequest['job'] {
   if (once && cron !== undefined)
     throw new SpecError('once', `${nameOf('once')} and ${nameOf('cron')} cannot be used together`)
   if (timeZone !== undefined && cron === undefined)
@@ -117,7 +117,7 @@ function dependencyOf(text: string, nameOf: NameOf): { service: string; healthy:
 
 const WATCH_MS_DEFAULT = 60_000
 
-function updateOf({ strategy, batch, watch }: ServiceSettings, nameOf: NameOf): DeployRequest['update'] {
+function updateOf({ strategy, batch, watch }: ServiceSettings, nameOf: NameOf): ApiDeployRequest['update'] {
   if (watch !== undefined && strategy !== 'canary')
     throw new SpecError('watch', `${nameOf('watch')} requires ${nameOf('strategy')} canary`)
   if (batch !== undefined && (strategy === undefined || strategy === 'all-at-once')) {
@@ -141,8 +141,8 @@ function updateOf({ strategy, batch, watch }: ServiceSettings, nameOf: NameOf): 
 }
 
 /** Parses permissions such as `net,childProcess,read=/srv/data`, from one or more flags. */
-export function grantedOf(texts: readonly string[], nameOf: NameOf = asFlag): NonNullable<DeployRequest['granted']> {
-  const granted: NonNullable<DeployRequest['granted']> = { net: false, child_process: false, read: [], write: [] }
+export function grantedOf(texts: readonly string[], nameOf: NameOf = asFlag): NonNullable<ApiDeployRequest['granted']> {
+  const granted: NonNullable<ApiDeployRequest['granted']> = { net: false, child_process: false, read: [], write: [] }
   const words = texts.flatMap((text) => text.split(',')).map((text) => text.trim())
   if (words.includes('none') && words.some((word) => word !== 'none')) {
     throw new SpecError('grant', `${nameOf('grant')} none cannot be combined with other permissions`)

@@ -13,7 +13,7 @@ export const KEEP_CALL = 'system/keep_call'
 /** Maximum number of cached handles at each level of the proxy. Names beyond this limit still work, but are not cached. */
 const HANDLES_MAX = 1_024
 
-export interface ProxyNeeds {
+export interface ServiceProxyNeeds {
   clock: Clock
   random: Random
   caller: Caller
@@ -33,7 +33,7 @@ type Invoke = (
  * constructor can find it.
  */
 export function createServiceProxy(
-  needs: ProxyNeeds,
+  needs: ServiceProxyNeeds,
   principal: Principal,
   runtime: () => ServiceRuntime,
 ): ServiceProxy {
@@ -84,7 +84,7 @@ function fallback({ fallback: provided, signal }: CallOptions, error: unknown): 
 }
 
 function requestOf(
-  { clock, random, callTimeoutMs }: ProxyNeeds,
+  { clock, random, callTimeoutMs }: ServiceProxyNeeds,
   caller: Principal,
   options: CallOptions | undefined,
 ): CallRequest {

@@ -18,7 +18,7 @@ export interface Abortable {
  * An in-flight call to a local method. The method receives this object as its `call` argument. The signal and span ID are created lazily,
  * because most methods never read them.
  */
-export class Invocation implements MethodCall, IndexedItem, Cause {
+export class Invocation implements MethodCall, IndexedItem, CallCause {
   readonly method: LocalMethod
   readonly caller: Principal
   readonly subject: Subject | undefined
@@ -197,7 +197,7 @@ function ownSubjectOf(caller: Principal): Subject | undefined {
 }
 
 /** The call or event that the current code is handling. Nested calls and events inherit its trace, subject, deadline and cancellation. */
-export interface Cause extends Pick<Call, 'traceId' | 'isSampled' | 'deadlineMs' | 'subject'> {
+export interface CallCause extends Pick<Call, 'traceId' | 'isSampled' | 'deadlineMs' | 'subject'> {
   /** Number of calls and events in the chain that led to this call or event. */
   readonly hops: number
   readonly spanId: string | undefined
@@ -205,10 +205,10 @@ export interface Cause extends Pick<Call, 'traceId' | 'isSampled' | 'deadlineMs'
   readonly hasEnded: boolean
 }
 
-export const callScope = new AsyncLocalStorage<Cause>()
+export const callScope = new AsyncLocalStorage<CallCause>()
 
 /** Returns the current call or event. Returns undefined in background work that outlives its call. */
-export function currentCause(): Cause | undefined {
+export function currentCause(): CallCause | undefined {
   const cause = callScope.getStore()
   return cause?.hasEnded === false ? cause : undefined
 }

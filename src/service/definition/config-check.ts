@@ -3,7 +3,7 @@ import { RpcError } from '../../base/errors.ts'
 import type { ConfigSchema } from '../sdk/define-config.ts'
 import type { SchemaIssue } from '../sdk/schema.ts'
 import { describeSchema } from './describe-schema.ts'
-import type { ConfigIssue } from './descriptor.ts'
+import type { ServiceConfigIssue } from './descriptor.ts'
 import { parameterNames, readableIssue } from './schema-check.ts'
 
 const ROOT = 'config'
@@ -12,7 +12,7 @@ const ROOT = 'config'
 export function configIssues(
   schema: ConfigSchema | undefined,
   config: Readonly<Record<string, unknown>>,
-): ConfigIssue[] {
+): ServiceConfigIssue[] {
   const checked = schema?.['~standard'].validate(config)
   if (checked instanceof Promise) return [{ key: ROOT, message: 'the schema must not be asynchronous' }]
   return (checked?.issues ?? []).flatMap((issue) => unknownKeys(schema, issue) ?? [valueIssue(issue)])
@@ -30,13 +30,13 @@ export function checkConfig(schema: ConfigSchema | undefined, config: Readonly<R
   )
 }
 
-function valueIssue(issue: SchemaIssue): ConfigIssue {
+function valueIssue(issue: SchemaIssue): ServiceConfigIssue {
   const { path, message } = readableIssue(issue)
   return { key: path === '' || path.startsWith('[') ? `${ROOT}${path}` : `${ROOT}.${path}`, message }
 }
 
 /** Zod reports all unknown keys of an object in a single issue. This function splits that issue into one issue per key. */
-function unknownKeys(schema: ConfigSchema | undefined, issue: SchemaIssue): ConfigIssue[] | undefined {
+function unknownKeys(schema: ConfigSchema | undefined, issue: SchemaIssue): ServiceConfigIssue[] | undefined {
   const { keys } = issue as { keys?: unknown }
   if (!Array.isArray(keys)) return undefined
   const { key } = valueIssue(issue)

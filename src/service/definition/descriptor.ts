@@ -2,7 +2,7 @@ import type { Principal, UserRole } from '../../base/cluster/identity.ts'
 import type { CallRequest, CallTarget } from '../../rpc/index.ts'
 
 /** A validation error in a service's configuration. */
-export interface ConfigIssue {
+export interface ServiceConfigIssue {
   /** Path of the value, such as `config.prices[0].currency`. */
   key: string
   message: string
@@ -49,7 +49,7 @@ export interface MethodDescriptor {
 export interface ServiceContract {
   methods: readonly MethodDescriptor[]
   /** Validation errors in the configuration; undefined if the service has no configuration schema. */
-  configIssues?: readonly ConfigIssue[]
+  configIssues?: readonly ServiceConfigIssue[]
 }
 
 export type ServiceStatus = 'initializing' | 'running' | 'stopping' | 'stopped' | 'error'

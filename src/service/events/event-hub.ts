@@ -11,11 +11,11 @@ import { type PeerRpc, RawJson, readParams, type ReceivedCall, type Reply, type 
 import { HOPS_MAX } from '../calls/dispatch/method-dispatcher.ts'
 import type { DiallableMembership } from '../calls/routing/router.ts'
 import { EVENT_METHOD } from './event-methods.ts'
-import type { EventCause } from './event-scope.ts'
+import type { InheritedEventScope } from './event-scope.ts'
 import { eventText } from './event-text.ts'
 import { checkTopic, matchesTopic } from './event-topic.ts'
 import { LostEvents } from './lost-events.ts'
-import { ALL, type PublishedEvent, Subscribers, type Subscription, type SubscriptionEnd } from './subscribers.ts'
+import { ALL, type PublishedEvent, Subscribers, type ServiceSubscription, type SubscriptionEnd } from './subscribers.ts'
 
 /** Maximum number of unacknowledged events per node. Additional events are dropped. */
 const EVENTS_IN_FLIGHT_MAX = 1_024
@@ -71,7 +71,7 @@ export class EventHub {
   }
 
   /** @throws {RpcError} P2P_RPC_INVALID_PARAMS if the pattern is invalid; P2P_RPC_OVERLOADED if there are too many subscriptions */
-  subscribe(subscription: Subscription): SubscriptionEnd {
+  subscribe(subscription: ServiceSubscription): SubscriptionEnd {
     return this.#subscribers.subscribe(subscription)
   }
 
@@ -85,7 +85,7 @@ export class EventHub {
    * @param data JSON, or a {@link RawJson}
    * @throws {RpcError} P2P_RPC_INVALID_PARAMS if the topic is invalid or the data is too large or not JSON; P2P_RPC_TOO_MANY_HOPS
    */
-  publish(service: string, topic: string, data: unknown, cause: EventCause): void {
+  publish(service: string, topic: string, data: unknown, cause: InheritedEventScope): void {
     checkTopic(topic)
     if (cause.hops > HOPS_MAX) {
       const message = `Cannot publish ${topic}: more than ${HOPS_MAX} chained events and calls. Check for services that trigger each other's events in a loop`
@@ -120,7 +120,7 @@ export class EventHub {
     return { cancel: () => {} }
   }
 
-  #take(nodeId: NodeId, params: unknown, cause: EventCause): void {
+  #take(nodeId: NodeId, params: unknown, cause: InheritedEventScope): void {
     const { topic, service, balanced, data } = readParams(EVENT_METHOD, params) as Record<string, unknown>
     if (
       typeof topic !== 'string' ||

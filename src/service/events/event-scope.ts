@@ -1,15 +1,15 @@
 import type { Random } from '../../base/random.ts'
 import { type Call, newTraceId } from '../../rpc/index.ts'
-import { callScope, type Cause, currentCause } from '../calls/invocation.ts'
+import { callScope, type CallCause, currentCause } from '../calls/invocation.ts'
 
 /** What an event inherits from the call or event that caused it. */
-export interface EventCause extends Pick<Call, 'traceId' | 'subject'> {
+export interface InheritedEventScope extends Pick<Call, 'traceId' | 'subject'> {
   /** Number of calls and events in the chain that led to this event. */
   hops: number
 }
 
 /** Returns the cause for a new event: the current call or event, or else a new trace. */
-export function causeOf(random: Random): EventCause {
+export function causeOf(random: Random): InheritedEventScope {
   const cause = currentCause()
   if (!cause) return { traceId: newTraceId(random), hops: 0 }
   return { traceId: cause.traceId, subject: cause.subject, hops: cause.hops + 1 }
@@ -19,8 +19,8 @@ export function causeOf(random: Random): EventCause {
  * Runs an event handler. Background work that outlives the handler no longer acts on behalf of the event's subject (end user). Such work does
  * keep the hop count, so that event cycles still terminate.
  */
-export function handleFor({ traceId, subject, hops }: EventCause, handle: () => Promise<void>): Promise<void> {
-  const cause: Cause = {
+export function handleFor({ traceId, subject, hops }: InheritedEventScope, handle: () => Promise<void>): Promise<void> {
+  const cause: CallCause = {
     traceId,
     subject,
     hops,

@@ -21,7 +21,7 @@ export interface PublishedEvent extends ServiceEvent {
   readonly hops: number
 }
 
-export interface Subscription {
+export interface ServiceSubscription {
   /** Each instance of a service has its own subscriptions. */
   readonly service: string
   readonly pattern: string
@@ -50,7 +50,7 @@ interface Waiting {
 }
 
 interface Subscriber {
-  subscription: Subscription
+  subscription: ServiceSubscription
   readonly queue: EventQueue<Waiting>
   /** Sequence number of the first event that the subscriber could receive. */
   readonly since: number
@@ -90,7 +90,7 @@ export class Subscribers {
   }
 
   /** @throws {RpcError} P2P_RPC_INVALID_PARAMS if the pattern is invalid; P2P_RPC_OVERLOADED if there are too many subscriptions */
-  subscribe(subscription: Subscription): SubscriptionEnd {
+  subscribe(subscription: ServiceSubscription): SubscriptionEnd {
     const { service, pattern } = subscription
     checkPattern(pattern)
     const patterns = this.patternsOf(service)
@@ -143,7 +143,7 @@ export class Subscribers {
     for (const subscriber of this.#all) if (subscriber.absence) this.#giveUp(subscriber, 'node is stopping')
   }
 
-  #added(subscription: Subscription): Subscriber {
+  #added(subscription: ServiceSubscription): Subscriber {
     const publisherOf = ({ event }: Waiting): string => event.from.nodeId
     const queue = new EventQueue<Waiting>(subscription.atOnce, this.#handTo(subscription), publisherOf)
     const subscriber: Subscriber = { subscription, queue, since: this.#events, absence: undefined }
@@ -152,7 +152,7 @@ export class Subscribers {
   }
 
   /** Transfers the subscription and queued events of an exited instance to its replacement. */
-  #takenOver(subscription: Subscription): Subscriber | undefined {
+  #takenOver(subscription: ServiceSubscription): Subscriber | undefined {
     const subscriber = this.#matching(subscription).find(({ absence }) => absence !== undefined)
     if (!subscriber) return undefined
     subscriber.absence?.cancel()
@@ -163,7 +163,7 @@ export class Subscribers {
   }
 
   /** Returns the subscribers that have the same service, pattern and delivery mode. */
-  #matching({ service, pattern, delivery }: Subscription): Subscriber[] {
+  #matching({ service, pattern, delivery }: ServiceSubscription): Subscriber[] {
     return [...this.#all].filter(
       ({ subscription: other }) =>
         other.service === service && other.pattern === pattern && other.delivery === delivery,
@@ -185,7 +185,7 @@ export class Subscribers {
     if (hasOthers) for (const waiting of queue.takeOut()) this.#handOn(subscription, waiting)
   }
 
-  #handOn(subscription: Subscription, waiting: Waiting): void {
+  #handOn(subscription: ServiceSubscription, waiting: Waiting): void {
     const others = this.#matching(subscription)
     if (subscription.delivery === 'balanced' && others.length > 0) this.#push(this.#serialise(others), waiting)
     // The other instances already received the event, unless they subscribed after it was published.
@@ -212,7 +212,7 @@ export class Subscribers {
     return 0
   }
 
-  #handTo(subscription: Subscription): (waiting: Waiting) => Promise<boolean> {
+  #handTo(subscription: ServiceSubscription): (waiting: Waiting) => Promise<boolean> {
     return async ({ event }) => {
       try {
         return await subscription.take(event)
@@ -229,7 +229,7 @@ export class Subscribers {
 /** In a node's gossip record, this prefix marks the patterns whose events go to every instance. */
 export const ALL = 'all:'
 
-function recordForm({ pattern, delivery }: Subscription): string {
+function recordForm({ pattern, delivery }: ServiceSubscription): string {
   return delivery === 'all' ? `${ALL}${pattern}` : pattern
 }
 

@@ -58,7 +58,7 @@ export interface ForeignPaths extends NodePaths {
 }
 
 /** One mount of a sandbox, at a path without symbolic links. */
-export interface Mount {
+export interface SandboxMount {
   path: string
   /** `hidden` and `scratch` are empty, `devices` and `processes` are the sandbox's own, and the others show the machine's files. */
   kind: 'read' | 'write' | 'hidden' | 'scratch' | 'devices' | 'processes'
@@ -71,7 +71,7 @@ export interface Mount {
 /** The file system of a sandbox. */
 export interface SandboxView {
   /** Parents come first. */
-  mounts: readonly Mount[]
+  mounts: readonly SandboxMount[]
   /** The target of each symbolic link that leads to a visible path, but is not itself inside one. */
   links: ReadonlyMap<string, string>
 }
@@ -131,7 +131,8 @@ export function sandboxView(
   ]
   const ungranted = (paths: readonly string[]): string[] =>
     paths.filter((path) => !isInAny(path, [folder, ...read, ...write]))
-  const as = (kind: Mount['kind'], paths: readonly string[]): Mount[] => paths.map((path) => ({ path, kind }))
+  const as = (kind: SandboxMount['kind'], paths: readonly string[]): SandboxMount[] =>
+    paths.map((path) => ({ path, kind }))
   const seesProcesses = read.some((path) => path === '/' || isWithin(path, '/proc'))
   // For the same path, a later entry replaces an earlier one.
   const mounts = effectiveMounts([
@@ -197,9 +198,9 @@ function nearestExisting(path: string): string {
 }
 
 /** Orders the mounts, and drops those that would change nothing or whose path does not exist. */
-function effectiveMounts(desired: readonly Mount[]): Mount[] {
+function effectiveMounts(desired: readonly SandboxMount[]): SandboxMount[] {
   const byPath = new Map(desired.map((mount) => [mount.path, mount]))
-  const mounts: Mount[] = []
+  const mounts: SandboxMount[] = []
   for (const mount of [...byPath.values()].sort((a, b) => a.path.length - b.path.length)) {
     const above = mountOf(mounts, mount.path)?.kind
     const isRedundant =
@@ -212,12 +213,12 @@ function effectiveMounts(desired: readonly Mount[]): Mount[] {
 }
 
 /** Returns the innermost mount that contains a path. */
-export function mountOf(mounts: readonly Mount[], path: string): Mount | undefined {
+export function mountOf(mounts: readonly SandboxMount[], path: string): SandboxMount | undefined {
   return mounts.findLast((mount) => path === mount.path || path.startsWith(mount.path === '/' ? '/' : `${mount.path}/`))
 }
 
 /** Whether the sandbox has the machine's file at a path whose parents are not symbolic links. */
-export function isShown(mounts: readonly Mount[], path: string): boolean {
+export function isShown(mounts: readonly SandboxMount[], path: string): boolean {
   const kind = mountOf(mounts, path)?.kind
   return kind === 'read' || kind === 'write'
 }

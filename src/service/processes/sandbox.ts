@@ -7,7 +7,7 @@ import {
   type Confinement,
   type ForeignPaths,
   isShown,
-  type Mount,
+  type SandboxMount,
   mountOf,
   type SandboxView,
   sandboxView,
@@ -39,7 +39,7 @@ export async function openSandbox(
   const { mounts, links } = view
   const descriptors: number[] = []
   const paths: string[] = []
-  const bind = (option: string, { path, source, isGranted }: Mount): string[] => {
+  const bind = (option: string, { path, source, isGranted }: SandboxMount): string[] => {
     if (source !== undefined) return [option, source, path]
     if (!isGranted || !tools.canMountDescriptors) return [`${option}-try`, path, path]
     descriptors.push(openRealPath(path))
@@ -47,7 +47,7 @@ export async function openSandbox(
     return [`${option}-fd`, String(FIRST_MOUNT_FD + descriptors.length - 1), path]
   }
   const isDirectory = (path: string): boolean => statsOf(path)?.isDirectory() === true
-  const argsOf = (mount: Mount): string[] => {
+  const argsOf = (mount: SandboxMount): string[] => {
     const { kind, path } = mount
     if (kind === 'read') return bind('--ro-bind', mount)
     if (kind === 'write') return bind('--bind', mount)

@@ -13,7 +13,7 @@ const WELL_KNOWN = '.well-known'
 const OF_SERVICE: ReadonlySet<string> = new Set(['package.json', 'package-lock.json', 'node_modules'])
 
 /** Result of a lookup: a file, or the canonical URL path to redirect to. */
-export type LookupResult = { file: string } | { address: string }
+export type SiteLookup = { file: string } | { address: string }
 
 /**
  * Maps a site's URL paths to files. `about.html` is also served as `about`, and `docs/index.html` as `docs/`. Only files inside the site's
@@ -48,7 +48,7 @@ export class SiteIndex {
   }
 
   /** @param address percent-encoded URL path, with its leading "/" */
-  find(address: string): LookupResult | undefined {
+  find(address: string): SiteLookup | undefined {
     const path = percentDecode(address.slice(1))?.normalize('NFC')
     if (path === undefined) return undefined
     const file = this.#files.get(path)

@@ -6,7 +6,7 @@ import { USER_ROLES, type UserRole } from '../../base/cluster/identity.ts'
 import type { Random } from '../../base/random.ts'
 import { parseTraceparent } from '../../base/logging/traceparent.ts'
 import { Cancellation, newTraceId } from '../../rpc/index.ts'
-import { type Cause, callScope, currentTraceId } from '../calls/invocation.ts'
+import { type CallCause, callScope, currentTraceId } from '../calls/invocation.ts'
 import type { ServiceRuntime } from '../sdk/service-runtime.ts'
 import type { WebHandlers } from '../sdk/web-call.ts'
 
@@ -106,7 +106,7 @@ class ServiceServer extends Server {
 }
 
 /** Represents an HTTP request as the cause of the calls and events that the request triggers. */
-class RequestScope implements Cause {
+class RequestScope implements CallCause {
   readonly traceId: string
   readonly spanId: string | undefined
   readonly isSampled: boolean | undefined

@@ -3,18 +3,18 @@ import { createInterface } from 'node:readline'
 import { text } from 'node:stream/consumers'
 import { withDeadline } from '../../base/time.ts'
 import { type Endpoint, localEndpoint, remoteEndpoint, type TlsFiles } from './endpoint.ts'
-import { connectionFailure, EtcdError, type Failure, type FailureKind, responseFailure } from './failure.ts'
+import { connectionFailure, EtcdError, type Failure, type EtcdFailureKind, responseFailure } from './failure.ts'
 import type { EtcdNeeds } from './needs.ts'
 
 const REQUEST_MS = 5_000
 
 /** Failures that another endpoint may not have. */
-const OF_ENDPOINT: ReadonlySet<FailureKind> = new Set(['unreachable', 'no-quorum', 'misconfigured', 'other'])
+const OF_ENDPOINT: ReadonlySet<EtcdFailureKind> = new Set(['unreachable', 'no-quorum', 'misconfigured', 'other'])
 
 /** The member that this node runs, or an external cluster. */
 export type EtcdAddress = { directory: string } | ({ endpoints: readonly string[] } & TlsFiles)
 
-export interface CallOptions {
+export interface EtcdCallOptions {
   /** Whether the request may be sent to another endpoint after it may have had an effect. */
   isRepeatable?: boolean
   /** Whether a member can respond without a quorum. */
@@ -31,7 +31,7 @@ export interface EtcdClient {
    * @param method a path under `/v3/`, such as `kv/range`
    * @throws {EtcdError} or the signal's reason
    */
-  call<T>(method: string, body: object, options?: CallOptions): Promise<T>
+  call<T>(method: string, body: object, options?: EtcdCallOptions): Promise<T>
   /** Yields the results of a streaming method until the signal aborts or the connection closes. @throws {EtcdError} */
   stream<T>(method: string, body: object, signal: AbortSignal): AsyncIterable<T>
   /** Returns the metrics page in the Prometheus text format. @throws {EtcdError} */
@@ -62,7 +62,7 @@ class JsonClient implements EtcdClient {
         : [localEndpoint(address.directory)]
   }
 
-  call<T>(method: string, body: object, options: CallOptions = {}): Promise<T> {
+  call<T>(method: string, body: object, options: EtcdCallOptions = {}): Promise<T> {
     return this.#request(
       `/v3/${method}`,
       JSON.stringify(body),
@@ -97,7 +97,7 @@ class JsonClient implements EtcdClient {
   async #request<T>(
     path: string,
     body: string | undefined,
-    { isRepeatable = false, isLocal = false, timeoutMs = REQUEST_MS, signal }: CallOptions,
+    { isRepeatable = false, isLocal = false, timeoutMs = REQUEST_MS, signal }: EtcdCallOptions,
     read: (response: IncomingMessage) => Promise<T>,
   ): Promise<T> {
     const count = this.#endpoints.length

@@ -8,7 +8,7 @@ import { keysOf } from './key-names.ts'
 import { type Keyspace, stateProblem } from './keyspace.ts'
 import { grantLease, revokeLease } from './leases.ts'
 import type { EtcdNeeds } from './needs.ts'
-import { LEASE_S, LeasedTerm, type Term } from './term.ts'
+import { LEASE_S, LeasedTerm, type EtcdTerm } from './term.ts'
 import {
   changedAt,
   createdAt,
@@ -36,7 +36,7 @@ export interface ElectionOptions {
    * Runs the control plane until `term.signal` aborts, and resolves once it has stopped. The node does not stand again before that. If the
    * promise settles early, the node resigns.
    */
-  lead: (term: Term) => Promise<void>
+  lead: (term: EtcdTerm) => Promise<void>
 }
 
 export interface Election {

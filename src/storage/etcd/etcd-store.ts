@@ -13,7 +13,7 @@ import { delay } from '../../base/time.ts'
 import { QUEUED_BYTES_MAX, QUEUED_TRANSACTIONS_MAX } from '../vault/limits.ts'
 import { checkedTransaction } from '../vault/transaction-batch.ts'
 import { outcomeUnknown } from './errors.ts'
-import { EtcdError, type Failure, type FailureKind } from './failure.ts'
+import { EtcdError, type Failure, type EtcdFailureKind } from './failure.ts'
 import { keysOf } from './key-names.ts'
 import { entryOf, type Keyspace, readRange, seal } from './keyspace.ts'
 import type { EtcdNeeds } from './needs.ts'
@@ -28,7 +28,7 @@ const RETRY_FOR_MS = 5_000
 const COUNT_AFTER_MS = 20
 const COUNT_PAUSE_MS = 250
 /** Failures that usually pass within seconds. */
-const PASSING: ReadonlySet<FailureKind> = new Set(['unreachable', 'no-quorum', 'busy', 'other'])
+const PASSING: ReadonlySet<EtcdFailureKind> = new Set(['unreachable', 'no-quorum', 'busy', 'other'])
 
 /** The right to write. It lasts while `key` is the one that was created at `createRevision`. */
 export interface Fence {

@@ -1,11 +1,11 @@
 import { messageOf, StorageError } from '../../base/errors.ts'
 import { systemCode } from '../../base/system/system-errors.ts'
 
-export type FailureKind =
+export type EtcdFailureKind =
   'unreachable' | 'no-quorum' | 'misconfigured' | 'busy' | 'too-large' | 'lease-unknown' | 'full' | 'other'
 
 export interface Failure {
-  kind: FailureKind
+  kind: EtcdFailureKind
   /** A lower-case clause, followed by the fix if one is known. */
   reason: string
   /** Whether the request certainly had no effect. */
@@ -24,7 +24,7 @@ export class EtcdError extends StorageError {
   }
 }
 
-export function failureKindOf(error: unknown): FailureKind | undefined {
+export function failureKindOf(error: unknown): EtcdFailureKind | undefined {
   return error instanceof EtcdError ? error.failure.kind : undefined
 }
 
@@ -47,7 +47,7 @@ export function databaseFull(isExternal: boolean): string {
 }
 
 /** etcd's responses that prove that a request had no effect. They are recognised by text, because statuses differ between versions. */
-const REJECTIONS: readonly [pattern: RegExp, kind: FailureKind, reason?: string][] = [
+const REJECTIONS: readonly [pattern: RegExp, kind: EtcdFailureKind, reason?: string][] = [
   [
     /etcdserver: no leader/,
     'no-quorum',

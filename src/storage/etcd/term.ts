@@ -19,7 +19,7 @@ const HOLD_MS = LEASE_S * 1000 - 1_000
 const RELEASE_MS = 1_500
 
 /** The period during which this node is the leader. */
-export interface Term {
+export interface EtcdTerm {
   /** Higher than the number of every earlier term. */
   readonly number: number
   /** The cluster's state. After the term, every call throws P2P_CLUSTER_NO_LEADER. */
@@ -46,7 +46,7 @@ export interface ElectionWin {
 }
 
 /** A term that renews its lease until it ends. */
-export class LeasedTerm implements Term, Fence {
+export class LeasedTerm implements EtcdTerm, Fence {
   readonly number: number
   readonly key: string
   readonly createRevision: number

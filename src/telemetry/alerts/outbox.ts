@@ -4,7 +4,7 @@ import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
 import { type Clock, delay, withDeadline } from '../../base/time.ts'
-import { type Step, transactSteps } from '../../base/store/transact-steps.ts'
+import { type TransactionStep, transactSteps } from '../../base/store/transact-steps.ts'
 import type { AlertTargetWire } from '../contract/alert-schemas.ts'
 import type { Finding } from '../contract/problem.ts'
 import type { AlertMessage } from './alert-message.ts'
@@ -71,7 +71,7 @@ export class Outbox {
   async start(senders: readonly AlertSender[]): Promise<void> {
     this.#lanes = new Map(senders.map((sender) => [sender.name, newLane(sender)]))
     const { store } = this.#needs
-    const forgotten: Step[] = []
+    const forgotten: TransactionStep[] = []
     for (const { key, value } of await store.range(this.#prefix)) {
       const stored = parseJsonValue(value) as Stored
       this.#nextNumber = Math.max(this.#nextNumber, Number(key.slice(this.#prefix.length)) + 1)
@@ -110,7 +110,7 @@ export class Outbox {
    * Prepares the messages for every target. The caller must commit the returned `steps`, which store the messages, before it stores any
    * related state. It then calls `send` to start delivery.
    */
-  prepare(messages: readonly AlertMessage[]): { steps: Step[]; send: () => void } {
+  prepare(messages: readonly AlertMessage[]): { steps: TransactionStep[]; send: () => void } {
     const nowMs = this.#needs.clock.wallMs()
     const added = [...this.#lanes.values()].flatMap((lane) =>
       // Do not send an alert about a failing target to that same target.
@@ -280,7 +280,7 @@ function targetId(name: string): string {
   return `target/${name}`
 }
 
-function deletion(key: string): Step {
+function deletion(key: string): TransactionStep {
   return { operations: [{ type: 'delete', key }] }
 }
 

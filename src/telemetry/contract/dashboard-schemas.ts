@@ -117,7 +117,7 @@ export const DASHBOARD_METRICS = z
 export type DashboardMetrics = z.infer<typeof DASHBOARD_METRICS>
 
 /** A service's statistics across all live nodes. */
-export const SERVICE_STATS = z.object({
+const SERVICE_STATS = z.object({
   name: z.string(),
   wanted: z.int(),
   running: z.int(),
@@ -161,7 +161,7 @@ export const HOST_STATS = z.object({
 export type HostStats = z.infer<typeof HOST_STATS>
 
 /** Calls from one node to another node's services. */
-export const CALL_EDGE = z.object({ from: z.string(), to: z.string(), calls_per_s: z.number() })
+const CALL_EDGE = z.object({ from: z.string(), to: z.string(), calls_per_s: z.number() })
 export type CallEdge = z.infer<typeof CALL_EDGE>
 
 /** Returns a schema for a display string. A string that is too long is truncated instead of rejected. */

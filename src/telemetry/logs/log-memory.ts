@@ -14,7 +14,7 @@ const LINE_BYTES_FIXED = 96
 /** A log line written by this node. `traceId` is absent if the line was not written during a call. */
 export type RetainedEntry = LogEntry & { traceId?: string }
 
-export interface LogPage {
+export interface RetainedLogPage {
   /** Newest first. */
   entries: RetainedEntry[]
   /** Total number of matching lines. */
@@ -63,7 +63,7 @@ export class LogMemory {
    * Returns a page of the matching lines, skipping the newest `offset` lines. A page holds at most `limit` lines and at most 4 MiB. It always
    * holds at least one line if any remain.
    */
-  find(filter: LogFilter, { offset, limit }: { offset: number; limit: number }): LogPage {
+  find(filter: LogFilter, { offset, limit }: { offset: number; limit: number }): RetainedLogPage {
     const matches = lineMatcher(filter)
     const entries: RetainedEntry[] = []
     let total = 0

@@ -1,6 +1,6 @@
 import { Worker } from 'node:worker_threads'
 import { StorageError } from '../../base/errors.ts'
-import type { DatabaseKind, ThreadResponse, ThreadFailure, ThreadRequest } from './thread/messages.ts'
+import type { ThreadDatabaseKind, ThreadResponse, ThreadFailure, ThreadRequest } from './thread/messages.ts'
 
 type AnyCalls = Record<string, { request: unknown; answer: unknown }>
 
@@ -15,7 +15,7 @@ export interface StoreThread<Calls extends AnyCalls> {
 }
 
 /** Opens a database in a worker thread. Tests can substitute their own implementation. `directory` is used only in error messages. */
-export type OpenThread = <Calls extends AnyCalls>(kind: DatabaseKind, directory: string) => StoreThread<Calls>
+export type OpenThread = <Calls extends AnyCalls>(kind: ThreadDatabaseKind, directory: string) => StoreThread<Calls>
 
 const CODES = { full: 'P2P_STORAGE_FULL', damaged: 'P2P_STORAGE_DAMAGED', failed: 'P2P_STORAGE_FAILED' } as const
 /** SQLite stores its pages outside the heap, so the heap only needs to hold one request's rows. */
@@ -24,7 +24,7 @@ const HEAP_MB_MAX = 256
  * These databases share one thread, because each thread uses 8 MB of memory. Sharing works because their requests take much less time than a
  * log search.
  */
-const SHARING: ReadonlySet<DatabaseKind> = new Set(['writer', 'events', 'metrics'])
+const SHARING: ReadonlySet<ThreadDatabaseKind> = new Set(['writer', 'events', 'metrics'])
 
 /** @param url the thread entry point: `thread/main.ts` or its built equivalent */
 export function storeThreads(url: URL): OpenThread {
@@ -38,13 +38,13 @@ export function storeThreads(url: URL): OpenThread {
 
 class ThreadDatabase<Calls extends AnyCalls> implements StoreThread<Calls> {
   readonly #thread: WorkerThread
-  readonly #kind: DatabaseKind
+  readonly #kind: ThreadDatabaseKind
   readonly #directory: string
   readonly #number: number
   #ending: Promise<void> | undefined
   pending = 0
 
-  constructor(thread: WorkerThread, kind: DatabaseKind, directory: string) {
+  constructor(thread: WorkerThread, kind: ThreadDatabaseKind, directory: string) {
     this.#thread = thread
     this.#kind = kind
     this.#directory = directory

@@ -8,7 +8,7 @@ import type { Finding } from '../contract/problem.ts'
 import { addCalls, callStats, type CallSums, emptySums, type CompactCalls, compactCalls } from './call-stats.ts'
 import { CALLS, callValuesOf } from './call-values.ts'
 import {
-  type GatewayFacts,
+  type GatewayProblemFacts,
   type HostFacts,
   hostState,
   type RoutingFacts,
@@ -20,7 +20,7 @@ import { RecentRequests } from './recent-requests.ts'
 
 /** The configured gateways and hosts. Reports about any other gateway or host are ignored. */
 export interface RoutingView {
-  gateways(): readonly Pick<GatewayFacts, 'nodeId' | 'isDrained' | 'plan'>[]
+  gateways(): readonly Pick<GatewayProblemFacts, 'nodeId' | 'isDrained' | 'plan'>[]
   hosts(): readonly Omit<HostFacts, 'recent' | 'instances'>[]
 }
 
@@ -114,7 +114,7 @@ export class ClusterHosts {
 
   #facts(running: Running): RoutingFacts {
     const nowMs = this.#clock.wallMs()
-    const gateways = this.#routing.gateways().map((gateway): GatewayFacts => {
+    const gateways = this.#routing.gateways().map((gateway): GatewayProblemFacts => {
       const { nodeId } = gateway
       const crashes = this.#gateways.get(nodeId)?.crashes
       return { ...gateway, crashes, status: this.#membership.get(nodeId)?.status, problem: this.problemOf(nodeId) }

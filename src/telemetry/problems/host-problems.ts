@@ -19,11 +19,11 @@ const PLAN_PENDING_MS_MAX = 15_000
 /** Inputs for detecting gateway and host problems. */
 export interface RoutingFacts {
   nowMs: number
-  gateways: readonly GatewayFacts[]
+  gateways: readonly GatewayProblemFacts[]
   hosts: readonly HostFacts[]
 }
 
-export interface GatewayFacts extends Pick<GatewayTraffic, 'problem' | 'crashes'> {
+export interface GatewayProblemFacts extends Pick<GatewayTraffic, 'problem' | 'crashes'> {
   nodeId: NodeId
   /** Whether the gateway was deliberately taken out of service. */
   isDrained?: boolean
@@ -78,12 +78,12 @@ export function hostState(host: HostFacts, { gateways, nowMs }: RoutingFacts): P
   }
 }
 
-function isWorking({ isDrained = false, problem }: GatewayFacts): boolean {
+function isWorking({ isDrained = false, problem }: GatewayProblemFacts): boolean {
   return !isDrained && problem === undefined
 }
 
 /** Describes the recent crashes of a gateway that is running again. */
-function crashProblem(gateway: GatewayFacts): Finding | undefined {
+function crashProblem(gateway: GatewayProblemFacts): Finding | undefined {
   const { nodeId, crashes } = gateway
   if (crashes === undefined || !isWorking(gateway)) return undefined
   return {
@@ -97,8 +97,8 @@ function crashProblem(gateway: GatewayFacts): Finding | undefined {
 }
 
 function gatewayProblem(
-  gateway: GatewayFacts,
-  all: readonly GatewayFacts[],
+  gateway: GatewayProblemFacts,
+  all: readonly GatewayProblemFacts[],
   hosts: readonly HostFacts[],
 ): Finding | undefined {
   const { nodeId, status, problem, plan, isDrained } = gateway
@@ -134,7 +134,7 @@ function gatewayProblem(
   }
 }
 
-function hostProblem(facts: HostFacts, gateways: readonly GatewayFacts[]): Finding | undefined {
+function hostProblem(facts: HostFacts, gateways: readonly GatewayProblemFacts[]): Finding | undefined {
   const { host, service, instances = 'running', isPaused, recent } = facts
   if (isPaused) return undefined
   const about = { id: `host/${host}`, host }

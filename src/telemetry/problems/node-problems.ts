@@ -15,7 +15,7 @@ export interface ServerCertificate {
   notAfterMs: number
 }
 
-export interface MachineFacts {
+export interface MachineProblemFacts {
   nodeId: NodeId
   disk: { percent: number; free: number }
   /** Hourly growth of `disk.percent` over the last few hours; 0 if it is not growing. */
@@ -114,7 +114,7 @@ export function duplicateProblems(waiting: PendingNode, holder: Member | undefin
   ]
 }
 
-export function machineProblems(machine: MachineFacts, nowMs: number): Finding[] {
+export function machineProblems(machine: MachineProblemFacts, nowMs: number): Finding[] {
   return [
     ...certificateProblems(machine, nowMs),
     ...diskProblems(machine),
@@ -125,7 +125,7 @@ export function machineProblems(machine: MachineFacts, nowMs: number): Finding[]
   ]
 }
 
-function certificateProblems({ nodeId, certificate }: MachineFacts, nowMs: number): Finding[] {
+function certificateProblems({ nodeId, certificate }: MachineProblemFacts, nowMs: number): Finding[] {
   if (!certificate) return []
   const { notBeforeMs, notAfterMs } = certificate
   const leftMs = notAfterMs - nowMs
@@ -185,7 +185,7 @@ export function certificateExpiry(whose: string, leftMs: number, lifeMs: number)
   }
 }
 
-function diskProblems({ nodeId, disk, diskPercentPerHour }: MachineFacts): Finding[] {
+function diskProblems({ nodeId, disk, diskPercentPerHour }: MachineProblemFacts): Finding[] {
   const hoursLeft = diskPercentPerHour > 0 ? (100 - disk.percent) / diskPercentPerHour : Number.POSITIVE_INFINITY
   if (disk.percent < DISK_FORECAST_PERCENT_MIN) return []
   if (disk.percent < DISK_WARNING_PERCENT && hoursLeft > DISK_FULL_WARNING_HOURS) return []
@@ -206,7 +206,7 @@ function diskProblems({ nodeId, disk, diskPercentPerHour }: MachineFacts): Findi
   ]
 }
 
-function clockProblems({ nodeId, clockBehindMs }: MachineFacts): Finding[] {
+function clockProblems({ nodeId, clockBehindMs }: MachineProblemFacts): Finding[] {
   const offMs = Math.abs(clockBehindMs)
   if (offMs < CLOCK_WARNING_MS) return []
   const off = offMs < 120_000 ? `${Math.round(offMs / 1_000)} s` : spanText(offMs)
@@ -225,7 +225,7 @@ function clockProblems({ nodeId, clockBehindMs }: MachineFacts): Finding[] {
 }
 
 /** The sandbox is optional, so its absence is a warning only where programs run unconfined although bubblewrap was installed for them. */
-function sandboxProblems({ nodeId, noSandbox, staleParts }: MachineFacts): Finding[] {
+function sandboxProblems({ nodeId, noSandbox, staleParts }: MachineProblemFacts): Finding[] {
   if (!noSandbox) return []
   const { is_installed: isInstalled, reason, remedy, programs } = noSandbox
   // An outdated unit can break bubblewrap, so it is the first thing to fix.
@@ -254,7 +254,7 @@ const STALE_PARTS: Readonly<Record<StalePart['part'], Pick<Finding, 'severity'> 
   unit: { severity: 'warning', brief: 'has an outdated systemd unit' },
 }
 
-function installationProblems({ nodeId, staleParts = [] }: MachineFacts): Finding[] {
+function installationProblems({ nodeId, staleParts = [] }: MachineProblemFacts): Finding[] {
   return staleParts.map(({ part, detail, remedy }) => ({
     id: `installation/${nodeId}/${part}`,
     cause: 'stale-installation',
@@ -268,7 +268,7 @@ function installationProblems({ nodeId, staleParts = [] }: MachineFacts): Findin
   }))
 }
 
-function rebootProblems({ nodeId, needsReboot }: MachineFacts): Finding[] {
+function rebootProblems({ nodeId, needsReboot }: MachineProblemFacts): Finding[] {
   if (!needsReboot) return []
   return [
     {

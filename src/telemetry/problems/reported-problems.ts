@@ -12,7 +12,7 @@ import type { ServiceSums } from '../metrics/service-sums.ts'
 import { hasProcess } from '../metrics/usage-values.ts'
 import {
   duplicateProblems,
-  type MachineFacts,
+  type MachineProblemFacts,
   machineProblems,
   memberProblems,
   type ServerCertificate,
@@ -125,7 +125,7 @@ export class ReportedProblems {
     )
   }
 
-  #machineFacts({ nodeId, report, receivedWallMs }: KnownNode): MachineFacts {
+  #machineFacts({ nodeId, report, receivedWallMs }: KnownNode): MachineProblemFacts {
     const { metrics, certificate, sent_at: sentAtMs } = report
     return {
       nodeId,

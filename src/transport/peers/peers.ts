@@ -17,7 +17,7 @@ import {
 import type { Random } from '../../base/random.ts'
 import { SharedTask } from '../../base/async/shared-task.ts'
 import { abortAfter, type Clock, type Timer } from '../../base/time.ts'
-import type { Carrier, ChannelRequest, IncomingRequest, Refusal } from './carriers/carrier.ts'
+import type { Carrier, ChannelRequest, IncomingRequest, ChannelRefusal } from './carriers/carrier.ts'
 import { CHANNEL_PATH, incomingOverHttp2, requestOverHttp2 } from './carriers/http2-carrier.ts'
 import { CHANNEL_PROTOCOL, incomingOverTls, requestOverTls } from './carriers/tls-carrier.ts'
 import { Channel, RELEASE_KIND } from './channel.ts'
@@ -324,7 +324,7 @@ class ChannelRegistry implements MovablePeers, Component {
     return this.#register(this.#channelOn(carrier, facts, connection.via), peerDial, connection, isMove)
   }
 
-  #onRefusal(peer: NodeIdentity, address: string, refusal: Refusal): PeerChannel {
+  #onRefusal(peer: NodeIdentity, address: string, refusal: ChannelRefusal): PeerChannel {
     const open = this.get(peer.nodeId)
     // The peer's own request won the race, and its channel is already open.
     if (refusal.status === 409 && open) return open

@@ -17,7 +17,7 @@ export interface NodeServices {
 /** The number of healthy instances by service. */
 export type HealthyCounts = Readonly<Record<string, number>>
 
-export type Recovery = { kind: 'recovered' } | { kind: 'waiting' | 'failed'; reason: string }
+export type ServiceRecovery = { kind: 'recovered' } | { kind: 'waiting' | 'failed'; reason: string }
 
 /** Records how healthy a node's services are before it restarts. */
 export function healthyCounts({ states }: NodeServices, wallMs: number): HealthyCounts {
@@ -33,7 +33,7 @@ export function healthyCounts({ states }: NodeServices, wallMs: number): Healthy
  * @param before undefined if the previous release did not record it. Every service must then be healthy
  * @param elapsedMs time since the new release became ready
  */
-export function recoveryOf(now: NodeServices, before: HealthyCounts | undefined, elapsedMs: number): Recovery {
+export function recoveryOf(now: NodeServices, before: HealthyCounts | undefined, elapsedMs: number): ServiceRecovery {
   const lagging = [...desiredCounts(now)].flatMap(([service, desired]) => {
     const instances = now.states.find(({ name }) => name === service)?.instances ?? []
     const needed = before ? Math.min(desired, Object.hasOwn(before, service) ? (before[service] ?? 0) : 0) : desired

@@ -6,7 +6,7 @@ import type { Architecture } from '../../base/system/architecture.ts'
 import { messageOf } from '../../base/errors.ts'
 import { PINNED_NODE } from '../../base/pinned-node.ts'
 import { releaseDirectory } from '../../platform/release-files.ts'
-import { type Build, buildAt, digestOf, foreignBuild, providedArchive } from './foreign-build.ts'
+import { type ForeignArchive, buildAt, digestOf, foreignBuild, providedArchive } from './foreign-build.ts'
 import { type NodeLibraries, nodeLibraries } from './node-libraries.ts'
 import { npmPackage, ownNpm } from './own-npm.ts'
 import { writeReleaseArchive } from './release-archive.ts'
@@ -20,7 +20,7 @@ export async function cachedBuild(
   architecture: Architecture,
   directory: string,
   say: (text: string) => void,
-): Promise<Build> {
+): Promise<ForeignArchive> {
   const name = `${architecture}-${await releaseStamp()}.tar.gz`
   const file = join(directory, name)
   const ready = [providedArchive(architecture, directory), file].find((path) => existsSync(path))

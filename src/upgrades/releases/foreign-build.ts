@@ -15,7 +15,7 @@ import { installedPackage, releaseDirectory } from '../../platform/release-files
 import { writeReleaseArchive } from './release-archive.ts'
 
 /** An archive that is ready to be downloaded. */
-export interface Build {
+export interface ForeignArchive {
   file: string
   sizeBytes: number
   /** SHA-256 of the archive, lower-case hex. */
@@ -35,7 +35,7 @@ export async function foreignBuild(
   directory: string,
   signal: AbortSignal,
   machine = 'the coordinator',
-): Promise<Build> {
+): Promise<ForeignArchive> {
   const provided = providedArchive(architecture, directory)
   if (existsSync(provided)) return buildAt(provided)
   const work = join(directory, `fetching-${architecture}`)
@@ -69,7 +69,7 @@ export function providedArchive(architecture: Architecture, directory: string): 
   return join(directory, `p2p-core-${VERSION}-linux-${architecture}.tar.gz`)
 }
 
-export async function buildAt(file: string): Promise<Build> {
+export async function buildAt(file: string): Promise<ForeignArchive> {
   return { file, sizeBytes: (await stat(file)).size, digest: await digestOf(file) }
 }
 

@@ -6,7 +6,7 @@ import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
-import type { Alerts, Gateway, Host, LogLine, WhyAnswer } from '../../../src/api/types.ts'
+import type { ApiAlerts, ApiGateway, ApiHost, ApiLogLine, WhyAnswer } from '../../../src/api/types.ts'
 import { ask as api, signIn } from '../support/node-api.ts'
 import { eventually, freePort, makeHome, p2p, p2pRunner, startNode } from '../support/node-process.ts'
 
@@ -61,17 +61,17 @@ test('requests to a host are counted, logged and explained', async (t) => {
   for (let count = 0; count < 12; count++) assert.equal(await ask('/fail?token=secret'), 500)
 
   const lines = await eventually(
-    () => json<LogLine[]>('logs', '--host', 'localhost', '--level', 'WARNING'),
+    () => json<ApiLogLine[]>('logs', '--host', 'localhost', '--level', 'WARNING'),
     (found) => found.length === 12,
   )
-  const [{ message, fields, trace_id: trace, logger_name: logger }] = lines as [LogLine]
+  const [{ message, fields, trace_id: trace, logger_name: logger }] = lines as [ApiLogLine]
   assert.deepEqual([message, logger, trace], ['GET /fail 500', 'Requests', TRACE])
   const { status, host, client, service, node } = fields
   assert.deepEqual(
     { status, host, client, service, node },
     { status: 500, host: 'localhost', client: '127.0.0.1', service: 'shop', node: 'edge-1' },
   )
-  assert.deepEqual(await json<LogLine[]>('logs', '--host', 'local'), [])
+  assert.deepEqual(await json<ApiLogLine[]>('logs', '--host', 'local'), [])
 
   // The gateway reports its counts every two seconds.
   const metrics = await eventually(
@@ -80,13 +80,13 @@ test('requests to a host are counted, logged and explained', async (t) => {
   )
   assert.match(metrics, /^p2p_host_duration_seconds_count\{host="localhost"\} 1\d$/m)
   const [shown] = await eventually(
-    () => json<Host[]>('hosts'),
+    () => json<ApiHost[]>('hosts'),
     ([one]) => one?.trouble !== undefined,
   )
   assert.deepEqual([shown?.state, shown?.trouble?.what], ['down', 'requests'])
   assert.match(await run('metrics', '--host', 'localhost'), /Requests .*\n.*Failed/)
   const alerts = await eventually(
-    () => json<Alerts>('alerts'),
+    () => json<ApiAlerts>('alerts'),
     ({ alerts: found }) => found.some(({ id }) => id === 'host/localhost'),
   )
   assert.match(JSON.stringify(alerts), /12 of 1\d requests \(\d+ %\) failed in the last 5 minutes/)
@@ -109,12 +109,12 @@ test('requests to a host are counted, logged and explained', async (t) => {
   const { port: takenPort } = other.address() as AddressInfo
   await p2p(['gateways', 'add', 'edge-1', '--http-port', String(takenPort)], { cwd })
   const [gateway] = await eventually(
-    () => json<Gateway[]>('gateways'),
+    () => json<ApiGateway[]>('gateways'),
     ([one]) => one?.problem !== undefined,
   )
   assert.match(gateway?.problem ?? '', /is in use by/)
   await eventually(
-    () => json<Host[]>('hosts'),
+    () => json<ApiHost[]>('hosts'),
     ([one]) => one?.trouble?.what === 'gateway',
   )
 })

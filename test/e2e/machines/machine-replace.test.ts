@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import type { DeploymentStatus } from '../../../src/api/types.ts'
+import type { ApiDeploymentStatus } from '../../../src/api/types.ts'
 import type { ServiceBackupStatus } from '../../../src/backups/contract/service-backups.ts'
 import { writeFolder } from '../../unit/bundles/archive/support.ts'
 import { interrupt } from '../support/interrupt-setup.ts'
@@ -31,7 +31,7 @@ test('one command replaces a lost machine at another address, with its data', { 
   await run(...setupOf(servers.slice(0, 3)))
   const filled = await openShop()
   const [name = ''] =
-    (await json<{ deployment: DeploymentStatus }>('services', 'shop-db')).deployment.data?.node_ids ?? []
+    (await json<{ deployment: ApiDeploymentStatus }>('services', 'shop-db')).deployment.data?.node_ids ?? []
   const lost = servers.find((one) => one.name === name) as Server
   const node = async () => (await nodes()).find(({ node_id: id }) => id === name)
   // The reload would interrupt the first test restores.

@@ -7,7 +7,7 @@ import { type AddressInfo, connect } from 'node:net'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { createServer } from 'node:tls'
-import type { NodeStatus } from '../../../src/api/types.ts'
+import type { ApiNodeStatus } from '../../../src/api/types.ts'
 import { formatRecoveryKey, RECOVERY_KEY_BYTES } from '../../../src/storage/vault/recovery-key.ts'
 import { interrupt } from '../support/interrupt-setup.ts'
 import { isLeftOut } from '../support/left-out.ts'
@@ -49,7 +49,7 @@ async function backUpCoordinator(laptop: Laptop): Promise<void> {
   const sinceMs = Date.now()
   await p2pRunner({ ...laptop, input: String(sinceMs) })('secrets', 'set', 'last')
   await eventually(
-    () => json<NodeStatus>('status'),
+    () => json<ApiNodeStatus>('status'),
     ({ backup }) => backup?.places.every(({ last_good: time = '' }) => Date.parse(time) > sinceMs) === true,
   )
 }

@@ -5,7 +5,7 @@ import { get } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
-import type { ClusterNode } from '../../../src/api/types.ts'
+import type { ApiClusterNode } from '../../../src/api/types.ts'
 import { isLeftOut } from '../support/left-out.ts'
 import { makeNetwork, type TestMachine } from '../support/namespaces.ts'
 import { eventually, makeHome, p2p, p2pRunner, startNode } from '../support/node-process.ts'
@@ -91,7 +91,7 @@ test('workers behind two NATs are full members, and stop using the relay once a 
     await ask('deploy', folder, '--label', `${service}=yes`)
   }
   const pathsOf = async (nodeId: string) =>
-    (JSON.parse(await ask('nodes', '-o', 'json')) as ClusterNode[]).find((node) => node.node_id === nodeId)?.paths
+    (JSON.parse(await ask('nodes', '-o', 'json')) as ApiClusterNode[]).find((node) => node.node_id === nodeId)?.paths
 
   await t.test('calls and events cross the relay', async () => {
     await eventually(

@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { test } from 'node:test'
-import type { Coordinators } from '../../../src/api/types.ts'
+import type { ApiCoordinators } from '../../../src/api/types.ts'
 import { loadConfig } from '../../../src/config/index.ts'
 import { identityOptions } from '../../../src/node/trust/identity-options.ts'
 import { readVaultEntries, resolveUnlock } from '../../../src/storage/index.ts'
@@ -16,7 +16,7 @@ import { startForEtcd } from '../support/coordinators.ts'
 import { ask, getJson } from '../support/node-api.ts'
 import { eventually, freePort, p2p } from '../support/node-process.ts'
 
-const states = ({ coordinators }: Coordinators): string =>
+const states = ({ coordinators }: ApiCoordinators): string =>
   coordinators.map(({ node_id: nodeId, state }) => `${nodeId}:${state}`).join(' ')
 
 type ClientTls = Record<'cert' | 'key', Buffer>
@@ -65,7 +65,7 @@ test('two coordinators and a voter survive a frozen and a killed leader, and go 
   await node('odd').stop()
 
   await cluster.setSecret('in/vault')
-  const added = JSON.parse(await run('coordinators', 'add', 'c2', '--voter', 'pi', '-o', 'json')) as Coordinators
+  const added = JSON.parse(await run('coordinators', 'add', 'c2', '--voter', 'pi', '-o', 'json')) as ApiCoordinators
   assert.equal(states(added), 'c1:leader c2:standby pi:voter')
   assert.equal(added.failures_tolerated, 1)
   const health = async (nodeId: string) =>

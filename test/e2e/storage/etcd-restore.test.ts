@@ -8,7 +8,7 @@ import {
   createEtcdClient,
   type Keyspace,
   type SeenChanges,
-  type Term,
+  type EtcdTerm,
 } from '../../../src/storage/etcd/index.ts'
 import { keysOf } from '../../../src/storage/etcd/key-names.ts'
 import { encode, prefixRange, type RangeResponse, revisionOf } from '../../../src/storage/etcd/wire.ts'
@@ -42,7 +42,7 @@ async function lead(shared: Keyspace, createRevision: number, seen?: SeenChanges
   /** Checks for a restore, and confirms it. */
   const isRestored = async (seenChanges?: SeenChanges): Promise<boolean> => {
     let hasResigned = false
-    const term = { store, signal: never, resign: async () => void (hasResigned = true) } as unknown as Term
+    const term = { store, signal: never, resign: async () => void (hasResigned = true) } as unknown as EtcdTerm
     const isNoticed = await noticeRestore(needs, term, keyspace, [{ status: seenChanges && { seenChanges } }])
     const recovery = createRecovery({ ...needs, store })
     await recovery.start(never)

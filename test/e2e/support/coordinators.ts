@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import type { Coordinators } from '../../../src/api/types.ts'
+import type { ApiCoordinators } from '../../../src/api/types.ts'
 import { startCluster } from './cluster.ts'
 import type { TestMachine } from './namespaces.ts'
 import { getJson, type NodeApi, signIn } from './node-api.ts'
@@ -42,7 +42,7 @@ export async function startForEtcd(
   let login = await signIn(apiUrlOf('c1'), cluster.operatorFile)
   const apiOf = (nodeId: string): NodeApi => ({ ...login, url: apiUrlOf(nodeId) })
   const node = (nodeId: string): NodeProcess => cluster.nodes[nodeId] as NodeProcess
-  const viewAt = (nodeId: string) => getJson<Coordinators>(apiOf(nodeId), '/api/coordinators').catch(() => undefined)
+  const viewAt = (nodeId: string) => getJson<ApiCoordinators>(apiOf(nodeId), '/api/coordinators').catch(() => undefined)
   const roles = async (at: string): Promise<string> => {
     type Nodes = { nodes: { node_id: string; role: string; status: string }[] }
     const { nodes } = await getJson<Nodes>(apiOf(at), '/cluster/nodes')
@@ -64,15 +64,15 @@ export async function startForEtcd(
     async signInAt(nodeId: string, host?: string): Promise<void> {
       const file = join(cwd, 'data', nodeId, 'operator.json')
       await logIn(nodeId, file, host)
-      const { leader } = JSON.parse(await run('coordinators', '-o', 'json')) as Coordinators
+      const { leader } = JSON.parse(await run('coordinators', '-o', 'json')) as ApiCoordinators
       login = await signIn(apiUrlOf(leader as string), file)
     },
     /** Resolves once the node's view of the coordinators satisfies the condition. */
-    until: async (nodeId: string, isMet: (view: Coordinators) => boolean): Promise<Coordinators> =>
+    until: async (nodeId: string, isMet: (view: ApiCoordinators) => boolean): Promise<ApiCoordinators> =>
       (await eventually(
         () => viewAt(nodeId),
         (view) => view !== undefined && isMet(view),
-      )) as Coordinators,
+      )) as ApiCoordinators,
     async setSecret(name: string): Promise<void> {
       await eventually(
         () => p2p(['secrets', 'set', name], { ...cli, input: 'x' }),

@@ -1,4 +1,4 @@
-import type { ApiResult, Preview, Project, Revision } from '../../../src/api/types.ts'
+import type { ApiResult, ApiPreview, ApiProject, ApiRevision } from '../../../src/api/types.ts'
 
 /* The project and the service backups of the dashboard's stub cluster. */
 
@@ -17,7 +17,7 @@ const sourceOf = (number: number) => ({
   subject: SUBJECTS[12 - number],
 })
 
-export const PROJECT: Project = {
+export const PROJECT: ApiProject = {
   name: 'tickets',
   services: ['tickets-db', 'tickets-web', 'tickets-confirmation-mailer'],
   volumes: ['db', 'uploads'],
@@ -28,7 +28,7 @@ export const PROJECT: Project = {
   deploy: { number: 12, state: 'failed', by: 'program:ci', at_ms: NOW_MS - 7_200_000, steps: [] },
 }
 
-export const STAGING: Project = {
+export const STAGING: ApiProject = {
   ...PROJECT,
   name: 'tickets-staging',
   services: ['tickets-staging-db', 'tickets-staging-web'],
@@ -38,7 +38,7 @@ export const STAGING: Project = {
   deploy: { number: 31, state: 'succeeded', by: 'program:ci', at_ms: NOW_MS - 9_000_000, steps: [] },
 }
 
-const revision = (number: number): Revision => ({
+const revision = (number: number): ApiRevision => ({
   number,
   state: number === 12 ? 'failed' : 'succeeded',
   ...(number === 12 && { failures: [{ service: 'tickets-web', message: RELEASE_FAILURE }] }),
@@ -175,7 +175,7 @@ export const CONNECTED: ApiResult<'POST /api/repos'> = {
   notes: ['Whoever can push to main now has the rights of a deploy token for tickets'],
 }
 
-export const PREVIEW: Preview = {
+export const PREVIEW: ApiPreview = {
   project: 'tickets',
   name: 'gift-cards',
   runs_as: 'tickets-preview-gift-cards',

@@ -17,7 +17,7 @@ import {
   STAGING,
 } from './dashboard-project.ts'
 import type { Cleanup } from './node-process.ts'
-import type { Gateway, Host, WhyAnswer } from '../../../src/api/types.ts'
+import type { ApiGateway, ApiHost, WhyAnswer } from '../../../src/api/types.ts'
 
 const assetsDirectory = resolve(import.meta.dirname, '../../../dist/assets')
 
@@ -750,7 +750,7 @@ const WORKING = { certificate: { ends_at_ms: NOW_MS + 61 * DAY_MS, is_public: tr
 const SET = { by: 'person:grace', set_at_ms: NOW_MS - 40 * DAY_MS }
 
 /** Sample hosts: one whose service is down, one that is waiting for DNS, and several healthy ones. */
-const HOSTS: Host[] = [
+const HOSTS: ApiHost[] = [
   {
     ...WORKING,
     ...SET,
@@ -817,7 +817,7 @@ const HOSTS: Host[] = [
     p99_ms: null,
   },
 ]
-const GATEWAYS: Gateway[] = [
+const GATEWAYS: ApiGateway[] = [
   { node_id: 'worker-madrid-1', http_port: 80, https_port: 443, trusted_proxies: [] },
   {
     node_id: 'worker-lisbon-1',

@@ -22,7 +22,7 @@ import {
   peerUrl,
   prepareMember,
   promoteMember,
-  type Term,
+  type EtcdTerm,
 } from '../../../src/storage/etcd/index.ts'
 import { createVault, type UnlockKey } from '../../../src/storage/index.ts'
 import { isLeftOut } from './left-out.ts'
@@ -130,8 +130,8 @@ export async function readyKeyspace(scope: Scope, client: EtcdClient): Promise<K
 
 /** Starts an election whose control plane does nothing, and records its terms. */
 export async function stand(scope: Scope, keyspace: Keyspace, nodeId: string, clock = needs.clock) {
-  const terms: Term[] = []
-  const lead = async (term: Term): Promise<void> => {
+  const terms: EtcdTerm[] = []
+  const lead = async (term: EtcdTerm): Promise<void> => {
     terms.push(term)
     await once(term.signal, 'abort')
   }

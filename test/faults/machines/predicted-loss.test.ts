@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { stringify } from 'yaml'
 import { RESTIC } from '../../../scripts/parts.ts'
-import type { DeploymentStatus } from '../../../src/api/types.ts'
+import type { ApiDeploymentStatus } from '../../../src/api/types.ts'
 import type { Problem } from '../../../src/telemetry/contract/problem.ts'
 import type { ServiceBackupStatus } from '../../../src/backups/contract/service-backups.ts'
 import type { NodeLoss } from '../../../src/machines/contract/node-check.ts'
@@ -77,7 +77,7 @@ scenario(
       )
     /** A job is down if it has not run lately. */
     const down = async (): Promise<string[]> =>
-      (await get<{ deployments: DeploymentStatus[] }>('/api/deployments')).deployments
+      (await get<{ deployments: ApiDeploymentStatus[] }>('/api/deployments')).deployments
         .filter(({ job, instances }) =>
           job
             ? !job.runs.some(({ state, at_ms: atMs }) => state === 'succeeded' && Date.now() - atMs < AWAY_GRACE_MS)

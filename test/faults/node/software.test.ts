@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { OLD_ETCD } from '../../../scripts/parts.ts'
 import { previousRelease } from '../../../scripts/previous-release.ts'
-import type { Recovery } from '../../../src/api/types.ts'
+import type { ApiRecovery } from '../../../src/api/types.ts'
 import { encode } from '../../../src/storage/etcd/wire.ts'
 import { succeeded } from '../../e2e/support/deployments.ts'
 import { type Cleanup, eventually, p2p, type StartOptions } from '../../e2e/support/node-process.ts'
@@ -51,7 +51,7 @@ scenario('etcd-snapshot', 'only a restored etcd needs confirmation', async (clea
   const { cluster, snapshot } = await startOnExternal(cleanup)
   const isPending = async (): Promise<boolean | undefined> => {
     const { code, stdout } = await p2p(['recovery', '-o', 'json'], cluster.cli)
-    return code === 0 ? (JSON.parse(stdout) as Recovery).pending_since !== null : undefined
+    return code === 0 ? (JSON.parse(stdout) as ApiRecovery).pending_since !== null : undefined
   }
   const signIn = () =>
     eventually(

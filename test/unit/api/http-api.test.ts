@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { connect } from 'node:http2'
 import { test } from 'node:test'
-import type { ClusterNodes } from '../../../src/api/types.ts'
+import type { ApiClusterNodes } from '../../../src/api/types.ts'
 import { StorageError } from '../../../src/base/errors.ts'
 import { listOf } from '../telemetry/problems/support.ts'
 import { StubDashboard } from './support/stub-dashboard.ts'
@@ -127,7 +127,7 @@ test('a coordinator reports the same problems in its status and its node list', 
   assert.deepEqual([status['status'], status['attention']], ['degraded', listOf([clock]).all])
   assert.deepEqual(status['problems'], listOf([clock]).groups)
   assert.deepEqual(status['nodes_without_sandbox'], ['coordinator-1'])
-  const { nodes } = (await node.ask('/cluster/nodes', { token })).json() as unknown as ClusterNodes
+  const { nodes } = (await node.ask('/cluster/nodes', { token })).json() as unknown as ApiClusterNodes
   assert.deepEqual(
     nodes.flatMap(({ attention }) => attention ?? []),
     ['The clock is wrong'],

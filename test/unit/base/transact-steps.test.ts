@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { StoreWrite } from '../../../src/base/store/control-store.ts'
-import { type Step, transactSteps } from '../../../src/base/store/transact-steps.ts'
+import { type TransactionStep, transactSteps } from '../../../src/base/store/transact-steps.ts'
 import { killedAfter } from '../killed-after.ts'
 import { MemoryStore } from '../../support/memory-store.ts'
 
 const putOf = (key: string, bytes = 1): StoreWrite => ({ type: 'put', key, value: new Uint8Array(bytes) })
-const puts = (count: number, callbacks: string[] = [], bytes?: number): Step[] =>
+const puts = (count: number, callbacks: string[] = [], bytes?: number): TransactionStep[] =>
   Array.from({ length: count }, (_, i) => `k/${String(i).padStart(5, '0')}`).map((key) => ({
     operations: [putOf(key, bytes)],
     onDurable: () => callbacks.push(key),
@@ -50,7 +50,7 @@ test('skips the remaining steps once a compare fails', async () => {
   const store = new MemoryStore()
   await store.transact({ operations: [putOf('holder')] })
   const steps = puts(300)
-  const meddling: Step = {
+  const meddling: TransactionStep = {
     operations: [],
     onDurable: () => void store.transact({ operations: [{ type: 'delete', key: 'holder' }] }),
   }

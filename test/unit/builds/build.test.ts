@@ -18,7 +18,13 @@ import { Readable } from 'node:stream'
 import { test, type TestContext } from 'node:test'
 import { gunzipSync } from 'node:zlib'
 import { buildCommands } from '../../../src/builds/tool/commands.ts'
-import { checkLimits, type Entry, packLayers, STAMPS_NAME, unpackLayers } from '../../../src/builds/tool/layers.ts'
+import {
+  checkLimits,
+  type LayerFileEntry,
+  packLayers,
+  STAMPS_NAME,
+  unpackLayers,
+} from '../../../src/builds/tool/layers.ts'
 import { innerTarget } from '../../../src/builds/tool/links.ts'
 import { packOutput } from '../../../src/builds/tool/pack-output.ts'
 import { packSource } from '../../../src/builds/tool/pack-source.ts'
@@ -224,10 +230,12 @@ test('layers restore files, links and empty folders, and a change rewrites one l
     (_, index) => [`lib/${index}`, String(index % 10).repeat(400_000)] as const,
   )
   const [root, directory] = [await folderOf(t, Object.fromEntries(contents)), await folderOf(t)]
-  const entries: Entry[] = [
+  const entries: LayerFileEntry[] = [
     { type: 'link', path: 'bin/tool', target: '../lib/7' },
     { type: 'folder', path: 'empty' },
-    ...contents.map(([path, text]): Entry => ({ type: 'file', path, sizeBytes: text.length, isExecutable: false })),
+    ...contents.map(
+      ([path, text]): LayerFileEntry => ({ type: 'file', path, sizeBytes: text.length, isExecutable: false }),
+    ),
   ]
   const before = await packLayers(root, entries, directory, [])
   writeFileSync(join(root, 'lib/7'), 'x'.repeat(400_000))
@@ -253,7 +261,7 @@ test('layers restore files, links and empty folders, and a change rewrites one l
 test('a later build keeps the facts of unchanged files, and notices a change that keeps size and time', async (t) => {
   const root = await folderOf(t, { 'node_modules/addon': '\x7fELF', page: 'one' })
   const [directory, page] = [await folderOf(t), join(root, 'page')]
-  const entries: Entry[] = [
+  const entries: LayerFileEntry[] = [
     { type: 'file', path: 'node_modules/addon', sizeBytes: 4, isExecutable: false },
     { type: 'file', path: 'page', sizeBytes: 3, isExecutable: false },
   ]
@@ -272,9 +280,9 @@ test('a later build keeps the facts of unchanged files, and notices a change tha
 })
 
 test('no entry of a layer leaves its folder', async (t) => {
-  const link = (path: string, target: string): Entry => ({ type: 'link', path, target })
-  const file = (path: string, sizeBytes = 0): Entry => ({ type: 'file', path, sizeBytes, isExecutable: false })
-  const cases: Entry[][] = [
+  const link = (path: string, target: string): LayerFileEntry => ({ type: 'link', path, target })
+  const file = (path: string, sizeBytes = 0): LayerFileEntry => ({ type: 'file', path, sizeBytes, isExecutable: false })
+  const cases: LayerFileEntry[][] = [
     [file('../escaped')],
     [file('/escaped')],
     [file('large', 5 * 2 ** 30)],

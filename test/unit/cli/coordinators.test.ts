@@ -2,13 +2,13 @@ import assert from 'node:assert/strict'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import type { Coordinators } from '../../../src/api/types.ts'
+import type { ApiCoordinators } from '../../../src/api/types.ts'
 import { fakeUser } from './fake-context.ts'
 import { problem, stubNode, testAuthority } from './stub-node.ts'
 
 const authority = await testAuthority()
 
-const VIEW: Coordinators = {
+const VIEW: ApiCoordinators = {
   store: 'etcd',
   leader: 'w1',
   term: 7,

@@ -4,7 +4,7 @@ import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { before, suite, test, type TestContext } from 'node:test'
 import { gunzipSync } from 'node:zlib'
-import type { DeployPlan, DeployRequest, Rollout } from '../../../src/api/types.ts'
+import type { ApiDeployPlan, ApiDeployRequest, ApiRollout } from '../../../src/api/types.ts'
 import { type FakeUser, fakeUser, NOW_MS } from './fake-context.ts'
 import {
   problem,
@@ -21,7 +21,7 @@ before(async () => {
   authority = await testAuthority()
 })
 
-const ROLLOUT: Rollout = {
+const ROLLOUT: ApiRollout = {
   service: 'shop',
   generation: 4,
   from_version: '1.2.0',
@@ -35,7 +35,7 @@ const ROLLOUT: Rollout = {
   ],
   started_at_ms: NOW_MS,
 }
-const SUCCEEDED: Rollout = {
+const SUCCEEDED: ApiRollout = {
   ...ROLLOUT,
   state: 'succeeded',
   done: 2,
@@ -46,7 +46,7 @@ const SUCCEEDED: Rollout = {
   ended_at_ms: NOW_MS + 12_000,
 }
 
-const PLAN: DeployPlan = {
+const PLAN: ApiDeployPlan = {
   service: 'shop',
   from_version: '1.2.0',
   to_version: '1.3.0',
@@ -65,9 +65,9 @@ const PLAN: DeployPlan = {
   refusals: [],
   warnings: ['it has one instance only'],
 }
-const NO_CHANGE: DeployPlan = { ...PLAN, from_version: '1.3.0', changes: [], nodes: [], warnings: [] }
+const NO_CHANGE: ApiDeployPlan = { ...PLAN, from_version: '1.3.0', changes: [], nodes: [], warnings: [] }
 
-function events(...rollouts: Rollout[]): StubAnswer {
+function events(...rollouts: ApiRollout[]): StubAnswer {
   const body = rollouts.map((rollout) => `event: rollout\ndata: ${JSON.stringify(rollout)}\n\n`).join('')
   return { body: `retry: 2000\n\n${body}`, headers: { 'content-type': 'text/event-stream' } }
 }
@@ -161,7 +161,7 @@ suite('p2p deploy', () => {
     const { code, stderr } = await user.run('deploy', 'shop', ...flags.split(' '))
     assert.equal(code, 0, stderr)
     assert.match(stderr, /^B: b\.env:1 overrides a\.env:2\nA: --env overrides a\.env:1$[^]*^Skipped PORT/m)
-    const { env, release } = (asked(node, 'PUT /api/deployments/shop')[0]?.body ?? {}) as DeployRequest
+    const { env, release } = (asked(node, 'PUT /api/deployments/shop')[0]?.body ?? {}) as ApiDeployRequest
     assert.deepEqual([env, release], [{ A: 'b=$C', B: 'second', OLD: null }, null])
   })
 
@@ -401,7 +401,7 @@ suite('p2p deploy', () => {
 
   test('exits with 1 and the reasons if the plan is refused, unless --force is set', async (t) => {
     const { user, node } = await shop(t)
-    const refused: DeployPlan = {
+    const refused: ApiDeployPlan = {
       ...PLAN,
       incompatible: [{ method: 'shop/buy', what: 'vanishes', callers: ['cart', 'mail'] }],
       refusals: [{ code: 'INCOMPATIBLE', message: 'cart would break' }],
@@ -423,7 +423,7 @@ suite('p2p deploy', () => {
     const message = 'its manifest asks for net, which is not granted: --grant net grants it'
     const refused = { ...PLAN, refusals: [{ code: 'P2P_DEPLOY_REFUSED', message, grant: ['net'] }] }
     node.answers['POST /api/deployments/shop/plan'] = ({ body }) => ({
-      body: (body as DeployRequest).granted?.net === true ? PLAN : refused,
+      body: (body as ApiDeployRequest).granted?.net === true ? PLAN : refused,
     })
     const begun = (): unknown[] => asked(node, 'PUT /api/deployments/shop').map(({ body }) => body)
     assert.match((await user.run('deploy', 'shop')).stderr, /--grant net grants it/)
@@ -434,12 +434,12 @@ suite('p2p deploy', () => {
     const { code, stderr } = await user.run('deploy', 'shop')
     assert.equal(code, 0)
     assert.match(stderr, /shop requests net\. Grant these permissions\? \[y\/N\] /)
-    assert.equal((begun()[0] as DeployRequest).granted?.net, true)
+    assert.equal((begun()[0] as ApiDeployRequest).granted?.net, true)
   })
 
   test("reports the rollout's outcome in the exit code and the last line", async (t) => {
     const { user, node } = await shop(t)
-    const ends: [Rollout, RegExp][] = [
+    const ends: [ApiRollout, RegExp][] = [
       [
         { ...SUCCEEDED, state: 'rolled-back', reason: 'worker-1: port 80 is taken' },
         /^Rolled back: shop 1\.3\.0 failed, 1\.2\.0 is running again, after 12 s: worker-1: port 80 is taken$/m,
@@ -636,7 +636,7 @@ suite('p2p plan', () => {
     node.answers['POST /api/deployments/cart/plan'] = { body: { ...PLAN, service: 'cart' } }
     const { code, output } = await user.run('plan', 'cart', '--count', '5', '--output', 'json')
     assert.equal(code, 3)
-    assert.equal((JSON.parse(output) as DeployPlan).service, 'cart')
+    assert.equal((JSON.parse(output) as ApiDeployPlan).service, 'cart')
     assert.deepEqual(asked(node, 'POST /api/deployments/cart/plan')[0]?.body, { count: 5 })
     assert.equal(asked(node, 'POST /api/artifacts').length, 0)
     const folder = await user.run('plan', './card')
@@ -1331,11 +1331,11 @@ suite('the source of a deploy', () => {
     const rejected = problem('P2P_HTTP_BODY_INVALID', 400, { detail: 'body: Unrecognized key: "source"' })
     for (const route of ['POST /api/deployments/shop/plan', 'PUT /api/deployments/shop']) {
       const accepted = node.answers[route] as StubAnswer
-      node.answers[route] = ({ body }) => ((body as DeployRequest).source ? rejected : accepted)
+      node.answers[route] = ({ body }) => ((body as ApiDeployRequest).source ? rejected : accepted)
     }
     assert.equal((await user.run('deploy', 'shop')).code, 0)
     const sent = node.requests.filter(({ method, path }) => `${method} ${path}` === 'PUT /api/deployments/shop')
-    const sources = sent.map(({ body }) => (body as DeployRequest).source)
+    const sources = sent.map(({ body }) => (body as ApiDeployRequest).source)
     assert.deepEqual(sources, [{ package: 'blog' }, { package: 'blog' }, undefined])
   })
 

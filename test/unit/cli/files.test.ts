@@ -5,13 +5,13 @@ import { suite, test, type TestContext } from 'node:test'
 import { parse } from 'yaml'
 import { NODE_SECRETS } from '../../../src/config/environment.ts'
 import { StorageError } from '../../../src/base/errors.ts'
-import type { PlotFacts, StorageCheck, StorageTools } from '../../../src/client/storage-tools.ts'
+import type { PlotFileFacts, StorageCheck, StorageTools } from '../../../src/client/storage-tools.ts'
 import { loadConfig } from '../../../src/config/index.ts'
 import { README_COORDINATOR, README_WORKER } from '../config/readme-samples.ts'
 import { fakeUser, type FakeUser } from './fake-context.ts'
 
 const CHECK: StorageCheck = { sequence: 41, entries: 7, sizeBytes: 2048, tornBytes: 0 }
-const PLOT: PlotFacts = { path: '/p', sizeBytes: 3347, mode: '0600', fingerprint: '0123456789abcdef' }
+const PLOT: PlotFileFacts = { path: '/p', sizeBytes: 3347, mode: '0600', fingerprint: '0123456789abcdef' }
 
 /** A user with the README's configuration and storage tools that record their calls. */
 function keeper(t: TestContext, more: Partial<StorageTools> = {}): { user: FakeUser; asked: unknown[][] } {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Operation, Project } from '../../../src/api/types.ts'
+import type { ApiOperation, ApiProject } from '../../../src/api/types.ts'
 import { CliError } from '../../../src/base/errors.ts'
 import type { CliContext } from '../../../src/client/context.ts'
 import { combinedStatus } from '../../../src/client/session/all-services.ts'
@@ -8,9 +8,9 @@ import type { Session } from '../../../src/client/session/connect.ts'
 import { followOperation } from '../../../src/client/session/follow/follow-operation.ts'
 import { addressLines } from '../../../src/client/session/host-advice.ts'
 
-type Step = Operation['steps'][number]
+type Step = ApiOperation['steps'][number]
 
-const operation = (state: Operation['state'], ...steps: Step[]): Operation => ({
+const operation = (state: ApiOperation['state'], ...steps: Step[]): ApiOperation => ({
   id: 7,
   kind: 'deploy',
   scope: 'project',
@@ -28,7 +28,7 @@ const build = (state: Step['state'], lines: string[], total = lines.length): Ste
 const deploy = (state: Step['state'], service = 'web'): Step => ({ title: `Deploy ${service}`, service, state })
 
 /** Follows the updates on a terminal of 30 columns and 5 rows, and presses Ctrl-C when they run out. @returns the screen after each */
-async function screens(first: Operation, ...updates: (Operation | Error)[]): Promise<string[][]> {
+async function screens(first: ApiOperation, ...updates: (ApiOperation | Error)[]): Promise<string[][]> {
   const rows: string[] = []
   const seen: string[][] = []
   const write = (text: string): void => {
@@ -116,7 +116,7 @@ test('gives each address with the scheme and port that work', async () => {
 })
 
 test('a project is updating during its build, unless a service is failing', () => {
-  const project = { operation: operation('running') } as Project
+  const project = { operation: operation('running') } as ApiProject
   assert.deepEqual(
     [[], ['healthy'], ['failing']].map((statuses) => combinedStatus(statuses, project)),
     ['updating', 'updating', 'failing'],

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
-import type { Project } from '../../../src/api/types.ts'
+import type { ApiProject } from '../../../src/api/types.ts'
 import type { CliContext } from '../../../src/client/context.ts'
 import { checkProjectSource } from '../../../src/cli/deploy/check-source.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
@@ -20,7 +20,7 @@ test('a deploy says when it would undo the commits that run', async (t) => {
   const warning = async (commit: string, running: string): Promise<string> => {
     let text = ''
     const cli = { stderr: { write: (more: string) => (text += more) } } as unknown as CliContext
-    const projects = [{ name: 'shop', source: { commit: running, subject: 'Fix the cart' } }] as Project[]
+    const projects = [{ name: 'shop', source: { commit: running, subject: 'Fix the cart' } }] as ApiProject[]
     await checkProjectSource(cli, projects, { name: 'shop', folder, source: { commit } }, {})
     return text
   }

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JsonSchema, MethodDetails } from '../../../src/api/types.ts'
+import type { ApiJsonSchema, ApiMethodDetails } from '../../../src/api/types.ts'
 import { convert } from '../../../src/cli/params/convert.ts'
 import { methodHelp } from '../../../src/cli/params/method-help.ts'
 import { paramsFrom } from '../../../src/cli/params/params-from.ts'
 
-function method(params: JsonSchema | null): MethodDetails {
+function method(params: ApiJsonSchema | null): ApiMethodDetails {
   return {
     name: 'find',
     description: 'Finds things',
@@ -17,7 +17,7 @@ function method(params: JsonSchema | null): MethodDetails {
   }
 }
 
-const SCHEMA: JsonSchema = {
+const SCHEMA: ApiJsonSchema = {
   type: 'object',
   required: ['text', 'kind'],
   additionalProperties: false,
@@ -63,7 +63,7 @@ test('never converts a string parameter', () => {
 })
 
 test('keeps a number as a string if converting would change it, and rejects precision loss', () => {
-  const either: JsonSchema = { anyOf: [{ type: 'number' }, { type: 'string' }] }
+  const either: ApiJsonSchema = { anyOf: [{ type: 'number' }, { type: 'string' }] }
   for (const schema of [either, {}]) {
     for (const text of ['04109', '2.10', '1029384756102938475']) assert.equal(convert('p', [text], schema), text)
     assert.equal(convert('p', ['2.5'], schema), 2.5)
@@ -90,7 +90,7 @@ test('converts a numeric enum to numbers', () => {
 })
 
 test('rejects a value of the wrong type and names the expected type', () => {
-  const cases: [text: string, schema: JsonSchema, message: RegExp][] = [
+  const cases: [text: string, schema: ApiJsonSchema, message: RegExp][] = [
     ['five', { type: 'integer' }, /--param p: expected integer, not "five"/],
     ['1.5', { type: 'integer' }, /expected integer/],
     ['', { type: 'number' }, /expected number/],
@@ -134,7 +134,7 @@ test('reports a missing parameter unless it has a default', () => {
 
 test('accepts any name if the schema is missing or open', () => {
   assert.deepEqual(paramsFrom('a/b', method(null), ['x=1', 'y=z']), { x: 1, y: 'z' })
-  const open: JsonSchema = { type: 'object', properties: { a: { type: 'string' } }, additionalProperties: true }
+  const open: ApiJsonSchema = { type: 'object', properties: { a: { type: 'string' } }, additionalProperties: true }
   assert.deepEqual(paramsFrom('a/b', method(open), ['a=1', 'b=2']), { a: '1', b: 2 })
 })
 

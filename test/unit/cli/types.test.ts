@@ -6,7 +6,7 @@ import { join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { z } from 'zod'
 import type { DescribedService } from '../../../src/client/session/find-service.ts'
-import type { JsonSchema } from '../../../src/api/types.ts'
+import type { ApiJsonSchema } from '../../../src/api/types.ts'
 import { clientTypes } from '../../../src/cli/typescript/client-types.ts'
 import { docComment, typeOfSchema } from '../../../src/cli/typescript/type-of-schema.ts'
 
@@ -92,8 +92,8 @@ test('generates a file that compiles and types calls and targets', (t) => {
   }
   writeFileSync(join(folder, 'package.json'), '{"type":"module"}')
   const lend = z.strictObject({ id: z.int(), days: z.number().default(14) })
-  const params = z.toJSONSchema(lend, { io: 'input' }) as JsonSchema
-  const result = z.toJSONSchema(z.object({ title: z.string() })) as JsonSchema
+  const params = z.toJSONSchema(lend, { io: 'input' }) as ApiJsonSchema
+  const result = z.toJSONSchema(z.object({ title: z.string() })) as ApiJsonSchema
   const services = [
     details('library', [
       { name: 'lend', params, result },

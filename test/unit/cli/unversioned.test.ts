@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { DeployPlan, Rollout } from '../../../src/api/types.ts'
+import type { ApiDeployPlan, ApiRollout } from '../../../src/api/types.ts'
 import { planText } from '../../../src/cli/output/plan-text.ts'
 import { outcomeText } from '../../../src/client/terminal/rollout-text.ts'
 
@@ -15,12 +15,13 @@ test('shows no version for an unversioned service', () => {
     incompatible: [],
     warnings: [],
     refusals: [],
-  } as unknown as DeployPlan
+  } as unknown as ApiDeployPlan
   assert.equal(planText(plan, style), 'site, new\n')
   assert.match(planText({ ...plan, from_version: '1.2.0' }, style), /^site 1\.2\.0 -> –\n/)
 
   const rollout = { service: 'site', from_version: '0.0.0', to_version: '0.0.0', wanted: 0, started_at_ms: 0 }
-  const ended = (state: Rollout['state']): string => outcomeText({ ...rollout, state } as unknown as Rollout, style)
+  const ended = (state: ApiRollout['state']): string =>
+    outcomeText({ ...rollout, state } as unknown as ApiRollout, style)
   assert.equal(ended('succeeded'), 'Done: site')
   assert.match(ended('rolled-back'), /^Rolled back: site failed, the previous version is running again/)
 })

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { shownServices } from '../../../dashboard/src/live/shown-service.ts'
-import type { DeploymentStatus } from '../../../src/api/types.ts'
+import type { ApiDeploymentStatus } from '../../../src/api/types.ts'
 
 test('a database is shown with its working copies, and with a warning if it tolerates no failure', () => {
   const shown = (last: string, problem?: object): unknown[] => {
@@ -12,7 +12,7 @@ test('a database is shown with its working copies, and with a warning if it tole
       healthy: 1,
       problems: [],
       replication: { copies: ['serving', 'streaming', last].map((state) => ({ state })), problem },
-    } as unknown as DeploymentStatus
+    } as unknown as ApiDeploymentStatus
     const facts = { services: [], deployments: [status], troubles: [], isBuiltIn: () => false, nowMs: 0 }
     return shownServices(facts).flatMap(({ tone, word, reason }) => [tone, word, reason])
   }

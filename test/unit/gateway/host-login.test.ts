@@ -10,11 +10,11 @@ import { TokenVerifier } from '../../../src/api/auth/token-verifier.ts'
 import type { UserRole } from '../../../src/base/cluster/identity.ts'
 import { silentLogger as log } from '../../../src/base/logging/log.ts'
 import type { GatewayPlan, Host } from '../../../src/gateway/contract/gateway-admin.ts'
-import type { SignedInUser } from '../../../src/gateway/contract/host-sign-ins.ts'
+import type { DashboardUser } from '../../../src/gateway/contract/host-sign-ins.ts'
 import { CodedSignIns } from '../../../src/gateway/coordinator/host-sign-ins.ts'
 import { hashPassword } from '../../../src/gateway/password-hash.ts'
 import { AccessCheck } from '../../../src/gateway/process/access-check.ts'
-import { Admission } from '../../../src/gateway/process/admission.ts'
+import { UserAdmission } from '../../../src/gateway/process/admission.ts'
 import { respondWithPage } from '../../../src/gateway/process/response-page.ts'
 import { NodeCalls } from '../../../src/gateway/process/node-calls.ts'
 import { systemRandom as random } from '../../../src/platform/index.ts'
@@ -81,7 +81,7 @@ async function start(t: TestContext, login: UserRole = 'viewer', passwordHashes:
       (error: { code: string; message: string }) => questions.answer({ type: 'answer', id, error }),
     )
   })
-  const admission = new Admission({ clock, random, log, questions })
+  const admission = new UserAdmission({ clock, random, log, questions })
   const follow = (): void => admission.applyFacts({ keys: keys(), revoked: tokens.revokedIds() })
   const plan = {
     gateway,
@@ -119,7 +119,7 @@ async function start(t: TestContext, login: UserRole = 'viewer', passwordHashes:
   const ada = { name: 'ada', role: 'viewer', sid: 's1', endsMs: clock.wallMs() + HOUR_MS } as const
 
   /** Opens a page and signs in at the dashboard. @returns the return URL, without its origin */
-  async function signIn(visitor: Browser, path = '/', person: SignedInUser = ada): Promise<string> {
+  async function signIn(visitor: Browser, path = '/', person: DashboardUser = ada): Promise<string> {
     const { status, location } = await visitor.open(path)
     assert.equal(status, 303)
     const [page, fragment] = location.split('#')

@@ -5,7 +5,7 @@ import { connect, createServer as createHttp2Server } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import type { Readable } from 'node:stream'
 import { test } from 'node:test'
-import type { Request } from '../../../src/gateway/process/host-headers.ts'
+import type { GatewayRequest } from '../../../src/gateway/process/host-headers.ts'
 import type { Response } from '../../../src/gateway/process/response-page.ts'
 import { OpenResponses } from '../../../src/gateway/process/open-responses.ts'
 import { RequestLog } from '../../../src/gateway/process/request-log.ts'
@@ -23,7 +23,7 @@ for (const protocol of ['HTTP/1.1', 'HTTP/2']) {
     const traffic = new Traffic({ clock, log: new RequestLog({ clock, log }) })
     const responses = new OpenResponses({ clock, traffic })
     const begun = Promise.withResolvers<ServerResponse>()
-    const respond = (request: Request, response: Response): void => {
+    const respond = (request: GatewayRequest, response: Response): void => {
       responses.add(request, response)
       traffic.began(HOST, request, response, '203.0.113.9')
       const write = (): boolean => (response as ServerResponse).write(BLOCK)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import type { GatewayPlan, Host } from '../../../src/gateway/contract/gateway-admin.ts'
-import { Readiness } from '../../../src/gateway/process/readiness.ts'
+import { GatewayReadiness } from '../../../src/gateway/process/readiness.ts'
 import { systemRandom as random } from '../../../src/platform/index.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 
@@ -14,7 +14,7 @@ const REDIRECT: Host = { name: 'old.example', path: '/', redirect: 'https://shop
 function start() {
   const clock = new ManualClock()
   const probed: string[] = []
-  const readiness = new Readiness({
+  const readiness = new GatewayReadiness({
     clock,
     random,
     async probe(_service, { nodeId }) {

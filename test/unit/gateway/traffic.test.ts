@@ -6,7 +6,7 @@ import { type AddressInfo, Socket } from 'node:net'
 import { buffer } from 'node:stream/consumers'
 import { test, type TestContext } from 'node:test'
 import type { Host } from '../../../src/gateway/contract/gateway-admin.ts'
-import type { Request } from '../../../src/gateway/process/host-headers.ts'
+import type { GatewayRequest } from '../../../src/gateway/process/host-headers.ts'
 import type { Response } from '../../../src/gateway/process/response-page.ts'
 import { RequestBody } from '../../../src/gateway/process/request-body.ts'
 import { RequestLog } from '../../../src/gateway/process/request-log.ts'
@@ -35,7 +35,7 @@ async function listen(t: TestContext, server: ReturnType<typeof createServer>): 
 
 /** Responds in two parts after 30 ms on the test clock. */
 function answering({ clock, traffic }: ReturnType<typeof startTraffic>, closed: () => void) {
-  const answer = async (asked: Request, response: Response): Promise<void> => {
+  const answer = async (asked: GatewayRequest, response: Response): Promise<void> => {
     traffic.began(SHOP, asked, response, '203.0.113.9')
     response.once('close', closed)
     const body = new RequestBody(clock)
@@ -50,7 +50,7 @@ function answering({ clock, traffic }: ReturnType<typeof startTraffic>, closed: 
     clock.advance(1_000)
     response.end('world')
   }
-  return (asked: Request, response: Response) => void answer(asked, response)
+  return (asked: GatewayRequest, response: Response) => void answer(asked, response)
 }
 
 test('counts requests, bytes and time to first byte per host', async (t) => {

@@ -6,7 +6,7 @@ import { type AddressInfo, createServer, type Server } from 'node:net'
 import { dirname, join } from 'node:path'
 import { before, suite, test, type TestContext } from 'node:test'
 import { parse } from 'yaml'
-import type { Finding } from '../../../src/machines/client/doctor/finding.ts'
+import type { DoctorFinding } from '../../../src/machines/client/doctor/finding.ts'
 import { checkEnvironment, checkNodeVersion } from '../../../src/machines/client/doctor/machine-checks.ts'
 import { checkService } from '../../../src/machines/client/doctor/service-checks.ts'
 import { checkStart } from '../../../src/machines/client/doctor/start-checks.ts'
@@ -35,7 +35,10 @@ function write(user: FakeUser, path: string, text: string, mode = 0o600): void {
 }
 
 /** Runs doctor on a configuration and returns the findings by check. */
-async function findings(user: FakeUser, yaml?: string): Promise<{ code: number; of: (check: string) => Finding[] }> {
+async function findings(
+  user: FakeUser,
+  yaml?: string,
+): Promise<{ code: number; of: (check: string) => DoctorFinding[] }> {
   if (yaml !== undefined) write(user, 'node.yaml', yaml)
   const { code, output } = await user.run(
     'doctor',
@@ -43,7 +46,7 @@ async function findings(user: FakeUser, yaml?: string): Promise<{ code: number; 
     'json',
     ...(yaml === undefined ? [] : ['--config', 'node.yaml']),
   )
-  const all = JSON.parse(output) as Finding[]
+  const all = JSON.parse(output) as DoctorFinding[]
   for (const finding of all) {
     assert.equal(finding.remedy === undefined, finding.result === 'ok' || finding.result === 'skipped', finding.detail)
   }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ProjectPlan } from '../../../src/api/types.ts'
+import type { ApiProjectPlan } from '../../../src/api/types.ts'
 import { withGrantCommand } from '../../../src/project-file/project/grant-command.ts'
 
 const refused = (grant: string[]) => ({
@@ -13,7 +13,7 @@ const refused = (grant: string[]) => ({
     },
   ],
 })
-const planOf = (...services: object[]) => ({ services }) as ProjectPlan
+const planOf = (...services: object[]) => ({ services }) as ApiProjectPlan
 
 test('prints one command that also keeps the grants of the services that were accepted', () => {
   const needs = [['net', 'cap=NET_ADMIN'], ['net', 'read=/srv/www'], ['write=/srv/db']] as [

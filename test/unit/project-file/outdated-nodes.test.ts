@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { DeployRequest, ProjectRequest } from '../../../src/api/types.ts'
+import type { ApiDeployRequest, ApiProjectRequest } from '../../../src/api/types.ts'
 import { ENGINE_LABEL } from '../../../src/base/cluster/member.ts'
 import type { CliContext } from '../../../src/client/context.ts'
 import { parseComposeProject } from '../../../src/project-file/compose/compose-file.ts'
@@ -60,7 +60,7 @@ test('names the keys that an earlier coordinator cannot deploy', () => {
 
 test('an earlier coordinator gets the changed services in order, on one node, each after its secret', async () => {
   const calls: string[] = []
-  const sent: DeployRequest[] = []
+  const sent: ApiDeployRequest[] = []
   const call = async (
     route: string,
     { params = {}, body }: { params?: Record<string, string>; body?: object } = {},
@@ -74,7 +74,7 @@ test('an earlier coordinator gets the changed services in order, on one node, ea
     }
     if (body && 'mode' in body && body.mode === 'compare') return { is_unchanged: name === 'cache/env', version: 1 }
     calls.push(`${route.slice(0, 3)} ${service ?? name}`)
-    if (service) sent.push(body as DeployRequest)
+    if (service) sent.push(body as ApiDeployRequest)
     return { service, state: 'running', nodes: [], to_version: '0.0.0' }
   }
   const session = { call } as unknown as Session
@@ -83,7 +83,7 @@ test('an earlier coordinator gets the changed services in order, on one node, ea
     request: { artifact: service, volumes: { data: 'data' }, placement: { labels: { disk: 'ssd' } } },
     secret_values: [{ name: `${service}/env`, value: '{}' }],
   }))
-  const body: ProjectRequest = { services, reason: 'new prices' }
+  const body: ApiProjectRequest = { services, reason: 'new prices' }
   const plan = await planOneByOne(session, 'shop', body)
   assert.deepEqual([...calls, ...plan.services.flatMap(({ refusals }) => refusals)], [])
   const cli = { stderr: { write() {} }, output: { write() {} }, environment: {} } as unknown as CliContext

@@ -8,7 +8,7 @@ import { pack } from 'tar-stream'
 import { ENGINE_LABEL } from '../../../src/base/cluster/member.ts'
 import type { CliContext } from '../../../src/client/context.ts'
 import { prepareMembers } from '../../../src/project-file/project/prepare-members.ts'
-import type { Member, WantedService } from '../../../src/project-file/project/project.ts'
+import type { ProjectFileService, WantedService } from '../../../src/project-file/project/project.ts'
 import { withSharedLists } from '../../../src/project-file/project/uploads.ts'
 import type { Session } from '../../../src/client/session/connect.ts'
 import { packImage } from '../../../src/builds/packing/pack-bundle.ts'
@@ -21,7 +21,7 @@ echo "$1" >>"$HOME/calls"
 case $1 in image) cat "$HOME/id" ;; save) cat "$HOME/image.tar" ;; esac
 `
 
-function rethrow(_member: Member, error: unknown): never {
+function rethrow(_member: ProjectFileService, error: unknown): never {
   throw error
 }
 
@@ -57,7 +57,7 @@ test('an unchanged project needs no export, and no request for each service', as
     const call = async (route: string) => (routes.push(route), everything)
     const session = { call, events: assert.fail, open: assert.fail, at: assert.fail } as unknown as Session
     const members = ['web', 'api', 'worker'].map(
-      (name): Member => ({
+      (name): ProjectFileService => ({
         name,
         namesImage: true,
         async prepare(uploads) {
@@ -91,7 +91,11 @@ test('services with an image are prepared ahead, and are cancelled silently when
   } as unknown as CliContext
   const started: string[] = []
   const cacheStarted = Promise.withResolvers<void>()
-  const member = (name: string, namesImage: boolean, work: (signal: AbortSignal) => Promise<unknown>): Member => ({
+  const member = (
+    name: string,
+    namesImage: boolean,
+    work: (signal: AbortSignal) => Promise<unknown>,
+  ): ProjectFileService => ({
     name,
     namesImage,
     async prepare(uploads): Promise<WantedService | undefined> {

@@ -1,6 +1,6 @@
 import { Button } from '@mantine/core'
 import { useMutation, useQueryClient } from '@tanstack/react-query'
-import type { Alert } from '../../../../src/api/types.ts'
+import type { ApiAlert } from '../../../../src/api/types.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { hasRole } from '../../api/session.ts'
 import { useLive } from '../../live/use-live.ts'
@@ -10,7 +10,7 @@ import { actorName } from '../visible-text.ts'
 const HOUR_MS = 3_600_000
 
 /** One-click buttons to acknowledge or silence an alert. Renders nothing if the user lacks the operator role. */
-export function AlertButtons({ alert }: { alert: Alert }) {
+export function AlertButtons({ alert }: { alert: ApiAlert }) {
   const { session } = useLive()
   const queries = useQueryClient()
   const onSuccess = (): Promise<void> => queries.invalidateQueries({ queryKey: ['alerts'] })
@@ -50,7 +50,7 @@ export function AlertButtons({ alert }: { alert: Alert }) {
 
 /** Returns notes on an alert: who acknowledged it, when its silence expires, and whether it is flapping. */
 export function alertNotes(
-  { is_flapping: isFlapping, acknowledged, silenced_until: until }: Alert,
+  { is_flapping: isFlapping, acknowledged, silenced_until: until }: ApiAlert,
   nowMs: number,
 ): string[] {
   return [

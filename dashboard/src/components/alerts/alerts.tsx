@@ -1,5 +1,5 @@
 import { Link } from '@tanstack/react-router'
-import type { Alert } from '../../../../src/api/types.ts'
+import type { ApiAlert } from '../../../../src/api/types.ts'
 import { hasRole } from '../../api/session.ts'
 import { useAlerts } from '../../live/use-alerts.ts'
 import { useLive } from '../../live/use-live.ts'
@@ -14,7 +14,7 @@ import { Ago, For, useNow } from '../time.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 import { useMayOperate, useSeesCluster } from '../../live/use-rights.ts'
 
-function AlertTitle({ alert: { title, service, node_id: nodeId } }: { alert: Alert }) {
+function AlertTitle({ alert: { title, service, node_id: nodeId } }: { alert: ApiAlert }) {
   if (service !== undefined) {
     return (
       <Link to="/services/$service" params={{ service }}>
@@ -30,7 +30,7 @@ function AlertTitle({ alert: { title, service, node_id: nodeId } }: { alert: Ale
   )
 }
 
-function Firing({ alert }: { alert: Alert }) {
+function Firing({ alert }: { alert: ApiAlert }) {
   const now = useNow()
   const notes = alertNotes(alert, now)
   const isHandled = alert.acknowledged !== undefined || alert.silenced_until !== undefined

@@ -1,7 +1,7 @@
 import { UNVERSIONED } from '../../../../src/bundles/contract/artifact.ts'
 import { Link } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
-import type { DeploymentStatus } from '../../../../src/api/types.ts'
+import type { ApiDeploymentStatus } from '../../../../src/api/types.ts'
 import { isQuiet, type Problem } from '../../live/problems.ts'
 import { useWhy } from '../../live/use-why.ts'
 import { versionsOf } from '../../live/version-history.ts'
@@ -29,7 +29,7 @@ export function ProblemHeader(props: {
   trouble: Problem
   /** Other problems to name in the header. */
   others?: readonly Problem[]
-  status: DeploymentStatus | undefined
+  status: ApiDeploymentStatus | undefined
   crumb?: { to: '/nodes' | '/services'; text: string }
   /** Additional buttons. Buttons for destructive actions (`dangerousActions`) are placed at the far end. */
   actions?: ReactNode
@@ -176,7 +176,7 @@ function reasonOf({ detail, nodes, node, cause }: Problem): string {
 
 /** Returns the deployment made shortly before the problem started, provided that the deployment changed the version. */
 function useDeployBefore(
-  status: DeploymentStatus | undefined,
+  status: ApiDeploymentStatus | undefined,
   since: string | undefined,
 ): { version: string; atMs: number } | undefined {
   const service = status?.deployment.service ?? ''

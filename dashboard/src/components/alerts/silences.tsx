@@ -1,7 +1,7 @@
 import { Button, NativeSelect, TextInput } from '@mantine/core'
 import { useMutation, useQueryClient } from '@tanstack/react-query'
 import { type FormEvent, useState } from 'react'
-import type { CallOptions, Silence } from '../../../../src/api/types.ts'
+import type { ApiCallOptions, ApiSilence } from '../../../../src/api/types.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { parseTime } from '../../live/parse-time.ts'
 import { useCluster } from '../../live/use-live.ts'
@@ -28,7 +28,7 @@ const REPEATS = [
 ]
 
 /** Active and scheduled silences, with a form to add one, e.g. for a maintenance window or overnight. */
-export function Silences({ silences, mayChange }: { silences: readonly Silence[]; mayChange: boolean }) {
+export function Silences({ silences, mayChange }: { silences: readonly ApiSilence[]; mayChange: boolean }) {
   const now = useNow()
   const queries = useQueryClient()
   const removing = useMutation({
@@ -61,7 +61,7 @@ export function Silences({ silences, mayChange }: { silences: readonly Silence[]
   )
 }
 
-function scheduleText({ from, until, recurrence }: Silence, nowMs: number): string {
+function scheduleText({ from, until, recurrence }: ApiSilence, nowMs: number): string {
   if (recurrence) {
     const { schedule, time_zone: zone, duration_s: seconds } = recurrence
     const long =
@@ -156,7 +156,7 @@ function requestOf(form: {
   from: string
   seconds: number
   repeat: string
-}): CallOptions<'POST /api/alerts/silences'>['body'] {
+}): ApiCallOptions<'POST /api/alerts/silences'>['body'] {
   const [kind = '', name] = form.what.split(/:(.*)/s)
   const nowMs = Date.now()
   const fromMs = form.from.trim() === '' ? nowMs : parseStartTime(form.from, nowMs)

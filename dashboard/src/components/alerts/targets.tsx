@@ -1,7 +1,7 @@
 import { Button, NativeSelect, TextInput } from '@mantine/core'
 import { useMutation, useQueryClient } from '@tanstack/react-query'
 import { type FormEvent, useState } from 'react'
-import type { Alerts } from '../../../../src/api/types.ts'
+import type { ApiAlerts } from '../../../../src/api/types.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
 import { ErrorMessage } from '../empty.tsx'
@@ -10,7 +10,7 @@ import { State } from '../state.tsx'
 import { Ago } from '../time.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 
-type Target = Alerts['targets'][number]
+type Target = ApiAlerts['targets'][number]
 
 const FORMATS = { slack: 'Slack', discord: 'Discord', ntfy: 'ntfy', webhook: 'generic JSON' }
 const SEVERITIES = { warning: 'warnings and errors', error: 'only errors' }

@@ -1,6 +1,6 @@
 import { Link } from '@tanstack/react-router'
 import { Fragment } from 'react'
-import type { TimelineEvent } from '../../../../src/api/types.ts'
+import type { ApiTimelineEvent } from '../../../../src/api/types.ts'
 import { dateTime, midnight } from '../format.ts'
 import { Mark, toneOf } from '../state.tsx'
 import { useNow } from '../time.tsx'
@@ -17,7 +17,7 @@ const KINDS: Record<string, string> = {
 }
 
 /** Events grouped by day, newest first, each with its time, severity, title and related links. */
-export function TimelineRows({ events }: { events: readonly TimelineEvent[] }) {
+export function TimelineRows({ events }: { events: readonly ApiTimelineEvent[] }) {
   const now = useNow()
   let day = ''
   return events.map((event) => {
@@ -54,7 +54,7 @@ function dayName(day: string, now: number): string {
   return day === dateTime(midnight(now, -1).getTime()).slice(0, 10) ? 'Yesterday' : day
 }
 
-function EventLinks({ event: { kind, node_id: node, service, time } }: { event: TimelineEvent }) {
+function EventLinks({ event: { kind, node_id: node, service, time } }: { event: ApiTimelineEvent }) {
   return (
     <span className="timeline-places muted small">
       {KINDS[kind] ?? escapeInvisible(kind)}

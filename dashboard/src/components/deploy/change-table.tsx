@@ -1,5 +1,5 @@
 import type { ReactNode } from 'react'
-import type { DeployPlan, Revision } from '../../../../src/api/types.ts'
+import type { ApiDeployPlan, ApiRevision } from '../../../../src/api/types.ts'
 import { versionText } from '../../../../src/deploy/contract/deployment.ts'
 import { Commit } from '../projects/commit.tsx'
 import { escapeInvisible } from '../visible-text.ts'
@@ -48,7 +48,7 @@ export function ChangeTable(props: { groups: { title?: string; rows: ChangeRow[]
  * Turns a plan's changes into rows. The digests of two bundles mean nothing to a user, so that row says where the earlier one is from.
  * @param origin such as `revision 3`
  */
-export function changeRows(changes: DeployPlan['changes'], origin: string): ChangeRow[] {
+export function changeRows(changes: ApiDeployPlan['changes'], origin: string): ChangeRow[] {
   const hasOtherImage = changes.some(({ path }) => path === 'container.image')
   return changes.flatMap(({ path, from = '–', to = '–' }): ChangeRow[] => {
     if (path === 'artifact') return hasOtherImage ? [] : [['Code', 'as deployed', <b>as in {origin}</b>]]
@@ -58,6 +58,6 @@ export function changeRows(changes: DeployPlan['changes'], origin: string): Chan
 }
 
 /** Returns no row if neither commit is known. */
-export function commitRows(now: Revision['source'], then: Revision['source']): ChangeRow[] {
+export function commitRows(now: ApiRevision['source'], then: ApiRevision['source']): ChangeRow[] {
   return (now?.commit ?? then?.commit) ? [['Commit', <Commit source={now} />, <Commit source={then} />]] : []
 }

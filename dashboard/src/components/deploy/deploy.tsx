@@ -2,7 +2,7 @@ import { isForceable, versionText } from '../../../../src/deploy/contract/deploy
 import { Button, Checkbox, NativeSelect, TextInput } from '@mantine/core'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
-import type { DeploymentStatus, DeployPlan, DeployRequest } from '../../../../src/api/types.ts'
+import type { ApiDeploymentStatus, ApiDeployPlan, ApiDeployRequest } from '../../../../src/api/types.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { type ButtonStyle, StyledButton } from '../confirm-button.tsx'
 import { Dialog } from '../dialog.tsx'
@@ -23,7 +23,7 @@ export function useArtifacts() {
 /** Opens a dialog to deploy a version that is stored in the cluster. Renders nothing for a project's service, whose code only its project replaces. */
 export function DeployButton(props: {
   service: string
-  status?: DeploymentStatus | undefined
+  status?: ApiDeploymentStatus | undefined
   appearance?: ButtonStyle
   text?: string
   /** Digest of the preselected version. */
@@ -47,7 +47,7 @@ export function DeployButton(props: {
 /** Form for the version, instance count and permissions, with a preview of the changes. */
 export function DeployForm(props: {
   service: string
-  status: DeploymentStatus | undefined
+  status: ApiDeploymentStatus | undefined
   artifact: string | undefined
   onClose: () => void
 }) {
@@ -152,7 +152,7 @@ export function DeployForm(props: {
 }
 
 /** Keeps showing the previous plan while the next one loads. */
-function usePlan(service: string, body: DeployRequest) {
+function usePlan(service: string, body: ApiDeployRequest) {
   return useQuery({
     queryKey: ['plan', service, body],
     queryFn: () => call('POST /api/deployments/{service}/plan', { params: { service }, body }),
@@ -162,7 +162,7 @@ function usePlan(service: string, body: DeployRequest) {
   })
 }
 
-type GrantedPermissions = DeploymentStatus['deployment']['granted']
+type GrantedPermissions = ApiDeploymentStatus['deployment']['granted']
 
 /** Converts permissions such as `net` and `write=/var/lib/shop` to the format of a deployment. */
 function grantOf(asks: readonly string[]): GrantedPermissions {
@@ -187,7 +187,7 @@ function askText(ask: string): string {
 }
 
 /** Previews the changes that a deployment would make. */
-function PlanText({ plan, error }: { plan: DeployPlan | undefined; error: unknown }) {
+function PlanText({ plan, error }: { plan: ApiDeployPlan | undefined; error: unknown }) {
   if (error) return <span className="bad">{messageOf(error)}</span>
   if (!plan) return <span className="muted">Computing changes…</span>
   const { from_version: from, to_version: to, changes, nodes, incompatible, refusals, warnings } = plan
@@ -231,7 +231,7 @@ function PlanText({ plan, error }: { plan: DeployPlan | undefined; error: unknow
   )
 }
 
-function nodeChange({ node_id: node, from, to, replaces }: DeployPlan['nodes'][number]): string {
+function nodeChange({ node_id: node, from, to, replaces }: ApiDeployPlan['nodes'][number]): string {
   const name = escapeInvisible(node)
   if (from === to) return replaces ? `${name} (replace)` : name
   return from === 0 ? `${name} +${to}` : `${name} ${from} → ${to}`

@@ -2,7 +2,7 @@ import { versionText } from '../../../../src/deploy/contract/deployment.ts'
 import { Button, NativeSelect } from '@mantine/core'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { type ReactNode, useState } from 'react'
-import type { DeploymentHistoryEntry } from '../../../../src/api/types.ts'
+import type { ApiDeploymentHistoryEntry } from '../../../../src/api/types.ts'
 import type { RollbackPreview } from '../../../../src/deploy/contract/rollback.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { pollEvery } from '../../api/polling.ts'
@@ -121,7 +121,13 @@ function RollBackForm(props: { service: string; target: RollbackPreview['current
   )
 }
 
-function PreviewText({ preview, history }: { preview: RollbackPreview; history: readonly DeploymentHistoryEntry[] }) {
+function PreviewText({
+  preview,
+  history,
+}: {
+  preview: RollbackPreview
+  history: readonly ApiDeploymentHistoryEntry[]
+}) {
   const lines = (texts: readonly string[], className: string) =>
     texts.map((text) => (
       <p key={text} className={`${className} wrap`}>
@@ -144,7 +150,7 @@ function PreviewText({ preview, history }: { preview: RollbackPreview; history: 
 
 /** Shows the current generation, and compares it with the result of a rollback if there is a preview. */
 export function VersionTable(props: {
-  history: readonly DeploymentHistoryEntry[]
+  history: readonly ApiDeploymentHistoryEntry[]
   generation: number
   preview: RollbackPreview | undefined
 }) {

@@ -1,4 +1,4 @@
-import type { Rollout } from '../../../../src/api/types.ts'
+import type { ApiRollout } from '../../../../src/api/types.ts'
 import { State } from '../state.tsx'
 import type { Tone } from '../tone.ts'
 import { Ago } from '../time.tsx'
@@ -22,7 +22,7 @@ export function RolloutState({ state }: { state: string }) {
 }
 
 /** Progress of a running or failed rollout, overall and per node. */
-export function RolloutProgress({ rollout, what }: { rollout: Rollout; what: string }) {
+export function RolloutProgress({ rollout, what }: { rollout: ApiRollout; what: string }) {
   const { state, to_version: to, from_version: from, done, wanted, nodes, reason, started_at_ms: at } = rollout
   const isRunning = state === 'running'
   return (

@@ -1,6 +1,6 @@
 import { versionText } from '../../../../src/deploy/contract/deployment.ts'
 import { commitText } from '../../../../src/deploy/contract/source.ts'
-import type { DeploymentHistoryEntry, DeploymentStatus } from '../../../../src/api/types.ts'
+import type { ApiDeploymentHistoryEntry, ApiDeploymentStatus } from '../../../../src/api/types.ts'
 import { DataTable } from '../data-table.tsx'
 import { DeployButton } from './deploy.tsx'
 import { reasonSentence } from '../alerts/reason.ts'
@@ -11,7 +11,7 @@ import { actorName, escapeInvisible } from '../visible-text.ts'
 
 const COMMIT_COLUMN = {
   title: 'Commit',
-  cell: ({ deployment: { source } }: DeploymentHistoryEntry) => (
+  cell: ({ deployment: { source } }: ApiDeploymentHistoryEntry) => (
     <span title={source?.commit}>{commitText(source)}</span>
   ),
 }
@@ -19,8 +19,8 @@ const COMMIT_COLUMN = {
 /** Every deploy, restart and change of a service, newest first. */
 export function VersionHistory(props: {
   service: string
-  history: readonly DeploymentHistoryEntry[]
-  status: DeploymentStatus
+  history: readonly ApiDeploymentHistoryEntry[]
+  status: ApiDeploymentStatus
 }) {
   const { service, history, status } = props
   return (

@@ -1,7 +1,7 @@
 import { useQuery } from '@tanstack/react-query'
 import { useNavigate } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
-import type { ApiQuery, HostHistory, NodeHistory, ServiceHistory } from '../../../../src/api/types.ts'
+import type { ApiQuery, ApiHostHistory, ApiNodeHistory, ApiServiceHistory } from '../../../../src/api/types.ts'
 import { isRejected, pollEvery } from '../../api/polling.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { RANGES, useRange } from '../../live/range.ts'
@@ -50,9 +50,9 @@ const POINTS = 300
 const LABEL_GAP = 0.3
 
 interface HistoryByKind {
-  node: NodeHistory
-  service: ServiceHistory
-  host: HostHistory
+  node: ApiNodeHistory
+  service: ApiServiceHistory
+  host: ApiHostHistory
 }
 type HistoryOptions = { query: ApiQuery<'GET /api/dashboard/history/{node}'>; signal: AbortSignal }
 const READ_HISTORY: {

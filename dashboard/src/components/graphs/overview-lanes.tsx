@@ -1,6 +1,6 @@
 import { versionText } from '../../../../src/deploy/contract/deployment.ts'
 import { Link, useNavigate } from '@tanstack/react-router'
-import type { Alert, LiveNode, PendingNode } from '../../../../src/api/types.ts'
+import type { ApiAlert, ApiLiveNode, ApiPendingNode } from '../../../../src/api/types.ts'
 import type { ShownService } from '../../live/shown-service.ts'
 import { isQuiet, type Problem } from '../../live/problems.ts'
 import { useCluster } from '../../live/use-live.ts'
@@ -21,8 +21,8 @@ const PIPS_MAX = 12
 export function LastHour(props: {
   troubles: readonly Problem[]
   /** Alerts that are still firing although their problem has cleared. */
-  recovered: readonly Alert[]
-  pending: readonly PendingNode[]
+  recovered: readonly ApiAlert[]
+  pending: readonly ApiPendingNode[]
   services: readonly ShownService[]
 }) {
   const { troubles, recovered, pending, services } = props
@@ -122,7 +122,7 @@ function ProblemLane({ trouble, services }: { trouble: Problem; services: readon
   )
 }
 
-function RecoveredLane({ alert: { title, since, service, node_id: node } }: { alert: Alert }) {
+function RecoveredLane({ alert: { title, since, service, node_id: node } }: { alert: ApiAlert }) {
   return (
     <Lane
       chooses={`Open the logs at a point in the last hour: ${title}`}
@@ -175,7 +175,7 @@ function Pips({ running, wanted }: { running: number; wanted: number }) {
   )
 }
 
-function PendingNodeLane({ node }: { node: PendingNode }) {
+function PendingNodeLane({ node }: { node: ApiPendingNode }) {
   const now = useNow()
   const { node_id: name, requested_at_ms: sinceMs } = node
   return (
@@ -225,7 +225,7 @@ function DeployLane({ service }: { service: ShownService }) {
 }
 
 /** Deployments, job runs and node starts in the last 24 hours. */
-export function LastDay({ services, nodes }: { services: readonly ShownService[]; nodes: readonly LiveNode[] }) {
+export function LastDay({ services, nodes }: { services: readonly ShownService[]; nodes: readonly ApiLiveNode[] }) {
   const now = useNow()
   const isRecent = (atMs: number | undefined): boolean => atMs !== undefined && now - atMs < DAY_MS
   const deployed = services.filter(({ status }) => status && !status.job && isRecent(status.deployment.at_ms))

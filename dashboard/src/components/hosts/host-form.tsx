@@ -1,7 +1,7 @@
 import { Button, Checkbox, NativeSelect, NumberInput, PasswordInput, TextInput } from '@mantine/core'
 import { useMutation, useQueryClient } from '@tanstack/react-query'
 import { type FormEvent, useState } from 'react'
-import type { Host, UserRole } from '../../../../src/api/types.ts'
+import type { ApiHost, UserRole } from '../../../../src/api/types.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { hasRole } from '../../api/session.ts'
 import { useLive } from '../../live/use-live.ts'
@@ -18,7 +18,7 @@ const REDIRECT = ' '
 const MB = 1_000_000
 
 /** Opens the form to edit `host`, or to add a new host if `host` is omitted. Renders nothing if the user lacks the operator role. */
-export function HostButton({ host, appearance = 'plain' }: { host?: Host; appearance?: ButtonStyle }) {
+export function HostButton({ host, appearance = 'plain' }: { host?: ApiHost; appearance?: ButtonStyle }) {
   const { session } = useLive()
   const [isOpen, setOpen] = useState(false)
   const mayEdit = useMayOperate(host)
@@ -39,7 +39,7 @@ export function HostButton({ host, appearance = 'plain' }: { host?: Host; appear
   )
 }
 
-function HostForm({ host, onDone }: { host: Host | undefined; onDone: () => void }) {
+function HostForm({ host, onDone }: { host: ApiHost | undefined; onDone: () => void }) {
   const queries = useQueryClient()
   const services = useServices().filter(({ isBuiltIn }) => !isBuiltIn)
   const names = [...new Set([...(host?.service === undefined ? [] : [host.service]), ...services.map((s) => s.name)])]

@@ -1,5 +1,5 @@
 import { Link } from '@tanstack/react-router'
-import type { Host } from '../../../../src/api/types.ts'
+import type { ApiHost } from '../../../../src/api/types.ts'
 import { addressOf, hostState, useGateways, useHosts } from '../../live/use-hosts.ts'
 import { Mark } from '../state.tsx'
 import { escapeInvisible } from '../visible-text.ts'
@@ -8,7 +8,7 @@ import { escapeInvisible } from '../visible-text.ts'
 const PORTS_EVERY_MS = 60_000
 
 /** Opens a host's site in a new tab. */
-export function SiteLink({ host, className, children }: { host: Host; className?: string; children?: string }) {
+export function SiteLink({ host, className, children }: { host: ApiHost; className?: string; children?: string }) {
   const address = addressOf(host, useGateways(PORTS_EVERY_MS).data?.[0])
   if (address === undefined) return null
   return (

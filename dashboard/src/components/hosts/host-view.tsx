@@ -1,6 +1,6 @@
 import { useQueryClient } from '@tanstack/react-query'
 import { Link, useNavigate } from '@tanstack/react-router'
-import type { Host, ServicePoint } from '../../../../src/api/types.ts'
+import type { ApiHost, ServicePoint } from '../../../../src/api/types.ts'
 import { versionText } from '../../../../src/deploy/contract/deployment.ts'
 import { commitText } from '../../../../src/deploy/contract/source.ts'
 import { call } from '../../api/http.ts'
@@ -25,7 +25,7 @@ import { useMayOperate } from '../../live/use-rights.ts'
 import { Advice } from '../alerts/advice.tsx'
 
 /** Details of a host: its state, any problem, request graphs and settings. */
-export function HostView({ host }: { host: Host }) {
+export function HostView({ host }: { host: ApiHost }) {
   const { tone, word } = hostState(host)
   const why = useWhy({ host: host.host })
   const { trouble, service } = host
@@ -77,7 +77,7 @@ export function HostView({ host }: { host: Host }) {
   )
 }
 
-function Requests({ host: { host, service = '' } }: { host: Host }) {
+function Requests({ host: { host, service = '' } }: { host: ApiHost }) {
   const isDeployed = useServices().some(({ name, status }) => name === service && status)
   const marks = versionsOf(useHistory(service, isDeployed).data ?? []).map(({ entry: { deployment }, fromMs }) => ({
     atMs: fromMs,
@@ -118,7 +118,7 @@ function Requests({ host: { host, service = '' } }: { host: Host }) {
 
 const LOGINS = { viewer: 'signed-in users', operator: 'operators and admins', admin: 'admins' } as const
 
-function Settings({ host }: { host: Host }) {
+function Settings({ host }: { host: ApiHost }) {
   const gateways = useGateways().data ?? []
   const { certificate, login, has_password: hasPassword } = host
   const guestAccess = hasPassword ? 'anyone with the password' : undefined
@@ -171,7 +171,7 @@ function Settings({ host }: { host: Host }) {
   )
 }
 
-function optionsText({ port, strip_prefix: stripsPrefix, sticky, compress, grpc, inherits = [] }: Host): string {
+function optionsText({ port, strip_prefix: stripsPrefix, sticky, compress, grpc, inherits = [] }: ApiHost): string {
   const options = [
     port !== undefined && `port ${port}`,
     stripsPrefix && 'strip prefix',
@@ -184,7 +184,7 @@ function optionsText({ port, strip_prefix: stripsPrefix, sticky, compress, grpc,
 }
 
 /** The service or URL that a host routes to. */
-export function HostTarget({ host: { service, redirect, is_dashboard: isDashboard } }: { host: Host }) {
+export function HostTarget({ host: { service, redirect, is_dashboard: isDashboard } }: { host: ApiHost }) {
   if (isDashboard) return 'this dashboard'
   return service === undefined ? escapeInvisible(redirect ?? '–') : <ServiceLink service={service} />
 }
@@ -198,7 +198,10 @@ function ServiceLink({ service }: { service: string }) {
 }
 
 /** Shows when the certificate expires, or why browsers do not trust it. */
-export function CertificateText({ certificate, isShort = false }: Pick<Host, 'certificate'> & { isShort?: boolean }) {
+export function CertificateText({
+  certificate,
+  isShort = false,
+}: Pick<ApiHost, 'certificate'> & { isShort?: boolean }) {
   if (!certificate) return isShort ? '–' : 'none (IP addresses are served over HTTP only)'
   const { is_public: isPublic, ends_at_ms: endsMs, problem } = certificate
   if (!isPublic && isShort) return <span className="muted">cluster CA</span>
@@ -212,7 +215,7 @@ export function CertificateText({ certificate, isShort = false }: Pick<Host, 'ce
   )
 }
 
-function PauseButton({ host }: { host: Host }) {
+function PauseButton({ host }: { host: ApiHost }) {
   const queries = useQueryClient()
   if (!useMayOperate(host) || host.service === undefined) return null
   const isPaused = host.is_paused === true
@@ -231,7 +234,7 @@ function PauseButton({ host }: { host: Host }) {
   )
 }
 
-function RemoveButton({ host }: { host: Host }) {
+function RemoveButton({ host }: { host: ApiHost }) {
   const queries = useQueryClient()
   const navigate = useNavigate()
   if (!useMayOperate(host)) return null

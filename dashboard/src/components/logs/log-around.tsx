@@ -1,7 +1,7 @@
 import { Button } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import { type ReactNode, useMemo } from 'react'
-import type { LogLine } from '../../../../src/api/types.ts'
+import type { ApiLogLine } from '../../../../src/api/types.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { useLinesAround } from '../../live/lines-around.ts'
 import type { LogFilter } from '../../live/log-filter.ts'
@@ -23,8 +23,8 @@ export function LogAround(props: {
   filters: ReactNode
   filter: LogFilter
   at: string
-  selected: LogLine | undefined
-  onSelect: (line: LogLine) => void
+  selected: ApiLogLine | undefined
+  onSelect: (line: ApiLogLine) => void
   onMoment: (at: string | undefined) => void
 }) {
   const { filters, filter, at, selected, onSelect, onMoment } = props

@@ -1,5 +1,5 @@
 import { type CSSProperties, useMemo } from 'react'
-import type { LogLine } from '../../../../src/api/types.ts'
+import type { ApiLogLine } from '../../../../src/api/types.ts'
 import { dateTime, toUnixMs } from '../format.ts'
 
 const BARS = 75
@@ -7,7 +7,7 @@ const UP = 28
 const DOWN = 12
 
 /** Histogram of log lines and errors over time. Clicking a bar shows the logs at that bar's time. */
-export function LogDensity(props: { lines: readonly LogLine[]; at: string; onChoose: (at: string) => void }) {
+export function LogDensity(props: { lines: readonly ApiLogLine[]; at: string; onChoose: (at: string) => void }) {
   const { lines, at, onChoose } = props
   const [first, last] = [lines[0], lines.at(-1)]
   const fromMs = first ? toUnixMs(first.timestamp) : 0
@@ -43,7 +43,7 @@ export function LogDensity(props: { lines: readonly LogLine[]; at: string; onCho
 }
 
 /** Returns the SVG paths of the histogram bars. Bars for the total number of lines point up, and bars for errors point down. */
-function pathsOf(lines: readonly LogLine[], fromMs: number, spanMs: number): { all: string; errors: string } {
+function pathsOf(lines: readonly ApiLogLine[], fromMs: number, spanMs: number): { all: string; errors: string } {
   const counts = Array.from({ length: BARS }, () => ({ all: 0, errors: 0 }))
   for (const { timestamp, level } of lines) {
     const bar = counts[Math.min(BARS - 1, Math.floor(((toUnixMs(timestamp) - fromMs) / spanMs) * BARS))]

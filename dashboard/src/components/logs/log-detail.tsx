@@ -1,11 +1,11 @@
-import type { LogLine } from '../../../../src/api/types.ts'
+import type { ApiLogLine } from '../../../../src/api/types.ts'
 import { StyledButton } from '../confirm-button.tsx'
 import { CopyButton } from '../copy-button.tsx'
 import { dateTime } from '../format.ts'
 import { escapeInvisible } from '../visible-text.ts'
 
 /** A full log line with its fields. */
-export function LogDetail(props: { line: LogLine; onClose: () => void; onTrace: (traceId: string) => void }) {
+export function LogDetail(props: { line: ApiLogLine; onClose: () => void; onTrace: (traceId: string) => void }) {
   const { line, onClose, onTrace } = props
   const { message, fields, trace_id: traceId } = line
   return (
@@ -35,7 +35,7 @@ export function LogDetail(props: { line: LogLine; onClose: () => void; onTrace: 
 }
 
 /** Downloads the displayed lines as JSON Lines. The file is generated in the browser. */
-export function saveLines(lines: readonly LogLine[]): void {
+export function saveLines(lines: readonly ApiLogLine[]): void {
   const blob = new Blob(
     lines.map((line) => `${JSON.stringify(line)}\n`),
     { type: 'application/x-ndjson' },

@@ -1,7 +1,7 @@
 import { Button } from '@mantine/core'
 import { useInfiniteQuery } from '@tanstack/react-query'
 import { type ReactNode, useCallback, useState } from 'react'
-import type { LogLine } from '../../../../src/api/types.ts'
+import type { ApiLogLine } from '../../../../src/api/types.ts'
 import { messageOf } from '../../api/http.ts'
 import { fetchLogs } from '../../live/fetch-cluster.ts'
 import { logQueryOf, type LogFilter } from '../../live/log-filter.ts'
@@ -20,11 +20,11 @@ const PAGE_LINES = 1_000
 export function LogLive(props: {
   filters: ReactNode
   filter: LogFilter
-  selected: LogLine | undefined
-  onSelect: (line: LogLine) => void
+  selected: ApiLogLine | undefined
+  onSelect: (line: ApiLogLine) => void
 }) {
   const { filters, filter, selected, onSelect } = props
-  const [paused, setPaused] = useState<readonly LogLine[]>()
+  const [paused, setPaused] = useState<readonly ApiLogLine[]>()
   const [isFollowing, setFollowing] = useState(true)
   const { cluster } = useLive()
   const { fetchNextPage, hasNextPage, isFetching, ...earlier } = useInfiniteQuery({

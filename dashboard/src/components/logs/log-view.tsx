@@ -1,7 +1,7 @@
 import { useMediaQuery } from '@mantine/hooks'
 import { useVirtualizer } from '@tanstack/react-virtual'
 import { memo, useCallback, useEffect, useLayoutEffect, useRef } from 'react'
-import type { LogLine } from '../../../../src/api/types.ts'
+import type { ApiLogLine } from '../../../../src/api/types.ts'
 import { keyOf } from '../../live/log-buffer.ts'
 import { timeOfDay } from '../format.ts'
 import { escapeInvisible } from '../visible-text.ts'
@@ -25,15 +25,15 @@ const SHORT_LEVELS: Partial<Record<string, string>> = {
 
 /** Virtualised list of log lines, oldest first. Follows new lines until the user scrolls up. */
 export function LogView(props: {
-  lines: readonly LogLine[]
+  lines: readonly ApiLogLine[]
   /** A number that changes whenever `lines` changes. It is needed because the array can be modified in place. */
   version: number
   isFollowing: boolean
   onFollow: (isFollowing: boolean) => void
   /** Line to centre and highlight. */
-  at?: LogLine | undefined
-  selected?: LogLine | undefined
-  onSelect?: (line: LogLine) => void
+  at?: ApiLogLine | undefined
+  selected?: ApiLogLine | undefined
+  onSelect?: (line: ApiLogLine) => void
   /** Called when the user scrolls near the first line. */
   onEarlier?: (() => void) | undefined
   /** Called when the user scrolls near the last line. */
@@ -41,7 +41,7 @@ export function LogView(props: {
   className: string
 }) {
   const box = useRef<HTMLDivElement>(null)
-  const first = useRef<LogLine>(undefined)
+  const first = useRef<ApiLogLine>(undefined)
   const following = useRef(false)
   /** True if the user has started to scroll up but the list has not moved yet. */
   const isLeaving = useRef(false)
@@ -73,7 +73,7 @@ export function LogView(props: {
       element.scrollTop += rows.measurementsCache[lines.indexOf(before)]?.start ?? 0
   }, [isFollowing, lines, version, rows, heightPx])
 
-  const shownAt = useRef<LogLine>(undefined)
+  const shownAt = useRef<ApiLogLine>(undefined)
   useLayoutEffect(() => {
     const index = at ? lines.indexOf(at) : -1
     if (index < 0 || !box.current || shownAt.current === at) return
@@ -182,13 +182,13 @@ export function LogView(props: {
 }
 
 const LogRow = memo(function LogRow(props: {
-  line: LogLine
+  line: ApiLogLine
   top: number
   index?: number
   measure?: (row: HTMLDivElement | null) => void
   isSelected: boolean
   isAt: boolean
-  onSelect: ((line: LogLine) => void) | undefined
+  onSelect: ((line: ApiLogLine) => void) | undefined
 }) {
   const { line, onSelect } = props
   const time = timeOfDay(line.timestamp)
@@ -226,7 +226,7 @@ const LogRow = memo(function LogRow(props: {
 })
 
 /** Formats the fields on one line: `node_id=worker-1 took_ms=4`. */
-function fieldsText({ message, fields }: LogLine, charactersMax: number): string {
+function fieldsText({ message, fields }: ApiLogLine, charactersMax: number): string {
   let text = ''
   for (const [name, value] of Object.entries(fields ?? {})) {
     if (text.length >= charactersMax) break

@@ -1,6 +1,6 @@
 import { useQuery } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
-import type { Coordinator, Coordinators as View } from '../../../../src/api/types.ts'
+import type { ApiCoordinator, ApiCoordinators } from '../../../../src/api/types.ts'
 import { call } from '../../api/http.ts'
 import { pollEvery } from '../../api/polling.ts'
 import { type Column, DataTable } from '../data-table.tsx'
@@ -12,7 +12,7 @@ import { escapeInvisible } from '../visible-text.ts'
 
 const EVERY_MS = 4_000
 
-const TONES: Record<Coordinator['state'], Tone> = {
+const TONES: Record<ApiCoordinator['state'], Tone> = {
   leader: 'ok',
   standby: 'ok',
   voter: 'ok',
@@ -20,11 +20,11 @@ const TONES: Record<Coordinator['state'], Tone> = {
   unreachable: 'bad',
 }
 
-function toneOf({ state, problems }: Coordinator): Tone {
+function toneOf({ state, problems }: ApiCoordinator): Tone {
   return TONES[state] === 'ok' && problems.length > 0 ? 'warn' : TONES[state]
 }
 
-const COLUMNS: Column<Coordinator>[] = [
+const COLUMNS: Column<ApiCoordinator>[] = [
   {
     title: 'Coordinator',
     cell: ({ node_id }) => (
@@ -68,7 +68,7 @@ export function Coordinators() {
   )
 }
 
-function Tolerance({ view: { store, leader, failures_tolerated: count } }: { view: View }) {
+function Tolerance({ view: { store, leader, failures_tolerated: count } }: { view: ApiCoordinators }) {
   if (leader === null) return <span className="bad">No leader: services keep running, but nothing can be changed</span>
   if (store === 'vault') {
     return (

@@ -1,7 +1,7 @@
 import { Button, NumberInput } from '@mantine/core'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { type FormEvent, useState } from 'react'
-import type { CreatedJoinToken } from '../../../../src/api/types.ts'
+import type { ApiCreatedJoinToken } from '../../../../src/api/types.ts'
 import {
   addressForOthers,
   addressHint,
@@ -55,7 +55,7 @@ export function PendingNodes() {
 }
 
 /** Commands to run on the new machine. The commands use this page's address, unless that is a loopback address. */
-function JoinCommands({ made }: { made: CreatedJoinToken }) {
+function JoinCommands({ made }: { made: ApiCreatedJoinToken }) {
   const {
     token,
     facts,

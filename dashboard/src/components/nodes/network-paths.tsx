@@ -1,10 +1,10 @@
-import type { LiveNode } from '../../../../src/api/types.ts'
+import type { ApiLiveNode } from '../../../../src/api/types.ts'
 import { describePaths } from '../../../../src/base/cluster/peer-paths.ts'
 import { Facts, Section } from '../section.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 
 /** Lists the nodes that cannot dial some of their peers. Hidden if there are none. */
-export function NetworkPaths({ nodes }: { nodes: readonly LiveNode[] }) {
+export function NetworkPaths({ nodes }: { nodes: readonly ApiLiveNode[] }) {
   const indirect = nodes.filter(({ paths }) => paths)
   if (indirect.length === 0) return null
   return (

@@ -1,5 +1,5 @@
 import { useQuery, useQueryClient } from '@tanstack/react-query'
-import type { PendingNode } from '../../../../src/api/types.ts'
+import type { ApiPendingNode } from '../../../../src/api/types.ts'
 import { isRejected } from '../../api/polling.ts'
 import { call } from '../../api/http.ts'
 import { hasRole } from '../../api/session.ts'
@@ -18,7 +18,7 @@ const EVERY_MS = 4_000
 const EVERY_MS_WITH_EVENTS = 30_000
 
 /** Returns the nodes awaiting approval. Empty unless this node is a coordinator and the user is an operator or admin. */
-export function usePending(): PendingNode[] {
+export function usePending(): ApiPendingNode[] {
   const latest = useCluster(({ events }) => events?.find(({ kind }) => kind === 'member')?.id)
   const isPushed = useCluster(({ events }) => events !== undefined)
   const pending = useQuery({
@@ -35,7 +35,7 @@ export function usePending(): PendingNode[] {
 }
 
 /** Approves a node once the user has verified the node's fingerprint. Renders nothing if the user lacks the admin role. */
-export function ApproveButton({ node, isLink = false }: { node: PendingNode; isLink?: boolean }) {
+export function ApproveButton({ node, isLink = false }: { node: ApiPendingNode; isLink?: boolean }) {
   const { session } = useLive()
   const queries = useQueryClient()
   if (!hasRole(session.me, 'admin')) return null
@@ -70,7 +70,7 @@ export function ApproveButton({ node, isLink = false }: { node: PendingNode; isL
 }
 
 /** Rejects a join request. */
-export function RejectButton({ node }: { node: PendingNode }) {
+export function RejectButton({ node }: { node: ApiPendingNode }) {
   const { session } = useLive()
   const queries = useQueryClient()
   if (!hasRole(session.me, 'admin')) return null

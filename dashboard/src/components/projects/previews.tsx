@@ -1,6 +1,6 @@
 import { useQueryClient } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
-import type { Preview } from '../../../../src/api/types.ts'
+import type { ApiPreview } from '../../../../src/api/types.ts'
 import { call } from '../../api/http.ts'
 import { type ShownProject, usePreviews } from '../../live/use-projects.ts'
 import { isInProgress, type RepositoryPush, useRepositories } from '../../live/use-repositories.ts'
@@ -21,11 +21,11 @@ import { useMayOperate } from '../../live/use-rights.ts'
 /** A preview, or a branch whose push has yet to create one. */
 interface Row {
   title: string
-  preview: Preview | undefined
+  preview: ApiPreview | undefined
   pushed: RepositoryPush | undefined
   word: string
   tone: Tone
-  source: Preview['source']
+  source: ApiPreview['source']
   message: string | undefined
 }
 
@@ -123,7 +123,7 @@ export function Previews({ project: { name, previews } }: { project: ShownProjec
   )
 }
 
-function rowOf(title: string, preview: Preview | undefined, pushed: Row['pushed']): Row {
+function rowOf(title: string, preview: ApiPreview | undefined, pushed: Row['pushed']): Row {
   const row = (word: string, source: Row['source'], message: Row['message']): Row => ({
     title,
     preview,
@@ -159,7 +159,7 @@ function Buttons({ preview, pushed }: Row) {
   )
 }
 
-function RemoveButton({ preview: { project, name, branch, state } }: { preview: Preview }) {
+function RemoveButton({ preview: { project, name, branch, state } }: { preview: ApiPreview }) {
   const queries = useQueryClient()
   if (!useMayOperate({ project }) || state === 'removing') return null
   return (

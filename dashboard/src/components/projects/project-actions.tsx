@@ -1,7 +1,7 @@
 import { NativeSelect } from '@mantine/core'
 import { useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
-import type { Project } from '../../../../src/api/types.ts'
+import type { ApiProject } from '../../../../src/api/types.ts'
 import { call } from '../../api/http.ts'
 import { hasRole } from '../../api/session.ts'
 import { nodesOf, type ShownService } from '../../live/shown-service.ts'
@@ -30,7 +30,7 @@ const CONTROLS = [
 ] as const
 
 /** Buttons for operators. Each starts one operation, which the coordinator runs. */
-export function ProjectActions({ project, services }: { project: Project; services: readonly ShownService[] }) {
+export function ProjectActions({ project, services }: { project: ApiProject; services: readonly ShownService[] }) {
   const queries = useQueryClient()
   const refresh = (): void => void queries.invalidateQueries()
   const isRunning = services.every(({ running, status }) => running > 0 && !status?.deployment.is_stopped)

@@ -1,6 +1,6 @@
 import { useQuery } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
-import type { Project, Revision } from '../../../../src/api/types.ts'
+import type { ApiProject, ApiRevision } from '../../../../src/api/types.ts'
 import { call } from '../../api/http.ts'
 import { type Column, DataTable } from '../data-table.tsx'
 import { RolloutState } from '../deploy/rollout.tsx'
@@ -14,7 +14,7 @@ import { RollBackProjectButton } from './roll-back-project.tsx'
 import { useMayOperate } from '../../live/use-rights.ts'
 
 /** Fetches the revisions again whenever the project's status shows that they have changed. */
-function useRevisions({ name: project, deploy, revision }: Project) {
+function useRevisions({ name: project, deploy, revision }: ApiProject) {
   return useQuery({
     queryKey: ['projects', project, 'revisions', deploy?.at_ms, deploy?.state, revision?.number],
     queryFn: async ({ signal }) =>
@@ -24,10 +24,10 @@ function useRevisions({ name: project, deploy, revision }: Project) {
 }
 
 /** A project's revisions, newest first. Operators can roll back to each. */
-export function Revisions({ project }: { project: Project }) {
+export function Revisions({ project }: { project: ApiProject }) {
   const isOperator = useMayOperate({ project: project.name })
   const query = useRevisions(project)
-  const columns: Column<Revision>[] = [
+  const columns: Column<ApiRevision>[] = [
     {
       title: 'Revision',
       kind: 'fits fills',
@@ -55,7 +55,7 @@ export function Revisions({ project }: { project: Project }) {
     { title: 'By', kind: 'widest', cell: ({ by }) => actorName(by) },
     { title: '', kind: 'num wide', cell: actions },
   ]
-  function actions({ number, state, is_running: isRunning, built_services: built = [] }: Revision) {
+  function actions({ number, state, is_running: isRunning, built_services: built = [] }: ApiRevision) {
     return (
       <span className="buttons">
         {built.length > 0 && <BuildLogButton project={project.name} revision={number} />}
@@ -82,7 +82,7 @@ export function Revisions({ project }: { project: Project }) {
 }
 
 /** Says why the latest deploy has failed. Renders nothing if it has not. */
-export function LatestFailure({ project }: { project: Project }) {
+export function LatestFailure({ project }: { project: ApiProject }) {
   const latest = useRevisions(project).data?.[0]
   if (!latest?.failures?.length) return null
   return (
@@ -96,7 +96,7 @@ export function LatestFailure({ project }: { project: Project }) {
   )
 }
 
-function Failures({ revision: { failures = [], ended_at_ms: endedAtMs, at_ms: atMs } }: { revision: Revision }) {
+function Failures({ revision: { failures = [], ended_at_ms: endedAtMs, at_ms: atMs } }: { revision: ApiRevision }) {
   const at = new Date(endedAtMs ?? atMs).toISOString()
   return failures.map(({ service, message }) => (
     <p key={service ?? ''}>

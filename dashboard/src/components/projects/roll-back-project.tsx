@@ -1,7 +1,7 @@
 import { Button } from '@mantine/core'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
-import type { ApiResult, Project } from '../../../../src/api/types.ts'
+import type { ApiResult, ApiProject } from '../../../../src/api/types.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { useRepositories } from '../../live/use-repositories.ts'
 import { StyledButton } from '../confirm-button.tsx'
@@ -15,7 +15,7 @@ type Preview = ApiResult<'GET /api/projects/{project}/rollback'>
 const DEPLOYED_AGAIN: ChangeRow[] = [['Service', 'removed', <b>deployed again</b>]]
 
 /** Previews a rollback and asks for confirmation. Without `revision`, the coordinator chooses the target. */
-export function RollBackProjectButton({ project, revision }: { project: Project; revision?: number }) {
+export function RollBackProjectButton({ project, revision }: { project: ApiProject; revision?: number }) {
   const [isOpen, setOpen] = useState(false)
   return (
     <>
@@ -34,7 +34,7 @@ export function RollBackProjectButton({ project, revision }: { project: Project;
   )
 }
 
-function RollBackForm(props: { project: Project; revision: number | undefined; onClose: () => void }) {
+function RollBackForm(props: { project: ApiProject; revision: number | undefined; onClose: () => void }) {
   const { revision, onClose } = props
   const { name: project, revision: running } = props.project
   const queries = useQueryClient()
@@ -88,7 +88,7 @@ function refusalsOf({ plan }: Preview): string[] {
   return [plan, ...plan.services].flatMap(({ refusals }) => refusals.map(({ message }) => `Refused: ${message}`))
 }
 
-function Plan({ preview, running }: { preview: Preview; running: Project['revision'] }) {
+function Plan({ preview, running }: { preview: Preview; running: ApiProject['revision'] }) {
   const { revision, plan, prunes } = preview
   const lines = (texts: readonly string[], className = '') =>
     [...new Set(texts)].map((text) => (

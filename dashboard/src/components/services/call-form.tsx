@@ -1,7 +1,7 @@
 import { Button, Checkbox, NativeSelect, NumberInput, Textarea, TextInput } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
 import { type FormEvent, useMemo, useState } from 'react'
-import type { JsonSchema, MethodDetails } from '../../../../src/api/types.ts'
+import type { ApiJsonSchema, ApiMethodDetails } from '../../../../src/api/types.ts'
 import { callMethod, messageOf } from '../../api/http.ts'
 import { CopyButton } from '../copy-button.tsx'
 import { ErrorMessage } from '../empty.tsx'
@@ -10,7 +10,7 @@ import { ErrorMessage } from '../empty.tsx'
 type FieldValue = string | number | boolean | undefined
 
 /** The method details that are needed to make a call. */
-export type CallableMethod = Pick<MethodDetails, 'name' | 'description' | 'params' | 'required_role'>
+export type CallableMethod = Pick<ApiMethodDetails, 'name' | 'description' | 'params' | 'required_role'>
 
 /** Form for calling a service method, with a field for each parameter in its schema and the response below. */
 export function CallForm(props: {
@@ -84,7 +84,7 @@ export function CallForm(props: {
 
 function Field(props: {
   name: string
-  schema: JsonSchema
+  schema: ApiJsonSchema
   isRequired: boolean
   value: FieldValue
   onChange: (value: FieldValue) => void
@@ -150,26 +150,26 @@ function Field(props: {
 }
 
 /** Returns the schema's first non-null type, or undefined if it has none. */
-function kindOf({ type }: JsonSchema): string | undefined {
+function kindOf({ type }: ApiJsonSchema): string | undefined {
   return Array.isArray(type) ? type.find((kind) => kind !== 'null') : type
 }
 
-function isJsonField(schema: JsonSchema): boolean {
+function isJsonField(schema: ApiJsonSchema): boolean {
   return !schema.enum && !['boolean', 'number', 'integer', 'string'].includes(kindOf(schema) ?? '')
 }
 
-function defaultsOf(fields: [string, JsonSchema][]): Record<string, FieldValue> {
+function defaultsOf(fields: [string, ApiJsonSchema][]): Record<string, FieldValue> {
   return Object.fromEntries(fields.map(([name, schema]) => [name, defaultOf(schema)]))
 }
 
-function defaultOf(schema: JsonSchema): FieldValue {
+function defaultOf(schema: ApiJsonSchema): FieldValue {
   const value = schema.default
   if (value === undefined) return undefined
   return isJsonField(schema) ? JSON.stringify(value) : (value as FieldValue)
 }
 
 /** @throws {Error} if a JSON field contains invalid JSON */
-function paramsOf(fields: [string, JsonSchema][], values: Record<string, FieldValue>): Record<string, unknown> {
+function paramsOf(fields: [string, ApiJsonSchema][], values: Record<string, FieldValue>): Record<string, unknown> {
   const params: Record<string, unknown> = {}
   for (const [name, schema] of fields) {
     const value = values[name]

@@ -1,6 +1,6 @@
 import { Link } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
-import type { DeploymentStatus } from '../../../../src/api/types.ts'
+import type { ApiDeploymentStatus } from '../../../../src/api/types.ts'
 import { Advice } from '../alerts/advice.tsx'
 import { DataTable } from '../data-table.tsx'
 import { bytes, dateTime } from '../format.ts'
@@ -9,7 +9,7 @@ import { State } from '../state.tsx'
 import type { Tone } from '../tone.ts'
 import { escapeInvisible } from '../visible-text.ts'
 
-type Copy = NonNullable<DeploymentStatus['replication']>['copies'][number]
+type Copy = NonNullable<ApiDeploymentStatus['replication']>['copies'][number]
 
 const TONES: Record<Copy['state'], Tone> = {
   serving: 'ok',
@@ -23,7 +23,7 @@ const TONES: Record<Copy['state'], Tone> = {
 }
 
 /** Each copy's role and lag. Renders nothing for a database with one copy. */
-export function DatabaseCopies({ status: { deployment, replication } }: { status: DeploymentStatus }) {
+export function DatabaseCopies({ status: { deployment, replication } }: { status: ApiDeploymentStatus }) {
   if (!deployment.database?.copies || !replication) return null
   const title = `Copies of ${escapeInvisible(deployment.service)}`
   const { failures_tolerated: tolerated, problem, last_change: last } = replication

@@ -1,6 +1,6 @@
 import { useQuery } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
-import type { DeploymentStatus } from '../../../../src/api/types.ts'
+import type { ApiDeploymentStatus } from '../../../../src/api/types.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { useBackups } from '../../live/use-backups.ts'
 import { bytes, dateTime } from '../format.ts'
@@ -12,7 +12,7 @@ import { DatabaseCopies } from './database-copies.tsx'
 const EVERY_MS = 30_000
 
 /** What a database's server reports, and how far it can be restored. Renders nothing for other services. */
-export function DatabaseFacts({ status }: { status: DeploymentStatus }) {
+export function DatabaseFacts({ status }: { status: ApiDeploymentStatus }) {
   const { deployment, running } = status
   const { service, database } = deployment
   const { data, error } = useQuery({

@@ -1,11 +1,11 @@
 import { NumberInput } from '@mantine/core'
-import type { DeploymentStatus } from '../../../../src/api/types.ts'
+import type { ApiDeploymentStatus } from '../../../../src/api/types.ts'
 
 /** Instance count: an integer, or an empty string for one instance on every node. */
 export type InstanceCount = number | string
 
 /** Returns the current instance count of a deployment as a form value. */
-export function instanceCountOf({ count }: Pick<DeploymentStatus['deployment'], 'count'>): InstanceCount {
+export function instanceCountOf({ count }: Pick<ApiDeploymentStatus['deployment'], 'count'>): InstanceCount {
   return count === 'every' ? '' : count
 }
 

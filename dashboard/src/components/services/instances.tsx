@@ -1,6 +1,6 @@
 import { versionText } from '../../../../src/deploy/contract/deployment.ts'
 import { Link } from '@tanstack/react-router'
-import type { DeploymentStatus } from '../../../../src/api/types.ts'
+import type { ApiDeploymentStatus } from '../../../../src/api/types.ts'
 import { useCluster } from '../../live/use-live.ts'
 import { DataTable } from '../data-table.tsx'
 import { Empty } from '../empty.tsx'
@@ -14,10 +14,10 @@ import { useNow } from '../time.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 
 /** A service instance. The data comes from the service's deployment or, with less detail, from the node that runs the instance. */
-type Instance = Omit<DeploymentStatus['instances'][number], 'generation'>
+type Instance = Omit<ApiDeploymentStatus['instances'][number], 'generation'>
 
 /** Lists the instances of a service with their nodes and health. */
-export function Instances({ service, status }: { service: string; status: DeploymentStatus | undefined }) {
+export function Instances({ service, status }: { service: string; status: ApiDeploymentStatus | undefined }) {
   const nodes = useCluster((view) => view.nodes)
   const nodeServices = useCluster((view) => view.nodeServices)
   const now = useNow()

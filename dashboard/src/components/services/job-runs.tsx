@@ -1,5 +1,5 @@
 import { Link } from '@tanstack/react-router'
-import type { DeploymentStatus } from '../../../../src/api/types.ts'
+import type { ApiDeploymentStatus } from '../../../../src/api/types.ts'
 import { type Column, DataTable } from '../data-table.tsx'
 import { Empty } from '../empty.tsx'
 import { formatCount, dateTime, duration } from '../format.ts'
@@ -8,12 +8,12 @@ import { State } from '../state.tsx'
 import { useNow } from '../time.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 
-type Run = NonNullable<DeploymentStatus['job']>['runs'][number]
+type Run = NonNullable<ApiDeploymentStatus['job']>['runs'][number]
 
 const TONES = { running: 'busy', succeeded: 'ok', failed: 'bad' } as const
 
 /** A job's schedule and its latest runs. Renders nothing for other services. */
-export function JobRuns({ status: { deployment, job } }: { status: DeploymentStatus }) {
+export function JobRuns({ status: { deployment, job } }: { status: ApiDeploymentStatus }) {
   const now = useNow()
   if (!deployment.job) return null
   const { service, job: schedule, is_stopped: isStopped } = deployment

@@ -1,7 +1,7 @@
 import { NativeSelect } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
-import type { LiveNode } from '../../../../src/api/types.ts'
+import type { ApiLiveNode } from '../../../../src/api/types.ts'
 import { ApiError, call, callMethod, messageOf } from '../../api/http.ts'
 import { hasRole } from '../../api/session.ts'
 import { useCluster, useLive } from '../../live/use-live.ts'
@@ -75,7 +75,7 @@ export function Methods({ service }: { service: string }) {
 }
 
 /** Whether the service is running on the node. The node's gossip record also lists stopped services. */
-function acceptsCalls({ services }: LiveNode, service: string): boolean {
+function acceptsCalls({ services }: ApiLiveNode, service: string): boolean {
   const status = services[service]?.status
   return status === 'healthy' || status === 'failing'
 }

@@ -1,7 +1,7 @@
 import { Checkbox, NativeSelect } from '@mantine/core'
 import { useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
-import type { DeploymentStatus } from '../../../../src/api/types.ts'
+import type { ApiDeploymentStatus } from '../../../../src/api/types.ts'
 import { call } from '../../api/http.ts'
 import { useCluster } from '../../live/use-live.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
@@ -13,7 +13,7 @@ import { useMayOperate } from '../../live/use-rights.ts'
  * Moves a stateful service and its data to another node. Renders nothing if the user lacks the operator role, or if the service is stateless
  * (stateless services move automatically).
  */
-export function MoveButton({ status }: { status: DeploymentStatus }) {
+export function MoveButton({ status }: { status: ApiDeploymentStatus }) {
   const queries = useQueryClient()
   const nodes = useCluster((view) => view.nodes)
   const places = status.data?.node_ids ?? []
@@ -87,7 +87,7 @@ export function MoveButton({ status }: { status: DeploymentStatus }) {
 }
 
 /** Describes the progress of a move. Returns undefined if there is no move or the copy has finished. */
-export function moveText({ move }: DeploymentStatus): string | undefined {
+export function moveText({ move }: ApiDeploymentStatus): string | undefined {
   if (move?.state !== 'copying') return undefined
   const { to, copied_bytes: copied, size_bytes: size, reason } = move
   const progressText = `Moving to ${escapeInvisible(to)}`

@@ -1,5 +1,5 @@
 import { useState } from 'react'
-import type { DeploymentStatus } from '../../../../src/api/types.ts'
+import type { ApiDeploymentStatus } from '../../../../src/api/types.ts'
 import { call } from '../../api/http.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
 import { ServiceChangeNote } from '../projects/project-note.tsx'
@@ -9,7 +9,7 @@ import { escapeInvisible } from '../visible-text.ts'
 import { useMayOperate } from '../../live/use-rights.ts'
 
 /** Changes the instance count. Renders nothing if the user lacks the operator role. */
-export function ScaleButton({ deployment, data }: Pick<DeploymentStatus, 'deployment' | 'data'>) {
+export function ScaleButton({ deployment, data }: Pick<ApiDeploymentStatus, 'deployment' | 'data'>) {
   const { service } = deployment
   const { onDone } = useServiceAction(service)
   const [count, setCount] = useState(instanceCountOf(deployment))

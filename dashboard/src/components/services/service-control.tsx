@@ -1,5 +1,5 @@
 import { useQueryClient } from '@tanstack/react-query'
-import type { DeploymentStatus } from '../../../../src/api/types.ts'
+import type { ApiDeploymentStatus } from '../../../../src/api/types.ts'
 import { call } from '../../api/http.ts'
 import { ConfirmButton, type ButtonStyle } from '../confirm-button.tsx'
 import { ServiceChangeNote } from '../projects/project-note.tsx'
@@ -27,7 +27,7 @@ export function RestartButton({
   status,
   appearance = 'plain',
 }: {
-  status: DeploymentStatus
+  status: ApiDeploymentStatus
   appearance?: ButtonStyle
 }) {
   const { service } = status.deployment

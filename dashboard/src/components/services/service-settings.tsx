@@ -1,4 +1,4 @@
-import type { DeploymentStatus } from '../../../../src/api/types.ts'
+import type { ApiDeploymentStatus } from '../../../../src/api/types.ts'
 import { SetSecretButton } from './set-secret-button.tsx'
 import { Variables } from './variables.tsx'
 import { CopyButton } from '../copy-button.tsx'
@@ -9,7 +9,7 @@ import { escapeInvisible } from '../visible-text.ts'
 import { useMayOperate } from '../../live/use-rights.ts'
 
 /** The variables, configuration, secret names, permissions and placement of a deployed service. */
-export function ServiceSettings({ deployment }: Pick<DeploymentStatus, 'deployment'>) {
+export function ServiceSettings({ deployment }: Pick<ApiDeploymentStatus, 'deployment'>) {
   const { config, secrets, granted, placement, reserve, count, job, artifact, service, project } = deployment
   const settings = Object.entries(config ?? {})
   const names = Object.entries(secrets ?? {})
@@ -115,7 +115,7 @@ export function ServiceSettings({ deployment }: Pick<DeploymentStatus, 'deployme
   )
 }
 
-function permissionsText(granted: DeploymentStatus['deployment']['granted'] | undefined): string {
+function permissionsText(granted: ApiDeploymentStatus['deployment']['granted'] | undefined): string {
   const words = [
     ...(granted?.net ? ['network'] : []),
     ...(granted?.child_process ? ['child processes'] : []),
@@ -126,7 +126,7 @@ function permissionsText(granted: DeploymentStatus['deployment']['granted'] | un
   return words.join(', ') || 'its own directory only'
 }
 
-function reserveText(reserve: DeploymentStatus['deployment']['reserve'] | undefined): string {
+function reserveText(reserve: ApiDeploymentStatus['deployment']['reserve'] | undefined): string {
   const { memory_mb: memory = 0, cpus = 0 } = reserve ?? {}
   return [...(memory > 0 ? [`${memory} MB of memory`] : []), ...(cpus > 0 ? [`${cpus} CPUs`] : [])].join(', ') || 'none'
 }

@@ -1,7 +1,7 @@
 import { Textarea, TextInput } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
-import type { DeploymentStatus } from '../../../../src/api/types.ts'
+import type { ApiDeploymentStatus } from '../../../../src/api/types.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
 import { type Column, DataTable } from '../data-table.tsx'
@@ -16,7 +16,7 @@ const REDEPLOYS =
   'The service is redeployed with the change, and rolled back if it does not become healthy. A stopped service stays stopped.'
 
 /** A deployment's environment variables. Operators see their values and can change them. */
-export function Variables({ deployment }: Pick<DeploymentStatus, 'deployment'>) {
+export function Variables({ deployment }: Pick<ApiDeploymentStatus, 'deployment'>) {
   const { service, generation, env_names: names = [] } = deployment
   const isOperator = useMayOperate({ service })
   const { onDone } = useServiceAction(service)

@@ -1,7 +1,7 @@
 import { Button, TextInput } from '@mantine/core'
 import { useMutation, useQuery } from '@tanstack/react-query'
 import { type FormEvent, useState } from 'react'
-import type { Account } from '../../../../src/api/types.ts'
+import type { ApiAccount } from '../../../../src/api/types.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { createPasskey } from '../../api/passkeys.ts'
 import { readSignInMethods } from '../../api/session.ts'
@@ -13,7 +13,7 @@ import { Section } from '../section.tsx'
 import { Ago } from '../time.tsx'
 
 /** Lists the user's passkeys, with a form to add one. */
-export function Passkeys({ account, onChange }: { account: Account; onChange: () => void }) {
+export function Passkeys({ account, onChange }: { account: ApiAccount; onChange: () => void }) {
   const methods = useQuery({ queryKey: ['methods'], queryFn: readSignInMethods, staleTime: Infinity })
   const [password, setPassword] = useState('')
   const [label, setLabel] = useState('')

@@ -1,5 +1,5 @@
 import { type Command, Option } from '@commander-js/extra-typings'
-import type { Account } from '../../../api/types.ts'
+import type { ApiAccount } from '../../../api/types.ts'
 import { CliError } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, wholeNumber, withConnection, withOutput } from '../../../client/options.ts'
@@ -69,7 +69,7 @@ async function setUpTotp(cli: CliContext, flags: FlagsOf<typeof setUpTotpCommand
   cli.output.write(`${confirmed.recovery_codes.join('\n')}\n`)
 }
 
-async function accountOfUser(session: Session): Promise<Account> {
+async function accountOfUser(session: Session): Promise<ApiAccount> {
   const account = await session.call('GET /auth/account')
   if (account.is_user) return account
   throw new CliError(

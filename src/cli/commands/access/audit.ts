@@ -1,5 +1,5 @@
 import { type Command, Option } from '@commander-js/extra-typings'
-import type { AuditRecord } from '../../../api/types.ts'
+import type { ApiAuditRecord } from '../../../api/types.ts'
 import { ROWS_MAX } from '../../../base/services/bounds.ts'
 import { CliError } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -65,7 +65,7 @@ async function audit(cli: CliContext, provided: Flags): Promise<number> {
     provided.since === undefined ? provided : { ...provided, since: parseTime('--since', provided.since, cli.wallMs()) }
   const session = await connect(cli, flags)
   if (flags.export === true) return exportAll(cli, session, flags)
-  const records: AuditRecord[] = []
+  const records: ApiAuditRecord[] = []
   for await (const record of mergedRecords(session, flags, flags.limit)) if (records.push(record) === flags.limit) break
   const hasSeveralNodes = new Set(records.map((one) => one.node_id)).size > 1
   await showRows(
@@ -73,7 +73,7 @@ async function audit(cli: CliContext, provided: Flags): Promise<number> {
     flags.output,
     records,
     [
-      ...(hasSeveralNodes ? [{ title: 'NODE', value: (one: AuditRecord) => plain(one.node_id ?? '') }] : []),
+      ...(hasSeveralNodes ? [{ title: 'NODE', value: (one: ApiAuditRecord) => plain(one.node_id ?? '') }] : []),
       { title: 'SEQ', value: (one) => one.seq, align: 'right' },
       { title: 'TIME', value: (one) => one.time.slice(0, 19).replace('T', ' ') },
       { title: 'ACTOR', value: (one) => plain(one.who) },
@@ -110,7 +110,7 @@ async function* mergedRecords(
   session: Session,
   { who, act, since }: Flags,
   limit: number,
-): AsyncGenerator<AuditRecord> {
+): AsyncGenerator<ApiAuditRecord> {
   const own = await session.call('GET /api/audit', { query: { limit, who, act, since } })
   const { url } = session
   const pageOf = async (copy: string | undefined, before?: number) => {

@@ -1,5 +1,5 @@
 import { type Command, Option } from '@commander-js/extra-typings'
-import type { InvitedUser, User, Users } from '../../../api/types.ts'
+import type { ApiInvitedUser, ApiUser, ApiUsers } from '../../../api/types.ts'
 import { grantText, SERVICE_ACCOUNT_RIGHTS, USER_ROLES, type UserRole } from '../../../base/cluster/identity.ts'
 import { CliError } from '../../../base/errors.ts'
 import { confirm } from '../../../client/confirm.ts'
@@ -21,7 +21,7 @@ import { connect, type Session } from '../../../client/session/connect.ts'
 import { userPassword } from '../../../client/session/sign-in/new-password.ts'
 import { rootFingerprint } from '../../../client/session/sign-in/sign-in-by-name.ts'
 
-type ProviderUser = NonNullable<Users['signed_in_by_provider']>[number]
+type ProviderUser = NonNullable<ApiUsers['signed_in_by_provider']>[number]
 
 type PasswordFlags = FlagsOf<typeof withPassword>
 
@@ -87,7 +87,7 @@ async function listUsers(cli: CliContext, flags: FlagsOf<typeof listUsersCommand
   const session = await connect(cli, flags)
   const response = await session.call('GET /api/users')
   const { users, signed_in_by_provider: signedIn = [] } = response
-  await showRows<User | ProviderUser>(
+  await showRows<ApiUser | ProviderUser>(
     cli,
     flags.output,
     [...users, ...signedIn],
@@ -106,18 +106,18 @@ async function listUsers(cli: CliContext, flags: FlagsOf<typeof listUsersCommand
   )
 }
 
-function isUser(one: User | ProviderUser): one is User {
+function isUser(one: ApiUser | ProviderUser): one is ApiUser {
   return 'created_at_ms' in one
 }
 
-function rightsOf(user: User): string {
+function rightsOf(user: ApiUser): string {
   const { program, services, projects = [] } = user
   if (program === undefined) return grantText(user)
   const limits = services && [...projects.map((project) => `project ${project}`), ...services]
   return `${program}${limits ? ` (${limits.join(', ')})` : ''}`
 }
 
-function signInMethodsOf(user: User, nowMs: number): string {
+function signInMethodsOf(user: ApiUser, nowMs: number): string {
   if (user.program !== undefined) return 'token (service account)'
   if (user.has_password) {
     const methods = [user.has_code ? 'password and code' : 'password', ...(user.passkeys > 0 ? ['passkey'] : [])]
@@ -252,7 +252,7 @@ async function passwordOf(
 async function showInvited(
   cli: CliContext,
   session: Session,
-  created: InvitedUser,
+  created: ApiInvitedUser,
   output: OutputFormat,
   said: string,
 ): Promise<void> {

@@ -1,5 +1,5 @@
 import type { Command } from '@commander-js/extra-typings'
-import type { ChangedCoordinators, Coordinators } from '../../../api/types.ts'
+import type { ApiChangedCoordinators, ApiCoordinators } from '../../../api/types.ts'
 import { CliError, codeOf, type ErrorCode, P2PError } from '../../../base/errors.ts'
 import { isNodeId } from '../../../base/cluster/identity.ts'
 import { confirm } from '../../../client/confirm.ts'
@@ -24,7 +24,7 @@ const INTERRUPTIONS: ReadonlySet<ErrorCode | undefined> = new Set([
   'P2P_CLI_UNREACHABLE',
 ] as const)
 
-const STORES: Readonly<Record<Coordinators['store'], string>> = {
+const STORES: Readonly<Record<ApiCoordinators['store'], string>> = {
   vault: "the coordinator's vault",
   etcd: 'etcd, run by the coordinators',
   'external-etcd': 'an external etcd cluster',
@@ -61,7 +61,7 @@ async function listCoordinators(cli: CliContext, flags: FlagsOf<typeof listComma
 }
 
 /** Signing in and renewing a login need a leader, but a survivor's refusal lists the members if it recognises the credential. */
-async function viewFromRefusal(cli: CliContext, flags: ConnectionFlags, error: unknown): Promise<Coordinators> {
+async function viewFromRefusal(cli: CliContext, flags: ConnectionFlags, error: unknown): Promise<ApiCoordinators> {
   if (!(error instanceof P2PError)) throw error
   const needsLeader = error.code === 'P2P_CLUSTER_NO_LEADER' || error.code === 'P2P_HTTP_COORDINATOR_ONLY'
   const state = error.details.state ?? (needsLeader && (await stateForExpiredLogin(cli, flags)))
@@ -69,7 +69,7 @@ async function viewFromRefusal(cli: CliContext, flags: ConnectionFlags, error: u
     cli.stderr.write(
       'The details need a leader or a signed-in coordinator. This shows only which members are reachable\n',
     )
-    return state as Coordinators
+    return state as ApiCoordinators
   }
   throw error instanceof NoLeaderError ? error.withoutAdvice : error
 }
@@ -158,7 +158,7 @@ function checkNames(nodes: readonly string[]): void {
 async function change(
   cli: CliContext,
   format: OutputFormat,
-  request: () => Promise<ChangedCoordinators>,
+  request: () => Promise<ApiChangedCoordinators>,
 ): Promise<void> {
   const changed = await withRetries(cli, request)
   await show(cli, format, changed, () => textOf(cli, changed))
@@ -179,7 +179,7 @@ async function withRetries<T>(cli: CliContext, request: () => Promise<T>): Promi
   }
 }
 
-function textOf(cli: CliContext, view: Coordinators): string {
+function textOf(cli: CliContext, view: ApiCoordinators): string {
   const { leader, term, store, coordinators } = view
   const summary = facts(cli, [
     ['Leader', leader === null ? 'none: services keep running, but nothing can be changed' : plain(leader)],

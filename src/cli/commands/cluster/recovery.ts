@@ -1,5 +1,5 @@
 import { type Command, Option } from '@commander-js/extra-typings'
-import type { Recovery } from '../../../api/types.ts'
+import type { ApiRecovery } from '../../../api/types.ts'
 import { RECOVERY_WORDS } from '../../../base/cluster/recovery.ts'
 import { RECOVERY_CHOICES } from '../../../deploy/contract/recovery-choice.ts'
 import { confirm } from '../../../client/confirm.ts'
@@ -10,7 +10,7 @@ import { show, table } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { connect } from '../../../client/session/connect.ts'
 
-type Generation = NonNullable<Recovery['services']>[number]['in_backup']
+type Generation = NonNullable<ApiRecovery['services']>[number]['in_backup']
 
 export function register(command: Command, wrap: ActionWrapper): void {
   showRecoveryCommand(command).action(wrap(showRecovery))
@@ -78,11 +78,11 @@ async function confirmRecovery(cli: CliContext, flags: FlagsOf<typeof confirmRec
   )
 }
 
-function wordsOf({ source = 'backup' }: Recovery): { event: string; copy: string } {
+function wordsOf({ source = 'backup' }: ApiRecovery): { event: string; copy: string } {
   return RECOVERY_WORDS[source]
 }
 
-function textOf(cli: CliContext, recovery: Recovery): string {
+function textOf(cli: CliContext, recovery: ApiRecovery): string {
   const { pending_since: since, services = [], missing_secrets: secrets = [], silent_nodes: silent = [] } = recovery
   if (since === null) return 'No recovery to confirm: the state was not restored, or is already confirmed\n'
   const { people = [], revoked_nodes: revoked = [], acme_credentials: credentials = [] } = recovery
@@ -123,14 +123,14 @@ function textOf(cli: CliContext, recovery: Recovery): string {
   return parts.filter((part) => part !== false).join('\n')
 }
 
-function missingBundlesText({ missing_bundles: services = [] }: Recovery): string | false {
+function missingBundlesText({ missing_bundles: services = [] }: ApiRecovery): string | false {
   return (
     services.length > 0 &&
     `No online node has the bundle of these services, so they cannot start on another node. Deploy them again: ${services.map(plain).join(', ')}\n`
   )
 }
 
-function hostLines(cli: CliContext, recovery: Recovery): string[] {
+function hostLines(cli: CliContext, recovery: ApiRecovery): string[] {
   const { hosts = [], gateways = [], silent_gateways: silent = [], source = 'backup' } = recovery
   const { copy } = wordsOf(recovery)
   return [
@@ -143,7 +143,7 @@ function hostLines(cli: CliContext, recovery: Recovery): string[] {
   ]
 }
 
-function hostTable(cli: CliContext, hosts: NonNullable<Recovery['hosts']>, copy: string): string {
+function hostTable(cli: CliContext, hosts: NonNullable<ApiRecovery['hosts']>, copy: string): string {
   return table(cli, hosts, [
     { title: 'HOST', value: (row) => row.host },
     { title: `IN THE ${copy.toUpperCase()}`, value: (row) => row.in_backup ?? '–' },

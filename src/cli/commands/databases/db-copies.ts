@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Command } from '@commander-js/extra-typings'
-import type { DeploymentStatus } from '../../../api/types.ts'
+import type { ApiDeploymentStatus } from '../../../api/types.ts'
 import { formatBytes } from '../../../base/binary/bytes.ts'
 import { CliError } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -11,7 +11,7 @@ import { connect, type Session } from '../../../client/session/connect.ts'
 import { DATABASE_ARGUMENT, findDatabase } from '../../../client/session/find-database.ts'
 import { confirm } from '../../../client/confirm.ts'
 
-type Copies = NonNullable<DeploymentStatus['replication']>
+type Copies = NonNullable<ApiDeploymentStatus['replication']>
 
 const POLL_MS = 250
 const CHANGE_MS_MAX = 120_000

@@ -1,6 +1,6 @@
 import type { Command } from '@commander-js/extra-typings'
 import { stringify } from 'yaml'
-import type { Deployment } from '../../../api/types.ts'
+import type { ApiDeployment } from '../../../api/types.ts'
 import { CliError } from '../../../base/errors.ts'
 import { parseUse } from '../../../base/services/uses.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -38,7 +38,7 @@ async function exportFile(cli: CliContext, names: string[], flags: FlagsOf<typeo
       'P2P_CLI_USAGE',
       `A file describes one project, but these services belong to ${owner} and ${other}. Export each separately`,
     )
-  const project = owner ?? (deployments[0] as Deployment).service
+  const project = owner ?? (deployments[0] as ApiDeployment).service
   const params = { project }
   const { definitions = [] } =
     owner === undefined ? {} : await session.call('GET /api/projects/{project}/definitions', { params })
@@ -96,10 +96,10 @@ async function exportFile(cli: CliContext, names: string[], flags: FlagsOf<typeo
   cli.output.write(stringify({ name: project, services }, { lineWidth: 0, aliasDuplicateObjects: false }))
 }
 
-async function deploymentsNamed(session: Session, names: readonly string[]): Promise<Deployment[]> {
-  const read = async (service: string): Promise<Deployment> =>
+async function deploymentsNamed(session: Session, names: readonly string[]): Promise<ApiDeployment[]> {
+  const read = async (service: string): Promise<ApiDeployment> =>
     (await session.call('GET /api/deployments/{service}', { params: { service } })).deployment
-  const found = new Map<string, Deployment>()
+  const found = new Map<string, ApiDeployment>()
   for (const name of names) {
     const some = await forServiceOrProject(session, name, {
       service: async () => [await read(name)],

@@ -1,5 +1,5 @@
 import { type Command, Option } from '@commander-js/extra-typings'
-import type { DeploymentHistoryEntry, Project } from '../../../api/types.ts'
+import type { ApiDeploymentHistoryEntry, ApiProject } from '../../../api/types.ts'
 import { versionText } from '../../../deploy/contract/deployment.ts'
 import { commitText } from '../../../deploy/contract/source.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -46,7 +46,7 @@ const RELEASES_SHOWN = 3
 
 const COMMIT_COLUMN = {
   title: 'COMMIT',
-  value: ({ deployment }: DeploymentHistoryEntry) => commitText(deployment.source),
+  value: ({ deployment }: ApiDeploymentHistoryEntry) => commitText(deployment.source),
 }
 
 /** `p2p history SERVICE` */
@@ -86,7 +86,7 @@ async function showBuilds(
 async function followLatest(
   cli: CliContext,
   session: Session,
-  project: Project,
+  project: ApiProject,
   flags: FlagsOf<typeof historyCommand>,
 ): Promise<number> {
   const listed = await session.call('GET /api/operations', { query: { subject: project.name } }).catch(unlessMissing)
@@ -97,7 +97,7 @@ async function followLatest(
 async function showRevisions(
   cli: CliContext,
   session: Session,
-  { name, services }: Project,
+  { name, services }: ApiProject,
   flags: FlagsOf<typeof historyCommand>,
 ): Promise<number> {
   // Scripts rely on the generations in JSON and YAML.
@@ -146,7 +146,7 @@ async function showHistory(
     cli.stderr.write(`No rollout of ${plain(service)} is in progress\n`)
     return 0
   }
-  const entries: DeploymentHistoryEntry[] = []
+  const entries: ApiDeploymentHistoryEntry[] = []
   for (const each of services)
     entries.push(
       ...(await session.call('GET /api/deployments/{service}/history', { params: { service: each } })).history,
@@ -159,7 +159,7 @@ async function showHistory(
     entries,
     [
       ...(isProject
-        ? [{ title: 'SERVICE', value: ({ deployment }: DeploymentHistoryEntry) => deployment.service }]
+        ? [{ title: 'SERVICE', value: ({ deployment }: ApiDeploymentHistoryEntry) => deployment.service }]
         : []),
       { title: 'GENERATION', value: ({ deployment }) => deployment.generation, align: 'right' },
       { title: 'VERSION', value: ({ deployment }) => versionText(deployment.version) },

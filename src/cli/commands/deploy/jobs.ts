@@ -1,5 +1,5 @@
 import type { Command } from '@commander-js/extra-typings'
-import type { DeploymentStatus } from '../../../api/types.ts'
+import type { ApiDeploymentStatus } from '../../../api/types.ts'
 import { CliError } from '../../../base/errors.ts'
 import { strayCopyText } from '../../../base/services/stray-copy.ts'
 import { reportStart } from '../../deploy/change-service.ts'
@@ -25,7 +25,7 @@ async function jobs(cli: CliContext, flags: FlagsOf<typeof jobsCommand>): Promis
   const found = deployments.filter(({ deployment }) => deployment.job !== undefined)
   const since = (ms: number | undefined): string | undefined =>
     ms === undefined ? undefined : relativeTime(ms, cli.wallMs())
-  const lastRun = ({ job }: DeploymentStatus) => job?.runs.toSorted((a, b) => b.at_ms - a.at_ms)[0]
+  const lastRun = ({ job }: ApiDeploymentStatus) => job?.runs.toSorted((a, b) => b.at_ms - a.at_ms)[0]
   await showRows(
     cli,
     flags.output,
@@ -56,7 +56,7 @@ async function jobs(cli: CliContext, flags: FlagsOf<typeof jobsCommand>): Promis
   }
 }
 
-function scheduleText({ deployment: { job, is_stopped: isStopped } }: DeploymentStatus): string {
+function scheduleText({ deployment: { job, is_stopped: isStopped } }: ApiDeploymentStatus): string {
   const text = job?.kind === 'cron' ? `${job.schedule} (${job.time_zone})` : 'once'
   return isStopped ? `${text}, stopped` : text
 }

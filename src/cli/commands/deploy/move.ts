@@ -1,5 +1,5 @@
 import type { Command } from '@commander-js/extra-typings'
-import type { Project } from '../../../api/types.ts'
+import type { ApiProject } from '../../../api/types.ts'
 import { toCamelCase } from '../../../base/json/field-names.ts'
 import { moveProgress } from '../../../deploy/contract/move-progress.ts'
 import { confirm } from '../../../client/confirm.ts'
@@ -69,7 +69,7 @@ async function move(cli: CliContext, name: string, node: string, flags: Flags): 
 async function moveProject(
   cli: CliContext,
   session: Session,
-  project: Project,
+  project: ApiProject,
   node: string,
   flags: Flags,
 ): Promise<number> {

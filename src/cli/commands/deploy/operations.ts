@@ -1,5 +1,5 @@
 import { Argument, type Command } from '@commander-js/extra-typings'
-import type { Operation } from '../../../api/types.ts'
+import type { ApiOperation } from '../../../api/types.ts'
 import { CliError } from '../../../base/errors.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -80,7 +80,7 @@ async function operations(
   return flags.follow && operation.state === 'failed' ? 1 : 0
 }
 
-function stateText({ state, cancelled_by: cancelledBy }: Operation): string {
+function stateText({ state, cancelled_by: cancelledBy }: ApiOperation): string {
   if (cancelledBy === undefined) return state
   return state === 'running' ? 'cancelling' : 'cancelled'
 }

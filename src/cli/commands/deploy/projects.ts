@@ -1,5 +1,5 @@
 import type { Command } from '@commander-js/extra-typings'
-import type { Project } from '../../../api/types.ts'
+import type { ApiProject } from '../../../api/types.ts'
 import { commitText, revisionText } from '../../../deploy/contract/source.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
@@ -20,7 +20,7 @@ const projectsCommand = (command: Command) => withOutput(withConnection(command)
 async function projects(cli: CliContext, flags: FlagsOf<typeof projectsCommand>): Promise<void> {
   const session = await connect(cli, flags)
   const [response, services] = await Promise.all([session.call('GET /api/projects'), allServices(session)])
-  const statusOf = (project: Project): string =>
+  const statusOf = (project: ApiProject): string =>
     combinedStatus(
       services.filter(({ service }) => project.services.includes(service)).map(({ status }) => status),
       project,

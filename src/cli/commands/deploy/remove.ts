@@ -1,5 +1,5 @@
 import type { Command } from '@commander-js/extra-typings'
-import type { Project } from '../../../api/types.ts'
+import type { ApiProject } from '../../../api/types.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection } from '../../../client/options.ts'
@@ -30,7 +30,7 @@ async function remove(cli: CliContext, service: string, flags: FlagsOf<typeof re
 async function removeProject(
   cli: CliContext,
   session: Session,
-  { name, services, hosts }: Project,
+  { name, services, hosts }: ApiProject,
   { yes }: { yes?: boolean },
 ): Promise<void> {
   const parts = plain([...services, ...hosts].join(', '))

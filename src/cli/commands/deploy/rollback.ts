@@ -1,5 +1,5 @@
 import { Argument, type Command } from '@commander-js/extra-typings'
-import type { Project } from '../../../api/types.ts'
+import type { ApiProject } from '../../../api/types.ts'
 import { revisionText } from '../../../deploy/contract/source.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -71,7 +71,7 @@ async function rollBackService(
 async function rollBackProject(
   cli: CliContext,
   session: Session,
-  project: Project,
+  project: ApiProject,
   chosen: number | undefined,
   flags: Flags,
 ): Promise<number> {

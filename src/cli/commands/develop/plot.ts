@@ -7,7 +7,7 @@ import { loadConfig } from '../../../config/index.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, optionSet, withOutput } from '../../../client/options.ts'
 import { facts, type OutputFormat, show } from '../../../client/terminal/show.ts'
-import type { PlotFacts } from '../../../client/storage-tools.ts'
+import type { PlotFileFacts } from '../../../client/storage-tools.ts'
 
 type PlotFlags = FlagsOf<typeof withPlot>
 
@@ -65,7 +65,7 @@ async function showPlot(cli: CliContext, flags: FlagsOf<typeof showPlotCommand>)
   await showFacts(cli, flags.output, await (await cli.loadNodeRunner()).createStorageTools().plotInfo(path))
 }
 
-function showFacts(cli: CliContext, output: OutputFormat, plot: PlotFacts): Promise<void> {
+function showFacts(cli: CliContext, output: OutputFormat, plot: PlotFileFacts): Promise<void> {
   return show(cli, output, plot, () =>
     facts(cli, [
       ['Key file', plot.path],

@@ -1,12 +1,12 @@
 import type { Command } from '@commander-js/extra-typings'
-import type { HostFindings } from '../../../api/types.ts'
+import type { ApiHostFindings } from '../../../api/types.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
 import { show } from '../../../client/terminal/show.ts'
 import { plain, styler } from '../../../client/terminal/style.ts'
 import { connect } from '../../../client/session/connect.ts'
 
-type CheckedHost = HostFindings & { host: string }
+type CheckedHost = ApiHostFindings & { host: string }
 
 export function register(command: Command, wrap: ActionWrapper): void {
   checkHostsCommand(command).action(wrap(checkHosts))

@@ -1,5 +1,5 @@
 import { type Command, Option } from '@commander-js/extra-typings'
-import type { Gateway } from '../../../api/types.ts'
+import type { ApiGateway } from '../../../api/types.ts'
 import type { CliContext } from '../../../client/context.ts'
 import {
   type ActionWrapper,
@@ -57,7 +57,7 @@ async function listGateways(cli: CliContext, flags: FlagsOf<typeof listGatewaysC
   }
 }
 
-function stateText({ state, problem, plan_state: plan, withdrawal }: Gateway): string | undefined {
+function stateText({ state, problem, plan_state: plan, withdrawal }: ApiGateway): string | undefined {
   if (problem === undefined && withdrawal !== undefined) return 'leaving DNS'
   if (problem !== undefined || state !== 'running') return problem ?? state
   return `accepting requests${plan ? PLAN_STATES[plan] : ''}`
@@ -133,7 +133,7 @@ async function addGateways(
 }
 
 /** Polls until the gateway has left the `starting` state, or the attempts run out. */
-async function waitUntilSettled(cli: CliContext, session: Session, gateway: Gateway): Promise<Gateway> {
+async function waitUntilSettled(cli: CliContext, session: Session, gateway: ApiGateway): Promise<ApiGateway> {
   const { signal } = new AbortController()
   for (let attempt = 0; attempt < POLLS_MAX; attempt++) {
     const { gateways } = await session.call('GET /api/gateways')

@@ -1,5 +1,5 @@
 import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-typings'
-import type { Host } from '../../../api/types.ts'
+import type { ApiHost } from '../../../api/types.ts'
 import { CliError } from '../../../base/errors.ts'
 import { HOST_PROBLEMS } from '../../../base/net/host-problems.ts'
 import { durationOf } from '../../../project-file/service/deploy-flags.ts'
@@ -75,7 +75,7 @@ async function listHosts(cli: CliContext, flags: FlagsOf<typeof listHostsCommand
   if (first) cli.stderr.write(`To see the cause and a fix, run: p2p why ${plain(first.host)}\n`)
 }
 
-function stateText({ state, trouble }: Host): string | undefined {
+function stateText({ state, trouble }: ApiHost): string | undefined {
   if (trouble) return HOST_PROBLEMS[trouble.what]
   return state === 'well' ? 'healthy' : state
 }
@@ -88,7 +88,7 @@ function percentText(ratio: number | undefined): string | undefined {
   return ratio === undefined ? undefined : `${Math.round(ratio * 1_000) / 10} %`
 }
 
-function settingsText(host: Host): string | undefined {
+function settingsText(host: ApiHost): string | undefined {
   const { login, is_paused: isPaused, has_password: hasPassword, timeout_ms: timeoutMs } = host
   const { body_bytes_max: bodyBytesMax } = host
   const all = [
@@ -113,7 +113,7 @@ function settingsText(host: Host): string | undefined {
  * Summarises the host's certificate. Shows a problem if there is one; otherwise shows "cluster CA" or, for a public certificate, the expiry
  * time.
  */
-function certificateText({ certificate }: Host, nowMs: number): string | undefined {
+function certificateText({ certificate }: ApiHost, nowMs: number): string | undefined {
   if (!certificate) return undefined
   const { is_public: isPublic, ends_at_ms: endsMs, problem } = certificate
   if (problem !== undefined) return problem

@@ -7,7 +7,7 @@ import { checkBackup, checkRestic } from '../../../machines/client/doctor/backup
 import { checkEtcd } from '../../../machines/client/doctor/etcd-check.ts'
 import { checkCompose, checkEngine } from '../../../machines/client/doctor/engine-check.ts'
 import { checkSecrets, checkServices, checkStateDirectory } from '../../../machines/client/doctor/file-checks.ts'
-import { type Finding, ok, problem, warning } from '../../../machines/client/doctor/finding.ts'
+import { type DoctorFinding, ok, problem, warning } from '../../../machines/client/doctor/finding.ts'
 import { checkFirewall } from '../../../machines/client/doctor/firewall-check.ts'
 import { checkLogin } from '../../../machines/client/doctor/login-check.ts'
 import { checkConfinement, checkEnvironment, checkNodeVersion } from '../../../machines/client/doctor/machine-checks.ts'
@@ -23,7 +23,7 @@ import { installedService } from '../../../machines/client/system-service/machin
 import { type ActionWrapper, type FlagsOf, withOutput } from '../../../client/options.ts'
 import { show } from '../../../client/terminal/show.ts'
 import { type Format, styler } from '../../../client/terminal/style.ts'
-import type { ServiceState } from '../../../machines/client/system-service/service-manager.ts'
+import type { SystemServiceState } from '../../../machines/client/system-service/service-manager.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   doctorCommand(command).action(wrap(doctor))
@@ -56,9 +56,9 @@ async function doctor(cli: CliContext, flags: FlagsOf<typeof doctorCommand>): Pr
 async function checkConfiguration(
   cli: CliContext,
   file: string,
-  service: ServiceState | undefined,
+  service: SystemServiceState | undefined,
   tools: NodeTools,
-): Promise<Finding[]> {
+): Promise<DoctorFinding[]> {
   let config: NodeConfig
   try {
     config = loadConfig({ file, environment: cli.environment, workingDirectory: cli.workingDirectory })
@@ -84,7 +84,7 @@ async function checkConfiguration(
 async function checkContainers(
   { containerEngineSocket: socket, stateDirectory }: NodeConfig,
   tools: NodeTools,
-): Promise<Finding[]> {
+): Promise<DoctorFinding[]> {
   const findings = await checkEngine(socket, stateDirectory, tools)
   // The first finding says whether the engine responds.
   return socket !== undefined && findings[0]?.result === 'ok' ? [...findings, await checkFirewall(socket)] : findings
@@ -97,8 +97,8 @@ async function checkContainers(
 async function checkLocalState(
   cli: CliContext,
   config: NodeConfig,
-  service: ServiceState | undefined,
-): Promise<{ role?: NodeConfig['role'] | undefined; findings: Finding[] }> {
+  service: SystemServiceState | undefined,
+): Promise<{ role?: NodeConfig['role'] | undefined; findings: DoctorFinding[] }> {
   const { user, configurationFile: file } = service ?? {}
   const isOtherUser = user !== undefined && file !== undefined && user !== userInfo().username
   if (isOtherUser && process.getuid?.() !== 0) {
@@ -122,14 +122,14 @@ async function checkLocalState(
   return { role: probe.role, findings }
 }
 
-const MARKS: Readonly<Record<Finding['result'], readonly [mark: string, format: Format]>> = {
+const MARKS: Readonly<Record<DoctorFinding['result'], readonly [mark: string, format: Format]>> = {
   ok: ['ok', 'green'],
   warning: ['warning', 'yellow'],
   problem: ['PROBLEM', 'red'],
   skipped: ['-', 'dim'],
 }
 
-function report(cli: CliContext, findings: readonly Finding[]): string {
+function report(cli: CliContext, findings: readonly DoctorFinding[]): string {
   const style = styler(cli.output, cli.environment)
   return findings
     .map(({ check, result, detail, remedy }) => {

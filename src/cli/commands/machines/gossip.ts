@@ -1,6 +1,6 @@
 import type { Command } from '@commander-js/extra-typings'
 import { formatBytes } from '../../../base/binary/bytes.ts'
-import type { GossipStats } from '../../../node/index.ts'
+import type { GossipStatsResult } from '../../../node/index.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
 import { relativeTime, spanText } from '../../../base/text/relative-time.ts'
@@ -23,11 +23,11 @@ const gossipCommand = (command: Command) =>
 async function gossip(cli: CliContext, flags: FlagsOf<typeof gossipCommand>): Promise<void> {
   const session = await connect(cli, flags)
   const call = { method: 'system/get_gossip_stats', node: flags.node ?? 'local' }
-  const stats = (await callMethod(session, call)) as GossipStats
+  const stats = (await callMethod(session, call)) as GossipStatsResult
   await show(cli, flags.output, stats, () => `${overview(cli, stats)}${sessions(cli, stats)}`)
 }
 
-function overview(cli: CliContext, stats: GossipStats): string {
+function overview(cli: CliContext, stats: GossipStatsResult): string {
   const { rumours, suspects, sent, received } = stats
   const since = (iso: string): string => relativeTime(Date.parse(iso), cli.wallMs())
   const unusable = Object.entries(stats.dropped).filter(([, count]) => count > 0)
@@ -57,11 +57,11 @@ function overview(cli: CliContext, stats: GossipStats): string {
   ])
 }
 
-function trafficText({ bytes, frames, bytes_per_second }: GossipStats['sent']): string {
+function trafficText({ bytes, frames, bytes_per_second }: GossipStatsResult['sent']): string {
   return `${formatBytes(bytes)} in ${frames} frames, ${formatBytes(bytes_per_second)}/s on average`
 }
 
-function sessions(cli: CliContext, stats: GossipStats): string {
+function sessions(cli: CliContext, stats: GossipStatsResult): string {
   if (stats.sessions.length === 0) return '\nNo open peer sessions\n'
   const rows = table(cli, stats.sessions, [
     { title: 'PEER', value: (session) => session.node_id },

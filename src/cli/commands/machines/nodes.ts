@@ -1,5 +1,5 @@
 import type { Command } from '@commander-js/extra-typings'
-import type { PendingNode } from '../../../api/types.ts'
+import type { ApiPendingNode } from '../../../api/types.ts'
 import { CliError } from '../../../base/errors.ts'
 import { plural } from '../../../base/text/plural.ts'
 import { confirm } from '../../../client/confirm.ts'
@@ -79,7 +79,7 @@ async function listPending(cli: CliContext, flags: FlagsOf<typeof listPendingCom
   )
 }
 
-async function pendingNodes(session: Session): Promise<PendingNode[]> {
+async function pendingNodes(session: Session): Promise<ApiPendingNode[]> {
   return (await session.call('GET /api/nodes/pending')).pending
 }
 
@@ -123,7 +123,7 @@ async function approveNode(cli: CliContext, id: string, flags: FlagsOf<typeof ap
   await warnOfGateway(cli, session, node.node_id, { isOnlyFormer: true })
 }
 
-function nothingToApprove(id: string, waiting: readonly PendingNode[]): CliError {
+function nothingToApprove(id: string, waiting: readonly ApiPendingNode[]): CliError {
   const [found] = waiting
   if (!found)
     return new CliError('P2P_CLI_USAGE', `No pending node matches ${id}. List pending nodes with "p2p nodes pending"`)

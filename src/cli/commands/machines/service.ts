@@ -28,7 +28,10 @@ import { NEEDRESTART_FILE, NEEDRESTART_OVERRIDE } from '../../../machines/client
 import { findForeignFiles } from '../../../machines/client/system-service/node-files.ts'
 import { commandLine, runTool } from '../../../client/run-tool.ts'
 import { secretNames, secretsFileWith } from '../../../machines/client/system-service/secrets-file.ts'
-import type { ServiceManager, ServiceState } from '../../../machines/client/system-service/service-manager.ts'
+import type {
+  SystemServiceManager,
+  SystemServiceState,
+} from '../../../machines/client/system-service/service-manager.ts'
 import { SERVICE_NAME } from '../../../machines/client/system-service/systemd-unit.ts'
 import { writeDurably } from '../../../machines/client/system-service/write-durably.ts'
 import { type ActionWrapper, type FlagsOf, withOutput } from '../../../client/options.ts'
@@ -135,8 +138,8 @@ async function installService(cli: CliContext, flags: FlagsOf<typeof installServ
 /** Stops the running service. @returns a function that starts it again, with the definition, secrets and user that it had */
 function stopForChange(
   cli: CliContext,
-  manager: ServiceManager,
-  { configurationFile, user }: ServiceState,
+  manager: SystemServiceManager,
+  { configurationFile, user }: SystemServiceState,
 ): () => void {
   const files = [manager.file, manager.secretsFile ?? []].flat().map((path) => ({
     path,
@@ -162,7 +165,7 @@ function stopForChange(
 
 function planText(
   { environment }: CliContext,
-  { name, file, secretsFile }: ServiceManager,
+  { name, file, secretsFile }: SystemServiceManager,
   { user, service, handOver }: InstallPlan,
   replaced?: string,
 ): string {
@@ -230,7 +233,7 @@ async function firstStart(cli: CliContext, plan: InstallPlan): Promise<'ready' |
 /** Waits until the node responds, fails or times out. @returns the exit code */
 async function outcome(
   cli: CliContext,
-  manager: ServiceManager,
+  manager: SystemServiceManager,
   config: NodeConfig,
   onCrash: (() => void) | undefined,
 ): Promise<number> {
@@ -315,7 +318,10 @@ async function showService(cli: CliContext, flags: FlagsOf<typeof showServiceCom
 }
 
 /** systemd calls the service active as long as the shim runs, even if the node process cannot start. */
-async function withNodeState({ environment }: CliContext, manager: ServiceManager): Promise<ServiceState | undefined> {
+async function withNodeState(
+  { environment }: CliContext,
+  manager: SystemServiceManager,
+): Promise<SystemServiceState | undefined> {
   const service = manager.state()
   if (!service?.isRunning || manager.name !== 'systemd') return service
   let state = publishedNodeState(`/run/${SERVICE_NAME}`)
@@ -390,7 +396,7 @@ async function uninstallService(cli: CliContext, flags: FlagsOf<typeof uninstall
   cli.stderr.write(`Uninstalled the system service. ${remainingDataText(cli, state.configurationFile)}`)
 }
 
-function remove(cli: CliContext, manager: ServiceManager, { file }: ServiceState): void {
+function remove(cli: CliContext, manager: SystemServiceManager, { file }: SystemServiceState): void {
   manager.disable()
   manager.stop()
   if (file === manager.file) {

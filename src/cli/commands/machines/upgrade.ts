@@ -1,7 +1,7 @@
 import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
-import type { Rollout } from '../../../api/types.ts'
+import type { ApiRollout } from '../../../api/types.ts'
 import { DEPLOYED_SERVICE } from '../../../base/services/bounds.ts'
 import { CliError } from '../../../base/errors.ts'
 import type { SnakeCased } from '../../../base/json/field-names.ts'
@@ -100,7 +100,7 @@ async function upgrade(cli: CliContext, file: string, flags: FlagsOf<typeof upgr
     method: 'upgrades/begin',
     params: { ...request, digest, version, ...(flags.interrupt && plan?.waits_for_jobs && { interrupt: true }) },
     node: session.leaderTarget,
-  })) as Rollout
+  })) as ApiRollout
   const { rollout, exitCode } = await followUpgrade(cli, session, started)
   if (rollout.state === 'succeeded') cli.stderr.write(`${commandText(version, file)}\n`)
   await show(cli, flags.output, rollout, () => '')

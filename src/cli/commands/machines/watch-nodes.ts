@@ -1,4 +1,4 @@
-import type { ClusterNode, ClusterNodes, MemberEvent } from '../../../api/types.ts'
+import type { ApiClusterNode, ApiClusterNodes, ApiMemberEvent } from '../../../api/types.ts'
 import { CliError } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { createLiveText } from '../../../client/terminal/live-text.ts'
@@ -11,8 +11,8 @@ import type { ListFlags } from './nodes.ts'
 
 /** Shows the events of `p2p nodes --watch`. */
 interface View {
-  snapshot(index: number, cluster: ClusterNodes): void
-  change(index: number, change: MemberEvent): void
+  snapshot(index: number, cluster: ApiClusterNodes): void
+  change(index: number, change: ApiMemberEvent): void
   /** Called every 15 s while nothing changes, to keep relative times current. */
   heartbeat(): void
   lost: (why: string) => void
@@ -29,8 +29,8 @@ export async function watchNodes(cli: CliContext, flags: ListFlags): Promise<voi
     for await (const { event, id, data } of events) {
       const index = Number(id)
       // Unknown event types come from newer releases and are ignored.
-      if (event === 'snapshot') view.snapshot(index, JSON.parse(data) as ClusterNodes)
-      else if (event === 'member') view.change(index, JSON.parse(data) as MemberEvent)
+      if (event === 'snapshot') view.snapshot(index, JSON.parse(data) as ApiClusterNodes)
+      else if (event === 'member') view.change(index, JSON.parse(data) as ApiMemberEvent)
       else if (event === 'heartbeat') view.heartbeat()
     }
   } finally {
@@ -61,7 +61,7 @@ function jsonView(cli: CliContext): View {
 function tableView(cli: CliContext, showsBuiltIn: boolean): View {
   const live = createLiveText(cli.output)
   const style = styler(cli.output, cli.environment)
-  const nodes = new Map<string, ClusterNode>()
+  const nodes = new Map<string, ApiClusterNode>()
   const draw = (note = ''): void => {
     const rows = [...nodes.values()].toSorted((a, b) => (a.node_id < b.node_id ? -1 : 1))
     live.draw(`${table(cli, rows, nodeColumns(cli, rows, showsBuiltIn))}${note && `${style('yellow', note)}\n`}`)
@@ -86,7 +86,7 @@ function tableView(cli: CliContext, showsBuiltIn: boolean): View {
 function lineView(cli: CliContext): View {
   const known = new Map<string, string>()
   const style = styler(cli.output, cli.environment)
-  const report = (node: ClusterNode): void => {
+  const report = (node: ApiClusterNode): void => {
     const before = known.get(node.node_id)
     const now = nodeStatus(node)
     known.set(node.node_id, now)

@@ -1,5 +1,5 @@
 import { type Command, Option } from '@commander-js/extra-typings'
-import type { Alert, Silence } from '../../../api/types.ts'
+import type { ApiAlert, ApiSilence } from '../../../api/types.ts'
 import { CliError } from '../../../base/errors.ts'
 import { TARGET_FORMATS, TARGET_SEVERITIES } from '../../../telemetry/contract/alert-targets.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -151,7 +151,7 @@ async function silenceAlerts(
 function timesOf(
   flags: { for: string; from?: string; every?: string; timeZone: string },
   nowMs: number,
-): Pick<Silence, 'from' | 'recurrence'> & { until?: string } {
+): Pick<ApiSilence, 'from' | 'recurrence'> & { until?: string } {
   const from = flags.from === undefined ? undefined : parseTime('--from', flags.from, nowMs, 1)
   const beginsMs = from === undefined ? nowMs : Date.parse(from)
   const until = parseTime('--for', flags.for, beginsMs, 1)
@@ -162,7 +162,7 @@ function timesOf(
 }
 
 /** Describes when a silence is active. */
-function activeText({ from, until, recurrence }: Silence, nowMs: number): string {
+function activeText({ from, until, recurrence }: ApiSilence, nowMs: number): string {
   if (recurrence) {
     const { schedule, time_zone: zone, duration_s: seconds } = recurrence
     return `at "${schedule}" (${zone}) for ${Math.round(seconds / 60)} min each time`
@@ -253,7 +253,7 @@ async function testAlerts(
   return results.every(({ sent }) => sent) ? 0 : 1
 }
 
-function alertText(alert: Alert, nowMs: number, style: ReturnType<typeof styler>): string {
+function alertText(alert: ApiAlert, nowMs: number, style: ReturnType<typeof styler>): string {
   const {
     id,
     state,
@@ -286,7 +286,7 @@ function alertText(alert: Alert, nowMs: number, style: ReturnType<typeof styler>
   return `${mark} ${head}\n    ${style('dim', `${plain(id)}, ${notes.map(plain).join(', ')}`)}\n    ${plain(detail)}\n${what}`
 }
 
-function silenceText({ alert_id: alert, rule, node_id: node, service }: Silence): string {
+function silenceText({ alert_id: alert, rule, node_id: node, service }: ApiSilence): string {
   const parts = [alert, rule && `rule ${rule}`, node && `node ${node}`, service && `service ${service}`]
   return parts.filter(Boolean).join(', ')
 }

@@ -1,5 +1,5 @@
 import { type Command, Option } from '@commander-js/extra-typings'
-import type { ApiQuery, TimelineEvent } from '../../../api/types.ts'
+import type { ApiQuery, ApiTimelineEvent } from '../../../api/types.ts'
 import { ROWS_MAX } from '../../../base/services/bounds.ts'
 import { EVENT_KINDS } from '../../../telemetry/contract/timeline.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -74,11 +74,11 @@ async function events(cli: CliContext, flags: EventFlags): Promise<void> {
       cli.stderr.write(`Showing the newest ${page.events.length} events. Raise --limit to see more\n`)
     return
   }
-  const textOf = (event: TimelineEvent): string =>
+  const textOf = (event: ApiTimelineEvent): string =>
     flags.output === 'json' ? `${JSON.stringify(event)}\n` : eventText(event, style)
-  const write = (batch: readonly TimelineEvent[]): void => void cli.output.write(batch.map(textOf).join(''))
+  const write = (batch: readonly ApiTimelineEvent[]): void => void cli.output.write(batch.map(textOf).join(''))
   write(page.events.toReversed())
-  const followed = followList<TimelineEvent>(cli, session, {
+  const followed = followList<ApiTimelineEvent>(cli, session, {
     name: 'events',
     shown: page.events.toReversed(),
     after: Number(page.latest),

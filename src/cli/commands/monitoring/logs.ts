@@ -1,5 +1,5 @@
 import type { Command } from '@commander-js/extra-typings'
-import type { ApiQuery, LogLine, Logs } from '../../../api/types.ts'
+import type { ApiQuery, ApiLogLine, ApiLogs } from '../../../api/types.ts'
 import { ROWS_MAX } from '../../../base/services/bounds.ts'
 import { isLoggedError, loggedErrorText } from '../../../base/logging/log-error.ts'
 import { LOG_LEVELS } from '../../../base/logging/log.ts'
@@ -88,7 +88,7 @@ async function logs(cli: CliContext, service: string | undefined, flags: LogFlag
 }
 
 /** Fetches the newest `limit` lines. This may take several requests, because each response holds a limited number of lines. */
-async function newestLines(session: Session, query: LogQuery, limit: number): Promise<Logs> {
+async function newestLines(session: Session, query: LogQuery, limit: number): Promise<ApiLogs> {
   const first = await session.call('GET /api/logs', { query: { limit: Math.min(limit, ROWS_MAX), ...query } })
   const { url } = session
   const lines = [...first.logs]
@@ -120,7 +120,7 @@ function filterQuery(service: string | undefined, flags: LogFlags, nowMs: number
   }
 }
 
-async function showPage(cli: CliContext, flags: LogFlags, { logs: lines, total }: Logs): Promise<void> {
+async function showPage(cli: CliContext, flags: LogFlags, { logs: lines, total }: ApiLogs): Promise<void> {
   if (flags.output === 'table' && total === 0) {
     // Explain that `--grep` matches only the start of words. Otherwise, a user who searched for a substring might conclude that nothing was
     // logged.
@@ -144,16 +144,16 @@ async function showPage(cli: CliContext, flags: LogFlags, { logs: lines, total }
 async function follow(
   cli: CliContext,
   { output }: LogFlags,
-  { session, query, page }: { session: Session; query: LogQuery; page: Logs },
+  { session, query, page }: { session: Session; query: LogQuery; page: ApiLogs },
 ): Promise<void> {
   const style = styler(cli.output, cli.environment)
   const textOf =
-    output === 'json' ? (line: LogLine) => `${JSON.stringify(line)}\n` : (line: LogLine) => lineText(line, style)
-  const write = (lines: readonly LogLine[]): void => {
+    output === 'json' ? (line: ApiLogLine) => `${JSON.stringify(line)}\n` : (line: ApiLogLine) => lineText(line, style)
+  const write = (lines: readonly ApiLogLine[]): void => {
     if (lines.length > 0) cli.output.write(lines.map(textOf).join(''))
   }
   write(page.logs.toReversed())
-  const followed = followList<LogLine>(cli, session, {
+  const followed = followList<ApiLogLine>(cli, session, {
     name: 'lines',
     shown: page.logs.toReversed(),
     after: page.latest_cursor ?? 0,
@@ -164,7 +164,7 @@ async function follow(
   for await (const lines of followed) write(lines)
 }
 
-function lineText(line: LogLine, style: ReturnType<typeof styler>): string {
+function lineText(line: ApiLogLine, style: ReturnType<typeof styler>): string {
   const { error } = line.fields
   // The trace ID is printed separately at the end of the line.
   const shown = Object.entries(line.fields).filter(([, value]) => value === undefined || value !== line.trace_id)

@@ -1,5 +1,5 @@
 import type { Command } from '@commander-js/extra-typings'
-import type { NodeStatus } from '../../../api/types.ts'
+import type { ApiNodeStatus } from '../../../api/types.ts'
 import { formatBytes } from '../../../base/binary/bytes.ts'
 import { P2PError } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -28,7 +28,7 @@ from "p2p status -o json".`,
 const LEADER_WAIT_MS = 10_000
 const APPLICATIONS_SHOWN = 20
 
-type Status = NodeStatus & {
+type Status = ApiNodeStatus & {
   applications?: Application[]
   /** Why `applications` is missing. */
   applications_unknown?: string
@@ -50,7 +50,7 @@ async function status(cli: CliContext, flags: FlagsOf<typeof statusCommand>): Pr
   )
 }
 
-async function withApplications(session: Session, node: NodeStatus): Promise<Status> {
+async function withApplications(session: Session, node: ApiNodeStatus): Promise<Status> {
   const signal = AbortSignal.timeout(LEADER_WAIT_MS)
   try {
     return { ...node, ...(await readApplications(session, node, signal)) }
@@ -101,7 +101,7 @@ function applicationTable(cli: CliContext, { applications = [] }: Status): strin
   return more > 0 ? `${rows}and ${more} more: p2p projects, p2p services\n` : rows
 }
 
-function nodeFacts(cli: CliContext, node: NodeStatus): string {
+function nodeFacts(cli: CliContext, node: ApiNodeStatus): string {
   const since = (iso: string): string => relativeTime(Date.parse(iso), cli.wallMs())
   const { healthy, total, degraded } = node.services
   return facts(cli, [
@@ -120,7 +120,7 @@ function nodeFacts(cli: CliContext, node: NodeStatus): string {
 }
 
 /** Says "healthy" without qualification only if the whole cluster is known to be healthy. */
-function statusText({ status, attention }: NodeStatus): string {
+function statusText({ status, attention }: ApiNodeStatus): string {
   if (!attention) return `${status} (this node only; the leading coordinator reports on the cluster)`
   if (attention.length === 0) return status
   return `degraded (${attention.length === 1 ? '1 problem' : `${attention.length} problems`} in the cluster)`
@@ -129,7 +129,7 @@ function statusText({ status, attention }: NodeStatus): string {
 const PROBLEMS_SHOWN = 5
 
 /** Lists the cluster's problems, each with the command that explains it. */
-function attentionLines({ attention = [] }: NodeStatus): [string, string][] {
+function attentionLines({ attention = [] }: ApiNodeStatus): [string, string][] {
   const lines = attention.slice(0, PROBLEMS_SHOWN).map(({ id, cause, title, host, service, node_id: nodeId }) => {
     const subject = cause === 'repository' ? id.split('/')[1] : (host ?? service ?? nodeId)
     return plain(subject === undefined ? title : `${title}: p2p why ${subject}`)
@@ -138,7 +138,7 @@ function attentionLines({ attention = [] }: NodeStatus): [string, string][] {
   return [...lines, ...(more > 0 ? [`and ${more} more: p2p alerts`] : [])].map((line) => ['Attention', line])
 }
 
-function noticeLines({ notices = [] }: NodeStatus): [string, string][] {
+function noticeLines({ notices = [] }: ApiNodeStatus): [string, string][] {
   const groups = Map.groupBy(notices, ({ cause }) => (cause === 'repository' ? 'Push' : 'Preview'))
   return [...groups].flatMap(([label, all]) => {
     const lines = all
@@ -154,29 +154,29 @@ function noticeLines({ notices = [] }: NodeStatus): [string, string][] {
   })
 }
 
-function withoutBackupText({ data_without_backup: names }: NodeStatus): string | undefined {
+function withoutBackupText({ data_without_backup: names }: ApiNodeStatus): string | undefined {
   return names && `no backups of ${firstNames(names)}: p2p backups set NAME --to DESTINATION`
 }
 
-function besideBackupText({ data_beside_backup: names }: NodeStatus): string | undefined {
+function besideBackupText({ data_beside_backup: names }: ApiNodeStatus): string | undefined {
   return (
     names &&
     `on the same machine as its backups: ${firstNames(names)}. To change that: p2p backups set NAME --to DESTINATION`
   )
 }
 
-function withoutSandboxText({ nodes_without_sandbox: names }: NodeStatus): string | undefined {
+function withoutSandboxText({ nodes_without_sandbox: names }: ApiNodeStatus): string | undefined {
   return names && `none on ${firstNames(names)}, so programs are not confined: run p2p doctor there`
 }
 
-function rebootText({ nodes_needing_reboot: names }: NodeStatus): string | undefined {
+function rebootText({ nodes_needing_reboot: names }: ApiNodeStatus): string | undefined {
   if (!names) return undefined
   const which = names.length > PROBLEMS_SHOWN ? '--all' : plain(names.join(' '))
   return `${firstNames(names)} ${names.length === 1 ? 'needs' : 'need'} a reboot: p2p nodes reboot ${which}`
 }
 
 /** Lists what is stale, each with its fix. */
-function installationLines({ stale_installations: stale = [] }: NodeStatus): [string, string][] {
+function installationLines({ stale_installations: stale = [] }: ApiNodeStatus): [string, string][] {
   const lines = stale.slice(0, PROBLEMS_SHOWN).map(({ title, remedy }) => plain(`${title}. ${remedy}`))
   const more = stale.length - lines.length
   return [...lines, ...(more > 0 ? [`and ${more} more: p2p status -o json`] : [])].map((line) => ['Installation', line])
@@ -187,7 +187,7 @@ function firstNames(names: readonly string[]): string {
   return `${names.slice(0, PROBLEMS_SHOWN).map(plain).join(', ')}${more}`
 }
 
-function cacheText({ shared_cache: redis }: NodeStatus): string | undefined {
+function cacheText({ shared_cache: redis }: ApiNodeStatus): string | undefined {
   if (!redis) return undefined
   const { server, is_ready: isReady, problem } = redis
   if (!isReady) return `in memory; Redis ${plain(server)} is unavailable: ${plain(problem ?? 'connecting')}`
@@ -198,7 +198,10 @@ function cacheText({ shared_cache: redis }: NodeStatus): string | undefined {
 /** The recovery key should be tested once a year. */
 const KEY_TRIED_MS = 365 * 86_400_000
 
-function backupLines({ backup, recovery_since: restored }: NodeStatus, nowMs: number): [string, string | undefined][] {
+function backupLines(
+  { backup, recovery_since: restored }: ApiNodeStatus,
+  nowMs: number,
+): [string, string | undefined][] {
   if (!backup) return []
   const since = (iso: string): string => relativeTime(Date.parse(iso), nowMs)
   const { places, by_hand: byHand, recovery_key_tried: tried, restored_from: source } = backup
@@ -237,13 +240,13 @@ function withoutBundles({
   services_only_here: names = [],
   places,
   by_hand: byHand,
-}: NonNullable<NodeStatus['backup']>): string | undefined {
+}: NonNullable<ApiNodeStatus['backup']>): string | undefined {
   if (names.length === 0 || (places.length === 0 && byHand === undefined)) return undefined
   const shown = names.slice(0, 5).map(plain).join(', ')
   return `does not include the bundles of ${shown}${names.length > 5 ? ` and ${names.length - 5} more` : ''}, which exist only on this node. Redeploy them after a restore`
 }
 
-function refusalText({ certificate: { refused } }: NodeStatus): string | undefined {
+function refusalText({ certificate: { refused } }: ApiNodeStatus): string | undefined {
   if (!refused) return undefined
   const key = refused.fingerprint === undefined ? '' : `. Key fingerprint: ${refused.fingerprint}`
   return `${plain(refused.reason)}${key}`

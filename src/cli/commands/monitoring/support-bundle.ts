@@ -9,7 +9,7 @@ import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, wholeNumber, withConnection } from '../../../client/options.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { connect } from '../../../client/session/connect.ts'
-import { type BundleFile, bundleParts } from '../../support/bundle-parts.ts'
+import { type SupportFile, bundleParts } from '../../support/bundle-parts.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   supportBundleCommand(command).action(wrap(supportBundle))
@@ -64,7 +64,7 @@ function progress({ stderr }: CliContext, name: string): void {
 }
 
 /** Returns a gzipped tar archive (POSIX ustar) with the files in one directory. */
-async function archiveOf(folder: string, files: readonly BundleFile[], modifiedMs: number): Promise<Buffer> {
+async function archiveOf(folder: string, files: readonly SupportFile[], modifiedMs: number): Promise<Buffer> {
   const { pack } = await import('tar-stream')
   const archive = pack()
   const packed = buffer(archive.pipe(createGzip()))

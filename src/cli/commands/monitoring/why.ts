@@ -1,5 +1,5 @@
 import { type Command, Option } from '@commander-js/extra-typings'
-import type { Project, WhyAnswer } from '../../../api/types.ts'
+import type { ApiProject, WhyAnswer } from '../../../api/types.ts'
 import { CliError, messageOf, P2PError } from '../../../base/errors.ts'
 import { isServiceName } from '../../../base/services/service-name.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -107,7 +107,7 @@ function isUnknown(error: unknown): boolean {
 
 /** Gives one line for each service that needs no attention, followed by the full answer for each that does. */
 /** Names the running operation, or else a last deploy that did not succeed. */
-function changeText({ name, operation, deploy }: Project): string {
+function changeText({ name, operation, deploy }: ApiProject): string {
   if (operation) {
     const { id, kind, service = name } = operation
     return `Operation ${id} (${kind} ${plain(service)}) is in progress. Follow it with p2p operations ${id} --follow, or cancel it with p2p operations cancel ${id}\n`

@@ -1,5 +1,5 @@
 import { type Command, InvalidArgumentError } from '@commander-js/extra-typings'
-import type { Preview, PreviewSettings } from '../../../api/types.ts'
+import type { ApiPreview, ApiPreviewSettings } from '../../../api/types.ts'
 import { relativeTime, spanText } from '../../../base/text/relative-time.ts'
 import { parseDuration } from '../../../config/duration.ts'
 import { previewPrefixOf } from '../../../pushes/contract/previews.ts'
@@ -76,7 +76,7 @@ function settingsText({
   seed,
   instances,
   memory_mb: memoryMb,
-}: PreviewSettings): string {
+}: ApiPreviewSettings): string {
   const parts = [
     `up to ${max}`,
     hosts.length === 0 ? 'without hosts' : `at ${hosts.join(' and ')} ${isPublic ? 'for everyone' : 'behind a login'}`,
@@ -160,7 +160,7 @@ async function remove(
     await confirm(cli, `This deletes the data of the preview ${name}. Continue?`, '--yes')
   const removed = await session.call('DELETE /api/previews/{project}/{name}', { params: { project, name } })
   let heldUpAtMs: number | undefined
-  const isHeldUp = ({ problem }: Preview): boolean =>
+  const isHeldUp = ({ problem }: ApiPreview): boolean =>
     problem !== undefined && cli.wallMs() - (heldUpAtMs ??= cli.wallMs()) > HELD_UP_MS_MAX
   const last = await followPreview(cli, session, removed.runs_as, (now) => now.state !== 'removing' || isHeldUp(now))
   if (last === 'interrupted') return INTERRUPTED

@@ -1,5 +1,5 @@
 import type { Command } from '@commander-js/extra-typings'
-import type { MethodDetails } from '../../../api/types.ts'
+import type { ApiMethodDetails } from '../../../api/types.ts'
 import { didYouMean } from '../../../base/text/did-you-mean.ts'
 import { CliError, messageOf } from '../../../base/errors.ts'
 import { parseExactJson } from '../../../base/json/exact-number.ts'
@@ -133,7 +133,7 @@ async function describe(
   service: string,
   method: string,
   node: string | undefined,
-): Promise<MethodDetails> {
+): Promise<ApiMethodDetails> {
   const { method_details: methods } = await findService(session, service, node)
   const found = methods.find((candidate) => candidate.name === method)
   if (found) return found

@@ -1,5 +1,5 @@
 import type { Command } from '@commander-js/extra-typings'
-import type { DeploymentStatus, ServiceInstance } from '../../../api/types.ts'
+import type { ApiDeploymentStatus, ApiServiceInstance } from '../../../api/types.ts'
 import { codeOf } from '../../../base/errors.ts'
 import { UNVERSIONED } from '../../../bundles/contract/artifact.ts'
 import { versionText } from '../../../deploy/contract/deployment.ts'
@@ -122,7 +122,7 @@ const ORIGINS: Readonly<Record<string, string>> = {
   deployed: 'deployed',
 }
 
-function moveFacts({ move, last_move: last }: DeploymentStatus): (readonly [string, string])[] {
+function moveFacts({ move, last_move: last }: ApiDeploymentStatus): (readonly [string, string])[] {
   const rows: [string, string][] = []
   if (move?.state === 'copying') {
     rows.push(['Move', `to ${move.to}: ${move.phase ?? 'copying'}${move.reason ? `; ${move.reason}` : ''}`])
@@ -133,7 +133,7 @@ function moveFacts({ move, last_move: last }: DeploymentStatus): (readonly [stri
   return rows.map(([title, text]) => [title, plain(text)])
 }
 
-function deployed(cli: CliContext, status: DeploymentStatus): string {
+function deployed(cli: CliContext, status: ApiDeploymentStatus): string {
   const { deployment, healthy, running, wanted, instances, problems, data } = status
   const { version } = deployment
   const head = facts(cli, [
@@ -150,7 +150,7 @@ function deployed(cli: CliContext, status: DeploymentStatus): string {
     ...problems.map((problem) => ['Problem', plain(problem)] as const),
   ])
   if (instances.length === 0) return head
-  return `${head}\n${table<DeploymentStatus['instances'][number]>(cli, instances, [
+  return `${head}\n${table<ApiDeploymentStatus['instances'][number]>(cli, instances, [
     { title: 'INSTANCE', value: (instance) => instance.id, ...NAME },
     { title: 'NODE', value: (instance) => instance.node_id, ...NAME },
     { title: 'VERSION', value: (instance) => versionText(instance.version) },
@@ -159,16 +159,19 @@ function deployed(cli: CliContext, status: DeploymentStatus): string {
   ])}`
 }
 
-function ownInstances(cli: CliContext, instances: readonly ServiceInstance[]): string {
+function ownInstances(cli: CliContext, instances: readonly ApiServiceInstance[]): string {
   if (instances.length === 0) return ''
-  return table<ServiceInstance>(cli, instances, [
+  return table<ApiServiceInstance>(cli, instances, [
     { title: 'INSTANCE', value: (instance) => instance.id, ...NAME },
     { title: 'PID', value: (instance) => instance.pid, align: 'right' },
     ...stateColumns(instances),
   ])
 }
 
-type InstanceState = Pick<DeploymentStatus['instances'][number], 'state' | 'health' | 'restarts' | 'reason' | 'ports'>
+type InstanceState = Pick<
+  ApiDeploymentStatus['instances'][number],
+  'state' | 'health' | 'restarts' | 'reason' | 'ports'
+>
 
 /** Returns the instance state columns, plus a ports column if any instance has ports. */
 function stateColumns(instances: readonly InstanceState[]): Column<InstanceState>[] {

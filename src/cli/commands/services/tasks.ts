@@ -1,5 +1,5 @@
 import { type Command, Option } from '@commander-js/extra-typings'
-import type { ClusterNode } from '../../../api/types.ts'
+import type { ApiClusterNode } from '../../../api/types.ts'
 import { CliError, codeOf, messageOf } from '../../../base/errors.ts'
 import { plural } from '../../../base/text/plural.ts'
 import type { TaskList } from '../../../node/index.ts'
@@ -166,7 +166,7 @@ function filterOf({ state, service, method }: FilterFlags): Filter {
 }
 
 /** Returns all members, or only the named node. @throws {CliError} P2P_CLI_USAGE if the node does not exist */
-async function selectNodes(session: Session, name: string | undefined): Promise<ClusterNode[]> {
+async function selectNodes(session: Session, name: string | undefined): Promise<ApiClusterNode[]> {
   const { nodes } = await session.call('GET /cluster/nodes')
   const selected = nodes.filter(({ node_id: id }) => name === undefined || id === name)
   if (name === undefined || selected.length > 0) return selected
@@ -244,7 +244,7 @@ async function change(
 /** Applies a change on every node, and reports the nodes on which the change fails. @returns the number of tasks changed */
 async function changeAll(
   cli: CliContext,
-  nodes: ClusterNode[],
+  nodes: ApiClusterNode[],
   apply: (node: string) => Promise<number>,
 ): Promise<number> {
   const counts = await Promise.all(

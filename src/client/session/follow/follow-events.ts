@@ -5,7 +5,7 @@ import type { EventsRequest, ServerEvent } from '../server-events.ts'
 /** Delay before reconnecting. */
 const RETRY_MS = 2_000
 
-export interface FollowOptions {
+export interface FollowEventsOptions {
   /** Stops following without an error. */
   signal: AbortSignal
   /** Sleeps, and rejects if the signal is aborted. */
@@ -28,7 +28,7 @@ export interface FollowOptions {
 export async function* followEvents(
   session: Session,
   path: string | ((url: string) => string),
-  options: FollowOptions,
+  options: FollowEventsOptions,
 ): AsyncGenerator<ServerEvent> {
   const { signal, pause, onLost } = options
   let last: { url: string; id: string } | undefined

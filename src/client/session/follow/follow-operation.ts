@@ -1,4 +1,4 @@
-import type { Operation } from '../../../api/types.ts'
+import type { ApiOperation } from '../../../api/types.ts'
 import type { CliContext, Output } from '../../context.ts'
 import { outcomeText } from '../../terminal/rollout-text.ts'
 import { type OutputFormat, show } from '../../terminal/show.ts'
@@ -10,15 +10,18 @@ import { watchUntil } from './watch-until.ts'
 import { buildLogText } from '../../terminal/build-log.ts'
 import { ServiceLines } from './service-lines.ts'
 
-type Step = Operation['steps'][number]
+type Step = ApiOperation['steps'][number]
 
 /** How much of a hidden log is kept for the case of a failure. */
 const HELD_CHARACTERS_MAX = 4 * 2 ** 20
 
 /** Polls an operation until `isEnough` returns true. */
-export type OperationWatch = (signal: AbortSignal, isEnough: (operation: Operation) => boolean) => Promise<Operation>
+export type OperationWatch = (
+  signal: AbortSignal,
+  isEnough: (operation: ApiOperation) => boolean,
+) => Promise<ApiOperation>
 
-export interface FollowOptions {
+export interface FollowOperationOptions {
   /** Replaces the usual route, and the suggested command for checking progress. */
   watch?: { poll: OperationWatch; command: string }
   /** Set if the caller words the result itself. */
@@ -31,9 +34,9 @@ export interface FollowOptions {
 export async function followOperation(
   cli: CliContext,
   session: Session,
-  started: Operation,
-  { watch, isQuiet = false, isBrief = false }: FollowOptions = {},
-): Promise<Operation | undefined> {
+  started: ApiOperation,
+  { watch, isQuiet = false, isBrief = false }: FollowOperationOptions = {},
+): Promise<ApiOperation | undefined> {
   const lines = isBrief ? new ServiceLines(cli) : undefined
   const withStderr = (stderr: Output): CliContext => Object.create(cli, { stderr: { value: stderr } })
   let log = ''
@@ -42,7 +45,7 @@ export async function followOperation(
     if (log.length > 2 * HELD_CHARACTERS_MAX) log = `(earlier lines omitted)\n${log.slice(-HELD_CHARACTERS_MAX)}`
   }
   const showSteps = stepsView(lines ? withStderr({ isTTY: true, write: hold }) : cli)
-  const isEnough = ({ id, steps, state }: Operation): boolean => {
+  const isEnough = ({ id, steps, state }: ApiOperation): boolean => {
     if (!isQuiet) showSteps(steps)
     lines?.show(steps)
     if (lines && state === 'failed') {
@@ -79,9 +82,9 @@ export async function followOperation(
 export async function reportOperation(
   cli: CliContext,
   session: Session,
-  started: Operation,
+  started: ApiOperation,
   flags: { detach?: boolean; output: OutputFormat },
-  options: FollowOptions = {},
+  options: FollowOperationOptions = {},
 ): Promise<number> {
   const ended = flags.detach ? started : await followOperation(cli, session, started, options)
   if (!ended) return INTERRUPTED
@@ -97,7 +100,7 @@ export async function reportOperation(
   return state === 'succeeded' ? 0 : jobCode || 1
 }
 
-function progressHint({ id }: Operation, watch: FollowOptions['watch']): string {
+function progressHint({ id }: ApiOperation, watch: FollowOperationOptions['watch']): string {
   return `Check progress: ${watch?.command ?? `p2p operations ${id} --follow`}`
 }
 

@@ -1,4 +1,4 @@
-import type { ApiResult, Preview } from '../../../api/types.ts'
+import type { ApiResult, ApiPreview } from '../../../api/types.ts'
 import { CliError, codeOf } from '../../../base/errors.ts'
 import type { CliContext } from '../../context.ts'
 import type { Session } from '../connect.ts'
@@ -21,8 +21,8 @@ export async function followPreview(
   cli: CliContext,
   session: Session,
   runsAs: string,
-  isEnough: (preview: Preview) => boolean,
-): Promise<Preview | 'gone' | 'interrupted'> {
+  isEnough: (preview: ApiPreview) => boolean,
+): Promise<ApiPreview | 'gone' | 'interrupted'> {
   const interruption = cli.interruption()
   const { signal } = interruption
   try {

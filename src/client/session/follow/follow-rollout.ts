@@ -1,4 +1,4 @@
-import type { Rollout } from '../../../api/types.ts'
+import type { ApiRollout } from '../../../api/types.ts'
 import type { CliContext } from '../../context.ts'
 import { canRedraw, createLiveText } from '../../terminal/live-text.ts'
 import { outcomeText, progressText, rolloutText } from '../../terminal/rollout-text.ts'
@@ -13,13 +13,13 @@ export const INTERRUPTED = 130
 /** The result of following a rollout. */
 export interface FollowResult {
   /** The last reported state. */
-  rollout: Rollout
+  rollout: ApiRollout
   /** 0 if the rollout succeeded, 1 if it did not, 130 if the user interrupted. */
   exitCode: number
 }
 
 /** Shows a rollout's progress until it finishes or the user interrupts. Interrupting does not cancel the rollout. */
-export async function followRollout(cli: CliContext, session: Session, started: Rollout): Promise<FollowResult> {
+export async function followRollout(cli: CliContext, session: Session, started: ApiRollout): Promise<FollowResult> {
   const style = styler(cli.stderr, cli.environment)
   const view = rolloutView(cli)
   const interruption = cli.interruption()
@@ -34,7 +34,7 @@ export async function followRollout(cli: CliContext, session: Session, started: 
     if (rollout.state === 'running') {
       for await (const { event, data } of events) {
         if (event !== 'rollout') continue
-        const update = JSON.parse(data) as Rollout
+        const update = JSON.parse(data) as ApiRollout
         if (update.generation < started.generation) continue
         // A newer rollout has superseded this one.
         if (update.generation > started.generation) rollout = { ...rollout, state: 'superseded' }
@@ -85,7 +85,7 @@ function withRelease(view: RolloutProgress, write: WriteLine): RolloutProgress {
 }
 
 /** Prints the progress and output of a release command. The returned function tells whether the instances are still waiting for it. */
-function releaseView(write: WriteLine): (rollout: Rollout) => boolean {
+function releaseView(write: WriteLine): (rollout: ApiRollout) => boolean {
   // Spaces are preserved, because they align tables and stack traces.
   const print = (text: string): void => write(`${text.split(' ').map(plain).join(' ')}\n`)
   let printed = 0
@@ -109,7 +109,7 @@ function releaseView(write: WriteLine): (rollout: Rollout) => boolean {
 }
 
 export interface RolloutProgress {
-  show(rollout: Rollout): void
+  show(rollout: ApiRollout): void
   lost: (why: string) => void
 }
 

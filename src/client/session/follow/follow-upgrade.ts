@@ -1,4 +1,4 @@
-import type { Rollout } from '../../../api/types.ts'
+import type { ApiRollout } from '../../../api/types.ts'
 import { messageOf, P2PError } from '../../../base/errors.ts'
 import type { CliContext } from '../../context.ts'
 import { outcomeText } from '../../terminal/rollout-text.ts'
@@ -11,13 +11,13 @@ import { type FollowResult, INTERRUPTED, rolloutView } from './follow-rollout.ts
 const RETRY_MS = 2_000
 
 /** Shows an upgrade's progress until it finishes or the user interrupts. Interrupting does not cancel the upgrade. */
-export async function followUpgrade(cli: CliContext, session: Session, started: Rollout): Promise<FollowResult> {
+export async function followUpgrade(cli: CliContext, session: Session, started: ApiRollout): Promise<FollowResult> {
   const view = rolloutView(cli)
   const interruption = cli.interruption()
   const { signal } = interruption
   let rollout = started
   const onStatus = (item: unknown): void => {
-    const update = item as Rollout
+    const update = item as ApiRollout
     if (update.generation < started.generation) return
     // If a newer upgrade has started, we missed the end of the upgrade that we were following.
     rollout = update.generation > started.generation ? { ...rollout, state: 'superseded' } : update

@@ -1,4 +1,4 @@
-import type { DeploymentStatus } from '../../../api/types.ts'
+import type { ApiDeploymentStatus } from '../../../api/types.ts'
 import { codeOf } from '../../../base/errors.ts'
 import type { CliContext } from '../../context.ts'
 import { type OutputFormat, show } from '../../terminal/show.ts'
@@ -18,7 +18,7 @@ const LINES_SHOWN_MAX = 20
 export async function reportJobRun(
   cli: CliContext,
   session: Session,
-  started: DeploymentStatus,
+  started: ApiDeploymentStatus,
   flags: { detach?: boolean; output: OutputFormat },
 ): Promise<number> {
   const { service } = started.deployment
@@ -40,9 +40,9 @@ export async function reportJobRun(
 export async function followJobRun(
   cli: CliContext,
   session: Session,
-  started: DeploymentStatus,
+  started: ApiDeploymentStatus,
   { output }: { output: OutputFormat },
-): Promise<{ status?: DeploymentStatus; exitCode: number }> {
+): Promise<{ status?: ApiDeploymentStatus; exitCode: number }> {
   const { service, depends_on: dependsOn } = started.deployment
   const print = (text: string): void => void cli.stderr.write(`${plain(text)}\n`)
   const interruption = cli.interruption()
@@ -52,7 +52,7 @@ export async function followJobRun(
     if (!printed.has(id)) print(text)
     printed.add(id)
   }
-  const isEnough = (now: DeploymentStatus): boolean => {
+  const isEnough = (now: ApiDeploymentStatus): boolean => {
     const runs = runsSince(started, now).toReversed()
     const isRetried = now.job?.is_retried === true
     for (const run of runs) printOnce(`${run.node_id} ${run.at_ms} ${run.state}`, runText(run, isRetried))
@@ -89,7 +89,7 @@ export async function followJobRun(
   }
 }
 
-async function showLastLines(cli: CliContext, session: Session, { deployment }: DeploymentStatus): Promise<void> {
+async function showLastLines(cli: CliContext, session: Session, { deployment }: ApiDeploymentStatus): Promise<void> {
   const { service, at_ms: sinceMs } = deployment
   const query = { service, since: new Date(sinceMs).toISOString(), limit: LINES_SHOWN_MAX }
   const { logs, total } = await session.call('GET /api/logs', { query }).catch((error: unknown) => {
@@ -105,10 +105,10 @@ async function showLastLines(cli: CliContext, session: Session, { deployment }: 
   cli.output.write(lines.join(''))
 }
 
-type Run = NonNullable<DeploymentStatus['job']>['runs'][number]
+type Run = NonNullable<ApiDeploymentStatus['job']>['runs'][number]
 
 /** Returns the job runs that this command started, newest first. The timestamps compared here both come from the coordinator's clock. */
-function runsSince({ deployment }: DeploymentStatus, { job }: DeploymentStatus): Run[] {
+function runsSince({ deployment }: ApiDeploymentStatus, { job }: ApiDeploymentStatus): Run[] {
   return (job?.runs ?? []).filter(({ at_ms: atMs }) => atMs >= deployment.at_ms)
 }
 

@@ -1,5 +1,5 @@
 import { withVersion } from '../../../deploy/contract/deployment.ts'
-import type { Rollout } from '../../../api/types.ts'
+import type { ApiRollout } from '../../../api/types.ts'
 import type { CliContext } from '../../context.ts'
 import { type OutputFormat, show } from '../../terminal/show.ts'
 import { plain } from '../../terminal/style.ts'
@@ -15,7 +15,7 @@ import { followRollout, followHint } from './follow-rollout.ts'
 export async function reportRollout(
   cli: CliContext,
   session: Session,
-  started: Rollout,
+  started: ApiRollout,
   flags: { detach?: boolean; output: OutputFormat },
 ): Promise<number> {
   if (flags.detach) {

@@ -1,11 +1,11 @@
-import type { Operation } from '../../../api/types.ts'
+import type { ApiOperation } from '../../../api/types.ts'
 import { BUILD_NOTE_PREFIX } from '../../../bundles/contract/build.ts'
 import type { CliContext } from '../../context.ts'
 import { createLiveText, type LiveText } from '../../terminal/live-text.ts'
 import { progressText } from '../../terminal/rollout-text.ts'
 import { type Format, plain, styler } from '../../terminal/style.ts'
 
-type Step = Operation['steps'][number]
+type Step = ApiOperation['steps'][number]
 
 /** In the order in which lines get the rows of a terminal that is too short for all. */
 const MARKS = {

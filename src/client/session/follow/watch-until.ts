@@ -1,4 +1,4 @@
-import type { ApiResult, CallOptions } from '../../../api/types.ts'
+import type { ApiResult, ApiCallOptions } from '../../../api/types.ts'
 import { messageOf, P2PError } from '../../../base/errors.ts'
 import type { CliContext } from '../../context.ts'
 import { plain } from '../../terminal/style.ts'
@@ -36,7 +36,7 @@ export async function watchUntil<Route extends WatchedRoute>(
     params,
     signal,
     isEnough,
-  }: CallOptions<Route> & { signal: AbortSignal; isEnough: (response: ApiResult<Route>) => boolean },
+  }: ApiCallOptions<Route> & { signal: AbortSignal; isEnough: (response: ApiResult<Route>) => boolean },
 ): Promise<ApiResult<Route>> {
   let index: string | undefined
   const intervalMs = route.startsWith('GET /api/deployments') ? PAUSE_MS : OPERATION_PAUSE_MS

@@ -1,6 +1,6 @@
 import { closeSync, mkdirSync, openSync, rmSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
-import type { AccessToken } from '../../../api/types.ts'
+import type { ApiAccessToken } from '../../../api/types.ts'
 import { CliError, codeOf } from '../../../base/errors.ts'
 import type { CliContext } from '../../context.ts'
 import { LeaderFinder } from '../leader-finder.ts'
@@ -20,7 +20,7 @@ const LOCK_OLD_MS = 30_000
 
 /** Extracts the login fields from a token response. */
 export function tokensOf(
-  response: AccessToken,
+  response: ApiAccessToken,
   nowMs: number,
 ): Partial<Login> &
   Pick<Login, 'access_token' | 'role'> & {

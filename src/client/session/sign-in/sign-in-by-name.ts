@@ -2,7 +2,7 @@ import { createHash, X509Certificate } from 'node:crypto'
 import { existsSync, readFileSync } from 'node:fs'
 import { request } from 'node:https'
 import { isAbsolute, join } from 'node:path'
-import type { Trust } from '../../../api/types.ts'
+import type { ApiTrust } from '../../../api/types.ts'
 import { CliError, codeOf, messageOf, PkiError } from '../../../base/errors.ts'
 import { decodeText } from '../../../base/text/text-encoding.ts'
 import type { CliContext } from '../../context.ts'
@@ -41,7 +41,7 @@ export async function signInByName(
 /** Like {@link signInByName}, for a coordinator that is already trusted. */
 export async function signInAt(
   cli: CliContext,
-  place: Place,
+  place: SignInTarget,
   flags: Pick<NameFlags, 'name' | 'passwordFd'> & { profile: string; password?: string | undefined },
 ): Promise<Login> {
   const target = { url: place.url, caCertificate: place.caCertificate, accessToken: undefined }
@@ -73,7 +73,7 @@ export async function signInAt(
 }
 
 /** A coordinator's URL and the root certificate used to verify it. */
-export interface Place {
+export interface SignInTarget {
   url: string
   caCertificate: string
 }
@@ -86,7 +86,7 @@ export async function coordinatorOf(
   cli: CliContext,
   url: string | undefined,
   { caFile, fingerprint, profile }: Pick<NameFlags, 'caFile' | 'fingerprint'> & { profile: string },
-): Promise<Place> {
+): Promise<SignInTarget> {
   if (caFile !== undefined || fingerprint !== undefined) {
     if (url === undefined) throw new CliError('P2P_CLI_USAGE', "Specify the coordinator's URL, as https://HOST:PORT")
     return {
@@ -139,7 +139,7 @@ export async function rootOf(url: string, fingerprint: string, label = 'fingerpr
 
 function rootIn(response: string, url: string): { pem: string; fingerprint: string } {
   try {
-    const { ca_certificate: pem } = JSON.parse(response) as Trust
+    const { ca_certificate: pem } = JSON.parse(response) as ApiTrust
     // The fingerprint covers only the first certificate, but TLS would trust all of them.
     if (pem.split('-----BEGIN').length !== 2) throw new Error('expected one certificate')
     return { pem, fingerprint: rootFingerprint(pem) }

@@ -3,12 +3,12 @@ import type { Logger } from '../../../base/logging/log.ts'
 import { spanText } from '../../../base/text/relative-time.ts'
 import { SerialQueue } from '../../../base/async/serial-queue.ts'
 import { type Clock, delay } from '../../../base/time.ts'
-import type { Cancellation, OperationTarget } from '../../contract/operation.ts'
+import type { OperationCancellation, OperationTarget } from '../../contract/operation.ts'
 import type { Holds } from './holds.ts'
 import type { OperationStore } from './operation-store.ts'
 import { actorOf } from './operation-text.ts'
 import {
-  type Action,
+  type StepAction,
   hasEnded,
   type OperationRules,
   type Step,
@@ -94,7 +94,7 @@ export class OperationRun {
   }
 
   /** Interrupts the steps, and undoes them. Resolves once that decision is durable. */
-  async cancel(cancellation: Cancellation): Promise<void> {
+  async cancel(cancellation: OperationCancellation): Promise<void> {
     const operation = this.#operation
     const isUndoing = operation.isUndoing ?? operation.cancellation !== undefined
     if (this.#isEnding || this.#abandonment !== undefined || (isUndoing && !cancellation.isForced)) return
@@ -209,7 +209,7 @@ export class OperationRun {
 
   async #runStep(index: number, mayBegin: () => boolean): Promise<void> {
     const current = (): Step => this.#operation.steps[index] as Step
-    const runner = this.#needs.runners[current().action] as StepRunner<Action['action']>
+    const runner = this.#needs.runners[current().action] as StepRunner<StepAction['action']>
     const context = this.#contextOf(index)
     await this.#until(mayBegin)
     if (current().state === 'waiting') {
@@ -229,7 +229,7 @@ export class OperationRun {
   }
 
   /** Returns the next state of a waiting step, or undefined if it has to wait. */
-  #turnOf(step: Step, runner: StepRunner<Action['action']>): Pick<Step, 'state' | 'message'> | undefined {
+  #turnOf(step: Step, runner: StepRunner<StepAction['action']>): Pick<Step, 'state' | 'message'> | undefined {
     const { steps, isUndoing } = this.#operation
     if (this.#needs.rules.undo && !isUndoing && this.#hasFailed()) return { state: 'skipped' }
     const [after = [], needs = []] = [step.after, step.needs].map((indexes) => indexes?.map((at) => steps[at] as Step))

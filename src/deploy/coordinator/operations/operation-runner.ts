@@ -5,7 +5,7 @@ import { type Recovery, requireConfirmed } from '../../../base/cluster/recovery.
 import { SerialQueue } from '../../../base/async/serial-queue.ts'
 import { delay, type Timer } from '../../../base/time.ts'
 import type {
-  Cancellation,
+  OperationCancellation,
   OperationKind,
   Operations,
   OperationStatus,
@@ -155,7 +155,7 @@ export class OperationRunner implements Operations {
     return this.get(id) as OperationStatus
   }
 
-  async cancel(id: number, cancellation: Cancellation): Promise<OperationStatus> {
+  async cancel(id: number, cancellation: OperationCancellation): Promise<OperationStatus> {
     const { state, isUndoing, cancellation: earlier } = this.#needs.store.get(id) as StoredOperation
     if (cancellation.isForced && state === 'running' && !isUndoing && !earlier) {
       const message = `--force only ends an operation that is being undone. First run: p2p operations cancel ${id}`

@@ -1,7 +1,12 @@
 import type { NodeId } from '../../../base/cluster/identity.ts'
 import { HOUR_MS } from '../../../base/time.ts'
 import type { DeployRequest, MoveRequest } from '../../contract/deployment.ts'
-import type { Cancellation, OperationKind, OperationStatus, OperationTarget } from '../../contract/operation.ts'
+import type {
+  OperationCancellation,
+  OperationKind,
+  OperationStatus,
+  OperationTarget,
+} from '../../contract/operation.ts'
 import type { HostRoute } from '../../contract/host-steps.ts'
 import type { BuildLog } from '../../../builds/contract/build.ts'
 
@@ -28,7 +33,7 @@ export const REPLACEABLE: readonly OperationKind[] = [
 /** The steps that features add, by the name of their action. A feature declares its own here by module augmentation, and registers their runners. */
 export interface FeatureActions {}
 
-export type Action =
+export type StepAction =
   | { [Name in keyof FeatureActions]: { action: Name } & FeatureActions[Name] }[keyof FeatureActions]
   | {
       action: 'deploy'
@@ -82,9 +87,9 @@ interface StepOrder {
   needs?: readonly number[]
 }
 
-export type PlannedStep = Action & StepOrder & Pick<StepStatus, 'title'>
+export type PlannedStep = StepAction & StepOrder & Pick<StepStatus, 'title'>
 
-export type Step<Name extends Action['action'] = Action['action']> = (Action & { action: Name }) &
+export type Step<Name extends StepAction['action'] = StepAction['action']> = (StepAction & { action: Name }) &
   StepOrder &
   StepStatus & {
     /** Another target that is busy while the step runs. */
@@ -93,13 +98,13 @@ export type Step<Name extends Action['action'] = Action['action']> = (Action & {
 
 export interface StoredOperation extends Omit<OperationStatus, 'steps' | 'cancelledBy' | 'undoRelease'> {
   steps: readonly Step[]
-  cancellation?: Cancellation | undefined
+  cancellation?: OperationCancellation | undefined
   /** The number of recoveries when it began. */
   recovery: number
 }
 
 /** What the runner offers to a step. Everything that waits rejects once the operation is cancelled or this node stops leading. */
-export interface StepContext<Name extends Action['action'] = Action['action']> {
+export interface StepContext<Name extends StepAction['action'] = StepAction['action']> {
   readonly signal: AbortSignal
   /** Returns the operation as it is now. */
   operation(): StoredOperation
@@ -122,7 +127,7 @@ export interface StepContext<Name extends Action['action'] = Action['action']> {
 
 export type StepResult = Pick<StepStatus, 'message' | 'notes'> & { state: 'succeeded' | 'failed' | 'skipped' }
 
-export interface StepRunner<Name extends Action['action']> {
+export interface StepRunner<Name extends StepAction['action']> {
   /**
    * Does the step. A new leader calls this again, so it must cope with any part being done already. A refusal that it throws fails the step;
    * other errors are retried for a while.
@@ -132,7 +137,7 @@ export interface StepRunner<Name extends Action['action']> {
   isMet?(step: Step<Name>, needed: Step): boolean
 }
 
-export type StepRunners = { readonly [Name in Action['action']]: StepRunner<Name> }
+export type StepRunners = { readonly [Name in StepAction['action']]: StepRunner<Name> }
 
 /** What distinguishes a kind of operation, apart from its steps. */
 export interface OperationRules {
@@ -158,7 +163,7 @@ export function hasEnded({ state }: Pick<Step, 'state'>): boolean {
   return state !== 'waiting' && state !== 'running'
 }
 
-export function stepsOf<Name extends Action['action']>(
+export function stepsOf<Name extends StepAction['action']>(
   { steps }: Pick<StoredOperation, 'steps'>,
   ...names: Name[]
 ): Step<Name>[] {

@@ -2,7 +2,7 @@ import type { DeployPlan, DeployRequest } from '../../contract/deployment.ts'
 import type { ProjectPlan, ProjectRequest } from '../../contract/project.ts'
 import type { ServicePlan } from '../../plan/index.ts'
 import type { AssumedState } from '../deployment-preview.ts'
-import type { Action, PlannedStep, StoredOperation } from '../operations/operation.ts'
+import type { StepAction, PlannedStep, StoredOperation } from '../operations/operation.ts'
 import type { Revision } from './project-store.ts'
 
 /** What a feature adds to the deploys of projects. The features are asked in the order of their list, which is also that of their steps. */
@@ -12,7 +12,7 @@ export interface ProjectFeature {
   /** Puts what its steps have produced so far into their revision. */
   withResults?(operation: StoredOperation, revision: Revision): Revision
   /** Its steps that do not decide whether the revision has succeeded. */
-  optionalSteps?: readonly Action['action'][]
+  optionalSteps?: readonly StepAction['action'][]
 }
 
 export interface ProjectPlanner {

@@ -20,7 +20,7 @@ import {
 import { merge } from './merge.ts'
 import { upperBound, lowerBound } from './number-bounds.ts'
 
-export interface Finding {
+export interface SchemaFinding {
   /** Human-readable description. */
   what: string
   /** False when the difference may be harmless. */
@@ -45,11 +45,11 @@ const TYPE_WORDS: Record<TypeName, string> = {
  * - `params`: the new schema must accept everything that the old schema accepted
  * - `result`: every result of the new schema must match the old schema; additional properties are harmless
  */
-export function schemaFindings(before: JsonSchema, after: JsonSchema, side: 'params' | 'result'): Finding[] {
+export function schemaFindings(before: JsonSchema, after: JsonSchema, side: 'params' | 'result'): SchemaFinding[] {
   if (isSameJson(before, after)) return []
   const [sub, sup] = side === 'params' ? [before, after] : [after, before]
   const findings = new Comparison(sub, sup, side).within(sub, sup, side, 0)
-  const byText = new Map<string, Finding>()
+  const byText = new Map<string, SchemaFinding>()
   for (const finding of findings) {
     const known = byText.get(finding.what)
     if (!known || !known.isCertain) byText.set(finding.what, finding)
@@ -75,7 +75,7 @@ class Comparison {
     this.#side = side
   }
 
-  within(subHere: SchemaValue, supHere: SchemaValue, path: string, depth: number): Finding[] {
+  within(subHere: SchemaValue, supHere: SchemaValue, path: string, depth: number): SchemaFinding[] {
     if (!this.#budget.spend(depth)) return [inconclusiveFinding('the schema is too large to compare')]
     const sub = resolve({ schema: subHere, root: this.#subRoot })?.schema
     const sup = resolve({ schema: supHere, root: this.#supRoot })?.schema
@@ -94,7 +94,7 @@ class Comparison {
     return findings
   }
 
-  #withinObject(sub: JsonSchema, sup: JsonSchema, path: string, depth: number): Finding[] {
+  #withinObject(sub: JsonSchema, sup: JsonSchema, path: string, depth: number): SchemaFinding[] {
     const { anyOf, oneOf, ...rest } = sub
     const branches = [...schemas(anyOf), ...schemas(oneOf)]
     // Zod never generates both `anyOf` and `oneOf`. If a schema does have both, the union of all branches still covers every value that the
@@ -111,8 +111,8 @@ class Comparison {
     return this.#typeWithin(sub, types[0] as TypeName, sup, path, depth)
   }
 
-  #valuesWithin(values: readonly unknown[], sup: JsonSchema, path: string): Finding[] {
-    const findings: Finding[] = []
+  #valuesWithin(values: readonly unknown[], sup: JsonSchema, path: string): SchemaFinding[] {
+    const findings: SchemaFinding[] = []
     for (const value of values) {
       const result = accepts({ schema: sup, root: this.#supRoot }, value, this.#budget)
       if (result === false) findings.push(this.#breaks(path, text(value)))
@@ -123,7 +123,7 @@ class Comparison {
   }
 
   /** Compares the schemas for one of the types that `sub` accepts. */
-  #typeWithin(sub: JsonSchema, type: TypeName, sup: JsonSchema, path: string, depth: number): Finding[] {
+  #typeWithin(sub: JsonSchema, type: TypeName, sup: JsonSchema, path: string, depth: number): SchemaFinding[] {
     const { anyOf, oneOf, allOf, ...own } = sup
     const findings = this.#ownWithin(sub, type, own, path, depth)
     for (const branches of [schemas(anyOf), schemas(oneOf)]) {
@@ -139,7 +139,7 @@ class Comparison {
     branches: readonly SchemaValue[],
     path: string,
     depth: number,
-  ): Finding[] {
+  ): SchemaFinding[] {
     if (type === 'boolean' || type === 'null') {
       return this.#valuesWithin(type === 'null' ? [null] : [false, true], { anyOf: branches }, path)
     }
@@ -150,12 +150,12 @@ class Comparison {
       return !areDisjoint({ schema: sub, root: this.#subRoot }, branch, this.#budget)
     })
     if (possible.length === 0) return [this.#breaks(path, this.#kindOf(sub, type))]
-    if (possible.length === 1) return possible[0] as Finding[]
+    if (possible.length === 1) return possible[0] as SchemaFinding[]
     return [inconclusiveFinding(`cannot determine whether any variant of ${path} still accepts ${TYPE_WORDS[type]}`)]
   }
 
   /** Compares against the keywords of `sup` itself, ignoring keywords that combine other schemas. */
-  #ownWithin(sub: JsonSchema, type: TypeName, sup: JsonSchema, path: string, depth: number): Finding[] {
+  #ownWithin(sub: JsonSchema, type: TypeName, sup: JsonSchema, path: string, depth: number): SchemaFinding[] {
     if (acceptsAll(sup)) return []
     const types = typesOf(sup)
     if (!isTypeWithin(type, types)) {
@@ -191,7 +191,7 @@ class Comparison {
     sup: JsonSchema,
     path: string,
     depth: number,
-  ): Finding[] {
+  ): SchemaFinding[] {
     const { allOf: _, ...rest } = sub
     const all = [rest, ...parts]
     for (const part of all) {
@@ -204,7 +204,7 @@ class Comparison {
       : [inconclusiveFinding(`cannot combine the allOf parts of ${path}`)]
   }
 
-  #keywordsWithin(sub: JsonSchema, type: TypeName, sup: JsonSchema, path: string, depth: number): Finding[] {
+  #keywordsWithin(sub: JsonSchema, type: TypeName, sup: JsonSchema, path: string, depth: number): SchemaFinding[] {
     switch (type) {
       case 'null':
       case 'boolean':
@@ -221,8 +221,8 @@ class Comparison {
     }
   }
 
-  #numbersWithin(sub: JsonSchema, type: 'integer' | 'number', sup: JsonSchema, path: string): Finding[] {
-    const findings: Finding[] = []
+  #numbersWithin(sub: JsonSchema, type: 'integer' | 'number', sup: JsonSchema, path: string): SchemaFinding[] {
+    const findings: SchemaFinding[] = []
     const [low, supLow] = [lowerBound(sub, type), lowerBound(sup, type)]
     if (supLow.value > low.value || (supLow.value === low.value && supLow.isOpen && !low.isOpen)) {
       findings.push(this.#breaks(path, `a number ${supLow.isOpen ? 'up to' : 'below'} ${supLow.value}`))
@@ -239,8 +239,8 @@ class Comparison {
     return findings
   }
 
-  #stringsWithin(sub: JsonSchema, sup: JsonSchema, path: string): Finding[] {
-    const findings: Finding[] = []
+  #stringsWithin(sub: JsonSchema, sup: JsonSchema, path: string): SchemaFinding[] {
+    const findings: SchemaFinding[] = []
     const [min, max] = [number(sup.minLength) ?? 0, number(sup.maxLength) ?? Infinity]
     if (min > (number(sub.minLength) ?? 0)) findings.push(this.#breaks(path, `a string shorter than ${min}`))
     if (max < (number(sub.maxLength) ?? Infinity)) findings.push(this.#breaks(path, `a string longer than ${max}`))
@@ -257,8 +257,8 @@ class Comparison {
     return findings
   }
 
-  #arraysWithin(sub: JsonSchema, sup: JsonSchema, path: string, depth: number): Finding[] {
-    const findings: Finding[] = []
+  #arraysWithin(sub: JsonSchema, sup: JsonSchema, path: string, depth: number): SchemaFinding[] {
+    const findings: SchemaFinding[] = []
     const subMax = number(sub.maxItems) ?? Infinity
     const [min, max] = [number(sup.minItems) ?? 0, number(sup.maxItems) ?? Infinity]
     if (min > (number(sub.minItems) ?? 0)) findings.push(this.#breaks(path, `an array of fewer than ${min} items`))
@@ -273,9 +273,9 @@ class Comparison {
     return findings
   }
 
-  #objectsWithin(sub: JsonSchema, sup: JsonSchema, path: string, depth: number): Finding[] {
+  #objectsWithin(sub: JsonSchema, sup: JsonSchema, path: string, depth: number): SchemaFinding[] {
     const [subProperties, supProperties] = [schemaMap(sub.properties), schemaMap(sup.properties)]
-    const findings: Finding[] = []
+    const findings: SchemaFinding[] = []
     const alwaysRequired = new Set(names(sub.required))
     for (const name of names(sup.required)) {
       if (alwaysRequired.has(name)) continue
@@ -300,7 +300,7 @@ class Comparison {
   }
 
   /** Compares a property that only `sub` declares. */
-  #extraWithin(name: string, property: SchemaValue, sup: JsonSchema, path: string, depth: number): Finding[] {
+  #extraWithin(name: string, property: SchemaValue, sup: JsonSchema, path: string, depth: number): SchemaFinding[] {
     if (acceptsNothing(property)) return []
     const others = schemaOr(sup.additionalProperties, true)
     if (isTyped(others)) return this.within(property, others, `${path}.${name}`, depth)
@@ -310,7 +310,7 @@ class Comparison {
   }
 
   /** Compares the properties that neither schema declares. */
-  #othersWithin(sub: JsonSchema, sup: JsonSchema, path: string, depth: number): Finding[] {
+  #othersWithin(sub: JsonSchema, sup: JsonSchema, path: string, depth: number): SchemaFinding[] {
     const [before, after] = [schemaOr(sub.additionalProperties, true), schemaOr(sup.additionalProperties, true)]
     if (before === false || acceptsAll(after)) return []
     if (isTyped(before) && isTyped(after)) return this.within(before, after, `${path}.*`, depth)
@@ -320,7 +320,7 @@ class Comparison {
     return [inconclusiveFinding(`${path} now validates properties that it used to ignore`)]
   }
 
-  #namesWithin(sub: JsonSchema, sup: JsonSchema, path: string, depth: number): Finding[] {
+  #namesWithin(sub: JsonSchema, sup: JsonSchema, path: string, depth: number): SchemaFinding[] {
     if (!isSchema(sup.propertyNames) || isSameJson(sup.propertyNames, { type: 'string' })) return []
     const findings = Object.keys(schemaMap(sub.properties)).flatMap((name) =>
       this.#valuesWithin([name], sup.propertyNames as JsonSchema, `the name ${path}.${name}`),
@@ -340,7 +340,7 @@ class Comparison {
   }
 
   /** Creates a finding that reports `values` which only one of the two versions accepts or returns. */
-  #breaks(path: string, values: string): Finding {
+  #breaks(path: string, values: string): SchemaFinding {
     return {
       what: `${path} ${this.#side === 'params' ? 'no longer accepts' : 'may now be'} ${values}`,
       isCertain: true,
@@ -348,7 +348,7 @@ class Comparison {
   }
 }
 
-function inconclusiveFinding(what: string): Finding {
+function inconclusiveFinding(what: string): SchemaFinding {
   return { what, isCertain: false }
 }
 

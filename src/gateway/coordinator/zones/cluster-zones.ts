@@ -13,7 +13,7 @@ import { parseHost } from '../../host-name.ts'
 import { Cloudflare } from './cloudflare.ts'
 import { describeZone, listChanges } from './describe-zone.ts'
 import { findChallenge, type PublishChallenge } from './dns-challenge.ts'
-import { type GatewayFacts, GatewayHealth, isServing, type JudgedGateway } from './gateway-health.ts'
+import { type GatewayHealthFacts, GatewayHealth, isServing, type JudgedGateway } from './gateway-health.ts'
 import { GatewayScript } from './gateway-script.ts'
 import { looksPrivate, markerOf, planConnection, withAdopted } from './plan-connection.ts'
 import { predictVisitors } from './predict-visitors.ts'
@@ -48,7 +48,7 @@ export interface ClusterZonesNeeds {
   secrets: ZoneSecrets
   /** Lists the hosts' names. Returns the same array until they change. */
   hostnames: () => readonly string[]
-  gateways: () => GatewayFacts[]
+  gateways: () => GatewayHealthFacts[]
   /** Called when the zones, {@link ClusterZones.cloudflare} or the end of a withdrawal change a gateway's plan. */
   onChange: () => void
 }

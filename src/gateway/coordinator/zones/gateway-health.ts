@@ -16,9 +16,9 @@ const FAILURES_EXPIRE_MS = 15 * MINUTE_MS
 const UNKNOWN_MS_MAX = MINUTE_MS
 
 /** A gateway that is `returning` serves, but is published only if no other does. One that is `unknown` is neither added nor removed. */
-export type Health = 'steady' | 'returning' | 'unknown' | 'down'
+export type GatewayCondition = 'steady' | 'returning' | 'unknown' | 'down'
 
-export interface GatewayFacts {
+export interface GatewayHealthFacts {
   nodeId: NodeId
   member: Member | undefined
   state: GatewayState['state']
@@ -26,8 +26,8 @@ export interface GatewayFacts {
   isBehindProxy: boolean
 }
 
-export interface JudgedGateway extends GatewayFacts {
-  health: Health
+export interface JudgedGateway extends GatewayHealthFacts {
+  health: GatewayCondition
 }
 
 interface History {
@@ -37,7 +37,7 @@ interface History {
   isWithdrawn: boolean
 }
 
-export function isServing({ health }: { health: Health }): boolean {
+export function isServing({ health }: { health: GatewayCondition }): boolean {
   return health === 'steady' || health === 'returning'
 }
 
@@ -46,7 +46,11 @@ export class GatewayHealth {
   #histories = new Map<NodeId, History>()
 
   /** @param wasWithdrawn whether an earlier leader has withdrawn the gateway */
-  judge(nowMs: number, gateways: readonly GatewayFacts[], wasWithdrawn: (nodeId: NodeId) => boolean): JudgedGateway[] {
+  judge(
+    nowMs: number,
+    gateways: readonly GatewayHealthFacts[],
+    wasWithdrawn: (nodeId: NodeId) => boolean,
+  ): JudgedGateway[] {
     const earlier = this.#histories
     this.#histories = new Map()
     return gateways.map((gateway) => {
@@ -66,13 +70,13 @@ export class GatewayHealth {
   }
 }
 
-function observe({ member, state, isDrained }: GatewayFacts): History['seen'] {
+function observe({ member, state, isDrained }: GatewayHealthFacts): History['seen'] {
   const isGone = member?.status === 'dead' || (member?.status === 'left' && !member.record.isRestarting)
   if (isGone || isDrained || state === 'failed') return 'down'
   return state === 'running' ? 'up' : 'unknown'
 }
 
-function healthOf({ seen, failures, isWithdrawn }: History, forMs: number): Health {
+function healthOf({ seen, failures, isWithdrawn }: History, forMs: number): GatewayCondition {
   if (seen !== 'up') return forMs > UNKNOWN_MS_MAX ? 'down' : seen
   const waitMs = Math.min(STEADY.minMs * 2 ** Math.max(0, failures - 1), STEADY.maxMs)
   return isWithdrawn && forMs < waitMs ? 'returning' : 'steady'
@@ -95,7 +99,7 @@ export function ownAddresses({
 }
 
 /** Chooses at most one IPv4 and one IPv6 address of a gateway for a zone. */
-export function addressesIn(settings: ZoneSettings, { member }: GatewayFacts): string[] {
+export function addressesIn(settings: ZoneSettings, { member }: GatewayHealthFacts): string[] {
   const usable = ownAddresses(member?.record)
     .filter((address) => isPrivateAddress(address) === (settings.is_private ?? false))
     .sort((a, b) => Number(isLoopback(a)) - Number(isLoopback(b)))

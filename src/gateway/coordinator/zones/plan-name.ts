@@ -1,10 +1,10 @@
-import { type Health, isServing } from './gateway-health.ts'
+import { type GatewayCondition, isServing } from './gateway-health.ts'
 import { type DnsRecord, isAddressRecord, type NameChange } from './provider.ts'
 
 /** An address that the cluster has published or could publish. That of a former gateway is `down`. */
 export interface Target {
   address: string
-  health: Health
+  health: GatewayCondition
   /** Absent for a fixed address. */
   nodeId?: string | undefined
 }

@@ -1,12 +1,12 @@
 import { nodeList } from '../../../base/cluster/peer-paths.ts'
-import { type GatewayFacts, isServing } from './gateway-health.ts'
+import { type GatewayHealthFacts, isServing } from './gateway-health.ts'
 import { ttlOf } from './zone-settings.ts'
 import type { ZoneSync } from './zone-sync.ts'
 
 /** The time to notice a loss and elect a leader; see bench/drill.ts. */
 const FAILOVER_S = 20
 
-interface GatewayLoss extends GatewayFacts {
+interface GatewayLoss extends GatewayHealthFacts {
   losesControl: boolean
   zoneOf: (name: string) => ZoneSync | undefined
   hasScript: (name: string) => boolean

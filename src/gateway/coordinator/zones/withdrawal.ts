@@ -1,7 +1,7 @@
 import type { NodeId } from '../../../base/cluster/identity.ts'
 import { isoSecond, MINUTE_MS } from '../../../base/time.ts'
 import type { Withdrawal } from '../../contract/zones.ts'
-import type { Health } from './gateway-health.ts'
+import type { GatewayCondition } from './gateway-health.ts'
 import { ttlOf } from './zone-settings.ts'
 import { hasChanges, type ZoneSync } from './zone-sync.ts'
 
@@ -14,7 +14,7 @@ export function withdrawal(text: string, obstacle: string | undefined): Withdraw
   return { text: obstacle === undefined ? text : `${text}. ${obstacle}`, isStuck: obstacle !== undefined }
 }
 
-export function hasSuccessor(candidates: readonly { health: Health }[]): boolean {
+export function hasSuccessor(candidates: readonly { health: GatewayCondition }[]): boolean {
   return candidates.some(({ health }) => health !== 'down')
 }
 

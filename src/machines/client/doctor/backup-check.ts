@@ -5,10 +5,10 @@ import { promisify } from 'node:util'
 import { messageOf } from '../../../base/errors.ts'
 import type { NodeConfig } from '../../../config/index.ts'
 import { resticProblem } from '../../../backups/contract/service-backups.ts'
-import { type Finding, ok, problem, skippedFinding, warning } from './finding.ts'
+import { type DoctorFinding, ok, problem, skippedFinding, warning } from './finding.ts'
 
 /** Checks the folders and the credentials file that scheduled backups need. Buckets are not contacted. */
-export function checkBackup({ backup }: NodeConfig): Promise<Finding[]> {
+export function checkBackup({ backup }: NodeConfig): Promise<DoctorFinding[]> {
   const file = backup?.credentials.file
   const folders = (backup?.places ?? []).flatMap((place) => (place.kind === 'folder' ? [place.path] : []))
   // The trailing separator makes the check fail if the path is a file.
@@ -26,7 +26,7 @@ export function checkBackup({ backup }: NodeConfig): Promise<Finding[]> {
 }
 
 /** Checks for the restic that backups of service data need. A node whose services have no backups can do without it. */
-export async function checkRestic(): Promise<Finding> {
+export async function checkRestic(): Promise<DoctorFinding> {
   const name = 'Service backups'
   const { stdout } = await promisify(execFile)('restic', ['version']).catch(() => ({ stdout: '' }))
   if (stdout === '') return skippedFinding(name, 'restic is not installed; p2p backups needs it: apt install restic')
@@ -34,7 +34,7 @@ export async function checkRestic(): Promise<Finding> {
   return tooOld === undefined ? ok(name, stdout.split(' ', 2).join(' ')) : warning(name, tooOld, 'upgrade restic')
 }
 
-function check(name: string, path: string, mode: number, remedy: string): Promise<Finding> {
+function check(name: string, path: string, mode: number, remedy: string): Promise<DoctorFinding> {
   return access(path, mode).then(
     () => ok(name, `${path} is accessible`),
     (error: unknown) => problem(name, messageOf(error), remedy),

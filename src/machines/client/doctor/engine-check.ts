@@ -4,7 +4,7 @@ import { messageOf } from '../../../base/errors.ts'
 import { socketAccessFix, type SystemTools } from '../../../service/index.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { EngineCommand } from '../../../project-file/images/engine-command.ts'
-import { type Finding, ok, problem, warning } from './finding.ts'
+import { type DoctorFinding, ok, problem, warning } from './finding.ts'
 
 const CHECK = 'Containers'
 /** The first release of Docker that drops packets from other machines to ports on 127.0.0.1. */
@@ -16,7 +16,7 @@ export async function checkEngine(
   socketPath: string | undefined,
   stateDirectory: string,
   { bwrap, sandboxFailure }: Pick<SystemTools, 'bwrap' | 'sandboxFailure'>,
-): Promise<Finding[]> {
+): Promise<DoctorFinding[]> {
   if (socketPath === undefined) return []
   const { probeEngine } = await import('../../../node/index.ts')
   const found = await probeEngine(socketPath).then(
@@ -41,7 +41,7 @@ export async function checkEngine(
 }
 
 /** Root reaches every socket, so this asks as the user who owns the node's state. */
-function checkAccess(socketPath: string, stateDirectory: string): Finding[] {
+function checkAccess(socketPath: string, stateDirectory: string): DoctorFinding[] {
   if (process.getuid?.() !== 0) return []
   const { uid = 0, gid } = statSync(stateDirectory, { throwIfNoEntry: false }) ?? {}
   if (uid === 0) return []
@@ -53,8 +53,8 @@ function checkAccess(socketPath: string, stateDirectory: string): Finding[] {
   return [warning(CHECK, `cannot tell whether the node's user may use ${socketPath}`, 'run p2p doctor as that user')]
 }
 
-function checkRelease(name: string, directory: string): Finding[] {
-  const findings: Finding[] = []
+function checkRelease(name: string, directory: string): DoctorFinding[] {
+  const findings: DoctorFinding[] = []
   if (directory.startsWith('/var/snap/')) {
     const detail =
       'the Docker snap cannot start containers with no-new-privileges, which is the default outside Compose files'
@@ -70,7 +70,7 @@ function checkRelease(name: string, directory: string): Finding[] {
 }
 
 /** Warns if this machine has a Compose that `p2p deploy` cannot use. Most machines need none. */
-export async function checkCompose(cli: CliContext): Promise<Finding[]> {
+export async function checkCompose(cli: CliContext): Promise<DoctorFinding[]> {
   const found = await EngineCommand.find(cli, AbortSignal.timeout(COMPOSE_MS_MAX))
     .then((engine) => engine.composeProblem())
     .catch(() => undefined)

@@ -1,11 +1,11 @@
 import type { NodeConfig } from '../../../config/index.ts'
 import type { StartProbe } from '../../../node/index.ts'
-import { type Finding, ok, problem, skippedFinding, warning } from './finding.ts'
+import { type DoctorFinding, ok, problem, skippedFinding, warning } from './finding.ts'
 
 const CHECK = 'etcd'
 
 /** Checks the etcd that this node uses, or would use as one of several coordinators. */
-export async function checkEtcd(config: NodeConfig, start: StartProbe): Promise<Finding[]> {
+export async function checkEtcd(config: NodeConfig, start: StartProbe): Promise<DoctorFinding[]> {
   const { probeEtcd } = await import('../../../node/index.ts')
   const { use, version, problems, hasQuorum } = await probeEtcd(config, start)
   if (problems.length === 0) {

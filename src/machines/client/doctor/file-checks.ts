@@ -6,7 +6,7 @@ import { messageOf } from '../../../base/errors.ts'
 import { systemCode } from '../../../base/system/system-errors.ts'
 import type { NodeConfig } from '../../../config/index.ts'
 import { holdsService, whyNoService } from '../../../service/index.ts'
-import { type Finding, ok, problem, skippedFinding, warning } from './finding.ts'
+import { type DoctorFinding, ok, problem, skippedFinding, warning } from './finding.ts'
 import { findForeignFiles } from '../system-service/node-files.ts'
 import { commandLine } from '../../../client/run-tool.ts'
 
@@ -34,14 +34,14 @@ function isHidden(path: string): Promise<boolean> {
 }
 
 /** Checks that the state directory is writable and has enough free space. */
-export async function checkStateDirectory({ stateDirectory }: NodeConfig): Promise<Finding[]> {
+export async function checkStateDirectory({ stateDirectory }: NodeConfig): Promise<DoctorFinding[]> {
   const folder = await existing(stateDirectory)
   const unusable = folder === stateDirectory ? await checkStateEntries(stateDirectory) : []
   return [await checkWritable(folder, stateDirectory), ...unusable, await checkDiskSpace(folder)]
 }
 
 /** Finds state files that this user cannot access. Such files are typically left behind when the node has been run as another user. */
-async function checkStateEntries(stateDirectory: string): Promise<Finding[]> {
+async function checkStateEntries(stateDirectory: string): Promise<DoctorFinding[]> {
   const check = 'State directory'
   const list = async (folder: string): Promise<string[]> =>
     (await readdir(folder).catch(() => [])).map((name) => join(folder, name))
@@ -62,7 +62,7 @@ async function checkStateEntries(stateDirectory: string): Promise<Finding[]> {
   return []
 }
 
-async function checkWritable(folder: string, stateDirectory: string): Promise<Finding> {
+async function checkWritable(folder: string, stateDirectory: string): Promise<DoctorFinding> {
   const check = 'State directory'
   const remedy = 'change its owner, or set state_directory to a directory that this user owns'
   if (!(await stat(folder)).isDirectory()) return problem(check, `${folder} is not a directory`, remedy)
@@ -72,7 +72,7 @@ async function checkWritable(folder: string, stateDirectory: string): Promise<Fi
   )
 }
 
-async function checkDiskSpace(folder: string): Promise<Finding> {
+async function checkDiskSpace(folder: string): Promise<DoctorFinding> {
   const { bavail, bsize, files, ffree } = await statfs(folder)
   if (files > 0 && ffree === 0)
     return problem('Disk space', `no free inodes at ${folder}`, 'delete some files; no new files can be created')
@@ -88,10 +88,10 @@ async function checkDiskSpace(folder: string): Promise<Finding> {
  * Checks that the key file and the vault exist and are private. File modes are not checked on Windows, where the ACL of the user's
  * profile protects both files.
  */
-export async function checkSecrets(config: NodeConfig, platform: NodeJS.Platform): Promise<Finding[]> {
+export async function checkSecrets(config: NodeConfig, platform: NodeJS.Platform): Promise<DoctorFinding[]> {
   const hasVault = await exists(config.storagePath)
   const hasPlot = await exists(config.plotFile)
-  const findings: Finding[] = []
+  const findings: DoctorFinding[] = []
   if (hasPlot) findings.push(await checkPrivate('Plot', config.plotFile, platform))
   else if (hasVault) {
     const detail = `${config.plotFile} is missing, and the existing vault may need it`
@@ -110,7 +110,7 @@ export async function checkSecrets(config: NodeConfig, platform: NodeJS.Platform
   return findings
 }
 
-async function checkNewPlot(plotFile: string): Promise<Finding> {
+async function checkNewPlot(plotFile: string): Promise<DoctorFinding> {
   if (await isHidden(plotFile)) return skippedFinding('Plot', `this user cannot access ${plotFile}`)
   const { result, detail } = await checkWritable(await existing(plotFile), plotFile)
   if (result === 'ok') return ok('Plot', `${plotFile} will be created on first start`)
@@ -121,7 +121,7 @@ async function checkNewPlot(plotFile: string): Promise<Finding> {
   )
 }
 
-async function checkPrivate(check: string, path: string, platform: NodeJS.Platform): Promise<Finding> {
+async function checkPrivate(check: string, path: string, platform: NodeJS.Platform): Promise<DoctorFinding> {
   const { mode, size } = await stat(path)
   const bits = (mode & 0o777).toString(8).padStart(4, '0')
   if (platform !== 'win32' && (mode & 0o077) !== 0)
@@ -131,13 +131,13 @@ async function checkPrivate(check: string, path: string, platform: NodeJS.Platfo
 }
 
 /** Lists the services that the node will load, and warns about folders that it will skip. */
-export async function checkServices({ servicesDirectory }: NodeConfig): Promise<Finding[]> {
+export async function checkServices({ servicesDirectory }: NodeConfig): Promise<DoctorFinding[]> {
   const check = 'Services'
   const entries = await readdir(servicesDirectory).catch(() => undefined)
   if (!entries)
     return [skippedFinding(check, `${servicesDirectory} does not exist, so only built-in services are loaded`)]
   const services: string[] = []
-  const findings: Finding[] = []
+  const findings: DoctorFinding[] = []
   for (const name of entries) {
     const folder = join(servicesDirectory, name)
     const files = await readdir(folder).catch(() => undefined)

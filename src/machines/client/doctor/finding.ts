@@ -1,5 +1,5 @@
 /** Result of one check of `p2p doctor`. */
-export interface Finding {
+export interface DoctorFinding {
   check: string
   /** `warning` means that the checked item works but needs attention. `skippedFinding` means that the check could not run; `detail` gives the reason. */
   result: 'ok' | 'warning' | 'problem' | 'skipped'
@@ -8,18 +8,18 @@ export interface Finding {
   remedy?: string
 }
 
-export function ok(check: string, detail: string): Finding {
+export function ok(check: string, detail: string): DoctorFinding {
   return { check, result: 'ok', detail }
 }
 
-export function warning(check: string, detail: string, remedy: string): Finding {
+export function warning(check: string, detail: string, remedy: string): DoctorFinding {
   return { check, result: 'warning', detail, remedy }
 }
 
-export function problem(check: string, detail: string, remedy: string): Finding {
+export function problem(check: string, detail: string, remedy: string): DoctorFinding {
   return { check, result: 'problem', detail, remedy }
 }
 
-export function skippedFinding(check: string, detail: string): Finding {
+export function skippedFinding(check: string, detail: string): DoctorFinding {
   return { check, result: 'skipped', detail }
 }

@@ -1,9 +1,9 @@
 import { USE_PORTS } from '../../../base/services/container-ports.ts'
 import { messageOf } from '../../../base/errors.ts'
-import { type Finding, ok, problem, warning } from './finding.ts'
+import { type DoctorFinding, ok, problem, warning } from './finding.ts'
 
 /** Connects to this machine from a short-lived container, as an app connects to its database. */
-export async function checkFirewall(socketPath: string): Promise<Finding> {
+export async function checkFirewall(socketPath: string): Promise<DoctorFinding> {
   const check = 'Firewall'
   const { probeFirewall } = await import('../../../node/index.ts')
   try {

@@ -4,10 +4,10 @@ import { relativeTime } from '../../../base/text/relative-time.ts'
 import { connect, hasEnvironmentLogin } from '../../../client/session/connect.ts'
 import { LeaderFinder } from '../../../client/session/leader-finder.ts'
 import { DEFAULT_PROFILE, type Login, readLogin } from '../../../client/session/sign-in/login-file.ts'
-import { type Finding, ok, problem, skippedFinding, warning } from './finding.ts'
+import { type DoctorFinding, ok, problem, skippedFinding, warning } from './finding.ts'
 
 /** Checks the stored login: the node must respond, present a certificate from the cluster CA and accept the token. */
-export async function checkLogin(cli: CliContext): Promise<Finding[]> {
+export async function checkLogin(cli: CliContext): Promise<DoctorFinding[]> {
   if (hasEnvironmentLogin(cli)) return [await checkEnvironmentLogin(cli)]
   let login: Login | undefined
   try {
@@ -30,7 +30,7 @@ export async function checkLogin(cli: CliContext): Promise<Finding[]> {
   }
 }
 
-async function checkEnvironmentLogin(cli: CliContext): Promise<Finding> {
+async function checkEnvironmentLogin(cli: CliContext): Promise<DoctorFinding> {
   try {
     const { login, url } = await connect(cli, {})
     return ok('Login', `as ${login.name ?? login.role} to cluster ${login.cluster} at ${url}`)
@@ -39,7 +39,7 @@ async function checkEnvironmentLogin(cli: CliContext): Promise<Finding> {
   }
 }
 
-function explain(login: Login, error: unknown): Finding {
+function explain(login: Login, error: unknown): DoctorFinding {
   const message = messageOf(error)
   const code = codeOf(error)
   if (code === 'P2P_PKI_UNTRUSTED_COORDINATOR') {

@@ -1,12 +1,12 @@
 import { HTTP2_DEADLOCK, hasHttp2Deadlock } from '../../../base/system/node-version.ts'
 import { APPARMOR_REMEDY, confinementGap } from '../../../service/index.ts'
-import { type Finding, ok, problem, warning } from './finding.ts'
+import { type DoctorFinding, ok, problem, warning } from './finding.ts'
 import type { NodeTools } from './node-tools.ts'
 
 const NODE_MAJOR_MIN = 24
 
 /** @param version as in `process.versions.node` */
-export function checkNodeVersion(version: string): Finding {
+export function checkNodeVersion(version: string): DoctorFinding {
   const major = Number.parseInt(version, 10)
   if (major < NODE_MAJOR_MIN)
     return problem('Node.js', `${version} is too old`, `install Node.js ${NODE_MAJOR_MIN} or later (nodejs.org)`)
@@ -18,14 +18,14 @@ export function checkNodeVersion(version: string): Finding {
 export function checkEnvironment(
   environment: Readonly<Record<string, string | undefined>>,
   known: readonly string[],
-): Finding {
+): DoctorFinding {
   const unknown = Object.keys(environment).filter((name) => name.startsWith('P2P_') && !known.includes(name))
   if (unknown.length === 0) return ok('Environment', 'no unknown P2P_ variables')
   return warning('Environment', `${unknown.join(', ')} has no effect`, `supported variables: ${known.join(', ')}`)
 }
 
 /** Checks whether this machine can enforce service permissions, assuming that the node runs on this Node.js. */
-export function checkConfinement(platform: NodeJS.Platform, tools: NodeTools): Finding[] {
+export function checkConfinement(platform: NodeJS.Platform, tools: NodeTools): DoctorFinding[] {
   const check = 'Permissions'
   const ofServices = confinementGap('process', tools, platform)
   const ofPrograms = confinementGap('exec', tools, platform)

@@ -3,7 +3,7 @@ import { createServer, isIPv6 } from 'node:net'
 import { request } from 'node:https'
 import { MTU_REMEDY, MTU_SYMPTOM } from '../../../base/net/mtu-advice.ts'
 import { formatAddress, type NodeConfig } from '../../../config/index.ts'
-import { type Finding, ok, problem, skippedFinding, warning } from './finding.ts'
+import { type DoctorFinding, ok, problem, skippedFinding, warning } from './finding.ts'
 
 /** Maximum clock skew at which a node can still join. Join nonces are valid for one minute. */
 const CLOCK_SKEW_MS_MAX = 60_000
@@ -14,7 +14,7 @@ const TIMEOUT_MS = 5_000
  * @param isLocked whether a process has the vault open. If so, and a node is listening on the port, we assume that the configuration belongs
  * to that node.
  */
-export async function checkPorts(config: NodeConfig, isLocked: boolean): Promise<Finding[]> {
+export async function checkPorts(config: NodeConfig, isLocked: boolean): Promise<DoctorFinding[]> {
   const { port, bindAddress, dns } = config
   const findings = [await checkPort('Port', port, bindAddress, isLocked)]
   if (isLocked && port !== 0 && (await listenFailure(port, bindAddress)) === undefined) {
@@ -30,7 +30,7 @@ export async function checkPorts(config: NodeConfig, isLocked: boolean): Promise
 }
 
 /** DNS needs the port for both TCP and UDP. */
-async function checkDnsPort(port: number, host: string): Promise<Finding> {
+async function checkDnsPort(port: number, host: string): Promise<DoctorFinding> {
   const address = formatAddress(host, port)
   const code = (await listenFailure(port, host)) ?? (await bindFailure(port, host))
   if (code === undefined) return ok('DNS port', `${address} is free`)
@@ -47,7 +47,7 @@ function bindFailure(port: number, address: string): Promise<string | undefined>
   })
 }
 
-async function checkPort(check: string, port: number, host: string, isLocked: boolean): Promise<Finding> {
+async function checkPort(check: string, port: number, host: string, isLocked: boolean): Promise<DoctorFinding> {
   const address = formatAddress(host, port)
   const code = await listenFailure(port, host)
   if (code === undefined) return ok(check, port === 0 ? 'assigned by the operating system' : `${address} is free`)
@@ -111,7 +111,7 @@ function requestHealth(url: string): Promise<HealthResponse> {
 }
 
 /** Checks that each coordinator responds and that its clock matches this machine's. */
-export async function checkCoordinators(config: NodeConfig, wallMs: () => number): Promise<Finding[]> {
+export async function checkCoordinators(config: NodeConfig, wallMs: () => number): Promise<DoctorFinding[]> {
   const checked = await Promise.all(config.coordinatorAddresses.map((address) => checkCoordinator(address, wallMs)))
   const findings = checked.flat()
   const isReachable = findings.some(({ check, result }) => check === 'Coordinator' && result === 'ok')
@@ -121,7 +121,7 @@ export async function checkCoordinators(config: NodeConfig, wallMs: () => number
   )
 }
 
-async function checkCoordinator(address: string, wallMs: () => number): Promise<Finding[]> {
+async function checkCoordinator(address: string, wallMs: () => number): Promise<DoctorFinding[]> {
   let response: HealthResponse
   try {
     response = await requestHealth(`https://${address}`)
@@ -144,7 +144,7 @@ async function checkCoordinator(address: string, wallMs: () => number): Promise<
   return [ok('Coordinator', `${address} is reachable`), checkClock(address, response.dateMs, wallMs())]
 }
 
-function checkClock(address: string, dateMs: number | undefined, nowMs: number): Finding {
+function checkClock(address: string, dateMs: number | undefined, nowMs: number): DoctorFinding {
   if (dateMs === undefined) return skippedFinding('Clock', `${address} did not report its time`)
   const skewMs = nowMs - dateMs
   const text = `${Math.round(Math.abs(skewMs) / 1_000)} s ${skewMs > 0 ? 'ahead of' : 'behind'} ${address}`

@@ -7,7 +7,7 @@ import {
   trySandbox,
 } from '../../../service/index.ts'
 import { lacksProfile } from '../system-service/apparmor-profile.ts'
-import type { ServiceState } from '../system-service/service-manager.ts'
+import type { SystemServiceState } from '../system-service/service-manager.ts'
 
 /** AppArmor treats all users but root alike, so the check runs as `nobody` instead of the node's user. */
 const AS_NOBODY = ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups', '--']
@@ -21,7 +21,10 @@ export interface NodeTools extends SystemTools {
  * Returns the tools that work for the node. Under AppArmor they differ from this command's: root is exempt, and only the system service has
  * the profile.
  */
-export async function nodeTools(service: Pick<ServiceState, 'pid'> | undefined, proc = '/proc'): Promise<NodeTools> {
+export async function nodeTools(
+  service: Pick<SystemServiceState, 'pid'> | undefined,
+  proc = '/proc',
+): Promise<NodeTools> {
   const tools = await systemTools()
   const isOwnBlocked = isBlockedByAppArmor('self', proc)
   if (!service || !restrictsUserNamespaces(proc)) return { ...tools, isBlocked: isOwnBlocked }

@@ -1,8 +1,8 @@
 import type { NodeConfig } from '../../../config/index.ts'
-import { type Finding, ok, problem } from './finding.ts'
+import { type DoctorFinding, ok, problem } from './finding.ts'
 
 /** Checks the OpenID Connect provider, if one is configured. */
-export async function checkOidc(provider: NodeConfig['oidc']): Promise<Finding[]> {
+export async function checkOidc(provider: NodeConfig['oidc']): Promise<DoctorFinding[]> {
   if (!provider) return []
   const { probeOidc } = await import('../../../node/index.ts')
   const fault = await probeOidc(provider)

@@ -1,7 +1,7 @@
-import { type Finding, ok, problem, skippedFinding } from './finding.ts'
+import { type DoctorFinding, ok, problem, skippedFinding } from './finding.ts'
 
 /** Checks that the Redis server works as the shared cache, using the same credentials as the nodes. */
-export async function checkRedis(redisUrl: string | undefined): Promise<Finding> {
+export async function checkRedis(redisUrl: string | undefined): Promise<DoctorFinding> {
   if (redisUrl === undefined) return skippedFinding('Redis', 'not configured; results are cached in memory')
   const { hostname, port } = new URL(redisUrl)
   const place = `${hostname}:${port || 6379}`

@@ -3,12 +3,12 @@ import { join } from 'node:path'
 import { messageOf } from '../../../base/errors.ts'
 import { type NodeConfig, nodePaths } from '../../../config/index.ts'
 import { hiddenPathFinder, type Manifest, parseStoredManifest, systemTools } from '../../../service/index.ts'
-import { type Finding, warning } from './finding.ts'
+import { type DoctorFinding, warning } from './finding.ts'
 
 const CHECK = 'Sandbox'
 
 /** Warns about the programs on this node that name a path that their sandbox hides. */
-export async function checkSandboxes(config: NodeConfig): Promise<Finding[]> {
+export async function checkSandboxes(config: NodeConfig): Promise<DoctorFinding[]> {
   if ((await systemTools()).bwrap === undefined) return []
   const programs = [
     ...(await programsIn(config.servicesDirectory, 'manifest.json', (manifest) => ({ manifest }))),

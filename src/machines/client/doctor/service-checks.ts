@@ -1,21 +1,21 @@
 import { messageOf } from '../../../base/errors.ts'
 import type { NodeConfig } from '../../../config/index.ts'
 import { planInstall, requireReadable } from '../system-service/install-plan.ts'
-import type { ServiceManager, ServiceState } from '../system-service/service-manager.ts'
-import { type Finding, ok, problem, warning } from './finding.ts'
+import type { SystemServiceManager, SystemServiceState } from '../system-service/service-manager.ts'
+import { type DoctorFinding, ok, problem, warning } from './finding.ts'
 
 const LOG_LINES = 10
 
 /** Checks that the system service is running. If the service has failed, the finding includes its last log lines. */
 export function checkService(
-  manager: Pick<ServiceManager, 'name' | 'logCommand' | 'lastLogLines'>,
+  manager: Pick<SystemServiceManager, 'name' | 'logCommand' | 'lastLogLines'>,
   {
     state,
     isRunning,
     isEnabled,
     configurationFile,
-  }: Pick<ServiceState, 'state' | 'isRunning' | 'isEnabled' | 'configurationFile'>,
-): Finding {
+  }: Pick<SystemServiceState, 'state' | 'isRunning' | 'isEnabled' | 'configurationFile'>,
+): DoctorFinding {
   const check = 'System service'
   const install = `sudo p2p service install --config ${configurationFile ?? 'FILE'}`
   if (isRunning) return ok(check, `the node is running under ${manager.name}`)
@@ -31,7 +31,7 @@ export function checkService(
  * Checks that the system service's user can access the node's files. When the other checks run as root, they cannot detect missing access.
  * This check requires root.
  */
-export function checkServiceUser(config: NodeConfig, file: string, user: string): Finding {
+export function checkServiceUser(config: NodeConfig, file: string, user: string): DoctorFinding {
   const check = 'Service user'
   const remedy = `sudo p2p service install --config ${file} --user ${user}`
   const plan = planInstall(config, file, user)

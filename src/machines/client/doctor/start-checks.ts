@@ -1,7 +1,7 @@
 import { isoTime } from '../../../base/time.ts'
 import type { NodeConfig } from '../../../config/index.ts'
 import type { StartFailure, StartProbe } from '../../../node/index.ts'
-import { type Finding, ok, problem, skippedFinding, warning } from './finding.ts'
+import { type DoctorFinding, ok, problem, skippedFinding, warning } from './finding.ts'
 
 const STEPS: Readonly<Record<StartFailure['step'], readonly [check: string, remedy: string]>> = {
   plot: ['Plot contents', "restore the key file from a backup, and make it readable only by the node's user"],
@@ -12,7 +12,7 @@ const STEPS: Readonly<Record<StartFailure['step'], readonly [check: string, reme
 }
 
 /** Reports the vault and environment problems that the node would hit at startup. */
-export function checkStart(config: NodeConfig, probe: StartProbe, nowMs: number): Finding[] {
+export function checkStart(config: NodeConfig, probe: StartProbe, nowMs: number): DoctorFinding[] {
   const findings = probe.failures.map(({ step, message, code }) => {
     const [check, remedy] = STEPS[step]
     if (code === 'P2P_STORAGE_PERMISSIONS')
@@ -27,7 +27,7 @@ export function checkStart(config: NodeConfig, probe: StartProbe, nowMs: number)
   return probe.vault === 'intact' ? [...findings, checkCertificate(config, probe, nowMs)] : findings
 }
 
-function checkCertificate(config: NodeConfig, probe: StartProbe, nowMs: number): Finding {
+function checkCertificate(config: NodeConfig, probe: StartProbe, nowMs: number): DoctorFinding {
   const { nodeId } = config
   const { certificate, root, role = config.role } = probe
   const check = 'Certificate'

@@ -1,11 +1,11 @@
-import type { ApiResult, DeploymentStatus } from '../../../api/types.ts'
+import type { ApiResult, ApiDeploymentStatus } from '../../../api/types.ts'
 import type { Session } from '../../../client/session/connect.ts'
 
 export type ClusterState = Pick<ApiResult<'GET /api/deployments'>, 'deployments'> &
   Pick<ApiResult<'GET /cluster/nodes'>, 'nodes'> &
   Pick<ApiResult<'GET /api/gateways'>, 'gateways'> & { control: ApiResult<'GET /api/coordinators'> }
 
-type CopiesProblem = NonNullable<NonNullable<DeploymentStatus['replication']>['problem']>
+type CopiesProblem = NonNullable<NonNullable<ApiDeploymentStatus['replication']>['problem']>
 
 export async function readState(session: Pick<Session, 'call'>): Promise<ClusterState> {
   // The first request moves the session to the leader, which alone knows the drains.

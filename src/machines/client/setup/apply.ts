@@ -2,19 +2,19 @@ import { basename, join } from 'node:path'
 import type { Architecture } from '../../../base/system/architecture.ts'
 import { CliError, codeOf, messageOf } from '../../../base/errors.ts'
 import { formatAddress } from '../../../config/index.ts'
-import type { Build } from '../../../upgrades/releases/foreign-build.ts'
+import type { ForeignArchive } from '../../../upgrades/releases/foreign-build.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { PREPARATION_MS_MAX } from '../../../client/session/deployment-path.ts'
 import { ARCHITECTURES } from './checks.ts'
-import { CHANGE_MS_MAX, Cluster, type ClusterView, waitFor } from './cluster.ts'
-import type { Credentials } from './credentials.ts'
+import { CHANGE_MS_MAX, Cluster, type SetupClusterState, waitFor } from './cluster.ts'
+import type { SetupCredentials } from './credentials.ts'
 import { defaultDirectory, defaultToSet, restoredBucket, s3Secret } from './database-backups.ts'
 import { dockerOf, type Machine, NEW_CLUSTER, operatorOf, wordsOf } from './machine.ts'
 import { backupDestination, changedConfig, LOCAL_BACKUPS, newConfig } from './node-settings.ts'
 import { coordinatorsToAdd, gatewaysToAdd, type MachinePlan, needsStart, type SetupPlan } from './plan.ts'
 import type { SetupRequest } from './request.ts'
-import type { Facts, SshConnection, Step } from './ssh.ts'
+import type { SetupFacts, SshConnection, SetupStep } from './ssh.ts'
 import type { Repair } from './repair.ts'
 
 const TOKEN_TTL_S = 300
@@ -22,7 +22,7 @@ const TOKEN_TTL_S = 300
 export interface ApplyNeeds {
   cli: CliContext
   connectionOf: (machine: Machine) => SshConnection
-  credentials: Credentials
+  credentials: SetupCredentials
 }
 
 export interface ApplyOptions {
@@ -65,7 +65,7 @@ export class SetupRun {
 
     // Stopped coordinators start together, because they need each other. Running nodes restart in turn, so that the others keep serving.
     const members = machines.filter((one) => !one.joins && (needsStart(one) || (one === lead && isNewCluster)))
-    const started = new Map<MachinePlan, Facts>()
+    const started = new Map<MachinePlan, SetupFacts>()
     const start = async (one: MachinePlan): Promise<void> => {
       started.set(one, await this.#start(one, { cluster: one === lead && isNewCluster ? NEW_CLUSTER : '' }))
     }
@@ -105,11 +105,11 @@ export class SetupRun {
   }
 
   /** Builds the archives before anything changes, because that can fail. */
-  async #builds(): Promise<Map<MachinePlan, Build>> {
+  async #builds(): Promise<Map<MachinePlan, ForeignArchive>> {
     const { cli } = this.#needs
     const cache = join(cli.environment.XDG_CACHE_HOME || join(cli.homeDirectory, '.cache'), 'p2p', 'archives')
-    const builds = new Map<MachinePlan, Build>()
-    const made = new Map<Architecture, Build>()
+    const builds = new Map<MachinePlan, ForeignArchive>()
+    const made = new Map<Architecture, ForeignArchive>()
     const say = (text: string): unknown => cli.stderr.write(`${text}\n`)
     for (const one of this.#options.plan.machines.filter(({ installsProgram }) => installsProgram)) {
       const { cachedBuild } = await cli.load(() => import('../../../upgrades/releases/cached-build.ts'))
@@ -121,7 +121,7 @@ export class SetupRun {
     return builds
   }
 
-  async #prepare(one: MachinePlan, build: Build | undefined): Promise<void> {
+  async #prepare(one: MachinePlan, build: ForeignArchive | undefined): Promise<void> {
     if (!build && one.packages.length === 0) return
     if (build) {
       this.#say(one, `Uploading P2P Core, ${Math.round(build.sizeBytes / 2 ** 20)} MB`)
@@ -132,7 +132,7 @@ export class SetupRun {
     Object.assign(one.machine, dockerOf(facts))
   }
 
-  #start(one: MachinePlan, variables: Readonly<Record<string, string>>): Promise<Facts> {
+  #start(one: MachinePlan, variables: Readonly<Record<string, string>>): Promise<SetupFacts> {
     const { plan, request, leadAddresses } = this.#options
     const { machine, isCoordinator, keys } = one
     const changed = one.changedKeys.length > 0 ? changedConfig(machine, keys) : ''
@@ -222,7 +222,7 @@ export class SetupRun {
   }
 
   /** The cluster is useful without them, so a destination that does not work is left to the user. */
-  async #setDefaultBackups(cluster: Cluster, view: ClusterView): Promise<void> {
+  async #setDefaultBackups(cluster: Cluster, view: SetupClusterState): Promise<void> {
     const { request, plan } = this.#options
     const mayLackDirectory = request.backupTo !== undefined || plan.machines.some(({ joins }) => joins)
     const settings =
@@ -251,7 +251,7 @@ export class SetupRun {
     }
   }
 
-  #step(one: MachinePlan, step: Step, variables: Readonly<Record<string, string>>): Promise<Facts> {
+  #step(one: MachinePlan, step: SetupStep, variables: Readonly<Record<string, string>>): Promise<SetupFacts> {
     const without = this.#options.request.without.join(' ')
     return this.#needs.connectionOf(one.machine).step(step, { without, ...variables }, (text) => this.#say(one, text))
   }

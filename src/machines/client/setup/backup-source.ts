@@ -2,7 +2,7 @@ import { posix } from 'node:path'
 import { CliError, codeOf, type ErrorCode, messageOf } from '../../../base/errors.ts'
 import { parseS3Address } from '../../../config/index.ts'
 import { HOSTED_VAULTS_DIRECTORY } from '../../../backups/contract/hosted-vaults.ts'
-import type { BackupSource, OpenedBackup } from '../../../node/index.ts'
+import type { CoordinatorBackupSource, OpenedBackup } from '../../../node/index.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { askSecret } from '../../../client/prompt.ts'
 import { DATA_DIRECTORY, type Machine } from './machine.ts'
@@ -47,7 +47,7 @@ export async function fetchBackup(
 }
 
 interface Found {
-  source: BackupSource
+  source: CoordinatorBackupSource
   backupTo: string | undefined
 }
 

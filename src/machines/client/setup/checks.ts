@@ -1,7 +1,7 @@
 import type { Architecture } from '../../../base/system/architecture.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { configurationOfUnit } from '../system-service/systemd-unit.ts'
-import type { ClusterView } from './cluster.ts'
+import type { SetupClusterState } from './cluster.ts'
 import { CONFIG_FILE, DATA_DIRECTORY, type Machine, NEW_CLUSTER } from './machine.ts'
 import { changedConfig, configMistake } from './node-settings.ts'
 
@@ -84,7 +84,7 @@ export function clusterOf({ hasVault, operator, marker }: Machine): string | und
 export function ownershipProblems(
   machines: readonly Machine[],
   lead: Machine,
-  known: { view: ClusterView | undefined; signedIn: string | undefined; restores?: string | undefined },
+  known: { view: SetupClusterState | undefined; signedIn: string | undefined; restores?: string | undefined },
 ): string[] {
   return machines.flatMap((machine) => {
     const problem =
@@ -121,7 +121,7 @@ function leadProblem(lead: Machine, signedIn: string | undefined): string | unde
 function memberProblem(
   machine: Machine,
   lead: Machine,
-  { view, restores }: { view: ClusterView | undefined; restores?: string | undefined },
+  { view, restores }: { view: SetupClusterState | undefined; restores?: string | undefined },
 ): string | undefined {
   if (!machine.hasVault) return undefined
   const cluster = clusterOf(machine)

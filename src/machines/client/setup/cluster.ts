@@ -1,4 +1,4 @@
-import type { ApiResult, ApiRoute, Coordinators } from '../../../api/types.ts'
+import type { ApiResult, ApiRoute, ApiCoordinators } from '../../../api/types.ts'
 import { CliError, codeOf, type ErrorCode } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { unlessMissing } from '../../../client/session/unless-missing.ts'
@@ -8,11 +8,11 @@ import type { OperatorCredential } from '../../../client/session/sign-in/credent
 import { withinLimit } from '../../../client/session/within-limit.ts'
 
 /** The parts of a cluster's state that decide what setup does. */
-export interface ClusterView {
+export interface SetupClusterState {
   /** The release that the leader runs. */
   version: string
   nodes: readonly { id: string; address: string; isAlive: boolean }[]
-  coordinators: readonly Pick<Coordinators['coordinators'][number], 'node_id' | 'state'>[]
+  coordinators: readonly Pick<ApiCoordinators['coordinators'][number], 'node_id' | 'state'>[]
   gateways: readonly string[]
   users: readonly string[]
   /** Undefined if the release has no default backups. */
@@ -70,7 +70,7 @@ export class Cluster {
     }
   }
 
-  async nodes(): Promise<ClusterView['nodes']> {
+  async nodes(): Promise<SetupClusterState['nodes']> {
     const { nodes } = await this.call('GET /cluster/nodes')
     return nodes.map(({ node_id: id, address, status }) => ({ id, address, isAlive: status === 'alive' }))
   }
@@ -82,7 +82,7 @@ export class Cluster {
     await this.call('POST /rpc', { body }).catch(() => {})
   }
 
-  async view(): Promise<ClusterView> {
+  async view(): Promise<SetupClusterState> {
     return {
       users: (await this.call('GET /api/users')).users.map(({ name }) => name),
       version: (await this.call('GET /api/status')).version,

@@ -14,13 +14,13 @@ import {
   writePrivate,
 } from '../../../client/session/sign-in/login-file.ts'
 import { signInAt } from '../../../client/session/sign-in/sign-in-by-name.ts'
-import type { Cluster, ClusterView } from './cluster.ts'
+import type { Cluster, SetupClusterState } from './cluster.ts'
 import type { Machine } from './machine.ts'
 import type { SetupRequest } from './request.ts'
 import { endpointOf, stillRunning } from './repair.ts'
 
 /** Hands the cluster's first secrets to the user, and signs this computer in. */
-export class Credentials {
+export class SetupCredentials {
   readonly #cli: CliContext
   readonly #request: SetupRequest
 
@@ -43,7 +43,7 @@ export class Credentials {
   }
 
   /** Returns the reason why signing in would fail. Only a restore resets a password. */
-  signInProblem(cluster: Cluster, view: ClusterView): string | undefined {
+  signInProblem(cluster: Cluster, view: SetupClusterState): string | undefined {
     const { admin } = this.#request
     if (!view.users.includes(admin) || this.#cli.input.isTTY || this.#knownPassword(cluster) !== undefined)
       return undefined
@@ -60,7 +60,7 @@ export class Credentials {
   }
 
   /** Creates the admin if necessary. The user gets the password first, so an interruption cannot leave an account that nobody can use. */
-  async signIn(cluster: Cluster, view: ClusterView): Promise<void> {
+  async signIn(cluster: Cluster, view: SetupClusterState): Promise<void> {
     const { admin: name, profile, restore } = this.#request
     let password = this.#knownPassword(cluster)
     const signIn = async (): Promise<void> =>

@@ -1,7 +1,7 @@
 import { posix } from 'node:path'
 import { parseS3Address } from '../../../config/index.ts'
 import type { DefaultSettings } from '../../../backups/contract/service-backups.ts'
-import type { ClusterView } from './cluster.ts'
+import type { SetupClusterState } from './cluster.ts'
 import { hasS3Credentials, type SetupRequest } from './request.ts'
 
 /** The databases' place within `--backup-to`. */
@@ -17,7 +17,7 @@ const S3_SECRET = 'backups/setup-s3'
 export function defaultToSet(
   request: SetupRequest,
   nodeId: string | undefined,
-  view: ClusterView | undefined,
+  view: SetupClusterState | undefined,
 ): DefaultSettings | undefined {
   if (request.without.includes('restic') || (view && !view.defaultBackups)) return undefined
   const onNode = nodeId === undefined ? undefined : { to: `node:${nodeId}` }
@@ -33,13 +33,16 @@ export function defaultToSet(
 }
 
 /** Returns the present default if it is a directory that setup has chosen. A machine that is added needs that directory too. */
-export function defaultDirectory({ defaultBackups }: ClusterView): DefaultSettings | undefined {
+export function defaultDirectory({ defaultBackups }: SetupClusterState): DefaultSettings | undefined {
   const settings = defaultBackups?.settings
   return settings?.to.startsWith('/') && settings.to.endsWith(`/${FOLDER}`) ? settings : undefined
 }
 
 /** Returns the default of a restored cluster if it is setup's own bucket, whose credentials may have changed since the backup. */
-export function restoredBucket(request: SetupRequest, { defaultBackups }: ClusterView): DefaultSettings | undefined {
+export function restoredBucket(
+  request: SetupRequest,
+  { defaultBackups }: SetupClusterState,
+): DefaultSettings | undefined {
   const settings = defaultBackups?.settings
   if (request.restore === undefined || request.backupTo === undefined || !hasS3Credentials(request)) return undefined
   return settings?.credentials === S3_SECRET && settings.to === settingsAt(request.backupTo).to ? settings : undefined

@@ -24,7 +24,7 @@ interface UfwRule {
 }
 
 /** What a machine will listen on once it is set up. */
-export interface Listeners {
+export interface MachinePorts {
   port: number
   isGateway: boolean
   hasContainers: boolean
@@ -35,7 +35,7 @@ export interface Listeners {
 }
 
 /** Returns the arguments of ufw for each rule that a machine lacks. A port that its admin has limited to some sources is never opened to all. */
-export function missingRules({ ufwRules, hasUfwIpv6, settings }: Machine, listeners: Listeners): string[] {
+export function missingRules({ ufwRules, hasUfwIpv6, settings }: Machine, listeners: MachinePorts): string[] {
   if (ufwRules === undefined) return []
   const { port, isGateway, hasContainers, peers, etcd } = listeners
   const rules = parseRules(ufwRules)

@@ -3,7 +3,7 @@ import { parseDocument } from 'yaml'
 import { isLoopback } from '../../../base/net/is-loopback.ts'
 import { tryParseJson } from '../../../base/json/parse-json.ts'
 import type { OperatorCredential } from '../../../client/session/sign-in/credential-file.ts'
-import type { Facts } from './ssh.ts'
+import type { SetupFacts } from './ssh.ts'
 
 export const CONFIG_FILE = '/etc/p2p-core/node.yaml'
 export const DATA_DIRECTORY = '/var/lib/p2p-core'
@@ -91,7 +91,7 @@ export interface Machine {
  */
 export function machineOf(
   { destination, host, dialled }: Pick<Machine, 'destination' | 'host'> & { dialled?: string | undefined },
-  facts: Facts,
+  facts: SetupFacts,
   asked: { fromMs: number; toMs: number },
 ): Machine {
   const text = (name: string): string => facts.get(name) ?? ''
@@ -151,12 +151,12 @@ export function machineOf(
   }
 }
 
-export function dockerOf(facts: Facts): Pick<Machine, 'hasDocker' | 'dockerVersion'> {
+export function dockerOf(facts: SetupFacts): Pick<Machine, 'hasDocker' | 'dockerVersion'> {
   const major = /version (\d+)/.exec(facts.get('docker') ?? '')?.[1]
   return { hasDocker: facts.has('docker'), dockerVersion: major === undefined ? undefined : Number(major) }
 }
 
-export function operatorOf(facts: Facts): OperatorCredential | undefined {
+export function operatorOf(facts: SetupFacts): OperatorCredential | undefined {
   return tryParseJson(facts.get('operator') ?? '') as OperatorCredential | undefined
 }
 

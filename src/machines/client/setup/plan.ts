@@ -4,7 +4,7 @@ import { VERSION } from '../../../base/version.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { outdatedSettings, UNIT_REVISION } from '../system-service/systemd-unit.ts'
 import { configProblems } from './checks.ts'
-import type { ClusterView } from './cluster.ts'
+import type { SetupClusterState } from './cluster.ts'
 import { missingRules } from './firewall.ts'
 import { type Machine, NEW_CLUSTER, type Succession } from './machine.ts'
 import { addressSettings, differingKeys, portOf, type SharedSettings, sharedSettings } from './node-settings.ts'
@@ -63,7 +63,7 @@ export interface SetupPlan {
 export function planSetup(
   machines: readonly Machine[],
   lead: Machine,
-  present: ClusterView | undefined,
+  present: SetupClusterState | undefined,
   request: SetupRequest,
   successors: ReadonlyMap<Machine, Succession> = new Map(),
 ): SetupPlan {
@@ -196,7 +196,7 @@ export function planSetup(
 /** Returns the nodes to promote, including those whose promotion was interrupted. Returns none if too few are named to reach the count. */
 export function coordinatorsToAdd(
   named: readonly string[],
-  current: ClusterView['coordinators'],
+  current: SetupClusterState['coordinators'],
   count: number,
 ): string[] {
   const unfinished = named.filter((id) => current.some((one) => one.node_id === id && one.state === 'joining'))
@@ -217,7 +217,7 @@ export function gatewaysToAdd(
 }
 
 /** Returns the cluster as it will be once the nodes that empty machines replace have been removed. */
-function withoutLost(view: ClusterView, successors: ReadonlyMap<Machine, Succession>): ClusterView {
+function withoutLost(view: SetupClusterState, successors: ReadonlyMap<Machine, Succession>): SetupClusterState {
   const lost = new Set([...successors].flatMap(([{ hasVault }, { nodeId }]) => (hasVault ? [] : nodeId)))
   return {
     ...view,
@@ -243,7 +243,7 @@ export function needsStart(plan: MachinePlan): boolean {
 /** A node keeps its ID. A new one gets its machine's hostname, with a number if that is taken. */
 function nodeIds(
   machines: readonly Machine[],
-  view: ClusterView | undefined,
+  view: SetupClusterState | undefined,
   successors: ReadonlyMap<Machine, Succession>,
   problems: string[],
 ): string[] {
@@ -291,7 +291,7 @@ export function etcdPortOf({ machine, port }: MachinePlan): number {
 export function firewallRulesOf(
   plan: MachinePlan,
   plans: readonly MachinePlan[],
-  view: ClusterView | undefined,
+  view: SetupClusterState | undefined,
 ): string[] {
   const { machine, nodeId, port } = plan
   const members = new Set([
@@ -316,7 +316,7 @@ export function usesDocker({ addsDocker, machine }: MachinePlan): boolean {
   return addsDocker || (machine.hasDocker && Boolean(machine.settings?.['container_engine']))
 }
 
-function machineProblems(plan: MachinePlan, view: ClusterView | undefined, request: SetupRequest): string[] {
+function machineProblems(plan: MachinePlan, view: SetupClusterState | undefined, request: SetupRequest): string[] {
   const { machine, port, packages, installsProgram } = plan
   const { destination, running, dpkgHolder, freeMb } = machine
   const problems: string[] = []

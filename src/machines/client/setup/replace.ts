@@ -1,7 +1,7 @@
 import { VERSION } from '../../../base/version.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { connect } from '../../../client/session/connect.ts'
-import type { Cluster, ClusterView } from './cluster.ts'
+import type { Cluster, SetupClusterState } from './cluster.ts'
 import { refuse } from './connections.ts'
 import { planDataRepair, repairData } from './lost-data.ts'
 import type { Machine, Succession } from './machine.ts'
@@ -15,7 +15,7 @@ import type { SetupRequest } from './request.ts'
 export async function planReplacement(
   needs: RepairNeeds,
   machines: readonly Machine[],
-  { cluster, view }: { cluster: Pick<Cluster, 'call' | 'caCertificate'>; view: ClusterView },
+  { cluster, view }: { cluster: Pick<Cluster, 'call' | 'caCertificate'>; view: SetupClusterState },
   { replace: names = [], withoutData = false, profile }: SetupRequest,
 ): Promise<Repair> {
   if (view.version !== VERSION)

@@ -7,7 +7,7 @@ import { setUpAlerts } from './alert-target.ts'
 import { SetupRun, urlOf } from './apply.ts'
 import { clusterOf, leadOf, noClusterText, noQuorumText, ownershipProblems, systemProblems } from './checks.ts'
 import { Cluster } from './cluster.ts'
-import { Credentials, profileProblem, survivorProblem } from './credentials.ts'
+import { SetupCredentials, profileProblem, survivorProblem } from './credentials.ts'
 import { defaultToSet } from './database-backups.ts'
 import type { Machine } from './machine.ts'
 import { portOf } from './node-settings.ts'
@@ -81,7 +81,7 @@ async function setUpMachines(
   const repair = restoration ?? replacement
 
   const plan = planSetup(machines, lead, view, request, repair?.successors)
-  const credentials = new Credentials(cli, request)
+  const credentials = new SetupCredentials(cli, request)
   const isSignedIn =
     !restoration &&
     (existing ? await credentials.isSignedIn(login, existing) : login?.name === admin && signedIn === clusterId)

@@ -13,7 +13,7 @@ import { plain } from '../../../client/terminal/style.ts'
 import { commandLine } from '../../../client/run-tool.ts'
 
 /** A function of templates/install/setup.sh. */
-export type Step =
+export type SetupStep =
   | 'inspect'
   | 'listen'
   | 'probe'
@@ -30,7 +30,7 @@ export type Step =
   | 'reboot_machine'
 
 /** The values that a step has reported, by name. */
-export type Facts = ReadonlyMap<string, string>
+export type SetupFacts = ReadonlyMap<string, string>
 
 interface Exit {
   code: number | null
@@ -62,7 +62,7 @@ export function isDestination(text: string): boolean {
 }
 
 /** Returns the script for a step. The variables are quoted, so their values are never run. */
-export async function stepScript(step: Step, variables: Readonly<Record<string, string>>): Promise<string> {
+export async function stepScript(step: SetupStep, variables: Readonly<Record<string, string>>): Promise<string> {
   const files = ['machine.sh', 'setup.sh'].map((name) => join(packageRoot(), 'templates', 'install', name))
   const functions = await Promise.all(files.map((file) => readFile(file, 'utf8')))
   const assignments = Object.entries(variables).map(([name, value]) => `${name}=${commandLine([value])}`)
@@ -129,10 +129,10 @@ export class SshConnection {
 
   /** @throws {CliError} P2P_CLI_UNREACHABLE, P2P_CLI_NOT_ROOT or P2P_CLI_TOOL_FAILED */
   async step(
-    step: Step,
+    step: SetupStep,
     variables: Readonly<Record<string, string>>,
     onProgress: (text: string) => void = (text) => this.#cli.stderr.write(`${this.destination}: ${text}\n`),
-  ): Promise<Facts> {
+  ): Promise<SetupFacts> {
     const facts = new Map<string, string>()
     const said = await this.#run('exec sh', Readable.from([await stepScript(step, variables)]), (line) => {
       const [, name, encoded = ''] = /p2p-fact (\S+) (\S*)$/.exec(line) ?? []

@@ -5,7 +5,7 @@ import { isPrivateAddress } from '../../../base/net/private-address.ts'
 import { VERSION } from '../../../base/version.ts'
 import { DOCKER_PROTECTS_LOOPBACK } from '../doctor/engine-check.ts'
 import { plain } from '../../../client/terminal/style.ts'
-import type { ClusterView } from './cluster.ts'
+import type { SetupClusterState } from './cluster.ts'
 import { settingsAt } from './database-backups.ts'
 import { CONFIG_FILE, type Machine } from './machine.ts'
 import { LETS_ENCRYPT, LOCAL_BACKUPS, type SharedSettings } from './node-settings.ts'
@@ -97,7 +97,7 @@ export function planText(
 }
 
 interface Outcome {
-  view: ClusterView
+  view: SetupClusterState
   url: string
   hasAlerts?: boolean
   /** The files to which secrets were written. */

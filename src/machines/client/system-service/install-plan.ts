@@ -8,7 +8,7 @@ import { inaccessibleTo, findUser, type MachineUser } from './machine-user.ts'
 import { isSharedFolder, moveAdvice } from './move-advice.ts'
 import { findForeignFiles } from './node-files.ts'
 import { tryTool, commandLine } from '../../../client/run-tool.ts'
-import type { NodeService } from './service-manager.ts'
+import type { SystemServiceSpec } from './service-manager.ts'
 import { SERVICE_USER } from './systemd-unit.ts'
 
 const INSTALL_FOR_ALL = 'Install Node.js and p2p-core for all users (under /usr/local or /opt)'
@@ -26,7 +26,7 @@ export interface HandOver {
 /** The plan for installing a node as a system service. */
 export interface InstallPlan {
   user: MachineUser
-  service: NodeService
+  service: SystemServiceSpec
   handOver: readonly HandOver[]
 }
 

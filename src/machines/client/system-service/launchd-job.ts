@@ -1,4 +1,4 @@
-import type { NodeService } from './service-manager.ts'
+import type { SystemServiceSpec } from './service-manager.ts'
 
 /** Name of the job: `launchctl print system/p2p-core`. */
 export const LAUNCHD_LABEL = 'p2p-core'
@@ -17,7 +17,7 @@ const PATH = '/opt/homebrew/bin:/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin'
  * restart cannot help. With any other `ProcessType`, launchd would throttle the CPU and disk use of the node and its services.
  * @see launchd.plist(5)
  */
-export function launchdJob({ command, configurationFile, user }: NodeService): string {
+export function launchdJob({ command, configurationFile, user }: SystemServiceSpec): string {
   const words = [...command, '--config', configurationFile]
   return `<?xml version="1.0" encoding="UTF-8"?>
 <!DOCTYPE plist PUBLIC "-//Apple//DTD PLIST 1.0//EN" "http://www.apple.com/DTDs/PropertyList-1.0.dtd">

@@ -9,13 +9,13 @@ import {
   launchdJob,
 } from './launchd-job.ts'
 import { tryTool, runTool, toolLines } from '../../../client/run-tool.ts'
-import type { ServiceManager } from './service-manager.ts'
+import type { SystemServiceManager } from './service-manager.ts'
 
 const FILE = `/Library/LaunchDaemons/${LAUNCHD_LABEL}.plist`
 const TARGET = `system/${LAUNCHD_LABEL}`
 
 /** The macOS service manager. Based on its manual; not tested on a Mac. */
-export const launchd: ServiceManager = {
+export const launchd: SystemServiceManager = {
   name: 'launchd',
   file: FILE,
   lastLogLines: (count) => toolLines('tail', ['-n', String(count), LAUNCHD_LOG]),

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { tryTool, runTool, toolLines } from '../../../client/run-tool.ts'
-import type { ServiceManager } from './service-manager.ts'
+import type { SystemServiceManager } from './service-manager.ts'
 import { configurationOfUnit, SERVICE_NAME, systemdUnit } from './systemd-unit.ts'
 import { syncDirectory } from './write-durably.ts'
 
@@ -9,7 +9,7 @@ const SECRETS_FILE = '/etc/p2p/secrets.env'
 const PROPERTIES = ['LoadState', 'FragmentPath', 'UnitFileState', 'ActiveState', 'MainPID', 'NRestarts', 'User']
 
 /** The service manager on most Linux systems. */
-export const systemd: ServiceManager = {
+export const systemd: SystemServiceManager = {
   name: 'systemd',
   file: `/etc/systemd/system/${UNIT}`,
   secretsFile: SECRETS_FILE,

@@ -15,7 +15,7 @@ import type { ServiceMoverNeeds } from '../../../deploy/coordinator/service-move
 import type { StoredOrchestrator } from '../../../deploy/coordinator/stored-orchestrator.ts'
 import type { PreviewRecord } from './preview-store.ts'
 
-export interface RemovalNeeds extends ServiceMoverNeeds {
+export interface PreviewRemovalNeeds extends ServiceMoverNeeds {
   identity: NodeIdentity
   projects: Pick<Projects, 'remove'>
   runner: Pick<OperationRunner, 'ended'>
@@ -27,7 +27,7 @@ export interface RemovalNeeds extends ServiceMoverNeeds {
 
 /** One leader's work on the removal of a preview. Every part can be repeated, so the next leader starts from the beginning. */
 export class PreviewRemoval {
-  readonly #needs: RemovalNeeds
+  readonly #needs: PreviewRemovalNeeds
   readonly #project: string
   readonly #removal: NonNullable<PreviewRecord['removal']>
   readonly #erasedOn = new Set<NodeId>()
@@ -36,7 +36,7 @@ export class PreviewRemoval {
   isNameFree = false
   problem: string | undefined
 
-  constructor(needs: RemovalNeeds, project: string, removal: NonNullable<PreviewRecord['removal']>) {
+  constructor(needs: PreviewRemovalNeeds, project: string, removal: NonNullable<PreviewRecord['removal']>) {
     this.#needs = needs
     this.#project = project
     this.#removal = removal

@@ -3,7 +3,7 @@ import type { MetricCalls } from '../../metrics/thread/metric-messages.ts'
 import { MetricTable } from '../../metrics/thread/metric-table.ts'
 import type { EventCalls } from '../../timeline/thread/event-messages.ts'
 import { EventTable } from '../../timeline/thread/event-table.ts'
-import type { DatabaseKind, ReaderCalls, WriterCalls } from './messages.ts'
+import type { ThreadDatabaseKind, ReaderCalls, WriterCalls } from './messages.ts'
 import { LineReader } from './reader.ts'
 import { LineWriter } from './writer.ts'
 
@@ -103,7 +103,7 @@ function taskHandlers(): Handlers<TaskCalls> {
   }
 }
 
-const HANDLERS: Record<DatabaseKind, () => object> = {
+const HANDLERS: Record<ThreadDatabaseKind, () => object> = {
   writer: writerHandlers,
   reader: readerHandlers,
   events: eventHandlers,
@@ -112,6 +112,6 @@ const HANDLERS: Record<DatabaseKind, () => object> = {
 }
 
 /** Creates the request handlers for one database, keyed by request type. */
-export function createHandlers(kind: DatabaseKind): Record<string, (request: unknown) => unknown> {
+export function createHandlers(kind: ThreadDatabaseKind): Record<string, (request: unknown) => unknown> {
   return HANDLERS[kind]() as Record<string, (request: unknown) => unknown>
 }

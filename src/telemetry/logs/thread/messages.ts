@@ -71,13 +71,13 @@ export type ReaderCalls = {
 export type ThreadFailure = { kind: 'full' | 'damaged' | 'failed'; message: string }
 
 /** Which database a thread opens: log lines (`writer` or `reader`), timeline events, metrics or tasks. */
-export type DatabaseKind = 'writer' | 'reader' | 'events' | 'metrics' | 'tasks'
+export type ThreadDatabaseKind = 'writer' | 'reader' | 'events' | 'metrics' | 'tasks'
 
 export interface ThreadRequest {
   id: number
   /** ID of the open database. A thread may hold several, including two of the same kind while one is closing. */
   database: number
-  kind: DatabaseKind
+  kind: ThreadDatabaseKind
   type: string
   request: unknown
 }

@@ -14,7 +14,7 @@ const OTHER_PROBLEMS_MAX = 5
 /** An event is considered related to the cause if it occurred at most this long before the cause. */
 const BEFORE_MS = 30 * 60_000
 
-export interface Cause {
+export interface WhyCause {
   code: ProblemCause
   /** A more specific cause that the timeline or the logs suggest. */
   likely?: ProblemCause | undefined
@@ -29,14 +29,14 @@ export interface Cause {
 export interface Diagnosis {
   state: WhyAnswer['state']
   sentences: readonly string[]
-  cause?: Cause | undefined
+  cause?: WhyCause | undefined
   /** The subject's current problems. */
   problems?: readonly Problem[]
   /** An event to show even if it is long before the cause. */
   background?: TimelineEvent | undefined
 }
 
-export function causeOfProblem({ cause: code, title, detail, since, remedy }: Problem): Cause {
+export function causeOfProblem({ cause: code, title, detail, since, remedy }: Problem): WhyCause {
   return { code, text: code === 'dependency' ? detail : `${title}: ${detail}`, sinceMs: Date.parse(since), remedy }
 }
 
@@ -83,7 +83,7 @@ export function answerOf(
 /** Selects the events leading up to the cause, always including the `background` event. If there is no cause, selects the latest events. */
 function eventsBefore(
   events: readonly TimelineEvent[],
-  cause: Cause | undefined,
+  cause: WhyCause | undefined,
   background: TimelineEvent | undefined,
 ): TimelineEvent[] {
   const sinceMs = cause?.sinceMs

@@ -3,7 +3,7 @@ import type { HostStats } from '../../contract/dashboard-schemas.ts'
 import type { WhyAnswer } from '../../contract/why-schemas.ts'
 import type { ProblemCause } from '../../contract/problem.ts'
 import { sentence } from '../../problems/wording.ts'
-import { answerOf, type Cause } from './why-answer.ts'
+import { answerOf, type WhyCause } from './why-answer.ts'
 import type { WhyContext } from './why-facts.ts'
 
 export interface HostWhyFacts extends WhyContext {
@@ -18,7 +18,7 @@ export interface HostWhyFacts extends WhyContext {
 
 interface Obstacle {
   state: 'degraded' | 'down'
-  cause: Cause
+  cause: WhyCause
   /** Replaces the default summary for a host that still responds. */
   summary?: string
 }

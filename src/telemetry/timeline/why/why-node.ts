@@ -6,7 +6,7 @@ import type { WhyAnswer } from '../../contract/why-schemas.ts'
 import { categoryOf } from '../../problems/causes.ts'
 import { causeOfOldReason } from '../../problems/older-releases.ts'
 import { spanText } from '../../problems/wording.ts'
-import { answerOf, type Cause, causeOfProblem, type Diagnosis, titlesOf } from './why-answer.ts'
+import { answerOf, type WhyCause, causeOfProblem, type Diagnosis, titlesOf } from './why-answer.ts'
 import type { NodeWhyFacts } from './why-facts.ts'
 
 /** If a node logged an error at most this long before it stopped responding, that error is treated as a possible cause. */
@@ -55,7 +55,7 @@ function recentUpgrade({ events, sinceMs }: NodeWhyFacts): TimelineEvent | undef
   )
 }
 
-function deathCause(facts: NodeWhyFacts): Omit<Cause, 'code'> {
+function deathCause(facts: NodeWhyFacts): Omit<WhyCause, 'code'> {
   const { name, sinceMs, problems } = facts
   const revoked = facts.events.find(
     ({ type, timeMs }) => type === 'certificate-revoked' && sinceMs - timeMs < LAST_ERROR_MS && timeMs <= sinceMs,

@@ -8,7 +8,7 @@ import { causeOfOldReason } from '../../problems/older-releases.ts'
 import { mainProblem } from '../../problems/problem-list.ts'
 import { spanText } from '../../problems/wording.ts'
 import { displayName } from '../deployment-events.ts'
-import { answerOf, type Cause, causeOfProblem, titlesOf } from './why-answer.ts'
+import { answerOf, type WhyCause, causeOfProblem, titlesOf } from './why-answer.ts'
 import type { ServiceWhyFacts } from './why-facts.ts'
 
 /** A resolved problem is still mentioned for this long. */
@@ -138,7 +138,7 @@ function currentState({ name, wanted, running, healthy, nodes, deployment }: Ser
 }
 
 /** Presents a problem as the cause. If its code describes only a symptom, the timeline or the logs may tell more. */
-function explain(problem: Problem, facts: ServiceWhyFacts): Cause {
+function explain(problem: Problem, facts: ServiceWhyFacts): WhyCause {
   const { id, cause: code, detail, node_id: nodeId, remedy } = problem
   const isAboutErrors = code === 'requests-failing' || code === 'calls-failing'
   const isVague = code === 'unknown' || code === 'deploy' || id === `service/${facts.name}/ends`
@@ -153,7 +153,7 @@ function explain(problem: Problem, facts: ServiceWhyFacts): Cause {
 }
 
 /** Looks for a cause in the timeline, and then in the logs. */
-function causeFromHistory({ events, name, nodes, lines }: ServiceWhyFacts): Cause | undefined {
+function causeFromHistory({ events, name, nodes, lines }: ServiceWhyFacts): WhyCause | undefined {
   const failure = latestFailure(events, name)
   const hasLeft = ({ type, nodeId }: TimelineEvent): boolean =>
     type === 'node-left' && nodes.some((node) => node.nodeId === nodeId && node.status === 'left')
@@ -177,7 +177,7 @@ function causeFromHistory({ events, name, nodes, lines }: ServiceWhyFacts): Caus
  */
 function findTrigger(
   facts: ServiceWhyFacts,
-  { sinceMs, code, likely = code }: Cause,
+  { sinceMs, code, likely = code }: WhyCause,
 ): { event: TimelineEvent; beganMs: number } | undefined {
   if (likely === 'engine-down') return undefined
   if (sinceMs === undefined || likely === 'deploy' || likely === 'node-down' || likely === 'service-missing')
@@ -218,7 +218,7 @@ function beginningOf(events: readonly TimelineEvent[], name: string, sinceMs: nu
  * Finds errors that the service logs while its instances are healthy. If the node's disk is full, the full disk is reported as the cause
  * instead.
  */
-function recentErrors({ name, lines, nowMs, problems, deployment }: ServiceWhyFacts): Cause | undefined {
+function recentErrors({ name, lines, nowMs, problems, deployment }: ServiceWhyFacts): WhyCause | undefined {
   // A database logs errors about every connection that a switchover closes.
   const { kind, atMs = 0 } = deployment?.replication?.lastChange ?? {}
   const sinceMs = Math.max(nowMs - SAME_INCIDENT_MS, kind === 'switchover' ? atMs + AFTER_SWITCHOVER_MS : 0)
@@ -261,7 +261,7 @@ function isFailure({ kind, service, severity }: TimelineEvent, name: string): bo
   return service === name && severity !== 'info' && (kind === 'health' || kind === 'deploy')
 }
 
-function causeOfEvent({ kind, type, title, detail, timeMs, cause, nodeId }: TimelineEvent): Cause {
+function causeOfEvent({ kind, type, title, detail, timeMs, cause, nodeId }: TimelineEvent): WhyCause {
   const about = { text: detail === undefined ? title : `${title}: ${detail}`, sinceMs: timeMs }
   if (type === 'node-dead' || type === 'node-left') return { ...about, code: 'node-down' }
   if (type === 'lease-lost') return { ...about, code: 'lease' }

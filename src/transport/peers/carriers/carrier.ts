@@ -33,14 +33,15 @@ export interface ChannelRequest {
 }
 
 /** The reason a channel request was refused. */
-export interface Refusal {
+export interface ChannelRefusal {
   /** An HTTP status code. */
   status: number
   detail: string
   code?: ErrorCode | undefined
 }
 
-export type ChannelResponse = { isOpen: true; carrier: Carrier; peerDial: DialId } | ({ isOpen: false } & Refusal)
+export type ChannelResponse =
+  { isOpen: true; carrier: Carrier; peerDial: DialId } | ({ isOpen: false } & ChannelRefusal)
 
 /** A pending channel request. The sender has not been authorised yet. */
 export interface IncomingRequest {
@@ -51,7 +52,7 @@ export interface IncomingRequest {
   readonly asked: ChannelRequest | undefined
   /** @returns undefined if the peer has already disconnected */
   accept(ownDial: DialId): Carrier | undefined
-  refuse(refusal: Refusal): void
+  refuse(refusal: ChannelRefusal): void
 }
 
 /** Maximum size of the opening request or response. */

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { setTimeout as pause } from 'node:timers/promises'
 import { buildSync } from 'esbuild'
-import type { DeploymentStatus } from '../../../../src/api/types.ts'
+import type { ApiDeploymentStatus } from '../../../../src/api/types.ts'
 import type { DatabaseForm } from '../../../../src/base/services/databases.ts'
 import type { DataCopy } from '../../../../src/data/contract/data-copies.ts'
 import { eventually, p2pRunner } from '../../../e2e/support/node-process.ts'
@@ -108,8 +108,8 @@ export class Ledger {
     ).trim()
   }
 
-  async status(): Promise<DeploymentStatus['replication']> {
-    return (await this.#machines.get<DeploymentStatus>(`/api/deployments/${this.database}`))?.replication
+  async status(): Promise<ApiDeploymentStatus['replication']> {
+    return (await this.#machines.get<ApiDeploymentStatus>(`/api/deployments/${this.database}`))?.replication
   }
 
   /** Lists the IDs of the data that its nodes have set aside. */

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { RESTIC } from '../../../../scripts/parts.ts'
-import type { Coordinators } from '../../../../src/api/types.ts'
+import type { ApiCoordinators } from '../../../../src/api/types.ts'
 import { startCluster } from '../../../e2e/support/cluster.ts'
 import { makeMachines, type TestMachine } from '../../../e2e/support/namespaces.ts'
 import { getJson, signIn } from '../../../e2e/support/node-api.ts'
@@ -199,7 +199,7 @@ export async function startMachines(
     /** Waits until the coordinators tolerate a failure. */
     async leader(): Promise<string> {
       const view = await eventually(
-        () => get<Coordinators>('/api/coordinators'),
+        () => get<ApiCoordinators>('/api/coordinators'),
         (found) =>
           found?.failures_tolerated === 1 && found.coordinators.every(({ state }) => /leader|standby/.test(state)),
       )

@@ -5,7 +5,7 @@ import { codeOf } from '../../../../src/base/errors.ts'
 import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { SerialQueue } from '../../../../src/base/async/serial-queue.ts'
 import { systemClock, systemFiles, systemRandom } from '../../../../src/platform/index.ts'
-import { createElection, type EtcdClient, EtcdMember, type Term } from '../../../../src/storage/etcd/index.ts'
+import { createElection, type EtcdClient, EtcdMember, type EtcdTerm } from '../../../../src/storage/etcd/index.ts'
 
 const needs = { files: systemFiles, clock: systemClock, random: systemRandom, log: silentLogger }
 
@@ -75,7 +75,7 @@ function withoutFencing(client: EtcdClient): EtcdClient {
 
 async function main({ nodeId, directory, cluster, dataKey, isFenced }: Setup): Promise<void> {
   let serve: Serve | undefined
-  const lead = async ({ store, signal }: Term): Promise<void> => {
+  const lead = async ({ store, signal }: EtcdTerm): Promise<void> => {
     const ended = once(signal, 'abort')
     const cached = await cachedRegisters(store)
     serve = (request) => (request.key.startsWith('cached/') ? cached(request) : storedRegister(store, request))

@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import type { Finding } from '../../../../src/machines/client/doctor/finding.ts'
+import type { DoctorFinding } from '../../../../src/machines/client/doctor/finding.ts'
 import { type Cleanup, P2P, p2pRunner } from '../../../e2e/support/node-process.ts'
 import { startPebble } from '../../../e2e/support/pebble.ts'
 import { SEED } from '../../../support/seed.ts'
@@ -148,10 +148,10 @@ export class Site {
   }
 
   /** Returns the warnings and problems of `p2p doctor` on the server, except the one that Debian 13's own Docker always gets. */
-  async doctor(): Promise<Finding[]> {
+  async doctor(): Promise<DoctorFinding[]> {
     const { stdout, stderr } = await this.server.run('p2p doctor -o json')
     assert.notEqual(stdout, '', stderr)
-    return (JSON.parse(stdout) as Finding[]).filter(
+    return (JSON.parse(stdout) as DoctorFinding[]).filter(
       ({ result, remedy }) => /warning|problem/.test(result) && !remedy?.startsWith('upgrade to Docker 28'),
     )
   }

@@ -7,7 +7,7 @@ import { DeployError } from '../../../../src/base/errors.ts'
 import { silentLogger as log } from '../../../../src/base/logging/log.ts'
 import { packFiles } from '../../../../src/bundles/archive/write-bundle.ts'
 import { signBundle } from '../../../../src/bundles/archive/signed-bundle.ts'
-import { type Entry, packLayers } from '../../../../src/builds/tool/layers.ts'
+import { type LayerFileEntry, packLayers } from '../../../../src/builds/tool/layers.ts'
 import {
   ArtifactFetcher,
   type ArtifactSource,
@@ -26,7 +26,9 @@ test("a build's layer is unpacked before the next has arrived, and a failed down
   const [root, packed, directory] = [temporaryDirectory(t), temporaryDirectory(t), temporaryDirectory(t)]
   const files = { 'node_modules/package': 'one', page: 'two' }
   await writeFolder(root, files)
-  const entries = Object.keys(files).map((path): Entry => ({ type: 'file', path, sizeBytes: 3, isExecutable: false }))
+  const entries = Object.keys(files).map(
+    (path): LayerFileEntry => ({ type: 'file', path, sizeBytes: 3, isExecutable: false }),
+  )
   const { layers } = await packLayers(root, entries, packed, [])
   const [service, version] = ['shop', '1.0.0']
   const manifest = {

@@ -4,7 +4,7 @@ import { setImmediate as settle } from 'node:timers/promises'
 import type { ArtifactFacts } from '../../../../src/bundles/index.ts'
 import type { Deployment, DeploymentStatus } from '../../../../src/deploy/contract/deployment.ts'
 import { CollationWatch } from '../../../../src/databases/coordinator/collation-watch.ts'
-import type { ServiceHistory } from '../../../../src/deploy/coordinator/data-directories.ts'
+import type { ServiceDataState } from '../../../../src/deploy/coordinator/data-directories.ts'
 import { collationWarnings } from '../../../../src/databases/coordinator/database-checks.ts'
 
 const DEPLOYMENT = { service: 'db', database: { kind: 'postgres', version: '17', form: 'container' } } as Deployment
@@ -47,7 +47,12 @@ test('a plan warns if existing data may get another C library', () => {
       image: { layers: [{ digest }], program: { env: { PG_VERSION: version }, command: '' } },
     }) as unknown as ArtifactFacts
   const warning = (before: ArtifactFacts, next: ArtifactFacts, data = [{ nodeId: 'a' }]) =>
-    collationWarnings(DEPLOYMENT, { plan: { data }, directories: [] } as unknown as ServiceHistory, before, next).join()
+    collationWarnings(
+      DEPLOYMENT,
+      { plan: { data }, directories: [] } as unknown as ServiceDataState,
+      before,
+      next,
+    ).join()
   const trixie = artifact('postgres:17', '17.6-1.pgdg13+1')
   const bookworm = artifact('pgvector/pgvector:pg17', '17.6-1.pgdg120+1')
   assert.match(warning(trixie, bookworm), /from Debian 13 to Debian 12.*p2p db reindex db/)

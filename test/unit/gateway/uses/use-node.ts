@@ -1,7 +1,7 @@
 import type { Clock } from '../../../../src/base/time.ts'
 import type { UsePermit } from '../../../../src/base/services/uses.ts'
 import { createUseTunnels } from '../../../../src/gateway/index.ts'
-import type { LocalServices } from '../../../../src/gateway/uses/local-target.ts'
+import type { LocalTargetHost } from '../../../../src/gateway/uses/local-target.ts'
 import { systemClock, systemRandom } from '../../../../src/platform/index.ts'
 import { connectLocally } from '../../../../src/service/host/local-connection.ts'
 import type { InstanceFacts, ServiceState } from '../../../../src/service/index.ts'
@@ -18,7 +18,7 @@ export interface UseNodeOptions {
   clock?: Clock
   leaf?: IssuedLeaf
   /** By default, the service `db` runs the node's `instances`. */
-  services?: () => LocalServices
+  services?: () => LocalTargetHost
 }
 
 /** Starts a node's TLS port and its tunnels for `uses`. */
@@ -29,7 +29,7 @@ export async function startUseNode(authority: TestAuthority, nodeId: string, opt
   const membership = new StubMembers(nodeId, () => 0)
   membership.set(nodeId, 'worker')
   const instances: Pick<InstanceFacts, 'id' | 'state' | 'health' | 'ports'>[] = []
-  const listed: LocalServices = {
+  const listed: LocalTargetHost = {
     states: () => [{ name: 'db', instances } as ServiceState],
     openWeb: (id, output, port = '') =>
       connectLocally(instances.find((one) => one.id === id)?.ports?.[port] ?? 0, output),

@@ -4,7 +4,7 @@ import { VERSION } from '../../../../src/base/version.ts'
 import { identityProblem } from '../../../../src/machines/client/reboot/identity.ts'
 import type { Login } from '../../../../src/client/session/sign-in/login-file.ts'
 import { leadOf, ownershipProblems, systemProblems } from '../../../../src/machines/client/setup/checks.ts'
-import type { ClusterView } from '../../../../src/machines/client/setup/cluster.ts'
+import type { SetupClusterState } from '../../../../src/machines/client/setup/cluster.ts'
 import { profileProblem } from '../../../../src/machines/client/setup/credentials.ts'
 import { defaultToSet, s3Secret } from '../../../../src/machines/client/setup/database-backups.ts'
 import { CONFIG_FILE, type Machine, machineOf } from '../../../../src/machines/client/setup/machine.ts'
@@ -84,7 +84,7 @@ function coordinator(name: string, changes: Changes = {}): Machine {
   })
 }
 
-function viewOf(nodes: string, coordinators = 'a'): ClusterView {
+function viewOf(nodes: string, coordinators = 'a'): SetupClusterState {
   return {
     version: VERSION,
     nodes: nodes.split('').map((id) => ({ id, address: addressOf(id), isAlive: true })),
@@ -95,7 +95,7 @@ function viewOf(nodes: string, coordinators = 'a'): ClusterView {
   }
 }
 
-const plan = (machines: Machine[], view?: ClusterView, request: Partial<SetupRequest> = {}) =>
+const plan = (machines: Machine[], view?: SetupClusterState, request: Partial<SetupRequest> = {}) =>
   planSetup(machines, leadOf(machines, undefined), view, { ...REQUEST, ...request })
 
 function roles(...args: Parameters<typeof plan>): string[] {
@@ -272,7 +272,7 @@ test('refuses what would fail halfway', () => {
 })
 
 test("never takes over a node's state", () => {
-  const problem = (machines: Machine[], view?: ClusterView, signedIn?: string): string =>
+  const problem = (machines: Machine[], view?: SetupClusterState, signedIn?: string): string =>
     ownershipProblems(machines, leadOf(machines, signedIn), { view, signedIn }).join()
   assert.match(problem([empty('a'), worker('b')]), /root@b already belongs to a cluster.*--restore.*node:b$/)
   assert.equal(problem([empty('b'), coordinator('a')]), '')
@@ -310,7 +310,7 @@ test('refuses a mistake in a config file with its place, and repairs a copied on
 })
 
 test('tells each node the public address that none of its interfaces has', () => {
-  const addresses = (machines: Machine[], view?: ClusterView) =>
+  const addresses = (machines: Machine[], view?: SetupClusterState) =>
     plan(machines, view).machines.map(({ keys }) => keys['public_address'])
   const cloud = { dialled: '203.0.113.1' }
   assert.deepEqual(

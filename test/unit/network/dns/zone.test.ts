@@ -4,7 +4,7 @@ import type { Answer } from 'dns-packet'
 import type { Member } from '../../../../src/base/cluster/member.ts'
 import type { Random } from '../../../../src/base/random.ts'
 import type { Resolution } from '../../../../src/network/dns/message.ts'
-import { Zone } from '../../../../src/network/dns/zone.ts'
+import { ClusterZone } from '../../../../src/network/dns/zone.ts'
 import { SimulatedRandom } from '../../../../src/testing/index.ts'
 import { CLUSTER, member, membershipOf, FIXED_RANDOM } from './fixture.ts'
 
@@ -22,7 +22,7 @@ const MEMBERS = [
 ]
 
 function resolve(name: string, type = 'A', members: Member[] = MEMBERS, random: Random = FIXED_RANDOM): Resolution {
-  const zone = new Zone({ membership: membershipOf(members), random }, CLUSTER)
+  const zone = new ClusterZone({ membership: membershipOf(members), random }, CLUSTER)
   return zone.resolve({ name: name.replace('@', CLUSTER), type, class: 'IN' })
 }
 
@@ -109,7 +109,7 @@ test('returns NODATA for a missing type, NXDOMAIN for a missing name and REFUSED
 })
 
 test('refuses classes other than IN', () => {
-  const zone = new Zone({ membership: membershipOf(MEMBERS), random: FIXED_RANDOM }, CLUSTER)
+  const zone = new ClusterZone({ membership: membershipOf(MEMBERS), random: FIXED_RANDOM }, CLUSTER)
   for (const klass of ['CH', 'ANY', 'UNKNOWN_32769']) {
     assert.equal(zone.resolve({ name: CLUSTER, type: 'SOA', class: klass }).rcode, 'REFUSED', klass)
   }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type AcmeAccount, AcmeRecords } from '../../../../src/pki/acme-server/acme-records.ts'
+import { type AcmeAccountRecord, AcmeRecords } from '../../../../src/pki/acme-server/acme-records.ts'
 import { killedAfter } from '../../killed-after.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'
 
@@ -13,7 +13,7 @@ const CREDENTIAL = {
   expires_at_ms: 9_000,
   hmac_key: '',
 }
-const account = (i: number): AcmeAccount => ({
+const account = (i: number): AcmeAccountRecord => ({
   id: `a${i}`,
   thumbprint: `t${i}`,
   jwk: {},

@@ -4,7 +4,7 @@ import type { Member } from '../../../../src/base/cluster/member.ts'
 import type { PendingNode } from '../../../../src/pki/contract/enrolment.ts'
 import {
   duplicateProblems,
-  type MachineFacts,
+  type MachineProblemFacts,
   machineProblems,
   memberProblems,
   type ServerCertificate,
@@ -18,7 +18,7 @@ const NOW_MS = Date.UTC(2026, 5, 1)
 const DAY_MS = 86_400_000
 const YEAR_MS = 365 * DAY_MS
 
-const MACHINE: MachineFacts = {
+const MACHINE: MachineProblemFacts = {
   nodeId: 'worker-1',
   disk: { percent: 50, free: 50 * 2 ** 30 },
   diskPercentPerHour: 0,
@@ -40,7 +40,7 @@ const findingsOf = ({ members, services, machines, servers }: typeof FINE) => [
 ]
 const problemsOf = (facts: typeof FINE) => listOf(findingsOf(facts)).all
 
-const ofMachine = (facts: Partial<MachineFacts>) => problemsOf({ ...FINE, machines: [{ ...MACHINE, ...facts }] })
+const ofMachine = (facts: Partial<MachineProblemFacts>) => problemsOf({ ...FINE, machines: [{ ...MACHINE, ...facts }] })
 const certificate = (lifeMs: number, leftMs: number) =>
   ofMachine({ certificate: { notBeforeMs: NOW_MS + leftMs - lifeMs, notAfterMs: NOW_MS + leftMs } })
 

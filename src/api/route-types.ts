@@ -12,7 +12,7 @@ import type {
 } from '../deploy/contract/deployment-schemas.ts'
 import type { OPERATION, OPERATIONS } from '../deploy/contract/operation-schemas.ts'
 import type { ROLLBACK_PREVIEW } from '../deploy/contract/rollback.ts'
-import type { DATA_COPIES, VOLUMES } from '../data/contract/data-copies.ts'
+import type { UNUSED_DATA_LIST, VOLUMES } from '../data/contract/data-copies.ts'
 import type * as restores from '../backups/contract/restores.ts'
 import type * as backups from '../backups/contract/service-backups.ts'
 import type { COMMAND_INPUT_ACK } from '../deploy/contract/service-command.ts'
@@ -197,8 +197,8 @@ export interface RouteSchemas {
   'POST /api/backups/{name}/key': { response: typeof backups.BACKUP_KEY }
   'GET /api/node-check': { response: typeof NODE_CHECK }
   'GET /api/volumes': { response: typeof VOLUMES }
-  'GET /api/data': { query: typeof servicesIn.DATA_COPIES_QUERY; response: typeof DATA_COPIES }
-  'POST /api/data/{service}/{id}/restore': { body: typeof servicesIn.RESTORE_COPY_BODY }
+  'GET /api/data': { query: typeof servicesIn.UNUSED_DATA_QUERY; response: typeof UNUSED_DATA_LIST }
+  'POST /api/data/{service}/{id}/restore': { body: typeof servicesIn.RESTORE_DATA_BODY }
   'DELETE /api/data/{service}/{id}': object
   'POST /api/deployments/{service}/data/export': { body: typeof servicesIn.TRANSFER_DATA_BODY }
   'POST /api/deployments/{service}/data/import': { body: typeof servicesIn.TRANSFER_DATA_BODY }

@@ -5,7 +5,7 @@ import { z } from 'zod'
 import { codeOf, DeployError, messageOf, RpcError } from '../../base/errors.ts'
 import { type NodeId, principalLabel } from '../../base/cluster/identity.ts'
 import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
-import { COPY_ID, DATA_COPIES, VOLUMES } from '../../data/contract/data-copies.ts'
+import { UNUSED_DATA_ID, UNUSED_DATA_LIST, VOLUMES } from '../../data/contract/data-copies.ts'
 import { SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import {
   COMMAND_EVENT,
@@ -20,7 +20,7 @@ import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
 import { linesOf } from './exec-route.ts'
-import { DATA_COPIES_QUERY, RESTORE_COPY_BODY, TRANSFER_DATA_BODY } from './requests.ts'
+import { UNUSED_DATA_QUERY, RESTORE_DATA_BODY, TRANSFER_DATA_BODY } from './requests.ts'
 import type { DumpOptions } from '../../databases/contract/database-schemas.ts'
 
 /** Idle timeout. The node sends a heartbeat every few seconds, and a transfer has no overall time limit. */
@@ -39,7 +39,7 @@ const DOCS = {
 
 /** Routes for exporting and importing a service's data, and for its unused copies. */
 export function registerDataRoutes(app: App, needs: RouteNeeds): void {
-  registerCopyRoutes(app, needs)
+  registerUnusedDataRoutes(app, needs)
   for (const direction of DATA_DIRECTIONS) {
     app.route({
       method: 'POST',
@@ -113,10 +113,10 @@ export async function streamTransfer(
   return reply.header('content-type', 'application/x-ndjson').send(Readable.from(lines) as never) as never
 }
 
-function registerCopyRoutes(app: App, needs: RouteNeeds): void {
+function registerUnusedDataRoutes(app: App, needs: RouteNeeds): void {
   const api = coordinatorPart(needs.deployments, needs.membership, 'manage deployments')
   const tags = ['deployments']
-  const params = z.object({ service: SERVICE_NAME, id: COPY_ID })
+  const params = z.object({ service: SERVICE_NAME, id: UNUSED_DATA_ID })
   const done = (description: string) => responses({ 204: z.undefined().register(SCHEMA_DOCS, { description }) })
   app.route({
     method: 'GET',
@@ -141,8 +141,8 @@ function registerCopyRoutes(app: App, needs: RouteNeeds): void {
       operationId: 'listDataCopies',
       summary: 'List the service data that is stored on a node but not in use',
       tags,
-      querystring: DATA_COPIES_QUERY,
-      response: responses({ 200: DATA_COPIES }),
+      querystring: UNUSED_DATA_QUERY,
+      response: responses({ 200: UNUSED_DATA_LIST }),
     },
     handler: async ({ query, rights }) => {
       const scope = rights.own()
@@ -163,7 +163,7 @@ function registerCopyRoutes(app: App, needs: RouteNeeds): void {
         'The service restarts on the node that holds the copy. The data that it was using is kept as a copy.',
       tags,
       params,
-      body: RESTORE_COPY_BODY,
+      body: RESTORE_DATA_BODY,
       response: done('Restored'),
     },
     handler: async ({ params: { service, id }, body, caller }, reply) => {

@@ -52,9 +52,9 @@ export const RPC_QUERY = z.object({
   }),
 })
 
-export const DATA_COPIES_QUERY = z.strictObject({ service: SERVICE_NAME.optional() })
+export const UNUSED_DATA_QUERY = z.strictObject({ service: SERVICE_NAME.optional() })
 
-export const RESTORE_COPY_BODY = z.strictObject({
+export const RESTORE_DATA_BODY = z.strictObject({
   from: z.string().refine(isNodeId, 'is not a valid node ID').optional().register(SCHEMA_DOCS, {
     description: 'Node to leave. Required only if the service is on several nodes and the copy is on none of them',
   }),

@@ -9,22 +9,22 @@ import { isOfDisk } from '../../data/directories/data-names.ts'
 import type { DataImport } from '../../data/directories/data-imports.ts'
 import type { ServiceData } from '../../data/directories/service-data.ts'
 import type { DumpRestore } from '../../databases/agent/node-databases.ts'
-import type { CopySource } from '../../databases/engines/engine.ts'
-import { engineOfFormat, physicalCopiesOf } from '../../databases/engines/engines.ts'
+import type { RecoveryInput } from '../../databases/engines/engine.ts'
+import { engineOfFormat, physicalBackupsOf } from '../../databases/engines/engines.ts'
 import { withLibrary } from '../../databases/engines/library.ts'
 import { engineOf, holdsDatabase, volumesBesideDatabase } from '../../databases/engines/recognition.ts'
 import { loadWith } from '../../databases/engines/script.ts'
 import { isolated, isolationGap, NO_PRIVATE_NETWORK } from '../../databases/engines/isolation.ts'
 import { openPrivateNetwork } from '../../databases/engines/private-network.ts'
 import { checkTestRestore } from './restore-check.ts'
-import { TemporaryCopy, type TemporaryCopyNeeds } from '../../databases/engines/temporary-copy.ts'
+import { TemporaryServer, type TemporaryServerNeeds } from '../../databases/engines/temporary-copy.ts'
 
 const COPY_PREFIX = 'p2p-restore-'
 const INIT_SCRIPTS = '/docker-entrypoint-initdb.d'
 const WITHOUT_ISOLATION = 'restore with --without-isolation'
 const COPY_NAME = /^p2p-restore-[\da-f]{12}(?:-data|-rest|-dump|-old)?$/
 
-export interface BackupRestorerNeeds extends TemporaryCopyNeeds {
+export interface BackupRestorerNeeds extends TemporaryServerNeeds {
   data: ServiceData
   stateDirectory: string
   /** Stops every service that uses a data directory meanwhile. See `ServiceHost.whileStopped`. */
@@ -32,11 +32,11 @@ export interface BackupRestorerNeeds extends TemporaryCopyNeeds {
 }
 
 /** A backup, and the service that it is restored for. */
-export interface Restore extends CopySource {
+export interface Restore extends RecoveryInput {
   spec: ServiceSpec
   isIsolated: boolean
   /** Runs in the temporary copy after the load. */
-  check?: (copy: TemporaryCopy) => Promise<void>
+  check?: (server: TemporaryServer) => Promise<void>
   /** Whether the service can run without other services. */
   isSelfContained: boolean
   /** Rejects if the backup is unavailable. */
@@ -45,7 +45,7 @@ export interface Restore extends CopySource {
 
 /** A temporary copy, and its counterpart of the data directory that is being restored. */
 interface Workspace {
-  copy: TemporaryCopy
+  server: TemporaryServer
   directory: string
   hasOwnNetwork: boolean
   /** Why the copy is not isolated, although it should be. */
@@ -157,7 +157,7 @@ export class BackupRestorer {
             workspace.directory,
             data.archive(directory, () => {}, keepsAll ? {} : { volumes }),
           )
-        await this.#load(restore, workspace).finally(() => workspace.copy.stop())
+        await this.#load(restore, workspace).finally(() => workspace.server.stop())
         // The user's command may have made links to the temporary directory, which an archive leaves out.
         if (format !== 'dump' && (await incoming.take(workspace.directory))) return
         await incoming.unpack(
@@ -186,28 +186,28 @@ export class BackupRestorer {
         if (task.format === 'files') return `Unpacked ${untested}`
         return `Read ${untested}${workspace.gap === undefined ? '' : `. On this node, you can only ${WITHOUT_ISOLATION}`}`
       }
-      await workspace.copy.stop()
-      await workspace.copy.start(engineOf(spec) !== undefined, signal)
-      const contents = await checkTestRestore(workspace.copy.run, restore)
+      await workspace.server.stop()
+      await workspace.server.start(engineOf(spec) !== undefined, signal)
+      const contents = await checkTestRestore(workspace.server.run, restore)
       return `Restored into a temporary copy, which became healthy${contents}`
     })
   }
 
-  async #load(restore: Restore, { copy, directory, hasOwnNetwork }: Workspace): Promise<void> {
+  async #load(restore: Restore, { server, directory, hasOwnNetwork }: Workspace): Promise<void> {
     const { task, spec, signal, isSelfContained } = restore
-    const [dumps, physical] = [engineOfFormat(task.format)?.dumps, physicalCopiesOf(task.format)]
+    const [dumps, physical] = [engineOfFormat(task.format)?.dumps, physicalBackupsOf(task.format)]
     const isDatabase = engineOf(spec) !== undefined
     const hasPorts = Object.keys(spec.manifest.ports ?? {}).length > 0
     // The user's command may talk to the service's own server.
     const needsServer = dumps !== undefined || isDatabase || (hasPorts && hasOwnNetwork && isSelfContained)
     try {
-      if (physical) await physical.recover(copy, restore, hasOwnNetwork)
-      else if (needsServer && runsProgram(spec.kind)) await copy.start(isDatabase, signal)
+      if (physical) await physical.recover(server, restore, hasOwnNetwork)
+      else if (needsServer && runsProgram(spec.kind)) await server.start(isDatabase, signal)
       if (spec.manifest.managedDatabase && dumps)
-        await copy.run({ title: 'The check of the server', line: withLibrary(spec.manifest, 'verify_soon'), signal })
-      if (dumps?.loadsOffline) await copy.stop()
-      if (!physical) await (dumps?.load ?? loadWith(task.load ?? ''))(copy.run, restore)
-      await restore.check?.(copy)
+        await server.run({ title: 'The check of the server', line: withLibrary(spec.manifest, 'verify_soon'), signal })
+      if (dumps?.loadsOffline) await server.stop()
+      if (!physical) await (dumps?.load ?? loadWith(task.load ?? ''))(server.run, restore)
+      await restore.check?.(server)
     } catch (error) {
       const { write, privileges = [] } = spec.permissions
       if (!restore.isIsolated || (write.length === 0 && privileges.length === 0 && !spec.uses)) throw error
@@ -232,7 +232,7 @@ export class BackupRestorer {
 
   async #withWorkspace<T>(restore: Restore, work: (workspace: Workspace) => Promise<T>): Promise<T> {
     const { task, spec, isIsolated } = restore
-    const name = copyNameOf(task.directory)
+    const name = temporaryNameOf(task.directory)
     const directory = task.directory === spec.name ? name : `${name}-data`
     const directoryFor = (real: string): string =>
       real === task.directory ? directory : real === spec.name ? name : `${name}-rest`
@@ -248,13 +248,13 @@ export class BackupRestorer {
     const hasSandbox = (await systemTools()).bwrap !== undefined
     const network = isContainer ? undefined : await openPrivateNetwork(changesUser)
     const moved = { ...spec, manifest: manifestFor(restore), volumes: Object.fromEntries(volumes) }
-    const copy = new TemporaryCopy(this.#needs, name, isIsolated ? isolated(moved) : moved, network)
+    const server = new TemporaryServer(this.#needs, name, isIsolated ? isolated(moved) : moved, network)
     const gap = isIsolated ? isolationGap(spec, { hasPrivateNetwork: network !== undefined, hasSandbox }) : undefined
     try {
       await this.#declareVolumes(spec, task.directory, directory)
-      return await work({ copy, directory, hasOwnNetwork: isContainer || network !== undefined, gap })
+      return await work({ server, directory, hasOwnNetwork: isContainer || network !== undefined, gap })
     } finally {
-      await copy.stop().finally(() => network?.close())
+      await server.stop().finally(() => network?.close())
       await discard()
     }
   }
@@ -275,7 +275,7 @@ export class BackupRestorer {
   async #discard(name: string): Promise<void> {
     const { data, stateDirectory } = this.#needs
     await data.recoverImport(name)
-    for (const copy of await data.copies(name)) await data.deleteCopy(copy)
+    for (const unused of await data.copies(name)) await data.deleteUnused(unused)
     await rm(dirname(dataDirectoryOf(stateDirectory, name)), { recursive: true, force: true })
   }
 }
@@ -295,7 +295,7 @@ export function restoreOfFile(
 }
 
 /** Names the temporary copy for a data directory. A node deletes whatever begins like this when it starts. */
-export function copyNameOf(directory: string): string {
+export function temporaryNameOf(directory: string): string {
   return COPY_PREFIX + hash('sha256', directory).slice(0, 12)
 }
 

@@ -6,7 +6,7 @@ import { dataDirectoryOf, type HostCommand, type ServiceHost, type ServiceSpec }
 import { type ServiceBackup, unloggedNotes } from '../contract/service-backups.ts'
 import { entriesBeside } from './backup-restorer.ts'
 import type { TaskOf, TaskResult } from '../contract/backup-task.ts'
-import { engineOfFormat, physicalCopiesOf } from '../../databases/engines/engines.ts'
+import { engineOfFormat, physicalBackupsOf } from '../../databases/engines/engines.ts'
 import { engineOf } from '../../databases/engines/recognition.ts'
 import { toolVariables } from '../../databases/engines/tool-variables.ts'
 import { withQueryDeadline } from './log-deadlines.ts'
@@ -80,7 +80,7 @@ export class DatabaseBackups {
 
   async prepare(task: TaskOf<'backup'>, signal: AbortSignal): Promise<PreparedDump> {
     const { format, dump = '', directory } = task
-    const [engine, physical] = [engineOfFormat(format), physicalCopiesOf(format)]
+    const [engine, physical] = [engineOfFormat(format), physicalBackupsOf(format)]
     const reading = (line: string) => (output: WriteChunk, gone: AbortSignal) => this.#dump(line, format, output, gone)
     if (!engine) return { format, notes: [], produce: reading(dump) }
     // The dump has the better message if the server is down, and needs fewer tools.
@@ -136,7 +136,7 @@ export class DatabaseBackups {
       .catch((error: unknown) => {
         silent.signal.throwIfAborted()
         if (format === 'dump' || signal.aborted) throw error
-        const other = physicalCopiesOf(format) ? '--logical, with ' : ''
+        const other = physicalBackupsOf(format) ? '--logical, with ' : ''
         const fix = wasRunning
           ? `To use other commands, run p2p backups set with ${other}--dump and --load, or with --files`
           : `The service is not running: p2p why ${this.#spec.name}`

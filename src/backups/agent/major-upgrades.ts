@@ -3,12 +3,12 @@ import { mkdir, open, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { dataDirectoryOf, type ServiceSpec } from '../../service/index.ts'
 import { engineOf } from '../../databases/engines/recognition.ts'
-import { type BackupRestorer, type BackupRestorerNeeds, copyNameOf, restoreOfFile } from './backup-restorer.ts'
+import { type BackupRestorer, type BackupRestorerNeeds, temporaryNameOf, restoreOfFile } from './backup-restorer.ts'
 import type { TaskProgress, TaskResult } from '../contract/backup-task.ts'
 import { isolated } from '../../databases/engines/isolation.ts'
 import { openPrivateNetwork } from '../../databases/engines/private-network.ts'
 import { outputOf } from '../../databases/engines/service-script.ts'
-import { TemporaryCopy } from '../../databases/engines/temporary-copy.ts'
+import { TemporaryServer } from '../../databases/engines/temporary-copy.ts'
 import type { WriteChunk } from '../../base/binary/bytes.ts'
 
 /** Keeps a container running for the commands that use its tools. */
@@ -41,9 +41,9 @@ export class MajorUpgrades {
     if (!old) throw new Error('The node has restarted during the upgrade')
     if (!engine?.upgrade) throw new Error(`${spec.name} is not a database whose data can be converted`)
     const { upgrade } = engine
-    const folder = this.#folderOf(`${copyNameOf(spec.name)}-dump`)
+    const folder = this.#folderOf(`${temporaryNameOf(spec.name)}-dump`)
     const path = join(folder, 'dump')
-    const rowsIn = async ({ run }: TemporaryCopy): Promise<string[]> =>
+    const rowsIn = async ({ run }: TemporaryServer): Promise<string[]> =>
       (await outputOf(run, { title: 'Counting the rows', line: upgrade.countRows, signal })).split('\n').slice(0, -1)
     async function* read(): AsyncGenerator<Uint8Array> {
       progress.bytes = 0
@@ -63,7 +63,7 @@ export class MajorUpgrades {
         rows: await rowsIn(server),
         notes: await upgrade.dump(server.run, { spec, tools: tools?.run }, { output, signal }),
       })).finally(() => file.close())
-      const check = async (copy: TemporaryCopy): Promise<void> => {
+      const check = async (copy: TemporaryServer): Promise<void> => {
         const found = new Set(await rowsIn(copy))
         const differing = rows.find((line) => !found.has(line))
         if (differing !== undefined) throw new Error(`The new database lacks rows. The old one has ${differing}`)
@@ -82,14 +82,14 @@ export class MajorUpgrades {
     old: ServiceSpec,
     next: ServiceSpec,
     signal: AbortSignal,
-    work: (server: TemporaryCopy, tools?: TemporaryCopy) => Promise<T>,
+    work: (server: TemporaryServer, tools?: TemporaryServer) => Promise<T>,
   ): Promise<T> {
-    const [name, toolsName] = [`${copyNameOf(next.name)}-old`, copyNameOf(next.name)]
+    const [name, toolsName] = [`${temporaryNameOf(next.name)}-old`, temporaryNameOf(next.name)]
     const { container } = old.manifest
     const network = container ? undefined : await openPrivateNetwork(process.getuid?.() === 0)
-    const server = new TemporaryCopy(this.#needs, name, onRealData(old, next), network, { name })
+    const server = new TemporaryServer(this.#needs, name, onRealData(old, next), network, { name })
     const tools =
-      container && new TemporaryCopy(this.#needs, toolsName, idle(next), undefined, { name, sharedWith: name })
+      container && new TemporaryServer(this.#needs, toolsName, idle(next), undefined, { name, sharedWith: name })
     try {
       await server.start(true, signal)
       await tools?.start(false, signal, { skipsHealthCheck: true })

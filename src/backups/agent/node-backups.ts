@@ -42,7 +42,7 @@ import { checkRestore } from './restore-check.ts'
 import { RunningTask } from './running-task.ts'
 import { withLogDeadline, withQueryDeadline } from './log-deadlines.ts'
 import { WRITE_AHEAD_LOG } from '../../databases/engines/engines.ts'
-import type { TemporaryCopy } from '../../databases/engines/temporary-copy.ts'
+import type { TemporaryServer } from '../../databases/engines/temporary-copy.ts'
 
 const OPENING: TaskProgress = { phase: 'opening', bytes: 0 }
 /** A backup that stops the services lets a job finish first, because both are often scheduled for the same hour. */
@@ -383,7 +383,7 @@ export class NodeBackups {
     try {
       if (task.action === 'verify') return { notes: [await this.restorer.verify(restore, task.may_start)] }
       const notes: string[] = []
-      const check = async (copy: TemporaryCopy): Promise<void> =>
+      const check = async (copy: TemporaryServer): Promise<void> =>
         void notes.push(...(await checkRestore(copy.run, restore)))
       return await this.#needs.exclusively(task, async () =>
         task.action === 'stage'

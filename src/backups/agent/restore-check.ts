@@ -1,8 +1,8 @@
 import { cutReason, cutText } from '../../base/text/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
 import { unloggedNotes } from '../contract/service-backups.ts'
-import type { CopySource, DatabaseEngine } from '../../databases/engines/engine.ts'
-import { engineOfFormat, physicalCopiesOf } from '../../databases/engines/engines.ts'
+import type { RecoveryInput, DatabaseEngine } from '../../databases/engines/engine.ts'
+import { engineOfFormat, physicalBackupsOf } from '../../databases/engines/engines.ts'
 import { script } from '../../databases/engines/script.ts'
 import { factsOf, type ScriptRunner } from '../../databases/engines/service-script.ts'
 
@@ -14,7 +14,7 @@ import { factsOf, type ScriptRunner } from '../../databases/engines/service-scri
 const OPENING = 'Opening the restored databases'
 const DETAIL_CHARACTERS_MAX = 3_000
 
-type Source = Pick<CopySource, 'task' | 'signal'>
+type Source = Pick<RecoveryInput, 'task' | 'signal'>
 
 /**
  * Checks the data that is about to replace a service's. A table may have been dropped during the backup, so a missing one is only a warning.
@@ -62,7 +62,7 @@ async function inspect(
   const warnings = dropped ? [dropped] : []
   const found = { unlogged: facts['unlogged'] }
   // The user has been told about the tables that the copy recorded.
-  if (physicalCopiesOf(task.format) && found.unlogged !== task.server?.unlogged)
+  if (physicalBackupsOf(task.format) && found.unlogged !== task.server?.unlogged)
     warnings.push(...unloggedNotes(task.directory, found))
   if (login !== undefined)
     await run({ title: "Signing in with the service's variables", line: login, signal }).catch((error: unknown) => {

@@ -25,7 +25,7 @@ import {
   type TaskResult,
 } from '../contract/backup-task.ts'
 import { engineOf } from '../../databases/engines/recognition.ts'
-import { engineOfFormat, physicalCopiesOf } from '../../databases/engines/engines.ts'
+import { engineOfFormat, physicalBackupsOf } from '../../databases/engines/engines.ts'
 import type { BackupWork } from './backup-work.ts'
 import { type BackupRecord, type BackupRecords, withFailedAttempt } from './backup-records.ts'
 import type { BackupStores } from './backup-stores.ts'
@@ -178,8 +178,8 @@ export class BackupMaker {
       operation.status.notes.push(`Warning: ${name} did not respond, so its backups may fail. ${noDump}`)
       return wanted
     }
-    const reason = noDump ?? (physicalCopiesOf(format) ? noCopy : undefined)
-    if (reason === undefined && physicalCopiesOf(format))
+    const reason = noDump ?? (physicalBackupsOf(format) ? noCopy : undefined)
+    if (reason === undefined && physicalBackupsOf(format))
       operation.status.notes.push(...unloggedNotes(name, trial).map((text) => `Warning: ${text}`))
     if (reason === undefined) return wanted
     return { kind: noDump === undefined ? 'logical' : 'files', reason }
@@ -312,7 +312,7 @@ export class BackupMaker {
     await records.update(name, { unfinished: unfinished + 1, begunMs: clock.wallMs() })
     status.total_bytes = known[0]?.size_bytes
     const { service } = deployment
-    const hasLog = physicalCopiesOf(format) && isContinuous(current())
+    const hasLog = physicalBackupsOf(format) && isContinuous(current())
     if (hasLog) await this.#needs.continuousBackups().prepare(directory, nodeId, operation)
     const what = {
       directory: name,
@@ -502,7 +502,7 @@ function withSizes(found: readonly ServiceBackup[], known: readonly ServiceBacku
 }
 
 function methodText(format: BackupFormat, { live, continuous }: BackupSettings): string {
-  const physical = physicalCopiesOf(format)
+  const physical = physicalBackupsOf(format)
   if (physical)
     return `as a physical copy of ${physical.title}${continuous ? ' and its write-ahead log' : ''}, without downtime`
   if (format === 'dump') return 'with your dump command'

@@ -156,11 +156,11 @@ export function backupRequests(parts: BackupParts, open: (name: string) => void)
     const warnings: string[] = []
     for (const directory of facts.directories().values()) {
       const { name, deployment } = directory
-      if (deployment.project !== project || !continuous.needsCopy(directory)) continue
+      if (deployment.project !== project || !continuous.needsPhysicalBackup(directory)) continue
       context.report(`waiting for a backup of ${name}, so that the release command can be undone`)
       if (operations.running(name) === 0) await run(name, context.operation().by)
       await context.waitFor(operations.settled(name))
-      if (continuous.needsCopy(directory))
+      if (continuous.needsPhysicalBackup(directory))
         warnings.push(
           `Warning: the release command cannot be undone, because ${name} could not be copied. See: p2p backups ${name}`,
         )

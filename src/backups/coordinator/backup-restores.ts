@@ -3,7 +3,7 @@ import { messageOf } from '../../base/errors.ts'
 import { isoTime } from '../../base/time.ts'
 import type { BackupMakerNeeds, ConfiguredRecord } from './backup-maker.ts'
 import type { BackupWork } from './backup-work.ts'
-import { engineOfFormat, physicalCopiesOf } from '../../databases/engines/engines.ts'
+import { engineOfFormat, physicalBackupsOf } from '../../databases/engines/engines.ts'
 import type { TaskOf } from '../contract/backup-task.ts'
 import { completedAt, logRepository } from './log-periods.ts'
 import { engineOfSoleUser, refusal } from './data-directories.ts'
@@ -73,7 +73,7 @@ export class BackupRestores {
     if (database && engineOfSoleUser(target, artifacts) !== database)
       throw refusal(name, `Backup ${id} is of ${database.name}, but ${target.name} is not recognised as that database`)
     const isCurrent = tasks.supports(nodeId, 'physicalBackups')
-    if (physicalCopiesOf(format) && !isCurrent)
+    if (physicalBackupsOf(format) && !isCurrent)
       throw refusal(name, `Node ${nodeId} runs an earlier release, which cannot read backup ${id}. Run p2p upgrade`)
     const repository = tasks.access(
       name,

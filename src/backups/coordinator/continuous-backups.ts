@@ -29,7 +29,7 @@ import { type Recoverable, recoverable, type RecoverableFacts } from './recovera
 /** A lost machine costs the commits of this interval, and of the time that it takes to store a piece. */
 const LOG_EVERY_MS = 15_000
 const LAG_MS_MAX = 5 * MINUTE_MS
-const FIRST_COPY_RETRY_MS = 2 * MINUTE_MS
+const FIRST_BACKUP_RETRY_MS = 2 * MINUTE_MS
 /** Most pieces are contained in a later one, and every snapshot slows restic down. */
 const PIECES_PER_PRUNE = 40
 /** A new leader shows the period as it was last saved. */
@@ -181,7 +181,7 @@ export class ContinuousBackups {
   }
 
   /** Whether a running database has no open period until it gets a physical copy. */
-  needsCopy(directory: DataDirectory): boolean {
+  needsPhysicalBackup(directory: DataDirectory): boolean {
     const record = this.#needs.records.all.get(directory.name)
     if (!record || !isContinuous(record) || record.isPending || record.log?.chain !== undefined) return false
     // A new primary may still restart, which would fail the copy.
@@ -326,7 +326,11 @@ export class ContinuousBackups {
     const [record, progress] = [records.all.get(name) as ConfiguredRecord, this.#progressOf(name)]
     if (!isContinuous(record)) return isBusy(name) ? undefined : this.#end(directory, nodeId, operation)
     if (record.log?.chain === undefined) {
-      if (!this.needsCopy(directory) || isBusy(name) || clock.nowMs() - progress.attemptedMs < FIRST_COPY_RETRY_MS)
+      if (
+        !this.needsPhysicalBackup(directory) ||
+        isBusy(name) ||
+        clock.nowMs() - progress.attemptedMs < FIRST_BACKUP_RETRY_MS
+      )
         return
       progress.attemptedMs = clock.nowMs()
       return this.#needs.startBackup(name)
@@ -339,7 +343,8 @@ export class ContinuousBackups {
       await this.#prune(name, nodeId, operation)
     })
     // If a new primary could not continue the chain, the gap lasts until the next physical copy.
-    if (directory.plan.replication && this.needsCopy(directory)) return this.#advance(directory, nodeId, operation)
+    if (directory.plan.replication && this.needsPhysicalBackup(directory))
+      return this.#advance(directory, nodeId, operation)
     if (clock.nowMs() - progress.savedMs > SAVE_EVERY_MS) await this.#save(name)
   }
 

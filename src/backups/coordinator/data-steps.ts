@@ -2,14 +2,14 @@ import { DeployError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline } from '../../base/cluster/member.ts'
 import type { Clock } from '../../base/time.ts'
-import { EMPTY_COPY_KEY } from '../../data/contract/data-copies.ts'
+import { EMPTY_DATA_KEY } from '../../data/contract/data-copies.ts'
 import { neededBy } from '../../deploy/plan/dependencies.ts'
 import { deploymentOf } from '../../deploy/plan/index.ts'
 import { healthOf, isRunning } from '../../deploy/plan/instance-health.ts'
 import { isGone, type PlanNode } from '../../deploy/plan/plan-node.ts'
 import { isKeptStopped } from '../../deploy/plan/rollout.ts'
 import type { ClusterBackups } from './cluster-backups.ts'
-import type { ClusterCopies } from '../../deploy/coordinator/cluster-copies.ts'
+import type { ClusterUnusedData } from '../../deploy/coordinator/cluster-copies.ts'
 import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import type { ServiceMover } from '../../deploy/coordinator/service-mover.ts'
@@ -37,7 +37,7 @@ export interface DataStepNeeds extends Pick<ServiceStepNeeds, 'artifacts'> {
   reconciler: Reconciler
   orchestrator: StoredOrchestrator
   mover: ServiceMover
-  copies: ClusterCopies
+  copies: ClusterUnusedData
   backups: ClusterBackups
   holds: Holds
 }
@@ -215,7 +215,7 @@ async function swap(needs: DataStepNeeds, step: Step<'swap'>, context: StepConte
 async function unswap(needs: DataStepNeeds, step: Step<'unswap'>, context: StepContext<'unswap'>): Promise<StepResult> {
   const { copies } = needs
   const { directory, nodeId, swapped, earlierCopies } = step
-  const empty = `${nodeId}-${EMPTY_COPY_KEY}`
+  const empty = `${nodeId}-${EMPTY_DATA_KEY}`
   let { previous } = step
   await onNode(needs, nodeId, context, async () => {
     const setAside = await copies.setAsideOn(nodeId, directory)

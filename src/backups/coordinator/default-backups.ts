@@ -15,7 +15,7 @@ import type { BackupRecord, BackupRecords } from './backup-records.ts'
 import type { BackupStores } from './backup-stores.ts'
 import type { BackupTasks } from './backup-tasks.ts'
 import { type DataDirectory, engineIn, holdsVolumes, refusal } from './data-directories.ts'
-import { databaseFolderOf, liveCopyText } from './left-out.ts'
+import { databaseFolderOf, liveBackupText } from './left-out.ts'
 import { LOG_SUFFIX } from './log-periods.ts'
 
 const KEY = 'deploy/default-backups'
@@ -221,7 +221,7 @@ export class DefaultBackups {
       return {
         name,
         settings,
-        note: `${name} will be backed up ${settings.continuous ? 'continuously ' : ''}to ${to}${where}${database ? '' : `. ${liveCopyText(name)}`}`,
+        note: `${name} will be backed up ${settings.continuous ? 'continuously ' : ''}to ${to}${where}${database ? '' : `. ${liveBackupText(name)}`}`,
       }
     })
   }

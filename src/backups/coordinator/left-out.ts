@@ -7,7 +7,7 @@ import {
   unmountedDataPath,
   volumesBesideDatabase,
 } from '../../databases/engines/recognition.ts'
-import { engineOfFormat, physicalCopiesOf } from '../../databases/engines/engines.ts'
+import { engineOfFormat, physicalBackupsOf } from '../../databases/engines/engines.ts'
 import type { Deployment } from '../../deploy/contract/deployment.ts'
 import type { BackupRecord } from './backup-records.ts'
 import type { DataDirectory } from './data-directories.ts'
@@ -39,15 +39,15 @@ export function adviceFor(
   format: BackupFormat,
   { method, isFromFile, isDefault, settings }: BackupRecord,
 ): string | undefined {
-  if (isDefault && settings?.live) return liveCopyText(name)
+  if (isDefault && settings?.live) return liveBackupText(name)
   if (method?.reason !== undefined) return fallbackText(name, method)
-  if (method || physicalCopiesOf(format) || !engineOfFormat(format)?.physical) return undefined
+  if (method || physicalBackupsOf(format) || !engineOfFormat(format)?.physical) return undefined
   const how = isFromFile ? 'add "logical: false" to its backup keys' : 'run p2p backups set again'
   return `${name} is backed up as a dump. A physical copy restores faster and more reliably: ${how}`
 }
 
 /** Says what the default backup of a volume cannot promise. */
-export function liveCopyText(name: string): string {
+export function liveBackupText(name: string): string {
   return `${name} is copied while its services run, so files that change meanwhile may be inconsistent. That suits uploads and SQLite, but no other database. To stop the services for the copy, use p2p backups set without --live`
 }
 
@@ -85,7 +85,7 @@ export function leftOutOf(
 /** Says what a database's own tools never read, and a restore therefore takes away. A program's files beside PGDATA outlast a physical copy. */
 export function omissionsOf(name: string, service: PackedService | undefined, format: BackupFormat): string[] {
   const database = engineOfFormat(format)
-  const isCopy = physicalCopiesOf(format) !== undefined
+  const isCopy = physicalBackupsOf(format) !== undefined
   if (database === undefined || !service || (isCopy && !service.manifest.container)) return []
   const paths = Object.keys(service.manifest.container?.volumes ?? {}).filter((path) => isDatabasePath(service, path))
   const place = paths.join(' and ') || 'its data directory'

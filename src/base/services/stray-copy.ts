@@ -2,7 +2,7 @@ import type { NodeId } from '../cluster/identity.ts'
 import { isoSecond } from '../time.ts'
 
 /** A copy of a service, or a run of a job, that the planner abandoned because its node was not responding. */
-export interface StrayCopy {
+export interface StrayInstance {
   nodeId: NodeId
   /** When the copy was given up, in Unix milliseconds. */
   sinceMs: number
@@ -13,7 +13,7 @@ export interface StrayCopy {
 }
 
 /** Describes a stray copy in one sentence, without the final full stop. */
-export function strayCopyText(service: string, { nodeId, sinceMs, untilMs }: StrayCopy): string {
+export function strayInstanceText(service: string, { nodeId, sinceMs, untilMs }: StrayInstance): string {
   if (untilMs === undefined) {
     return `A second copy of ${service} may still be running on ${nodeId}, which is not responding. To rule that out, set "singleton": true`
   }

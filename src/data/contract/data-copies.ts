@@ -1,25 +1,25 @@
 import { z } from 'zod'
 import { describe } from '../../base/json/schema-docs.ts'
 
-const COPY_KINDS = ['left-behind', 'replaced', 'unfinished-move'] as const
-export type CopyKind = (typeof COPY_KINDS)[number]
+const UNUSED_DATA_KINDS = ['left-behind', 'replaced', 'unfinished-move'] as const
+export type UnusedDataKind = (typeof UNUSED_DATA_KINDS)[number]
 
 /** The name of the copy's node, and a key that the copy keeps when its directory is renamed. */
-export const COPY_ID = describe(
+export const UNUSED_DATA_ID = describe(
   z.string().regex(/^[\w.-]{1,63}-[\da-f]{8}$/, 'is not an ID from p2p data'),
   'ID of a copy',
 )
 
 /** The key of no real copy. Restoring it sets the data aside, which undoes a restore into an empty directory. */
-export const EMPTY_COPY_KEY = '00000000'
+export const EMPTY_DATA_KEY = '00000000'
 
 /** Data of a service that is stored on a node but not in use. */
-export const DATA_COPY = z.object({
-  id: COPY_ID,
+export const UNUSED_DIRECTORY = z.object({
+  id: UNUSED_DATA_ID,
   service: z.string().max(63),
   node_id: z.string().max(63),
   kind: describe(
-    z.enum(COPY_KINDS),
+    z.enum(UNUSED_DATA_KINDS),
     '`left-behind`: the data directory on a node that the service no longer uses. `replaced`: set aside by a move, an import or a restore. `unfinished-move`: staged for a move that did not finish',
   ),
   path: describe(z.string().max(4_096), 'Directory on the node'),
@@ -30,10 +30,10 @@ export const DATA_COPY = z.object({
     "When a former primary's redundant data will be deleted, unless a clone needs its room earlier",
   ),
 })
-export type DataCopy = z.infer<typeof DATA_COPY>
+export type UnusedDirectory = z.infer<typeof UNUSED_DIRECTORY>
 
-export const DATA_COPIES = z.object({
-  copies: z.array(DATA_COPY),
+export const UNUSED_DATA_LIST = z.object({
+  copies: z.array(UNUSED_DIRECTORY),
   silent_nodes: describe(
     z.array(z.object({ node_id: z.string(), reason: z.string() })),
     'Nodes that did not list their copies, and may hold more',
@@ -47,26 +47,29 @@ const STORED_DATA = z.object({
   services: describe(z.array(z.string()), 'The deployed services that use this data'),
   node_id: z.string(),
   state: describe(
-    z.enum(['in-use', 'lost', ...COPY_KINDS]),
+    z.enum(['in-use', 'lost', ...UNUSED_DATA_KINDS]),
     '`lost`: its node was reinstalled. Data that is not in use has the `kind` of its copy',
   ),
   size_bytes: describe(z.number().nullable(), 'Null if unknown'),
   last_backup: describe(z.iso.datetime().optional(), 'When the last good backup of the directory began'),
-  copy_id: COPY_ID.optional(),
+  copy_id: UNUSED_DATA_ID.optional(),
 })
 export type StoredData = z.infer<typeof STORED_DATA>
 
-export const VOLUMES = z.object({ directories: z.array(STORED_DATA), silent_nodes: DATA_COPIES.shape.silent_nodes })
+export const VOLUMES = z.object({
+  directories: z.array(STORED_DATA),
+  silent_nodes: UNUSED_DATA_LIST.shape.silent_nodes,
+})
 
 /** Time limit for restoring or deleting a copy, which includes stopping and starting the service. */
-export const COPY_CHANGE_MS_MAX = 600_000
+export const DATA_CHANGE_MS_MAX = 600_000
 /** Time limit for listing the copies on a node. */
-export const COPY_LIST_MS_MAX = 60_000
+export const DATA_LIST_MS_MAX = 60_000
 
 /** Manages the copies of service data that are not in use. Apart from the redundant data of a former primary, nothing else deletes them. */
-export interface DataCopies {
+export interface UnusedDataAdmin {
   /** Asks every node, so it includes the data of removed services. */
-  list(directory?: string): Promise<z.infer<typeof DATA_COPIES>>
+  list(directory?: string): Promise<z.infer<typeof UNUSED_DATA_LIST>>
   /** Lists the data that is in use together with the copies. */
   listAll(): Promise<z.infer<typeof VOLUMES>>
   /**

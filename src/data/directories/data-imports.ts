@@ -8,7 +8,7 @@ import { namesIn, quote } from './data-entries.ts'
 import { ARRIVING, DELETED, INSIDE, isOfDisk, REPLACED } from './data-names.ts'
 import { readArchive } from './read-archive.ts'
 import { DataReceiver, syncFileSystem } from './receive-data.ts'
-import { type StoredCopy, storedCopies } from './stored-copies.ts'
+import { type StoredDirectory, storedDirectories } from './stored-copies.ts'
 import { invalidArchive } from './tar-format.ts'
 
 /** Names of the directory that an archive is unpacked into, and of the same directory while its entries are moved into place. */
@@ -50,7 +50,7 @@ export interface DataImports {
    * @param copy becomes the new data at `commit`, in place of an archive
    * @throws {DeployError} P2P_DEPLOY_INVALID if a disk is mounted inside the data directory
    */
-  beginImport(directoryName: string, copy?: StoredCopy): Promise<DataImport>
+  beginImport(directoryName: string, copy?: StoredDirectory): Promise<DataImport>
   /** Completes an import that was committed when the node crashed, or deletes an uncommitted import. Call it before the service starts. */
   recoverImport(directoryName: string): Promise<void>
 }
@@ -83,7 +83,7 @@ export function createDataImports(
       for (const at of [siblingPath, inside]) await remove(at(directoryName, name))
   }
 
-  const beginImport = async (directoryName: string, copy?: StoredCopy): Promise<DataImport> => {
+  const beginImport = async (directoryName: string, copy?: StoredDirectory): Promise<DataImport> => {
     const [directory, marker] = [directoryOf(directoryName), siblingPath(directoryName, IMPORTING)]
     await files.makeDirectory(directory)
     const { isAttached, mounts } = await disksOf(directory)
@@ -150,7 +150,7 @@ export function createDataImports(
       async keep() {
         const path = join(dirname(unpacked), basename(unpacked).replace(UNPACKED, STAGED))
         await replace(unpacked, path)
-        const kept = (await storedCopies(directoryName, directory)).find((each) => each.path === path)
+        const kept = (await storedDirectories(directoryName, directory)).find((each) => each.path === path)
         if (!kept) throw invalidArchive('it is empty')
         return kept.key
       },

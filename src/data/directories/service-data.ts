@@ -10,7 +10,7 @@ import { DELETED, isLeftOver } from './data-names.ts'
 import { createIncomingMoves, type IncomingMoves } from './incoming-moves.ts'
 import { LiveData } from './live-data.ts'
 import { createOutgoingMoves, type OutgoingMoves } from './outgoing-moves.ts'
-import { measureCopy, namesIfAny, type StoredCopy, storedCopies } from './stored-copies.ts'
+import { measureUnused, namesIfAny, type StoredDirectory, storedDirectories } from './stored-copies.ts'
 import { VolumeData } from './volume-data.ts'
 import { type ArchiveOptions, directoryItems, writeArchive } from './write-archive.ts'
 
@@ -21,7 +21,7 @@ export interface DataSize {
   hasData: boolean
 }
 
-/** Operations on this node's service data directories, used for moves, exports and imports. A directory is never modified while its service is running. Only `drop`, `deleteCopy` and `erase` delete data; whatever else is in the way is kept as a copy. */
+/** Operations on this node's service data directories, used for moves, exports and imports. A directory is never modified while its service is running. Only `drop`, `deleteUnused` and `erase` delete data; whatever else is in the way is kept as a copy. */
 export interface ServiceData extends OutgoingMoves, IncomingMoves, DataImports {
   measure(directoryName: string): Promise<DataSize>
   /** Returns the free space on the disk of an existing data directory. */
@@ -33,10 +33,10 @@ export interface ServiceData extends OutgoingMoves, IncomingMoves, DataImports {
   archive(directoryName: string, onNote: (note: string) => void, options?: ArchiveOptions): AsyncIterable<Uint8Array>
   /** Lists the services that have a directory on this node, including removed services. */
   services(): Promise<string[]>
-  copies(directoryName: string): Promise<StoredCopy[]>
+  copies(directoryName: string): Promise<StoredDirectory[]>
   /** Omits what it cannot determine before the signal is aborted. */
-  measureCopy(copy: StoredCopy, signal: AbortSignal): Promise<{ sizeBytes?: number; modifiedMs?: number }>
-  deleteCopy(copy: StoredCopy): Promise<void>
+  measureUnused(unused: StoredDirectory, signal: AbortSignal): Promise<{ sizeBytes?: number; modifiedMs?: number }>
+  deleteUnused(unused: StoredDirectory): Promise<void>
   /** Deletes the data directory and everything beside it: its copies, and the service's home. */
   erase(directoryName: string): Promise<void>
 }
@@ -82,17 +82,17 @@ export function createServiceData(
       yield* writeArchive(root, items, { onNote })
     },
     services: async () => (root === undefined ? [] : (await namesIfAny(root)).filter(isServiceName)),
-    copies: (directoryName) => storedCopies(directoryName, directoryOf(directoryName)),
-    measureCopy: (copy, signal) =>
-      measureCopy(copy, signal)
+    copies: (directoryName) => storedDirectories(directoryName, directoryOf(directoryName)),
+    measureUnused: (unused, signal) =>
+      measureUnused(unused, signal)
         .catch(async () => {
-          if (signal.aborted || !(await hasVolumes(copy.directoryName))) return {}
-          const sizeBytes = await volumes.measure(copy.path)
+          if (signal.aborted || !(await hasVolumes(unused.directoryName))) return {}
+          const sizeBytes = await volumes.measure(unused.path)
           return signal.aborted ? {} : { sizeBytes }
         })
         .catch(() => ({})),
     erase: (directoryName) => remove(dirname(directoryOf(directoryName))),
-    async deleteCopy({ directoryName, path, isInside }) {
+    async deleteUnused({ directoryName, path, isInside }) {
       if (path === directoryOf(directoryName)) {
         const { isAttached, mounts } = await disksOf(path)
         if (isAttached || mounts.length > 0) return empty(directoryName)

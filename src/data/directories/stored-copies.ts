@@ -2,17 +2,17 @@ import { createHash } from 'node:crypto'
 import { lstat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { systemCode } from '../../base/system/system-errors.ts'
-import type { CopyKind } from '../contract/data-copies.ts'
+import type { UnusedDataKind } from '../contract/data-copies.ts'
 import { type BytePath, dataEntries, namesIn } from './data-entries.ts'
 import { ASIDE, INSIDE, isOfDisk, PACKED, REPLACED } from './data-names.ts'
 
 /** A directory on this node that holds data of a service. */
-export interface StoredCopy {
+export interface StoredDirectory {
   directoryName: string
   /** Identifies the directory, even after it has been renamed. */
   key: string
   /** The data directory itself is always `left-behind`. Only the caller knows whether it is in use. */
-  kind: CopyKind
+  kind: UnusedDataKind
   /** The move that has set this directory aside, for an `unfinished-move`. */
   moveId?: string
   path: string
@@ -22,10 +22,10 @@ export interface StoredCopy {
 }
 
 /** Finds the directories with data at, next to and inside a data directory. Their names are the only record of them. */
-export async function storedCopies(directoryName: string, directory: string): Promise<StoredCopy[]> {
+export async function storedDirectories(directoryName: string, directory: string): Promise<StoredDirectory[]> {
   const parent = dirname(directory)
   const [siblings, inside] = await Promise.all([namesIfAny(parent), namesIfAny(directory)])
-  const named = (names: readonly string[], below: string, prefix: string, kind: CopyKind) =>
+  const named = (names: readonly string[], below: string, prefix: string, kind: UnusedDataKind) =>
     names
       .filter((name) => name.startsWith(prefix) && !name.startsWith(PACKED) && /^[\w.-]+$/.test(name))
       .map((name) => ({
@@ -40,7 +40,7 @@ export async function storedCopies(directoryName: string, directory: string): Pr
     ...named(siblings, parent, REPLACED, 'replaced'),
     ...named(inside, directory, INSIDE + REPLACED, 'replaced'),
   ]
-  const copies: StoredCopy[] = []
+  const copies: StoredDirectory[] = []
   for (const candidate of candidates) {
     // Only the data directory itself may be a link to another disk.
     const path = candidate.path === directory ? `${directory}/` : candidate.path
@@ -58,8 +58,8 @@ export async function storedCopies(directoryName: string, directory: string): Pr
 }
 
 /** Returns the size of a copy and the time of its newest change. @throws if it is unreadable, or the signal is aborted */
-export async function measureCopy(
-  { path, modifiedMs: rootMs }: StoredCopy,
+export async function measureUnused(
+  { path, modifiedMs: rootMs }: StoredDirectory,
   signal: AbortSignal,
 ): Promise<{ sizeBytes: number; modifiedMs: number }> {
   const skips = (name: BytePath): string | undefined => (isOfDisk(name) ? 'system directory' : undefined)

@@ -5,7 +5,7 @@ import { type ServiceSpec, systemTools } from '../../service/index.ts'
 import type { BackupFormat, RestoreEffect } from '../../backups/contract/service-backups.ts'
 import type { DatabaseDumps, DumpImport } from '../../deploy/agent/agent-features.ts'
 import { outputOf, runScript, type ScriptRunner } from '../engines/service-script.ts'
-import type { TemporaryCopy, TemporaryCopyNeeds } from '../engines/temporary-copy.ts'
+import type { TemporaryServer, TemporaryServerNeeds } from '../engines/temporary-copy.ts'
 import { type DumpFile, openDump } from '../engines/dump-file.ts'
 import type { ManagedServer, Staging } from '../engines/engine.ts'
 import { engineOfKind, serverOf } from '../engines/engines.ts'
@@ -21,7 +21,7 @@ export interface DumpRestore {
   read: () => AsyncIterable<Uint8Array>
   isIsolated: boolean
   /** Runs in the temporary copy after the load. */
-  check: (copy: TemporaryCopy) => Promise<void>
+  check: (copy: TemporaryServer) => Promise<void>
   signal: AbortSignal
 }
 
@@ -30,7 +30,7 @@ interface DumpRestorer {
   restoreDump(dump: DumpRestore, onEffect: (effect: RestoreEffect | undefined) => void): Promise<string[]>
 }
 
-interface NodeDatabasesNeeds extends TemporaryCopyNeeds {
+interface NodeDatabasesNeeds extends TemporaryServerNeeds {
   /** A simulated node has none. */
   restorer: DumpRestorer | undefined
   /** Returns a service as this node's plan has it. */
@@ -130,7 +130,7 @@ export class NodeDatabases implements DatabaseDumps {
     assert(restorer, 'a node that runs a server can restore it')
     // Without a network of its own, the copy starts only after the real server has stopped.
     const isIsolated = spec.kind === 'container' || (await systemTools()).unshareNet !== undefined
-    const check = async (copy: TemporaryCopy): Promise<void> => {
+    const check = async (copy: TemporaryServer): Promise<void> => {
       await copy.start(true, signal)
       await copy.whileRunning(
         copy.run({ title: 'Reading the dump', line: withLibrary(spec.manifest, 'await_data'), signal }),

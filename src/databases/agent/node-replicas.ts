@@ -3,7 +3,7 @@ import { leaderOf } from '../../base/cluster/leader.ts'
 import { isOnline, type Membership } from '../../base/cluster/member.ts'
 import { delay } from '../../base/time.ts'
 import type { ReplicaRoutes } from '../../base/services/uses.ts'
-import type { ServiceData, StoredCopy } from '../../data/index.ts'
+import type { ServiceData, StoredDirectory } from '../../data/index.ts'
 import type { ServiceSpec } from '../../service/index.ts'
 import { type ReplicaReport, standbyOn } from '../contract/replication.ts'
 import type { Assignment } from '../../deploy/model.ts'
@@ -93,7 +93,7 @@ export class NodeReplicas {
   }
 
   /** Returns when set-aside data will be deleted, if that is certain. */
-  expiresMs(copy: StoredCopy): number | undefined {
+  expiresMs(copy: StoredDirectory): number | undefined {
     return this.#runners.get(copy.directoryName)?.disk.expiresMs(copy)
   }
 

@@ -3,7 +3,7 @@ import { cloneBytes } from '../../base/services/databases.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import { type Clock, DAY_MS } from '../../base/time.ts'
-import type { ServiceData, StoredCopy } from '../../data/index.ts'
+import type { ServiceData, StoredDirectory } from '../../data/index.ts'
 import type { ReplicaReport } from '../contract/replication.ts'
 import type { RedundantData } from '../contract/replica-mark.ts'
 import type { ReplicaNeeds } from './replica.ts'
@@ -58,7 +58,7 @@ export class ReplicaDisk {
   }
 
   /** Data inside the data directory never expires, because a running server could redirect its deletion with a symbolic link. */
-  expiresMs(copy: StoredCopy): number | undefined {
+  expiresMs(copy: StoredDirectory): number | undefined {
     const record = copy.isInside ? undefined : this.#recordOf(copy)
     return record && record.setAsideMs + REDUNDANT_KEPT_MS
   }
@@ -91,29 +91,29 @@ export class ReplicaDisk {
       )
   }
 
-  async #setAside(): Promise<StoredCopy[]> {
+  async #setAside(): Promise<StoredDirectory[]> {
     return (await this.#needs.data.copies(this.#service)).filter(({ kind }) => kind === 'replaced')
   }
 
-  async #expendable(): Promise<StoredCopy[]> {
+  async #expendable(): Promise<StoredDirectory[]> {
     if (!this.#needs.mark()?.redundant?.length) return []
     const copies = (await this.#setAside()).filter((copy) => this.#recordOf(copy))
     return copies.sort((a, b) => (this.#recordOf(a)?.dataId ?? 0) - (this.#recordOf(b)?.dataId ?? 0))
   }
 
   /** Returns the record of set-aside data only if it is expendable. */
-  #recordOf({ key, kind }: StoredCopy): RedundantData | undefined {
+  #recordOf({ key, kind }: StoredDirectory): RedundantData | undefined {
     const { from = Infinity, to = 0 } = this.#needs.replication()?.losslessPeriod ?? {}
     const record = kind === 'replaced' ? this.#needs.mark()?.redundant?.find((each) => each.key === key) : undefined
     return record && from <= record.dataId && record.dataId <= to ? record : undefined
   }
 
-  async #sizeOf(copy: StoredCopy): Promise<number> {
-    return (await this.#needs.data.measureCopy(copy, AbortSignal.timeout(MEASURE_MS_MAX))).sizeBytes ?? 0
+  async #sizeOf(copy: StoredDirectory): Promise<number> {
+    return (await this.#needs.data.measureUnused(copy, AbortSignal.timeout(MEASURE_MS_MAX))).sizeBytes ?? 0
   }
 
-  async #delete(copy: StoredCopy, reason: string): Promise<void> {
-    await this.#needs.data.deleteCopy(copy)
+  async #delete(copy: StoredDirectory, reason: string): Promise<void> {
+    await this.#needs.data.deleteUnused(copy)
     this.#needs.log.info(`Deleted a former primary's data, because ${reason}`, {
       service: this.#service,
       path: copy.path,

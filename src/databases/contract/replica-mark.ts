@@ -16,7 +16,7 @@ export interface ReplicaMark {
 }
 
 export interface RedundantData {
-  /** See `StoredCopy.key`. */
+  /** See `StoredDirectory.key`. */
   key: string
   /** The ID of the data that has replaced it. */
   dataId: number

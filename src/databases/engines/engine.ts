@@ -3,7 +3,7 @@ import type { WriteChunk } from '../../base/binary/bytes.ts'
 import type { ImageProgram, Manifest, ServiceSpec } from '../../service/index.ts'
 import type { LogDamage, TaskOf, TaskResult } from '../../backups/contract/backup-task.ts'
 import type { ScriptFacts, ScriptRunner } from './service-script.ts'
-import type { TemporaryCopy } from './temporary-copy.ts'
+import type { TemporaryServer } from './temporary-copy.ts'
 import type { BackupFormat, CopiedServer, Database } from '../../backups/contract/service-backups.ts'
 import type { DumpFile } from './dump-file.ts'
 import type { DatabaseSession } from './session.ts'
@@ -17,7 +17,7 @@ export interface DatabaseEngine {
   dumps: Dumps
   /** The servers that the key `database` can name. */
   servers: readonly ManagedServer[]
-  physical?: PhysicalCopies
+  physical?: PhysicalBackups
   log?: WriteAheadLog
   upgrade?: MajorUpgrade
 }
@@ -50,7 +50,7 @@ interface Dumps {
   /** A script that fails if the dump could not sign in. It prints NAME=VALUE lines, with `tables` for each database that has any. */
   facts: string
   dump: string
-  load(run: ScriptRunner, source: Pick<CopySource, 'read' | 'isOtherService' | 'signal'>): Promise<void>
+  load(run: ScriptRunner, source: Pick<RecoveryInput, 'read' | 'isOtherService' | 'signal'>): Promise<void>
   /** A script that fails if the account or the database that the service's variables name for its clients cannot be used. */
   login?: string
   /** Set if `load` replaces the files that the server has created, so the server must stop first. */
@@ -70,7 +70,7 @@ interface Dumps {
   }
 }
 
-export interface CopySource {
+export interface RecoveryInput {
   task: Pick<TaskOf<'stage'>, 'directory' | 'id' | 'format' | 'load' | 'server' | 'tables' | 'replay'>
   isOtherService: boolean
   read(): AsyncIterable<Uint8Array>
@@ -79,7 +79,7 @@ export interface CopySource {
   signal: AbortSignal
 }
 
-export interface PhysicalCopies {
+export interface PhysicalBackups {
   format: BackupFormat
   title: string
   /** A script that prints the copy. */
@@ -87,7 +87,7 @@ export interface PhysicalCopies {
   /** Describes the server for a copy that begins now. */
   describe(run: ScriptRunner, facts: ScriptFacts, signal: AbortSignal): Promise<CopiedServer>
   /** Unpacks a copy, lets the server recover, and leaves it running. @param isApart whether it has a network of its own */
-  recover(copy: TemporaryCopy, source: CopySource, isApart: boolean): Promise<void>
+  recover(copy: TemporaryServer, source: RecoveryInput, isApart: boolean): Promise<void>
 }
 
 /** Stores the pieces of a log, as snapshots with one file each. */
@@ -126,9 +126,9 @@ export interface WriteAheadLog {
   /** @throws if the log does not reach from the copy to the task's time */
   open(
     repository: LogRepository,
-    task: CopySource['task'],
+    task: RecoveryInput['task'],
     onDamage: (damage: LogDamage) => void,
-  ): ReturnType<CopySource['openLog']>
+  ): ReturnType<RecoveryInput['openLog']>
   end(run: ScriptRunner, resetsLimit: boolean, signal: AbortSignal): Promise<void>
 }
 

@@ -1,6 +1,6 @@
 import type { DatabaseKind } from '../../base/services/databases.ts'
 import type { BackupFormat } from '../../backups/contract/service-backups.ts'
-import type { DatabaseEngine, ManagedServer, PhysicalCopies, WriteAheadLog } from './engine.ts'
+import type { DatabaseEngine, ManagedServer, PhysicalBackups, WriteAheadLog } from './engine.ts'
 import { MONGODB } from './mongodb/engine.ts'
 import { MYSQL } from './mysql/engine.ts'
 import { POSTGRES } from './postgres/engine.ts'
@@ -26,7 +26,7 @@ export function engineOfFormat(format: BackupFormat): DatabaseEngine | undefined
 }
 
 /** Returns undefined unless the format is a physical copy. */
-export function physicalCopiesOf(format: BackupFormat): PhysicalCopies | undefined {
+export function physicalBackupsOf(format: BackupFormat): PhysicalBackups | undefined {
   return ENGINES.find(({ physical }) => physical?.format === format)?.physical
 }
 

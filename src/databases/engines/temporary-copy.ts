@@ -26,7 +26,7 @@ const HTTP_CHECK = `http.get(process.argv[1], (response) => process.exit(respons
 
 type SharedNetwork = NonNullable<Manifest['container']>['network']
 
-export interface TemporaryCopyNeeds {
+export interface TemporaryServerNeeds {
   clock: Clock
   host: ServiceHost
 }
@@ -35,15 +35,15 @@ export interface TemporaryCopyNeeds {
  * A second instance of a service under another name, with its own data directory. No host routes to it and no other service uses it. A
  * container has a network only for its uses, and a program has only the private one, if there is one.
  */
-export class TemporaryCopy {
-  readonly #needs: TemporaryCopyNeeds
+export class TemporaryServer {
+  readonly #needs: TemporaryServerNeeds
   readonly #spec: ServiceSpec
   readonly #network: PrivateNetwork | undefined
   readonly #hasPorts: boolean
 
   /** @param shared lets the copy of one container use the loopback interface of another */
   constructor(
-    needs: TemporaryCopyNeeds,
+    needs: TemporaryServerNeeds,
     name: string,
     original: ServiceSpec,
     network: PrivateNetwork | undefined,
@@ -56,8 +56,10 @@ export class TemporaryCopy {
     // The check of a managed database would create its accounts while a dump is being loaded.
     const health = spec.manifest.managedDatabase && { health: NO_CHECK }
     const manifest = { ...spec.manifest, ...health, name, restart: { ...RESTART_DEFAULT, policy: 'never' } } as const
-    const copy = { ...spec, name, instances: 1, manifest }
-    this.#spec = manifest.container ? containerCopy(copy, original.name, shared) : programCopy(copy, network)
+    const temporary = { ...spec, name, instances: 1, manifest }
+    this.#spec = manifest.container
+      ? temporaryContainer(temporary, original.name, shared)
+      : temporaryProgram(temporary, network)
   }
 
   /**
@@ -121,7 +123,7 @@ function notHealthy(reason: string): Error {
   return new Error(`A temporary copy of the service did not become healthy: ${reason.replace(/\.$/, '')}`)
 }
 
-function containerCopy(spec: ServiceSpec, service: string, network: SharedNetwork): ServiceSpec {
+function temporaryContainer(spec: ServiceSpec, service: string, network: SharedNetwork): ServiceSpec {
   const { ports: _ports, health, permissions, container = {}, ...rest } = spec.manifest
   const { network: _network, ...program } = container
   // The listeners of `uses` need a network, but the copy does not need its project's.
@@ -135,7 +137,7 @@ function containerCopy(spec: ServiceSpec, service: string, network: SharedNetwor
   return { ...spec, manifest, permissions: { ...spec.permissions, net } }
 }
 
-function programCopy(spec: ServiceSpec, network: PrivateNetwork | undefined): ServiceSpec {
+function temporaryProgram(spec: ServiceSpec, network: PrivateNetwork | undefined): ServiceSpec {
   const { health, web, exec, env } = spec.manifest
   // Programs name sockets and lock files after their port, so the copy gets other ports unless they are hard-coded.
   const readsPorts = web !== undefined || JSON.stringify([exec, env, spec.env]).includes('{port')

@@ -2,7 +2,7 @@ import type { WriteChunk } from '../../base/binary/bytes.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { ReplicaRoutes } from '../../base/services/uses.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
-import type { ServiceData, StoredCopy } from '../../data/index.ts'
+import type { ServiceData, StoredDirectory } from '../../data/index.ts'
 import type { ReplicaReport } from '../../databases/contract/replication.ts'
 import type { HostCommand, ServiceDefinition, ServiceHost, ServiceSpec } from '../../service/index.ts'
 import type { Assignment } from '../model.ts'
@@ -44,7 +44,7 @@ export interface AgentReplicas {
   /** Returns the node's data, wrapped so that the replicas learn of every restore and import. */
   watchedData(): ServiceData
   /** Returns when set-aside data will be deleted, if that is certain. */
-  expiresMs(copy: StoredCopy): number | undefined
+  expiresMs(copy: StoredDirectory): number | undefined
   report(service: string): ReplicaReport | undefined
   /** Returns undefined unless the service is a database with copies. */
   routesOf(service: string): ReplicaRoutes | undefined

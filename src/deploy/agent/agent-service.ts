@@ -11,7 +11,12 @@ import {
   requireService,
   requireUser,
 } from '../../service/index.ts'
-import { COPY_CHANGE_MS_MAX, COPY_ID, COPY_LIST_MS_MAX, DATA_COPY } from '../../data/contract/data-copies.ts'
+import {
+  DATA_CHANGE_MS_MAX,
+  UNUSED_DATA_ID,
+  DATA_LIST_MS_MAX,
+  UNUSED_DIRECTORY,
+} from '../../data/contract/data-copies.ts'
 import type { MoveItem, DataSize } from '../../data/index.ts'
 import { SERVICE_NAME } from '../contract/deployment-schemas.ts'
 import type { PlanReport } from '../model.ts'
@@ -30,7 +35,7 @@ import {
 import { CONTROL_TIMEOUT_MS } from '../node-control.ts'
 import type { DataRequest } from './data-moves.ts'
 import type { RejectedPlans } from './current-plan.ts'
-import type { NodeCopies } from './node-copies.ts'
+import type { NodeUnusedData } from './node-copies.ts'
 import { DUMP_OPTIONS } from '../../databases/contract/database-schemas.ts'
 import type { TransferOptions } from './data-transfers.ts'
 
@@ -51,7 +56,7 @@ export interface AgentServiceNeeds {
   signedPlan(): SignedPlan | undefined
   control(service: string, action: ControlAction, by: string): Promise<void>
   measure(service: string): Promise<DataSize>
-  copies: Pick<NodeCopies, 'list' | 'restore' | 'delete' | 'erase'>
+  copies: Pick<NodeUnusedData, 'list' | 'restore' | 'delete' | 'erase'>
   engineProblem(): Promise<string | undefined>
   /** Streams a service's data to the node that the service is moving to. */
   send(request: DataRequest, signal: AbortSignal): AsyncIterable<MoveItem>
@@ -121,8 +126,8 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
       description: `${action === 'restore' ? 'Restores' : 'Deletes'} an unused copy of a service's data; called by the leader`,
       public: true,
       requiredRole: 'admin',
-      timeoutMs: COPY_CHANGE_MS_MAX,
-      params: z.strictObject({ ...NAMED.shape, id: COPY_ID, is_pinned: z.boolean() }),
+      timeoutMs: DATA_CHANGE_MS_MAX,
+      params: z.strictObject({ ...NAMED.shape, id: UNUSED_DATA_ID, is_pinned: z.boolean() }),
       result: z.object({}),
       async handler({ service_name: service, id, is_pinned: isPinned }, { caller }) {
         requireLeader(caller, `deploy_agent/${action}_copy`, 'orchestrator', needs.membership)
@@ -175,9 +180,9 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
         description: 'Lists the service data on this node that is not in use; called by coordinators',
         public: true,
         requiredRole: 'admin',
-        timeoutMs: COPY_LIST_MS_MAX,
+        timeoutMs: DATA_LIST_MS_MAX,
         params: NAMED.partial().extend({ pinned: z.array(z.string()) }),
-        result: z.object({ copies: z.array(DATA_COPY) }),
+        result: z.object({ copies: z.array(UNUSED_DIRECTORY) }),
         async handler({ service_name: service, pinned }, { caller }) {
           requireService(caller, 'deploy_agent/list_copies', 'orchestrator', 'coordinator')
           return { copies: await needs.copies.list(service, pinned) }
@@ -189,7 +194,7 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
         description: 'Deletes the data and the build caches of a removed preview; called by the leader',
         public: true,
         requiredRole: 'admin',
-        timeoutMs: COPY_CHANGE_MS_MAX,
+        timeoutMs: DATA_CHANGE_MS_MAX,
         params: z.strictObject({ project: SERVICE_NAME, directories: z.array(SERVICE_NAME) }),
         result: z.object({}),
         async handler({ project, directories }, { caller }) {

@@ -23,7 +23,7 @@ import { DataMoves } from './data-moves.ts'
 import { DataTransfers, transferCommand } from './data-transfers.ts'
 import { DataUsers } from './data-users.ts'
 import { type AgentArtifacts, loadSecrets, specOf, type SpecNeeds } from './deployment-spec.ts'
-import { NodeCopies } from './node-copies.ts'
+import { NodeUnusedData } from './node-copies.ts'
 import { NodeLeases } from './node-leases.ts'
 import { Prefetcher } from './prefetcher.ts'
 import { RecentCallers } from './recent-callers.ts'
@@ -97,7 +97,7 @@ class VaultDeployAgent implements DeployAgent {
   readonly #moves: DataMoves
   readonly #leases: NodeLeases
   readonly #transfers: DataTransfers
-  readonly #copies: NodeCopies
+  readonly #copies: NodeUnusedData
   readonly #replicas: AgentReplicas
   readonly #tasks: AgentTasks
   /** The services and moves in the plan when the disk was last scanned for unused data, as JSON. */
@@ -167,7 +167,7 @@ class VaultDeployAgent implements DeployAgent {
       users,
       requireIdle: (...names) => this.#commands.requireIdle(...names),
     })
-    this.#copies = new NodeCopies({
+    this.#copies = new NodeUnusedData({
       ...shared,
       users,
       expiresMs: (copy) => this.#replicas.expiresMs(copy),

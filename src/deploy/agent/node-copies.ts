@@ -4,15 +4,15 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
 import type { ServiceHost } from '../../service/index.ts'
-import { type DataCopy, EMPTY_COPY_KEY } from '../../data/contract/data-copies.ts'
-import type { ServiceData, StoredCopy } from '../../data/index.ts'
+import { type UnusedDirectory, EMPTY_DATA_KEY } from '../../data/contract/data-copies.ts'
+import type { ServiceData, StoredDirectory } from '../../data/index.ts'
 import type { UnusedData } from '../model.ts'
 import type { DataUsers } from './data-users.ts'
 
 /** Copies that are not measured within this time are listed without a size. */
 const MEASURE_MS_MAX = 20_000
 
-export interface NodeCopiesNeeds {
+export interface NodeUnusedDataNeeds {
   log: Logger
   nodeId: NodeId
   data: ServiceData
@@ -24,19 +24,19 @@ export interface NodeCopiesNeeds {
    */
   exclusively(directory: string, work: () => Promise<void>): Promise<void>
   /** Returns when a copy will be deleted automatically, if ever. */
-  expiresMs(copy: StoredCopy): number | undefined
-  /** Called when {@link NodeCopies.unused} has changed. */
+  expiresMs(unused: StoredDirectory): number | undefined
+  /** Called when {@link NodeUnusedData.unused} has changed. */
   onChange(): void
 }
 
 /** Lists, restores and deletes the service data on this node that is not in use. */
-export class NodeCopies {
-  readonly #needs: NodeCopiesNeeds
+export class NodeUnusedData {
+  readonly #needs: NodeUnusedDataNeeds
   readonly #scans = new SerialQueue()
   #isScanDue = false
-  #found: readonly StoredCopy[] = []
+  #found: readonly StoredDirectory[] = []
 
-  constructor(needs: NodeCopiesNeeds) {
+  constructor(needs: NodeUnusedDataNeeds) {
     this.#needs = needs
   }
 
@@ -47,8 +47,8 @@ export class NodeCopies {
   /** Returns the data that no command has deliberately set aside, as of the last scan. */
   unused(): UnusedData[] {
     return this.#found
-      .flatMap((copy) =>
-        copy.kind === 'replaced' || this.#isInUse(copy) ? [] : { service: copy.directoryName, kind: copy.kind },
+      .flatMap((unused) =>
+        unused.kind === 'replaced' || this.#isInUse(unused) ? [] : { service: unused.directoryName, kind: unused.kind },
       )
       .slice(0, UNUSED_DATA_MAX)
   }
@@ -71,18 +71,18 @@ export class NodeCopies {
   }
 
   /** @param pinned services whose data directory on this node is in use even if they are stopped */
-  async list(directory: string | undefined, pinned: readonly string[]): Promise<DataCopy[]> {
+  async list(directory: string | undefined, pinned: readonly string[]): Promise<UnusedDirectory[]> {
     const { data, nodeId } = this.#needs
     const signal = AbortSignal.timeout(MEASURE_MS_MAX)
-    const listed: DataCopy[] = []
-    for (const copy of await this.#stored(directory)) {
-      if (this.#isInUse(copy, pinned.includes(copy.directoryName))) continue
-      const { sizeBytes = null, modifiedMs = copy.modifiedMs } = await data.measureCopy(copy, signal)
-      const facts = { kind: copy.kind, path: copy.path, size_bytes: sizeBytes, modified_ms: modifiedMs }
-      const expiresMs = this.#needs.expiresMs(copy)
+    const listed: UnusedDirectory[] = []
+    for (const unused of await this.#stored(directory)) {
+      if (this.#isInUse(unused, pinned.includes(unused.directoryName))) continue
+      const { sizeBytes = null, modifiedMs = unused.modifiedMs } = await data.measureUnused(unused, signal)
+      const facts = { kind: unused.kind, path: unused.path, size_bytes: sizeBytes, modified_ms: modifiedMs }
+      const expiresMs = this.#needs.expiresMs(unused)
       listed.push({
-        id: `${nodeId}-${copy.key}`,
-        service: copy.directoryName,
+        id: `${nodeId}-${unused.key}`,
+        service: unused.directoryName,
         node_id: nodeId,
         ...facts,
         ...(expiresMs !== undefined && { expires_ms: expiresMs }),
@@ -94,15 +94,15 @@ export class NodeCopies {
   /** Puts a copy into the service's data directory. If a running service does not start with it, the previous data is put back. */
   restore(directory: string, id: string, isPinned: boolean): Promise<void> {
     const { data, nodeId, users } = this.#needs
-    if (id === `${nodeId}-${EMPTY_COPY_KEY}`)
+    if (id === `${nodeId}-${EMPTY_DATA_KEY}`)
       return this.#needs.exclusively(directory, async () => {
         if (!(await data.has(directory))) return
         const incoming = await data.beginImport(directory)
         await users.whileStopped(directory, () => incoming.clear())
       })
-    return this.#change(directory, id, isPinned, async (copy) => {
-      if (copy.kind === 'left-behind') return
-      const incoming = await data.beginImport(directory, copy)
+    return this.#change(directory, id, isPinned, async (unused) => {
+      if (unused.kind === 'left-behind') return
+      const incoming = await data.beginImport(directory, unused)
       await users.whileStopped(
         directory,
         async () => void (await incoming.commit()),
@@ -113,12 +113,12 @@ export class NodeCopies {
 
   delete(directory: string, id: string, isPinned: boolean): Promise<void> {
     const { data, users } = this.#needs
-    return this.#change(directory, id, isPinned, async (copy) => {
+    return this.#change(directory, id, isPinned, async (unused) => {
       // The service must not start on a data directory that is being deleted, or redirect the deletion with a symbolic link.
-      if (copy.kind !== 'left-behind' && !copy.isInside) return data.deleteCopy(copy)
+      if (unused.kind !== 'left-behind' && !unused.isInside) return data.deleteUnused(unused)
       await users.whileStopped(directory, async () => {
-        if (this.#isInUse(copy)) throw inUse(directory, id)
-        await data.deleteCopy(copy)
+        if (this.#isInUse(unused)) throw inUse(directory, id)
+        await data.deleteUnused(unused)
       })
     })
   }
@@ -133,28 +133,33 @@ export class NodeCopies {
     })
   }
 
-  #change(directory: string, id: string, isPinned: boolean, work: (copy: StoredCopy) => Promise<void>): Promise<void> {
+  #change(
+    directory: string,
+    id: string,
+    isPinned: boolean,
+    work: (unused: StoredDirectory) => Promise<void>,
+  ): Promise<void> {
     const { nodeId } = this.#needs
     return this.#needs.exclusively(directory, async () => {
-      const copy = (await this.#stored(directory)).find(({ key }) => `${nodeId}-${key}` === id)
-      if (!copy) {
+      const unused = (await this.#stored(directory)).find(({ key }) => `${nodeId}-${key}` === id)
+      if (!unused) {
         const message = `${nodeId} has no copy ${id} of the data of ${directory}. List the copies with: p2p data ${directory}`
         throw new DeployError('P2P_DEPLOY_REFUSED', message, { service: directory })
       }
-      if (this.#isInUse(copy, isPinned)) throw inUse(directory, id)
-      await work(copy).finally(() => this.rescan())
+      if (this.#isInUse(unused, isPinned)) throw inUse(directory, id)
+      await work(unused).finally(() => this.rescan())
     })
   }
 
-  async #stored(directory?: string): Promise<StoredCopy[]> {
+  async #stored(directory?: string): Promise<StoredDirectory[]> {
     const { data } = this.#needs
-    const found: StoredCopy[] = []
+    const found: StoredDirectory[] = []
     for (const name of directory === undefined ? await data.services() : [directory])
       found.push(...(await data.copies(name)))
     return found
   }
 
-  #isInUse({ directoryName, kind, moveId }: StoredCopy, isPinned = false): boolean {
+  #isInUse({ directoryName, kind, moveId }: StoredDirectory, isPinned = false): boolean {
     const { host, nodeId } = this.#needs
     const users = this.#needs.users.of(directoryName)
     const { move } = users[0] ?? {}

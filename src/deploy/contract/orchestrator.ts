@@ -1,5 +1,5 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
-import type { DataCopies } from '../../data/contract/data-copies.ts'
+import type { UnusedDataAdmin } from '../../data/contract/data-copies.ts'
 import type {
   DeployPlan,
   DeployRequest,
@@ -18,7 +18,7 @@ export type DrainState = 'draining' | 'drained'
  * the call returns. Each change is an operation on the service's project, and throws P2P_DEPLOY_BUSY if it does not get its turn.
  */
 export interface Orchestrator {
-  readonly copies: DataCopies
+  readonly copies: UnusedDataAdmin
   /** Returns the status of every service, or only of the named services that are deployed. */
   list(services?: readonly string[]): DeploymentStatus[]
   /** Returns the desired number of instances of every service, which is 0 for a job. Much cheaper than `list`. */

@@ -3,11 +3,11 @@ import { codeOf, DeployError, messageOf } from '../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
 import { isOnline } from '../../base/cluster/member.ts'
 import {
-  COPY_CHANGE_MS_MAX,
-  COPY_LIST_MS_MAX,
-  DATA_COPY,
-  type DataCopies,
-  type DataCopy,
+  DATA_CHANGE_MS_MAX,
+  DATA_LIST_MS_MAX,
+  UNUSED_DIRECTORY,
+  type UnusedDataAdmin,
+  type UnusedDirectory,
 } from '../../data/contract/data-copies.ts'
 import { contextOfNode } from '../../service/index.ts'
 import { directoriesIn } from '../plan/move-group.ts'
@@ -17,12 +17,12 @@ import type { OperationStatus } from '../contract/operation.ts'
 import type { ServiceMover, ServiceMoverNeeds } from './service-mover.ts'
 import { standbyOn } from '../../databases/contract/replication.ts'
 
-const LISTED = z.object({ copies: z.array(DATA_COPY) })
+const LISTED = z.object({ copies: z.array(UNUSED_DIRECTORY) })
 const MEASURED = z.object({ size_bytes: z.number(), has_data: z.boolean().optional() })
 /** Data in use that is not measured within this time is listed without a size. */
 const MEASURE_MS_MAX = 20_000
 
-export interface ClusterCopiesNeeds extends ServiceMoverNeeds, Pick<VolumeListNeeds, 'lastBackupOf'> {
+export interface ClusterUnusedDataNeeds extends ServiceMoverNeeds, Pick<VolumeListNeeds, 'lastBackupOf'> {
   mover: ServiceMover
   /** Runs the operation that replaces a directory's data to its end. */
   replace(
@@ -34,18 +34,18 @@ export interface ClusterCopiesNeeds extends ServiceMoverNeeds, Pick<VolumeListNe
 }
 
 /** Manages the unused copies of service data on all nodes. Only the coordinator knows where a stopped service has its data. */
-export class ClusterCopies implements DataCopies {
-  readonly #needs: ClusterCopiesNeeds
+export class ClusterUnusedData implements UnusedDataAdmin {
+  readonly #needs: ClusterUnusedDataNeeds
   readonly #identity: NodeIdentity
 
-  constructor(needs: ClusterCopiesNeeds, identity: NodeIdentity) {
+  constructor(needs: ClusterUnusedDataNeeds, identity: NodeIdentity) {
     this.#needs = needs
     this.#identity = identity
   }
 
-  async list(directory?: string): ReturnType<DataCopies['list']> {
+  async list(directory?: string): ReturnType<UnusedDataAdmin['list']> {
     const { reconciler } = this.#needs
-    const copies: DataCopy[] = []
+    const copies: UnusedDirectory[] = []
     const silent: { node_id: NodeId; reason: string }[] = []
     await Promise.all(
       reconciler.planNodes().map(({ nodeId }) =>
@@ -61,7 +61,7 @@ export class ClusterCopies implements DataCopies {
     }
   }
 
-  listAll(): ReturnType<DataCopies['listAll']> {
+  listAll(): ReturnType<UnusedDataAdmin['listAll']> {
     const { clock } = this.#needs
     const untilMs = clock.nowMs() + MEASURE_MS_MAX
     const measure: VolumeListNeeds['measure'] = async (directory, nodeId) => {
@@ -78,37 +78,37 @@ export class ClusterCopies implements DataCopies {
     const { mover, log } = this.#needs
     const nodeId = nodeOf(id)
     mover.checkPlace(directory, { to: nodeId, from })
-    const copy = (await this.#listOn(nodeId, directory)).find((each) => each.id === id)
-    if (!copy) {
+    const unused = (await this.#listOn(nodeId, directory)).find((each) => each.id === id)
+    if (!unused) {
       const message = `${nodeId} has no copy ${id} of the data of ${directory}. List the copies with: p2p data ${directory}`
       throw new DeployError('P2P_DEPLOY_REFUSED', message, { service: directory })
     }
-    const replacement = { directory, nodeId, from, copy: copy.kind === 'left-behind' ? undefined : id }
+    const replacement = { directory, nodeId, from, copy: unused.kind === 'left-behind' ? undefined : id }
     const { state: outcome, message = '' } = await this.#needs.replace(replacement, by)
     if (outcome === 'failed') throw new DeployError('P2P_DEPLOY_REFUSED', message, { service: directory })
     log.info('Data copy restored', { service: directory, copy: id, by })
   }
 
   /** Lists a directory's copies on a node, apart from the directory itself. */
-  async setAsideOn(nodeId: NodeId, directory: string): Promise<DataCopy[]> {
+  async setAsideOn(nodeId: NodeId, directory: string): Promise<UnusedDirectory[]> {
     return (await this.#listOn(nodeId, directory)).filter(({ kind }) => kind !== 'left-behind')
   }
 
   /** Swaps a copy in, for an operation that holds the directory's services. */
   async swapOn(nodeId: NodeId, directory: string, id: string): Promise<void> {
-    await this.#call(nodeId, 'restore_copy', { service_name: directory, id, is_pinned: true }, COPY_CHANGE_MS_MAX)
+    await this.#call(nodeId, 'restore_copy', { service_name: directory, id, is_pinned: true }, DATA_CHANGE_MS_MAX)
   }
 
   async deleteOn(nodeId: NodeId, directory: string, id: string): Promise<void> {
-    await this.#call(nodeId, 'delete_copy', { service_name: directory, id, is_pinned: true }, COPY_CHANGE_MS_MAX)
+    await this.#call(nodeId, 'delete_copy', { service_name: directory, id, is_pinned: true }, DATA_CHANGE_MS_MAX)
   }
 
-  async #listOn(nodeId: NodeId, directory: string | undefined): Promise<DataCopy[]> {
+  async #listOn(nodeId: NodeId, directory: string | undefined): Promise<UnusedDirectory[]> {
     const pinned = this.#needs.state
       .plans()
       .flatMap((plan) => (usesDataOn(plan, nodeId) || standbyOn(plan.replication, nodeId) ? directoriesIn(plan) : []))
     const params = { ...(directory !== undefined && { service_name: directory }), pinned }
-    const listed = LISTED.parse(await this.#call(nodeId, 'list_copies', params, COPY_LIST_MS_MAX))
+    const listed = LISTED.parse(await this.#call(nodeId, 'list_copies', params, DATA_LIST_MS_MAX))
     return listed.copies.filter(({ id, node_id: named }) => named === nodeId && nodeOf(id) === nodeId)
   }
 
@@ -126,7 +126,7 @@ export class ClusterCopies implements DataCopies {
       }
       return users.some((plan) => usesDataOn(plan, nodeId) || standbyOn(plan.replication, nodeId))
     })
-    await this.#call(nodeId, 'delete_copy', { service_name: directory, id, is_pinned: isPinned }, COPY_CHANGE_MS_MAX)
+    await this.#call(nodeId, 'delete_copy', { service_name: directory, id, is_pinned: isPinned }, DATA_CHANGE_MS_MAX)
     log.info('Data copy deleted', { service: directory, copy: id, by })
     await mover.forgetStrayData(directory, nodeId)
     await mover.forgetDeleted(directory, nodeId)

@@ -1,5 +1,5 @@
 import { DeployError } from '../../base/errors.ts'
-import type { DataCopies } from '../../data/contract/data-copies.ts'
+import type { UnusedDataAdmin } from '../../data/contract/data-copies.ts'
 import type { DeployPlan, DeployRequest } from '../contract/deployment.ts'
 import { isContainer, type ServicePlan } from '../plan/index.ts'
 import type { RetainedBundles } from './retained-versions.ts'
@@ -9,7 +9,7 @@ import type { EngineCheck } from './engine-check.ts'
 import { withEmptyStart, withOnlyBackups } from './volume-checks.ts'
 
 export interface DeployPlannerNeeds extends DeploymentPreviewNeeds {
-  copies: DataCopies
+  copies: UnusedDataAdmin
   retained: RetainedBundles
   checkEngines: EngineCheck
   /** Adds what can be said only about the whole cluster. @param plans all services, as they would be after the deploy */

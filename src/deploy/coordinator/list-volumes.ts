@@ -1,19 +1,19 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
-import type { DataCopies, StoredData } from '../../data/contract/data-copies.ts'
+import type { UnusedDataAdmin, StoredData } from '../../data/contract/data-copies.ts'
 import { deploymentOf } from '../plan/index.ts'
 import { dataDirectories } from './data-directories.ts'
 import type { DesiredState } from './desired-state.ts'
 
 export interface VolumeListNeeds {
   state: Pick<DesiredState, 'plans' | 'directories'>
-  copies: Pick<DataCopies, 'list'>
+  copies: Pick<UnusedDataAdmin, 'list'>
   /** Resolves to undefined if the node does not answer in time. */
   measure: (directory: string, nodeId: NodeId) => Promise<{ sizeBytes: number; hasData: boolean } | undefined>
   lastBackupOf: (directory: string) => string | undefined
 }
 
 /** Joins the data directories that services use with the unused data that the nodes find on their disks. */
-export async function listVolumes(needs: VolumeListNeeds): ReturnType<DataCopies['listAll']> {
+export async function listVolumes(needs: VolumeListNeeds): ReturnType<UnusedDataAdmin['listAll']> {
   const { state, copies, measure, lastBackupOf } = needs
   const plans = state.plans()
   const used = dataDirectories(plans)

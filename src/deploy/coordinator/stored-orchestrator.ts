@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts'
 import { DeployError, NetworkError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
-import type { DataCopies } from '../../data/contract/data-copies.ts'
+import type { UnusedDataAdmin } from '../../data/contract/data-copies.ts'
 import type {
   Deployment,
   DeploymentStatus,
@@ -77,7 +77,7 @@ export class StoredOrchestrator
     this.#planner = new DeployPlanner(needs, this.#preview)
   }
 
-  get copies(): DataCopies {
+  get copies(): UnusedDataAdmin {
     return this.#needs.copies
   }
 

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
-import type { StrayCopy } from '../../base/services/stray-copy.ts'
+import type { StrayInstance } from '../../base/services/stray-copy.ts'
 import type { Assignment } from '../model.ts'
 import type { DataMove, Deployment, Hold, MoveResult } from '../contract/deployment.ts'
 import { isPinnedToData } from './data-problem.ts'
@@ -45,7 +45,7 @@ export interface ServicePlan {
   hasMovedLabel?: true
   lastMove?: MoveResult
   hold?: Hold
-  strays?: readonly StrayCopy[]
+  strays?: readonly StrayInstance[]
   /** Progress of the job, if the deployment is a job. */
   job?: JobPlan
   /** Set for a database with copies. `nodes` and `data` then name only its primary. */

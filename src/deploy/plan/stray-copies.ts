@@ -1,5 +1,5 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
-import type { StrayCopy } from '../../base/services/stray-copy.ts'
+import type { StrayInstance } from '../../base/services/stray-copy.ts'
 import { DAY_MS } from '../../base/time.ts'
 import type { AssignmentReport } from '../model.ts'
 import { isPinnedToData } from './data-problem.ts'
@@ -36,7 +36,7 @@ export function withStrays(before: ServicePlan, after: ServicePlan, facts: Stray
     if (!facts.isDead(nodeId) || count === 'every' || isSingleton) return false
     return job ? runId !== undefined && planned(nodeId)?.runId !== runId : !planned(nodeId)
   }
-  const fresh = before.nodes.filter(isTakenAway).map(({ nodeId }): StrayCopy => ({ nodeId, sinceMs: wallMs }))
+  const fresh = before.nodes.filter(isTakenAway).map(({ nodeId }): StrayInstance => ({ nodeId, sinceMs: wallMs }))
   if (fresh.length === 0 && !after.strays) return after
   const { strays: known = [], ...rest } = after
   const strays = known

@@ -27,7 +27,7 @@ import { SecretStore } from '../../deploy/secrets/secret-store.ts'
 import type { Secrets } from '../../deploy/contract/secrets.ts'
 import type { ClusterRecovery } from '../../deploy/contract/recovery.ts'
 import { CallerLedger } from '../../deploy/coordinator/caller-ledger.ts'
-import { ClusterCopies, type ClusterCopiesNeeds } from '../../deploy/coordinator/cluster-copies.ts'
+import { ClusterUnusedData, type ClusterUnusedDataNeeds } from '../../deploy/coordinator/cluster-copies.ts'
 import { PlanRecovery } from '../../deploy/coordinator/cluster-recovery.ts'
 import { ClusterDatabases } from '../../databases/coordinator/cluster-databases.ts'
 import { accountsStep } from '../../databases/coordinator/rotation.ts'
@@ -193,10 +193,10 @@ export function createDeployCoordinator(
   const moverNeeds = { clock, random, log, calls, state, reconciler }
   const mover = new ServiceMover(moverNeeds, identity)
   const lastBackupOf = (directory: string): string | undefined => serviceBackups.record(directory)?.backups[0]?.time
-  const replace: ClusterCopiesNeeds['replace'] = async (replacement, by): Promise<OperationStatus> =>
+  const replace: ClusterUnusedDataNeeds['replace'] = async (replacement, by): Promise<OperationStatus> =>
     runner.ended((await replacements.begin(() => [replacement], by)).id)
   const requireStableData = (service: string): void => imports.requireStableData(service)
-  const copies = new ClusterCopies({ ...moverNeeds, mover, lastBackupOf, replace, requireStableData }, identity)
+  const copies = new ClusterUnusedData({ ...moverNeeds, mover, lastBackupOf, replace, requireStableData }, identity)
   const nodeCheck = new ClusterCheck({
     ...moverNeeds,
     artifacts,

@@ -7,7 +7,7 @@ import { withCleanup } from '../../support/cleanup.ts'
 import { pick } from '../../support/generated-projects.ts'
 import { SEED } from '../../support/seed.ts'
 import { isLeftOut } from '../support/left-out.ts'
-import { type PhysicalCopy, PostgresPair } from '../support/postgres-pair.ts'
+import { type PhysicalBackup, PostgresPair } from '../support/postgres-pair.ts'
 
 const VERSIONS = { 13: OLD_POSTGRES, 15: '/usr/lib/postgresql/15', 18: NEW_POSTGRES }
 const CHANGES = 4
@@ -48,7 +48,7 @@ async function stores(pair: PostgresPair): Promise<void> {
 }
 
 async function restores(pair: PostgresPair, { time, rows }: Moment, copy = pair.copies.at(-1)): Promise<void> {
-  assert.equal(await pair.restored(copy as PhysicalCopy, time, ROWS), rows)
+  assert.equal(await pair.restored(copy as PhysicalBackup, time, ROWS), rows)
 }
 
 function fill(pair: PostgresPair, segments: number): void {
@@ -104,7 +104,7 @@ pairTest('a restore stops before a DROP DATABASE on a later timeline', NEW_POSTG
   const { time } = write()
   pair.sql('DROP DATABASE other')
   await stores(pair)
-  assert.equal(await pair.restored(pair.copies[0] as PhysicalCopy, time, '\\c other\nTABLE kept'), '7')
+  assert.equal(await pair.restored(pair.copies[0] as PhysicalBackup, time, '\\c other\nTABLE kept'), '7')
 })
 
 pairTest('a new clone of an idle database can continue the chain', OLD_POSTGRES, async (pair) => {

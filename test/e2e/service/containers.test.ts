@@ -510,10 +510,10 @@ describe('containers', { skip: NO_ENGINE }, () => {
 
       const replaced = async () => (await target.copies('app')).filter(({ kind }) => kind === 'replaced')
       const changed = (await replaced())[0] ?? assert.fail('the replaced volume is not listed')
-      assert.ok((await target.measureCopy(changed, new AbortController().signal)).sizeBytes)
+      assert.ok((await target.measureUnused(changed, new AbortController().signal)).sizeBytes)
       await (await target.beginImport('app', changed)).commit()
       assert.match((await show()) ?? '', /changed/)
-      await target.deleteCopy((await replaced())[0] ?? assert.fail('the imported volume is not listed'))
+      await target.deleteUnused((await replaced())[0] ?? assert.fail('the imported volume is not listed'))
       assert.deepEqual(readdirSync(join(to.state, 'services/app')), ['data', 'volumes'])
     } finally {
       process.seteuid?.(0)

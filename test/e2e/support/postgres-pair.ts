@@ -6,10 +6,10 @@ import { join } from 'node:path'
 import type { LogCursor, TaskResult } from '../../../src/backups/contract/backup-task.ts'
 import { Repository } from '../../../src/backups/agent/repository.ts'
 import { runScript, type ScriptRunner } from '../../../src/databases/engines/service-script.ts'
-import type { TemporaryCopy } from '../../../src/databases/engines/temporary-copy.ts'
+import type { TemporaryServer } from '../../../src/databases/engines/temporary-copy.ts'
 import type { CopiedServer } from '../../../src/backups/contract/service-backups.ts'
-import type { CopySource } from '../../../src/databases/engines/engine.ts'
-import { POSTGRES_COPIES } from '../../../src/databases/engines/postgres/copy.ts'
+import type { RecoveryInput } from '../../../src/databases/engines/engine.ts'
+import { POSTGRES_BACKUPS } from '../../../src/databases/engines/postgres/copy.ts'
 import { POSTGRES_LOG } from '../../../src/databases/engines/postgres/log.ts'
 import { script } from '../../../src/databases/engines/script.ts'
 import { systemClock } from '../../../src/platform/index.ts'
@@ -23,7 +23,7 @@ const AS_USER = process.getuid?.() === 0 ? 'setpriv --reuid=65534 --regid=65534 
 const PORTS = { a: 5001, b: 5002, restored: 5003 }
 type Server = keyof typeof PORTS
 
-export interface PhysicalCopy {
+export interface PhysicalBackup {
   server: CopiedServer
   ended: string
   chunks: Uint8Array[]
@@ -34,7 +34,7 @@ export class PostgresPair {
   standby: Server = 'b'
   cursor: LogCursor = {}
   /** Newest first. */
-  readonly copies: PhysicalCopy[] = []
+  readonly copies: PhysicalBackup[] = []
   readonly #cwd: string
   readonly #prefix: string
   readonly #signal: AbortSignal
@@ -130,9 +130,9 @@ export class PostgresPair {
       system_id: this.sql('SELECT system_identifier FROM pg_control_system()'),
       superuser: 'postgres',
     }
-    const server = { ...(await POSTGRES_COPIES.describe(run, facts, signal)), chain: CHAIN }
+    const server = { ...(await POSTGRES_BACKUPS.describe(run, facts, signal)), chain: CHAIN }
     const chunks: Uint8Array[] = []
-    await run({ title: 'Copy', line: POSTGRES_COPIES.copy, output: async (chunk) => void chunks.push(chunk), signal })
+    await run({ title: 'Copy', line: POSTGRES_BACKUPS.copy, output: async (chunk) => void chunks.push(chunk), signal })
     this.copies.unshift({ server, chunks, ended: new Date().toISOString() })
   }
 
@@ -153,10 +153,10 @@ export class PostgresPair {
   }
 
   /** Returns the result of a query in the database as it was at a time. */
-  async restored({ server, ended, chunks }: PhysicalCopy, until: string, query: string): Promise<string> {
+  async restored({ server, ended, chunks }: PhysicalBackup, until: string, query: string): Promise<string> {
     const replay = { repository: this.#access, from: ended, until }
     const task = { directory: 'db', id: '00000001', format: 'postgres-copy', server, replay } as const
-    const copy: Pick<TemporaryCopy, 'run' | 'start' | 'whileRunning'> = {
+    const copy: Pick<TemporaryServer, 'run' | 'start' | 'whileRunning'> = {
       run: this.#runner('restored'),
       start: async () => {
         // The archive names the owner postgres, who may be another user here.
@@ -165,7 +165,7 @@ export class PostgresPair {
       },
       whileRunning: (work) => work,
     }
-    const source: CopySource = {
+    const source: RecoveryInput = {
       task,
       isOtherService: false,
       async *read() {
@@ -174,7 +174,7 @@ export class PostgresPair {
       openLog: () => POSTGRES_LOG.open(this.#repository, task, () => {}),
       signal: this.#signal,
     }
-    await POSTGRES_COPIES.recover(copy as TemporaryCopy, source, false)
+    await POSTGRES_BACKUPS.recover(copy as TemporaryServer, source, false)
     const result = this.sql(query, 'restored')
     this.stop('restored', 'immediate')
     return result

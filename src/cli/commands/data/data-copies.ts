@@ -1,7 +1,7 @@
 import type { Command } from '@commander-js/extra-typings'
 import { formatBytes } from '../../../base/binary/bytes.ts'
 import { DeployError } from '../../../base/errors.ts'
-import { COPY_CHANGE_MS_MAX, COPY_LIST_MS_MAX, type DataCopy } from '../../../data/contract/data-copies.ts'
+import { DATA_CHANGE_MS_MAX, DATA_LIST_MS_MAX, type UnusedDirectory } from '../../../data/contract/data-copies.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
@@ -17,25 +17,25 @@ const MARGIN_MS = 10_000
 export function registerCopies(command: Command, wrap: ActionWrapper): void {
   listCommand(command).action(wrap(listCopies))
   restoreCommand(command).action(wrap(restoreCopy))
-  deleteCommand(command).action(wrap(deleteCopy))
+  deleteCommand(command).action(wrap(deleteUnused))
 }
 
 const listCommand = (command: Command) => withOutput(withConnection(command.argument('[service]')))
-const copyCommand = (command: Command, name: string, description: string) =>
+const dataCommand = (command: Command, name: string, description: string) =>
   withConnection(command.command(name).arguments('<service> <id>').description(description)).option(
     '-y, --yes',
     'skip the confirmation prompt',
   )
 const restoreCommand = (command: Command) =>
-  copyCommand(command, 'restore', 'Run a service on an unused copy of its data, keeping its current data').option(
+  dataCommand(command, 'restore', 'Run a service on an unused copy of its data, keeping its current data').option(
     '--from <id>',
     'node to leave, if the service is on several nodes and the copy is on another',
   )
-const deleteCommand = (command: Command) => copyCommand(command, 'delete', 'Permanently delete an unused copy')
+const deleteCommand = (command: Command) => dataCommand(command, 'delete', 'Permanently delete an unused copy')
 
-function copiesOf(session: Session, service: string | undefined) {
+function unusedDataOf(session: Session, service: string | undefined) {
   const query = service === undefined ? {} : { service }
-  return session.call('GET /api/data', { query, timeoutMs: COPY_LIST_MS_MAX + MARGIN_MS })
+  return session.call('GET /api/data', { query, timeoutMs: DATA_LIST_MS_MAX + MARGIN_MS })
 }
 
 /** `p2p data [SERVICE]` */
@@ -44,24 +44,24 @@ async function listCopies(
   service: string | undefined,
   flags: FlagsOf<typeof listCommand>,
 ): Promise<void> {
-  const listed = await copiesOf(await connect(cli, flags), service)
+  const listed = await unusedDataOf(await connect(cli, flags), service)
   const expiry = {
     title: 'EXPIRES',
-    value: ({ expires_ms: expiresMs }: DataCopy) =>
+    value: ({ expires_ms: expiresMs }: UnusedDirectory) =>
       expiresMs === undefined ? 'never' : relativeTime(expiresMs, cli.wallMs()),
   }
   await show(cli, flags.output, listed, () =>
     listed.copies.length === 0
       ? `No unused data${service === undefined ? '' : ` of ${plain(service)}`} was found\n`
       : table(cli, listed.copies, [
-          { title: 'SERVICE', value: (copy) => copy.service },
-          { title: 'ID', value: (copy) => copy.id },
-          { title: 'NODE', value: (copy) => copy.node_id },
+          { title: 'SERVICE', value: (unused) => unused.service },
+          { title: 'ID', value: (unused) => unused.id },
+          { title: 'NODE', value: (unused) => unused.node_id },
           { title: 'SIZE', value: sizeText },
-          { title: 'MODIFIED', value: (copy) => relativeTime(copy.modified_ms, cli.wallMs()) },
-          { title: 'KIND', value: (copy) => copy.kind },
-          ...(listed.copies.some((copy) => copy.expires_ms !== undefined) ? [expiry] : []),
-          { title: 'PATH', value: (copy) => copy.path },
+          { title: 'MODIFIED', value: (unused) => relativeTime(unused.modified_ms, cli.wallMs()) },
+          { title: 'KIND', value: (unused) => unused.kind },
+          ...(listed.copies.some((unused) => unused.expires_ms !== undefined) ? [expiry] : []),
+          { title: 'PATH', value: (unused) => unused.path },
         ]),
   )
   for (const { node_id: node, reason } of listed.silent_nodes)
@@ -77,13 +77,13 @@ async function restoreCopy(
 ): Promise<void> {
   const session = await connect(cli, flags)
   if (!flags.yes) {
-    const copy = await describeCopy(cli, session, service, id)
-    await confirm(cli, `${plain(service)} will restart with ${copy}. Its current data is kept. Continue?`, '--yes')
+    const unused = await describeData(cli, session, service, id)
+    await confirm(cli, `${plain(service)} will restart with ${unused}. Its current data is kept. Continue?`, '--yes')
   }
   await session.call('POST /api/data/{service}/{id}/restore', {
     params: { service, id },
     body: from === undefined ? {} : { from },
-    timeoutMs: COPY_CHANGE_MS_MAX + MARGIN_MS,
+    timeoutMs: DATA_CHANGE_MS_MAX + MARGIN_MS,
   })
   const name = plain(service)
   cli.stderr.write(
@@ -92,33 +92,33 @@ async function restoreCopy(
 }
 
 /** `p2p data delete SERVICE ID` */
-async function deleteCopy(
+async function deleteUnused(
   cli: CliContext,
   service: string,
   id: string,
   flags: FlagsOf<typeof deleteCommand>,
 ): Promise<void> {
   const session = await connect(cli, flags)
-  if (!flags.yes) await confirm(cli, `Permanently delete ${await describeCopy(cli, session, service, id)}?`, '--yes')
+  if (!flags.yes) await confirm(cli, `Permanently delete ${await describeData(cli, session, service, id)}?`, '--yes')
   await session.call('DELETE /api/data/{service}/{id}', {
     params: { service, id },
-    timeoutMs: COPY_CHANGE_MS_MAX + MARGIN_MS,
+    timeoutMs: DATA_CHANGE_MS_MAX + MARGIN_MS,
   })
   cli.stderr.write(`Deleted ${plain(id)}\n`)
 }
 
-async function describeCopy(cli: CliContext, session: Session, service: string, id: string): Promise<string> {
-  const { copies, silent_nodes: silent } = await copiesOf(session, service)
-  const copy = copies.find((each) => each.id === id)
-  if (copy) {
-    const modified = relativeTime(copy.modified_ms, cli.wallMs())
-    return plain(`the data in ${copy.path} on ${copy.node_id} (${sizeText(copy)}, modified ${modified})`)
+async function describeData(cli: CliContext, session: Session, service: string, id: string): Promise<string> {
+  const { copies, silent_nodes: silent } = await unusedDataOf(session, service)
+  const unused = copies.find((each) => each.id === id)
+  if (unused) {
+    const modified = relativeTime(unused.modified_ms, cli.wallMs())
+    return plain(`the data in ${unused.path} on ${unused.node_id} (${sizeText(unused)}, modified ${modified})`)
   }
   const reason = silent.find(({ node_id: node }) => node === id.slice(0, id.lastIndexOf('-')))?.reason
   const message = reason ?? `${service} has no unused copy ${id}. List the copies with: p2p data ${service}`
   throw new DeployError('P2P_DEPLOY_REFUSED', message, { service })
 }
 
-function sizeText({ size_bytes: sizeBytes }: DataCopy): string {
+function sizeText({ size_bytes: sizeBytes }: UnusedDirectory): string {
   return sizeBytes === null ? 'unknown size' : formatBytes(sizeBytes)
 }

@@ -1,6 +1,6 @@
 import type { Command } from '@commander-js/extra-typings'
 import { formatBytes } from '../../../base/binary/bytes.ts'
-import { COPY_LIST_MS_MAX } from '../../../data/contract/data-copies.ts'
+import { DATA_LIST_MS_MAX } from '../../../data/contract/data-copies.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
@@ -28,7 +28,7 @@ const volumesCommand = (command: Command) => withOutput(withConnection(command))
 async function volumes(cli: CliContext, flags: FlagsOf<typeof volumesCommand>): Promise<void> {
   const session = await connect(cli, flags)
   // The coordinator's own time limit must pass first, because it then still answers.
-  const listed = await session.call('GET /api/volumes', { timeoutMs: COPY_LIST_MS_MAX + 10_000 })
+  const listed = await session.call('GET /api/volumes', { timeoutMs: DATA_LIST_MS_MAX + 10_000 })
   await show(cli, flags.output, listed, () =>
     listed.directories.length === 0
       ? 'No data was found\n'

@@ -1,7 +1,7 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { ApiDeploymentStatus } from '../../../api/types.ts'
 import { CliError } from '../../../base/errors.ts'
-import { strayCopyText } from '../../../base/services/stray-copy.ts'
+import { strayInstanceText } from '../../../base/services/stray-copy.ts'
 import { reportStart } from '../../deploy/change-service.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
@@ -51,7 +51,7 @@ async function jobs(cli: CliContext, flags: FlagsOf<typeof jobsCommand>): Promis
   for (const { deployment, strays = [], lease_problem: problem } of found) {
     if (problem !== undefined) cli.stderr.write(`${deployment.service} cannot start on ${problem}\n`)
     for (const { node_id: nodeId, since_ms: sinceMs, until_ms: untilMs } of strays) {
-      cli.stderr.write(`${strayCopyText(deployment.service, { nodeId, sinceMs, untilMs })}.\n`)
+      cli.stderr.write(`${strayInstanceText(deployment.service, { nodeId, sinceMs, untilMs })}.\n`)
     }
   }
 }

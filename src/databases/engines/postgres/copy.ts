@@ -1,7 +1,7 @@
 import { posix } from 'node:path'
 import { factsOf, type ScriptRunner } from '../service-script.ts'
 import { COPIED_SERVER } from '../../../backups/contract/service-backups.ts'
-import type { PhysicalCopies } from '../engine.ts'
+import type { PhysicalBackups } from '../engine.ts'
 import { script } from '../script.ts'
 import { CONNECTION, passwordsOf } from './dump.ts'
 import type { WriteChunk } from '../../../base/binary/bytes.ts'
@@ -9,7 +9,7 @@ import type { WriteChunk } from '../../../base/binary/bytes.ts'
 const RECORD = /lsn: ([\dA-F]+)\/([\dA-F]+),.* desc: (?:COMMIT|ABORT|PREPARE).*?(\d+-\d+-\d+ [\d:]+\.\d+)/
 
 /** See ADR 42. */
-export const POSTGRES_COPIES: PhysicalCopies = {
+export const POSTGRES_BACKUPS: PhysicalBackups = {
   format: 'postgres-copy',
   title: 'PostgreSQL (pg_basebackup)',
   copy: script('postgres/scripts/copy.sh'),
@@ -22,7 +22,7 @@ export const POSTGRES_COPIES: PhysicalCopies = {
     return COPIED_SERVER.parse({ ...facts, major_version: Number(major), lsn: Number(lsn), path })
   },
 
-  async recover(copy, source, isApart) {
+  async recover(temporary, source, isApart) {
     const { task, isOtherService, signal } = source
     const { server } = task
     if (!server)
@@ -36,14 +36,14 @@ export const POSTGRES_COPIES: PhysicalCopies = {
       P2P_BACKUP_SYSTEM: server.system_id,
       P2P_BACKUP_VERSION: String(server.major_version),
     }
-    const run: ScriptRunner = (step) => copy.run({ ...step, env })
+    const run: ScriptRunner = (step) => temporary.run({ ...step, env })
     const file = (name: string): string => script(`postgres/scripts/${name}`)
     const log = await source.openLog()
     let passwords = ''
     if (isOtherService) {
-      await copy.start(true, signal)
+      await temporary.start(true, signal)
       passwords = await passwordsOf(run, signal)
-      await copy.stop()
+      await temporary.stop()
     }
     await run({ title: 'Unpacking the copy', line: file('recover-unpack.sh'), input: source.read(), signal })
     if (log) {
@@ -56,9 +56,9 @@ export const POSTGRES_COPIES: PhysicalCopies = {
         signal,
       })
     }
-    await copy.start(true, signal, { skipsHealthCheck: true })
+    await temporary.start(true, signal, { skipsHealthCheck: true })
     const input = [Buffer.from(file('unlogged-session.sql') + passwords + file('recover-superuser.sql'))]
-    await copy.whileRunning(run({ title: 'The recovery', line: file('recover-finish.sh'), input, signal }))
+    await temporary.whileRunning(run({ title: 'The recovery', line: file('recover-finish.sh'), input, signal }))
   },
 }
 

@@ -1,6 +1,6 @@
 import type { DatabaseEngine, ManagedServer } from '../engine.ts'
 import { script } from '../script.ts'
-import { POSTGRES_COPIES } from './copy.ts'
+import { POSTGRES_BACKUPS } from './copy.ts'
 import { CONNECTION, DUMP_ALL, DUMP_SETTINGS, loadDump } from './dump.ts'
 import { POSTGRES_LOG } from './log.ts'
 import { POSTGRES_STAGING } from './staging.ts'
@@ -75,7 +75,7 @@ export const POSTGRES: DatabaseEngine = {
     },
   },
   servers: [SERVER],
-  physical: POSTGRES_COPIES,
+  physical: POSTGRES_BACKUPS,
   log: POSTGRES_LOG,
   upgrade: POSTGRES_UPGRADE,
 }

@@ -7,7 +7,7 @@ import { essential, expiredPieces, type LogPiece, nextPiece, piecesToReplay, spa
 import { factsOf, type ScriptRunner } from '../service-script.ts'
 import { LOG_CHAIN } from '../../../backups/contract/service-backups.ts'
 import { encodeHeaders, TAR_TYPES } from '../../../data/directories/tar-format.ts'
-import type { CopySource, LogRepository, LogWork, WriteAheadLog } from '../engine.ts'
+import type { RecoveryInput, LogRepository, LogWork, WriteAheadLog } from '../engine.ts'
 import { script } from '../script.ts'
 
 /*
@@ -212,9 +212,9 @@ async function scanLog(repository: LogRepository, keep: TaskOf<'scan_log'>['keep
 
 async function openLog(
   repository: LogRepository,
-  { id: base, server, replay }: CopySource['task'],
+  { id: base, server, replay }: RecoveryInput['task'],
   onDamage: (damage: LogDamage) => void,
-): ReturnType<CopySource['openLog']> {
+): ReturnType<RecoveryInput['openLog']> {
   if (!server || !replay) return undefined
   const { from } = replay
   const plan = piecesToReplay((await listPieces(repository)) ?? [], server, replay)

@@ -1,7 +1,7 @@
 import { DeployError, messageOf } from '../../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../../base/cluster/identity.ts'
 import { isOnline } from '../../../base/cluster/member.ts'
-import { COPY_CHANGE_MS_MAX } from '../../../data/contract/data-copies.ts'
+import { DATA_CHANGE_MS_MAX } from '../../../data/contract/data-copies.ts'
 import { contextOfNode } from '../../../service/index.ts'
 import type { HostRouter } from '../../../deploy/contract/host-steps.ts'
 import type { Projects } from '../../../deploy/contract/project.ts'
@@ -87,7 +87,7 @@ export class PreviewRemoval {
     const { nodeId } = node
     if (!isOnline(node)) return [`${nodeId} is offline. If it will not return, run: p2p nodes remove ${nodeId}`]
     const params = { project: this.#project, directories: this.#directories() }
-    const context = contextOfNode(this.#needs, identity, 'orchestrator', COPY_CHANGE_MS_MAX, signal)
+    const context = contextOfNode(this.#needs, identity, 'orchestrator', DATA_CHANGE_MS_MAX, signal)
     try {
       // A node of an earlier release never runs previews.
       if (outdatedText(node, { requires: ['previews'] }) === undefined)

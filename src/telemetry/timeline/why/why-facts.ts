@@ -1,4 +1,4 @@
-import type { StrayCopy } from '../../../base/services/stray-copy.ts'
+import type { StrayInstance } from '../../../base/services/stray-copy.ts'
 import type { NodeId, NodeRole } from '../../../base/cluster/identity.ts'
 import type { LogLine } from '../../contract/log-line.ts'
 import type { MemberStatus } from '../../../base/cluster/member.ts'
@@ -35,7 +35,7 @@ export interface ServiceWhyFacts extends WhyContext {
     requires?: readonly string[]
     /** Why fewer instances are running than desired. */
     problems: readonly string[]
-    strays?: readonly StrayCopy[] | undefined
+    strays?: readonly StrayInstance[] | undefined
     job?: DeployedService['job']
     replication?: DeployedService['replication']
     /** Set while an operation keeps the service stopped. */

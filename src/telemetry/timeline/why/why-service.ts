@@ -1,5 +1,5 @@
 import { causeOfOutput } from '../../../base/services/failure-cause.ts'
-import { strayCopyText } from '../../../base/services/stray-copy.ts'
+import { strayInstanceText } from '../../../base/services/stray-copy.ts'
 import type { Problem } from '../../contract/problem.ts'
 import type { TimelineEvent } from '../../contract/timeline.ts'
 import type { WhyAnswer } from '../../contract/why-schemas.ts'
@@ -46,7 +46,7 @@ export function whyService(facts: ServiceWhyFacts): WhyAnswer {
   const problems = facts.problems.filter(({ service }) => service === name)
   // One more instance is no news for a service that runs several.
   const strays = (deployment?.strays ?? []).filter(({ hasData }) => wanted <= 1 || hasData)
-  const copies = strays.map((stray) => strayCopyText(name, stray))
+  const copies = strays.map((stray) => strayInstanceText(name, stray))
   if (deployment?.hold) {
     const text = `${name} is held by an operation of ${displayName(deployment.hold.by)}, because ${deployment.hold.reason}`
     const follow = `The hold ends with that operation. To see what it waits for: p2p operations ${deployment.hold.operation}`

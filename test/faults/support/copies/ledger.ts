@@ -7,7 +7,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { buildSync } from 'esbuild'
 import type { ApiDeploymentStatus } from '../../../../src/api/types.ts'
 import type { DatabaseForm } from '../../../../src/base/services/databases.ts'
-import type { DataCopy } from '../../../../src/data/contract/data-copies.ts'
+import type { UnusedDirectory } from '../../../../src/data/contract/data-copies.ts'
 import { eventually, p2pRunner } from '../../../e2e/support/node-process.ts'
 import type { Image } from '../round-trip/database.ts'
 import { foldersOf, loadImage, write } from '../round-trip/deployment.ts'
@@ -115,7 +115,10 @@ export class Ledger {
   /** Lists the IDs of the data that its nodes have set aside. */
   async setAside(): Promise<string[]> {
     const listed = await eventually(
-      () => this.#machines.get<{ copies: DataCopy[]; silent_nodes: unknown[] }>(`/api/data?service=${this.database}`),
+      () =>
+        this.#machines.get<{ copies: UnusedDirectory[]; silent_nodes: unknown[] }>(
+          `/api/data?service=${this.database}`,
+        ),
       (found) => found?.silent_nodes.length === 0,
     )
     return listed?.copies.map(({ id }) => id) ?? []

@@ -125,7 +125,7 @@ export class StubDeployments implements Orchestrator {
       silent_nodes: [{ node_id: 'worker-2', reason: 'Node worker-2 is offline' }],
     }),
     restore: async (...all) => void this.done.push(['restoreCopy', ...all]),
-    delete: async (...all) => void this.done.push(['deleteCopy', ...all]),
+    delete: async (...all) => void this.done.push(['deleteUnused', ...all]),
   }
   readonly listeners = new Set<() => void>()
   readonly drained = new Map<string, DrainState>()

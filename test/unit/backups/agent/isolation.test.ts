@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isolated, isolationGap } from '../../../../src/databases/engines/isolation.ts'
-import { TemporaryCopy, type TemporaryCopyNeeds } from '../../../../src/databases/engines/temporary-copy.ts'
+import { TemporaryServer, type TemporaryServerNeeds } from '../../../../src/databases/engines/temporary-copy.ts'
 import { requirePrivileges } from '../../../../src/service/containers/host-config.ts'
 import { RunUses } from '../../../../src/service/drivers/use-addresses.ts'
 import { checkSpec } from '../../../../src/service/host/check-spec.ts'
@@ -20,8 +20,8 @@ async function loadSpecOf(spec: ServiceSpec): Promise<ServiceSpec> {
     given = idle
     return { code: 0 }
   }
-  const needs = { host: { states: () => [], runCommand } } as unknown as TemporaryCopyNeeds
-  const copy = new TemporaryCopy(needs, 'copy', isolated(spec), undefined)
+  const needs = { host: { states: () => [], runCommand } } as unknown as TemporaryServerNeeds
+  const copy = new TemporaryServer(needs, 'copy', isolated(spec), undefined)
   await copy.run({ title: '', line: 'true', signal: new AbortController().signal })
   return given as ServiceSpec
 }

@@ -172,12 +172,12 @@ for (const isAttached of [false, true]) {
     await load('db', await save('source'))
     const renamed = (await kept()).get('old') ?? assert.fail()
     assert.equal(renamed.key, oldest.key)
-    assert.equal((await data.measureCopy(renamed, t.signal)).sizeBytes, 6)
+    assert.equal((await data.measureUnused(renamed, t.signal)).sizeBytes, 6)
     assert.doesNotMatch((await save('db')).toString(), /replaced/)
 
     await (await data.beginImport('db', renamed)).commit()
     assert.deepEqual(read('db'), { a: 'old', b: 'old' })
-    await data.deleteCopy((await kept()).get('new') ?? assert.fail())
+    await data.deleteUnused((await kept()).get('new') ?? assert.fail())
     assert.deepEqual([...(await kept()).keys()], ['newer'])
   })
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { cpSync, readdirSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { storedCopies } from '../../../../src/data/directories/stored-copies.ts'
+import { storedDirectories } from '../../../../src/data/directories/stored-copies.ts'
 import { finishFirstStart, prepareFirstStart } from '../../../../src/service/containers/first-start.ts'
 import type { ServiceSpec } from '../../../../src/service/definition/service-spec.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
@@ -26,7 +26,7 @@ test('sets aside what a database has half created before a reboot', { skip }, as
   const { data, filesAfter } = await halfCreated(t)
   assert.deepEqual(await filesAfter('first'), ['PG_VERSION'])
   assert.deepEqual(await filesAfter('second'), [])
-  const copy = (await storedCopies('db', data)).find(({ kind }) => kind === 'replaced') ?? assert.fail()
+  const copy = (await storedDirectories('db', data)).find(({ kind }) => kind === 'replaced') ?? assert.fail()
   assert.deepEqual(readdirSync(join(copy.path, 'main')), ['PG_VERSION'])
 })
 

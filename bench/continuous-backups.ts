@@ -84,7 +84,7 @@ async function withDatabase(cleanup: Cleanup): Promise<void> {
     }
     const nights = rounds.map((round) => (sizes[round + 1] as number) - (sizes[round] as number))
     console.log(`idle: ${((sizes[0] as number) - before).toFixed(3)} MB in ${minutes} minutes`)
-    console.log(`idle: ${spread(nights, 2)} MB for each nightly copy of 170 MB`)
+    console.log(`idle: ${spread(nights, 2)} MB for each nightly backup of 170 MB`)
   }
 
   if (isChosen('rate')) {

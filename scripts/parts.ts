@@ -231,7 +231,7 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'postgresql 18',
-    usedBy: 'major upgrades and physical copies of the newest PostgreSQL',
+    usedBy: 'major upgrades and physical backups of the newest PostgreSQL',
     isThere: () => existsSync(join(NEW_POSTGRES, 'bin/postgres')),
     debianPackages: [],
     condaPackage: 'postgresql=18',

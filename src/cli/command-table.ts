@@ -104,7 +104,7 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
     {
       name: 'previews',
       usage: '[options]',
-      summary: 'List, allow and remove previews: short-lived copies of a project',
+      summary: 'List, allow and remove previews: short-lived deployments of a project',
       load: () => import('./commands/pushes/previews.ts'),
     },
     {

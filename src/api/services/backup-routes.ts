@@ -131,7 +131,7 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
   })
   for (const [action, summary] of [
     ['run', 'Make a backup now'],
-    ['verify', 'Restore the newest backup into a temporary copy of the service'],
+    ['verify', 'Restore the newest backup into a temporary server'],
   ] as const) {
     app.route({
       method: 'POST',

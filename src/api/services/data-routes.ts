@@ -37,7 +37,7 @@ const DOCS = {
   },
 }
 
-/** Routes for exporting and importing a service's data, and for its unused copies. */
+/** Routes for exporting and importing a service's data, and for its unused data. */
 export function registerDataRoutes(app: App, needs: RouteNeeds): void {
   registerUnusedDataRoutes(app, needs)
   for (const direction of DATA_DIRECTIONS) {
@@ -158,9 +158,9 @@ function registerUnusedDataRoutes(app: App, needs: RouteNeeds): void {
     url: '/api/data/:service/:id/restore',
     schema: {
       operationId: 'restoreDataCopy',
-      summary: 'Make a service use a copy of its data',
+      summary: 'Make a service use one of its unused data directories',
       description:
-        'The service restarts on the node that holds the copy. The data that it was using is kept as a copy.',
+        'The service restarts on the node that holds the unused data. The data that it was using is set aside.',
       tags,
       params,
       body: RESTORE_DATA_BODY,
@@ -176,7 +176,7 @@ function registerUnusedDataRoutes(app: App, needs: RouteNeeds): void {
     url: '/api/data/:service/:id',
     schema: {
       operationId: 'deleteDataCopy',
-      summary: "Permanently delete an unused copy of a service's data",
+      summary: 'Permanently delete an unused data directory of a service',
       tags,
       params,
       response: done('Deleted'),

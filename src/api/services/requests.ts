@@ -56,6 +56,7 @@ export const UNUSED_DATA_QUERY = z.strictObject({ service: SERVICE_NAME.optional
 
 export const RESTORE_DATA_BODY = z.strictObject({
   from: z.string().refine(isNodeId, 'is not a valid node ID').optional().register(SCHEMA_DOCS, {
-    description: 'Node to leave. Required only if the service is on several nodes and the copy is on none of them',
+    description:
+      'Node to leave. Required only if the service is on several nodes and the unused data is on none of them',
   }),
 })

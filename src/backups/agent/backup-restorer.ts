@@ -35,7 +35,7 @@ export interface BackupRestorerNeeds extends TemporaryServerNeeds {
 export interface Restore extends RecoveryInput {
   spec: ServiceSpec
   isIsolated: boolean
-  /** Runs in the temporary copy after the load. */
+  /** Runs in the temporary server after the load. */
   check?: (server: TemporaryServer) => Promise<void>
   /** Whether the service can run without other services. */
   isSelfContained: boolean
@@ -43,18 +43,18 @@ export interface Restore extends RecoveryInput {
   requireBackup(): Promise<void>
 }
 
-/** A temporary copy, and its counterpart of the data directory that is being restored. */
+/** A temporary server, and its counterpart of the data directory that is being restored. */
 interface Workspace {
   server: TemporaryServer
   directory: string
   hasOwnNetwork: boolean
-  /** Why the copy is not isolated, although it should be. */
+  /** Why the server is not isolated, although it should be. */
   gap: string | undefined
 }
 
 /**
  * Restores backups. The new data directory is always built beside the one in use, and replaces it only when it is complete. A dump is therefore
- * loaded into a temporary copy of the service, and a test restore is the same without the last step.
+ * loaded into a temporary server, and a test restore is the same without the last step.
  */
 export class BackupRestorer {
   readonly #needs: BackupRestorerNeeds
@@ -63,15 +63,15 @@ export class BackupRestorer {
     this.#needs = needs
   }
 
-  /** Deletes the data of temporary copies that a crash left behind. */
+  /** Deletes the data of temporary servers that a crash left behind. */
   async discardLeftovers(): Promise<void> {
     for (const name of await this.#needs.data.services()) if (COPY_NAME.test(name)) await this.#discard(name)
   }
 
   /**
-   * Builds the new data directory beside the one in use, as a copy.
+   * Builds the new data directory beside the one in use, as unused data.
    * @param isHeld whether the services that use the directory are stopped
-   * @returns the copy's key, or undefined if they must be stopped first
+   * @returns the directory's key, or undefined if they must be stopped first
    */
   async stage(restore: Restore, isHeld: boolean): Promise<string | undefined> {
     const incoming = await this.#beginImport(restore)
@@ -148,7 +148,7 @@ export class BackupRestorer {
     return this.#withWorkspace(restore, async (workspace) => {
       if (workspace.gap !== undefined)
         throw new Error(
-          `The backup must be loaded into a temporary copy of the service, which cannot be isolated: ${workspace.gap}. Fix that, or ${WITHOUT_ISOLATION}`,
+          `The backup must be loaded into a temporary server, which cannot be isolated: ${workspace.gap}. Fix that, or ${WITHOUT_ISOLATION}`,
         )
       const load = async (): Promise<void> => {
         // A dump may cover only a part of the directory, such as a database next to uploads.
@@ -165,7 +165,7 @@ export class BackupRestorer {
           clock.wallMs(),
         )
       }
-      // Otherwise the copy may need the service's ports, sockets or lock files.
+      // Otherwise the temporary server may need the service's ports, sockets or lock files.
       const isApart = workspace.hasOwnNetwork && restore.isIsolated && spec.permissions.write.length === 0
       const needsStop = incoming.needsStop || format === 'dump' || keepsFiles || !isApart
       if (needsStop) await restore.requireBackup()
@@ -182,14 +182,14 @@ export class BackupRestorer {
       else if (obstacle === undefined) await this.#load(restore, workspace)
       else for await (const _ of restore.read()) signal.throwIfAborted()
       if (obstacle !== undefined) {
-        const untested = `completely. No copy was started, because ${obstacle}`
+        const untested = `completely. No temporary server was started, because ${obstacle}`
         if (task.format === 'files') return `Unpacked ${untested}`
         return `Read ${untested}${workspace.gap === undefined ? '' : `. On this node, you can only ${WITHOUT_ISOLATION}`}`
       }
       await workspace.server.stop()
       await workspace.server.start(engineOf(spec) !== undefined, signal)
       const contents = await checkTestRestore(workspace.server.run, restore)
-      return `Restored into a temporary copy, which became healthy${contents}`
+      return `Restored into a temporary server, which became healthy${contents}`
     })
   }
 
@@ -212,7 +212,7 @@ export class BackupRestorer {
       const { write, privileges = [] } = spec.permissions
       if (!restore.isIsolated || (write.length === 0 && privileges.length === 0 && !spec.uses)) throw error
       throw new Error(
-        `${messageOf(error)}. The temporary copy has no write grants, privileges or uses. If it needs them, ${WITHOUT_ISOLATION}`,
+        `${messageOf(error)}. The temporary server has no write grants, privileges or uses. If it needs them, ${WITHOUT_ISOLATION}`,
         { cause: error },
       )
     }
@@ -294,7 +294,7 @@ export function restoreOfFile(
   return { ...fixed, task, spec, read, signal, requireBackup: nothing, openLog: nothing }
 }
 
-/** Names the temporary copy for a data directory. A node deletes whatever begins like this when it starts. */
+/** Names the temporary server for a data directory. A node deletes whatever begins like this when it starts. */
 export function temporaryNameOf(directory: string): string {
   return COPY_PREFIX + hash('sha256', directory).slice(0, 12)
 }

@@ -14,7 +14,7 @@ export interface CopyFilesNeeds extends Pick<BackupRestorerNeeds, 'data' | 'stat
   log: Logger
   /**
    * Runs work that reads or replaces the files of a data directory. Moves wait for it.
-   * @throws {DeployError} P2P_DEPLOY_BUSY if a move is using the directory, or a job or a command is, unless the work is a live copy
+   * @throws {DeployError} P2P_DEPLOY_BUSY if a move is using the directory, or a job or a command is, unless the work is a live backup
    */
   exclusively<T>(subject: { service: string; directory: string; is_live?: boolean }, work: () => Promise<T>): Promise<T>
 }

@@ -94,7 +94,7 @@ export class DatabaseBackups {
     if (facts['no_copy'] !== undefined)
       return {
         ...logical,
-        notes: [cutReason(`Warning: this is a dump instead of a physical copy, because ${facts['no_copy']}`)],
+        notes: [cutReason(`Warning: this is a dump instead of a physical backup, because ${facts['no_copy']}`)],
       }
     const { chain, hasSetLimit = false } =
       task.log && engine.log

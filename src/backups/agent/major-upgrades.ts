@@ -35,7 +35,7 @@ export class MajorUpgrades {
     return [...this.#oldVersions.values()].flatMap(({ image }) => image?.bundle ?? [])
   }
 
-  /** Dumps the data to a file, loads that into the new version, and compares the tables. @returns the key of the copy with the new data */
+  /** Dumps the data to a file, loads that into the new version, and compares the tables. @returns the key of the directory with the new data */
   async convert(spec: ServiceSpec, progress: TaskProgress, signal: AbortSignal): Promise<TaskResult> {
     const [old, engine] = [this.#oldVersions.get(spec.name), engineOf(spec)]
     if (!old) throw new Error('The node has restarted during the upgrade')
@@ -105,7 +105,7 @@ export class MajorUpgrades {
   }
 }
 
-/** Gives a copy the service's data as volumes. For an installed server, the node has the programs of both versions, but only the new bundle. */
+/** Gives a temporary server the service's data as volumes. For an installed server, the node has the programs of both versions, but only the new bundle. */
 function onRealData(old: ServiceSpec, next: ServiceSpec): ServiceSpec {
   const { container, env } = old.manifest
   const own = Object.values(container ? (container.volumes ?? {}) : ['main'])

@@ -7,7 +7,7 @@ import { script } from '../../databases/engines/script.ts'
 import { factsOf, type ScriptRunner } from '../../databases/engines/service-script.ts'
 
 /*
- * A database that is empty or locks everybody out passes a health check too. So the temporary copy's databases are opened with the credentials
+ * A database that is empty or locks everybody out passes a health check too. So the temporary server's databases are opened with the credentials
  * that the service has now, and compared with what was recorded. The log may have dropped tables, but the recovery checks the server's identity.
  */
 
@@ -61,7 +61,7 @@ async function inspect(
   if (tables === 0 && task.tables && loss) throw new Error(loss)
   const warnings = dropped ? [dropped] : []
   const found = { unlogged: facts['unlogged'] }
-  // The user has been told about the tables that the copy recorded.
+  // The user has been told about the tables that the backup recorded.
   if (physicalBackupsOf(task.format) && found.unlogged !== task.server?.unlogged)
     warnings.push(...unloggedNotes(task.directory, found))
   if (login !== undefined)

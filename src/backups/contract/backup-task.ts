@@ -48,7 +48,7 @@ const SOURCE = {
   load: z.string().optional(),
   server: COPIED_SERVER.optional(),
   tables: z.int().optional(),
-  /** Replays the log after a physical copy that was complete at `from`. The log's last change is known to be at `changed` or later. */
+  /** Replays the log after a physical backup that was complete at `from`. The log's last change is known to be at `changed` or later. */
   replay: z.strictObject({ repository: REPOSITORY, from: TIME, until: TIME, changed: TIME.optional() }).optional(),
 }
 /**
@@ -85,7 +85,7 @@ export const BACKUP_TASK = z.discriminatedUnion('action', [
     dump: z.string().optional(),
     is_live: z.boolean(),
     restore_point: BACKUP_ID.optional(),
-    /** Keeps the log after a physical copy. It continues `chain` if the server still has its slot, and otherwise begins `next`. */
+    /** Keeps the log after a physical backup. It continues `chain` if the server still has its slot, and otherwise begins `next`. */
     log: z.strictObject({ chain: LOG_CHAIN.optional(), next: LOG_CHAIN }).optional(),
   }),
   /** The halves of a major upgrade. The service is held, and has its old image for the first and its new one for the second. */
@@ -98,7 +98,7 @@ export const BACKUP_TASK = z.discriminatedUnion('action', [
     service: DIRECTORY_NAME,
     chain: LOG_CHAIN,
     ...LOG_CURSOR.shape,
-    /** Lets a new primary continue the chain, from a piece that is no older than this: the end of the newest physical copy. */
+    /** Lets a new primary continue the chain, from a piece that is no older than this: the end of the newest physical backup. */
     follows_after: TIME.optional(),
   }),
   z.strictObject({ action: z.literal('end_log'), service: DIRECTORY_NAME, resets_limit: z.boolean() }),
@@ -138,7 +138,7 @@ const TASK_RESULT = z.object({
   expired: z.array(BACKUP_ID).max(BACKUPS_MAX).optional(),
   /** The new snapshot. Absent if there was no data. */
   backup: SERVICE_BACKUP.optional(),
-  /** The key of the copy that holds the staged data. Absent if the services must be held first. */
+  /** The key of the directory that holds the staged data. Absent if the services must be held first. */
   copy: BACKUP_ID.optional(),
   /** Why the new snapshot could not be read back. */
   unreadable: TEXT.optional(),

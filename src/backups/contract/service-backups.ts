@@ -41,7 +41,7 @@ export const BACKUP_SETTINGS = z.strictObject({
     z.boolean().optional(),
     'Copies the files of a database with the service stopped, instead of using its own tools',
   ),
-  logical: describe(z.boolean().optional(), 'Dumps PostgreSQL with pg_dumpall, instead of making a physical copy'),
+  logical: describe(z.boolean().optional(), 'Dumps PostgreSQL with pg_dumpall, instead of making a physical backup'),
   continuous: describe(
     z.boolean().optional(),
     "Also stores PostgreSQL's write-ahead log, so that the database can be restored to any time",
@@ -49,7 +49,7 @@ export const BACKUP_SETTINGS = z.strictObject({
   live: describe(z.boolean().optional(), 'Copies the files without stopping the service'),
   verify: describe(
     z.enum(['start', 'read']).optional(),
-    'Whether the weekly test restore starts a copy of the service, or only reads the backup. Default: `start`',
+    'Whether the weekly test restore starts a temporary server, or only reads the backup. Default: `start`',
   ),
   credentials: describe(SECRET_NAME.optional(), "Secret with the destination's credentials, as NAME=VALUE lines"),
 })
@@ -71,7 +71,7 @@ export const BACKUP_DEFAULTS = { cron: '0 3 * * *', 'time-zone': 'UTC', keep: '7
 export function backupSettingsProblem(settings: BackupSettings): string | undefined {
   const { to, dump, load, live, files, logical, continuous, credentials } = settings
   const other = (['dump', 'files', 'live', 'logical'] as const).find((key) => settings[key])
-  if (continuous && other) return `continuous needs physical copies, so it cannot be used with ${other}`
+  if (continuous && other) return `continuous needs physical backups, so it cannot be used with ${other}`
   if (logical && other !== 'logical') return `logical chooses a dump, so it cannot be used with ${other}`
   if (dump !== undefined && load === undefined) return 'dump needs load, the command that restores its output'
   if (load !== undefined && dump === undefined) return 'load needs dump, the command whose output it reads'
@@ -113,27 +113,27 @@ export const LOG_CHAIN = z.string().regex(/^[\da-f]{8}$/)
 
 export const UNLOGGED_CHARACTERS_MAX = 160
 
-/** What a restore has to know about the server of a physical copy. */
+/** What a restore has to know about the server of a physical backup. */
 export const COPIED_SERVER = z.object({
   major_version: z.int(),
   platform: describe(z.string().max(64), 'Processor and C library, such as `x86_64-gnu`'),
   system_id: z.string().regex(/^-?\d{1,20}$/),
   superuser: z.string().max(63),
   path: describe(z.string().max(256), "Of PGDATA within a program's data directory"),
-  lsn: describe(z.number(), 'Position in the write-ahead log just before the copy began'),
-  chain: describe(LOG_CHAIN.optional(), 'Set if the log that follows the copy is stored too'),
+  lsn: describe(z.number(), 'Position in the write-ahead log just before the backup began'),
+  chain: describe(LOG_CHAIN.optional(), 'Set if the log that follows the backup is stored too'),
   unlogged: describe(
     z.string().max(UNLOGGED_CHARACTERS_MAX).optional(),
-    'Names of the unlogged tables, whose rows the copy lacks. A long list is truncated',
+    'Names of the unlogged tables, whose rows the backup lacks. A long list is truncated',
   ),
 })
 export type CopiedServer = z.infer<typeof COPIED_SERVER>
 
-/** Says which rows a physical copy leaves out, if any. */
+/** Says which rows a physical backup leaves out, if any. */
 export function unloggedNotes(name: string, { unlogged }: Pick<CopiedServer, 'unlogged'> = {}): string[] {
   if (unlogged === undefined) return []
   return [
-    `A physical copy of ${name} has no rows of unlogged tables, so these come back empty: ${unlogged}. To keep their rows, run ALTER TABLE … SET LOGGED, or back up with --logical`,
+    `A physical backup of ${name} has no rows of unlogged tables, so these come back empty: ${unlogged}. To keep their rows, run ALTER TABLE … SET LOGGED, or back up with --logical`,
   ]
 }
 
@@ -152,9 +152,9 @@ export const SERVICE_BACKUP = z
     time: describe(TIME, 'When the backup began'),
     format: BACKUP_FORMAT,
     restore_point: describe(BACKUP_ID.optional(), 'Shared by the backups of a project that were started together'),
-    ended: describe(TIME.optional(), 'When a physical copy was complete'),
-    server: describe(COPIED_SERVER.optional(), 'Set for a physical copy'),
-    major_version: describe(z.int().optional(), 'Of PostgreSQL, for a copy of its files'),
+    ended: describe(TIME.optional(), 'When a physical backup was complete'),
+    server: describe(COPIED_SERVER.optional(), 'Set for a physical backup'),
+    major_version: describe(z.int().optional(), 'Of PostgreSQL, for a physical backup'),
     unusable: describe(z.string().optional(), 'Why the service, as it is deployed now, cannot be restored from it'),
     stored_at: describe(z.string().optional(), 'Set if it is on a node that the schedule has since left'),
     tables: describe(z.int().optional(), 'How many tables the database had'),
@@ -295,7 +295,7 @@ export const RESTORE_BACKUP = z.strictObject({
   into: describe(z.string().min(1).max(128).optional(), 'Data directory of another service that receives the data'),
   without_isolation: describe(
     z.boolean().optional(),
-    "Lets the temporary copy that loads a dump keep the service's grants and uses",
+    "Lets the temporary server that loads a dump keep the service's grants and uses",
   ),
 })
 

@@ -149,7 +149,7 @@ export class BackupMaker {
     if (settings.continuous && hasData && !engineIn(directory, artifacts)?.log)
       notes.push(`${name} is not PostgreSQL, so it is backed up on the schedule only, not continuously`)
     if (settings.live && engineIn(directory, artifacts))
-      notes.push('Warning: a live copy of the files of a database may not be usable. Omit --live')
+      notes.push('Warning: a live backup of the files of a database may not be usable. Omit --live')
     if (opened && !old && keySecret === undefined && !isDefault)
       notes.push(`Without its key, no backup can be restored. Save it outside the cluster: p2p backups key ${name}`)
     if (isDeferred) return `${name} will be backed up to ${settings.to} once it has data`
@@ -185,7 +185,7 @@ export class BackupMaker {
     return { kind: noDump === undefined ? 'logical' : 'files', reason }
   }
 
-  /** A node can dump a database that it does not recognise, but can neither try it nor copy it physically. */
+  /** A node can dump a database that it does not recognise, but can neither try it nor make a physical backup. */
   #canCopy(nodeId: NodeId, { deployment }: DataDirectory): boolean {
     const { tasks, artifacts } = this.#needs
     const { manifest = {} } = artifacts.get(deployment.artifact) ?? {}
@@ -361,7 +361,7 @@ export class BackupMaker {
       isRelocated: undefined,
     })
     if (hasLog) await records.updateLog(name, { chain: backup.server?.chain, ...(hasSetLimit && { hasSetLimit }) })
-    // A new primary can continue the chain only from a piece that follows this copy.
+    // A new primary can continue the chain only from a piece that follows this backup.
     if (hasLog && directory.plan.replication) await this.#needs.continuousBackups().flush(directory, signal)
     const problem =
       warning ??
@@ -504,7 +504,7 @@ function withSizes(found: readonly ServiceBackup[], known: readonly ServiceBacku
 function methodText(format: BackupFormat, { live, continuous }: BackupSettings): string {
   const physical = physicalBackupsOf(format)
   if (physical)
-    return `as a physical copy of ${physical.title}${continuous ? ' and its write-ahead log' : ''}, without downtime`
+    return `as a physical backup of ${physical.title}${continuous ? ' and its write-ahead log' : ''}, without downtime`
   if (format === 'dump') return 'with your dump command'
   if (format !== 'files') return `as a dump of ${engineOfFormat(format)?.dumps.title}, without downtime`
   return live

@@ -70,7 +70,7 @@ export interface BackupRecord extends Pick<ServiceBackupStatus, 'failure' | 'war
   unfinished?: number
   /** When the backup that is in progress began. */
   begunMs?: number | undefined
-  /** The major version that PostgreSQL reported at its last physical copy, and the bundle that it ran. */
+  /** The major version that PostgreSQL reported at its last physical backup, and the bundle that it ran. */
   server?: { artifact: string; majorVersion: number }
   /** Set while the directory has always been empty. */
   isEmpty?: boolean
@@ -105,7 +105,7 @@ export interface LogRecord {
 export interface LogEnd {
   changed?: string | undefined
   checked: string
-  /** For each physical copy after which the repository lacks a part of the log, the last time that it reaches. */
+  /** For each physical backup after which the repository lacks a part of the log, the last time that it reaches. */
   reach?: Record<string, string> | undefined
   /** Like `reach`, for a part that is listed but could not be read. Listing cannot tell whether that has changed. */
   readable?: Record<string, string> | undefined

@@ -151,7 +151,7 @@ export function backupRequests(parts: BackupParts, open: (name: string) => void)
     return { state: status.state === 'failed' ? 'failed' : 'succeeded', message: status.message, notes: status.notes }
   }
 
-  /** Makes the physical copies without which a project's next release command could not be undone. @returns warnings */
+  /** Makes the physical backups without which a project's next release command could not be undone. @returns warnings */
   async function beginPeriods(project: string, context: TaskContext): Promise<string[]> {
     const warnings: string[] = []
     for (const directory of facts.directories().values()) {

@@ -22,7 +22,7 @@ export class BackupRestores {
     this.#needs = needs
   }
 
-  /** @returns the ID of the copy that holds the data, or undefined if its services must be held first */
+  /** @returns the ID of the directory that holds the data, or undefined if its services must be held first */
   async stage(
     part: BackupToRead,
     options: Pick<TaskOf<'stage'>, 'is_held' | 'without_isolation'>,

@@ -5,7 +5,7 @@ import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import { awaitsRestore, type BackupRecord, type NodeRepository } from './backup-records.ts'
 
-/** A new repository needs a full copy, so a reboot should not cause one. A node that has shut down cleanly is more likely to return. */
+/** A new repository needs a full backup, so a reboot should not cause one. A node that has shut down cleanly is more likely to return. */
 const GIVE_UP_MS = { dead: MINUTE_MS, left: 3 * MINUTE_MS }
 
 interface BackupStoresNeeds {

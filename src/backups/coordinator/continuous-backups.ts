@@ -167,11 +167,11 @@ export class ContinuousBackups {
     })
   }
 
-  /** Checks the log's repository before a physical copy. Only the first copy creates it. */
+  /** Checks the log's repository before a physical backup. Only the first one creates it. */
   async prepare(directory: DataDirectory, nodeId: NodeId, operation: BackupWork): Promise<void> {
     const { records, tasks } = this.#needs
     const { name } = directory
-    // A new primary that has not continued the chain yet would begin another with this copy.
+    // A new primary that has not continued the chain yet would begin another with this backup.
     if (directory.plan.replication?.lastChange) await this.flush(directory, operation.signal)
     const isFirst = !hasChains(records.all.get(name) as ConfiguredRecord)
     if (isFirst)
@@ -180,11 +180,11 @@ export class ContinuousBackups {
     await records.updateLog(name, { hasSlot: true, ...(isFirst && { isMissing: false }) })
   }
 
-  /** Whether a running database has no open period until it gets a physical copy. */
+  /** Whether a running database has no open period until it gets a physical backup. */
   needsPhysicalBackup(directory: DataDirectory): boolean {
     const record = this.#needs.records.all.get(directory.name)
     if (!record || !isContinuous(record) || record.isPending || record.log?.chain !== undefined) return false
-    // A new primary may still restart, which would fail the copy.
+    // A new primary may still restart, which would fail the backup.
     const { change, isSynchronous, isProtected } = directory.plan.replication ?? {}
     if (change || (isSynchronous && !isProtected)) return false
     return !awaitsRestore(record) && this.#needs.serverNode(directory) !== undefined
@@ -198,11 +198,11 @@ export class ContinuousBackups {
     const { chain, gap, isMissing } = record.log ?? {}
     if (isMissing) return this.#missingText(name)
     const reason =
-      chain === undefined ? (record.failure?.reason ?? `It needs a physical copy: p2p backups run ${name}`) : failure
+      chain === undefined ? (record.failure?.reason ?? `It needs a physical backup: p2p backups run ${name}`) : failure
     if (clock.nowMs() - goodMs > LAG_MS_MAX)
       return `The log has not been stored for ${spanText(clock.nowMs() - goodMs)}${reason ? `. ${reason}` : ''}`
     if (!gap || clock.wallMs() - Date.parse(gap.time) > DAY_MS) return undefined
-    return `The log has a gap before ${gap.time.slice(0, 19)}Z, because ${gap.reason}. It continues from a later physical copy`
+    return `The log has a gap before ${gap.time.slice(0, 19)}Z, because ${gap.reason}. It continues from a later physical backup`
   }
 
   /** Stores what a running server has committed so far. A failure only leaves the period as it is. */
@@ -234,7 +234,7 @@ export class ContinuousBackups {
     if (!found) return
     const progress = this.#progressOf(name)
     const { chain: current } = this.#needs.records.all.get(name)?.log ?? {}
-    // The ends come first, because they decide which copies still have a log.
+    // The ends come first, because they decide which backups still have a log.
     for (const { chain } of this.#chains(name)) {
       const [known, time] = [this.#ends(name)[chain], found[chain]]
       if (time !== undefined)
@@ -266,7 +266,7 @@ export class ContinuousBackups {
     })
   }
 
-  /** Runs work that replays a chain. If a part of it is damaged, the periods end before that part, and a new physical copy follows. */
+  /** Runs work that replays a chain. If a part of it is damaged, the periods end before that part, and a new physical backup follows. */
   async replaying<T>(
     name: string,
     chain: string | undefined,
@@ -342,7 +342,7 @@ export class ContinuousBackups {
       Object.assign(progress, { unpruned: 0, lastPrunedFor: newest })
       await this.#prune(name, nodeId, operation)
     })
-    // If a new primary could not continue the chain, the gap lasts until the next physical copy.
+    // If a new primary could not continue the chain, the gap lasts until the next physical backup.
     if (directory.plan.replication && this.needsPhysicalBackup(directory))
       return this.#advance(directory, nodeId, operation)
     if (clock.nowMs() - progress.savedMs > SAVE_EVERY_MS) await this.#save(name)
@@ -356,7 +356,7 @@ export class ContinuousBackups {
     const { clock, records, tasks } = this.#needs
     const { log: { chain } = {}, backups = [], begunMs = Infinity } = records.all.get(name) ?? {}
     const { atMs: changedMs = 0 } = plan.replication?.lastChange ?? {}
-    // The former primary may still add a physical copy to the chain, with log that the new one lacks.
+    // The former primary may still add a physical backup to the chain, with log that the new one lacks.
     if (chain === undefined || begunMs < changedMs) return
     const progress = this.#progressOf(name)
     const before = this.#ends(name)

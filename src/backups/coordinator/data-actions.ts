@@ -29,7 +29,7 @@ declare module '../../deploy/coordinator/operations/operation.ts' {
       backup?: BackupSource | undefined
       copy?: string | undefined
       hasBegun?: true
-      /** The IDs of the copies that existed before. The swap adds one, with the data that it replaces. */
+      /** The IDs of the unused directories that existed before. The swap adds one, with the data that it replaces. */
       earlierCopies?: readonly string[]
     }
     place: { directory: string; to: NodeId; from?: NodeId | undefined; previous?: NodeId | undefined }

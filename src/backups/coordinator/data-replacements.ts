@@ -25,7 +25,7 @@ import type { BackupSource } from './data-actions.ts'
 
 /* Replaces data directories: stages the new data, holds the services, swaps, checks, and on failure swaps everything back. See ADR 37. */
 
-/** The new data of a directory: a backup, or a copy that its node already has. */
+/** The new data of a directory: a backup, or unused data that its node already has. */
 export interface Replacement {
   directory: string
   nodeId: NodeId

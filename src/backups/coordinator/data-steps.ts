@@ -42,7 +42,7 @@ export interface DataStepNeeds extends Pick<ServiceStepNeeds, 'artifacts'> {
   holds: Holds
 }
 
-/** The steps that replace data. Staged and previous data are ordinary copies, so `p2p data` lists whatever an operation leaves. */
+/** The steps that replace data. Staged and previous data are ordinary unused data, so `p2p data` lists whatever an operation leaves. */
 export function dataSteps(
   needs: DataStepNeeds,
 ): Pick<StepRunners, 'stage' | 'convert' | 'hold' | 'swap' | 'place' | 'resume' | 'unswap' | 'discard'> {
@@ -85,7 +85,7 @@ export function dataSteps(
       async run({ directory, nodeId, copy }, context) {
         // Once a service has run on it, it may hold writes that exist nowhere else.
         const hasRun = stepsOf(context.operation(), 'resume').some((step) => step.state !== 'skipped' && !step.isUndo)
-        const kept = `The restored data is kept as a copy. To delete it, see: p2p data ${directory}`
+        const kept = `The restored data is kept as unused data. To delete it, see: p2p data ${directory}`
         if (hasRun) return { ...DONE, notes: [kept] }
         return context.waitFor(copies.deleteOn(nodeId, directory, copy)).then(
           () => DONE,
@@ -223,7 +223,10 @@ async function unswap(needs: DataStepNeeds, step: Step<'unswap'>, context: StepC
     if (previous === undefined) {
       if (has(swapped)) return
       if (!earlierCopies)
-        throw new DeployError('P2P_DEPLOY_REFUSED', 'an earlier release replaced it, and did not record its copy')
+        throw new DeployError(
+          'P2P_DEPLOY_REFUSED',
+          'an earlier release replaced it, and did not record where it kept the previous data',
+        )
       previous = setAside.find(({ id, kind }) => kind === 'replaced' && !earlierCopies.includes(id))?.id ?? empty
       await context.save({ previous })
     }

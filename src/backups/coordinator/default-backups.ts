@@ -203,7 +203,7 @@ export class DefaultBackups {
         )
       if (!this.#settings) return none('To back up every new database: p2p backups default --to DESTINATION')
       const continuous = database?.log !== undefined && isServiceName(name + LOG_SUFFIX)
-      // A copy of an application may not become healthy without a network, which would raise an alert that nobody asked for.
+      // An application's temporary server may not become healthy without a network, which would raise an alert that nobody asked for.
       const method = database ? continuous && { continuous } : ({ live: true, verify: 'read' } as const)
       // Data that was removed continues its repository.
       const base: BackupSettings = (record?.location && record.settings) ?? this.#settings

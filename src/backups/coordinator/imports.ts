@@ -83,7 +83,7 @@ export class Imports {
     if (exitCode === TRANSFER_EXIT.done) return { state: 'succeeded' }
     const kept =
       directories.length > 0
-        ? `p2p data ${service} lists the previous data as a copy`
+        ? `p2p data ${service} lists the previous data`
         : 'the server has the previous data as another database'
     const message =
       exitCode === undefined || exitCode === TRANSFER_EXIT.unknown

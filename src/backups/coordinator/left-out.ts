@@ -43,18 +43,18 @@ export function adviceFor(
   if (method?.reason !== undefined) return fallbackText(name, method)
   if (method || physicalBackupsOf(format) || !engineOfFormat(format)?.physical) return undefined
   const how = isFromFile ? 'add "logical: false" to its backup keys' : 'run p2p backups set again'
-  return `${name} is backed up as a dump. A physical copy restores faster and more reliably: ${how}`
+  return `${name} is backed up as a dump. A physical backup restores faster and more reliably: ${how}`
 }
 
 /** Says what the default backup of a volume cannot promise. */
 export function liveBackupText(name: string): string {
-  return `${name} is copied while its services run, so files that change meanwhile may be inconsistent. That suits uploads and SQLite, but no other database. To stop the services for the copy, use p2p backups set without --live`
+  return `${name} is copied while its services run, so files that change meanwhile may be inconsistent. That suits uploads and SQLite, but no other database. To stop the services for the backup, use p2p backups set without --live`
 }
 
 export function fallbackText(name: string, { kind, reason }: NonNullable<BackupRecord['method']>): string {
   return kind === 'files'
     ? `${name} is stopped for each backup, because its database could not be dumped. ${reason}. Fix that, and run p2p backups set again`
-    : `${name} is backed up as a dump instead of a physical copy, because ${reason}`
+    : `${name} is backed up as a dump instead of a physical backup, because ${reason}`
 }
 
 /** Says what a directory's service can write but its backups do not hold, or may hold only in part. */
@@ -82,7 +82,7 @@ export function leftOutOf(
   ]
 }
 
-/** Says what a database's own tools never read, and a restore therefore takes away. A program's files beside PGDATA outlast a physical copy. */
+/** Says what a database's own tools never read, and a restore therefore takes away. A program's files beside PGDATA outlast a physical backup. */
 export function omissionsOf(name: string, service: PackedService | undefined, format: BackupFormat): string[] {
   const database = engineOfFormat(format)
   const isCopy = physicalBackupsOf(format) !== undefined

@@ -5,7 +5,7 @@ import type { BackupRecord, LogEnd } from './backup-records.ts'
 
 /* Pure questions about continuous backups. */
 
-/** The log is kept for this long, or since the oldest physical copy that the retention policy keeps. */
+/** The log is kept for this long, or since the oldest physical backup that the retention policy keeps. */
 const PERIOD_MS = 7 * DAY_MS
 export const LOG_SUFFIX = '_wal'
 
@@ -18,7 +18,7 @@ export function isContinuous({ isScheduled, settings, method }: BackupRecord): b
   return isScheduled === true && settings?.continuous === true && method?.kind === 'physical'
 }
 
-/** A scan cannot tell when a copy was complete. */
+/** A scan cannot tell when a backup was complete. */
 export function completedAt({ time, ended = time }: ServiceBackup): string {
   return ended
 }
@@ -37,7 +37,7 @@ export function hasChains({ backups }: Pick<BackupRecord, 'backups'>): boolean {
 }
 
 /**
- * Lists the chains whose log is kept, with the physical copies that it follows, both newest first. The newest chain, and those of an earlier
+ * Lists the chains whose log is kept, with the physical backups that it follows, both newest first. The newest chain, and those of an earlier
  * service, stay however old they are.
  */
 export function retainedChains(
@@ -58,7 +58,7 @@ export function retainedChains(
 }
 
 /**
- * Finds the physical copies of a chain whose log has a hole, and how far each can still be brought forward.
+ * Finds the physical backups of a chain whose log has a hole, and how far each can still be brought forward.
  * @param spans what the repository holds of the chain
  * @param changed the time of the last piece that was ever stored
  */

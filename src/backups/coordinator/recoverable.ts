@@ -4,14 +4,14 @@ import { completedAt, isAfter, latest, retainedChains } from './log-periods.ts'
 
 /* The one answer to "what can be restored, to when, into this service". Lists, problems, histories and restores all ask here. */
 
-/** A stretch of time to which a database can return. It is a single moment for a physical copy whose log has not been stored. */
+/** A stretch of time to which a database can return. It is a single moment for a physical backup whose log has not been stored. */
 export interface LogPeriod {
   chain: string
   from: string
   to: string
   /** The log must reach this change, or else a restore fails. */
   changed: string | undefined
-  /** Its physical copies, newest first. */
+  /** Its physical backups, newest first. */
   bases: ServiceBackup[]
 }
 
@@ -74,7 +74,7 @@ export function recoverable({ record, ends, receiver, nowMs, openUntil }: Recove
   }
 }
 
-/** Finds the physical copy from which the log reaches a time. */
+/** Finds the physical backup from which the log reaches a time. */
 export function baseFor({ periods }: Recoverable, at: string): ServiceBackup | undefined {
   const period = periods.find(({ from, to }) => !isAfter(from, at) && !isAfter(at, to))
   return period?.bases.find((base) => !isAfter(completedAt(base), at))

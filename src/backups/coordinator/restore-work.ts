@@ -43,7 +43,7 @@ export function restoreWork(parts: BackupParts) {
       throw refusal(name, `Node ${nodeId} runs an earlier release. Run p2p upgrade before you restore on it`)
   }
 
-  /** Has a node build a copy from a backup, after the directory's earlier backup operations. */
+  /** Has a node build a directory from a backup, after the directory's earlier backup operations. */
   async function stage(
     { directory, nodeId, backup: source }: Pick<Step<'stage'>, 'directory' | 'nodeId' | 'backup'>,
     isHeld: boolean,

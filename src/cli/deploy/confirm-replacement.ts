@@ -26,7 +26,7 @@ export async function confirmReplacement(
   const routed = hosts.filter((host) => host.service === service).map(({ host }) => host)
   if (routed.length === 0 || names.some((name) => routed.includes(name.toLowerCase()))) return
   const text = plain(
-    `${service} already serves ${routed.join(', ')}, which would also get the new ${replaced.join(', ')}. For a separate copy, deploy with --name ${service}-staging.`,
+    `${service} already serves ${routed.join(', ')}, which would also get the new ${replaced.join(', ')}. For a separate environment, deploy with --name ${service}-staging.`,
   )
   if (force || !cli.input.isTTY) cli.stderr.write(`warning: ${text}\n`)
   else await confirm(cli, `${text} Replace ${plain(service)}?`, '--force')

@@ -31,7 +31,7 @@ async function deploy(): Promise<number> {
   // The coordinator refuses a push whose questions nobody has approved.
   const run = (...flags: string[]): Promise<number> =>
     runCli({ ...cli, argv: ['deploy', ...(target ? [target] : []), '--prune', '--yes', ...flags] })
-  // An environment of a Compose file is a copy under another name, with its own variables.
+  // An environment of a Compose file is the same project under another name, with its own variables.
   const environment = projectFileOf(cli, target) === undefined ? undefined : input.environment
   const flags = preview ? ['--preview', preview] : environment ? ['--environment', environment] : []
   const quiet = { ...cli, stderr: { write: () => true } }

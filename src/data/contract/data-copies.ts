@@ -4,13 +4,13 @@ import { describe } from '../../base/json/schema-docs.ts'
 const UNUSED_DATA_KINDS = ['left-behind', 'replaced', 'unfinished-move'] as const
 export type UnusedDataKind = (typeof UNUSED_DATA_KINDS)[number]
 
-/** The name of the copy's node, and a key that the copy keeps when its directory is renamed. */
+/** The name of the directory's node, and a key that the directory keeps when it is renamed. */
 export const UNUSED_DATA_ID = describe(
   z.string().regex(/^[\w.-]{1,63}-[\da-f]{8}$/, 'is not an ID from p2p data'),
-  'ID of a copy',
+  'ID of an unused data directory',
 )
 
-/** The key of no real copy. Restoring it sets the data aside, which undoes a restore into an empty directory. */
+/** The key of no real unused directory. Restoring it sets the data aside, which undoes a restore into an empty directory. */
 export const EMPTY_DATA_KEY = '00000000'
 
 /** Data of a service that is stored on a node but not in use. */
@@ -23,7 +23,7 @@ export const UNUSED_DIRECTORY = z.object({
     '`left-behind`: the data directory on a node that the service no longer uses. `replaced`: set aside by a move, an import or a restore. `unfinished-move`: staged for a move that did not finish',
   ),
   path: describe(z.string().max(4_096), 'Directory on the node'),
-  size_bytes: describe(z.number().nullable(), 'Null if the copy could not be measured in time'),
+  size_bytes: describe(z.number().nullable(), 'Null if the directory could not be measured in time'),
   modified_ms: describe(z.number(), 'Time of the newest change that the node can see, in Unix milliseconds'),
   expires_ms: describe(
     z.number().optional(),
@@ -36,7 +36,7 @@ export const UNUSED_DATA_LIST = z.object({
   copies: z.array(UNUSED_DIRECTORY),
   silent_nodes: describe(
     z.array(z.object({ node_id: z.string(), reason: z.string() })),
-    'Nodes that did not list their copies, and may hold more',
+    'Nodes that did not list their unused data, and may hold more',
   ),
 })
 
@@ -48,7 +48,7 @@ const STORED_DATA = z.object({
   node_id: z.string(),
   state: describe(
     z.enum(['in-use', 'lost', ...UNUSED_DATA_KINDS]),
-    '`lost`: its node was reinstalled. Data that is not in use has the `kind` of its copy',
+    '`lost`: its node was reinstalled. Data that is not in use has the `kind` that `p2p data` shows',
   ),
   size_bytes: describe(z.number().nullable(), 'Null if unknown'),
   last_backup: describe(z.iso.datetime().optional(), 'When the last good backup of the directory began'),
@@ -61,23 +61,23 @@ export const VOLUMES = z.object({
   silent_nodes: UNUSED_DATA_LIST.shape.silent_nodes,
 })
 
-/** Time limit for restoring or deleting a copy, which includes stopping and starting the service. */
+/** Time limit for restoring or deleting an unused directory, which includes stopping and starting the service. */
 export const DATA_CHANGE_MS_MAX = 600_000
-/** Time limit for listing the copies on a node. */
+/** Time limit for listing the unused directories on a node. */
 export const DATA_LIST_MS_MAX = 60_000
 
-/** Manages the copies of service data that are not in use. Apart from the redundant data of a former primary, nothing else deletes them. */
+/** Manages the data directories that are not in use. Apart from the redundant data of a former primary, nothing else deletes them. */
 export interface UnusedDataAdmin {
   /** Asks every node, so it includes the data of removed services. */
   list(directory?: string): Promise<z.infer<typeof UNUSED_DATA_LIST>>
-  /** Lists the data that is in use together with the copies. */
+  /** Lists the data that is in use together with the unused data. */
   listAll(): Promise<z.infer<typeof VOLUMES>>
   /**
-   * Makes the service use a copy, on the node that holds the copy. The data that was in use becomes a copy.
-   * @param from the node to leave, if the service is on several nodes and the copy is on none of them
+   * Makes the service use an unused directory, on the node that holds the unused data. The data that was in use is set aside.
+   * @param from the node to leave, if the service is on several nodes and the unused data is on none of them
    * @throws {DeployError} P2P_DEPLOY_REFUSED, P2P_DEPLOY_BUSY
    */
   restore(directory: string, id: string, by: string, from?: string): Promise<void>
-  /** @throws {DeployError} P2P_DEPLOY_REFUSED if there is no such copy, or it is in use */
+  /** @throws {DeployError} P2P_DEPLOY_REFUSED if there is no such unused directory, or it is in use */
   delete(directory: string, id: string, by: string): Promise<void>
 }

@@ -45,7 +45,7 @@ export function createDataDirectories(
     (await exists(directoryOf(directoryName))) &&
     (await namesIn(directoryOf(directoryName))).some((name) => !isOfDisk(name))
 
-  /** Frees the name `REPLACED` by giving the copy that has it a number. @returns that copy's new name */
+  /** Frees the name `REPLACED` by giving the directory that has it a number. @returns that directory's new name */
   const renumber = async (directoryName: string, at: typeof siblingPath): Promise<string | undefined> => {
     const path = at(directoryName, REPLACED)
     if (!(await namesIfAny(dirname(path))).includes(basename(path))) return undefined
@@ -60,7 +60,7 @@ export function createDataDirectories(
     return `${REPLACED}-${number}`
   }
 
-  /** Makes a directory the service's data directory, and keeps the previous one as a copy. */
+  /** Makes a directory the service's data directory, and sets the previous one aside. */
   const putInPlace = async (directoryName: string, source: string): Promise<void> => {
     const directory = directoryOf(directoryName)
     if ((await namesIfAny(directory)).some((name) => name !== LOST_AND_FOUND)) {

@@ -14,7 +14,7 @@ import { invalidArchive } from './tar-format.ts'
 /** Names of the directory that an archive is unpacked into, and of the same directory while its entries are moved into place. */
 const UNPACKED = `${ARRIVING}-import`
 const UNPACKED_COMPLETE = `${ARRIVING}-complete-import`
-/** Name of the copy that an unpacked archive becomes, until a restore swaps it in. */
+/** Name of the unused directory that an unpacked archive becomes, until a restore swaps it in. */
 const STAGED = `${REPLACED}-staged`
 /**
  * Name of the marker file that commits an import. It names the directory with the new data; earlier releases leave it empty for `UNPACKED`. It is next to
@@ -33,13 +33,13 @@ export interface DataImport {
   unpack(archive: AsyncIterable<Uint8Array>, nowMs: number, options?: { freesChunks: boolean }): Promise<void>
   /** Takes another data directory in place of an archive. @returns false if that is on another disk */
   take(directoryName: string): Promise<boolean>
-  /** Makes the unpacked data a copy, in place of one that an earlier call has left. @returns the copy's key */
+  /** Makes the unpacked data an unused directory, in place of one that an earlier call has left. @returns the directory's key */
   keep(): Promise<string>
   /** Replaces the data. @returns the directory that keeps the previous data, if there was any */
   commit(): Promise<string | undefined>
   /** Restores the previous data after `commit`. The data that it replaces is kept too. */
   undo(): Promise<void>
-  /** Replaces the data with nothing, and keeps it as a copy. */
+  /** Replaces the data with nothing, and sets it aside. */
   clear(): Promise<void>
   /** Deletes whatever was unpacked but not committed. */
   discard(): Promise<void>

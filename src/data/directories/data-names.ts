@@ -6,7 +6,7 @@ export const ASIDE = 'data-moving-'
 export const PACKED = `${ASIDE}packed-`
 /** Name prefix for incomplete incoming data. The move ID is appended. */
 export const ARRIVING = 'data-arriving'
-/** Name that a copy has while it is being deleted. */
+/** Name that an unused directory has while it is being deleted. */
 export const DELETED = `${ARRIVING}-deleted`
 /**
  * Name of the directory that keeps the previous contents of the data directory after incoming data has replaced them. Older contents have a
@@ -28,7 +28,7 @@ export function isOfDisk(path: BytePath): boolean {
   return path === LOST_AND_FOUND || path.startsWith(INSIDE + ARRIVING) || path.startsWith(INSIDE + REPLACED)
 }
 
-/** Whether a top-level entry is a copy or a temporary file of this node. */
+/** Whether a top-level entry is unused data or a temporary file of this node. */
 export function isLeftOver(path: BytePath): boolean {
   return path.startsWith(INSIDE) && isOfDisk(path)
 }

@@ -57,7 +57,7 @@ export function createIncomingMoves(
   const discard = async (directoryName: string, retained?: DirectoryMove): Promise<void> => {
     const isOf = (prefix: string) => (name: string) =>
       name.startsWith(prefix) && !(retained && name.endsWith(`-${retained.id}`))
-    // An interrupted import may have moved part of a restored copy into such a directory.
+    // An interrupted import may have moved part of the restored data into such a directory.
     await finishImport(directoryName)
     await removeAll(dirname(directoryOf(directoryName)), isOf(ARRIVING))
     await removeAll(directoryOf(directoryName), isOf(INSIDE + ARRIVING))

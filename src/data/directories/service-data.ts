@@ -21,7 +21,7 @@ export interface DataSize {
   hasData: boolean
 }
 
-/** Operations on this node's service data directories, used for moves, exports and imports. A directory is never modified while its service is running. Only `drop`, `deleteUnused` and `erase` delete data; whatever else is in the way is kept as a copy. */
+/** Operations on this node's service data directories, used for moves, exports and imports. A directory is never modified while its service is running. Only `drop`, `deleteUnused` and `erase` delete data; whatever else is in the way is kept as unused data. */
 export interface ServiceData extends OutgoingMoves, IncomingMoves, DataImports {
   measure(directoryName: string): Promise<DataSize>
   /** Returns the free space on the disk of an existing data directory. */
@@ -37,7 +37,7 @@ export interface ServiceData extends OutgoingMoves, IncomingMoves, DataImports {
   /** Omits what it cannot determine before the signal is aborted. */
   measureUnused(unused: StoredDirectory, signal: AbortSignal): Promise<{ sizeBytes?: number; modifiedMs?: number }>
   deleteUnused(unused: StoredDirectory): Promise<void>
-  /** Deletes the data directory and everything beside it: its copies, and the service's home. */
+  /** Deletes the data directory and everything beside it: its unused data, and the service's home. */
   erase(directoryName: string): Promise<void>
 }
 
@@ -97,7 +97,7 @@ export function createServiceData(
         const { isAttached, mounts } = await disksOf(path)
         if (isAttached || mounts.length > 0) return empty(directoryName)
       }
-      // Renaming comes first, so that a crash cannot leave part of the data listed as a copy.
+      // Renaming comes first, so that a crash cannot leave part of the data listed as unused data.
       const deleted = (isInside ? inside : siblingPath)(directoryName, DELETED)
       await replace(path, deleted)
       await remove(deleted)

@@ -16,7 +16,7 @@ export interface StoredDirectory {
   /** The move that has set this directory aside, for an `unfinished-move`. */
   moveId?: string
   path: string
-  /** Whether the copy is inside the data directory, where the service can change it. */
+  /** Whether the unused directory is inside the data directory, where the service can change it. */
   isInside: boolean
   modifiedMs: number
 }
@@ -57,7 +57,7 @@ export async function storedDirectories(directoryName: string, directory: string
   return copies
 }
 
-/** Returns the size of a copy and the time of its newest change. @throws if it is unreadable, or the signal is aborted */
+/** Returns the size of an unused directory and the time of its newest change. @throws if it is unreadable, or the signal is aborted */
 export async function measureUnused(
   { path, modifiedMs: rootMs }: StoredDirectory,
   signal: AbortSignal,

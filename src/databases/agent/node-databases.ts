@@ -20,7 +20,7 @@ export interface DumpRestore {
   format: BackupFormat
   read: () => AsyncIterable<Uint8Array>
   isIsolated: boolean
-  /** Runs in the temporary copy after the load. */
+  /** Runs in the temporary server after the load. */
   check: (copy: TemporaryServer) => Promise<void>
   signal: AbortSignal
 }
@@ -123,12 +123,12 @@ export class NodeDatabases implements DatabaseDumps {
     }
   }
 
-  /** A temporary copy of the server must have read the whole file before the real one stops. */
+  /** A temporary server must have read the whole file before the real one stops. */
   async #restore({ spec, server, session }: OpenDatabase, dump: DumpFile, request: DumpImport): Promise<void> {
     const { say, signal } = request
     const { restorer } = this.#needs
     assert(restorer, 'a node that runs a server can restore it')
-    // Without a network of its own, the copy starts only after the real server has stopped.
+    // Without a network of its own, the temporary server starts only after the real server has stopped.
     const isIsolated = spec.kind === 'container' || (await systemTools()).unshareNet !== undefined
     const check = async (copy: TemporaryServer): Promise<void> => {
       await copy.start(true, signal)

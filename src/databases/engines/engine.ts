@@ -44,7 +44,7 @@ interface Signs {
   paths: RegExp
 }
 
-/** Backups of a whole server. A load runs in a temporary copy, and must not use a socket outside that copy's data directory. */
+/** Backups of a whole server. A load runs in a temporary server, and must not use a socket outside that server's data directory. */
 interface Dumps {
   title: string
   /** A script that fails if the dump could not sign in. It prints NAME=VALUE lines, with `tables` for each database that has any. */
@@ -74,7 +74,7 @@ export interface RecoveryInput {
   task: Pick<TaskOf<'stage'>, 'directory' | 'id' | 'format' | 'load' | 'server' | 'tables' | 'replay'>
   isOtherService: boolean
   read(): AsyncIterable<Uint8Array>
-  /** Returns the segments to replay, as a tar archive, and when to stop. Returns undefined if the copy is all that is needed. */
+  /** Returns the segments to replay, as a tar archive, and when to stop. Returns undefined if the backup is all that is needed. */
   openLog(): Promise<{ segments: AsyncIterable<Uint8Array>; target: string } | undefined>
   signal: AbortSignal
 }
@@ -82,11 +82,11 @@ export interface RecoveryInput {
 export interface PhysicalBackups {
   format: BackupFormat
   title: string
-  /** A script that prints the copy. */
+  /** A script that prints the backup. */
   copy: string
-  /** Describes the server for a copy that begins now. */
+  /** Describes the server for a backup that begins now. */
   describe(run: ScriptRunner, facts: ScriptFacts, signal: AbortSignal): Promise<CopiedServer>
-  /** Unpacks a copy, lets the server recover, and leaves it running. @param isApart whether it has a network of its own */
+  /** Unpacks a backup, lets the server recover, and leaves it running. @param isApart whether it has a network of its own */
   recover(copy: TemporaryServer, source: RecoveryInput, isApart: boolean): Promise<void>
 }
 
@@ -123,7 +123,7 @@ export interface WriteAheadLog {
   /** Stores a piece, unless nothing has been committed since the last one, or the server's history is not that of the chain. */
   store(work: LogWork, task: TaskOf<'store_log'>): Promise<TaskResult>
   scan(repository: LogRepository, keep: TaskOf<'scan_log'>['keep']): Promise<TaskResult>
-  /** @throws if the log does not reach from the copy to the task's time */
+  /** @throws if the log does not reach from the backup to the task's time */
   open(
     repository: LogRepository,
     task: RecoveryInput['task'],

@@ -25,7 +25,7 @@ export function engineOfFormat(format: BackupFormat): DatabaseEngine | undefined
   return ENGINES.find(({ name, physical }) => name === format || physical?.format === format)
 }
 
-/** Returns undefined unless the format is a physical copy. */
+/** Returns undefined unless the format is a physical backup. */
 export function physicalBackupsOf(format: BackupFormat): PhysicalBackups | undefined {
   return ENGINES.find(({ physical }) => physical?.format === format)?.physical
 }

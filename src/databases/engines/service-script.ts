@@ -24,7 +24,7 @@ export interface ServiceScript {
   signal: AbortSignal
 }
 
-/** Runs a script in the environment of one service, or of its temporary copy. */
+/** Runs a script in the environment of one service, or of its temporary server. */
 export type ScriptRunner = (script: Omit<ServiceScript, 'env'> & Partial<Pick<ServiceScript, 'env'>>) => Promise<void>
 
 /** Returns what a script prints. */

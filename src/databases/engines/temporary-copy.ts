@@ -21,7 +21,7 @@ const SETTLE_MS = 1_000
 const NO_CHECK = { kind: 'none' } as const
 const PORTS = { min: 20_000, max: 30_000 }
 
-/** The node is not in the copy's network, so a script makes the request of an `http` health check. */
+/** The node is not in the server's network, so a script makes the request of an `http` health check. */
 const HTTP_CHECK = `http.get(process.argv[1], (response) => process.exit(response.statusCode < 400 ? 0 : 1))`
 
 type SharedNetwork = NonNullable<Manifest['container']>['network']
@@ -41,7 +41,7 @@ export class TemporaryServer {
   readonly #network: PrivateNetwork | undefined
   readonly #hasPorts: boolean
 
-  /** @param shared lets the copy of one container use the loopback interface of another */
+  /** @param shared lets the temporary server of one container use the loopback interface of another */
   constructor(
     needs: TemporaryServerNeeds,
     name: string,
@@ -63,7 +63,7 @@ export class TemporaryServer {
   }
 
   /**
-   * Starts the copy, and waits for its health check and its port.
+   * Starts the server, and waits for its health check and its port.
    * @param mustListen whether it is a server even if it declares no port
    * @param options.skipsHealthCheck for a server that first replays its log, which may take any time
    */
@@ -87,7 +87,7 @@ export class TemporaryServer {
     }
   }
 
-  /** Waits for work that needs the copy. If the copy has exited, its reason says more than the work's error. */
+  /** Waits for work that needs the server. If the server has exited, its reason says more than the work's error. */
   async whileRunning(work: Promise<void>): Promise<void> {
     await work.catch(async (error: unknown) => {
       await delay(this.#needs.clock, SETTLE_MS)
@@ -126,7 +126,7 @@ function notHealthy(reason: string): Error {
 function temporaryContainer(spec: ServiceSpec, service: string, network: SharedNetwork): ServiceSpec {
   const { ports: _ports, health, permissions, container = {}, ...rest } = spec.manifest
   const { network: _network, ...program } = container
-  // The listeners of `uses` need a network, but the copy does not need its project's.
+  // The listeners of `uses` need a network, but the server does not need its project's.
   const net = spec.permissions.net && Object.keys(spec.uses ?? rest.uses ?? {}).length > 0
   const manifest: Manifest = {
     ...rest,
@@ -139,7 +139,7 @@ function temporaryContainer(spec: ServiceSpec, service: string, network: SharedN
 
 function temporaryProgram(spec: ServiceSpec, network: PrivateNetwork | undefined): ServiceSpec {
   const { health, web, exec, env } = spec.manifest
-  // Programs name sockets and lock files after their port, so the copy gets other ports unless they are hard-coded.
+  // Programs name sockets and lock files after their port, so the server gets other ports unless they are hard-coded.
   const readsPorts = web !== undefined || JSON.stringify([exec, env, spec.env]).includes('{port')
   const first = randomInt(PORTS.min, PORTS.max)
   const ports = Object.fromEntries(

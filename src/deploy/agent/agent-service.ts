@@ -123,7 +123,7 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
   // Users go through the coordinator, which knows where a stopped service has its data.
   const copyMethod = (action: 'restore' | 'delete') =>
     method({
-      description: `${action === 'restore' ? 'Restores' : 'Deletes'} an unused copy of a service's data; called by the leader`,
+      description: `${action === 'restore' ? 'Restores' : 'Deletes'} an unused data directory of a service; called by the leader`,
       public: true,
       requiredRole: 'admin',
       timeoutMs: DATA_CHANGE_MS_MAX,

@@ -9,7 +9,7 @@ import type { ServiceData, StoredDirectory } from '../../data/index.ts'
 import type { UnusedData } from '../model.ts'
 import type { DataUsers } from './data-users.ts'
 
-/** Copies that are not measured within this time are listed without a size. */
+/** Directories that are not measured within this time are listed without a size. */
 const MEASURE_MS_MAX = 20_000
 
 export interface NodeUnusedDataNeeds {
@@ -23,7 +23,7 @@ export interface NodeUnusedDataNeeds {
    * @throws {DeployError} P2P_DEPLOY_BUSY
    */
   exclusively(directory: string, work: () => Promise<void>): Promise<void>
-  /** Returns when a copy will be deleted automatically, if ever. */
+  /** Returns when an unused directory will be deleted automatically, if ever. */
   expiresMs(unused: StoredDirectory): number | undefined
   /** Called when {@link NodeUnusedData.unused} has changed. */
   onChange(): void
@@ -91,7 +91,7 @@ export class NodeUnusedData {
     return listed
   }
 
-  /** Puts a copy into the service's data directory. If a running service does not start with it, the previous data is put back. */
+  /** Puts an unused directory into the service's data directory. If a running service does not start with it, the previous data is put back. */
   restore(directory: string, id: string, isPinned: boolean): Promise<void> {
     const { data, nodeId, users } = this.#needs
     if (id === `${nodeId}-${EMPTY_DATA_KEY}`)
@@ -143,7 +143,7 @@ export class NodeUnusedData {
     return this.#needs.exclusively(directory, async () => {
       const unused = (await this.#stored(directory)).find(({ key }) => `${nodeId}-${key}` === id)
       if (!unused) {
-        const message = `${nodeId} has no copy ${id} of the data of ${directory}. List the copies with: p2p data ${directory}`
+        const message = `${nodeId} has no unused data ${id} of ${directory}. List the unused data with: p2p data ${directory}`
         throw new DeployError('P2P_DEPLOY_REFUSED', message, { service: directory })
       }
       if (this.#isInUse(unused, isPinned)) throw inUse(directory, id)
@@ -176,6 +176,6 @@ export class NodeUnusedData {
 }
 
 function inUse(directory: string, id: string): DeployError {
-  const message = `${id} is the data that ${directory} is using. List the other copies with: p2p data ${directory}`
+  const message = `${id} is the data that ${directory} is using. List the unused data with: p2p data ${directory}`
   return new DeployError('P2P_DEPLOY_REFUSED', message, { service: directory })
 }

@@ -22,7 +22,7 @@ export interface ServiceCommandsNeeds {
 /** Tracks the commands, transfers and restores that use a service's data, and refuses those that would conflict with each other or with a move. */
 export class ServiceCommands {
   readonly #needs: ServiceCommandsNeeds
-  /** Services for which a copy of the data is being restored or deleted. */
+  /** Services whose unused data is being restored or deleted. */
   readonly #changingCopies = new Set<string>()
   /** Number of running `p2p exec` commands by service. */
   readonly #counts = new Map<string, number>()
@@ -45,7 +45,7 @@ export class ServiceCommands {
     }
     const directories = assignment ? directoriesOf(assignment.deployment) : [service]
     if (directories.some((directory) => this.#changingCopies.has(directory))) {
-      const message = `A copy of the data of ${service} is being restored or deleted. Run the command when that has finished`
+      const message = `Unused data of ${service} is being restored or deleted. Run the command when that has finished`
       throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
     }
     this.#add(service, 1)
@@ -71,7 +71,7 @@ export class ServiceCommands {
     }
   }
 
-  /** Restores or deletes a copy. Like a transfer, this counts as a command. The service need not be in this node's plan. */
+  /** Restores or deletes unused data. Like a transfer, this counts as a command. The service need not be in this node's plan. */
   async changeCopies(directory: string, work: () => Promise<void>): Promise<void> {
     const users = this.#needs.users.of(directory)
     const isMoving = users.some(({ move }) => move?.state === 'copying')

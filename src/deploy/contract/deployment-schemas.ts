@@ -196,7 +196,7 @@ export const MOVE_REQUEST = z.strictObject({
   without_data: describe(z.boolean().optional(), 'Start with no data, leaving any existing data behind'),
   replace_data: describe(
     z.boolean().optional(),
-    'Move even if the target holds more data of the service than the source. That data is kept as a copy',
+    'Move even if the target holds more data of the service than the source. That data is kept as unused data',
   ),
 })
 
@@ -248,7 +248,7 @@ export const DEPLOYMENT = z
     release: z.object({ command: z.string(), is_from_manifest: z.literal(true).optional() }).optional(),
     release_timeout_ms: z.number().optional(),
     job: JOB.optional(),
-    is_singleton: describe(z.literal(true).optional(), 'Set if two copies never run at once'),
+    is_singleton: describe(z.literal(true).optional(), 'Set if two instances never run at once'),
     database: describe(DATABASE.optional(), 'Set for a service with the key `database`'),
     is_stopped: z.boolean(),
     source: describe(SOURCE.optional(), 'Where the bundle came from'),
@@ -399,7 +399,7 @@ export const DEPLOYMENT_STATUS = z
           }),
         )
         .optional(),
-      'Copies that were given up on unresponsive nodes and may still be running there. `until_ms` is set once the node has returned and confirmed that the copy kept running',
+      'Instances that were given up on unresponsive nodes and may still be running there. `until_ms` is set once the node has returned and confirmed that the instance kept running',
     ),
     unused_data_on: describe(
       z.array(z.string()).optional(),

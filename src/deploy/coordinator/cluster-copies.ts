@@ -33,7 +33,7 @@ export interface ClusterUnusedDataNeeds extends ServiceMoverNeeds, Pick<VolumeLi
   requireStableData(service: string): void
 }
 
-/** Manages the unused copies of service data on all nodes. Only the coordinator knows where a stopped service has its data. */
+/** Manages the unused data of services on all nodes. Only the coordinator knows where a stopped service has its data. */
 export class ClusterUnusedData implements UnusedDataAdmin {
   readonly #needs: ClusterUnusedDataNeeds
   readonly #identity: NodeIdentity
@@ -80,21 +80,21 @@ export class ClusterUnusedData implements UnusedDataAdmin {
     mover.checkPlace(directory, { to: nodeId, from })
     const unused = (await this.#listOn(nodeId, directory)).find((each) => each.id === id)
     if (!unused) {
-      const message = `${nodeId} has no copy ${id} of the data of ${directory}. List the copies with: p2p data ${directory}`
+      const message = `${nodeId} has no unused data ${id} of ${directory}. List the unused data with: p2p data ${directory}`
       throw new DeployError('P2P_DEPLOY_REFUSED', message, { service: directory })
     }
     const replacement = { directory, nodeId, from, copy: unused.kind === 'left-behind' ? undefined : id }
     const { state: outcome, message = '' } = await this.#needs.replace(replacement, by)
     if (outcome === 'failed') throw new DeployError('P2P_DEPLOY_REFUSED', message, { service: directory })
-    log.info('Data copy restored', { service: directory, copy: id, by })
+    log.info('Unused data restored', { service: directory, copy: id, by })
   }
 
-  /** Lists a directory's copies on a node, apart from the directory itself. */
+  /** Lists a directory's unused data on a node, apart from the directory itself. */
   async setAsideOn(nodeId: NodeId, directory: string): Promise<UnusedDirectory[]> {
     return (await this.#listOn(nodeId, directory)).filter(({ kind }) => kind !== 'left-behind')
   }
 
-  /** Swaps a copy in, for an operation that holds the directory's services. */
+  /** Swaps an unused directory in, for an operation that holds the directory's services. */
   async swapOn(nodeId: NodeId, directory: string, id: string): Promise<void> {
     await this.#call(nodeId, 'restore_copy', { service_name: directory, id, is_pinned: true }, DATA_CHANGE_MS_MAX)
   }
@@ -127,7 +127,7 @@ export class ClusterUnusedData implements UnusedDataAdmin {
       return users.some((plan) => usesDataOn(plan, nodeId) || standbyOn(plan.replication, nodeId))
     })
     await this.#call(nodeId, 'delete_copy', { service_name: directory, id, is_pinned: isPinned }, DATA_CHANGE_MS_MAX)
-    log.info('Data copy deleted', { service: directory, copy: id, by })
+    log.info('Unused data deleted', { service: directory, copy: id, by })
     await mover.forgetStrayData(directory, nodeId)
     await mover.forgetDeleted(directory, nodeId)
   }
@@ -137,12 +137,12 @@ export class ClusterUnusedData implements UnusedDataAdmin {
     const refusalError = (why: string): DeployError =>
       new DeployError('P2P_DEPLOY_REFUSED', `Node ${nodeId} ${why}`, { node: nodeId })
     const status = reconciler.planNodes().find((node) => node.nodeId === nodeId)?.status
-    if (status === undefined) throw refusalError('is unknown. List the copies with: p2p data')
+    if (status === undefined) throw refusalError('is unknown. List the unused data with: p2p data')
     if (!isOnline({ status })) throw refusalError('is offline')
     const context = contextOfNode(this.#needs, this.#identity, 'orchestrator', timeoutMs, new AbortController().signal)
     return calls.call(`deploy_agent/${method}`, params, context, nodeId).catch((error: unknown) => {
       if (codeOf(error) !== 'P2P_RPC_METHOD_NOT_FOUND') throw error
-      throw refusalError('runs an earlier release, which cannot manage copies of data. Run p2p upgrade first')
+      throw refusalError('runs an earlier release, which cannot manage unused data. Run p2p upgrade first')
     })
   }
 }

@@ -240,8 +240,8 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
   const { request, artifact, generation, secretVersion, by, atMs } = input
   const requested = artifact?.manifest
   const kept = keptFrom(request, base)
-  // By default, each secret in the manifest maps to the cluster secret of the same name. The request can override this mapping. A copy
-  // made with `--name` gets a prefix, so that a staging copy never receives the secrets of production by accident.
+  // By default, each secret in the manifest maps to the cluster secret of the same name. The request can override this mapping. A service
+  // deployed with `--name` gets a prefix, so that a staging environment never receives the secrets of production by accident.
   const prefix = requested?.renamedFrom === undefined ? '' : `${request.service}/`
   const sameNames = Object.fromEntries((requested?.secrets ?? []).map((name) => [name, prefix + name]))
   const secrets = applyChanges(

@@ -135,7 +135,7 @@ export class ServiceMover {
     const { state } = this.#needs
     const user = state.plan(directory) ?? state.plans().find((plan) => directoriesIn(plan).includes(directory))
     if (user) return user
-    const message = `Service ${directory} is not deployed. Deploy it on the node that holds the copy first: p2p deploy FOLDER --label node=${nodeId}`
+    const message = `Service ${directory} is not deployed. Deploy it on the node that holds the unused data first: p2p deploy FOLDER --label node=${nodeId}`
     throw new DeployError('P2P_DEPLOY_UNKNOWN_SERVICE', message, { service: directory })
   }
 
@@ -143,7 +143,7 @@ export class ServiceMover {
     const { service } = plan
     if (usesDataOn(plan, to)) {
       if (requested === undefined) return [plan]
-      throw refusalError(service, `it is already on ${to}, which holds the copy. Omit --from`)
+      throw refusalError(service, `it is already on ${to}, which holds the unused data. Omit --from`)
     }
     const group = groupPlans(service, this.#needs.state.plans()) ?? [plan]
     const places = group.flatMap(({ data = [], nodes }) => [...data, ...nodes])
@@ -173,7 +173,7 @@ export class ServiceMover {
     })
   }
 
-  /** Clears the record that a stray copy left data on a node. From then on, only the node's own reports count. */
+  /** Clears the record that a stray instance left data on a node. From then on, only the node's own reports count. */
   async forgetStrayData(service: string, nodeId: NodeId): Promise<void> {
     if (!this.#needs.state.plan(service)?.strays?.some((stray) => stray.nodeId === nodeId && stray.hasData)) return
     await this.#change(service, (plan) => ({

@@ -98,7 +98,7 @@ function separateData({ before, next, placed }: Change, hasWarned: boolean): str
   ]
 }
 
-/** Warns when a service begins to share a granted path with another one, such as its own copy under another name. */
+/** Warns when a service begins to share a granted path with another one, such as itself under another name. */
 function otherWriters({ before, next, placed, plans, manifestOf }: Change): string[] {
   const previous = before ? writablePaths(before) : []
   const write = writablePaths(next)

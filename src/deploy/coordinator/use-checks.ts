@@ -55,7 +55,7 @@ export function brokenUses(deployment: Deployment, { plans, manifestOf }: UseCon
   )
 }
 
-/** Warns if a `uses` target is stopped, is shared by a `--name` copy and its original, or has an address that the service never receives. */
+/** Warns if a `uses` target is stopped, is shared by a service deployed with `--name` and its original, or has an address that the service never receives. */
 export function useWarnings(
   deployment: Deployment,
   request: DeployRequest,

@@ -253,7 +253,7 @@ export function checkGroup(
   if (moving) return refuse('P2P_DEPLOY_BUSY', `${moving.service} is being moved: wait for the move to finish`)
   if (directories.size > 1) {
     const others = records.filter((each) => each.directory !== next.service || Object.keys(each.volumes).length > 0)
-    // What a removed service left in its own data directory stays there, as a copy.
+    // What a removed service left in its own data directory stays there, as unused data.
     if (consent.force && others.length < records.length) {
       const check = checkGroup(next, { plans, nodes, directories: others }, consent)
       const left = records.find(({ directory }) => directory === next.service)?.place?.nodeId

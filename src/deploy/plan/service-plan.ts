@@ -108,7 +108,7 @@ export function changeTo(
   const from = plan && lastGood(plan)
   const beginning = { to: deployment, from, nodes: plan?.nodes ?? [], wallMs }
   const isImmediate = deployment.isStopped || deployment.job !== undefined || plan?.hold !== undefined
-  // A change by a user clears the records of stray copies that have stopped.
+  // A change by a user clears the records of stray instances that have stopped.
   const strays = plan?.strays?.filter(({ untilMs }) => untilMs === undefined) ?? []
   const changed: ServicePlan = {
     service: deployment.service,

@@ -7,7 +7,7 @@ import { isRunning } from './instance-health.ts'
 import { deploymentOf, type PlannedNode, type ServicePlan } from './service-plan.ts'
 
 const STRAYS_MAX = 16
-/** A stray copy is no longer mentioned after this time, because its node may never return. */
+/** A stray instance is no longer mentioned after this time, because its node may never return. */
 const REMEMBERED_MS = 7 * DAY_MS
 
 export interface StrayFacts {
@@ -18,7 +18,7 @@ export interface StrayFacts {
   report(nodeId: NodeId, service: string): AssignmentReport | undefined
 }
 
-/** Records that a service was taken from a node that could not be told to stop it. A singleton's lease rules a second copy out. */
+/** Records that a service was taken from a node that could not be told to stop it. A singleton's lease rules a second instance out. */
 export function withStrayOn(plan: ServicePlan, nodeId: NodeId, wallMs: number): ServicePlan {
   if (deploymentOf(plan).isSingleton) return plan
   const others = plan.strays?.filter((stray) => stray.nodeId !== nodeId) ?? []
@@ -26,8 +26,8 @@ export function withStrayOn(plan: ServicePlan, nodeId: NodeId, wallMs: number): 
 }
 
 /**
- * Records the copies that the planner has taken from unresponsive nodes, which cannot be told to stop them. Once such a node reports again, the
- * record says whether the copy was still running, or is dropped if it was not.
+ * Records the instances that the planner has taken from unresponsive nodes, which cannot be told to stop them. Once such a node reports again, the
+ * record says whether the instance was still running, or is dropped if it was not.
  */
 export function withStrays(before: ServicePlan, after: ServicePlan, facts: StrayFacts, wallMs: number): ServicePlan {
   const planned = (nodeId: NodeId): PlannedNode | undefined => after.nodes.find((node) => node.nodeId === nodeId)

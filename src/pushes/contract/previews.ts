@@ -5,7 +5,7 @@ import type * as schemas from './preview-schemas.ts'
 import type { ProjectRequest } from '../../deploy/contract/project.ts'
 
 /*
- * A preview is a short-lived copy of a project, for code that is not trusted with production. See docs/adr/0050-previews.md.
+ * A preview is a short-lived deployment of a project, for code that is not trusted with production. See docs/adr/0050-previews.md.
  *
  * A service account with the rights `previews` and `projects: [PROJECT]` can deploy and remove the previews of that project, and nothing else.
  */

@@ -209,7 +209,7 @@ const MANIFEST = z
      * instances cannot share, and to `start-first` otherwise.
      */
     update: z.strictObject({ order: z.enum(['start-first', 'stop-first']) }).optional(),
-    /** Never runs two copies in the cluster at once, even in a partition. The price is a gap whenever the service changes nodes. */
+    /** Never runs two instances in the cluster at once, even in a partition. The price is a gap whenever the service changes nodes. */
     singleton: z.boolean().optional(),
     /** Default configuration, returned by `service.config`; a deployment can override it. */
     config: z.record(z.string(), z.json()).optional(),

@@ -52,7 +52,7 @@ export interface ServiceSpec {
   earlierFolder?: string | undefined
   /** Command prefix that puts an `exec` program and its commands into a network namespace. Requires `permissions.net`. */
   networkEntry?: readonly string[]
-  /** Set for a temporary copy of a service. Its uses lead nowhere, and it cannot write to the folder that it shares with the original. */
+  /** Set for a temporary server. Its uses lead nowhere, and it cannot write to the folder that it shares with the original. */
   isIsolated?: true
   /** Set for a deployed singleton, whose processes run only under this lease. */
   lease?: RunLease

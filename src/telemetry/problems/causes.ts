@@ -41,7 +41,7 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
   moving: ['data', 'Wait for the move to finish.'],
   'data-split': [
     'data',
-    'List the copies: p2p data {service}. To use one, run p2p data restore {service} ID. Delete the set that you do not need: p2p data delete {service} ID',
+    'List the unused data: p2p data {service}. To use one, run p2p data restore {service} ID. Delete the set that you do not need: p2p data delete {service} ID',
   ],
   'database-copies': ['data', 'To see the state of each copy: p2p db status {service}'],
   collation: ['data', 'Rebuild the indexes, which blocks queries of one table at a time: p2p db reindex {service}'],

@@ -174,7 +174,7 @@ export function deploymentProblems(status: DeployedService, nowMs: number): Find
       causedBy: [`node/${data.problem.nodeId}`],
     })
   }
-  // A lost machine has returned with its data, or a second copy ran during a partition.
+  // A lost machine has returned with its data, or a second instance ran during a partition.
   const copies = [...new Set([...strays.filter(({ hasData }) => hasData).map(({ nodeId }) => nodeId), ...unusedDataOn])]
   if (copies[0] !== undefined) {
     found.push({

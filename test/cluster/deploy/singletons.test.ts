@@ -224,7 +224,7 @@ for (const [kind, request] of [
   ['service', {}],
   ['job', ONCE],
 ] as const) {
-  test(`reports that a second copy of an ordinary ${kind} may be running, and later that it was`, async () => {
+  test(`reports that a second instance of an ordinary ${kind} may be running, and later that it was`, async () => {
     const { cluster, sim, holder } = await started({ seed: SEED, nodes: 3, manifest: {} }, request)
     isolate(cluster, holder)
     await sim.run(90_000)

@@ -126,14 +126,14 @@ pairTest('the chain ends if the new primary has removed the log', OLD_POSTGRES, 
   assert.equal(pair.sql('SELECT count(*) FROM pg_replication_slots'), '0')
 })
 
-pairTest('the chain ends if the new primary may lack the log of a physical copy', NEW_POSTGRES, async (pair) => {
+pairTest('the chain ends if the new primary may lack the log of a physical backup', NEW_POSTGRES, async (pair) => {
   pair.catchUp()
   pair.stop(pair.standby, 'fast')
   await pair.copy()
   pair.stop(pair.primary, 'immediate')
   pair.start(pair.standby)
   pair.promote()
-  assert.match((await pair.store()).log_gap ?? '', /before any log was stored after the newest physical copy/)
+  assert.match((await pair.store()).log_gap ?? '', /before any log was stored after the newest physical backup/)
 })
 
 pairTest('log that was stored beyond the fork ends the chain, and restores', NEW_POSTGRES, async (pair, write) => {

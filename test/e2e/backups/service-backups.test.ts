@@ -311,7 +311,7 @@ test('service backups', lacks('restic 0.14'), async (t) => {
   }
 
   await t.test(
-    'dumps and copies PostgreSQL with its roles, and fills a staging copy',
+    'dumps and copies PostgreSQL with its roles, and fills a staging environment',
     lacks('nginx, mosquitto, gunicorn, postgres'),
     async () => {
       for (const name of ['postgres', 'staging']) {

@@ -148,7 +148,7 @@ test('starts the service again and leaves no file if an export is cut off or its
   await stalled.return(undefined)
 })
 
-test('lists unused copies, and restores or deletes one only after confirmation', async (t) => {
+test('lists unused data directories, and restores or deletes one only after confirmation', async (t) => {
   const { user, audit, deployments } = await world(t)
   const id = 'worker-1-3fa9c2d1'
   const all = await user.run('volumes')
@@ -156,9 +156,9 @@ test('lists unused copies, and restores or deletes one only after confirmation',
   assert.match(all.stderr, /worker-2 may have more data/)
   const listed = await user.run('data')
   assert.match(listed.output, /shop +worker-1-3fa9c2d1 +worker-1 +2\.0 KiB +.* ago +replaced/)
-  assert.match(listed.stderr, /copies on worker-2 are unknown/)
+  assert.match(listed.stderr, /unused data on worker-2 is unknown/)
   assert.equal(JSON.parse((await user.run('data', 'shop', '-o', 'json')).output).copies[0].size_bytes, 2_048)
-  assert.match((await user.run('data', 'delete', 'shop', 'worker-1-00000000')).stderr, /has no unused copy/)
+  assert.match((await user.run('data', 'delete', 'shop', 'worker-1-00000000')).stderr, /has no unused data/)
   assert.match(
     (await user.run('data', '--profile', 'x', 'delete', 'shop', id, '-y')).stderr,
     /--profile cannot come before/,

@@ -164,7 +164,7 @@ test('PostgreSQL in containers', { skip: NO_ENGINE || (missing && `needs ${missi
     )
   })
 
-  await t.test('a copy and its log go into a service with another superuser and password', async () => {
+  await t.test('a physical backup and its log go into a service with another superuser and password', async () => {
     await run('backups', 'set', 'shop', '--to', 'node:coordinator-1', '--continuous', '--cron', '0 0 29 2 *')
     await Promise.all([run('backups', 'run', 'shop'), deploy('staging', 18)])
     await inside('shop', 'pgbench -nt 50')

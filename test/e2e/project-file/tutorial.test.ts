@@ -121,7 +121,7 @@ async function responsesUntil(done: Promise<unknown>, home: string): Promise<str
   return [...seen].sort()
 }
 
-test('the tutorial takes a Django project through a migration, a staging copy, a move, a restore and a new password', {
+test('the tutorial takes a Django project through a migration, a staging environment, a move, a restore and a new password', {
   skip: reasonToSkip(),
 }, async (t) => {
   const home = mkdtempSync(join(tmpdir(), 'p2p-tutorial-'))

@@ -187,7 +187,7 @@ test('pushes to a real Gitea are deployed', { skip }, async (t) => {
     await run('repos', 'remove', 'shop-staging')
   })
 
-  await t.test('a Compose project gets a build, hosts, variables, a preview and a copy', async () => {
+  await t.test('a Compose project gets a build, hosts, variables, a preview and an environment', async () => {
     mkdirSync(join(cwd, 'registry'))
     const base = `${await startRegistry(t, join(cwd, 'registry'))}/base`
     const { config, layers } = await busyboxImage()

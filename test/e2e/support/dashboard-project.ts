@@ -130,7 +130,7 @@ function directory(name: string, services: string[], hours: number[], format: Ba
       last_good: good,
       latest_recoverable: good.time,
       next_run: hoursAgo(-18.5),
-      verification: { time: good.time, id: good.id, is_good: true, detail: 'The copy became healthy' },
+      verification: { time: good.time, id: good.id, is_good: true, detail: 'The temporary server became healthy' },
     }),
   }
 }

@@ -92,7 +92,7 @@ async function run(t: TestContext, cleanup: Cleanup): Promise<void> {
       async () => moments.length,
       (length) => length >= before + count,
     )
-  /** Waits until the present is in the period, which needs a new physical copy after a restore. */
+  /** Waits until the present is in the period, which needs a new physical backup after a restore. */
   const untilCovered = async () => {
     const now = new Date().toISOString()
     await until(({ recoverable: [period] = [] }) => period && Date.parse(period.to) >= Date.parse(now))

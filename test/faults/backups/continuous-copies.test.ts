@@ -1,4 +1,4 @@
-/* The continuous backup of a database with three copies keeps one period, and its first physical copy, through changes of primary. */
+/* The continuous backup of a database with three copies keeps one period, and its first physical backup, through changes of primary. */
 import { NODES, startMachines } from '../support/copies/machines.ts'
 import assert from 'node:assert/strict'
 import { mkdirSync } from 'node:fs'

@@ -22,7 +22,7 @@ const FAULTS = ['kill', 'partition', 'full disk'] as const
 
 /** Each operation's command, given the worker that does not run the database, and about how long it takes. */
 const OPERATIONS = {
-  'physical copy': { ms: 4_000, args: () => ['backups', 'run', 'db'] },
+  'physical backup': { ms: 4_000, args: () => ['backups', 'run', 'db'] },
   dump: { ms: 3_000, args: () => ['backups', 'run', 'db'] },
   restore: { ms: 6_000, args: () => ['backups', 'restore', 'db', '--yes'] },
   'restore elsewhere': { ms: 6_000, args: (other: string) => ['backups', 'restore', 'db', '--node', other, '--yes'] },
@@ -78,7 +78,7 @@ async function runRounds(cluster: DatabaseCluster, report: string[]): Promise<vo
     const victim = ['c1', nodeId, otherThan(nodeId)][randomInt(random, 3)] as string
     const [afterMs, forMs] = [randomInt(random, OPERATIONS[operation].ms), randomInt(random, FAULT_MS_MAX)]
     report.push(`${operation} on ${nodeId}, ${fault} of ${victim} after ${afterMs} ms for ${forMs} ms`)
-    const isBackup = operation === 'physical copy' || operation === 'dump'
+    const isBackup = operation === 'physical backup' || operation === 'dump'
     if (isBackup) await setMethod(operation === 'dump')
     const writer = keepWriting(cluster)
     const before = rows
@@ -246,7 +246,7 @@ async function readBackups(cluster: DatabaseCluster) {
   return { rows, refresh }
 }
 
-/** Lets PostgreSQL recover a physical copy, which fails if that is incomplete. */
+/** Lets PostgreSQL recover a physical backup, which fails if that is incomplete. */
 async function rowsOfCopy(key: { repository: string; password: string }, id: string): Promise<Rows> {
   const script = `cd "$(mktemp -d)"; trap 'rm -rf "$PWD"' EXIT
 restic --no-cache --no-lock dump ${id} /base.tar | tar -xf -

@@ -1356,7 +1356,7 @@ suite('the source of a deploy', () => {
     }
   })
 
-  test('names the service that already runs the same application, unless a copy is requested', async (t) => {
+  test('names the service that already runs the same application, unless another environment is requested', async (t) => {
     const { user, node } = await named(t)
     const deployments = [deployed('old'), deployed('blog', { package: 'blog' })]
     node.answers['GET /api/deployments'] = { body: { deployments } }

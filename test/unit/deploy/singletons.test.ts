@@ -32,7 +32,7 @@ test('refuses a singleton on a node of an earlier release, and names the node', 
   await assert.rejects(cluster.orchestrator.deploy(request, 'person:ada'), /w1 runs an earlier release .* singletons/)
 })
 
-test('raises an alert only for a stray copy that left data behind', () => {
+test('raises an alert only for a stray instance that left data behind', () => {
   const strays = [
     { nodeId: 'w1', sinceMs: 1, untilMs: 2, hasData: true as const },
     { nodeId: 'w2', sinceMs: 1 },
@@ -44,7 +44,7 @@ test('raises an alert only for a stray copy that left data behind', () => {
   )
 })
 
-test('p2p why mentions a second copy, its data, and what a singleton is waiting for', () => {
+test('p2p why mentions a second instance, its data, and what a singleton is waiting for', () => {
   const why = (more: object, healthy = 1) =>
     whyService({
       nowMs: 0,
@@ -62,7 +62,10 @@ test('p2p why mentions a second copy, its data, and what a singleton is waiting 
       deployment: { version: '1', isStopped: false, by: 'person:ada', problems: [], change: undefined, ...more },
     })
   const stray = { nodeId: 'w1', sinceMs: 0 }
-  assert.match(why({ strays: [stray] }).summary, /A second copy of db may still be running on w1.*"singleton": true\.$/)
+  assert.match(
+    why({ strays: [stray] }).summary,
+    /A second instance of db may still be running on w1.*"singleton": true\.$/,
+  )
   assert.match(why({ strays: [stray], isStopped: true }).summary, /may still be running on w1/)
   const split = why({ strays: [{ ...stray, untilMs: 60_000, hasData: true }] })
   assert.match(split.summary, /kept running on w1 .* db has a second set of data on w1/)

@@ -60,7 +60,7 @@ export function RestoreForm(props: { request: RestoreRequest; project: string | 
       {plan ? (
         <>
           <p>
-            <b>{escapeInvisible(plan.summary)}.</b> The current data is kept as a copy. Stopped meanwhile:{' '}
+            <b>{escapeInvisible(plan.summary)}.</b> The current data is kept as unused data. Stopped meanwhile:{' '}
             {escapeInvisible(plan.services.join(', '))}.
           </p>
           {sentences(plan.warnings, 'warn')}

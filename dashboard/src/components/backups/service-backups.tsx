@@ -139,8 +139,8 @@ function Actions({ status }: { status: ServiceBackupStatus }) {
       )}
       {good && (
         <ConfirmButton text="Test restore" title={`Test the backup of ${escapeInvisible(name)}`} {...start('verify')}>
-          The newest backup is {settings?.verify === 'read' ? 'read back' : 'restored into a temporary copy'}. The live
-          data is not changed.
+          The newest backup is {settings?.verify === 'read' ? 'read back' : 'restored into a temporary server'}. The
+          live data is not changed.
         </ConfirmButton>
       )}
       {status.recoverable && hasRole(me, 'admin') && <RestoreToTimeButton status={status} />}

@@ -25,8 +25,8 @@ const restoreCommand = (command: Command) =>
   )
     .option('--at <time>', 'with continuous backups: how long ago, such as 10m, or a time such as 2026-01-02T03:04:05Z')
     .option('--node <id>', 'node to run the service on afterwards, if its own is lost')
-    .option('--into <name>', 'another service or project that receives the data, such as a staging copy')
-    .option('--without-isolation', "let the temporary copy that loads a dump keep the service's grants and uses")
+    .option('--into <name>', 'another service or project that receives the data, such as a staging environment')
+    .option('--without-isolation', "let the temporary server that loads a dump keep the service's grants and uses")
     .option('-y, --yes', 'skip the confirmation prompt')
 
 type RestoreFlags = FlagsOf<typeof restoreCommand>

@@ -22,9 +22,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
   setCommand(command).action(wrap(set))
   named(command, 'unset', 'End the schedule, and keep the backups and their key').action(wrap(unset))
   runCommand(command).action(wrap(startNow('run')))
-  startCommand(command, 'verify', 'Restore the newest backup into a temporary copy of the service').action(
-    wrap(startNow('verify')),
-  )
+  startCommand(command, 'verify', 'Restore the newest backup into a temporary server').action(wrap(startNow('verify')))
   registerRestore(command, wrap)
   keyCommand(command).action(wrap(key))
   command.addHelpText(
@@ -59,11 +57,11 @@ const setCommand = (command: Command) =>
     .option('--dump <command>', 'shell command that prints the data')
     .option('--load <command>', 'shell command that reads what --dump printed')
     .option('--continuous', "also store PostgreSQL's write-ahead log, for restores to any time")
-    .option('--logical', 'dump PostgreSQL instead of making a physical copy')
+    .option('--logical', 'dump PostgreSQL instead of making a physical backup')
     .option('--files', 'stop a database and copy its files instead of using its own tools')
     .option('--live', 'copy the files without stopping the service')
     .addOption(
-      new Option('--verify <depth>', 'whether test restores start a copy of the service (default: start)').choices([
+      new Option('--verify <depth>', 'whether test restores start a temporary server (default: start)').choices([
         'start',
         'read',
       ] as const),
@@ -212,7 +210,8 @@ async function set(cli: CliContext, name: string, flags: FlagsOf<typeof setComma
     next?.next_run === undefined ? '' : `The next backup is ${relativeTime(Date.parse(next.next_run), cli.wallMs())}. `
   if (next?.project === name)
     cli.stderr.write('Run this again after you add a volume or a service, or set "backup" in the project\'s file\n')
-  if (flags.continuous) cli.stderr.write('The log is stored from the first physical copy on, which starts by itself\n')
+  if (flags.continuous)
+    cli.stderr.write('The log is stored from the first physical backup on, which starts by itself\n')
   cli.stderr.write(`${when}To make one now: p2p backups run ${plain(name)}\n`)
   return 0
 }

@@ -13,8 +13,8 @@ import { connect, type Session } from '../../../client/session/connect.ts'
 /** The coordinator's own time limit must pass first, because its error says more. */
 const MARGIN_MS = 10_000
 
-/** Adds the parts of `p2p data` that manage unused copies. */
-export function registerCopies(command: Command, wrap: ActionWrapper): void {
+/** Adds the parts of `p2p data` that manage unused data. */
+export function registerUnusedData(command: Command, wrap: ActionWrapper): void {
   listCommand(command).action(wrap(listCopies))
   restoreCommand(command).action(wrap(restoreCopy))
   deleteCommand(command).action(wrap(deleteUnused))
@@ -27,11 +27,13 @@ const dataCommand = (command: Command, name: string, description: string) =>
     'skip the confirmation prompt',
   )
 const restoreCommand = (command: Command) =>
-  dataCommand(command, 'restore', 'Run a service on an unused copy of its data, keeping its current data').option(
-    '--from <id>',
-    'node to leave, if the service is on several nodes and the copy is on another',
-  )
-const deleteCommand = (command: Command) => dataCommand(command, 'delete', 'Permanently delete an unused copy')
+  dataCommand(
+    command,
+    'restore',
+    'Run a service on one of its unused data directories, keeping its current data',
+  ).option('--from <id>', 'node to leave, if the service is on several nodes and the unused data is on another')
+const deleteCommand = (command: Command) =>
+  dataCommand(command, 'delete', 'Permanently delete an unused data directory')
 
 function unusedDataOf(session: Session, service: string | undefined) {
   const query = service === undefined ? {} : { service }
@@ -65,7 +67,7 @@ async function listCopies(
         ]),
   )
   for (const { node_id: node, reason } of listed.silent_nodes)
-    cli.stderr.write(`The copies on ${plain(node)} are unknown: ${plain(reason)}\n`)
+    cli.stderr.write(`The unused data on ${plain(node)} is unknown: ${plain(reason)}\n`)
 }
 
 /** `p2p data restore SERVICE ID` */
@@ -115,7 +117,7 @@ async function describeData(cli: CliContext, session: Session, service: string, 
     return plain(`the data in ${unused.path} on ${unused.node_id} (${sizeText(unused)}, modified ${modified})`)
   }
   const reason = silent.find(({ node_id: node }) => node === id.slice(0, id.lastIndexOf('-')))?.reason
-  const message = reason ?? `${service} has no unused copy ${id}. List the copies with: p2p data ${service}`
+  const message = reason ?? `${service} has no unused data ${id}. List the unused data with: p2p data ${service}`
   throw new DeployError('P2P_DEPLOY_REFUSED', message, { service })
 }
 

@@ -10,7 +10,7 @@ import { plain } from '../../../client/terminal/style.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { INTERRUPTED } from '../../../client/session/follow/follow-rollout.ts'
 import { sendInput } from '../services/command-input.ts'
-import { registerCopies } from './data-copies.ts'
+import { registerUnusedData } from './data-copies.ts'
 import { registerUpgrade } from './data-upgrade.ts'
 
 /** Idle timeout. The node sends a heartbeat every few seconds. */
@@ -21,7 +21,7 @@ type DataFlags = FlagsOf<typeof exportCommand>
 export function register(command: Command, wrap: ActionWrapper): void {
   exportCommand(command).action(wrap(exportData))
   importCommand(command).action(wrap(importData))
-  registerCopies(command, wrap)
+  registerUnusedData(command, wrap)
   registerUpgrade(command, wrap)
   command.addHelpText(
     'after',

@@ -45,7 +45,7 @@ export const POSTGRES_BACKUPS: PhysicalBackups = {
       passwords = await passwordsOf(run, signal)
       await temporary.stop()
     }
-    await run({ title: 'Unpacking the copy', line: file('recover-unpack.sh'), input: source.read(), signal })
+    await run({ title: 'Unpacking the backup', line: file('recover-unpack.sh'), input: source.read(), signal })
     if (log) {
       const [title, target] = ['Unpacking the log', recoveryTarget(log.target)]
       await run({ title, line: file('recover-log.sh'), input: log.segments, output: target.read, signal })
@@ -64,7 +64,7 @@ export const POSTGRES_BACKUPS: PhysicalBackups = {
 
 /**
  * With a time as its target, PostgreSQL replays everything before the first later commit, and DROP DATABASE deletes its files before it commits.
- * So recovery stops at a position: after the copy's own segments and the last commit before the time. If that is unknown, it gets the time, and
+ * So recovery stops at a position: after the backup's own segments and the last commit before the time. If that is unknown, it gets the time, and
  * fails unless it reaches it. `read` takes the output of recover-log.sh.
  */
 function recoveryTarget(isoTime: string): { read: WriteChunk; settings(): string } {

@@ -78,8 +78,8 @@ export function expiredPieces(pieces: readonly LogPiece[], keep: Readonly<Record
 }
 
 /**
- * Chooses the pieces that bring a physical copy forward. After the last piece, the database has not changed.
- * @returns undefined if nothing was committed after the copy
+ * Chooses the pieces that bring a physical backup forward. After the last piece, the database has not changed.
+ * @returns undefined if nothing was committed after the backup
  * @throws if a piece is missing
  */
 export function piecesToReplay(

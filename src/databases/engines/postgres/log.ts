@@ -43,7 +43,7 @@ const CHANGE = PIECE.pick({ end: true, time: true }).extend({
 })
 
 const NEW_PRIMARY_GAPS: Partial<Record<string, string>> = {
-  early: 'the primary changed before any log was stored after the newest physical copy, or after an upgrade',
+  early: 'the primary changed before any log was stored after the newest physical backup, or after an upgrade',
   removed: 'the new primary no longer had the log that follows the last stored part',
   forked: 'the former primary had stored a part of the log that the new one never received',
 }
@@ -82,7 +82,7 @@ async function storeLog(work: LogWork, task: TaskOf<'store_log'>): Promise<TaskR
   const pieces = await listPieces(work.repository)
   if (!pieces) return contentsOf(pieces)
   const last = essential(pieces, chain).at(-1)
-  // Only a piece that follows the newest physical copy proves that a new primary has all of that copy's log.
+  // Only a piece that follows the newest physical backup proves that a new primary has all of that backup's log.
   const mayFollow = last && copied !== undefined && Date.parse(last.time) >= Date.parse(copied)
   const from = last && { ...last, timeline: mayFollow ? last.timeline : undefined }
   return { ...contentsOf(pieces), ...(await storePiece(work, task, from, last?.mark === mark ? snapshot : '')) }

@@ -4,7 +4,7 @@ import { dataDirectoryOf, servicesStateOf, volumesFileOf } from '../../../servic
 
 /**
  * Returns the arguments with which `find` selects the files of a state directory that `uid` should own and does not. Containers choose the
- * owners of their files, and fail if those change. So the contents of their data directories are left out, and so are the copies beside them.
+ * owners of their files, and fail if those change. So the contents of their data directories are left out, and so is the unused data beside them.
  */
 export function findForeignFiles(stateDirectory: string, uid: number): string[] {
   const services = servicesStateOf(stateDirectory)

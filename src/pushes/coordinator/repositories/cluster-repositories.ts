@@ -217,7 +217,7 @@ export class ClusterRepositories implements Repositories, Component {
       known &&
         known.branch !== branch &&
         !switchBranch &&
-        `${name} follows the branch ${known.branch}. To deploy ${branch} in its place, add --switch-branch. To deploy it as a copy, add --environment NAME`,
+        `${name} follows the branch ${known.branch}. To deploy ${branch} in its place, add --switch-branch. To deploy it as an environment, add --environment NAME`,
       !known && this.#watchers.size >= REPOSITORIES_MAX && `The limit is ${REPOSITORIES_MAX} repositories. Remove one`,
       previews !== undefined && rival && `${rival.record.name} already has the previews of ${project}. Omit --previews`,
       hostKey !== undefined && !isSsh && '--host-key requires an SSH URL',

@@ -26,7 +26,7 @@ async function loadSpecOf(spec: ServiceSpec): Promise<ServiceSpec> {
   return given as ServiceSpec
 }
 
-test("a container's copy has no network, privileges, writable paths or uses", async () => {
+test("a container's temporary server has no network, privileges, writable paths or uses", async () => {
   const container = {
     image: 'postgres',
     privileged: true,
@@ -49,7 +49,7 @@ test("a container's copy has no network, privileges, writable paths or uses", as
   assert.deepEqual(await new RunUses(undefined, copy).open(), { main: { host: '127.0.0.1', port: 9 } })
 })
 
-test("names what a node cannot take from a program's copy", async () => {
+test("names what a node cannot take from a program's temporary server", async () => {
   const program = (permissions: object) => specOf('exec', { exec: { command: 'sleep' }, permissions })
   const [bare, full] = [false, true].map((has) => ({ hasPrivateNetwork: has, hasSandbox: has }))
   assert.ok(bare && full)

@@ -41,7 +41,7 @@ test('the latest state is the end of the log or a backup of the stopped database
   assert.deepEqual(ask(backups, { a: until(15) }).latest, { backup: files(20), time: at(20) })
 })
 
-test('a physical copy does not extend a period whose log was not stored', () => {
+test('a physical backup does not extend a period whose log was not stored', () => {
   const answer = ask([copy(50), copy(10)], { a: until(30) })
   assert.deepEqual(answer.shown, [{ from: at(10), to: at(30) }])
   assert.equal(baseFor(answer, at(40)), undefined)
@@ -50,7 +50,7 @@ test('a physical copy does not extend a period whose log was not stored', () => 
   assert.deepEqual([baseFor(flushed, at(40)), baseFor(flushed, at(55))], [copy(10), copy(50)])
 })
 
-test('a damaged piece ends the period of the copies before it, although it is listed', () => {
+test('a damaged piece ends the period of the backups before it, although it is listed', () => {
   const ends = { a: { ...until(50), readable: { 'copy 10': at(20) } } }
   assert.deepEqual(ask([copy(40), copy(10)], ends).shown, [
     { from: at(40), to: at(50) },

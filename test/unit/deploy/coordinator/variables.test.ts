@@ -98,7 +98,7 @@ test('refuses variables that cannot work', async (t) => {
   }
 })
 
-test('gives a renamed copy its own secrets by default', async (t) => {
+test('gives a renamed service its own secrets by default', async (t) => {
   const { cluster, plan } = await started(t)
   const manifest = { renamedFrom: 'store', secrets: ['db'] }
   const { refusals } = await plan({ artifact: cluster.upload(service, '1.0.0', { manifest }) })

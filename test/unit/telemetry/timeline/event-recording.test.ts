@@ -137,7 +137,7 @@ test('records a stop and a change to a stopped service once each, and neither as
   }
 })
 
-test("lists a removal and changes to data copies among the service's events", () => {
+test("lists a removal and changes to unused data among the service's events", () => {
   const told = new Remembering()
   const record = {
     seq: 1,

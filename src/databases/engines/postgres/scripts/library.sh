@@ -32,7 +32,7 @@ start() {
     initdb --username="$admin" --pwfile="$files/admin" --auth=scram-sha-256 --encoding=UTF8 --locale=C.UTF-8 >/dev/null
     [ "$database" = postgres ] || statements="CREATE DATABASE \"$database\""
   fi
-  # A physical copy must recover before anything else opens it. The checksum saves later starts the work.
+  # A physical backup must recover before anything else opens it. The checksum saves later starts the work.
   recovery=$(find "$PGDATA/" -maxdepth 1 -name backup_label -o -name '*.signal')
   if [ "$sum" != "$(cat "$PGDATA/p2p-password" 2>/dev/null)" ] && [ -z "$recovery" ]; then
     printf "%s\nALTER ROLE \"%s\" PASSWORD '%s'\n" "$statements" "$admin" "$(sed "s/'/''/g" "$files/admin")" |

@@ -1,4 +1,4 @@
-# Waits for the recovery, and runs standard input as the copy's superuser.
+# Waits for the recovery, and runs standard input as the restored server's superuser.
 . ./connection.sh
 own=$PGUSER usual=$PGHOST
 PGUSER=$P2P_BACKUP_SUPERUSER

@@ -1,4 +1,4 @@
-# Adds the log to a copy, whose own segments are complete and therefore stay. Prints the last of those with its size, the timeline that
+# Adds the log to a physical backup, whose own segments are complete and therefore stay. Prints the last of those with its size, the timeline that
 # the log ends on, and then the log's transactions.
 . ./offline.sh
 mkdir p2p-log

@@ -1,7 +1,7 @@
-# Unpacks a physical copy. recover-finish.sh undoes the changes for the recovery.
+# Unpacks a physical backup. recover-finish.sh undoes the changes for the recovery.
 . ./offline.sh
 . ./platform.sh
-refuse() { fail "the backup is a physical copy from $1, but this is $2. Restore it $3. A backup with --logical fits others too"; }
+refuse() { fail "the backup is a physical backup from $1, but this is $2. Restore it $3. A backup with --logical fits others too"; }
 [ "$(platform)" = "$P2P_BACKUP_PLATFORM" ] || refuse "$P2P_BACKUP_PLATFORM" "$(platform)" 'with the same kind of image and processor'
 [ -n "$P2P_DATA" ] || major=$(postgres --version 2>/dev/null | sed -n 's/^[^0-9]*\([0-9]*\).*/\1/p')
 [ -z "$major" ] || [ "$major" = "$P2P_BACKUP_VERSION" ] || refuse "PostgreSQL $P2P_BACKUP_VERSION" "version $major" 'with the same major version'

@@ -12,7 +12,7 @@ import type {
 } from '../deploy/contract/deployment-schemas.ts'
 import type { OPERATION, OPERATIONS } from '../deploy/contract/operation-schemas.ts'
 import type { ROLLBACK_PREVIEW } from '../deploy/contract/rollback.ts'
-import type { UNUSED_DATA_LIST, VOLUMES } from '../data/contract/data-copies.ts'
+import type { UNUSED_DATA_LIST, VOLUMES } from '../data/contract/unused-data.ts'
 import type * as restores from '../backups/contract/restores.ts'
 import type * as backups from '../backups/contract/service-backups.ts'
 import type { COMMAND_INPUT_ACK } from '../deploy/contract/service-command.ts'

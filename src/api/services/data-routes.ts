@@ -5,7 +5,7 @@ import { z } from 'zod'
 import { codeOf, DeployError, messageOf, RpcError } from '../../base/errors.ts'
 import { type NodeId, principalLabel } from '../../base/cluster/identity.ts'
 import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
-import { UNUSED_DATA_ID, UNUSED_DATA_LIST, VOLUMES } from '../../data/contract/data-copies.ts'
+import { UNUSED_DATA_ID, UNUSED_DATA_LIST, VOLUMES } from '../../data/contract/unused-data.ts'
 import { SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import {
   COMMAND_EVENT,

@@ -17,7 +17,7 @@ import { loadWith } from '../../databases/engines/script.ts'
 import { isolated, isolationGap, NO_PRIVATE_NETWORK } from '../../databases/engines/isolation.ts'
 import { openPrivateNetwork } from '../../databases/engines/private-network.ts'
 import { checkTestRestore } from './restore-check.ts'
-import { TemporaryServer, type TemporaryServerNeeds } from '../../databases/engines/temporary-copy.ts'
+import { TemporaryServer, type TemporaryServerNeeds } from '../../databases/engines/temporary-server.ts'
 
 const COPY_PREFIX = 'p2p-restore-'
 const INIT_SCRIPTS = '/docker-entrypoint-initdb.d'

@@ -11,7 +11,7 @@ import { engineOf } from '../../databases/engines/recognition.ts'
 import { toolVariables } from '../../databases/engines/tool-variables.ts'
 import { withQueryDeadline } from './log-deadlines.ts'
 import { factsOf, runScript, type ScriptRunner } from '../../databases/engines/service-script.ts'
-import { listens } from '../../databases/engines/temporary-copy.ts'
+import { listens } from '../../databases/engines/temporary-server.ts'
 
 /** A dump that hangs would hold up every later operation, including a restore. Some dumps write a file first, and print nothing meanwhile. */
 const DUMP_SILENCE_MS_MAX = HOUR_MS

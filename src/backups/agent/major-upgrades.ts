@@ -8,7 +8,7 @@ import type { TaskProgress, TaskResult } from '../contract/backup-task.ts'
 import { isolated } from '../../databases/engines/isolation.ts'
 import { openPrivateNetwork } from '../../databases/engines/private-network.ts'
 import { outputOf } from '../../databases/engines/service-script.ts'
-import { TemporaryServer } from '../../databases/engines/temporary-copy.ts'
+import { TemporaryServer } from '../../databases/engines/temporary-server.ts'
 import type { WriteChunk } from '../../base/binary/bytes.ts'
 
 /** Keeps a container running for the commands that use its tools. */

@@ -42,7 +42,7 @@ import { checkRestore } from './restore-check.ts'
 import { RunningTask } from './running-task.ts'
 import { withLogDeadline, withQueryDeadline } from './log-deadlines.ts'
 import { WRITE_AHEAD_LOG } from '../../databases/engines/engines.ts'
-import type { TemporaryServer } from '../../databases/engines/temporary-copy.ts'
+import type { TemporaryServer } from '../../databases/engines/temporary-server.ts'
 
 const OPENING: TaskProgress = { phase: 'opening', bytes: 0 }
 /** A backup that stops the services lets a job finish first, because both are often scheduled for the same hour. */

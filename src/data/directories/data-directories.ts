@@ -8,7 +8,7 @@ import { emptyDirectory, makeWritable } from './data-disks.ts'
 import { attributesOf, namesIn, pathIn } from './data-entries.ts'
 import { INSIDE, isOfDisk, LOST_AND_FOUND, REPLACED } from './data-names.ts'
 import { setDirectoryAttributes } from './receive-data.ts'
-import { namesIfAny } from './stored-copies.ts'
+import { namesIfAny } from './stored-directories.ts'
 import type { VolumeData } from './volume-data.ts'
 
 /** The facts of a move that concern one data directory. */

@@ -8,7 +8,7 @@ import { namesIn, quote } from './data-entries.ts'
 import { ARRIVING, DELETED, INSIDE, isOfDisk, REPLACED } from './data-names.ts'
 import { readArchive } from './read-archive.ts'
 import { DataReceiver, syncFileSystem } from './receive-data.ts'
-import { type StoredDirectory, storedDirectories } from './stored-copies.ts'
+import { type StoredDirectory, storedDirectories } from './stored-directories.ts'
 import { invalidArchive } from './tar-format.ts'
 
 /** Names of the directory that an archive is unpacked into, and of the same directory while its entries are moved into place. */

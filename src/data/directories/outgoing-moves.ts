@@ -9,7 +9,7 @@ import { ARRIVING, ASIDE, PACKED, PACKED_VOLUMES } from './data-names.ts'
 import type { DataPosition } from './data-stream.ts'
 import type { LiveData, MoveChanges } from './live-data.ts'
 import { type SendOptions, sentData } from './send-data.ts'
-import { namesIfAny } from './stored-copies.ts'
+import { namesIfAny } from './stored-directories.ts'
 
 /** The steps of a move on the node that the data leaves. */
 export interface OutgoingMoves {

@@ -10,7 +10,7 @@ import { DELETED, isLeftOver } from './data-names.ts'
 import { createIncomingMoves, type IncomingMoves } from './incoming-moves.ts'
 import { LiveData } from './live-data.ts'
 import { createOutgoingMoves, type OutgoingMoves } from './outgoing-moves.ts'
-import { measureUnused, namesIfAny, type StoredDirectory, storedDirectories } from './stored-copies.ts'
+import { measureUnused, namesIfAny, type StoredDirectory, storedDirectories } from './stored-directories.ts'
 import { VolumeData } from './volume-data.ts'
 import { type ArchiveOptions, directoryItems, writeArchive } from './write-archive.ts'
 

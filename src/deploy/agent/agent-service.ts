@@ -16,7 +16,7 @@ import {
   UNUSED_DATA_ID,
   DATA_LIST_MS_MAX,
   UNUSED_DIRECTORY,
-} from '../../data/contract/data-copies.ts'
+} from '../../data/contract/unused-data.ts'
 import type { MoveItem, DataSize } from '../../data/index.ts'
 import { SERVICE_NAME } from '../contract/deployment-schemas.ts'
 import type { PlanReport } from '../model.ts'
@@ -35,7 +35,7 @@ import {
 import { CONTROL_TIMEOUT_MS } from '../node-control.ts'
 import type { DataRequest } from './data-moves.ts'
 import type { RejectedPlans } from './current-plan.ts'
-import type { NodeUnusedData } from './node-copies.ts'
+import type { NodeUnusedData } from './node-unused-data.ts'
 import { DUMP_OPTIONS } from '../../databases/contract/database-schemas.ts'
 import type { TransferOptions } from './data-transfers.ts'
 

@@ -1,5 +1,5 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
-import type { UnusedDataAdmin } from '../../data/contract/data-copies.ts'
+import type { UnusedDataAdmin } from '../../data/contract/unused-data.ts'
 import type {
   DeployPlan,
   DeployRequest,

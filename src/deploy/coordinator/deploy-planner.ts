@@ -1,5 +1,5 @@
 import { DeployError } from '../../base/errors.ts'
-import type { UnusedDataAdmin } from '../../data/contract/data-copies.ts'
+import type { UnusedDataAdmin } from '../../data/contract/unused-data.ts'
 import type { DeployPlan, DeployRequest } from '../contract/deployment.ts'
 import { isContainer, type ServicePlan } from '../plan/index.ts'
 import type { RetainedBundles } from './retained-versions.ts'

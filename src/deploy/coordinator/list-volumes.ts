@@ -1,5 +1,5 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
-import type { UnusedDataAdmin, StoredData } from '../../data/contract/data-copies.ts'
+import type { UnusedDataAdmin, StoredData } from '../../data/contract/unused-data.ts'
 import { deploymentOf } from '../plan/index.ts'
 import { dataDirectories } from './data-directories.ts'
 import type { DesiredState } from './desired-state.ts'

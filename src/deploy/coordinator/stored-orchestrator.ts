@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts'
 import { DeployError, NetworkError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
-import type { UnusedDataAdmin } from '../../data/contract/data-copies.ts'
+import type { UnusedDataAdmin } from '../../data/contract/unused-data.ts'
 import type {
   Deployment,
   DeploymentStatus,

@@ -23,7 +23,7 @@ import {
   withRollout,
 } from './service-plan.ts'
 import { stepRollout } from './step-rollout.ts'
-import { withStrays } from './stray-copies.ts'
+import { withStrays } from './stray-instances.ts'
 
 export interface ReconcileInput {
   /**

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
-import type { StrayInstance } from '../../base/services/stray-copy.ts'
+import type { StrayInstance } from '../../base/services/stray-instance.ts'
 import type { Assignment } from '../model.ts'
 import type { DataMove, Deployment, Hold, MoveResult } from '../contract/deployment.ts'
 import { isPinnedToData } from './data-problem.ts'

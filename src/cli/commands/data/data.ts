@@ -10,7 +10,7 @@ import { plain } from '../../../client/terminal/style.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { INTERRUPTED } from '../../../client/session/follow/follow-rollout.ts'
 import { sendInput } from '../services/command-input.ts'
-import { registerUnusedData } from './data-copies.ts'
+import { registerUnusedData } from './unused-data.ts'
 import { registerUpgrade } from './data-upgrade.ts'
 
 /** Idle timeout. The node sends a heartbeat every few seconds. */

@@ -1,7 +1,7 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { ApiDeploymentStatus } from '../../../api/types.ts'
 import { CliError } from '../../../base/errors.ts'
-import { strayInstanceText } from '../../../base/services/stray-copy.ts'
+import { strayInstanceText } from '../../../base/services/stray-instance.ts'
 import { reportStart } from '../../deploy/change-service.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'

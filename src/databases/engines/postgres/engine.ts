@@ -1,6 +1,6 @@
 import type { DatabaseEngine, ManagedServer } from '../engine.ts'
 import { script } from '../script.ts'
-import { POSTGRES_BACKUPS } from './copy.ts'
+import { POSTGRES_BACKUPS } from './physical-backups.ts'
 import { CONNECTION, DUMP_ALL, DUMP_SETTINGS, loadDump } from './dump.ts'
 import { POSTGRES_LOG } from './log.ts'
 import { POSTGRES_STAGING } from './staging.ts'

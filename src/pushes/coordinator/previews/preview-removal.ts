@@ -1,7 +1,7 @@
 import { DeployError, messageOf } from '../../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../../base/cluster/identity.ts'
 import { isOnline } from '../../../base/cluster/member.ts'
-import { DATA_CHANGE_MS_MAX } from '../../../data/contract/data-copies.ts'
+import { DATA_CHANGE_MS_MAX } from '../../../data/contract/unused-data.ts'
 import { contextOfNode } from '../../../service/index.ts'
 import type { HostRouter } from '../../../deploy/contract/host-steps.ts'
 import type { Projects } from '../../../deploy/contract/project.ts'

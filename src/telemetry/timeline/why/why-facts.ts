@@ -1,4 +1,4 @@
-import type { StrayInstance } from '../../../base/services/stray-copy.ts'
+import type { StrayInstance } from '../../../base/services/stray-instance.ts'
 import type { NodeId, NodeRole } from '../../../base/cluster/identity.ts'
 import type { LogLine } from '../../contract/log-line.ts'
 import type { MemberStatus } from '../../../base/cluster/member.ts'

@@ -1,5 +1,5 @@
 import { causeOfOutput } from '../../../base/services/failure-cause.ts'
-import { strayInstanceText } from '../../../base/services/stray-copy.ts'
+import { strayInstanceText } from '../../../base/services/stray-instance.ts'
 import type { Problem } from '../../contract/problem.ts'
 import type { TimelineEvent } from '../../contract/timeline.ts'
 import type { WhyAnswer } from '../../contract/why-schemas.ts'

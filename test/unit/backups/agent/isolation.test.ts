@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isolated, isolationGap } from '../../../../src/databases/engines/isolation.ts'
-import { TemporaryServer, type TemporaryServerNeeds } from '../../../../src/databases/engines/temporary-copy.ts'
+import { TemporaryServer, type TemporaryServerNeeds } from '../../../../src/databases/engines/temporary-server.ts'
 import { requirePrivileges } from '../../../../src/service/containers/host-config.ts'
 import { RunUses } from '../../../../src/service/drivers/use-addresses.ts'
 import { checkSpec } from '../../../../src/service/host/check-spec.ts'

@@ -8,7 +8,7 @@ import {
   UNUSED_DIRECTORY,
   type UnusedDataAdmin,
   type UnusedDirectory,
-} from '../../data/contract/data-copies.ts'
+} from '../../data/contract/unused-data.ts'
 import { contextOfNode } from '../../service/index.ts'
 import { directoriesIn } from '../plan/move-group.ts'
 import { usesDataOn } from '../plan/move.ts'

@@ -1,7 +1,7 @@
 import type { Command } from '@commander-js/extra-typings'
 import { formatBytes } from '../../../base/binary/bytes.ts'
 import { DeployError } from '../../../base/errors.ts'
-import { DATA_CHANGE_MS_MAX, DATA_LIST_MS_MAX, type UnusedDirectory } from '../../../data/contract/data-copies.ts'
+import { DATA_CHANGE_MS_MAX, DATA_LIST_MS_MAX, type UnusedDirectory } from '../../../data/contract/unused-data.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'

@@ -1,5 +1,5 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
-import type { StrayInstance } from '../../base/services/stray-copy.ts'
+import type { StrayInstance } from '../../base/services/stray-instance.ts'
 import { DAY_MS } from '../../base/time.ts'
 import type { AssignmentReport } from '../model.ts'
 import { isPinnedToData } from './data-problem.ts'

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { lstat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { systemCode } from '../../base/system/system-errors.ts'
-import type { UnusedDataKind } from '../contract/data-copies.ts'
+import type { UnusedDataKind } from '../contract/unused-data.ts'
 import { type BytePath, dataEntries, namesIn } from './data-entries.ts'
 import { ASIDE, INSIDE, isOfDisk, PACKED, REPLACED } from './data-names.ts'
 

@@ -7,7 +7,7 @@ import type { BackupWork } from './backup-work.ts'
 import type { BackupRecords } from './backup-records.ts'
 import type { BackupStores } from './backup-stores.ts'
 import type { ContinuousBackups } from './continuous-backups.ts'
-import type { DataDirectory } from './data-directories.ts'
+import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 
 const RELOCATION = { retryMs: 2 * MINUTE_MS, nodesMax: 3 }
 

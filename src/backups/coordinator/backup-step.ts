@@ -8,7 +8,7 @@ import { withFailedAttempt } from './backup-records.ts'
 import type { BackupRelocations } from './backup-relocations.ts'
 import type { BackupWork } from './backup-work.ts'
 import type { BackupParts } from './backup-parts.ts'
-import type { DataDirectory } from './data-directories.ts'
+import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 
 /** An older operation is not repeated. It might stop a service when nobody expects that, and no longer fits its restore point. */
 const REPEAT_MS_MAX = 12 * HOUR_MS

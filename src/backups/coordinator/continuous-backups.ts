@@ -12,7 +12,7 @@ import type { ConfiguredRecord } from './backup-maker.ts'
 import { newBackupWork, type BackupWork } from './backup-work.ts'
 import { awaitsRestore, type BackupRecords, type LogEnd } from './backup-records.ts'
 import type { BackupTasks } from './backup-tasks.ts'
-import type { DataDirectory } from './data-directories.ts'
+import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import {
   completedAt,
   hasChains,

@@ -8,8 +8,6 @@ import type { DatabaseEngine } from '../../databases/engines/engine.ts'
 import { engineOf, holdsDatabase } from '../../databases/engines/recognition.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 
-export { type DataDirectory, dataDirectories } from '../../deploy/coordinator/data-directories.ts'
-
 interface AccountNeeds {
   artifacts: Pick<OrchestratorArtifacts, 'get'>
   secretValue(name: string): string | undefined

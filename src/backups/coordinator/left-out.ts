@@ -10,7 +10,7 @@ import {
 import { engineOfFormat, physicalBackupsOf } from '../../databases/engines/engines.ts'
 import type { Deployment } from '../../deploy/contract/deployment.ts'
 import type { BackupRecord } from './backup-records.ts'
-import type { DataDirectory } from './data-directories.ts'
+import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 
 /** Returns the folder of the node in which a database's container keeps its files. No backup can restore those. */
 export function databaseFolderOf(service: PackedService | undefined): string | undefined {

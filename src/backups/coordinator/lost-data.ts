@@ -5,7 +5,7 @@ import type { ServicePlan } from '../../deploy/plan/index.ts'
 import { dataSource, standbyAdvice } from '../../databases/plan/data-source.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import type { BackupRecords } from './backup-records.ts'
-import type { DataDirectory } from './data-directories.ts'
+import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 
 interface LostDataNeeds {
   recovery: Pick<Recovery, 'backupNumber' | 'restoredAtMs'>

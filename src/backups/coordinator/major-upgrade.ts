@@ -4,7 +4,8 @@ import type { PackedService } from '../../databases/engines/engine.ts'
 import type { Manifest } from '../../service/index.ts'
 import type { Deployment, DeployRequest } from '../../deploy/contract/deployment.ts'
 import type { ServicePlan } from '../../deploy/plan/index.ts'
-import { type DataDirectory, refusal } from './data-directories.ts'
+import { refusal } from './data-directories.ts'
+import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 
 export interface PlannedUpgrade {
   directory: string

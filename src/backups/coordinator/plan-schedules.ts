@@ -3,7 +3,7 @@ import { settingsOfDirectory } from '../contract/shared-backups.ts'
 import type { ProjectRequest } from '../../deploy/contract/project.ts'
 import type { ServicePlan } from '../../deploy/plan/index.ts'
 import type { BackupRecord } from './backup-records.ts'
-import { dataDirectories } from './data-directories.ts'
+import { dataDirectories } from '../../deploy/coordinator/data-directories.ts'
 import type { Step } from '../../deploy/coordinator/operations/operation.ts'
 import type { LastStep, ProjectPart } from '../../deploy/coordinator/projects/project-features.ts'
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type DataDirectory, differingAccounts } from '../../../../src/backups/coordinator/data-directories.ts'
+import { differingAccounts } from '../../../../src/backups/coordinator/data-directories.ts'
+import type { DataDirectory } from '../../../../src/deploy/coordinator/data-directories.ts'
 
 const NAME = 'MYSQL_PASSWORD'
 const files = { key: '{secret:key}' }

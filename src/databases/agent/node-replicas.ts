@@ -70,7 +70,7 @@ export class NodeReplicas {
 
   /** Asks the leader to make other copies the primaries, and waits for as long as that can succeed. Call this before the node shuts down. */
   async handOver(): Promise<void> {
-    const { clock, plan, nodeId, onChange } = this.#needs
+    const { clock, plan, nodeId } = this.#needs
     const beganMs = clock.nowMs()
     const waitFor = async (service: string): Promise<void> => {
       let step: { revision?: number | undefined; atMs: number } = { atMs: beganMs }
@@ -79,7 +79,7 @@ export class NodeReplicas {
         const isDue = primary?.nodeId !== nodeId || clock.nowMs() - beganMs >= HAND_OVER_MS.reportAsPrimary
         if (isDue && !this.#shuttingDown.has(service)) {
           this.#shuttingDown.add(service)
-          onChange()
+          this.#needs.onChange()
         }
         const isStopping =
           phase === 'stopping' && primary?.nodeId === nodeId && this.report(service)?.state !== 'stopped'

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { parsePointer, releaseToStart } from '../../../src/upgrades/agent/release-pointer.ts'
 import {
+  parsePointer,
+  releaseToStart,
   confirmPointer,
   RELEASE_STARTS_MAX,
   type ReleasePointer,

@@ -46,10 +46,10 @@ async function diskWithOldData(t: TestContext, roomFor: number) {
 test('redundant data expires after a week, but only within the lossless period, and while the copy works', async (t) => {
   const { disk, clock, replication, left } = await diskWithOldData(t, 10)
   replication.losslessPeriod = { from: 20, to: 25 }
-  await clock.advance(6 * DAY_MS)
+  clock.advance(6 * DAY_MS)
   await disk.refresh(true)
   assert.equal(disk.report()?.expendableBytes, 1_000)
-  await clock.advance(DAY_MS)
+  clock.advance(DAY_MS)
   await disk.refresh(false)
   assert.deepEqual(await left(), [true, true, true, true])
   await disk.refresh(true)

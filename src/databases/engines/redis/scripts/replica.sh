@@ -20,7 +20,8 @@ clone() {
   set -e
   cd "$P2P_DATABASE_DIRECTORY"
   delete_files
-  said=$(ask_primary ping 2>&1) && [ "$said" = PONG ] || fail "the primary does not respond: $said"
+  said=$(ask_primary ping 2>&1 || true)
+  [ "$said" = PONG ] || fail "the primary does not respond: $said"
   printf '%s\n' "$(upstream_settings)" 'port 0' 'unixsocket clone.socket' 'unixsocketperm 700' 'save ""' 'loglevel warning' | "$kind-server" - >clone.log 2>&1 &
   server=$! idle=0
   trap 'kill -9 $server 2>/dev/null; wait $server 2>/dev/null; rm -f clone.socket clone.log temp-*.rdb' EXIT

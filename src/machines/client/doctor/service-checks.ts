@@ -1,6 +1,6 @@
 import { messageOf } from '../../../base/errors.ts'
 import type { NodeConfig } from '../../../config/index.ts'
-import { planInstall, requireReadable } from '../system-service/install-plan.ts'
+import { firstForeignFile, planInstall, requireReadable } from '../system-service/install-plan.ts'
 import type { SystemServiceManager, SystemServiceState } from '../system-service/service-manager.ts'
 import { type DoctorFinding, ok, problem, warning } from './finding.ts'
 
@@ -42,5 +42,7 @@ export function checkServiceUser(config: NodeConfig, file: string, user: string)
   }
   const foreign = plan.handOver.map(({ path }) => path)
   if (foreign.length === 0) return ok(check, `${user} can access the node's files`)
-  return problem(check, `the service runs as ${user}, which does not own everything in ${foreign.join(', ')}`, remedy)
+  const first = plan.user.ids && firstForeignFile(config.stateDirectory, plan.user.ids.uid)
+  const places = `${foreign.join(', ')}${first && first !== config.stateDirectory ? `, such as ${first}` : ''}`
+  return problem(check, `the service runs as ${user}, which does not own everything in ${places}`, remedy)
 }

@@ -176,7 +176,12 @@ function nearestExisting(path: string): string {
 function belongsTo({ ids }: MachineUser, { path, isWhole }: HandOver): boolean {
   if (!ids || !existsSync(path)) return false
   if (!isWhole) return statSync(path).uid === ids.uid
-  return tryTool('find', [...findForeignFiles(path, ids.uid), '-print', '-quit']).output === ''
+  return firstForeignFile(path, ids.uid) === ''
+}
+
+/** Returns a file of the state directory that the user should own and does not, or an empty string. */
+export function firstForeignFile(stateDirectory: string, uid: number): string {
+  return tryTool('find', [...findForeignFiles(stateDirectory, uid), '-print', '-quit']).output.trim()
 }
 
 /**

@@ -5,12 +5,13 @@ import { dataDirectoryOf, servicesStateOf, volumesFileOf } from '../../../servic
 /**
  * Returns the arguments with which `find` selects the files of a state directory that `uid` should own and does not. Containers choose the
  * owners of their files, and fail if those change. So the contents of their data directories are left out, and so is the unused data beside them.
+ * The image builder's socket belongs to root too.
  */
 export function findForeignFiles(stateDirectory: string, uid: number): string[] {
   const services = servicesStateOf(stateDirectory)
-  const skipped = (rest: string): string[] => [
+  const skipped = (rest: string, below = services): string[] => [
     '-path',
-    `${services.replace(/[\\*?[]/g, '\\$&')}/${rest}`,
+    `${below.replace(/[\\*?[]/g, '\\$&')}/${rest}`,
     '-prune',
     '-o',
   ]
@@ -27,5 +28,5 @@ export function findForeignFiles(stateDirectory: string, uid: number): string[] 
     // This user cannot tell which services are containers.
     skips = skipped('*/data*/*')
   }
-  return [stateDirectory, ...skips, '!', '-user', String(uid)]
+  return [stateDirectory, ...skips, ...skipped('builder/*', stateDirectory), '!', '-user', String(uid)]
 }

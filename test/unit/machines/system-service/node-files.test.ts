@@ -12,7 +12,10 @@ test("hands over the files of the node and its programs, but no container's", {
   const state = join(temporaryDirectory(t, 'p2p-owners-'), 'a [b]*')
   const own = ['services/app/volumes', 'services/program/data-replaced/db', 'services/program/data/db', 'vault']
   const ofContainers = ['data', 'data-replaced-2', 'data-moving-7'].map((name) => `services/app/${name}/files/photo`)
-  await writeFolder(state, Object.fromEntries([...own, ...ofContainers].map((path) => [path, ''])))
+  await writeFolder(
+    state,
+    Object.fromEntries([...own, ...ofContainers, 'builder/engine.sock'].map((path) => [path, ''])),
+  )
   const found = execFileSync('find', [...findForeignFiles(state, 4321), '-type', 'f', '-print'], { encoding: 'utf8' })
   assert.deepEqual(
     found

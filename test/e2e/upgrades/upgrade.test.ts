@@ -22,7 +22,7 @@ test('upgrades a worker and then the coordinator in place, and rolls back a brok
 }, async (t) => {
   const home = makeHome(t)
   const cwd = home.directory
-  const { version: installed } = JSON.parse(readFileSync(join(P2P, '../../../package.json'), 'utf8')) as {
+  const { version: installed } = JSON.parse(readFileSync(join(P2P, '../../package.json'), 'utf8')) as {
     version: string
   }
   const [major = '0', minor = '0'] = installed.split('.')

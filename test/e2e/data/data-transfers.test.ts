@@ -167,7 +167,7 @@ test('lists unused data directories, and restores or deletes one only after conf
     assert.match((await user.run('data', action, 'shop', id)).stderr, /data-replaced on worker-1 .*--yes/)
     assert.equal(deployments.done.length, 0)
     assert.equal((await user.run('data', action, 'shop', id, '--yes')).code, 0)
-    assert.deepEqual((deployments.done.pop() as unknown[]).slice(0, 3), [`${action}Copy`, 'shop', id])
+    assert.deepEqual((deployments.done.pop() as unknown[]).slice(0, 3), [`${action}Unused`, 'shop', id])
   }
   // The outcome is recorded after the response has been sent.
   await until(() => audit.written.some((line) => line.startsWith('succeeded DELETE /api/data/')))

@@ -124,7 +124,7 @@ export class StubDeployments implements Orchestrator {
       })),
       silent_nodes: [{ node_id: 'worker-2', reason: 'Node worker-2 is offline' }],
     }),
-    restore: async (...all) => void this.done.push(['restoreCopy', ...all]),
+    restore: async (...all) => void this.done.push(['restoreUnused', ...all]),
     delete: async (...all) => void this.done.push(['deleteUnused', ...all]),
   }
   readonly listeners = new Set<() => void>()

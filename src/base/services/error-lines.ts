@@ -1,0 +1,133 @@
+import { cutText } from '../text/cut-text.ts'
+
+const PICKED_MAX = 5
+const CHARACTERS_MAX = 300
+/** Only the end of a longer output is searched. */
+const SEARCHED_LINES_MAX = 1_000
+const ENTRY_CHARACTERS_MAX = 32_768
+/** How far from its message an error's source location may be. */
+const LOCATION_LINES_MAX = 12
+
+/** What BuildKit, Turborepo, pnpm, npm and a logger's timestamp put before a line. */
+const PREFIX =
+  /^(?:#\d+ (?:\d+\.\d+ )?)?(?:[\w@/.-]+[: ](?:build|postinstall|install): )?(?:\[?\d{4}[-/]\d\d[-/]\d\d[T ][\d:.,]+(?:Z| ?[+-][\d:]{4,5})?\]? )?/
+
+/** Lines that may mention an error without reporting one. */
+const NOISE = [
+  // Access logs
+  /"[A-Z]{3,7} \S+ HTTP\/[\d.]+"|^(?:<-- |--> |Started )?(?:GET|HEAD|POST|PUT|PATCH|DELETE) "?\/|\[\d{3}\]: [A-Z]+ \/\S*$/,
+  // Warnings and progress
+  /^\W*(?:npm |PHP )?(?:warn(?:ing)?|notice|deprecat\w+|debug|hint|note)\b|\w*Warning: |\b(?:0|no|without) (?:errors?|fail\w+)\b/i,
+  // Commands that are echoed, and stack frames
+  /^(?:\S*\$ |> \S+@|p2p: |(?:\[.{1,40}\] |Step \S+ : )?RUN |at |from \S+:\d|File ".*", line \d)/,
+  // Quoted source code, and the properties of an error object
+  /^>? ?\d* *[|│]|^(?:throw|raise|return|const|let|var|if|except|import) |^\w+: (?:'.*'|undefined|-?\d+|\[.*),?$/,
+  /complete log of this run|^npm (?:error|ERR!)(?:$| (?:code|errno|syscall|path|command sh|workspace|location) )/,
+]
+
+/** Lines that say that something failed, but not why. */
+const SUMMARY =
+  /ELIFECYCLE|ERR_PNPM_RECURSIVE|Lifecycle script|command (?:failed|finished with error)|exit(?:ed with)? (?:code|status)|exited \(\d|did not complete successfully|non-zero code|(?:build|compilation) (?:failed|failure|error)(?: (?:in|with|because|occurred)\b.*|\W*)$|failed to (?:compile|type check)\W*$|error during build:$|^Traceback |Internal Server Error|^Found \d+ errors?|aborted!$|^make.*\*\*\*|subprocess-exited-with-error|Unhandled 'error' event|^Emitted 'error'/i
+
+/** An exception with its message, or a tool's diagnostic. */
+const MESSAGE = [
+  /(?:Error|Exception)(?: \[\w+\])?: +\S|^(?:[a-z_]\w*\.)+[A-Z]\w+: \S|\b[A-Z]\w*(?:::[A-Z]\w*)+(?:: | \()\S/,
+  /\((?:\w+::)*\w+Error\)$|\((?:\w+::)+\w+\)$|^\w+Error \(/,
+  /\b(?:error|fatal|panic)(?: TS\d+|\[\w+\])?: +\S|\bERR_PNPM_|^npm (?:error|ERR!) |^E: |^\S+\.go:\d+:\d+: |^\[ERROR\] \S+:\[\d/i,
+  /: (?:command )?not found$|^Module not found|No module named|\bpanic(?:ked at| serving)/,
+]
+const MENTION =
+  /(?<![\w/.@-])(?:error|exception|fatal|failed|cannot|can't|could not|couldn't|unable to|invalid|missing|refused|denied|not (?:found|set|defined|installed)|is required|must be set|does not exist|no such|read-only file system|out of memory|segmentation fault|killed)(?![\w/@-]|\.\w)|^[⨯✘×] /i
+const CAUSE = /^(?:Caused by|\[?cause\]?): (?=\S)/
+const LOCATION = /^(?:at |from |file: |File |--> |[,╭][-─]\[)?.{0,200}?\.[a-z]{1,6}(?::\d+|", line \d+)/
+const LIBRARY =
+  /node_modules|node:|(?:site|dist)-packages|\/(?:gems|vendor)\/|\/lib\/(?:python|ruby|go)|java\.base|https?:/
+
+/**
+ * Picks the lines that explain a failed build, start, release command or request. The error's own message comes first, then its source
+ * location and other errors. It does not mask secrets.
+ * @param lines a program's output; an entry may have several lines, or be a JSON log record
+ * @returns nothing if no line looks like an error
+ */
+export function errorLines(lines: readonly string[]): string[] {
+  const all = plainLines(lines)
+  const ranks = all.map(rankOf)
+  const best = Math.max(0, ...ranks)
+  if (best === 0) return []
+  const at = mainIndex(all, ranks, best)
+  const main = (all[at] as string).replace(CAUSE, '')
+  // Such a line only introduces the next.
+  const first = main.endsWith(':') ? `${main} ${all[at + 1] ?? ''}`.trim() : main
+  const others = all.filter((_, index) => ranks[index] === best || (index > at && ranks[index] === RANK.mention))
+  const picked = [first]
+  for (const line of [...locationOf(all, ranks, at), ...others])
+    if (picked.length < PICKED_MAX && !picked.some((each) => each.includes(line) || line.includes(each)))
+      picked.push(line)
+  return picked.map((line) => cutText(line, CHARACTERS_MAX))
+}
+
+const RANK = { none: 0, summary: 1, mention: 2, message: 3 } as const
+
+function rankOf(line: string): number {
+  const isMessage = MESSAGE.some((pattern) => pattern.test(line))
+  const rank = SUMMARY.test(line) ? 'summary' : isMessage ? 'message' : MENTION.test(line) ? 'mention' : 'none'
+  return rank === 'none' || NOISE.some((pattern) => pattern.test(line)) ? RANK.none : RANK[rank]
+}
+
+/** Later errors usually follow from the first, but a chain of exceptions ends with the most specific one. */
+function mainIndex(lines: readonly string[], ranks: readonly number[], best: number): number {
+  const chained = lines.findLastIndex((line) => CAUSE.test(line) || line.startsWith('Traceback '))
+  const index = ranks.indexOf(best, Math.max(0, chained))
+  return index === -1 ? ranks.indexOf(best) : index
+}
+
+/** Returns the nearest line that names a place in the app's own code. Python prints it before the message. */
+function locationOf(lines: readonly string[], ranks: readonly number[], at: number): string[] {
+  if (LOCATION.test(lines[at] as string) && !LIBRARY.test(lines[at] as string)) return []
+  for (let distance = 1; distance <= LOCATION_LINES_MAX; distance++)
+    for (const index of [at - distance, at + distance]) {
+      const line = lines[index] ?? ''
+      const isOfEarlierError = index < at && line.startsWith('at ')
+      if (ranks[index] === RANK.none && !isOfEarlierError && LOCATION.test(line) && !LIBRARY.test(line)) return [line]
+    }
+  return []
+}
+
+function plainLines(entries: readonly string[]): string[] {
+  const lines: string[] = []
+  for (const entry of entries.slice(-SEARCHED_LINES_MAX).reverse()) {
+    if (lines.length >= SEARCHED_LINES_MAX) break
+    lines.unshift(...textOf(entry.slice(0, ENTRY_CHARACTERS_MAX)).split('\n', SEARCHED_LINES_MAX))
+  }
+  return lines
+    .map((line) =>
+      line
+        .slice(0, 2 * CHARACTERS_MAX)
+        .replaceAll(/\p{Cc}\[[\d;]*[A-Za-z]/gu, '')
+        .replaceAll(/\p{Cc}/gu, ' ')
+        .replace(PREFIX, '')
+        .trim(),
+    )
+    .filter(Boolean)
+}
+
+/** Of a JSON log record, only its error counts. */
+function textOf(entry: string): string {
+  if (!entry.startsWith('{"')) return entry
+  let record: Record<string, unknown>
+  try {
+    record = JSON.parse(entry) as Record<string, unknown>
+  } catch {
+    return entry
+  }
+  const { err, error, exception, exc_info: info, stack_trace: trace, stack, msg, message, event } = record
+  const level = record['level_name'] ?? record['level'] ?? record['severity'] ?? record['levelname']
+  const isError = typeof level === 'number' ? level >= 50 : /^(?:err|fatal|crit|panic)/i.test(String(level))
+  const thrown = err ?? error ?? exception ?? info ?? trace ?? stack
+  const inner = Object(thrown) as Record<string, unknown>
+  const text = [thrown, inner['stack'], inner['message'], isError && (msg ?? message ?? event)].find(
+    (each): each is string => typeof each === 'string' && each !== '',
+  )
+  if (text === undefined) return ''
+  return text.includes('\n') || rankOf(text.slice(0, CHARACTERS_MAX)) === RANK.message ? text : `Error: ${text}`
+}

@@ -61,6 +61,63 @@ const project = createRoute({
   path: '/projects/$project',
   component: lazyRouteComponent(() => import('./pages/project.tsx'), 'ProjectPage'),
 })
+const projectTabs = [
+  createRoute({
+    getParentRoute: () => project,
+    path: '/',
+    component: lazyRouteComponent(() => import('./pages/project/overview.tsx'), 'OverviewTab'),
+  }),
+  createRoute({
+    getParentRoute: () => project,
+    path: 'deploys',
+    component: lazyRouteComponent(() => import('./pages/project/deploys.tsx'), 'DeploysTab'),
+  }),
+  createRoute({
+    getParentRoute: () => project,
+    path: 'variables',
+    validateSearch: (search: Record<string, unknown>) => pickStrings(search, ['service']),
+    component: lazyRouteComponent(() => import('./pages/project/variables.tsx'), 'VariablesTab'),
+  }),
+  createRoute({
+    getParentRoute: () => project,
+    path: 'domains',
+    component: lazyRouteComponent(() => import('./pages/project/domains.tsx'), 'DomainsTab'),
+  }),
+  createRoute({
+    getParentRoute: () => project,
+    path: 'logs',
+    validateSearch: logSearch,
+    component: lazyRouteComponent(() => import('./pages/project/logs.tsx'), 'LogsTab'),
+  }),
+  createRoute({
+    getParentRoute: () => project,
+    path: 'metrics',
+    validateSearch: (search: Record<string, unknown>) => pickStrings(search, ['of', 'range']),
+    component: lazyRouteComponent(() => import('./pages/project/metrics.tsx'), 'MetricsTab'),
+  }),
+  createRoute({
+    getParentRoute: () => project,
+    path: 'data',
+    component: lazyRouteComponent(() => import('./pages/project/data.tsx'), 'DataTab'),
+  }),
+  createRoute({
+    getParentRoute: () => project,
+    path: 'console',
+    validateSearch: (search: Record<string, unknown>) => pickStrings(search, ['service']),
+    component: lazyRouteComponent(() => import('./pages/project/console.tsx'), 'ConsoleTab'),
+  }),
+  createRoute({
+    getParentRoute: () => project,
+    path: 'settings',
+    component: lazyRouteComponent(() => import('./pages/project/settings.tsx'), 'SettingsTab'),
+  }),
+] as const
+const newProject = createRoute({
+  getParentRoute: () => root,
+  path: '/new',
+  validateSearch: (search: Record<string, unknown>) => pickStrings(search, ['from', 'template', 'project']),
+  component: lazyRouteComponent(() => import('./pages/new-project.tsx'), 'NewProjectPage'),
+})
 const backups = createRoute({
   getParentRoute: () => root,
   path: '/backups',
@@ -143,7 +200,8 @@ export const router = createRouter({
     services,
     service,
     projects,
-    project,
+    project.addChildren(projectTabs),
+    newProject,
     backups,
     hosts,
     logs,

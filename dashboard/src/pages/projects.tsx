@@ -1,18 +1,22 @@
-import { useNavigate } from '@tanstack/react-router'
+import { Link } from '@tanstack/react-router'
 import { Empty } from '../components/empty.tsx'
 import { PageHeader } from '../components/page-header.tsx'
 import { ProjectTable } from '../components/projects/project-table.tsx'
-import { ConnectButton } from '../components/repositories/connect-button.tsx'
 import { useShownProjects } from '../live/use-projects.ts'
 
 /** All projects, with the revision that each runs. A preview is listed on the page of its project. */
 export function ProjectsPage() {
   const { projects, ...query } = useShownProjects()
-  const navigate = useNavigate()
-  const open = (project: string): void => void navigate({ to: '/projects/$project', params: { project } })
   return (
     <>
-      <PageHeader title="Projects" action={<ConnectButton appearance="main" onDone={open} />} />
+      <PageHeader
+        title="Projects"
+        action={
+          <Link className="button button-main" to="/new">
+            New project
+          </Link>
+        }
+      />
       <div className="page">
         <ProjectTable
           projects={projects.filter(({ preview }) => !preview)}

@@ -289,6 +289,8 @@ export interface RouteSchemas {
   }
   'DELETE /api/zones/{zone}': object
   'POST /api/hosts/{host}/adopt': { query: typeof zones.ZONE_QUERY; response: typeof zones.ZONE_PLAN }
+  'PUT /api/default-domain': { body: typeof hosts.DEFAULT_DOMAIN; response: typeof hosts.DEFAULT_DOMAIN }
+  'DELETE /api/default-domain': object
   'GET /api/hosts': { response: typeof hosts.HOSTS }
   'PUT /api/hosts': { body: typeof hostsIn.SET_HOST_BODY; response: typeof hosts.HOST }
   'POST /api/hosts/{host}/plan': { body: typeof hostsIn.PLAN_HOST_BODY }

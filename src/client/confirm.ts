@@ -9,7 +9,13 @@ import type { CliContext } from './context.ts'
  */
 export async function confirm(cli: CliContext, question: string, flag: string): Promise<void> {
   if (!cli.input.isTTY) throw new CliError('P2P_CLI_USAGE', `${question} Cannot prompt without a terminal; use ${flag}`)
-  cli.stderr.write(`${question} [y/N] `)
+  const answer = await askText(cli, `${question} [y/N] `)
+  if (!/^y(es)?$/i.test(answer.trim())) throw new CliError('P2P_CLI_USAGE', 'Aborted')
+}
+
+/** Reads one line from the terminal. It is empty at the end of the input. */
+export async function askText(cli: CliContext, prompt: string): Promise<string> {
+  cli.stderr.write(prompt)
   const { createInterface } = process.getBuiltinModule('node:readline/promises')
   // The terminal already echoes what the user types, so readline must not echo it again.
   const lines = createInterface({
@@ -20,5 +26,5 @@ export async function confirm(cli: CliContext, question: string, flag: string): 
   const closed = new Promise<string>((resolve) => lines.once('close', () => resolve('')))
   const answer = await Promise.race([lines.question(''), closed])
   lines.close()
-  if (!/^y(es)?$/i.test(answer.trim())) throw new CliError('P2P_CLI_USAGE', 'Aborted')
+  return answer
 }

@@ -5,6 +5,7 @@ import { PageHeader } from '../components/page-header.tsx'
 import { type Column, DataTable } from '../components/data-table.tsx'
 import { Empty, ErrorMessage } from '../components/empty.tsx'
 import { formatAmount, milliseconds } from '../components/format.ts'
+import { DefaultDomain } from '../components/hosts/default-domain.tsx'
 import { GatewayTable } from '../components/hosts/gateways.tsx'
 import { HostButton } from '../components/hosts/host-form.tsx'
 import { SiteLink } from '../components/hosts/host-links.tsx'
@@ -55,6 +56,7 @@ export function HostsPage() {
             </Empty>
           }
         />
+        <DefaultDomain />
         <GatewayTable />
         {!isMember && <ZoneTable />}
       </div>

@@ -270,6 +270,8 @@ export const ACCESS = {
   'PUT /api/zones/{zone}': ADMINS,
   'DELETE /api/zones/{zone}': ADMINS,
   'POST /api/hosts/{host}/adopt': ADMINS,
+  'PUT /api/default-domain': ADMINS,
+  'DELETE /api/default-domain': ADMINS,
   'GET /api/hosts': { ...VIEWERS, scope: 'handler', tokens: ['previews'] },
   'PUT /api/hosts': { ...OPERATORS, scope: 'handler', tokens: ['deploy'] },
   'POST /api/hosts/{host}/plan': { ...OPERATORS, scope: 'handler', tokens: ['deploy'] },

@@ -2,6 +2,7 @@ import { z } from 'zod'
 import { didYouMean } from '../../base/text/did-you-mean.ts'
 import { RpcError } from '../../base/errors.ts'
 import { type Principal, principalLabel } from '../../base/cluster/identity.ts'
+import { parseDefaultDomain } from '../../base/net/default-host.ts'
 import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import type {
   GatewayAdmin,
@@ -37,6 +38,7 @@ import {
 } from './host-rights.ts'
 import { inheritedRules, requireKnownPort, settingsOf } from './host-settings.ts'
 import {
+  DEFAULT_DOMAIN,
   GATEWAY,
   GATEWAYS,
   CUSTOM_CERTIFICATE,
@@ -60,6 +62,7 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
   const gatewayAdmin = coordinatorPart(needs.gatewayAdmin, needs.membership, 'manage gateways and hosts')
   registerGatewayRoutes(app, needs, gatewayAdmin)
   registerCertificateRoutes(app, gatewayAdmin)
+  registerDefaultDomainRoutes(app, gatewayAdmin)
 
   app.route({
     method: 'GET',
@@ -84,6 +87,7 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
           ...stats.get(formatHost(host)),
           dns: dns.get(host.name),
         })),
+        default_domain: admin.defaultDomain(),
       }
     },
   })
@@ -227,6 +231,40 @@ export async function permittedChange(
   }
   requireSameProtection(caller, admin.hosts(), change)
   return change
+}
+
+function registerDefaultDomainRoutes(app: App, gatewayAdmin: () => GatewayAdmin): void {
+  app.route({
+    method: 'PUT',
+    url: '/api/default-domain',
+    schema: {
+      operationId: 'setDefaultDomain',
+      summary: 'Set the domain in which new projects get a host',
+      tags,
+      body: DEFAULT_DOMAIN,
+      response: responses({ 200: DEFAULT_DOMAIN }),
+    },
+    handler: async ({ body }) => {
+      const domain = parseDefaultDomain(body.domain)
+      await gatewayAdmin().setDefaultDomain(domain)
+      return { domain }
+    },
+  })
+
+  app.route({
+    method: 'DELETE',
+    url: '/api/default-domain',
+    schema: {
+      operationId: 'removeDefaultDomain',
+      summary: 'Remove the default domain, and keep the existing hosts',
+      tags,
+      response: responses({ 204: DELETED }),
+    },
+    handler: async (_, reply) => {
+      await gatewayAdmin().setDefaultDomain(undefined)
+      return reply.code(204).send(undefined)
+    },
+  })
 }
 
 function registerCertificateRoutes(app: App, gatewayAdmin: () => GatewayAdmin): void {

@@ -138,7 +138,9 @@ export const HOST_SIGN_IN = z.object({
   address: z.string().register(SCHEMA_DOCS, { description: 'The URL to send the browser to' }),
 })
 
-export const HOSTS = z.object({ hosts: z.array(HOST) })
+export const HOSTS = z.object({ hosts: z.array(HOST), default_domain: z.string().optional() })
+
+export const DEFAULT_DOMAIN = z.strictObject({ domain: z.string().max(1_000) })
 
 export const HOST_ROUTES_QUERY = z.strictObject({ range: z.enum(['15m', '1h', '6h', '1d']).default('1h') })
 

@@ -57,6 +57,25 @@ export async function hostAdvice(cli: CliContext, session: Session, hosts: reado
   return `${lines.join('\n')}\n`
 }
 
+/** Explains the default domain, and the DNS record that it needs. */
+export async function domainAdvice(session: Session, domain: string): Promise<string> {
+  const [{ gateways }, { nodes }, { zones }] = await Promise.all([
+    session.call('GET /api/gateways'),
+    session.call('GET /cluster/nodes'),
+    session.call('GET /api/zones'),
+  ])
+  const addresses = nodes.flatMap(({ node_id: id, addresses: all }) =>
+    gateways.some((gateway) => gateway.node_id === id) ? (addressForDns(all) ?? []) : [],
+  )
+  const isBehindProxy = gateways.every((each) => each.trusted_proxies.length > 0 || each.proxy_protocol)
+  const lines = [`New projects get the host PROJECT.${plain(domain)}. Existing projects keep their hosts`]
+  if (gateways.length === 0) lines.push('No gateway accepts external requests yet. Add one: p2p gateways add NODE')
+  else if (zones.some(({ zone }) => `.${domain}`.endsWith(`.${zone}`)))
+    lines.push('DNS records are managed automatically')
+  else lines.push(...dnsAdvice(addresses, isBehindProxy, `the DNS record *.${plain(domain)}`))
+  return `${lines.join('\n')}\n`
+}
+
 /** Lists the URLs of these services. Never rejects, because their deploy has succeeded. */
 export async function addressLines(session: Session, services: readonly string[]): Promise<string> {
   try {
@@ -78,11 +97,15 @@ export async function addressLines(session: Session, services: readonly string[]
   }
 }
 
-function dnsAdvice(addresses: readonly string[], isBehindProxy: boolean): string[] {
-  if (isBehindProxy) return ["Point the hostname's DNS records at the proxy or load balancer in front of your gateways"]
+function dnsAdvice(
+  addresses: readonly string[],
+  isBehindProxy: boolean,
+  records = "the hostname's DNS records",
+): string[] {
+  if (isBehindProxy) return [`Point ${records} at the proxy or load balancer in front of your gateways`]
   const list = (some: readonly string[]): string => some.map(plain).join(', ')
   const [hidden, open] = [addresses.filter(isPrivateAddress), addresses.filter((each) => !isPrivateAddress(each))]
-  const advice = `Point the hostname's DNS records at your gateways: ${list(open.length > 0 ? open : hidden)}`
+  const advice = `Point ${records} at your gateways: ${list(open.length > 0 ? open : hidden)}`
   if (hidden.length === 0) return [advice]
   return [
     advice,

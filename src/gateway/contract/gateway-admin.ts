@@ -184,6 +184,9 @@ export interface GatewayAdmin {
   /** @returns false if the node was not a gateway */
   removeGateway(nodeId: NodeId): Promise<boolean>
   hosts(): Host[]
+  /** The domain in which new projects get a host. It affects only the files that are proposed from now on. */
+  defaultDomain(): string | undefined
+  setDefaultDomain(domain: string | undefined): Promise<void>
   /**
    * Routes a host to a service or URL, or changes its settings. Omitted settings are left unchanged.
    * @throws {RpcError} P2P_GATEWAY_HOST_TAKEN or P2P_GATEWAY_LIMIT; P2P_GATEWAY_HOST_INVALID if it would have no target or cannot have a login

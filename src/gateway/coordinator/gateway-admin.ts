@@ -42,6 +42,7 @@ import { ClusterZones, type ZoneSecrets } from './zones/cluster-zones.ts'
 import type { GatewayHealthFacts } from './zones/gateway-health.ts'
 
 const THUMBPRINT = 'gateway/thumbprint'
+const DEFAULT_DOMAIN = 'gateway/default-domain'
 const ROUTES_MS_MAX = 5_000
 const RENEWAL_CHECK_MS = 3_600_000
 
@@ -87,6 +88,7 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
   readonly #own: OwnCertificates
   readonly #hostListeners = new Listeners()
   #thumbprint = ''
+  #defaultDomain: string | undefined
   #hostnames: readonly string[] = []
   /** The wildcard whose certificate a hostname uses instead of its own. */
   #wildcards = new Map<string, string>()
@@ -136,6 +138,7 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
       if (key.startsWith(GATEWAYS)) this.#gateways.restore(key.slice(GATEWAYS.length), read)
       else if (key.startsWith(FORMER_GATEWAYS)) this.#gateways.restoreFormer(read)
       else if (key.startsWith(HOSTS)) this.#hosts.restore(key.slice(HOSTS.length), read)
+      else if (key === DEFAULT_DOMAIN) this.#defaultDomain = (read as { domain?: string }).domain
       else if (key.startsWith(OWN_CERTIFICATES)) this.#own.restore(key.slice(OWN_CERTIFICATES.length), read)
     }
     await this.#public?.start()
@@ -185,6 +188,15 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
 
   hosts(): Host[] {
     return this.#hosts.list()
+  }
+
+  defaultDomain(): string | undefined {
+    return this.#defaultDomain
+  }
+
+  async setDefaultDomain(domain: string | undefined): Promise<void> {
+    await put(this.#needs.store, DEFAULT_DOMAIN, jsonValue({ domain }))
+    this.#defaultDomain = domain
   }
 
   async setHost(change: HostChange, options?: SetHostOptions): Promise<Host> {

@@ -457,6 +457,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     ['POST /api/coordinators/add', 'POST /api/coordinators/remove', 'GET /api/recovery', 'POST /api/recovery/confirm'],
   ],
   ['manage gateways', ADMINS, ['PUT /api/gateways/{id}', 'DELETE /api/gateways/{id}']],
+  ['set the default domain', ADMINS, ['PUT /api/default-domain', 'DELETE /api/default-domain']],
   ['manage DNS zones', ADMINS, ['PUT /api/zones/{zone}', 'DELETE /api/zones/{zone}', 'POST /api/hosts/{host}/adopt']],
   ['upgrade nodes', ADMINS, ['upgrades/plan', 'upgrades/begin']],
 

@@ -474,6 +474,8 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   'GET /api/gateways': () => ({ path: '/api/gateways' }),
   'PUT /api/gateways/{id}': () => ({ path: '/api/gateways/worker-1', init: jsonBody({}, 'PUT') }),
   'DELETE /api/gateways/{id}': () => ({ path: '/api/gateways/edge-1', init: { method: 'DELETE' }, status: 204 }),
+  'PUT /api/default-domain': () => ({ path: '/api/default-domain', init: jsonBody({ domain: 'apps.example' }, 'PUT') }),
+  'DELETE /api/default-domain': () => ({ path: '/api/default-domain', init: { method: 'DELETE' }, status: 204 }),
   'GET /api/hosts': () => ({ path: '/api/hosts' }),
   'PUT /api/hosts': () => ({
     path: '/api/hosts',

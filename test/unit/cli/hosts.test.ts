@@ -79,3 +79,19 @@ test('removing a user names each gateway that cannot have learnt of it', async (
   const { stderr } = await user.run('users', 'remove', 'ada', '--yes')
   assert.deepEqual(stderr.match(/(?<=^Warning: Gateway )\w+/gm), ['lost'])
 })
+
+test('p2p hosts default refuses anything but a domain, before it connects', async (t) => {
+  for (const text of [
+    'https://apps.example',
+    'apps.example/x',
+    'apps.example:80',
+    '192.0.2.1',
+    'a b.example',
+    'remove',
+    '',
+  ]) {
+    const { code, stderr } = await fakeUser(t).run('hosts', 'default', text)
+    assert.notEqual(code, 0)
+    assert.match(stderr, /Invalid domain .*apps\.example, not a URL/)
+  }
+})

@@ -25,6 +25,7 @@ import { connect } from '../../../client/session/connect.ts'
 import { hostAdvice } from '../../../client/session/host-advice.ts'
 import { gatewayWarnings, hostCoverage, reportGateways } from '../../../client/session/host-coverage.ts'
 import { register as registerCheck } from './check-hosts.ts'
+import { register as registerDefault } from './default-domain.ts'
 
 /** Parses `--max-body`. "No limit" is returned as the string "any" rather than null, because Commander would turn null into an empty string. */
 function bodyLimit(text: string): number | 'any' {
@@ -39,6 +40,7 @@ function collectHeader(text: string, earlier: string[] | false | undefined): str
 export function register(command: Command, wrap: ActionWrapper): void {
   listHostsCommand(command).action(wrap(listHosts))
   setHostCommand(command).action(wrap(setHost))
+  registerDefault(command, wrap)
   registerCheck(command, wrap)
   pauseHostCommand(command).action(wrap(pauseHost))
   resumeHostCommand(command).action(wrap(resumeHost))

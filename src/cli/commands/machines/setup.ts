@@ -1,6 +1,7 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import { checkNewPassword, isUserName } from '../../../base/secrets/account-rules.ts'
 import { usageError } from '../../../base/errors.ts'
+import { parseDefaultDomain } from '../../../base/net/default-host.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, collect, collectChoice, type FlagsOf } from '../../../client/options.ts'
 import { plain } from '../../../client/terminal/style.ts'
@@ -22,6 +23,7 @@ const setupCommand = (command: Command) =>
   command
     .argument('<machines...>')
     .option('--email <address>', "get certificates from Let's Encrypt, with this contact address")
+    .option('--domain <domain>', 'give new projects the host PROJECT.DOMAIN')
     .option('--acme-directory <url>', 'with --email: use this certificate authority instead')
     .option(
       '--backup-to <destination>',
@@ -109,6 +111,7 @@ function requestOf(cli: CliContext, flags: SetupFlags): SetupRequest {
     without,
     coordinators: flags.coordinators && Number(flags.coordinators),
     acme: email === undefined ? undefined : { directory, email },
+    domain: flags.domain === undefined ? undefined : parseDefaultDomain(flags.domain),
     backupTo,
     s3Credentials: Object.fromEntries(s3Credentials),
     ...repairOf(flags),

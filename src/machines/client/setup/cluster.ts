@@ -15,6 +15,7 @@ export interface SetupClusterState {
   coordinators: readonly Pick<ApiCoordinators['coordinators'][number], 'node_id' | 'state'>[]
   gateways: readonly string[]
   users: readonly string[]
+  defaultDomain?: string | undefined
   /** Undefined if the release has no default backups. */
   defaultBackups: Pick<ApiResult<'GET /api/default-backups'>, 'settings'> | undefined
 }
@@ -89,6 +90,7 @@ export class Cluster {
       nodes: await this.nodes(),
       coordinators: (await this.call('GET /api/coordinators')).coordinators,
       gateways: (await this.call('GET /api/gateways')).gateways.map(({ node_id: id }) => id),
+      defaultDomain: (await this.call('GET /api/hosts')).default_domain,
       defaultBackups: await this.call('GET /api/default-backups').catch(unlessMissing),
     }
   }

@@ -8,6 +8,8 @@ export interface SetupRequest {
   coordinators: number | undefined
   /** The `acme` key of the coordinators. */
   acme: { directory: string | undefined; email: string } | undefined
+  /** The default domain. Undefined keeps the current one. */
+  domain?: string | undefined
   backupTo: string | undefined
   /** Environment variables with S3 credentials, for the coordinators. */
   s3Credentials: Readonly<Record<string, string>>

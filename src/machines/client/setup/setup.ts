@@ -9,6 +9,7 @@ import { clusterOf, leadOf, noClusterText, noQuorumText, ownershipProblems, syst
 import { Cluster } from './cluster.ts'
 import { SetupCredentials, profileProblem, survivorProblem } from './credentials.ts'
 import { defaultToSet } from './database-backups.ts'
+import { setUpDomain } from './default-domain.ts'
 import type { Machine } from './machine.ts'
 import { portOf } from './node-settings.ts'
 import { planSetup } from './plan.ts'
@@ -102,6 +103,7 @@ async function setUpMachines(
     !repair &&
     !plan.isNewCluster &&
     databasesTo === undefined &&
+    (request.domain === undefined || request.domain === view?.defaultDomain) &&
     plan.machines.every((one) => changesOf(one).length === 0)
   ) {
     cli.stderr.write('Nothing to change\n')
@@ -124,6 +126,7 @@ async function setUpMachines(
     throw error
   })
   const hasAlerts = await setUpAlerts(cli, cluster, !yes)
+  await setUpDomain(cli, cluster, request.domain, !yes && plan.isNewCluster && !repair)
   saveDestinations(
     cli,
     cluster.id,

@@ -81,6 +81,7 @@ export function planText(
   const dropped = [before?.to ?? []].flat().filter((place) => ![shared.backup.to].flat().includes(place))
   if (dropped.length > 0) lines.push(`It is no longer backed up to ${dropped.join(', ')}.`)
   if (databasesTo !== undefined) lines.push(`New databases and volumes are backed up to ${databasesTo}.`)
+  if (request.domain !== undefined) lines.push(`New projects get the host PROJECT.${request.domain}.`)
   if (request.acme && shared.acme) {
     const { directory } = shared.acme
     const [name, terms] =
@@ -180,13 +181,17 @@ export function summaryText(
         `New databases and volumes are still backed up to ${databasesTo}. To change that: p2p backups default --to DESTINATION${profile}`,
     databasesTo !== undefined &&
       `After deploying a database, store its backup key outside the cluster: p2p backups key PROJECT${profile}`,
+    view.defaultDomain === undefined &&
+      `To give each new project an address, set a domain: p2p hosts default DOMAIN${profile}`,
     !hasAlerts && `To be notified of outages, add a working alert target: p2p alerts add${profile}`,
     `Add a second factor (p2p account totp${profile}), as the production checklist describes.`,
   ].filter((task) => typeof task === 'string')
   const lines = [
     `The cluster is ready at ${url}, and you are signed in as ${request.admin}. Next: p2p deploy${profile}`,
     '',
-    "DNS records to create for each of your sites' hostnames:",
+    view.defaultDomain === undefined
+      ? "DNS records to create for each of your sites' hostnames:"
+      : `DNS records to create for *.${view.defaultDomain}, which covers all new projects, and for any other hostname:`,
     ...gateways.flatMap(({ nodeId, machine }) => recordsOf(machine).map((record) => `  ${record}  (${nodeId})`)),
     ...(otherGateways.length > 0 ? [`  and the addresses of ${otherGateways.join(', ')}`] : []),
     'Or let the cluster manage them: p2p zones add --help',

@@ -15,6 +15,8 @@ export class StubGatewayAdmin implements GatewayAdmin {
   removeGateway = async (): Promise<boolean> => true
   gatewayState = (): GatewayState => ({ state: 'running' })
   hosts = (): Host[] => []
+  defaultDomain = (): undefined => undefined
+  setDefaultDomain = async (): Promise<void> => {}
   certificateOf = (): undefined => undefined
   setHost = async (change: HostChange): Promise<Host> => change
   certificates = (): CustomCertificate[] => []

@@ -54,6 +54,7 @@ export const ACCESS = {
   'GET /dashboard': 'open',
   'GET /dashboard/{page}': 'open',
   'GET /dashboard/{page}/{item}': 'open',
+  'GET /dashboard/{page}/{item}/{tab}': 'open',
   'GET /dashboard/assets/{file}': 'open',
 
   'POST /auth/token': 'open', // the credential is in the body

@@ -58,6 +58,11 @@ export function registerDashboardPageRoutes(app: App, needs: RouteNeeds): void {
       operationId: 'getDashboardItem',
       params: z.object({ page: SEGMENT, item: SEGMENT }),
     },
+    {
+      url: '/dashboard/:page/:item/:tab',
+      operationId: 'getDashboardTab',
+      params: z.object({ page: SEGMENT, item: SEGMENT, tab: SEGMENT }),
+    },
   ]
   for (const { url, operationId, params } of pages) {
     app.route({

@@ -85,6 +85,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       '/dashboard',
       '/dashboard/{page}',
       '/dashboard/{page}/{item}',
+      '/dashboard/{page}/{item}/{tab}',
       '/dashboard/assets/{file}',
     ].map((path) => `GET ${path}`),
   ],

@@ -105,6 +105,7 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   'GET /dashboard': () => ({ path: '/dashboard', status: 404 }),
   'GET /dashboard/{page}': () => ({ path: '/dashboard/nodes', status: 404 }),
   'GET /dashboard/{page}/{item}': () => ({ path: '/dashboard/nodes/worker-1', status: 404 }),
+  'GET /dashboard/{page}/{item}/{tab}': () => ({ path: '/dashboard/projects/shop/logs', status: 404 }),
   'GET /dashboard/assets/{file}': () => ({ path: '/dashboard/assets/index-abc.js', status: 404 }),
   'POST /auth/token': ({ credential }) => ({ path: '/auth/token', init: jsonBody({ credential }) }),
   // These public routes are admitted and then reject the credential in the body. See people-routes.test.ts for valid credentials.

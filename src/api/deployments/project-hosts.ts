@@ -22,17 +22,20 @@ export async function planHosts(
   const own = [...request.services.map(({ service }) => service), ...found.unlisted]
   const remarks: ({ service: string } & Partial<Pick<DeployPlan, 'changes' | 'refusals' | 'warnings'>>)[] = []
   const [first, last, listed] = [[] as HostRoute[], [] as HostRoute[], [] as HostRoute[]]
+  const stickyHosts = context.needs.projects?.stickyHosts(request.project) ?? []
   for (const { service, hosts = [] } of request.services) {
-    for (const { host: written, login } of hosts) {
+    for (const { host: written, login, sticky: wanted } of hosts) {
       try {
         const place = parseHost(written)
         const host = formatHost(place)
         const current = existing.find((each) => formatHost(each) === host)
         if (listed.some((route) => route.host === host))
           throw new P2PError('P2P_GATEWAY_HOST_TAKEN', `${host} is listed twice: keep one entry`)
-        listed.push({ host, service, login })
-        const changes = changesOf(current, { host, service, login })
-        if (changes.length === 0) continue
+        listed.push({ host, service, login, ...(wanted !== undefined && { sticky: wanted }) })
+        const sticky = stickyChange(current, wanted, stickyHosts.includes(host))
+        const changes = changesOf(current, { host, service, login, sticky })
+        if (changes.length === 0 && sticky === undefined) continue
+        // Sticky sessions open nothing, so whoever may route the host may set them.
         const change = await permittedChange(withoutPreviews, { host, service, ...(login !== undefined && { login }) })
         const displaces = ofPreviews.flatMap((each) => (each.name === place.name ? (each.service ?? []) : []))
         await context.admin.setHost(change, {
@@ -40,12 +43,13 @@ export async function planHosts(
           move: (!current && displaces.length > 0) || own.includes(current?.service ?? ''),
         })
         const served = table.find(place.name, place.path)
-        ;(served && served.service !== service ? last : first).push({
-          host,
-          service,
-          login,
-          ...(displaces.length > 0 && { displaces }),
-        })
+        const route = { host, service, login, ...(displaces.length > 0 && { displaces }) }
+        const steps = served && served.service !== service ? last : first
+        // The previous version may need sticky sessions until it has been replaced, but a new login must not wait.
+        const isDeferred = steps === first && current?.sticky && sticky === false
+        if (isDeferred) last.push({ host, service, sticky })
+        if (!isDeferred) steps.push({ ...route, ...(sticky !== undefined && { sticky }) })
+        else if (changes.length > 1) first.push(route)
         remarks.push({
           service,
           changes,
@@ -71,7 +75,7 @@ export async function planHosts(
     const isRemoved = isUnwanted && obstacle === undefined
     if (obstacle !== undefined) warnings.push(`${host} is not removed, because ${obstacle}: p2p hosts remove ${host}`)
     if (isRemoved) removed.push(host)
-    else if (recorded.includes(host)) kept.push({ host, service })
+    else if (recorded.includes(host)) kept.push({ host, service, ...(stickyHosts.includes(host) && { sticky: true }) })
     if (isRemoved) remarks.push({ service, changes: [{ path: 'host', from: host }] })
     else if (request.isComplete && !request.rollback && !isOfUnlisted && !isUnwanted)
       remarks.push({
@@ -139,7 +143,20 @@ function removalObstacle(
   return undefined
 }
 
-function changesOf(current: Host | undefined, { host, service, login }: HostRoute): DeployPlan['changes'] {
+/**
+ * Returns undefined if the host's sticky sessions stay as they are. Removing the key undoes only what a deploy has set.
+ * @param isFromDeploy whether a deploy turned them on
+ */
+function stickyChange(
+  current: Host | undefined,
+  wanted: boolean | undefined,
+  isFromDeploy: boolean,
+): boolean | undefined {
+  if (isFromDeploy && !wanted) return false
+  return current && wanted === (current.sticky ?? false) ? undefined : wanted
+}
+
+function changesOf(current: Host | undefined, { host, service, login, sticky }: HostRoute): DeployPlan['changes'] {
   const origin = current && (current.service ?? current.redirect)
   return [
     ...(current?.service === service
@@ -148,5 +165,8 @@ function changesOf(current: Host | undefined, { host, service, login }: HostRout
     ...(login === undefined || (login ?? undefined) === current?.login
       ? []
       : [{ path: `login of ${host}`, from: current?.login, to: login ?? undefined }]),
+    ...(sticky === undefined || sticky === (current?.sticky ?? false)
+      ? []
+      : [{ path: `sticky sessions of ${host}`, from: sticky ? 'off' : 'on', to: sticky ? 'on' : 'off' }]),
   ]
 }

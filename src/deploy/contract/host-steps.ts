@@ -4,6 +4,7 @@ export interface HostRoute {
   host: string
   service: string
   login?: UserRole | null | undefined
+  sticky?: boolean | undefined
   /** The services of previews that lose their hosts with this hostname. */
   displaces?: readonly string[]
 }

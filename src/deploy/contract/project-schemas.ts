@@ -20,6 +20,13 @@ export const WANTED_HOST = z.strictObject({
   ),
 })
 
+const PROJECT_HOST = WANTED_HOST.extend({
+  sticky: describe(
+    z.boolean().optional(),
+    'Keeps each client on one instance. If omitted, it is kept, unless a deploy of the project turned it on',
+  ),
+})
+
 const WANTED_SERVICE = z.strictObject({
   service: SERVICE_NAME,
   request: DEPLOY_REQUEST.omit({ project: true, force: true, empty_volumes: true, reason: true, source: true }),
@@ -43,7 +50,7 @@ const WANTED_SERVICE = z.strictObject({
       .optional(),
     'Secrets to create unless they exist: random hexadecimal digits, or the first login of a database. Each name starts with the name of the project and "/"',
   ),
-  hosts: z.array(WANTED_HOST).max(64).optional(),
+  hosts: z.array(PROJECT_HOST).max(64).optional(),
   backup: describe(
     z
       .union([BACKUP_SETTINGS, z.literal(false)])

@@ -49,6 +49,8 @@ export interface Projects {
   owners(): ReadonlyMap<string, string | undefined>
   /** Returns how the bundles of its latest deploy were made. They may contain variables. */
   definitions(project: string): ServiceDefinitions
+  /** Returns the hosts whose sticky sessions its deploys turned on. */
+  stickyHosts(project: string): readonly string[]
   /** Newest first. */
   revisions(project: string): RevisionStatus[]
   /** @throws {DeployError} P2P_DEPLOY_NO_EARLIER if there is no such revision */

@@ -23,12 +23,16 @@ export function projectRouter(admin: ReturnType<typeof createGatewayAdmin>, cloc
     onChange: (listener) => admin.onHostsChange(listener),
     find,
     zones: admin.zones,
-    async route({ host, service, login, displaces = [] }, owners, by, earlier) {
+    async route({ host, service, login, sticky, displaces = [] }, owners, by, earlier) {
       // Moving the host would keep the preview's login.
       for (const each of admin.hosts())
         if (displaces.includes(each.service ?? '') && each.name === parseHost(host).name) await admin.removeHost(each)
       const current = find(host)
-      const settings = { ...(!current && earlier), ...(login !== undefined && { login }) }
+      const settings = {
+        ...(!current && earlier),
+        ...(login !== undefined && { login }),
+        ...(sticky !== undefined && { sticky: sticky || null }),
+      }
       await admin.setHost(
         { ...parseHost(host), service, settings, by, atMs: clock.wallMs() },
         { move: current !== undefined && owners.includes(current.service) },

@@ -13,6 +13,8 @@ const SERVICE_KEYS = {
   [BACKUP]: SERVICE_BACKUP_KEYS.optional(),
   'x-p2p-hosts': LIST,
   'x-p2p-preview-hosts': LIST,
+  // An interpolated value is a string.
+  'x-p2p-sticky': z.union([z.boolean(), z.stringbool()]).optional(),
   'x-p2p-old-key': z.string().optional(),
   'x-p2p-start-empty': LIST,
 }
@@ -25,6 +27,7 @@ export interface ComposeExtensions {
   /** The maps are keyed by Compose service. */
   backups: Map<string, BackupSettings | false>
   hosts: Map<string, string[]>
+  sticky: Map<string, boolean>
   oldKeys: Map<string, string>
   startEmpty: Map<string, string[]>
   problems: string[]
@@ -45,6 +48,7 @@ export function composeExtensions(project: string, yaml = '{}', isPreview = fals
   const found: ComposeExtensions = {
     backups: new Map(),
     hosts: new Map(),
+    sticky: new Map(),
     oldKeys: new Map(),
     startEmpty: new Map(),
     problems,
@@ -55,6 +59,7 @@ export function composeExtensions(project: string, yaml = '{}', isPreview = fals
     else if (settings !== undefined) found.backups.set(key, settings)
     const hosts = service[isPreview ? 'x-p2p-preview-hosts' : 'x-p2p-hosts']
     if (hosts) found.hosts.set(key, hosts)
+    if (service['x-p2p-sticky'] !== undefined) found.sticky.set(key, service['x-p2p-sticky'])
     if (service['x-p2p-old-key']) found.oldKeys.set(key, service['x-p2p-old-key'])
     if (service['x-p2p-start-empty']) found.startEmpty.set(key, service['x-p2p-start-empty'])
     for (const name of Object.keys(service).filter((each) => each.startsWith(PREFIX) && !(each in SERVICE_KEYS)))

@@ -43,6 +43,7 @@ export async function readComposeProject(
   const {
     backups,
     hosts: written,
+    sticky,
     oldKeys,
     startEmpty,
     problems,
@@ -60,6 +61,9 @@ export async function readComposeProject(
   const hosts = new Map(preview ? withPreviewName(listed, preview.name) : listed)
   if (preview && hosts.size === 0)
     cli.stderr.write('warning: The file gives the preview no host. Add "x-p2p-preview-hosts" to a service\n')
+  for (const key of preview ? [] : sticky.keys())
+    if (!hosts.get(key)?.length)
+      cli.stderr.write(`warning: "x-p2p-sticky" has no effect until ${plain(key)} has "x-p2p-hosts"\n`)
   const placeOf = (path: readonly string[]): string => placeInFiles(cli, [file, ...others], path)
   return {
     name: project.name,
@@ -87,6 +91,8 @@ export async function readComposeProject(
           ...(flags.prune ? ['--prune'] : []),
         ]
         const needs = later.map((key) => `${key}: this needs release 3.2 on the coordinator; run p2p upgrade first`)
+        if (sticky.size > 0)
+          needs.push('x-p2p-sticky: this needs release 3.13 on the coordinator; run p2p upgrade first')
         if (needs.length > 0) throw refusal(file, needs)
       }
       if (adapted) cli.stderr.write(`${plain(adapted.note)}\n`)
@@ -99,6 +105,7 @@ export async function readComposeProject(
           deployed,
           startEmpty,
           hosts: hosts.get(service.key) ?? [],
+          sticky: sticky.get(service.key),
         }),
         backup: backups.get(service.key),
       }))
@@ -134,12 +141,13 @@ interface MemberContext {
   /** The project's current services. */
   deployed: readonly ApiDeployment[]
   hosts: readonly string[]
+  sticky: boolean | undefined
   startEmpty: ReadonlyMap<string, string[]>
 }
 
 function memberOf(
   service: ProjectService,
-  { placeOf, folder, flags, requested, deployed, hosts, startEmpty }: MemberContext,
+  { placeOf, folder, flags, requested, deployed, hosts, sticky, startEmpty }: MemberContext,
 ): ProjectFileService {
   const { name, manifest, texts, platform = flags.platform } = service
   const current = deployed.find((deployment) => deployment.service === name)
@@ -175,7 +183,7 @@ function memberOf(
         ...(bundle.build && { build: bundle.build }),
         start_empty: startEmpty.get(service.key),
         secret_values: Object.entries(service.secrets).map(([own, value]) => ({ name: `${name}/${own}`, value })),
-        hosts: hosts.map((host) => ({ host, ...loginBody(flags.login) })),
+        hosts: hosts.map((host) => ({ host, ...loginBody(flags.login), ...(sticky !== undefined && { sticky }) })),
       }
     },
   }

@@ -35,6 +35,9 @@ export function exportedKeys({ project, keys, deployment, definition, env, hosts
   const logins = new Set(hosts.map(({ login }) => login))
   if (logins.size > 1)
     note(`The hosts of ${service} need different roles. They keep them, but the file does not say so`)
+  const sticky = new Set(hosts.map((host) => host.sticky))
+  if (sticky.size > 1)
+    note(`Only some hosts of ${service} have sticky sessions, so the file has none. Add "sticky: true" for all of them`)
   for (const { host, allow, has_password: hasPassword } of hosts) {
     if (allow ?? hasPassword)
       note(
@@ -50,6 +53,7 @@ export function exportedKeys({ project, keys, deployment, definition, env, hosts
     ...definition,
     hosts: hosts.map(({ host }) => host),
     login: logins.size === 1 ? hosts[0]?.login : undefined,
+    sticky: sticky.size === 1 ? hosts[0]?.sticky : undefined,
     count: count === DEPLOYMENT_DEFAULTS.count ? undefined : count,
     label,
     'spread-by': placement.spread_by,

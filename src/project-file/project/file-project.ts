@@ -108,6 +108,9 @@ export async function readFileProject(cli: CliContext, path: string, provided: P
     }
   }
   if (problems.length > 0) throw fileError(problems)
+  for (const [key, { sticky, hosts }] of Object.entries(file.services))
+    if (sticky !== undefined && listOf(hosts).length === 0)
+      cli.stderr.write(`warning: "sticky" has no effect until ${key} has "hosts"\n`)
   for (const warning of preview ? [] : inheritanceWarnings(context)) cli.stderr.write(`warning: ${plain(warning)}\n`)
   return { name: file.name, preview, file: path, folder, isComplete: true, members: async () => members }
 }
@@ -467,6 +470,7 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
         hosts: (context.unrouted.includes(key) ? [] : (spec.hosts ?? [])).map((host) => ({
           host,
           ...loginBody(keys.login ?? web?.login),
+          ...(keys.sticky !== undefined && { sticky: keys.sticky }),
         })),
         ...(keys['start-empty'] && { start_empty: listOf(keys['start-empty']) }),
         // An environment must not take over a service that the file names for production.

@@ -72,6 +72,7 @@ const FLAG_KEYS = {
 }
 
 const OWN_KEYS = {
+  sticky: z.boolean().describe('Sticky sessions: keep each client of the hosts on one instance'),
   backup: SERVICE_BACKUP_KEYS.describe("Backup settings that override the project's, or false for no backups"),
   database: DATABASE_KEY.describe(
     'Run a database: postgres, mysql, mariadb, redis or valkey, with its version, such as "postgres:17"',

@@ -201,3 +201,36 @@ test('host options set on the command line apply to two instances on one node', 
     assert.equal(answer.status, 200)
   })
 })
+
+test('the key "sticky" follows deploys and rollbacks, and leaves what p2p hosts has set', async (t) => {
+  const home = makeHome(t)
+  const cwd = home.directory
+  const config = home.config('c1', { port: await freePort(), bind_address: '127.0.0.1', coordinator_mode: true })
+  await startNode(t, config, { cwd }).ready()
+  const run = p2pRunner({ cwd, includesStderr: true })
+  const write = (keys: string): void =>
+    writeFileSync(
+      join(cwd, 'p2p.yaml'),
+      `{ name: shop, services: { web: { path: site, healthy-for: 0s, hosts: [a.example, b.example], ${keys} } } }`,
+    )
+  const stickyAfter = async (...words: string[]): Promise<string> => {
+    await run(...words)
+    return (await run('hosts')).match(/\b\w(?=\.example.*sticky)/g)?.join('') ?? ''
+  }
+  await run('login')
+  mkdirSync(join(cwd, 'site'))
+  writeFileSync(join(cwd, 'site/index.html'), 'shop')
+  write('')
+  await run('deploy')
+  await run('hosts', 'set', 'b.example', '--sticky')
+  write('sticky: true')
+  assert.match(await run('plan'), /sticky sessions of a\.example.*off.*on/)
+  assert.equal(await stickyAfter('deploy'), 'ab')
+  assert.match(await run('export', 'shop'), /sticky: true/)
+  write('')
+  assert.equal(await stickyAfter('deploy'), 'b')
+  assert.equal(await stickyAfter('rollback', 'shop'), 'ab')
+  assert.equal(await stickyAfter('rollback', 'shop', '1'), 'b')
+  write('sticky: false')
+  assert.equal(await stickyAfter('deploy'), '')
+})

@@ -40,6 +40,12 @@ test('a preview gets only its own hosts, and an unknown key of ours is refused',
   assert.deepEqual(hostsOf(true), { web: ['{preview}.shop.example'] })
   const problemOf = (keys: string) => composeExtensions('shop', `services: { web: { ${keys} } }`).problems.join()
   assert.match(problemOf('x-p2p-host: shop.example'), /^services\.web\.x-p2p-host: unknown key; use .*x-p2p-hosts/)
+  assert.match(problemOf('x-p2p-sticky: maybe'), /^services\.web\.x-p2p-sticky: /)
+  const { sticky } = composeExtensions(
+    'shop',
+    'services: { a: { x-p2p-sticky: true }, b: { x-p2p-sticky: "false" }, c: {} }',
+  )
+  assert.deepEqual(Object.fromEntries(sticky), { a: true, b: false })
   assert.match(problemOf('x-p2p-hosts: [1]'), /^services\.web\.x-p2p-hosts\.0: /)
 })
 

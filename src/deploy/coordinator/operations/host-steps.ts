@@ -13,6 +13,10 @@ export function hostSteps(router: () => HostRouter, records: ProjectStore): Pick
         const { kind, subject, by } = context.operation()
         const removed = kind === 'rollback' ? records.get(subject).removedHosts : undefined
         await router().route(route, owners, by, removed?.find(({ host }) => host === route.host)?.settings)
+        if (route.sticky !== undefined)
+          await records.update(subject, ({ hosts, stickyHosts = [] }) => ({
+            stickyHosts: hosts.filter((host) => (host === route.host ? route.sticky : stickyHosts.includes(host))),
+          }))
         return { state: 'succeeded' }
       },
     },

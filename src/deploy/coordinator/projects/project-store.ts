@@ -31,6 +31,8 @@ export interface ProjectRecord extends Pick<ProjectStatus, 'name' | 'hosts' | 'f
   secrets: readonly string[]
   /** The hosts that its deploys have removed, newest first. */
   removedHosts?: readonly RoutedHost[]
+  /** The hosts whose sticky sessions its deploys turned on, and may therefore turn off. */
+  stickyHosts?: readonly string[]
   definitions?: ServiceDefinitions
   deploy?: StoredDeploy | undefined
 }

@@ -95,7 +95,9 @@ export function isSameRevision(a: Revision, b: Revision): boolean {
     return other !== undefined && diffDeployments(one, { ...other, isStopped, secretVersions }).length === 0
   }
   const hostsOf = ({ hosts }: Revision): Set<string> =>
-    new Set(hosts.map(({ host, service, login }) => JSON.stringify([host, service, login ?? null])))
+    new Set(
+      hosts.map(({ host, service, login, sticky }) => JSON.stringify([host, service, login ?? null, sticky ?? null])),
+    )
   return (
     a.deployments.length === b.deployments.length &&
     a.deployments.every(isSame) &&

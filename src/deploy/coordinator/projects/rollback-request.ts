@@ -69,7 +69,10 @@ export function rollbackRequest(needs: ProjectNeeds, choice: RollbackChoice): Pr
     return {
       service,
       request: requestFor({ ...deployment, count: settled('count'), placement: settled('placement') }),
-      hosts: [...listed.map(({ host, login }) => ({ host, login })), ...returning.map(({ host }) => ({ host }))],
+      hosts: [
+        ...listed.map(({ host, login, sticky }) => ({ host, login, ...(sticky !== undefined && { sticky }) })),
+        ...returning.map(({ host }) => ({ host })),
+      ],
       definition: target.definitions.find((each) => each.service === service)?.definition,
     }
   }

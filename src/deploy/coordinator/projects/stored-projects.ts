@@ -100,6 +100,10 @@ export class StoredProjects implements Projects {
     return owners
   }
 
+  stickyHosts(project: string): readonly string[] {
+    return this.#needs.records.get(project).stickyHosts ?? []
+  }
+
   definitions(project: string): ServiceDefinitions {
     return this.#needs.records.get(project).definitions ?? []
   }

@@ -423,6 +423,7 @@ export const stubProjects: Projects = {
   owners: () => new Map(),
   servicesOf: () => PROJECT.services,
   definitions: () => [],
+  stickyHosts: () => [],
   builds: () => [],
   sources: () => [],
   plan: async ({ project }) => ({ project, services: [], unlisted: [], warnings: [], refusals: [] }),

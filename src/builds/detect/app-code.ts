@@ -5,7 +5,7 @@ import { statsOf, text } from './project.ts'
 const FILES_MAX = 2_000
 const FILE_BYTES_MAX = 256 * 1_024
 const CODE =
-  /\.([cm]?[jt]sx?|py|rb|php|go|java|kt|prisma)$|^config\/.*\.(ya?ml|json)$|^bin\/www$|\/application(-prod\w*)?\.(properties|ya?ml)$/
+  /\.([cm]?[jt]sx?|py|rb|php|go|java|kt|exs?|rs|prisma)$|^config\/.*\.(ya?ml|json)$|^bin\/www$|\/application(-prod\w*)?\.(properties|ya?ml)$/
 const NOT_SERVED =
   /(^|\/)(\.|(_*tests?_*|spec|e2e|cypress|docs?|examples?|vendor|static|scripts|tasks|seed(er)?s|stubs)\/|(conftest|seed|(playwright|vitest|jest|cypress)\.config)\.|(environments|settings|config)\/(dev|development|local|test|testing|ci|staging)\.)|[._](test|spec|min|d)\.|(^|\/)public\/.*(?<!\.php)$/
 const COMMENT = /^[ \t]*(#|\/\/|\/?\*).*/gm
@@ -18,6 +18,12 @@ const SIGNS = {
   /** The relative path of a SQLite file. */
   sqliteFile:
     /["'`](?:jdbc:sqlite:|sqlite(?:\+\w+)?:\/\/\/|file:)?(?:\.\/)?((?:\w[\w-]*\/)?\w[\w.-]*\.(?:db|sqlite3?))["'`?]/,
+  /** The code passes SQLite a path, or makes the URL from one. */
+  takesSqlitePath: /["'/]better-sqlite3["']|`file:\$\{|["']file:["'] *\+/,
+  /** By default, Django and Rails keep these in each instance. */
+  usesCache:
+    /\bcache_page\b|django\.core\.cache import|LocMemCache|CacheMiddleware|InMemoryChannelLayer|sessions\.backends\.(?:cache|file)|Rails\.cache\b/,
+  sharesSockets: /\bcreate(?:Sharded)?Adapter\(/,
   createsTables:
     /\.create_all\b|\bAutoMigrate\(|\b(?:[sS]equelize|db)\s*\.sync\(|synchronize: *true|migrationsRun: *true|\bmigrate\.New\w*\(|goose\.Up|\.Schema\.Create\(|generate_schemas|^[^-\n]{0,200}CREATE TABLE IF NOT EXISTS/m,
   emptiesTables: /\.sync\(\{ *force: *true/,

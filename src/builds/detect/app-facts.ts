@@ -15,6 +15,7 @@ import type { Framework } from './framework.ts'
 import { frameworkOf } from './frameworks.ts'
 import { migrationOf } from './migrations.ts'
 import { startScriptName } from './node-apps.ts'
+import { otherLanguageOf } from './other-languages.ts'
 import { expandScript, procfileOf } from './procfile.ts'
 import { has, names, shellScripts, text } from './project.ts'
 import { type Runtime, runtimesOf } from './runtime-pins.ts'
@@ -85,7 +86,7 @@ export async function appFacts(folder: string): Promise<AppFacts> {
 }
 
 const NOT_A_PART =
-  /^(node_modules|vendor|docs?|documentation|.*tests?|e2e|cypress|examples?|samples?|demos?|scripts|tools|mobile|android|ios|infra.*|deploy.*|docker|db|database|nginx|packages|lib|shared|common|public|static|assets|templates|dist|build)$/i
+  /^(node_modules|vendor|docs?|documentation|.*tests?|e2e|cypress|examples?|samples?|demos?|scripts|tools|mobile|src-tauri|android|ios|infra.*|deploy.*|docker|db|database|nginx|packages|lib|shared|common|public|static|assets|templates|dist|build)$/i
 
 /** Lists the subfolders that have their own packages, and so may be separate parts of the application. */
 export function partsBelow(folder: string): string[] {
@@ -97,11 +98,12 @@ export function partsBelow(folder: string): string[] {
   return [...names(folder, '.'), ...nested].filter(
     (path) =>
       !NOT_A_PART.test(basename(path)) &&
-      runtimesOf(join(folder, path)).some(
-        (runtime) =>
-          !own.includes(runtime) &&
-          (runtime !== 'node' || /ependencies"|"scripts"/.test(text(folder, `${path}/package.json`))),
-      ),
+      ((otherLanguageOf(join(folder, path)) && !otherLanguageOf(folder)) ||
+        runtimesOf(join(folder, path)).some(
+          (runtime) =>
+            !own.includes(runtime) &&
+            (runtime !== 'node' || /ependencies"|"scripts"/.test(text(folder, `${path}/package.json`))),
+        )),
   )
 }
 

@@ -14,7 +14,7 @@ const UNPACKED = /\{([\w\s,]{1,400})\} *(?:= *process\.env|from ["']\$env)/g
 /** A field of a settings class or of a schema, with the lines that continue it. */
 const SETTINGS_FIELD = /^ {4}(\w+): *([A-Za-z].*)/gm
 const SCHEMA_FIELD = /^[ \t]+([A-Z][A-Z\d_]+): *((?:z|Joi|joi|yup|v|Env)\b.*(?:\n\s+\..*)*|\w+\(.*)/gm
-const SCHEMA = /\b(createEnv|cleanEnv|Env\.create|envSchema|envVarsSchema|(safeP|p)arse\(process\.env)\b/
+const SCHEMA = /\b(createEnv|cleanEnv|Env\.create|envSchema|envVarsSchema|(safeP|p)arse\((process|Bun)\.env)\b/
 const SELECTS_POSTGRES =
   /\b((?:DB|DATABASE)(?:_(?:ENGINE|CLIENT|DIALECT|TYPE|DRIVER))?)["'\])]* *===? *["'](pg|postgres(?:ql)?)["']/g
 /** Ways of reading a variable that fail if it is missing, by the kind of file. */
@@ -29,6 +29,8 @@ const REQUIRED: readonly [file: RegExp, call: RegExp][] = [
   [/\.[jt]s$/, /\{([\w\s,]{1,400})\} *from ["']\$env\/static/g],
   [/application(-prod\w*)?\.(properties|ya?ml)$/, /\$\{([A-Z][A-Z\d_]+)\}/g],
   [/./, /\b([A-Z]+_[A-Z\d_]+)(?: (?:env|environment) var\w*)? (?:must be set|is required|is not (?:set|defined))/g],
+  [/\.exs?$/, /System\.(?:fetch_env!\(|get_env\((?="\w+"\) *\|\|\s*raise))"([A-Z]\w+)/g],
+  [/\.rs$/, /env::var\("([A-Z]\w+)"\)\s*\.(?:expect|unwrap)\(/g],
   [/\.go$/, /\benv:"([A-Z]\w+),(?:required|notEmpty)/g],
 ]
 /** A variable whose default is a URL. */
@@ -76,7 +78,7 @@ export function appVariables(
     ([, variables]) => Object.entries(variables),
   )
   for (const [name, value] of implied) if (value !== '') examples.set(name, value)
-  const required = new Set(implied.map(([name]) => name))
+  const required = new Set([...implied.map(([name]) => name), ...requiredBySchema(text(folder, '.env.schema'))])
   const read = new Set([...examples.keys(), ...required])
   const selectors = new Map<string, string>()
   const urls: [name: string, value: string][] = []
@@ -107,6 +109,15 @@ export function appVariables(
     return scheme !== undefined && read.has(name) ? [[name, scheme] as const] : []
   })
   return { read, selectors, required, examples, exampleFile, schemes: new Map(schemes) }
+}
+
+/** Lists the variables without a value that Varlock's schema insists on. */
+function requiredBySchema(source: string): string[] {
+  const isDefault = !/@defaultRequired=(false|infer)/.test(source)
+  return [...source.matchAll(/^((?:#.*\n){0,20})([A-Z]\w*)=[ \t]*(#.*)?$/gm)].flatMap(
+    ([, above, name = '', beside = '']) =>
+      !/@optional|@required=false/.test(above + beside) && (isDefault || /@required/.test(above + beside)) ? name : [],
+  )
 }
 
 function isVariable(name: string): boolean {

@@ -5,20 +5,20 @@ import { prismaProvider } from './prisma.ts'
 
 type Store = DatabaseKind | 'sqlite'
 
-/** Packages of npm, PyPI, RubyGems, Packagist, Go and Maven, and Prisma's providers. */
+/** Packages of npm, PyPI, RubyGems, Packagist, Hex, Go and Maven, and Prisma's providers. */
 const SQL_DRIVERS: readonly [Store, RegExp][] = [
   [
     'postgres',
-    /^(pg|pgsql|gorm\.io\/driver\/postgres|pg-promise|postgres|(quarkus-jdbc-)?postgresql|slonik|postgis|r2dbc-postgresql|@(mikro-orm\/postgresql|payloadcms\/db-postgres)|psycopg-binary|pg8000|@prisma\/adapter-pg|psycopg2?(-binary)?|asyncpg|ext-(pdo_)?pgsql|github\.com\/(lib\/pq|jackc\/pgx.*))$/,
+    /^(pg|pgsql|postgrex|gorm\.io\/driver\/postgres|pg-promise|postgres|(quarkus-jdbc-)?postgresql|slonik|postgis|r2dbc-postgresql|@(mikro-orm\/postgresql|payloadcms\/db-postgres)|psycopg-binary|pg8000|@prisma\/adapter-pg|psycopg2?(-binary)?|asyncpg|ext-(pdo_)?pgsql|github\.com\/(lib\/pq|jackc\/pgx.*))$/,
   ],
   [
     'mysql',
-    /^(mysql2?|gorm\.io\/driver\/mysql|mysqlclient|mysql-connector-(j|java|python)|quarkus-jdbc-mysql|pymysql|aiomysql|asyncmy|@mikro-orm\/mysql|trilogy|ext-(mysqli|pdo_mysql)|github\.com\/go-sql-driver\/mysql)$/,
+    /^(mysql2?|myxql|gorm\.io\/driver\/mysql|mysqlclient|mysql-connector-(j|java|python)|quarkus-jdbc-mysql|pymysql|aiomysql|asyncmy|@mikro-orm\/mysql|trilogy|ext-(mysqli|pdo_mysql)|github\.com\/go-sql-driver\/mysql)$/,
   ],
   ['mariadb', /^(mariadb(-java-client)?|quarkus-jdbc-mariadb)$/],
   [
     'sqlite',
-    /^((better-)?sqlite3?|aiosqlite|sqlite-jdbc|@libsql\/client|modernc\.org\/sqlite|gorm\.io\/driver\/sqlite|@payloadcms\/db-sqlite|github\.com\/(mattn\/go-sqlite3|glebarez\/(go-)?sqlite))$/,
+    /^((better-)?sqlite3?|aiosqlite|ecto_sqlite3|sqlite-jdbc|@libsql\/client|modernc\.org\/sqlite|gorm\.io\/driver\/sqlite|@payloadcms\/db-sqlite|github\.com\/(mattn\/go-sqlite3|glebarez\/(go-)?sqlite))$/,
   ],
 ]
 const KEY_VALUE_DRIVERS: typeof SQL_DRIVERS = [

@@ -84,6 +84,7 @@ export function dependencyNames(folder: string): string[] {
     ...keysIn('composer.json', 'require'),
     ...matches(gems, /^[ \t]*gem ["']([\w-]+)(?!.*group.*(?:development|test))/gm),
     ...goDependencies(folder),
+    ...matches(text(folder, 'mix.exs').replaceAll(/#.*/g, ''), /\{:(\w+),(?![^}]*only: *\[?:(?:dev|test))/g),
     ...(text(folder, 'pom.xml')
       ? matches(
           modules

@@ -17,6 +17,7 @@ import { selectFiles } from '../packing/service-folder.ts'
 import { loneArchive } from './compiled-apps.ts'
 import { knownProgram, projectsBelow } from './known-program.ts'
 import { builtSite, packagedApp, shellStartScript, startWords } from './node-apps.ts'
+import { otherDockerfiles, otherLanguageOf } from './other-languages.ts'
 import { phpServer } from './php-site.ts'
 import { procfileApp, procfileOf, procfileRelease } from './procfile.ts'
 import { type DetectedProgram, has, isRunnable, type KnownProgram, names, text } from './project.ts'
@@ -139,6 +140,16 @@ const PROJECTS_SHOWN_MAX = 8
 function unrecognisedText(folder: string): string {
   const start = readPackageJson(folder).scripts?.['start']
   const below = projectsBelow(folder).slice(0, PROJECTS_SHOWN_MAX)
+  const dockerfiles = otherDockerfiles(folder)
+  const existing =
+    dockerfiles.length > 0 &&
+    `It has ${dockerfiles.join(', ')}. To build one, write a p2p.yaml such as: { name: app, services: { web: { path: ., container: { build: { dockerfile: ${JSON.stringify(dockerfiles.find((path) => /web/i.test(path)) ?? dockerfiles[0])} } }, grant: [net] } } }`
+  const language = runtimesOf(folder).some((runtime) => runtime !== 'node') ? undefined : otherLanguageOf(folder)
+  if (language) {
+    const isPhoenix = text(folder, 'mix.exs').includes('{:phoenix,')
+    const fix = existing || (isPhoenix ? 'For Phoenix, create one with: mix phx.gen.release --docker' : 'Add one.')
+    return `uses ${language.title} (${language.file}), which needs a Dockerfile. ${fix}`
+  }
   return [
     'contains no main.ts, manifest.json, index.html or recognised app. Check that this is the right folder.',
     ...(start === undefined
@@ -157,6 +168,7 @@ function unrecognisedText(folder: string): string {
       : []),
     'For another language or framework, add a Dockerfile.',
     'To run a program, set "exec" in manifest.json. To publish the folder as a static site, put {"web":{"files":"."}} in manifest.json.',
+    ...(existing ? [existing] : []),
   ].join(' ')
 }
 

@@ -72,6 +72,7 @@ export function describeDjango(folder: string): Framework | false {
   return {
     name: 'Django',
     loadsInBuild: true,
+    sharesSessions: true,
     ...(key !== undefined && { key: { variable: key } }),
     env: { ...(production !== undefined && { DJANGO_SETTINGS_MODULE: production }), ...withoutDebug },
     atHost: (host) => ({

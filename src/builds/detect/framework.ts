@@ -34,6 +34,12 @@ export interface Framework {
   worker?: string | undefined
   /** The command that starts periodic jobs. */
   scheduler?: string | undefined
-  /** What the user has to check, as sentences without final full stops. */
+  /** Set if its instances share their sessions, through the database or a cookie. */
+  sharesSessions?: true
+  /** Why a second instance would disagree with the first, as a clause. */
+  singleReason?: string
+  /** What only some apps need, as sentences without final full stops. */
+  checks?: string[]
+  /** What the user has to do before a deploy, as sentences without final full stops. */
   warnings?: string[]
 }

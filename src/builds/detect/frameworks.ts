@@ -35,7 +35,10 @@ const rails: Description = ({ folder, hasAll, uses }) => {
   const driver = /adapter: *(\w+)/.exec(`${production}\n${databases}`)?.[1]
   const STORAGE = /^[^#\n]*\bstorage["'/]/m
   const stores = driver === 'sqlite3' || STORAGE.test(`${text(folder, 'config/storage.yml')}\n${databases}`)
-  const others = ['cache', 'queue', 'cable'].filter((name) => production.includes(`  ${name}:`))
+  const others = [...production.matchAll(/^ {2}(\w+):.*((?:\n {4}.*)*)/gm)].flatMap(([, name = '', keys = '']) =>
+    /^(cache|queue|cable)$/.test(name) || (name !== 'primary' && keys.includes('migrations_paths')) ? name : [],
+  )
+  const sample = names(folder, 'config').find((name) => /^database\..*(sample|example)/.test(name))
   // A "url" in the file takes precedence over DATABASE_URL.
   const named = /^ {2}url: *<%= *ENV(?:\[|\.fetch[( ])["'](\w+)/m.exec(production)?.[1]
   const isQueueInPuma = uses('solid_queue') && text(folder, 'config/puma.rb').includes(':solid_queue')
@@ -56,6 +59,7 @@ const rails: Description = ({ folder, hasAll, uses }) => {
   })
   return {
     name: 'Rails',
+    sharesSessions: true,
     scratch: ['tmp', 'tmp/pids', 'tmp/sockets', 'log'],
     ...(stores && { volumes: { storage: 'storage' } }),
     key: { variable: 'SECRET_KEY_BASE' },
@@ -82,6 +86,9 @@ const rails: Description = ({ folder, hasAll, uses }) => {
       ...(hasAll('config/credentials.yml.enc') || hasAll('config/credentials/production.yml.enc')
         ? ['if the app reads its credentials, give it config/master.key as the secret RAILS_MASTER_KEY']
         : []),
+      ...(databases === '' && sample !== undefined
+        ? [`config/database.yml is missing. Create it from config/${sample}, commit it, and run p2p init again`]
+        : []),
       ...(/mysql|trilogy/.test(driver ?? '')
         ? others.map((name) => `create the database app_${name} with p2p db shell --admin, and grant it to the app`)
         : []),
@@ -93,7 +100,7 @@ const laravel: Description = ({ folder, hasAll, uses }) => {
   if (!hasAll('artisan', 'bootstrap/app.php')) return false
   const driver =
     /^DB_CONNECTION=(\w+)/m.exec(text(folder, '.env.example')) ??
-    /'DB_CONNECTION', *'(\w+)'/.exec(text(folder, 'config/database.php'))
+    /'DB_CONNECTION', *'(\w+)'/.exec(text(folder, 'config/database.php') || text(folder, 'app/Config/database.php'))
   return {
     name: 'Laravel',
     scratch: [
@@ -139,7 +146,7 @@ const symfony: Description = ({ folder, hasAll, uses }) =>
     scratch: ['var/cache', 'var/log'],
     key: { variable: 'APP_SECRET' },
     env: { APP_ENV: 'prod' },
-    warnings: uses('symfony/asset-mapper')
+    checks: uses('symfony/asset-mapper')
       ? ['on nodes without Docker, the assets need "php bin/console asset-map:compile" in the build']
       : [],
     worker:
@@ -176,6 +183,12 @@ const next: Description = ({ folder, hasAll, uses }) => {
   const place = standalonePlace(folder)
   return {
     name: 'Next.js',
+    singleReason: 'Next.js keeps its cache in each instance, so a second one would serve stale pages',
+    checks: /isrFlushToDisk|cacheHandler/.test(config)
+      ? []
+      : [
+          'Next.js logs an error when it regenerates a page, because its folder is read-only. Set "experimental: { isrFlushToDisk: false }" in its configuration',
+        ],
     loadsInBuild: true,
     scratch: [`${output}/cache`, ...(place === undefined ? [] : [`${place}/.next/cache`])],
   }
@@ -258,7 +271,7 @@ const svelteKit: Description = ({ folder, uses }) => {
     name: 'SvelteKit',
     loadsInBuild: true,
     ...(canChoose && { buildEnv: { GCP_BUILDPACKS: '1' } }),
-    warnings: isAutomatic
+    [canChoose ? 'checks' : 'warnings']: isAutomatic
       ? [
           `${canChoose ? 'GCP_BUILDPACKS makes adapter-auto install the latest adapter for Node.js in each build' : 'adapter-auto builds no server'}. Replace it with @sveltejs/adapter-node`,
         ]
@@ -321,13 +334,15 @@ const spring: Description = ({ folder, uses }) => {
       dependencies.some((name) => /flyway|liquibase/.test(name)) ||
       /^(update|create)/.test(schema ?? '') ||
       /(init\.|initialization-|init:\s+)mode[ =:]+always/.test(settings),
-    warnings: [
+    checks: [
       ...(profiles.length > 0 && !profile
         ? [`if the app needs one of its profiles (${profiles.join(', ')}), set SPRING_PROFILES_ACTIVE`]
         : []),
       ...(schema === 'create'
         ? ['"ddl-auto" in the settings would empty the database at every start. Keep the variable that overrides it']
         : []),
+    ],
+    warnings: [
       ...(/secret(-?key)?[ =:]+(?!\$)\S{8}/i.test(
         files
           .filter((path) => path.includes('/application'))
@@ -359,7 +374,7 @@ const quarkus: Description = ({ folder, uses }) => {
       ...(drops && { [setting.toUpperCase().replaceAll(/\W/g, '_')]: 'update' }),
     },
     migratesAtStart: uses('quarkus-flyway') || schema !== undefined,
-    warnings: drops ? [`${setting} would empty the database at every start. Keep the variable that overrides it`] : [],
+    checks: drops ? [`${setting} would empty the database at every start. Keep the variable that overrides it`] : [],
   }
 }
 
@@ -391,7 +406,28 @@ const cakePhp: Description = ({ folder, uses }) =>
 
 const gin: Description = ({ uses }) => uses('github.com/gin-gonic/gin') && { name: 'Gin', env: { GIN_MODE: 'release' } }
 
+const phoenix: Description = ({ hasAll, uses }) =>
+  hasAll('mix.exs') &&
+  uses('phoenix') && {
+    name: 'Phoenix',
+    key: { variable: 'SECRET_KEY_BASE', length: 64 },
+    env: { PHX_SERVER: 'true' },
+    atHost: (host) => ({ PHX_HOST: host }),
+    migration: hasAll('rel/overlays/bin/migrate') ? 'bin/migrate' : undefined,
+    singleReason: 'Phoenix broadcasts only within an Erlang cluster',
+    optional: /^(POOL_SIZE|ECTO_IPV6|DNS_CLUSTER_QUERY|RELEASE_)/,
+  }
+
+const astro: Description = ({ folder, uses }) =>
+  uses('@astrojs/node') && {
+    name: 'Astro',
+    warnings: ['mjs', 'js', 'ts'].some((end) => /allowedDomains|checkOrigin/.test(text(folder, `astro.config.${end}`)))
+      ? []
+      : ['Astro rejects form submissions unless security.allowedDomains in its configuration includes your host'],
+  }
+
 const FRAMEWORKS = [
+  phoenix,
   wordPress,
   dokuWiki,
   rails,
@@ -411,6 +447,7 @@ const FRAMEWORKS = [
   quarkus,
   gin,
   cakePhp,
+  astro,
 ]
 
 /** @param folder an absolute path */
@@ -424,6 +461,29 @@ export function frameworkOf(folder: string): Framework | undefined {
   return FRAMEWORKS.values()
     .map((describe) => describe(app))
     .find((found) => found !== false)
+}
+
+/** Frameworks that need no description, because the general rules cover them, by package. */
+const PLAIN_FRAMEWORKS = Object.entries({
+  nuxt: 'Nuxt',
+  astro: 'Astro',
+  '@nestjs/core': 'NestJS',
+  '@react-router/node': 'React Router',
+  '@remix-run/node': 'Remix',
+  express: 'Express',
+  fastify: 'Fastify',
+  koa: 'Koa',
+  hono: 'Hono',
+  'socket.io': 'Socket.IO',
+  fastapi: 'FastAPI',
+  flask: 'Flask',
+  streamlit: 'Streamlit',
+})
+
+/** Returns undefined if no rule knows the app's framework. */
+export function frameworkName(folder: string): string | undefined {
+  const dependencies = dependencyNames(folder)
+  return frameworkOf(folder)?.name ?? PLAIN_FRAMEWORKS.find(([name]) => dependencies.includes(name))?.[1]
 }
 
 /** Generated passwords need no percent-encoding. */

@@ -11,7 +11,7 @@ const IN_MEMORY: readonly [RegExp, unless?: RegExp][] = [
     /^express-session$/,
     /^connect-(?!flash|history|timeout|ensure)|session-(store|sequelize)|-session-store$|^express-mysql-session$/,
   ],
-  [/^(socket\.io|flask-socketio)$/, /^@socket\.io\/.*adapter$/],
+  [/^(socket\.io|flask-socketio)$/, /^@socket\.io\/(?!cluster).*adapter$/],
   [/^(node-cron|node-schedule|cron|@nestjs\/schedule|(flask-)?apscheduler|streamlit|gradio)$/],
   [/^(h2|hsqldb)$/, /postgresql|mysql|mariadb/],
   [/^thymeleaf-extras-springsecurity\d$/, /^spring-session/],

@@ -5,17 +5,21 @@ import { appFacts, type AppFacts } from '../../builds/detect/app-facts.ts'
 import { generateDockerfile, languageOf } from '../../builds/languages/generate-dockerfile.ts'
 import { imageLayout, type ImageLayout, installsOnOldDebian } from '../../builds/detect/image-layout.ts'
 import { MIGRATES } from '../../builds/detect/migrations.ts'
-import { singleInstanceReason } from '../../builds/detect/local-state.ts'
-import { text as sourceText } from '../../builds/detect/project.ts'
+import { usesSdk } from '../../builds/detect/detect-service.ts'
+import { frameworkName } from '../../builds/detect/frameworks.ts'
+import { otherLanguageOf } from '../../builds/detect/other-languages.ts'
+import { RUNTIMES } from '../../builds/detect/runtime-pins.ts'
+import { names, text as sourceText } from '../../builds/detect/project.ts'
 import { HOME_PATH } from '../../service/index.ts'
 import { addToBuild, addVariables, addVolume, type Draft, isContainer, isSet, type Proposal } from './proposal.ts'
+import { proposeCount } from './propose-count.ts'
 import { connectDatabases } from './propose-databases.ts'
 import { proposeImagePort, proposeOwnPort } from './propose-port.ts'
 import { nameVariables, proposeVariables } from './propose-variables.ts'
 
 const BUILD_SECRETS_MAX = 8
 /** Packages that need something which p2p init does not provide. */
-const OTHER_NEEDS: readonly [RegExp, advice: string][] = [
+const OTHER_NEEDS: readonly [RegExp, advice: string, isOptional?: true][] = [
   [
     /^@(vercel\/(postgres|kv|blob)|neondatabase\/serverless|planetscale\/database|upstash\/redis)$/,
     "It works only with its provider's service. Pass that service's credentials, or change to an ordinary driver",
@@ -23,9 +27,10 @@ const OTHER_NEEDS: readonly [RegExp, advice: string][] = [
   [
     /^(.*elasticsearch|opensearch-py|searchkick|amqplib|pika|kafkajs|.*-starter-amqp|spring-kafka|dalli|pymemcache|mssql|mssql-jdbc|ojdbc\d+)$/,
     'If it needs that server, add it as a service with "image"',
+    true,
   ],
   [/^(whenever|django-crontab)$/, 'Add its jobs as services with "cron"'],
-  [/^(h2|hsqldb)$/, 'If it uses that database in production, put its file in a volume'],
+  [/^(h2|hsqldb)$/, 'If it uses that database in production, put its file in a volume', true],
   [/^(puppeteer|playwright)$/, 'Its browser needs a Dockerfile'],
   [
     /^@sveltejs\/adapter-(vercel|netlify|cloudflare)$|^@astrojs\/(vercel|netlify|cloudflare)$/,
@@ -64,21 +69,23 @@ export async function completeServices(proposal: Proposal): Promise<void> {
         if (hasDatabase && draft === main && !isMigrated) addMigration(proposal, draft, app, image)
       }
       completeBuild(proposal, draft, app)
-      if (draft.hosts) chooseCount(proposal, draft, folder)
+      if (draft.hosts) proposeCount(proposal, draft, app, folder)
     }
     await describeImage(proposal, main, app, folder)
+    nameFramework(proposal, main, app, folder)
+    checkSettings(proposal, main, folder)
     nameGaps(proposal, main, app)
   }
 }
 
-function checkImage({ warnings }: Proposal, { dockerfile }: Draft, image: ImageLayout, folder: string): void {
+function checkImage({ checks, warnings }: Proposal, { dockerfile }: Draft, image: ImageLayout, folder: string): void {
   if (installsOnOldDebian(image))
     warnings.add(
       `${dockerfile} will probably fail to install packages, because ${image.base} has a Debian that is no longer maintained. Use a newer image`,
     )
   const [, listed = ''] = /\bpip3? install.* -r (?:\.?\/)?(\S+)/.exec(image.steps) ?? []
   if (listed !== 'requirements.txt' && [listed, 'requirements.txt'].every((file) => sourceText(folder, file) !== ''))
-    warnings.add(
+    checks.add(
       `${dockerfile} installs ${listed}, but these guesses follow requirements.txt. Check that it has the same database drivers`,
     )
 }
@@ -100,7 +107,7 @@ function addWorkers(proposal: Proposal, main: Draft, { framework }: AppFacts, fo
     return proposal.add(
       key,
       { path, build, container, grant, env, secrets, volumes, command },
-      { dockerfile: main.dockerfile },
+      { dockerfile: main.dockerfile, rootDockerfile: main.rootDockerfile },
     )
   })
 }
@@ -166,6 +173,7 @@ function commandInImage(written: string, { startup, steps, directory }: ImageLay
   // The image may already be in the subfolder with manage.py.
   const command = written.replace(` ${posix.basename(directory ?? '')}/manage.py`, ' manage.py')
   if (/\/activate\b|venv\/bin\//.test(startup)) return undefined
+  if (command.startsWith('bin/')) return directory && posix.join(directory, command)
   if (/^(ruby|bundle|php|python3) /.test(command))
     return (/\b(poetry|pipenv|uv|pdm) run /.exec(startup)?.[0] ?? '') + command
   const hasAllPackages =
@@ -259,7 +267,7 @@ function nodeBuild(
 }
 
 async function describeImage(proposal: Proposal, draft: Draft, app: AppFacts, folder: string): Promise<void> {
-  const { guesses, warnings, unpinned } = proposal
+  const { guesses, checks, warnings, unpinned } = proposal
   const { key, keys } = draft
   if (isContainer(draft) || draft.isSite) return
   const language = keys.build && keys.container === undefined ? languageOf(folder, keys.command) : undefined
@@ -267,7 +275,7 @@ async function describeImage(proposal: Proposal, draft: Draft, app: AppFacts, fo
     const { writesFiles } = app.signs
     if (draft.hosts && app.runtimes.includes('node')) proposeOwnPort(proposal, draft, app, false)
     if (writesFiles && !keys.volumes && app.runtimes.includes('node'))
-      warnings.add(
+      checks.add(
         `${writesFiles.file} writes files, but the app's folder is read-only. If it does so in production, add their folder to "volumes" or "scratch"`,
       )
     return
@@ -284,9 +292,7 @@ async function describeImage(proposal: Proposal, draft: Draft, app: AppFacts, fo
   const { notes } = await generateDockerfile(folder, language, settings).catch((error: unknown) => ({
     notes: [`Warning: ${messageOf(error)}`],
   }))
-  for (const note of notes)
-    if (note.startsWith('Warning: ')) warnings.add(note.replace('Warning: ', ''))
-    else guesses.add(note)
+  for (const note of notes) proposal.addNote(note)
   const choosesPort =
     language === 'go' ||
     (language === 'java' && !app.framework) ||
@@ -294,36 +300,56 @@ async function describeImage(proposal: Proposal, draft: Draft, app: AppFacts, fo
   if (choosesPort && draft.hosts) proposeOwnPort(proposal, draft, app, true)
 }
 
-function chooseCount({ guesses }: Proposal, { key, keys, singleReason }: Draft, folder: string): void {
-  if (keys.count !== undefined) return
-  const reason = singleReason ?? (keys.volumes ? 'it stores files' : singleInstanceReason(folder))
-  if (reason === undefined) keys.count = 2
-  guesses.add(
-    reason === undefined
-      ? `${key} runs 2 instances, so that it survives the loss of a machine. Remove "count" if it keeps sessions or other state in memory or in files`
-      : `${key} runs 1 instance, because ${reason}`,
+function nameFramework({ summary }: Proposal, draft: Draft, app: AppFacts, folder: string): void {
+  const known = draft.isSite || draft.buildsSite ? 'a static site' : frameworkName(folder)
+  const runtime = app.runtimes.find((each) => each !== 'node') ?? app.runtimes[0]
+  const language = otherLanguageOf(folder)?.title ?? (runtime && RUNTIMES[runtime].title)
+  const tool = draft.rootDockerfile ?? draft.dockerfile ?? (app.packageManager === 'bun' ? 'Bun' : undefined)
+  draft.title = `${known ?? language ?? 'an app'}${tool === undefined ? '' : `, built with ${tool}`}`
+  if (known === undefined && !usesSdk(folder))
+    summary.add(
+      `The framework of ${draft.key} is unknown, so the file may lack its database, variables, volumes or workers`,
+    )
+}
+
+/** Looks through files of settings, which the patterns for code do not cover. */
+function checkSettings({ warnings }: Proposal, main: Draft, folder: string): void {
+  const files = ['.', 'config', 'configs', 'conf', 'docker'].flatMap((path) =>
+    names(folder, path).map((name) => posix.join(path, name)),
   )
+  for (const file of files.filter(
+    (path) => /^conf.*\.(ya?ml|toml)$/.test(path) && !/test|dev|ample|secrets/.test(path),
+  )) {
+    const name =
+      /^[ \t]*((?:jwt|session|signing|secret)[\w-]*?(?:key|secret)|secret) *[:=] *["']?[\w+/=-]{6,}["']? *$/im.exec(
+        sourceText(folder, file),
+      )?.[1]
+    if (name !== undefined)
+      warnings.add(`${file} has a value for ${name}, which is in the repository. Give the app its own under "secrets"`)
+  }
+  for (const file of isContainer(main) ? [] : files.filter((path) => path.endsWith('uwsgi.ini'))) {
+    const commands = sourceText(folder, file).match(/(?<=^attach-daemon *= *)\S.*/gm)
+    if (commands)
+      warnings.add(`${file} starts other processes. Add a service for each that you need: ${commands.join('; ')}`)
+  }
 }
 
 function nameGaps(proposal: Proposal, main: Draft, app: AppFacts): void {
-  const { warnings } = proposal
+  const { checks, warnings } = proposal
   const { framework, dependencies, signs } = app
   for (const warning of framework?.warnings ?? []) warnings.add(warning)
-  const foreign = isContainer(main)
-    ? undefined
-    : ['deno.json', 'deno.jsonc', 'mix.exs', 'Cargo.toml'].find((file) =>
-        existsSync(join(proposal.folder, main.keys.path ?? '.', file)),
-      )
-  if (foreign !== undefined) warnings.add(`no build uses ${foreign}. If the server is written for it, add a Dockerfile`)
-  for (const [pattern, advice] of OTHER_NEEDS) {
+  for (const check of framework?.checks ?? []) checks.add(check)
+  const foreign = isContainer(main) ? undefined : otherLanguageOf(join(proposal.folder, main.keys.path ?? '.'))
+  if (foreign) warnings.add(`no build uses ${foreign.file}. If the server uses ${foreign.title}, add a Dockerfile`)
+  for (const [pattern, advice, isOptional] of OTHER_NEEDS) {
     const name = dependencies.find((each) => pattern.test(each))
-    if (name !== undefined) warnings.add(`${main.key} depends on ${name}. ${advice}`)
+    if (name !== undefined) (isOptional ? checks : warnings).add(`${main.key} depends on ${name}. ${advice}`)
   }
   const uploader = dependencies.find((each) => UPLOADERS.test(each))
   if (uploader !== undefined && !main.keys.volumes?.some((each) => each.includes('uploads')))
     warnings.add(`${main.key} depends on ${uploader}. If it saves uploads to a folder, add that to "volumes"`)
   if (signs.absolutePath && !isContainer(main))
-    warnings.add(
+    checks.add(
       `${signs.absolutePath.file} uses ${signs.absolutePath.value}, which the service does not have. Use a folder from "volumes" instead`,
     )
   const isEnvCreated = JSON.stringify(main.keys.build ?? '').includes('touch .env')

@@ -4,13 +4,13 @@ import { dockerfileOf } from '../../builds/detect/detect-service.ts'
 import { text as sourceText } from '../../builds/detect/project.ts'
 import { volumeName } from '../../builds/packing/image-defaults.ts'
 import { addFromFolder } from './from-folder.ts'
-import { readPlatformFile, replaceDisk, SCALAR } from './platform-file.ts'
-import { isContainer, type Proposal } from './proposal.ts'
+import { INTEGER, readPlatformFile, replaceDisk, SCALAR } from './platform-file.ts'
+import { isContainer, OLD_ADDRESS, type Proposal } from './proposal.ts'
 
 const PROCESSES = z.array(z.string()).optional()
 const CHECKS = z.array(z.object({ path: z.string().optional() }))
 const SERVICE = z
-  .object({ internal_port: z.coerce.number(), processes: PROCESSES, checks: CHECKS, http_checks: CHECKS })
+  .object({ internal_port: INTEGER, processes: PROCESSES, checks: CHECKS, http_checks: CHECKS })
   .partial()
 const MOUNT = z.object({ source: z.string(), destination: z.string(), processes: PROCESSES })
 const FLY = z
@@ -32,10 +32,19 @@ const FLY = z
   })
   .partial()
 
+/** Matches a string or a comment, or else captures an assigned number or date. */
+const TOKEN =
+  /"""(?:\\[^]|[^\\])*?"{3,5}|'{3}[^]*?'{3,5}|"(?:\\.|[^"\\\n])*"|'[^'\n]*'|#.*|=[ \t]*((?:[\d+-]|inf|nan)[\w.:+-]*(?: \d\d:[\w.:+-]+)?)/g
+
+/** The parser does not keep the text of a number, so numbers are quoted first. */
+function parseAsWritten(text: string): unknown {
+  return parse(text.replaceAll(TOKEN, (token, bare?: string) => (bare === undefined ? token : `= "${bare}"`)))
+}
+
 /** Adds the services of fly.toml. */
 export async function addFromFly(proposal: Proposal): Promise<void> {
   const { folder, warnings } = proposal
-  const fly = readPlatformFile(proposal, 'fly.toml', parse, FLY) ?? {}
+  const fly = readPlatformFile(proposal, 'fly.toml', parseAsWritten, FLY) ?? {}
   const { image, args, 'build-target': target } = fly.build ?? {}
   const named = fly.build?.dockerfile?.replace(/^\.?\//, '')
   const dockerfile = image === undefined ? (named ?? dockerfileOf(folder)) : undefined
@@ -79,7 +88,10 @@ export async function addFromFly(proposal: Proposal): Promise<void> {
   }
   const main = proposal.drafts.find(({ hosts }) => hosts) ?? proposal.drafts[0]
   if (main) main.keys.release = fly.deploy?.release_command ?? main.keys.release
-  proposal.guesses.add('fly.toml lists no secrets. Add those from "fly secrets list" to "secrets"')
+  for (const [name, value] of Object.entries(args ?? {}))
+    if (OLD_ADDRESS.test(value))
+      warnings.add(`the build argument ${name} has an address on the previous platform. Replace it`)
+  proposal.summary.add('fly.toml lists no secrets. Add those from "fly secrets list" to "secrets"')
   if (/\blitefs\b/.test(sourceText(folder, dockerfile ?? '')))
     warnings.add(
       "the image uses LiteFS, which needs Fly's Consul. Start the app directly, with its database in the volume",

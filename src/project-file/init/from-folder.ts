@@ -5,9 +5,10 @@ import { dockerfileProblem, imageLayout } from '../../builds/detect/image-layout
 import { folderProcesses } from '../../builds/detect/folder-processes.ts'
 import { languageOf } from '../../builds/languages/generate-dockerfile.ts'
 import { partsBelow, runsOnlyParts } from '../../builds/detect/app-facts.ts'
+import { text as sourceText } from '../../builds/detect/project.ts'
 import type { Draft, Proposal } from './proposal.ts'
 
-type Processes = Awaited<ReturnType<typeof folderProcesses>> & { ignoresDockerfile?: boolean }
+type Processes = Awaited<ReturnType<typeof folderProcesses>> & { ignoresDockerfile?: boolean; rootDockerfile?: string }
 
 /** Process types that Procfiles define for interactive use. They would exit immediately as services. */
 const INTERACTIVE = new Set(['console', 'rake', 'shell'])
@@ -19,7 +20,7 @@ const PARTS_MAX = 4
  * @throws {DeployError} if the folder has nothing to run
  */
 export async function addFromFolder(proposal: Proposal): Promise<void> {
-  const { folder, guesses, warnings } = proposal
+  const { folder, warnings } = proposal
   const own = await processesOf(proposal, '.')
   if (own instanceof DeployError || (!own.apps && runsOnlyParts(folder))) {
     const paths = partsBelow(folder)
@@ -27,6 +28,7 @@ export async function addFromFolder(proposal: Proposal): Promise<void> {
       const part = await processesOf(proposal, path)
       if (!(part instanceof DeployError) && part.main) addProcesses(proposal, path, basename(path), part)
     }
+    dropBundledSites(proposal)
     const sites = proposal.drafts.filter(({ hosts }) => hosts).map(({ key }) => key)
     if (sites.length > 1)
       warnings.add(
@@ -41,15 +43,24 @@ export async function addFromFolder(proposal: Proposal): Promise<void> {
     const part = await processesOf(proposal, path)
     const known =
       part instanceof DeployError || !part.main ? { main: { notes: [], needsNetwork: true }, others: new Map() } : part
-    const [main] = addProcesses(proposal, path, isUnique ? basename(path) : path, { ...known, isBuilt: true })
-    guesses.add(`${main?.key} is the workspace's app in ${path}`)
+    addProcesses(proposal, path, isUnique ? basename(path) : path, { ...known, isBuilt: !('rootDockerfile' in known) })
   }
   // A workspace lists only the apps in JavaScript.
-  for (const path of apps.length > 0 ? partsBelow(folder).filter((each) => languageOf(join(folder, each))) : []) {
+  const isOtherApp = (path: string) => languageOf(join(folder, path)) ?? dockerfileOf(join(folder, path))
+  for (const path of apps.length > 0 ? partsBelow(folder).filter(isOtherApp) : []) {
     const part = apps.includes(path) ? undefined : await processesOf(proposal, path)
     if (part && !(part instanceof DeployError)) addProcesses(proposal, path, basename(path), part)
   }
   addProcesses(proposal, '.', 'web', own)
+  dropBundledSites(proposal)
+}
+
+/** A frontend needs no service if another service's image builds it. */
+function dropBundledSites({ folder, drafts }: Proposal): void {
+  const images = drafts.map(({ rootDockerfile = '' }) => sourceText(folder, rootDockerfile)).join('\n')
+  for (const site of drafts.filter(({ isSite, buildsSite }) => isSite || buildsSite))
+    if (new RegExp(`^COPY (\\./)?${RegExp.escape(site.keys.path ?? '')}/? `, 'm').test(images))
+      drafts.splice(drafts.indexOf(site), 1)
 }
 
 /** Passes over a Dockerfile that cannot work in production, if the folder can be built without it. */
@@ -62,6 +73,16 @@ async function processesOf({ folder, guesses, warnings }: Proposal, path: string
     })
   const dockerfile = dockerfileOf(absolute)
   const problem = dockerfile && (await dockerfileProblem(absolute, dockerfile))
+  const rootDockerfile = `${path}/${dockerfile}`
+  const needsRoot =
+    dockerfile &&
+    path !== '.' &&
+    (problem || /\bturbo\S* prune\b|\bpnpm .*--filter/.test(sourceText(absolute, dockerfile)))
+  if (needsRoot && !(await dockerfileProblem(folder, rootDockerfile))) {
+    const found = await attempt(false)
+    guesses.add(`${rootDockerfile} is built from the project's root, because it needs files from there`)
+    return found instanceof DeployError ? found : { ...found, rootDockerfile }
+  }
   if (!problem) return attempt(false)
   const other = await attempt(true)
   const file = join(path, dockerfile)
@@ -75,16 +96,26 @@ async function processesOf({ folder, guesses, warnings }: Proposal, path: string
 
 function addProcesses(proposal: Proposal, path: string, name: string, processes: Processes): Draft[] {
   const { folder, guesses, warnings } = proposal
-  const { main, others, isBuilt, singleReason, ignoresDockerfile } = processes
+  const { main, others, isBuilt, singleReason, ignoresDockerfile, rootDockerfile } = processes
   const source = () => ({ path, build: ignoresDockerfile ? { dockerfile: false as const } : isBuilt || undefined })
   const { dockerfile, isSite, start } = main ?? {}
   const drafts: Draft[] = []
   if (main) {
     const keys = { ...source(), command: start?.command, ...(main.needsNetwork && { grant: ['net'] }) }
-    const draft = proposal.add(name, keys, { hosts: [], dockerfile, isSite, singleReason, buildSteps: start?.steps })
+    const draft = proposal.add(name, keys, {
+      hosts: [],
+      dockerfile,
+      rootDockerfile,
+      isSite,
+      buildsSite: start?.expectation === 'a static site',
+      singleReason,
+      buildSteps: start?.steps,
+    })
     const notes = main.notes.map((note) => note.replace(/(?<=^|^What )web\b/, draft.key))
-    for (const note of notes) guesses.add(note)
+    for (const note of notes.slice(1)) proposal.addNote(note)
     if (start?.warning !== undefined) warnings.add(path === '.' ? start.warning : `in ${path}, ${start.warning}`)
+    // A folder that cannot run yet has only the reason as its note.
+    if (!start && !isBuilt && notes[0] !== undefined) warnings.add(notes[0])
     draft.comment = notes[0]?.replace(/ \(override .*/, '')
     drafts.push(draft)
   }
@@ -100,7 +131,7 @@ function addProcesses(proposal: Proposal, path: string, name: string, processes:
     else if (/^(redis|valkey)-server\b/.test(command))
       warnings.add(`the Procfile's "${type}" line was skipped. Run that server with "database"`)
     else {
-      const draft = proposal.add(type, { ...source(), command, grant: ['net'] }, { dockerfile })
+      const draft = proposal.add(type, { ...source(), command, grant: ['net'] }, { dockerfile, rootDockerfile })
       drafts.push(draft)
       guesses.add(`${draft.key} is a long-running process from the Procfile: ${command}`)
       const image = dockerfile === undefined ? undefined : imageLayout(join(folder, path), dockerfile)

@@ -1,8 +1,8 @@
 import { z } from 'zod'
 import type { DatabaseKind } from '../../base/services/databases.ts'
-import { parseJsonText } from '../../base/json/json-text.ts'
+import { describeJsonError } from '../../base/json/json-text.ts'
 import { text as sourceText } from '../../builds/detect/project.ts'
-import { readPlatformFile, SCALAR } from './platform-file.ts'
+import { INTEGER, readPlatformFile, SCALAR } from './platform-file.ts'
 import { addVariables, type Proposal } from './proposal.ts'
 import { serverOf } from '../../databases/engines/engines.ts'
 
@@ -20,7 +20,7 @@ const APP = z
         }),
       ]),
     ),
-    formation: z.union([z.record(z.string(), z.object({ quantity: z.int().optional() })), z.array(z.object({}))]),
+    formation: z.union([z.record(z.string(), z.object({ quantity: INTEGER.optional() })), z.array(z.object({}))]),
     buildpacks: z.array(z.object({ url: z.string().optional() })),
     scripts: z.object({ postdeploy: z.unknown().optional() }),
     cron: z.array(z.object({ command: z.string(), schedule: z.string() })),
@@ -36,6 +36,14 @@ const ADDONS = new Map<string, [kind: DatabaseKind, attachment: string]>([
   ['jawsdb-maria', ['mariadb', 'JAWSDB_MARIA']],
   ['cleardb', ['mysql', 'CLEARDB_DATABASE']],
 ])
+
+function parseAsWritten(text: string): unknown {
+  const problem = describeJsonError(text)
+  if (problem !== undefined) throw new Error(`app.json:${problem}`)
+  return JSON.parse(text, (_key, value: unknown, context?: { source?: string }) =>
+    typeof value === 'number' ? context?.source : value,
+  )
+}
 
 /** Expo and others use the same file name. */
 export function hasHerokuFile(folder: string): boolean {
@@ -53,7 +61,7 @@ export function applyHerokuFile(proposal: Proposal): void {
     scripts,
     cron = [],
     buildpacks = [],
-  } = readPlatformFile(proposal, 'app.json', (text) => parseJsonText(text, 'app.json'), APP) ?? {}
+  } = readPlatformFile(proposal, 'app.json', parseAsWritten, APP) ?? {}
   const [first] = drafts
   for (const { command, schedule } of cron)
     proposal.add(

@@ -1,5 +1,5 @@
 import { join, posix } from 'node:path'
-import { parse } from 'yaml'
+import { isAlias, isScalar, parseDocument, Scalar, visit } from 'yaml'
 import { z } from 'zod'
 import { dockerfileOf } from '../../builds/detect/detect-service.ts'
 import { MIGRATES } from '../../builds/detect/migrations.ts'
@@ -7,10 +7,11 @@ import { needsBuild } from '../../builds/tool/buildable.ts'
 import { text as sourceText } from '../../builds/detect/project.ts'
 import { volumeName } from '../../builds/packing/image-defaults.ts'
 import { withPython3 } from '../../builds/detect/procfile.ts'
-import { readPlatformFile, replaceDisk, SCALAR } from './platform-file.ts'
+import { INTEGER, readPlatformFile, replaceDisk, SCALAR } from './platform-file.ts'
 import { addToBuild, addVariables, type Draft, isContainer, type Proposal } from './proposal.ts'
 
 const TEXT = z.string().trim()
+const KEYWORD = TEXT.toLowerCase()
 const REFERENCE = z.looseObject({ name: TEXT, property: TEXT.optional(), envVarKey: TEXT.optional() })
 const VARIABLE = z
   .object({
@@ -25,10 +26,10 @@ const VARIABLE = z
   .partial()
 const SERVICE = z
   .object({
-    type: TEXT,
+    type: KEYWORD.pipe(z.enum(['web', 'worker', 'pserv', 'cron', 'workflow', 'redis', 'keyvalue'])),
     name: TEXT,
-    runtime: TEXT,
-    env: TEXT,
+    runtime: KEYWORD,
+    env: KEYWORD,
     rootDir: TEXT,
     repo: TEXT,
     buildCommand: TEXT.nullable(),
@@ -40,9 +41,9 @@ const SERVICE = z
     dockerContext: TEXT,
     image: z.object({ url: TEXT }),
     staticPublishPath: TEXT,
-    routes: z.array(z.object({ type: TEXT, source: TEXT, destination: TEXT })),
+    routes: z.array(z.object({ type: KEYWORD, source: TEXT, destination: TEXT })),
     healthCheckPath: TEXT,
-    numInstances: z.int(),
+    numInstances: INTEGER,
     domains: z.array(TEXT),
     disk: z.object({ name: TEXT.optional(), mountPath: TEXT }),
     envVars: z.array(VARIABLE),
@@ -76,15 +77,30 @@ const INSTALLS =
   /^(set -|corepack |yarn( --\S+)*$|(python3? -m )?(pip3?|npm|yarn|pnpm|bun|bundle|poetry|pipenv|uv|composer) (install|ci|i|sync)\b(?!.*--(prefix|cwd)))/
 const DETECTED = /collectstatic|assets:(precompile|clean)|^(npm|yarn|pnpm|bun)( run)? build$/
 
+function parseAsWritten(text: string): unknown {
+  const document = parseDocument(text, { merge: true })
+  if (document.errors[0]) throw document.errors[0]
+  visit(document, {
+    Pair(_key, pair) {
+      const node = isAlias(pair.value) ? pair.value.resolve(document) : pair.value
+      if (!isScalar(node)) return
+      if (typeof node.value === 'number') node.value = node.source
+      else if (String(pair.key) === 'value' && typeof node.value === 'boolean')
+        pair.value = Object.assign(new Scalar(node.source), node === pair.value && { anchor: node.anchor })
+    },
+  })
+  return document.toJS()
+}
+
 /** Adds the services and databases of render.yaml. */
 export function addFromRender(proposal: Proposal): void {
   const { warnings } = proposal
-  const blueprint = readPlatformFile(proposal, 'render.yaml', (text) => parse(text, { merge: true }), BLUEPRINT)
+  const blueprint = readPlatformFile(proposal, 'render.yaml', parseAsWritten, BLUEPRINT)
   if (!blueprint) return
   const chosen = blueprint.projects.flatMap(({ environments }) => {
     const one = environments.find(({ name }) => /^prod/i.test(name)) ?? environments[0]
     for (const { name } of environments.filter((each) => each !== one))
-      warnings.add(`the environment ${name} of render.yaml was skipped. Add it under "environments"`)
+      proposal.checks.add(`the environment ${name} of render.yaml was skipped. Add it under "environments"`)
     return one ?? []
   })
   const all = [blueprint, ...chosen]

@@ -3,7 +3,12 @@ import { CliError, messageOf } from '../../base/errors.ts'
 import { text as sourceText } from '../../builds/detect/project.ts'
 import type { Draft, Proposal } from './proposal.ts'
 
-export const SCALAR = z.union([z.string(), z.number(), z.boolean()])
+/** Each parser returns numbers as they are written, because a variable's 3.10 is not 3.1. */
+export const SCALAR = z.union([z.string(), z.boolean().transform(String)])
+export const INTEGER = z
+  .string()
+  .regex(/^\d[\d_]*(\.0+)?$/, 'must be a whole number')
+  .transform((text) => Number(text.replaceAll('_', '')))
 
 /**
  * Reads the file of another platform, and names its settings that the schema lacks.
@@ -22,7 +27,7 @@ export function readPlatformFile<T>(
     const written = parse(text)
     const known = schema.parse(written)
     const unused = [...new Set(unusedKeys(written, known, []))]
-    proposal.guesses.add(`Took over ${file}${unused.length > 0 ? `, except for ${unused.join(', ')}` : ''}`)
+    proposal.summary.add(`Took over ${file}${unused.length > 0 ? `, except for ${unused.join(', ')}` : ''}`)
     return known
   } catch (error) {
     const [issue] = error instanceof z.ZodError ? error.issues : []

@@ -1,4 +1,5 @@
 import { posix } from 'node:path'
+import { defaultHost } from '../../base/net/default-host.ts'
 import type { DatabaseKind } from '../../base/services/databases.ts'
 import { nearServiceName } from '../../base/services/service-name.ts'
 import { looksLikeSecret, VARIABLE_NAME } from '../../base/text/variables.ts'
@@ -8,6 +9,11 @@ import { escapePlaceholders } from '../../service/index.ts'
 import { usualDatabaseKey } from '../project/database-keys.ts'
 import type { ServiceKeys } from '../project/service-keys.ts'
 
+/** An address that stops working when the app leaves another platform. */
+export const OLD_ADDRESS = /\.(fly\.dev|flycast|internal|onrender\.com|herokuapp\.com|railway\.app)(?![\w-]|\.\w)/i
+const PLACEHOLDER =
+  /\b(change|replace|fill)[ _-]?(me|this|it|in)|(^|\/\/)your[ _-]|\bexample\.(com|org)\b|^(<[\w -]+>|x{3,}|todo)$/i
+
 /** A service of a first p2p.yaml. */
 export interface Draft {
   key: string
@@ -16,28 +22,45 @@ export interface Draft {
   hosts?: string[] | undefined
   /** Set if it is built from this file of its folder. */
   dockerfile?: string | undefined
+  /** Set if that file builds from the project's root. `keys.path` stays the app's folder until p2p.yaml is written. */
+  rootDockerfile?: string | undefined
   isSite?: boolean | undefined
+  /** Set if its build probably writes a static site. */
+  buildsSite?: boolean | undefined
+  /** Its framework, or what else is known about it. */
+  title?: string
+  /** The variables that were skipped for an `OLD_ADDRESS`. */
+  oldAddresses?: string[]
   /** Why it should not have a second instance. */
   singleReason?: string | undefined
   /** What its build has to run after the script "build". */
   buildSteps?: string[] | undefined
   comment?: string | undefined
+  countComment?: string
 }
 
 /** A first p2p.yaml in the making. Its sentences have no final full stops. */
 export class Proposal {
   readonly folder: string
   readonly name: string
+  /** The cluster's default domain. */
+  readonly domain: string | undefined
   readonly drafts: Draft[] = []
   /** The value of `database`, by the key of its service. */
   readonly databases = new Map<string, string>()
   readonly guesses = new Set<string>()
-  /** What the user has to do or decide. */
+  /** What only some apps need. Like the guesses, these appear only in the file's comments. */
+  readonly checks = new Set<string>()
+  /** What is printed below the services, although it may need no action. */
+  readonly summary = new Set<string>()
+  readonly missingVariables = new Set<string>()
+  /** What the user has to do first, or else the app fails, loses data or exposes a key. */
   readonly warnings = new Set<string>()
   /** The folders whose version of Node.js is to be written down, each with the package that needs an earlier one. */
   readonly unpinned = new Map<string, AppFacts['datedPackage']>()
 
-  constructor(folder: string, name: string) {
+  constructor(folder: string, name: string, domain?: string) {
+    this.domain = domain
     this.folder = folder
     this.name = name
   }
@@ -48,6 +71,12 @@ export class Proposal {
     return draft
   }
 
+  /** Adds a sentence from detection. */
+  addNote(note: string): void {
+    if (note.startsWith('Warning: ')) this.warnings.add(note.replace('Warning: ', ''))
+    else this.guesses.add(note)
+  }
+
   /** @returns its key */
   addDatabase(name: string, kind: DatabaseKind, version?: string | number): string {
     const key = this.#freeKey(name)
@@ -56,15 +85,18 @@ export class Proposal {
   }
 
   /** Takes over a variable from another platform. One without a value, or with a credential, becomes a secret that the user sets. */
-  importVariable(draft: Draft, name: string, value: string | number | boolean | undefined): void {
+  importVariable(draft: Draft, name: string, value: string | undefined): void {
+    if (isSet(draft, name) || draft.oldAddresses?.includes(name)) return
     if (!VARIABLE_NAME.test(name) || /^P2P_/i.test(name))
       this.warnings.add(`the variable ${name} was skipped, because its name is invalid or reserved`)
     else if (name === 'PORT' || name === 'HOST') this.guesses.add(`Skipped the variable ${name}, which the node sets`)
-    else if (value !== undefined && !looksLikeSecret(name, String(value)))
-      addVariables(draft, { [name]: escapePlaceholders(String(value)) })
-    else if (!isSet(draft, name)) {
+    else if (value === undefined || looksLikeSecret(name, value)) {
       draft.keys.secrets = { ...draft.keys.secrets, [name]: name }
       this.warnings.add(`${name} needs a value. Run: p2p secrets set ${this.name}/${name}`)
+    } else if (OLD_ADDRESS.test(value)) draft.oldAddresses = [...(draft.oldAddresses ?? []), name]
+    else {
+      addVariables(draft, { [name]: escapePlaceholders(value) })
+      if (PLACEHOLDER.test(value)) this.warnings.add(`the value of ${name} looks like a placeholder. Replace it`)
     }
   }
 
@@ -74,8 +106,12 @@ export class Proposal {
     this.guesses.add(`The first deploy generates ${variable}. If the app already has data, set its own key instead`)
   }
 
-  /** Returns the first host of a service, or an example of one. */
+  /** Returns a service's host in the default domain, or else its first host elsewhere, or an example. */
   hostOf({ key, keys, hosts }: Draft): string {
+    if (this.domain !== undefined)
+      return key === 'web' || this.drafts.filter((draft) => draft.hosts).length === 1
+        ? defaultHost(this.domain, this.name)
+        : defaultHost(this.domain, this.name, key)
     const isOnly = key === 'web' && keys.path === '.'
     return hosts?.[0] ?? `${(isOnly ? this.name : key).toLowerCase().replaceAll('_', '-')}.example`
   }

@@ -315,7 +315,11 @@ function connectSqlite(proposal: Proposal, draft: Draft, app: AppFacts, image: I
   // In an image, a new volume belongs to root.
   const isWritable = !isContainer(draft) || image?.hasUser === false
   if (variable !== undefined && scheme !== undefined && isWritable && !isSet(draft, variable)) {
-    const prefix = /UR[LI]$/.test(variable) || scheme === 'file:' ? scheme : ''
+    const isPathShown =
+      example === '' &&
+      (signs.takesSqlitePath !== undefined || /\.(db|sqlite3?)$/.test(variables.examples.get(variable) ?? ''))
+    const takesUrl = scheme === 'file:' ? app.prismaProvider !== undefined || !isPathShown : /UR[LI]$/.test(variable)
+    const prefix = takesUrl ? scheme : ''
     const own = keys.path === '.' ? 'data' : `${key}-data`
     keys.volumes = [...new Set([...(keys.volumes ?? []), image ? `${own}:/data` : own])]
     addVariables(draft, { [variable]: `${prefix}${image ? '/data' : `{volume:${own}}`}/app.db` })

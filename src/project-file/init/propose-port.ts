@@ -16,7 +16,7 @@ function portVariable(name: string, isContainer: boolean): Record<string, string
 
 /** Finds the port of an app with its own Dockerfile. */
 export function proposeImagePort(
-  { guesses, warnings }: Proposal,
+  { guesses, checks, warnings }: Proposal,
   draft: Draft,
   app: AppFacts,
   image: ImageLayout,
@@ -27,11 +27,14 @@ export function proposeImagePort(
   const isProxy = /nginx|caddy|apache|httpd|thrust|supervisor/.test(startup + base)
   // A script may name other ports, such as that of the database for which it waits.
   const server = isProxy ? '' : ((keys.command ?? startup).match(SERVER_LINE)?.at(-1) ?? '')
-  const declared = fixedPort(server) ?? ports[0]
+  const declared =
+    fixedPort(server) ?? ports[0] ?? (/^(fastapi run|uvicorn)(?!.*--port)/.test(server) ? 8_000 : undefined)
   if (ports.length === 1 && declared === ports[0]) return
   keys.port = declared ?? (isProxy || startup === '' ? undefined : undeclaredPort(draft, app, startup))
   if (keys.port === undefined)
-    warnings.add(`${draft.dockerfile} exposes no port. Unless its base image does, set "port" for ${key}`)
+    (isProxy ? checks : warnings).add(
+      `${draft.dockerfile} exposes no port. Unless its base image does, set "port" for ${key}`,
+    )
   else guesses.add(`${key} serves HTTP on port ${keys.port} in its container`)
 }
 

@@ -1,8 +1,7 @@
 import { cutText } from '../../base/text/cut-text.ts'
 import { looksLikeSecret } from '../../base/text/variables.ts'
 import type { AppFacts } from '../../builds/detect/app-facts.ts'
-import { escapePlaceholders } from '../../service/index.ts'
-import { addVariables, type Draft, isContainer, isSet, type Proposal } from './proposal.ts'
+import { addVariables, type Draft, isSet, type Proposal } from './proposal.ts'
 
 /** Keys with which an app signs its own sessions and tokens, so that any random value works. */
 const OWN_KEY =
@@ -11,8 +10,8 @@ const OWN_KEY =
 const OWN_URL =
   /^(((NEXT|NUXT)_)?PUBLIC_)?((APP|SITE|BASE|SERVER|PUBLIC|ROOT|NEXTAUTH|AUTH|BETTER_AUTH|APP_BASE)_URL|URL|ORIGIN)$/
 const LOCAL_URL = /\b(localhost|127\.0\.0\.1|0\.0\.0\.0|\w+\.(test|local))\b/
-/** Values that only suit a developer's machine, or that ask to be replaced. */
-const NOT_FOR_PRODUCTION = /^(|dev|development|local|debug|test)$|your|change|example|replace|xxx|\*\*|[<$]|\.\.\./i
+/** Addresses that browsers use, so that a default of localhost breaks the site. */
+const FOR_BROWSERS = /^(VITE|REACT_APP|((NEXT|NUXT)_)?PUBLIC)_|CORS|ORIGIN|^(FRONTEND|CLIENT)_(URL|HOST)/
 const MODE = /^(APP_ENV|ENV|ENVIRONMENT|FLASK_ENV|FLASK_CONFIG|GO_ENV)$/
 /** The system, the node or a runtime provides these, or they only tune a server. */
 const PROVIDED =
@@ -21,14 +20,14 @@ const DATABASE_PART =
   /^(DB|DATABASE|POSTGRES|MYSQL)_(ROOT_)?(HOST(NAME)?|PORT|USER(NAME)?|PASS(WORD)?|NAME|DB|DATABASE)$/
 const NAMES_CHARACTERS_MAX = 600
 
-/** Generates the app's keys, tells it its URL, and takes over the examples that it cannot start without. */
+/** Generates the app's keys, tells it its URL, and selects production. It copies no value from an example file. */
 export function proposeVariables(
   proposal: Proposal,
   draft: Draft,
   { framework, variables }: AppFacts,
   host?: string,
 ): void {
-  const { read, required, examples, exampleFile } = variables
+  const { read, required, examples } = variables
   if (framework?.key) {
     const { variable, length } = framework.key
     // Another platform's file does not know the length.
@@ -50,7 +49,7 @@ export function proposeVariables(
     }
     const names = Object.keys(ofHost).filter((name) => !isSet(draft, name))
     addVariables(draft, ofHost)
-    if (names.length > 0 && host.endsWith('.example'))
+    if (names.length > 0 && proposal.domain === undefined && host.endsWith('.example'))
       proposal.warnings.add(`replace ${host} with your host in ${names.join(', ')} too`)
   }
   for (const [name, value] of examples) {
@@ -60,39 +59,29 @@ export function proposeVariables(
     else if (required.has(name) && name === 'LOG_LEVEL') addVariables(draft, { [name]: 'info' })
     else if (MODE.test(name) && /^(development|local)$/.test(value) && !framework?.optional?.test(name))
       addVariables(draft, { [name]: 'production' })
-    else if (required.has(name) && suitsProduction(name, value) && (isContainer(draft) || !name.endsWith('_PORT'))) {
-      addVariables(draft, { [name]: escapePlaceholders(value) })
-      if (exampleFile !== undefined)
-        proposal.guesses.add(`Variables without a default get their values from ${exampleFile}`)
-    }
+    else if (name === 'AUTH_TRUST_HOST') addVariables(draft, { [name]: 'true' })
   }
 }
 
-function suitsProduction(name: string, example: string): boolean {
-  const isPersonal =
-    looksLikeSecret(name, 'value') || /KEY|SECRET|TOKEN$|_ID$|DEBUG|^(DB|DATABASE|POSTGRES|MYSQL|SMTP|MAIL)_/.test(name)
-  return (
-    !isPersonal &&
-    !example.includes('://') &&
-    !NOT_FOR_PRODUCTION.test(example) &&
-    !LOCAL_URL.test(example) &&
-    !looksLikeSecret(name, example)
-  )
-}
-
 /** Names the variables that remain for the user. */
-export function nameVariables({ guesses, warnings }: Proposal, draft: Draft, { framework, variables }: AppFacts): void {
+export function nameVariables(
+  { checks, warnings, missingVariables }: Proposal,
+  draft: Draft,
+  { framework, variables }: AppFacts,
+): void {
   const { read, required, examples, exampleFile } = variables
   const isConnected = JSON.stringify(draft.keys.env ?? {}).includes('{url:db')
   const unset = [...read].filter(
     (name) =>
       !isSet(draft, name) &&
+      !draft.oldAddresses?.includes(name) &&
       !(isConnected && !required.has(name) && DATABASE_PART.test(name)) &&
       !PROVIDED.test(name) &&
       (required.has(name) || !framework?.optional?.test(name)),
   )
   const groups = Object.groupBy(unset, (name) => {
     if (required.has(name)) return 'required'
+    if (FOR_BROWSERS.test(name) && LOCAL_URL.test(examples.get(name) ?? '')) return 'required'
     if (looksLikeSecret(name, 'value')) return 'credentials'
     if (LOCAL_URL.test(examples.get(name) ?? '') || /^(VITE|REACT_APP|NEXT_PUBLIC)_.*(URL|HOST|ENDPOINT)/.test(name))
       return 'addresses'
@@ -101,18 +90,21 @@ export function nameVariables({ guesses, warnings }: Proposal, draft: Draft, { f
   const list = (names: string[]): string => cutText(names.join(', '), NAMES_CHARACTERS_MAX)
   const forBuild =
     framework?.loadsInBuild && draft.keys.build ? '. If the build needs a secret, list it in "build.secrets" too' : ''
+  for (const name of groups.required ?? []) missingVariables.add(name)
+  const source =
+    exampleFile && groups.required?.some((name) => examples.get(name)) ? `. See ${exampleFile} for examples` : ''
   if (groups.required)
     warnings.add(
-      `the code has no default for these variables. Set those that it reads in production: ${list(groups.required)}${forBuild}`,
+      `${draft.key} has no default for these variables in production. Set them under "env" or "secrets": ${groups.required.join(', ')}${source}${forBuild}`,
     )
   if (groups.credentials)
-    warnings.add(
+    checks.add(
       `${draft.key} reads credentials. Add those that it needs to "secrets": ${list(groups.credentials)}${forBuild}`,
     )
   if (groups.addresses)
-    warnings.add(`${draft.key} reads addresses. Set those that it needs in production: ${list(groups.addresses)}`)
+    checks.add(`${draft.key} reads addresses. Set those that it needs in production: ${list(groups.addresses)}`)
   if (groups.others)
-    guesses.add(
+    checks.add(
       `${exampleFile === undefined ? 'The code also has' : `The code and ${exampleFile} also have`} these variables. Set those that ${draft.key} needs: ${list(groups.others)}`,
     )
 }

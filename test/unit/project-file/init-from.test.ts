@@ -2,12 +2,12 @@ import assert from 'node:assert/strict'
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { proposeProject } from '../../../src/project-file/init/propose-project.ts'
 import { parseProjectFile } from '../../../src/project-file/project/project-file.ts'
 import { writeFolder } from '../bundles/archive/support.ts'
 import { fakeUser } from '../cli/fake-context.ts'
 
 const APP = { path: '.', grant: ['net'] }
-const WEB = { ...APP, count: 2 }
 
 function parse(text: string): object {
   const { name, services } = parseProjectFile(text, 'p2p.yaml')
@@ -22,18 +22,18 @@ async function init(t: TestContext, files: Record<string, string>, ...words: str
   return { ...outcome, user, text: existsSync(file) ? readFileSync(file, 'utf8') : undefined }
 }
 
-test('writes the web process, the workers and the release command of a Procfile, and prints each guess', async (t) => {
+test('writes the web process, the workers and the release command of a Procfile, and lists each guess', async (t) => {
   const Procfile = `web: gunicorn a:b\r\nrelease: python manage.py migrate\r\nworker: celery -A "a: b" # c\r\nconsole: python\r\n`
   const { code, stderr, text = '' } = await init(t, { Procfile, 'package.json': '{"name":"@acme/shop"}' })
   assert.equal(code, 0, stderr)
   assert.deepEqual(parse(text), {
     name: 'shop',
     services: {
-      web: { ...WEB, release: 'python3 manage.py migrate' },
+      web: { ...APP, release: 'python3 manage.py migrate' },
       worker: { ...APP, command: 'celery -A "a: b" # c' },
     },
   })
-  assert.match(stderr, /named shop.*gunicorn.*release command.*worker is.*Skipped the Procfile's "console"/s)
+  assert.match(text, /gunicorn.*named shop.*release command.*worker is.*Skipped the Procfile's "console"/s)
 })
 
 test('describes a site, an image, an unbuilt app and a folder with only a worker', async (t) => {
@@ -41,7 +41,7 @@ test('describes a site, an image, an unbuilt app and a folder with only a worker
     [{ 'index.html': '' }, { web: { path: '.', count: 2 } }],
     [
       { Dockerfile: '', Procfile: 'job: python a.py' },
-      { web: WEB, job: { ...APP, command: 'python a.py' } },
+      { web: APP, job: { ...APP, command: 'python a.py' } },
     ],
     [
       { artisan: '', 'bootstrap/app.php': '', 'public/index.php': '' },
@@ -55,7 +55,7 @@ test('describes a site, an image, an unbuilt app and a folder with only a worker
         },
       },
     ],
-    [{ 'pom.xml': '' }, { web: { ...WEB, build: true } }],
+    [{ 'pom.xml': '' }, { web: { ...APP, build: true } }],
     [
       { 'index.php': '', 'wp-includes/version.php': '' },
       { web: { ...APP, build: true, volumes: ['uploads:wp-content/uploads'] } },
@@ -64,14 +64,14 @@ test('describes a site, an image, an unbuilt app and a folder with only a worker
       { 'package.json': '{"name":"my-app","dependencies":{"node-red":"5"}}', Procfile: 'web: node-red' },
       { web: { ...APP, build: true, volumes: ['home:~'] } },
     ],
-    [{ 'package.json': '{"scripts":{"build":"astro build"}}' }, { web: { ...WEB, build: true } }],
+    [{ 'package.json': '{"scripts":{"build":"astro build"}}' }, { web: { ...APP, count: 2, build: true } }],
     [
       {
         'pnpm-workspace.yaml': 'packages:\n  - "apps/*" # sites\n  - lib\n',
         'apps/api/package.json': '{"scripts":{"start":"node dist/main.js"}}',
         'lib/package.json': '{"scripts":{"build":"tsc"}}',
       },
-      { api: { ...WEB, path: 'apps/api', build: true } },
+      { api: { ...APP, path: 'apps/api', build: true } },
     ],
     [{ Procfile: 'worker: ./a\nrelease: ./b' }, { worker: { ...APP, command: './a', release: './b' } }],
   ]
@@ -95,7 +95,7 @@ test('gives an app with local state one instance, and says why', async (t) => {
   for (const [files, reason] of cases) {
     const { text = '', stderr } = await init(t, files, 'blog')
     assert.doesNotMatch(text, /count/)
-    assert.ok(stderr.includes(`web runs 1 instance, because ${reason}`), stderr)
+    assert.ok(text.includes(`web runs 1 instance, because ${reason}`), stderr)
   }
 })
 
@@ -133,7 +133,7 @@ test('proposes a database for each driver, and leaves the choice to the user if 
     ],
   ]
   for (const [files, databases] of cases) {
-    const { text = '', stderr } = await init(t, { Procfile, ...files }, 'shop')
+    const { text = '' } = await init(t, { Procfile, ...files }, 'shop')
     const { web, worker, ...others } = parseProjectFile(text, 'p2p.yaml').services
     assert.deepEqual(
       Object.values(others).map(({ database }) => database),
@@ -141,7 +141,7 @@ test('proposes a database for each driver, and leaves the choice to the user if 
       text,
     )
     assert.deepEqual([Object.keys(web?.env ?? {}).length, worker?.env], [databases.length, web?.env])
-    assert.match(stderr, /depends on/)
+    assert.match(text, /depends on/)
   }
 })
 
@@ -272,7 +272,7 @@ services:
     nightly: { ...APP, command: './clean', cron: '0 3 * * *' },
   })
   assert.match(
-    stderr,
+    stderr + text,
     /except for services\.region.*set shop\/API_TOKEN.*OTHER of site.*nothing was taken from fly\.toml/s,
   )
   assert.doesNotMatch(text + stderr, /hunter2/)
@@ -294,14 +294,17 @@ env = { PORT = 3000, MODE = "a" }`
     formation: { web: { quantity: 3 } },
     buildpacks: [{ url: 'heroku/nodejs' }, { url: 'https://git.example/a/ffmpeg' }],
   }
-  const { services, stderr } = await servicesOf(t, { 'app.json': JSON.stringify(json), Procfile: 'web: sleep 60' })
+  const { services, stderr, text } = await servicesOf(t, {
+    'app.json': JSON.stringify(json),
+    Procfile: 'web: sleep 60',
+  })
   assert.deepEqual(services['web'], {
     ...APP,
     count: 3,
     env: { REDIS_URL: '{url:redis}' },
     secrets: { KEY: GENERATED, MAIL: 'MAIL' },
   })
-  assert.match(stderr, /THEME is not set.*add-on papertrail.*\n.*buildpack ffmpeg/s)
+  assert.match(stderr + text, /warning: the add-on papertrail.*warning: the buildpack ffmpeg.*THEME is not set/s)
 })
 
 test("writes nothing if another platform's file is invalid", async (t) => {
@@ -337,9 +340,10 @@ test('names the variables, processes and folders that it leaves out', async (t) 
     'a.js': 'process.env.MAIL_URL',
     'apps/api/go.mod': '',
   }
-  const { services, stderr } = await servicesOf(t, files)
+  const { services, stderr, text } = await servicesOf(t, files)
   assert.deepEqual(Object.keys(services), ['web'])
-  assert.match(stderr, /web needs: MAIL_URL.*"css" line was skipped.*apps\/api has its own packages/s)
+  assert.match(text, /web needs: MAIL_URL/)
+  assert.match(stderr, /"css" line was skipped.*apps\/api has its own packages/s)
 })
 
 test('connects what the code or its profiles select, and warns of a database that has no declared driver', async (t) => {
@@ -352,7 +356,7 @@ test('connects what the code or its profiles select, and warns of a database tha
   )
   const cases: [files: Record<string, string>, expected: RegExp][] = [
     [flask('url = "sqlite:///app.db"'), /warning: app\.py opens a database/],
-    [flask('key = os.environ["MAIL_KEY"]'), /warning: the code has no default .*: MAIL_KEY/],
+    [flask('key = os.environ["MAIL_KEY"]'), /warning: web has no default .*: MAIL_KEY/],
     [flask('os.getenv("DB") == "postgres"', 'psycopg\npymysql'), /postgres:17.*DB: postgres/s],
     [
       { 'build.gradle': gradle.join('\n'), 'src/main/resources/application-postgres.properties': '' },
@@ -373,7 +377,7 @@ async function checkGuesses(t: TestContext, guesses: Guess[]): Promise<void> {
   for (const [files, expected, printed = /./] of guesses) {
     const { services, stderr, text } = await servicesOf(t, files)
     assert.partialDeepStrictEqual(services, expected, text + stderr)
-    assert.match(stderr, printed)
+    assert.match(stderr + text, printed)
   }
 }
 
@@ -608,7 +612,7 @@ test('recognises a database by the examples and defaults of its variables', asyn
   ])
 })
 
-test('takes over harmless examples that the app cannot start without, and names the rest', async (t) => {
+test('copies no example value, and prints only the variables that the app cannot start without', async (t) => {
   const code = 'process.env.PAGE_SIZE!; process.env.PAY_API_KEY!; process.env.MAIL_TOKEN'
   const example =
     'PAGE_SIZE=20\nPAY_API_KEY=hunter2\nCOLOUR=red\nSITE_URL=http://localhost:3000\nSEARCH=http://localhost:1/a'
@@ -616,10 +620,11 @@ test('takes over harmless examples that the app cannot start without, and names 
   assert.deepEqual(services['web']?.env, {
     SITE_URL: 'https://shop.example',
     BETTER_AUTH_URL: 'https://shop.example',
-    PAGE_SIZE: '20',
   })
   assert.deepEqual(services['web']?.secrets, { BETTER_AUTH_SECRET: GENERATED })
-  assert.match(stderr, /needs: COLOUR.*no default .*: PAY_API_KEY.*credentials.*: MAIL_TOKEN.*addresses.*: SEARCH/s)
+  assert.match(stderr, /no default .*: PAGE_SIZE, PAY_API_KEY\. See \.env\.example/)
+  assert.doesNotMatch(stderr, /MAIL_TOKEN|SEARCH|COLOUR/)
+  assert.match(text, /credentials.*: MAIL_TOKEN.*addresses.*: SEARCH.*needs: COLOUR/s)
   assert.doesNotMatch(text + stderr, /hunter2/)
 })
 
@@ -637,7 +642,7 @@ test('adds the workers and volumes that the code calls for', async (t) => {
       { scheduler: { command: 'php artisan schedule:work' } },
     ],
     [nodeApp('multer({ dest: "public/files/" })', ['multer']), { web: { volumes: ['uploads:public/files'] } }],
-    [nodeApp('writeFileSync("a")'), {}, /warning: server\.js writes files/],
+    [nodeApp('writeFileSync("a")'), {}, /# - server\.js writes files/],
     [nodeApp('', ['express-session']), {}, /1 instance, because express-session keeps state in memory/],
     [goApp('err := godotenv.Load()\nif err != nil {\nlog.Fatal(err)'), { web: { build: { install: 'touch .env' } } }],
   ])
@@ -683,4 +688,119 @@ test("respects an image's own folders, and reads the modules of a Java project",
       /uvicorn .*a\.asgi:application/,
     ],
   ])
+})
+
+const LISTENS = 'app.listen(process.env.PORT)'
+
+test('writes two instances only if they are known to agree', async (t) => {
+  const chat = ['socket.io', '@socket.io/redis-adapter', 'ioredis']
+  const cases: [files: Files, reason: RegExp, count?: number | undefined, sticky?: true][] = [
+    [nodeApp('', ['pg']), /1 instance, because it may keep sessions/],
+    [nodeApp('', ['next']), /1 instance, because Next\.js keeps its cache.*isrFlushToDisk/s],
+    [nodeApp('', ['socket.io']), /1 instance, because socket\.io keeps state/, undefined, true],
+    [nodeApp('', chat), /1 instance/, undefined, true],
+    [nodeApp('createAdapter(a, b)', chat), /2 instances.*has an adapter/, 2, true],
+    [djangoApp('env.db()'), /2 instances.*Django keeps sessions/, 2],
+    [djangoApp('env.db()\nfrom django.core.cache import cache'), /1 instance/],
+  ]
+  for (const [files, reason, count, sticky] of cases) {
+    const { services, text } = await servicesOf(t, files)
+    assert.deepEqual([services['web']?.count, services['web']?.sticky], [count, sticky], text)
+    assert.match(text, reason)
+  }
+})
+
+test('prints three lines if nothing blocks a deploy, and says what it does not know', async (t) => {
+  const known = await servicesOf(t, {
+    ...nodeApp(`${LISTENS}; process.env.MAIL_TOKEN`),
+    '.node-version': '24',
+    'vercel.json': '{}',
+  })
+  assert.match(known.stderr, /^Wrote .*\n {2}web: Express, 1 instance\nSet "hosts" .*\n$/)
+  const unknown = await servicesOf(t, { 'Cargo.toml': '', Dockerfile: '' })
+  assert.match(unknown.stderr, /web: Rust.*framework of web is unknown/s)
+  const { stderr, text } = await init(t, { 'Shop.sln': '', 'src/Web/Dockerfile': '' })
+  assert.equal(text, undefined)
+  assert.match(stderr, /uses \.NET \(Shop\.sln\)/)
+  assert.partialDeepStrictEqual(parse(/\{.*\}/.exec(stderr)?.[0] ?? ''), {
+    services: { web: { container: { build: { dockerfile: 'src/Web/Dockerfile' } } } },
+  })
+  assert.match((await init(t, { 'mix.exs': '{:phoenix, "1"}' })).stderr, /uses Elixir.*phx\.gen\.release/)
+})
+
+test('moves Phoenix to the default domain without its old addresses, and lists what is missing', async (t) => {
+  const { folder } = fakeUser(t)
+  await writeFolder(folder, {
+    'mix.exs': '[{:phoenix, "1"}, {:postgrex, "1"}]',
+    'config/runtime.exs': 'System.get_env("DATABASE_URL")\nSystem.get_env("BUCKET") ||\n raise "missing"',
+    'rel/overlays/bin/migrate': '',
+    Dockerfile: 'FROM a\nWORKDIR /app\nEXPOSE 4000',
+    'fly.toml': 'env = { PHX_HOST = "a.fly.dev", API = "https://b.fly.dev/v1", API_KEY = "a", OWNER = "changeme" }',
+  })
+  const { text, steps, missingSecrets, missingVariables } = await proposeProject(folder, {
+    name: 'shop',
+    domain: 'apps.example',
+  })
+  assert.partialDeepStrictEqual(parseProjectFile(text, 'p2p.yaml').services['web'], {
+    hosts: ['shop.apps.example'],
+    env: { PHX_HOST: 'shop.apps.example', DATABASE_URL: '{url:db}' },
+    secrets: { SECRET_KEY_BASE: { generate: true, length: 64 } },
+    release: '/app/bin/migrate',
+  })
+  assert.doesNotMatch(text, /fly\.dev/)
+  assert.deepEqual([missingSecrets, missingVariables, steps.length], [['API_KEY'], ['BUCKET', 'API'], 4])
+  assert.equal(existsSync(join(folder, 'p2p.yaml')), false)
+})
+
+test('accounts for every part of a workspace', async (t) => {
+  const root = { 'package.json': '{"workspaces":["packages/*"],"scripts":{"build":"tsc -p packages/api"}}' }
+  const site = {
+    ...root,
+    'packages/site/package.json': '{"scripts":{"build":"vite build"}}',
+    'packages/site/index.html': '',
+  }
+  await checkGuesses(t, [
+    [
+      { ...site, 'packages/api/package.json': '{"dependencies":{"hono":"4"}}', 'packages/ui/package.json': '{}' },
+      { site: { count: 2 } },
+      /warning: packages\/api has its own packages.*libraries.*: packages\/ui/s,
+    ],
+    [{ ...site, 'backend/Api.csproj': '' }, {}, /warning: backend has its own packages/],
+    [
+      { ...site, 'backend/go.mod': '', 'backend/Dockerfile': 'FROM a\nCOPY packages/site /a\nCOPY backend /b' },
+      { backend: { path: '.', container: { build: { dockerfile: 'backend/Dockerfile' } } } },
+      /packages\/site has no service of its own, because another one builds it/,
+    ],
+  ])
+})
+
+test('reads schemas and files of settings, and gives SQLite a path or a URL as the code expects', async (t) => {
+  const sqlite = (code: string, DB_URL: string): Guess => [
+    nodeApp(code, ['@libsql/client']),
+    { web: { env: { DB_URL } } },
+  ]
+  await checkGuesses(t, [
+    sqlite('createClient({ url: process.env.DB_URL })', 'file:{volume:data}/app.db'),
+    sqlite('createClient({ url: "file:" + process.env.DB_URL })', '{volume:data}/app.db'),
+    [
+      { ...nodeApp(''), '.env.schema': '# @optional\nTHEME=\n\n# @type=url\nCORS_ORIGIN=\nSIZE=1' },
+      {},
+      /warning: .*: CORS_ORIGIN\n/,
+    ],
+    [{ ...goApp(''), 'config.yaml': 'jwt_key: abcdefgh' }, {}, /warning: config\.yaml has a value for jwt_key/],
+    [{ ...djangoApp(''), 'docker/uwsgi.ini': 'attach-daemon = ./send' }, {}, /warning: .*other processes.*send/],
+    [
+      { ...RAILS, 'config/database.yml': 'production:\n  audit:\n    adapter: postgresql\n    migrations_paths: a' },
+      { web: { env: { AUDIT_DATABASE_URL: '{url:db}_audit' } } },
+    ],
+    [
+      { 'render.yaml': 'services: [{ type: WEB, name: a, domains: [a.example.net] }]' },
+      {},
+      /# hosts: \[a\.example\.net/,
+    ],
+  ])
+  assert.match(
+    (await init(t, { 'render.yaml': 'services: [{ type: wbe, name: a }]' })).stderr,
+    /services\.0\.type: .*"web"/,
+  )
 })

@@ -36,6 +36,8 @@ export interface Part {
 
 export const PARTS_DIRECTORY = resolve(import.meta.dirname, '../node_modules/.cache/parts')
 
+export const EXPRESS = join(PARTS_DIRECTORY, 'node_modules/express')
+
 /** The oldest Node.js that package.json supports. It comes from npm because conda-forge starts at 24.3, and the point is to test 24.0. */
 export const OLDEST_NODE = join(PARTS_DIRECTORY, `node_modules/node-linux-${process.arch}/bin/node`)
 
@@ -455,6 +457,13 @@ export const PARTS: readonly Part[] = [
     isThere: () => existsSync(OLDEST_NODE),
     debianPackages: [],
     npmPackage: `node-linux-${process.arch}@24.0.0`,
+  },
+  {
+    name: 'express',
+    usedBy: 'a new project from a git URL',
+    isThere: () => existsSync(EXPRESS),
+    debianPackages: [],
+    npmPackage: 'express@5.1.0',
   },
   {
     name: 'linked node',

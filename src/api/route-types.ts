@@ -43,6 +43,7 @@ import type * as builds from '../builds/contract/build.ts'
 import type * as databases from '../databases/contract/database-schemas.ts'
 import type * as previews from '../pushes/contract/preview-schemas.ts'
 import type * as projects from '../deploy/contract/project-schemas.ts'
+import type * as stored from '../pushes/contract/stored-file.ts'
 import type * as repos from '../pushes/contract/repository.ts'
 import type * as zones from '../gateway/contract/zones.ts'
 import type * as hostsIn from './hosts/requests.ts'
@@ -260,6 +261,10 @@ export interface RouteSchemas {
   'DELETE /api/repos/{name}': object
   'POST /api/repos/{name}/deploy': { body: typeof repos.BRANCH_CHOICE; response: typeof repos.REPOSITORY }
   'POST /api/repos/{name}/approve': { body: typeof repos.APPROVE_PUSH; response: typeof repos.REPOSITORY }
+  'POST /api/repos/{name}/file': { body: typeof stored.NEW_FILE; response: typeof repos.REPOSITORY }
+  'GET /api/repos/{name}/file': { response: typeof stored.STORED_FILE }
+  'PUT /api/repos/{name}/file': { body: typeof stored.FILE_EDIT; response: typeof repos.REPOSITORY }
+  'POST /api/repos/{name}/discard': { body: typeof stored.FILE_VERSION; response: typeof repos.REPOSITORY }
   'GET /api/repos/{name}/log': { query: typeof repos.PUSH_LOG_QUERY; response: typeof repos.PUSH_LOG }
   'GET /api/operations': { query: typeof deployIn.OPERATIONS_QUERY; response: typeof OPERATIONS }
   'GET /api/operations/{id}': { query: typeof WATCH_QUERY; response: typeof OPERATION }

@@ -14,7 +14,7 @@ export interface RepositoryPush {
   push: Push
 }
 
-const EVERY_MS = { idle: 10_000, busy: 3_000 }
+const EVERY_MS = { idle: 10_000, busy: 1_500 }
 
 export function isInProgress(push: Push | undefined): boolean {
   return push?.state === 'waiting' || push?.state === 'running'

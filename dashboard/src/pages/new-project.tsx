@@ -1,15 +1,81 @@
-import { useNavigate } from '@tanstack/react-router'
+import { useQueryClient } from '@tanstack/react-query'
+import { useNavigate, useSearch } from '@tanstack/react-router'
+import { useState } from 'react'
+import { hasRole } from '../api/session.ts'
+import { Empty } from '../components/empty.tsx'
+import { FirstDeploy } from '../components/new-project/first-deploy.tsx'
 import { PageHeader } from '../components/page-header.tsx'
-import { ConnectButton } from '../components/repositories/connect-button.tsx'
+import {
+  ConnectButton,
+  type Connected,
+  ConnectionNotes,
+  RepositoryForm,
+} from '../components/repositories/connect-button.tsx'
+import { Section } from '../components/section.tsx'
+import { escapeInvisible } from '../components/visible-text.ts'
+import { useLive } from '../live/use-live.ts'
+import { useShownProjects } from '../live/use-projects.ts'
 
+const CRUMB = { to: '/projects', text: 'Projects' } as const
+
+/** Asks where a project comes from. With `?project=NAME`, follows its first deploy. */
 export function NewProjectPage() {
-  const navigate = useNavigate()
-  const open = (project: string): void => void navigate({ to: '/projects/$project', params: { project } })
+  const { project: name } = useSearch({ from: '/new' })
+  const isAdmin = hasRole(useLive().session.me, 'admin')
+  const [navigate, queries] = [useNavigate(), useQueryClient()]
+  const { projects, ...query } = useShownProjects()
+  const [connected, setConnected] = useState<Connected>()
+  const project = projects.find((each) => each.name === name)
+  const follow = async (result: Connected): Promise<void> => {
+    setConnected(result)
+    await queries.invalidateQueries({ queryKey: ['repositories'] })
+    await navigate({ to: '/new', search: { project: result.repository.name } })
+  }
+  if (project?.repository) {
+    const { repository } = project
+    return (
+      <>
+        <PageHeader
+          title={`New project ${project.name}`}
+          crumb={CRUMB}
+          lead={
+            repository.url !== '' && (
+              <span className="wrap">
+                From {escapeInvisible(`${repository.branch} of ${repository.url}`)}{' '}
+                <ConnectButton repository={repository} appearance="link" />
+              </span>
+            )
+          }
+        />
+        <div className="page">
+          <FirstDeploy project={project} repository={repository} />
+          {connected?.repository.name === project.name && (
+            <Section title="Later pushes">
+              <div className="form wrap">
+                <ConnectionNotes connected={connected} />
+              </div>
+            </Section>
+          )}
+        </div>
+      </>
+    )
+  }
   return (
-    <PageHeader
-      title="New project"
-      crumb={{ to: '/projects', text: 'Projects' }}
-      actions={<ConnectButton appearance="main" onDone={open} />}
-    />
+    <>
+      <PageHeader title="New project" crumb={CRUMB} />
+      <div className="page">
+        {isAdmin && !(name !== undefined && query.isPending) ? (
+          <Section title="From a git repository">
+            <div className="new-repository">
+              <RepositoryForm takenNames={projects.map((each) => each.name)} onConnected={follow} />
+            </div>
+          </Section>
+        ) : (
+          <Empty title="Only an admin can create a project here" query={query}>
+            Ask one, or run <code>p2p deploy</code> in your app's folder.
+          </Empty>
+        )}
+      </div>
+    </>
   )
 }

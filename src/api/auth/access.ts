@@ -234,6 +234,10 @@ export const ACCESS = {
   'POST /api/repos/{name}/deploy': { ...OPERATORS, scope: 'project' },
   'POST /api/repos/{name}/approve': { ...OPERATORS, scope: 'project' },
   'GET /api/repos/{name}/log': { ...OPERATORS, scope: 'project' }, // shows the values of variables
+  'POST /api/repos/{name}/file': ADMINS,
+  'GET /api/repos/{name}/file': { ...OPERATORS, scope: 'project' }, // shows the values of variables
+  'PUT /api/repos/{name}/file': { ...OPERATORS, scope: 'project' },
+  'POST /api/repos/{name}/discard': { ...OPERATORS, scope: 'project' },
   'POST /api/repos/{name}/webhook': 'open', // the signature is in a header
   'GET /api/node-check': VIEWERS,
   'GET /api/operations': { ...VIEWERS, scope: 'handler', tokens: ['previews'] },

@@ -14,6 +14,7 @@ import {
   REPOSITORY_REQUEST,
   type RepositoryStatus,
 } from '../../pushes/contract/repository.ts'
+import { FILE_EDIT, FILE_VERSION, NEW_FILE, STORED_FILE } from '../../pushes/contract/stored-file.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
@@ -54,7 +55,10 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
       const own = repositories()
         .list()
         .filter(({ name }) => scope.hasProject(name))
-      return { repositories: own.map((repository) => shown(repository, scope)) }
+      return {
+        repositories: own.map((repository) => shown(repository, scope)),
+        database_versions: needs.databases?.suggestedVersions(),
+      }
     },
   })
 
@@ -150,6 +154,64 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
       const { text: lines } = rights.withoutForeignNames({ text: log.lines }, [push.branch, push.subject])
       return toSnakeCase({ push, log: { ...log, lines } })
     },
+  })
+
+  app.route({
+    method: 'POST',
+    url: '/api/repos/:name/file',
+    schema: {
+      operationId: 'createFromFile',
+      summary: 'Create a project that has a stored file and no repository. It waits for approval as a push does',
+      tags,
+      params,
+      body: NEW_FILE,
+      response: responses({ 202: REPOSITORY }),
+    },
+    handler: async ({ params: { name }, body, caller }, reply) =>
+      reply.code(202).send(toSnakeCase(await repositories().createFromFile(name, body, principalLabel(caller)))),
+  })
+
+  app.route({
+    method: 'GET',
+    url: '/api/repos/:name/file',
+    schema: {
+      operationId: 'getStoredFile',
+      summary: 'Get the project file that the cluster stores, and its draft',
+      tags,
+      params,
+      response: responses({ 200: STORED_FILE }),
+    },
+    handler: async ({ params: { name } }) => toSnakeCase(repositories().file(name)),
+  })
+
+  app.route({
+    method: 'PUT',
+    url: '/api/repos/:name/file',
+    schema: {
+      operationId: 'editStoredFile',
+      summary: 'Store a draft of the project file. A push plans it, and waits for approval',
+      tags,
+      params,
+      body: FILE_EDIT,
+      response: responses({ 202: REPOSITORY }),
+    },
+    handler: async ({ params: { name }, body, caller, rights }, reply) =>
+      reply.code(202).send(shown(await repositories().editFile(name, body, principalLabel(caller)), rights.own())),
+  })
+
+  app.route({
+    method: 'POST',
+    url: '/api/repos/:name/discard',
+    schema: {
+      operationId: 'discardDraft',
+      summary: "Discard the stored file's draft",
+      tags,
+      params,
+      body: FILE_VERSION,
+      response: responses({ 200: REPOSITORY }),
+    },
+    handler: async ({ params: { name }, body, rights }) =>
+      shown(await repositories().discardDraft(name, body.version), rights.own()),
   })
 
   // The signature covers the bytes of the body, so this route reads them itself.

@@ -13,6 +13,8 @@ export interface DatabaseVersion {
   version: string
 }
 
+export type DatabaseVersions = Partial<Record<DatabaseKind, string>>
+
 export const DATABASE_VERSION = /^[1-9]\d?(\.\d{1,3}){0,2}$/
 
 /** The name of a database within its server. It needs no escaping in SQL, a shell or a URL. */

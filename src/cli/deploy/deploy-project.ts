@@ -167,6 +167,8 @@ async function prepare(
     session.call('GET /api/operations', { query: { subject: project.name } }).catch(unlessMissing),
     project.preview && requirePreviews(session),
   ])
+  // A stored project file is not a change of the pushed commit.
+  if (cli.pushVariables) delete source?.is_modified
   const hasOldCoordinator = known === undefined
   const file = basename(project.file)
   await checkProjectSource(

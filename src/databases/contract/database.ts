@@ -1,3 +1,4 @@
+import type { DatabaseVersions } from '../../base/services/databases.ts'
 import type { Internal } from '../../base/json/field-names.ts'
 import type { DATABASE_FORM, DATABASE_URL, DatabaseFacts, DatabaseFormRequest } from './database-schemas.ts'
 import type { OperationStatus } from '../../deploy/contract/operation.ts'
@@ -7,6 +8,8 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 export interface Databases {
   /** Decides how a database runs. @throws {DeployError} P2P_DEPLOY_REFUSED if no node can run it */
   formOf(request: DatabaseFormRequest): Internal<typeof DATABASE_FORM>
+  /** Returns the usual version of each kind, or the newest installed one if the usual one could not run. */
+  suggestedVersions(): DatabaseVersions
   /** Asks the server. @throws {DeployError} P2P_DEPLOY_REFUSED if it does not answer */
   facts(service: string): Promise<DatabaseFacts>
   /** @param port on the loopback address of the user's machine */

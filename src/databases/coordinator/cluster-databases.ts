@@ -1,4 +1,11 @@
-import { DATABASE_SECRETS, databaseTitle, SERVER_LABEL_PREFIX, serverLabel } from '../../base/services/databases.ts'
+import {
+  DATABASE_KINDS,
+  DATABASE_SECRETS,
+  type DatabaseVersions,
+  databaseTitle,
+  SERVER_LABEL_PREFIX,
+  serverLabel,
+} from '../../base/services/databases.ts'
 import { DeployError } from '../../base/errors.ts'
 import { toCamelCase } from '../../base/json/field-names.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
@@ -61,6 +68,21 @@ export class ClusterDatabases implements Databases {
       ...chosen,
       ...(request.options && { manifest: databaseManifest({ ...request, ...request.options, ...chosen }, deployed) }),
     }
+  }
+
+  suggestedVersions(): DatabaseVersions {
+    const labels = this.#needs.reconciler.planNodes().flatMap((node) => Object.keys(node.labels))
+    const entries = DATABASE_KINDS.map((kind) => {
+      const [usual, prefix] = [serverOf(kind).image.usualVersion, `${SERVER_LABEL_PREFIX}${kind}:`]
+      const installed = labels
+        .flatMap((label) => (label.startsWith(prefix) ? label.slice(prefix.length) : []))
+        .filter((version) => version.split('.').length === usual.split('.').length)
+        .map((version) => version.split('.').map(Number))
+        .sort(([major = 0, minor = 0], [otherMajor = 0, otherMinor = 0]) => otherMajor - major || otherMinor - minor)
+      const canRun = labels.includes(ENGINE_LABEL) || labels.includes(prefix + usual)
+      return [kind, canRun ? usual : (installed[0]?.join('.') ?? usual)]
+    })
+    return Object.fromEntries(entries) as DatabaseVersions
   }
 
   #chooseForm(request: DatabaseFormRequest): ReturnType<Databases['formOf']> {

@@ -17,8 +17,8 @@ import { repositoryProblems } from './repository-problems.ts'
 /** Creates the component that deploys pushes, and the detector of its problems. Leader only. */
 export function createRepositories(
   { node, coordinator: { checkouts: directory }, authority: { ca, recovery, people }, term }: ControlPlaneNeeds,
-  { admin: { projects, operations, previews }, pushVariables }: Orchestration,
-  gateways: Pick<GatewayAdmin, 'hosts' | 'gateways'>,
+  { admin: { projects, operations, previews, databases }, pushVariables }: Orchestration,
+  gateways: Pick<GatewayAdmin, 'hosts' | 'gateways' | 'defaultDomain'>,
   { config, log }: NodeOptions,
 ): { repositories: ClusterRepositories; findings: () => Finding[] } {
   const connection = (): Record<string, string> => {
@@ -44,6 +44,7 @@ export function createRepositories(
     runJob: (job) => runPushJob({ ...jobNeeds, client: pushClient() }, job),
     lendToken: (name, rights, project) => people.admin.addTemporary(name, rights, project),
     publicUrl: () => dashboardOrigin(gateways) ?? node.publicUrl(),
+    proposalDefaults: () => ({ domain: gateways.defaultDomain(), databaseVersions: databases.suggestedVersions() }),
     hostUrl(host) {
       const [gateway] = gateways.gateways()
       return `https://${host.replace(/(?=\/|$)/, gateway ? httpsPortOf(gateway) : '')}`

@@ -1,6 +1,6 @@
 import { posix } from 'node:path'
 import { defaultHost } from '../../base/net/default-host.ts'
-import type { DatabaseKind } from '../../base/services/databases.ts'
+import type { DatabaseKind, DatabaseVersions } from '../../base/services/databases.ts'
 import { nearServiceName } from '../../base/services/service-name.ts'
 import { looksLikeSecret, VARIABLE_NAME } from '../../base/text/variables.ts'
 import type { AppFacts } from '../../builds/detect/app-facts.ts'
@@ -48,6 +48,8 @@ export class Proposal {
   readonly drafts: Draft[] = []
   /** The value of `database`, by the key of its service. */
   readonly databases = new Map<string, string>()
+  /** The versions that the cluster can run, for an app that names none. */
+  readonly databaseVersions: DatabaseVersions = {}
   readonly guesses = new Set<string>()
   /** What only some apps need. Like the guesses, these appear only in the file's comments. */
   readonly checks = new Set<string>()
@@ -78,7 +80,11 @@ export class Proposal {
   }
 
   /** @returns its key */
-  addDatabase(name: string, kind: DatabaseKind, version?: string | number): string {
+  addDatabase(
+    name: string,
+    kind: DatabaseKind,
+    version: string | number | undefined = this.databaseVersions[kind],
+  ): string {
     const key = this.#freeKey(name)
     this.databases.set(key, version === undefined ? usualDatabaseKey(kind) : `${kind}:${version}`)
     return key

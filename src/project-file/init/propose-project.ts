@@ -4,6 +4,7 @@ import { major } from 'semver'
 import { stringify } from 'yaml'
 import { messageOf, usageError } from '../../base/errors.ts'
 import { PINNED_NODE } from '../../base/pinned-node.ts'
+import type { DatabaseVersions } from '../../base/services/databases.ts'
 import { nearServiceName } from '../../base/services/service-name.ts'
 import { text as sourceText } from '../../builds/detect/project.ts'
 import { plain } from '../../client/terminal/style.ts'
@@ -57,7 +58,11 @@ export interface ProposedProject {
  */
 export async function proposeProject(
   folder: string,
-  options: { name?: string | undefined; domain?: string | undefined } = {},
+  options: {
+    name?: string | undefined
+    domain?: string | undefined
+    databaseVersions?: DatabaseVersions | undefined
+  } = {},
 ): Promise<ProposedProject> {
   const declared = (await readSource(folder))?.package?.replace(/\/v\d+$/, '').replace(/.*\//, '')
   const packageName = TEMPLATE_NAME.test(declared ?? '') ? undefined : declared
@@ -65,6 +70,7 @@ export async function proposeProject(
   if (name === undefined)
     throw usageError('Cannot derive a name for the project. Specify one: p2p init NAME --from FOLDER')
   const proposal = new Proposal(folder, name, options.domain)
+  Object.assign(proposal.databaseVersions, options.databaseVersions)
   const { drafts, databases, guesses, checks, warnings } = proposal
   if (!options.name) guesses.add(`The project is named ${name}, after its ${packageName ? 'package' : 'folder'}`)
   await propose(proposal)

@@ -1,4 +1,5 @@
 /* How pushes are worded, for the coordinator, the CLI and the dashboard. */
+import { nearServiceName } from '../../base/services/service-name.ts'
 
 export const APPROVER_TEXTS = {
   member: 'an operator',
@@ -14,6 +15,11 @@ export function pushWord(push: {
 }): string {
   if (push.state === 'failed' && push.approval) return 'needs approval'
   return push.is_skipped ? 'skipped' : push.state
+}
+
+/** Names a project after its repository, leaving room for the keys of its services. */
+export function projectNameOf(url: string): string | undefined {
+  return nearServiceName(/([^/:]+?)(\.git)?\/*$/.exec(url)?.[1]?.slice(0, 40).toLowerCase() ?? '')
 }
 
 const FLAG_ADVICE: readonly [RegExp, string][] = [

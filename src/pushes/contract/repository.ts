@@ -2,8 +2,10 @@
 import { z } from 'zod'
 import type { Internal } from '../../base/json/field-names.ts'
 import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
+import type { DatabaseVersions } from '../../base/services/databases.ts'
 import { APPROVERS, PROJECT_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import type { ProjectPlan, ProjectRequest } from '../../deploy/contract/project.ts'
+import { type FileEdit, type NewFile, type ProjectFiles, STORED_FILE_STATE, type StoredFile } from './stored-file.ts'
 
 export const BRANCH_CHARACTERS_MAX = 255
 export const FORGES = ['github', 'gitlab', 'gitea', 'bitbucket'] as const
@@ -33,6 +35,8 @@ const SETTINGS = z.strictObject({
 })
 
 export const REPOSITORY_REQUEST = SETTINGS.extend({
+  project: describe(PROJECT_NAME.optional(), "The `name` in p2p.yaml. Defaults to the repository's name"),
+  branch: describe(SETTINGS.shape.branch.optional(), "Defaults to the repository's default branch"),
   name: describe(PROJECT_NAME.optional(), "The environment's project, if p2p.yaml gives it a name of its own"),
   previews: describe(SETTINGS.shape.previews.nullable(), 'A pattern of branches. `null` removes their previews'),
   token: describe(
@@ -56,6 +60,11 @@ export const PUSH = z
     state: z.enum(['waiting', 'running', 'succeeded', 'failed']),
     message: describe(z.string().optional(), 'Why it failed, waits or was skipped'),
     is_skipped: describe(z.boolean().optional(), 'Set with `succeeded` if it was not deployed'),
+    is_draft: describe(
+      z.boolean().optional(),
+      "Set if it plans the stored file's draft, which an approval then accepts",
+    ),
+    has_own_file: describe(z.boolean().optional(), "Set if the commit's project file replaces a stored one"),
     warnings: describe(z.array(z.string()).optional(), "The deploy's warnings, and the services that left the file"),
     approval: describe(
       z.object({ approver: z.enum(APPROVERS), reasons: z.array(z.string()) }).optional(),
@@ -72,6 +81,9 @@ export const REPOSITORY = z
   .object({
     name: describe(z.string(), 'The project that it deploys: `project`, or `project-environment`'),
     ...SETTINGS.shape,
+    url: describe(z.string(), 'Empty for a project that has only a stored file'),
+    branch: z.string(),
+    stored_file: describe(STORED_FILE_STATE.optional(), 'Set if the cluster stores the project file'),
     state: describe(
       z.enum(['unknown', 'connected', 'unreachable']),
       '`unknown` until this leader has asked the repository',
@@ -91,7 +103,13 @@ export const REPOSITORY = z
   })
   .register(SCHEMA_DOCS, { id: 'Repository' })
 
-export const REPOSITORIES = z.object({ repositories: z.array(REPOSITORY) })
+export const REPOSITORIES = z.object({
+  repositories: z.array(REPOSITORY),
+  database_versions: describe(
+    z.record(z.string(), z.string()).optional(),
+    'The version that a proposed file gives to each kind of database',
+  ),
+})
 
 export const CONNECTED_REPOSITORY = z.object({
   repository: REPOSITORY,
@@ -143,6 +161,11 @@ export interface PushClientInput extends Pick<RepositorySettings, 'path' | 'envi
   /** The project that the file must describe. For a preview, that is the original. */
   project: string
   preview?: string
+  /** For a commit that has no project file. Without them, the client proposes one. */
+  files?: ProjectFiles | undefined
+  /** The default domain, for a proposal. */
+  domain?: string | undefined
+  databaseVersions?: DatabaseVersions
 }
 
 /** Applies the rules for pushes to the requests of one job. */
@@ -164,6 +187,17 @@ export interface Repositories {
   list(): RepositoryStatus[]
   /** Connects a repository, or changes its settings. @throws {DeployError} P2P_DEPLOY_INVALID, P2P_DEPLOY_REFUSED */
   add(request: RepositoryRequest, by: string): Promise<ConnectedRepository>
+  /**
+   * Creates a project that has a stored file and no repository. It waits for approval as a push does.
+   * @param prepare runs once the name is known to be free, and before the file is planned
+   * @throws {DeployError} P2P_DEPLOY_REFUSED
+   */
+  createFromFile(name: string, file: NewFile, by: string, prepare?: () => Promise<void>): Promise<RepositoryStatus>
+  /** This method and the next two throw P2P_DEPLOY_REFUSED if no file is stored, or the version is outdated. */
+  file(name: string): StoredFile
+  /** Stores a draft, and queues a push that plans it. */
+  editFile(name: string, edit: FileEdit, by: string): Promise<RepositoryStatus>
+  discardDraft(name: string, version: number): Promise<RepositoryStatus>
   /** The project and its previews keep running. */
   remove(name: string): Promise<void>
   /** Deploys the head of a branch, even if it was deployed before. @throws {DeployError} P2P_DEPLOY_REFUSED */

@@ -31,6 +31,8 @@ export interface Push extends PushStatus {
   /** What `approval` is about, and what users have approved for this commit. */
   questions?: readonly PushQuestion[] | undefined
   approved?: readonly PushQuestion[] | undefined
+  /** For a draft's push: the one that returns if the draft is discarded. */
+  displaced?: Push | undefined
   /** The branch's latest push that was deployed, or that failed while it was. It may be this one. */
   deployed?:
     | Pick<Push, 'commit' | 'digest' | 'state' | 'message' | 'deployedAtMs' | 'warnings' | 'approval' | 'questions'>
@@ -48,6 +50,8 @@ export type PushAction =
   | { kind: 'queue'; branch: string; commit: string }
   /** `resume` finds out what became of an earlier leader's attempt. `forget` also removes the branch's preview. */
   | { kind: 'deploy' | 'resume' | 'forget'; branch: string }
+  /** Replace the push of a discarded draft with the one that it displaced. */
+  | { kind: 'restore'; branch: string }
 
 /** Whether a branch matches a pattern in which `*` stands for any text. */
 export function matchesBranch(pattern: string, branch: string): boolean {
@@ -66,12 +70,14 @@ export function matchesBranch(pattern: string, branch: string): boolean {
  * Decides what to do next for each branch of a repository.
  * @param heads undefined while the repository is unreachable, which proves nothing about its branches
  * @param active the branches on which this leader is working
+ * @param file the stored project file
  */
 export function planPushes(
   { branch: main, previews }: Pick<RepositorySettings, 'branch' | 'previews'>,
   pushes: readonly Push[],
   heads: Heads | undefined,
   active: ReadonlySet<string>,
+  file: { draft?: unknown; isPending?: boolean | undefined } | undefined,
 ): PushAction[] {
   const actions: PushAction[] = []
   const isWanted = (branch: string): boolean =>
@@ -81,11 +87,13 @@ export function planPushes(
     if (active.has(branch)) continue
     const head = isWanted(branch) ? heads?.commits.get(branch) : undefined
     if (state === 'running') actions.push({ kind: 'resume', branch })
+    else if (push.isDraft && !file?.draft) actions.push({ kind: 'restore', branch })
     else if (!heads) continue
     // The main branch is remembered, so that restoring it with the same commit does not undo a rollback.
     else if (head === undefined) actions.push(...(branch === main ? [] : [{ kind: 'forget', branch } as const]))
     else if (head !== commit) actions.push({ kind: 'queue', branch, commit: head })
     else if (isDue(push, heads)) actions.push({ kind: 'deploy', branch })
+    else if (branch === main && file?.isPending && state !== 'waiting') actions.push({ kind: 'queue', branch, commit })
   }
   const known = new Set(pushes.map(({ branch }) => branch))
   let free = PREVIEW_BRANCHES_MAX - pushes.filter(({ branch }) => branch !== main).length

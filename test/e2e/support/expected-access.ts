@@ -292,6 +292,12 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
   ['read the state and logs of repositories', OPERATORS, ['GET /api/repos', 'GET /api/repos/{name}/log']],
   ['connect a repository', ADMINS, ['POST /api/repos', 'DELETE /api/repos/{name}']],
   ['retry or approve a push', OPERATORS, ['POST /api/repos/{name}/deploy', 'POST /api/repos/{name}/approve']],
+  ['create a project from a stored file', ADMINS, ['POST /api/repos/{name}/file']],
+  [
+    'read or edit a stored file',
+    OPERATORS,
+    ['GET /api/repos/{name}/file', 'PUT /api/repos/{name}/file', 'POST /api/repos/{name}/discard'],
+  ],
   ['announce a push with a signed request', CALLERS, ['POST /api/repos/{name}/webhook']],
   ['forward a port', OPERATORS, ['GET /services/{name}/forward/{port}']],
   [

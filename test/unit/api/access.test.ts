@@ -366,6 +366,18 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
     init: jsonBody({ commit: 'aaaaaaa' }),
     status: 202,
   }),
+  'POST /api/repos/{name}/file': () => ({
+    path: '/api/repos/shop/file',
+    init: jsonBody({ files: [{ path: 'p2p.yaml', text: '' }] }),
+    status: 202,
+  }),
+  'GET /api/repos/{name}/file': () => ({ path: '/api/repos/shop/file' }),
+  'PUT /api/repos/{name}/file': () => ({
+    path: '/api/repos/shop/file',
+    init: { ...jsonBody({ files: [{ path: 'p2p.yaml', text: '' }], version: 1 }), method: 'PUT' },
+    status: 202,
+  }),
+  'POST /api/repos/{name}/discard': () => ({ path: '/api/repos/shop/discard', init: jsonBody({ version: 1 }) }),
   'GET /api/repos/{name}/log': () => ({ path: '/api/repos/shop/log' }),
   'POST /api/repos/{name}/webhook': () => ({ path: '/api/repos/shop/webhook', init: jsonBody({}), status: 204 }),
   'GET /api/projects/{project}': () => ({ path: '/api/projects/shop' }),

@@ -140,6 +140,7 @@ async function simulate(previewsMax = 100) {
       pushVariables: (prefix) => ({ prefix, values: {} }),
       publicUrl: () => 'https://cluster.example',
       hostUrl: (host) => `https://${host}`,
+      proposalDefaults: () => ({}),
       hasSandbox: async () => true,
     })
   let leader = create()

@@ -2,6 +2,7 @@ import { Button, PasswordInput, TextInput } from '@mantine/core'
 import { useMutation, useQueryClient } from '@tanstack/react-query'
 import { type ChangeEvent, type FormEvent, useState } from 'react'
 import type { ApiResult } from '../../../../src/api/types.ts'
+import { projectNameOf } from '../../../../src/pushes/contract/push-text.ts'
 import { ApiError, call, messageOf } from '../../api/http.ts'
 import { hasRole } from '../../api/session.ts'
 import { useLive } from '../../live/use-live.ts'
@@ -12,7 +13,7 @@ import { ErrorMessage } from '../empty.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 import { Copyable, SshKeys } from './forge-settings.tsx'
 
-type Connected = ApiResult<'POST /api/repos'>
+export type Connected = ApiResult<'POST /api/repos'>
 type Field = keyof typeof LABELS
 type Fields = Partial<Record<Field, string | undefined>>
 
@@ -34,15 +35,13 @@ const FIXED: readonly Field[] = ['url', 'project', 'environment', 'name']
 
 /**
  * Connects a repository or changes its settings, and then shows what to enter on the forge. Renders nothing unless the user is an admin.
- * @param onDone is called with the project's name when the user has seen the result
  */
 export function ConnectButton(props: {
   repository?: Repository | undefined
   suggested?: Fields
   appearance: ButtonStyle
-  onDone?: (name: string) => void
 }) {
-  const { repository, suggested, appearance, onDone } = props
+  const { repository, suggested, appearance } = props
   const queries = useQueryClient()
   const [isOpen, setOpen] = useState(false)
   const [connected, setConnected] = useState<Connected>()
@@ -50,7 +49,6 @@ export function ConnectButton(props: {
   const close = (): void => {
     setOpen(false)
     setConnected(undefined)
-    if (connected) onDone?.(connected.repository.name)
   }
   const show = async (result: Connected): Promise<void> => {
     await queries.invalidateQueries({ queryKey: ['repositories'] })
@@ -77,28 +75,35 @@ function fieldsOf({ url, project, environment, branch, path, previews, name }: R
   return { url, project, environment, branch, path, previews, ...(environment !== undefined && { name }) }
 }
 
-function RepositoryForm(props: {
-  repository: Repository | undefined
-  suggested: Fields | undefined
+export function RepositoryForm(props: {
+  repository?: Repository | undefined
+  suggested?: Fields | undefined
+  /** Set for a new project, which must not replace one of these. */
+  takenNames?: readonly string[]
   onConnected: (result: Connected) => Promise<void>
-  onClose: () => void
+  onClose?: () => void
 }) {
   const [known] = useState(props.repository)
-  const [fields, setFields] = useState<Fields>(known ? fieldsOf(known) : { branch: 'main', ...props.suggested })
+  const [fields, setFields] = useState<Fields>(known ? fieldsOf(known) : { ...props.suggested })
   const isSwitching = known !== undefined && fields.branch?.trim() !== known.branch
   const connecting = useMutation({
-    mutationFn: () => {
+    mutationFn: async () => {
       const given: Fields = Object.fromEntries(
         Object.entries(fields).flatMap(([name, text]) => (text?.trim() ? [[name, text.trim()]] : [])),
       )
-      const { url = '', project = '', branch = '' } = given
+      const { url = '', project = projectNameOf(url), environment } = given
+      const { name = [project, environment].filter(Boolean).join('-') } = given
+      if (props.takenNames?.includes(name))
+        throw new Error(
+          `The project ${name} already exists. Enter another name, or connect the repository under that project's Settings.`,
+        )
       // The coordinator keeps a setting that is omitted, so an emptied one must be reset.
       const resets = {
         ...(known?.path !== undefined && { path: '.' }),
         ...(known?.previews !== undefined && { previews: null }),
       }
       return call('POST /api/repos', {
-        body: { url, project, branch, ...resets, ...given, ...(isSwitching && { switch_branch: true }) },
+        body: { url, project, ...resets, ...given, ...(isSwitching && { switch_branch: true }) },
       })
     },
     onSuccess: props.onConnected,
@@ -120,22 +125,28 @@ function RepositoryForm(props: {
     event.preventDefault()
     connecting.mutate()
   }
-  return (
-    <form className="form" onSubmit={submit}>
-      <TextInput placeholder="git@github.com:team/shop.git" required data-autofocus {...input('url')} />
-      <div className="form-row form-row-even">
-        <TextInput placeholder="The name in p2p.yaml" required {...input('project')} />
-        <TextInput placeholder="None" {...input('environment')} />
-      </div>
-      <div className="form-row form-row-even">
-        <TextInput required {...input('branch')} />
-        <TextInput placeholder="The repository's root" {...input('path')} />
-      </div>
+  const forExisting = (
+    <>
+      <TextInput placeholder="None" {...input('environment')} />
       <TextInput
         description={`A pattern such as feature/*.${known?.previews ? ' Previews that no longer match are removed.' : ''}`}
         placeholder="None"
         {...input('previews')}
       />
+    </>
+  )
+  return (
+    <form className="form" onSubmit={submit}>
+      <TextInput placeholder="git@github.com:team/shop.git" required autoFocus data-autofocus {...input('url')} />
+      <div className="form-row form-row-even">
+        <TextInput
+          placeholder={projectNameOf(fields.url?.trim() ?? '') ?? "The repository's name"}
+          {...input('project')}
+        />
+        <TextInput placeholder="The default branch" required={known !== undefined} {...input('branch')} />
+        <TextInput placeholder="The repository's root" {...input('path')} />
+      </div>
+      {!props.takenNames && forExisting}
       <PasswordInput
         description="For commit statuses, and for a private repository over HTTPS."
         placeholder={known ? 'Unchanged' : 'None'}
@@ -143,6 +154,7 @@ function RepositoryForm(props: {
       />
       <details>
         <summary>More settings</summary>
+        {props.takenNames && forExisting}
         <TextInput description="If the repository's URL does not show it." {...input('forge_url')} />
         <TextInput placeholder="SHA256:…" {...input('host_key')} />
         <TextInput description="If p2p.yaml gives it a name of its own." {...input('name')} />
@@ -152,27 +164,35 @@ function RepositoryForm(props: {
           The new branch is deployed to {known.name} immediately, in place of {escapeInvisible(known.branch)}.
         </p>
       )}
+      {props.takenNames && (
+        <p className="muted">
+          A p2p.yaml or Compose file in the repository is deployed immediately. Without one, you first see what was
+          detected.
+        </p>
+      )}
       {error && <ErrorMessage>{escapeInvisible(messageOf(error, LABELS))}</ErrorMessage>}
       <div className="form-row">
         <Button type="submit" loading={connecting.isPending}>
-          {known ? 'Save and show the webhook' : 'Connect and deploy'}
+          {known ? 'Save and show the webhook' : props.takenNames ? 'Continue' : 'Connect and deploy'}
         </Button>
-        <Button variant="default" onClick={props.onClose}>
-          Cancel
-        </Button>
+        {props.onClose && (
+          <Button variant="default" onClick={props.onClose}>
+            Cancel
+          </Button>
+        )}
       </div>
     </form>
   )
 }
 
-function NextSteps({ connected, onClose }: { connected: Connected; onClose: () => void }) {
-  const { repository, webhook_secret: secret, notes } = connected
+/** The webhook, and what a push may do. */
+export function ConnectionNotes({
+  connected: { repository, webhook_secret: secret, notes },
+}: {
+  connected: Connected
+}) {
   return (
-    <div className="form wrap">
-      {repository.error !== undefined && (
-        <p className="note note-warn">The repository cannot be read yet: {escapeInvisible(repository.error)}</p>
-      )}
-      <SshKeys repository={repository} />
+    <>
       <Copyable
         name="Webhook URL"
         hint="Optional. It starts a deploy up to 30 s sooner."
@@ -184,6 +204,19 @@ function NextSteps({ connected, onClose }: { connected: Connected; onClose: () =
           {escapeInvisible(note)}
         </p>
       ))}
+    </>
+  )
+}
+
+function NextSteps({ connected, onClose }: { connected: Connected; onClose: () => void }) {
+  const { repository } = connected
+  return (
+    <div className="form wrap">
+      {repository.error !== undefined && (
+        <p className="note note-warn">The repository cannot be read yet: {escapeInvisible(repository.error)}</p>
+      )}
+      <SshKeys repository={repository} />
+      <ConnectionNotes connected={connected} />
       <div className="form-row">
         <Button onClick={onClose}>Done</Button>
       </div>

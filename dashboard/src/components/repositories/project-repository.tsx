@@ -22,7 +22,8 @@ const TONES: Record<Repository['state'], Tone> = { unknown: 'off', connected: 'o
 
 /** The repository whose pushes deploy a project. Viewers may not read it, so they see only its problem. */
 export function ProjectRepository({ project, environments }: { project: ShownProject; environments: string[] }) {
-  const { name, repository, repositoryProblem: problem, source } = project
+  const { name, repositoryProblem: problem, source } = project
+  const repository = project.repository?.url ? project.repository : undefined
   const { me } = useLive().session
   const query = useRepositories()
   if (!useMayOperate({ project: name })) {
@@ -106,7 +107,7 @@ function RepositoryState({ repository }: { repository: Repository }) {
   )
 }
 
-function DisconnectButton({ repository: { name } }: { repository: Repository }) {
+function DisconnectButton({ repository: { name, stored_file: stored } }: { repository: Repository }) {
   const queries = useQueryClient()
   return (
     <ConfirmButton
@@ -118,7 +119,7 @@ function DisconnectButton({ repository: { name } }: { repository: Repository }) 
       onDone={() => void queries.invalidateQueries({ queryKey: ['repositories'] })}
     >
       Pushes are no longer deployed, and the cluster deletes its deploy key, token and webhook secret. The project and
-      its previews keep running.
+      its previews keep running.{stored && ' Its stored file is kept for its next repository, but only while it runs.'}
     </ConfirmButton>
   )
 }

@@ -1,5 +1,6 @@
 import { Textarea } from '@mantine/core'
 import { useQueryClient } from '@tanstack/react-query'
+import { Link } from '@tanstack/react-router'
 import { useRef } from 'react'
 import { APPROVER_TEXTS } from '../../../../src/pushes/contract/push-text.ts'
 import { commitText } from '../../../../src/deploy/contract/source.ts'
@@ -12,6 +13,13 @@ import { DeployHeadButton, PushLog, PushLogButton } from './push.tsx'
 /** The buttons that finish a push, and the one for its log. Only operators can read a push. */
 export function PushActions(pushed: RepositoryPush) {
   const { name, push } = pushed
+  // A draft is approved beside its text.
+  if (push.is_draft)
+    return (
+      <Link className="link" to="/projects/$project/settings" params={{ project: name }}>
+        Review the file
+      </Link>
+    )
   return (
     <>
       {/* The key closes the dialog when another push replaces the one that it shows. */}

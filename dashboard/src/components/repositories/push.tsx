@@ -26,7 +26,7 @@ export function PushState({ push, children }: { push: Push; children?: ReactNode
     <div className="wrap">
       <Commit source={push} />
       <div className="addresses">
-        <State word={state === 'running' ? 'deploying' : pushWord(push)} tone={tone} />
+        <State word={state === 'running' ? (push.is_draft ? 'planning' : 'deploying') : pushWord(push)} tone={tone} />
         <span className="muted">
           <Ago at={push.at_ms} />
           {approver !== undefined && `, approved by ${actorName(approver)}`}

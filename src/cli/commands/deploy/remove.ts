@@ -36,9 +36,13 @@ async function removeProject(
   const parts = plain([...services, ...hosts].join(', '))
   // An earlier release has no repositories, and the removal itself reports any other error.
   const { repositories } = await session.call('GET /api/repos').catch(() => ({ repositories: [] }))
-  const returns = repositories.some((repository) => repository.name === name)
-    ? `. The next push deploys it again if it changes the project, unless you also run: p2p repos remove ${name}`
-    : ''
+  const repository = repositories.find((each) => each.name === name)
+  const returns =
+    repository?.url === ''
+      ? `. So is its stored file, unless you also run: p2p repos remove ${name}`
+      : repository
+        ? `. The next push deploys it again if it changes the project, unless you also run: p2p repos remove ${name}`
+        : ''
   const stays = `Its volumes and secrets are kept for the next deploy${returns}`
   if (!yes) await confirm(cli, `The project ${name} will be removed: ${parts}. ${stays}. Continue?`, '--yes')
   await session.call('DELETE /api/projects/{project}', {

@@ -1,6 +1,6 @@
-import type { Command } from '@commander-js/extra-typings'
+import { type Command, Option } from '@commander-js/extra-typings'
 import type { ApiResult } from '../../../api/types.ts'
-import { CliError } from '../../../base/errors.ts'
+import { CliError, usageError } from '../../../base/errors.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { APPROVER_TEXTS, pushWord } from '../../../pushes/contract/push-text.ts'
 import { commitText } from '../../../deploy/contract/source.ts'
@@ -13,7 +13,10 @@ import { plain } from '../../../client/terminal/style.ts'
 import { askSecret } from '../../../client/prompt.ts'
 import { readSecretFrom } from '../../../client/read-secret.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
+import { addressLines } from '../../../client/session/host-advice.ts'
+import { actorName } from '../../../client/terminal/actor-name.ts'
 import { INTERRUPTED } from '../../../client/session/follow/follow-rollout.ts'
+import { draftText, printFile, readReplacement, withFile } from './stored-file.ts'
 import { commandLine } from '../../../client/run-tool.ts'
 
 type Repository = ApiResult<'GET /api/repos'>['repositories'][number]
@@ -28,16 +31,20 @@ export function register(command: Command, wrap: ActionWrapper): void {
   addCommand(command).action(wrap(add))
   deployCommand(command).action(wrap(deploy))
   approveCommand(command).action(wrap(approve))
+  fileCommand(command).action(wrap(file))
   logCommand(command).action(wrap(log))
   removeCommand(command).action(wrap(remove))
   command.addHelpText(
     'after',
     `
 Examples:
+  p2p repos add https://github.com/team/shop.git
   p2p repos add git@github.com:team/shop.git --project shop --branch main
   p2p repos add https://github.com/team/shop.git --project shop --branch main --token < token.txt
   p2p repos log shop --follow
   p2p repos approve shop
+  p2p repos file shop > p2p.yaml
+  p2p repos file shop --set p2p.yaml
 `,
   )
 }
@@ -58,7 +65,7 @@ async function list(cli: CliContext, flags: FlagsOf<typeof listCommand>): Promis
     repositories,
     [
       { title: 'PROJECT', value: ({ name }) => name },
-      { title: 'REPOSITORY', value: ({ url }) => url },
+      { title: 'REPOSITORY', value: ({ url }) => url || undefined },
       { title: 'BRANCH', value: ({ branch }) => branch },
       { title: 'PREVIEWS', value: ({ previews }) => previews, isOptional: true },
       { title: 'STATE', value: ({ state }) => state, style: ({ error }) => (error === undefined ? 'green' : 'red') },
@@ -69,7 +76,7 @@ async function list(cli: CliContext, flags: FlagsOf<typeof listCommand>): Promis
           push && `${commitText(push)} ${pushWord(push)}, ${relativeTime(push.at_ms, cli.wallMs())}`,
       },
     ],
-    'No repositories. Connect one with "p2p repos add URL --project NAME --branch main"',
+    'No repositories. Connect one with "p2p repos add URL"',
   )
   if (flags.output === 'table')
     for (const line of repositories.flatMap(problemLines)) cli.output.write(`${plain(line)}\n`)
@@ -82,6 +89,9 @@ function problemLines(repository: Repository): string[] {
     error,
     error && key && `its deploy key is ${key}`,
     repository.replaced_by,
+    repository.stored_file?.has_draft &&
+      !last?.is_draft &&
+      `its stored file has a draft. See it with: p2p repos file ${name}`,
     statusError && `cannot set a commit status: ${statusError}`,
     ...pushes.flatMap((push) => [
       push.message && `${push.branch} at ${commitText(push)} (${pushWord(push)}): ${push.message}`,
@@ -100,7 +110,7 @@ function nextStep(
     commandLine(['p2p', 'repos', verb, name, ...(project === name ? [] : ['--branch', branch])])
   if (state !== 'failed') return undefined
   if (approval)
-    return `To go ahead, ${APPROVER_TEXTS[approval.approver]} runs: ${command('approve')} --commit ${commitText({ commit })}`
+    return `${secrets ? `Set ${secrets.join(', ')} with p2p secrets set. ` : ''}To go ahead, ${APPROVER_TEXTS[approval.approver]} runs: ${command('approve')} --commit ${commitText({ commit })}`
   return secrets && `After setting ${secrets.join(', ')}, run: ${command('deploy')}`
 }
 
@@ -108,8 +118,8 @@ const addCommand = (command: Command) =>
   withOutput(
     withConnection(command.command('add <url>').description('Deploy every push to a branch, or change the settings'))
       .optionsGroup('Options:')
-      .requiredOption('--project <name>', 'the "name" in p2p.yaml')
-      .requiredOption('--branch <name>', 'the branch to deploy')
+      .option('--project <name>', `the "name" in p2p.yaml (default: the repository's name)`)
+      .option('--branch <name>', "the branch to deploy (default: the repository's default branch)")
       .option('--switch-branch', 'follow --branch instead of the branch that the project follows now')
       .option('--environment <name>', 'deploy this environment of p2p.yaml')
       .option('--name <name>', "the environment's project, if p2p.yaml gives it a name of its own")
@@ -118,11 +128,12 @@ const addCommand = (command: Command) =>
       .option('--no-previews', 'remove the previews of branches, and create no more')
       .option('--token', 'read an access token from a prompt or stdin, for HTTPS and commit statuses')
       .option('--forge-url <url>', "the forge's web address, if the repository's URL does not show it")
-      .option('--host-key <fingerprint>', 'accept only this key of the SSH server (SHA256:…)'),
+      .option('--host-key <fingerprint>', 'accept only this key of the SSH server (SHA256:…)')
+      .option('--detach', 'do not follow the first deploy in a terminal'),
   )
 
 /** `p2p repos add URL` */
-async function add(cli: CliContext, url: string, flags: FlagsOf<typeof addCommand>): Promise<void> {
+async function add(cli: CliContext, url: string, flags: FlagsOf<typeof addCommand>): Promise<number> {
   const session = await connect(cli, flags)
   const { project, branch, environment, name, path, forgeUrl, hostKey } = flags
   const previews = flags.previews === false ? null : flags.previews
@@ -143,8 +154,14 @@ async function add(cli: CliContext, url: string, flags: FlagsOf<typeof addComman
   const connected = await session.call('POST /api/repos', { body, timeoutMs: FORGE_MS_MAX })
   const { repository, notes, webhook_secret: secret } = connected
   const { deploy_key: key, error } = repository
+  const follows =
+    cli.input.isTTY &&
+    flags.output === 'table' &&
+    !flags.detach &&
+    error === undefined &&
+    repository.last_push?.state !== 'succeeded'
   const lines = [
-    `${repository.name} follows ${branch} of ${url}`,
+    `${repository.name} follows ${repository.branch} of ${url}`,
     ...notes,
     ...repository.host_keys.map((each) => `Pinned host key (compare it with your forge's): ${each}`),
     ...(key === undefined ? [] : ['', 'Add this deploy key to the repository, without write access:', key]),
@@ -154,9 +171,10 @@ async function add(cli: CliContext, url: string, flags: FlagsOf<typeof addComman
     `Secret: ${secret}`,
     '',
     ...(error === undefined ? [] : [`The repository cannot be read yet: ${error}`]),
-    `Follow the deploy with: p2p repos log ${repository.name} --follow`,
+    ...(follows ? [] : [`Follow the deploy with: p2p repos log ${repository.name} --follow`]),
   ]
   await show(cli, flags.output, connected, () => lines.map((line) => `${plain(line)}\n`).join(''))
+  return follows ? followDraft(cli, session, repository.name, {}) : 0
 }
 
 async function readToken(cli: CliContext): Promise<string> {
@@ -199,21 +217,117 @@ const approveCommand = (command: Command) =>
 
 /** `p2p repos approve PROJECT` */
 async function approve(cli: CliContext, name: string, flags: FlagsOf<typeof approveCommand>): Promise<number> {
-  const session = await connect(cli, flags)
+  return approvePush(cli, await connect(cli, flags), name, flags)
+}
+
+/** @param followed the push whose plan has just been printed @returns the exit code */
+async function approvePush(
+  cli: CliContext,
+  session: Session,
+  name: string,
+  flags: { branch?: string; commit?: string; yes?: true; detach?: true },
+  followed?: Push,
+): Promise<number> {
   const { branch } = flags
   const { push, log } = await session.call('GET /api/repos/{name}/log', { params: { name }, query: { branch } })
   const { commit = push.commit } = flags
   // The coordinator explains why anything else cannot be approved.
   if (push.approval && push.commit.startsWith(commit)) {
     const reasons = push.approval.reasons.map((reason) => `  ${plain(reason)}\n`).join('')
+    const draft = push.is_draft
+      ? draftText(name, await session.call('GET /api/repos/{name}/file', { params: { name } }))
+      : ''
     cli.stderr.write(
-      `${buildLogText(log, 0)}\n${plain(push.branch)} at ${commitText(push)} needs approval for:\n${reasons}`,
+      `${followed ? '' : buildLogText(log, 0)}${draft}\n${plain(push.branch)} at ${commitText(push)} needs approval for:\n${reasons}`,
     )
     if (!flags.yes && cli.input.isTTY) await confirm(cli, 'Approve and deploy it?', '--yes')
+    for (const secret of cli.input.isTTY ? (push.missing_secrets ?? []) : []) {
+      const value = await askSecret(cli, `Value of ${plain(secret)} (leave it empty if you have set it)`)
+      if (value !== '') await session.call('PUT /api/secrets/{name}', { params: { name: secret }, body: { value } })
+    }
   }
-  const body = { branch, commit, at_ms: push.at_ms }
+  const body = { branch, commit, at_ms: (followed ?? push).at_ms }
   await session.call('POST /api/repos/{name}/approve', { params: { name }, body, timeoutMs: FORGE_MS_MAX })
-  return followQueued(cli, session, name, flags)
+  const exitCode = await followQueued(cli, session, name, flags)
+  if (exitCode === 0 && push.is_draft && !flags.detach) {
+    const { services } = await session.call('GET /api/projects/{project}', { params: { project: name } })
+    cli.stderr.write(await addressLines(session, services))
+  }
+  return exitCode
+}
+
+/**
+ * Follows a push, and offers to approve it if it plans a draft.
+ * @param version of the user's own draft, so that `--yes` approves no other
+ * @returns the exit code
+ */
+async function followDraft(
+  cli: CliContext,
+  session: Session,
+  name: string,
+  { yes }: { yes?: true },
+  version?: number,
+): Promise<number> {
+  const find = async (): Promise<Repository | undefined> =>
+    (await session.call('GET /api/repos')).repositories.find((each) => each.name === name)
+  for (let now = await find(); now?.stored_file?.is_pending; now = await find()) {
+    if (now.error !== undefined) throw usageError(`The draft is stored, but cannot be planned yet: ${now.error}`)
+    await cli.pause(FOLLOW_MS, new AbortController().signal)
+  }
+  const exitCode = await printLog(cli, session, name, { follow: true })
+  const { last_push: push, stored_file: stored } = (await find()) ?? {}
+  if (exitCode !== 1 || !push?.is_draft || !push.approval || !(yes || cli.input.isTTY)) return exitCode
+  if (version !== undefined && stored?.version !== version)
+    throw usageError(
+      `Someone has replaced your draft, so nothing was approved. See theirs with: p2p repos file ${name}`,
+    )
+  return approvePush(cli, session, name, { ...(yes && { yes }) }, push)
+}
+
+const fileCommand = (command: Command) =>
+  withConnection(
+    command
+      .command('file <project> [name]')
+      .description('Print or replace the project file that the cluster stores, or the stored file NAME')
+      .option('--set <path>', 'store this file as a draft, show its plan, and ask to deploy it')
+      .addOption(new Option('--discard', 'discard the draft').conflicts('set'))
+      .option('--if-version <number>', 'refuse the change unless the file still has this version')
+      .option('-y, --yes', 'with --set, deploy without asking'),
+  )
+
+/** `p2p repos file PROJECT [NAME]` */
+async function file(
+  cli: CliContext,
+  name: string,
+  path: string | undefined,
+  flags: FlagsOf<typeof fileCommand>,
+): Promise<number> {
+  const { set, discard, ifVersion, yes } = flags
+  if (yes && set === undefined) throw usageError('--yes requires --set')
+  if (discard && path !== undefined) throw usageError('--discard discards the draft of every file. Omit the name')
+  if (ifVersion !== undefined && (!/^[1-9]\d*$/.test(ifVersion) || (set === undefined && !discard)))
+    throw usageError('--if-version takes the number that p2p repos file prints, and requires --set or --discard')
+  const text = set === undefined ? undefined : await readReplacement(cli, set)
+  const session = await connect(cli, flags)
+  const request = { params: { name }, timeoutMs: FORGE_MS_MAX }
+  const stored = await session.call('GET /api/repos/{name}/file', request)
+  const version = Number(ifVersion ?? stored.version)
+  if (discard) {
+    await session.call('POST /api/repos/{name}/discard', { ...request, body: { version } })
+    cli.stderr.write(`Discarded the draft${stored.approved ? '' : '. The cluster proposes a new file'}\n`)
+    return 0
+  }
+  if (text === undefined) {
+    printFile(cli, stored, path)
+    return 0
+  }
+  if (stored.draft?.by !== undefined && ifVersion === undefined)
+    throw usageError(
+      `${actorName(stored.draft.by)} has a draft that is not deployed. See it with p2p repos file ${name}. To replace it, add --if-version ${version}`,
+    )
+  const body = { version, files: withFile(stored, path, text) }
+  await session.call('PUT /api/repos/{name}/file', { ...request, body })
+  return followDraft(cli, session, name, flags, version + 1)
 }
 
 /** @returns the exit code */
@@ -287,8 +401,17 @@ const removeCommand = (command: Command) =>
 
 /** `p2p repos remove PROJECT` */
 async function remove(cli: CliContext, name: string, flags: FlagsOf<typeof removeCommand>): Promise<void> {
+  const session = await connect(cli, flags)
+  const { url, stored_file: stored } =
+    (await session.call('GET /api/repos')).repositories.find((each) => each.name === name) ?? {}
+  const deleted = url === '' ? 'stored file' : 'deploy key, token and webhook secret'
+  const kept = url && stored ? '. Its stored file is kept for its next repository, but only while it runs' : ''
   if (!flags.yes && cli.input.isTTY)
-    await confirm(cli, `The deploy key, token and webhook secret of ${name} will be deleted. Continue?`, '--yes')
-  await (await connect(cli, flags)).call('DELETE /api/repos/{name}', { params: { name } })
-  cli.stderr.write(`Pushes no longer deploy ${plain(name)}. Delete its deploy key, token and webhook on the forge\n`)
+    await confirm(cli, `The ${deleted} of ${name} will be deleted${kept}. Continue?`, '--yes')
+  await session.call('DELETE /api/repos/{name}', { params: { name } })
+  cli.stderr.write(
+    url === ''
+      ? `Deleted the stored file of ${plain(name)}\n`
+      : `Pushes no longer deploy ${plain(name)}. Delete its deploy key, token and webhook on the forge${kept}\n`,
+  )
 }

@@ -1,6 +1,6 @@
 import { toBase64Url } from '../../../base/binary/bytes.ts'
 import type { Component } from '../../../base/component.ts'
-import { jsonValue, parseJsonValue, put, type StoreWrite } from '../../../base/store/control-store.ts'
+import { getJson, jsonValue, parseJsonValue, put, type StoreWrite } from '../../../base/store/control-store.ts'
 import { DeployError, RpcError } from '../../../base/errors.ts'
 import type { Random } from '../../../base/random.ts'
 import { requireConfirmed } from '../../../base/cluster/recovery.ts'
@@ -20,11 +20,20 @@ import type {
   RepositoryStatus,
   Webhook,
 } from '../../contract/repository.ts'
+import { projectNameOf } from '../../contract/push-text.ts'
+import type { FileEdit, NewFile, StoredFile } from '../../contract/stored-file.ts'
+import { type FileRecord, withEdit, withoutDraft } from '../../plan/stored-file.ts'
 import type { Push } from '../../plan/pushes.ts'
-import { fingerprintOf, type Remote, scanHostKeys } from './git-remote.ts'
+import { defaultBranch, fingerprintOf, type Remote, scanHostKeys } from './git-remote.ts'
 import { generateDeployKey, publicKeyLine } from './deploy-key.ts'
 import { type findForge, isAuthentic, siteOf } from './forge.ts'
-import { branchKey, REPOSITORIES_PREFIX, type RepositoryRecord } from './repository-record.ts'
+import {
+  branchKey,
+  FILES_PREFIX,
+  REPOSITORIES_PREFIX,
+  type RepositoryRecord,
+  standaloneRecord,
+} from './repository-record.ts'
 import { parseRepositoryUrl, withoutUser } from './repository-url.ts'
 import { POLL_MS, RepositoryWatcher, statusOfPush, type Turns, type WatcherNeeds } from './repository-watcher.ts'
 
@@ -55,6 +64,12 @@ export class ClusterRepositories implements Repositories, Component {
   async start(): Promise<void> {
     for (const [index, { value }] of (await this.#needs.store.range(REPOSITORIES_PREFIX)).entries())
       await this.#watch(parseJsonValue(value) as RepositoryRecord, (index * SPREAD_MS) % POLL_MS)
+    for (const { key, value } of await this.#needs.store.range(FILES_PREFIX)) {
+      const name = key.slice(FILES_PREFIX.length)
+      if (this.#watchers.has(name)) continue
+      const { isStandalone, approved, draft } = parseJsonValue(value) as FileRecord
+      if (isStandalone) await this.#watch(standaloneRecord(name, (approved ?? draft)?.by), 0)
+    }
   }
 
   async stop(): Promise<void> {
@@ -75,7 +90,8 @@ export class ClusterRepositories implements Repositories, Component {
     replacedBy: string | undefined
   }[] {
     return [...this.#watchers].map(([name, { record, failure, pushes }]) => {
-      const push = pushes.get(record.branch)
+      // A mistake in a draft is not a problem of the project.
+      const push = pushes.get(record.branch)?.displaced ?? pushes.get(record.branch)
       return {
         name,
         failure,
@@ -115,13 +131,61 @@ export class ClusterRepositories implements Repositories, Component {
     return { repository: this.#statusOf(watcher), webhookSecret, notes: notes.filter((note) => note !== false) }
   }
 
+  async createFromFile(
+    name: string,
+    file: NewFile,
+    by: string,
+    prepare?: () => Promise<void>,
+  ): Promise<RepositoryStatus> {
+    const { recovery, projects, store, log } = this.#needs
+    requireConfirmed(recovery, 'No project can be created')
+    const watcher = await this.#changes.run(async () => {
+      if (this.#watchers.has(name) || projects.servicesOf(name).length > 0)
+        throw refused(`The project ${name} already exists. Choose another name`)
+      if (this.#watchers.size >= REPOSITORIES_MAX)
+        throw refused(`The limit is ${REPOSITORIES_MAX} repositories and stored files. Remove one`)
+      await prepare?.()
+      await this.#deletePushes(name)
+      this.#stopped.signal.throwIfAborted()
+      const record: FileRecord = { version: 1, isStandalone: true, isPending: true, draft: { ...file, by } }
+      await put(store, FILES_PREFIX + name, jsonValue(record))
+      log.info('Project file stored', { project: name, by })
+      return this.#watch(standaloneRecord(name, by), POLL_MS)
+    })
+    await watcher.redeploy(watcher.record.branch)
+    return this.#statusOf(watcher)
+  }
+
+  file(name: string): StoredFile {
+    const { version, approved, draft } = this.#require(name).requireFile()
+    return { version, approved, draft }
+  }
+
+  editFile(name: string, edit: FileEdit, by: string): Promise<RepositoryStatus> {
+    return this.#changeFile(name, (file) => withEdit(file, edit, by))
+  }
+
+  discardDraft(name: string, version: number): Promise<RepositoryStatus> {
+    return this.#changeFile(name, (file) => withoutDraft(file, version))
+  }
+
+  async #changeFile(name: string, change: (file: FileRecord) => FileRecord): Promise<RepositoryStatus> {
+    requireConfirmed(this.#needs.recovery, 'No project file can be changed')
+    const watcher = this.#require(name)
+    await watcher.changeFile(change)
+    return this.#statusOf(watcher)
+  }
+
   remove(name: string): Promise<void> {
     const { store, log } = this.#needs
     return this.#changes.run(async () => {
       const watcher = this.#require(name)
+      if (watcher.file?.isStandalone && watcher.file.approved && this.#needs.projects.servicesOf(name).length > 0)
+        throw refused(`${name} has no repository, and still runs from its stored file. First run: p2p remove ${name}`)
       await store.transact({ operations: [{ type: 'delete', key: REPOSITORIES_PREFIX + name }] })
       this.#watchers.delete(name)
       await watcher.stop()
+      await this.#releaseFile(name)
       await this.#deletePushes(name)
       log.info('Repository disconnected', { project: name })
     })
@@ -156,7 +220,7 @@ export class ClusterRepositories implements Repositories, Component {
 
   async notify(name: string, webhook: Webhook): Promise<void> {
     const watcher = this.#watchers.get(name)
-    if (!(await isAuthentic(webhook, watcher?.record.webhookSecret ?? 'none')) || !watcher) {
+    if (!(await isAuthentic(webhook, watcher?.record.webhookSecret || 'none')) || !watcher?.record.url) {
       const message = 'The URL or the secret of the webhook is wrong. Use those that "p2p repos add" prints'
       throw new RpcError('P2P_AUTH_CREDENTIAL_INVALID', message)
     }
@@ -176,10 +240,13 @@ export class ClusterRepositories implements Repositories, Component {
     // Both branches now deploy another project, so their jobs must end, and their pushes no longer count.
     await known.stop()
     const forgotten = [known.record.branch, record.branch].flatMap((branch) => pushDeletions(name, branch))
-    await store.transact({ operations: [{ type: 'put', key, value }, ...forgotten] }).catch(async (error: unknown) => {
-      await this.#watch(known.record, POLL_MS)
-      throw error
-    })
+    const attached: StoreWrite[] = known.file?.isStandalone ? [attachedFile(name, known.file)] : []
+    await store
+      .transact({ operations: [{ type: 'put', key, value }, ...forgotten, ...attached] })
+      .catch(async (error: unknown) => {
+        await this.#watch(known.record, POLL_MS)
+        throw error
+      })
     return this.#watch(record, POLL_MS)
   }
 
@@ -197,10 +264,12 @@ export class ClusterRepositories implements Repositories, Component {
     const { random, listBranches, findForge } = this.#needs
     const { signal } = this.#stopped
     const { token: newToken, forgeUrl, hostKey, switchBranch, name: ownName, ...settings } = request
-    const { project, environment, branch } = settings
+    const { project = this.#projectOf(settings.url, newToken), environment } = settings
     const name = ownName ?? (environment === undefined ? project : `${project}-${environment}`)
     const site = forgeUrl === undefined ? undefined : parseRepositoryUrl(forgeUrl)
-    const known = this.#watchers.get(name)?.record
+    const watched = this.#watchers.get(name)?.record
+    const known = watched?.url ? watched : undefined
+    let branch = settings.branch ?? known?.branch
     const token = newToken ?? known?.token
     const url = parseRepositoryUrl(settings.url, token)
     const previews = settings.previews === null ? undefined : (settings.previews ?? known?.previews)
@@ -210,6 +279,10 @@ export class ClusterRepositories implements Repositories, Component {
     )
     const problem = [
       !isServiceName(name) && `The name ${name} is longer than 63 characters. Shorten it`,
+      settings.project === undefined &&
+        !known &&
+        (watched || this.#needs.projects.servicesOf(name).length > 0) &&
+        `The project ${name} already exists. Give this one another name, or confirm that the repository deploys it: --project ${project}`,
       ownName !== undefined && environment === undefined && '--name requires --environment',
       known &&
         (withoutUser(known.url) !== withoutUser(settings.url) || known.project !== project) &&
@@ -232,10 +305,12 @@ export class ClusterRepositories implements Repositories, Component {
       deployKey: isSsh ? (known?.deployKey ?? generateDeployKey()) : undefined,
       hostKeys: isSsh ? await hostKeysFor(url, hostKey, known, signal) : [],
     }
-    const branches = await listBranches(remote, [branch], signal).catch((error: unknown) => {
+    const unlessKeyIsNew = (error: unknown): undefined => {
       // Nobody can have added a key that has yet to be shown.
       if (!isSsh || !(error instanceof DeployError) || error.details['reason'] !== 'access') throw error
-    })
+    }
+    branch ??= (await defaultBranch(remote, signal).catch(unlessKeyIsNew)) ?? 'main'
+    const branches = await listBranches(remote, [branch], signal).catch(unlessKeyIsNew)
     if (branches?.has(branch) === false)
       throw refused(`The repository has no branch ${branch}. Push it, or choose another with --branch`)
     const isChanged = token !== undefined && (newToken !== undefined || site !== undefined)
@@ -247,9 +322,32 @@ export class ClusterRepositories implements Repositories, Component {
         "No API of GitHub, GitLab, Gitea or Bitbucket Cloud accepted the token. Check it, and give the forge's address with --forge-url",
       )
     // A removal may have been interrupted.
-    if (!known) await this.#deletePushes(name)
+    if (!watched) await Promise.all([this.#deletePushes(name), this.#releaseFile(name)])
     const webhookSecret = known?.webhookSecret ?? toBase64Url(random.bytes(32))
-    return { ...known, ...settings, ...remote, name, previews, forge, webhookSecret, by }
+    return { ...known, ...settings, ...remote, name, project, branch, previews, forge, webhookSecret, by }
+  }
+
+  /** Names a new project after its repository. */
+  #projectOf(url: string, token: string | undefined): string {
+    const followers = this.list().filter((each) => each.url !== '' && withoutUser(each.url) === withoutUser(url))
+    const projects = new Set(followers.map(({ project }) => project))
+    if (projects.size > 0)
+      throw refused(
+        `The repository already deploys ${[...projects].join(', ')}. Name the project to change or create with --project`,
+      )
+    const name = projectNameOf(parseRepositoryUrl(url, token).pathname)
+    if (name === undefined) throw refused('Cannot name the project after this URL. Name it with --project')
+    return name
+  }
+
+  /** Deletes the stored file of a project that is not watched. While the project runs, its next repository inherits the file. */
+  async #releaseFile(name: string): Promise<void> {
+    const { store, projects } = this.#needs
+    const key = FILES_PREFIX + name
+    const file = await getJson<FileRecord>(store, key)
+    if (!file) return
+    const isInUse = file.approved && projects.servicesOf(name).length > 0
+    await store.transact({ operations: [isInUse ? attachedFile(name, file) : { type: 'delete', key }] })
   }
 
   async #deletePushes(name: string): Promise<void> {
@@ -306,7 +404,7 @@ export class ClusterRepositories implements Repositories, Component {
     throw new DeployError('P2P_DEPLOY_UNKNOWN_REPOSITORY', `${name} has no repository. List them with: p2p repos`)
   }
 
-  #statusOf({ record, heads, failure, pushes, statusError }: RepositoryWatcher): RepositoryStatus {
+  #statusOf({ record, heads, failure, pushes, statusError, file }: RepositoryWatcher): RepositoryStatus {
     const { name, url, project, branch, environment, path, previews, deployKey, hostKeys, forge, by } = record
     const all = [...pushes.values()].map(statusOfPush)
     return {
@@ -323,6 +421,12 @@ export class ClusterRepositories implements Repositories, Component {
       error: failure?.message,
       head: heads?.commits.get(branch),
       checkedAtMs: heads?.atMs,
+      storedFile: file && {
+        version: file.version,
+        isApproved: file.approved !== undefined,
+        hasDraft: file.draft !== undefined,
+        isPending: file.isPending === true,
+      },
       lastPush: all.find((push) => push.branch === branch),
       replacedBy: this.#replacementOf(pushes.get(branch)),
       previewPushes: all.filter((push) => push.branch !== branch),
@@ -332,6 +436,10 @@ export class ClusterRepositories implements Repositories, Component {
       webhookUrl: `${this.#needs.publicUrl()}/api/repos/${name}/webhook`,
     }
   }
+}
+
+function attachedFile(name: string, file: FileRecord): StoreWrite {
+  return { type: 'put', key: FILES_PREFIX + name, value: jsonValue({ ...file, isStandalone: undefined }) }
 }
 
 function pushDeletions(name: string, branch: string): StoreWrite[] {

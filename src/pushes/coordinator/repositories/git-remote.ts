@@ -143,14 +143,31 @@ export async function listBranches(
   signal: AbortSignal,
 ): Promise<Map<string, string>> {
   const limits = { signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS / 4)]), bytesMax: OUTPUT_BYTES_MAX }
-  const output = (await listOverHttp(remote, patterns, limits)) ?? (await listWithGit(remote, patterns, signal))
+  const output =
+    (await listOverHttp(remote, patterns, limits)) ??
+    (await listWithGit(
+      remote,
+      '--heads',
+      patterns.map((pattern) => `refs/heads/${pattern}`),
+      signal,
+    ))
   const found = output.matchAll(/^([\da-f]{40}|[\da-f]{64})\trefs\/heads\/([^\n]+)/gm)
   const branches = [...found].map(([, commit = '', branch = '']) => [branch, commit] as const)
   return new Map(branches.filter(([branch]) => branch.length <= BRANCH_CHARACTERS_MAX))
 }
 
-async function listWithGit(remote: Remote, patterns: readonly string[], signal: AbortSignal): Promise<string> {
-  const args = ['ls-remote', '--heads', '--', remote.url, ...patterns.map((pattern) => `refs/heads/${pattern}`)]
+/** Returns the branch that a clone checks out, if it exists. @throws {DeployError} P2P_DEPLOY_REFUSED */
+export async function defaultBranch(remote: Remote, signal: AbortSignal): Promise<string | undefined> {
+  return /^ref: refs\/heads\/(\S{1,255})\tHEAD$/m.exec(await listWithGit(remote, '--symref', ['HEAD'], signal))?.[1]
+}
+
+async function listWithGit(
+  remote: Remote,
+  option: string,
+  refs: readonly string[],
+  signal: AbortSignal,
+): Promise<string> {
+  const args = ['ls-remote', option, '--', remote.url, ...refs]
   const { isOk, output, errors } = await withGitAccess(remote, (env, cwd) => run('git', args, { env, cwd, signal }))
   if (!isOk) throw gitError(new SecretMask([remote.token ?? '']).text(errors).split('\n'))
   return output

@@ -1,5 +1,6 @@
 import { mkdir, mkdtemp, realpath, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import type { Readable, Writable } from 'node:stream'
 import { cutText } from '../../../base/text/cut-text.ts'
 import { messageOf } from '../../../base/errors.ts'
 import { SecretMask } from '../../../base/secrets/secret-mask.ts'
@@ -8,6 +9,7 @@ import type { BuildProcess, ServiceHost } from '../../../service/index.ts'
 import { removeCache } from '../../../builds/build-caches.ts'
 import type { OutputTail } from '../../../deploy/output-tail.ts'
 import type { PushClientInput } from '../../contract/repository.ts'
+import { FILE_REPORT, type FileReport, STORED_BYTES_MAX } from '../../contract/stored-file.ts'
 import type { AttemptResult } from '../../plan/pushes.ts'
 import { gitError, type Remote, withGitAccess } from './git-remote.ts'
 
@@ -53,11 +55,14 @@ export interface PushJobNeeds {
 }
 
 export interface PushJob {
+  /** Without a URL, nothing is checked out. */
   remote: Remote
   commit: string
   input: PushClientInput
   log: OutputTail
   maySkip: boolean
+  /** The client continues once this has resolved. */
+  onFile: (report: FileReport) => Promise<void>
   signal: AbortSignal
 }
 
@@ -85,13 +90,15 @@ export async function runPushJob(needs: PushJobNeeds, job: PushJob): Promise<Att
 
 async function checkOutAndDeploy(
   { clock, nodeId, host, client, connection }: PushJobNeeds,
-  { remote, commit, input, log, maySkip, signal }: PushJob,
+  { remote, commit, input, log, maySkip, onFile, signal: stopped }: PushJob,
   work: string,
 ): Promise<AttemptResult> {
   // Compose names a project after its folder.
   const [checkout, home] = [join(work, 'source', input.project), join(work, 'home')]
   for (const path of [checkout, home]) await mkdir(path, { recursive: true })
   const mask = new SecretMask([input.token, remote.token ?? input.token, ...Object.values(input.variables.values)])
+  const failed = new AbortController()
+  const signal = AbortSignal.any([stopped, failed.signal])
   const run = (what: string, limitMs: number, process: Pick<BuildProcess, 'command' | 'env'> & Partial<BuildProcess>) =>
     abortAfter(clock, limitMs, { signal, late: () => new Error(what) }, async (signal) => {
       const { code, ranOutOfMemory } = await host.runBuildProcess({
@@ -111,35 +118,71 @@ async function checkOutAndDeploy(
   let subject: string | undefined
   log.add([`Running on ${nodeId}`])
   try {
-    const fetched = await withGitAccess(remote, async (access, directory) => {
-      await writeFile(join(directory, '.gitconfig'), LFS_FILTER, { flag: 'a' })
-      return run(`The checkout took more than ${CHECKOUT_MINUTES_MAX} minutes`, CHECKOUT_MINUTES_MAX * MINUTE_MS, {
-        command: ['/bin/sh', '-c', CHECKOUT, 'sh', remote.url, commit, SKIP_MARKER],
-        env: { ...access, TMPDIR: home, GIT_DEFAULT_HASH: commit.length === 40 ? 'sha1' : 'sha256' },
-        readable: [directory],
+    if (remote.url !== '') {
+      const fetched = await withGitAccess(remote, async (access, directory) => {
+        await writeFile(join(directory, '.gitconfig'), LFS_FILTER, { flag: 'a' })
+        return run(`The checkout took more than ${CHECKOUT_MINUTES_MAX} minutes`, CHECKOUT_MINUTES_MAX * MINUTE_MS, {
+          command: ['/bin/sh', '-c', CHECKOUT, 'sh', remote.url, commit, SKIP_MARKER],
+          env: { ...access, TMPDIR: home, GIT_DEFAULT_HASH: commit.length === 40 ? 'sha1' : 'sha256' },
+          readable: [directory],
+        })
       })
-    })
-    if (fetched !== 0 && fetched !== HAS_SKIP_MARKER) {
-      const { message, details } = gitError(log.lines.slice(1))
-      const state = fetched === null || details['reason'] === 'network' ? 'interrupted' : 'failed'
-      return { state, message: `The checkout failed: ${message}` }
+      if (fetched !== 0 && fetched !== HAS_SKIP_MARKER) {
+        const { message, details } = gitError(log.lines.slice(1))
+        const state = fetched === null || details['reason'] === 'network' ? 'interrupted' : 'failed'
+        return { state, message: `The checkout failed: ${message}` }
+      }
+      subject = cutText(log.lines.at(-1)?.replace(/^Checked out \w+ ?/, '') ?? '', 100)
+      if (fetched === HAS_SKIP_MARKER && maySkip) return { state: 'succeeded', subject, skip: 'marker' }
     }
-    subject = cutText(log.lines.at(-1)?.replace(/^Checked out \w+ ?/, '') ?? '', 100)
-    if (fetched === HAS_SKIP_MARKER && maySkip) return { state: 'succeeded', subject, skip: 'marker' }
     await writeFile(join(home, '.gitconfig'), LFS_FILTER, { flag: 'wx' })
     const before = log.total
+    let stdin: Writable | undefined
     const code = await run(`The deploy took more than ${CLIENT_HOURS_MAX} hours`, CLIENT_HOURS_MAX * HOUR_MS, {
       command: client.command,
       env: { ...connection(), HOME: home, TMPDIR: home, NO_COLOR: '1' },
       readable: client.readable,
-      takeInput: (stdin) => void stdin.on('error', () => {}).end(JSON.stringify(input)),
+      takeInput(stream) {
+        stdin = stream.on('error', () => {})
+        // JSON may contain characters at which the client's reader would end the line.
+        stdin.write(`${Buffer.from(JSON.stringify(input)).toString('base64')}\n`)
+      },
+      takeOutput(stdout, stderr) {
+        log.follow(stderr, mask)
+        readReport(stdout)
+          .then((report) => report && onFile(report))
+          .then(
+            () => stdin?.end(),
+            (error: unknown) => failed.abort(error),
+          )
+      },
     })
+    failed.signal.throwIfAborted()
     if (code === 0) return { state: 'succeeded', subject }
     const state = code === null || code === TEMPORARY_FAILURE ? 'interrupted' : 'failed'
     return { state, subject, message: failureIn(log.total > before ? log.lines.slice(before - log.total) : []) }
   } catch (error) {
     log.add([messageOf(error)])
     return { state: 'interrupted', subject, message: messageOf(error) }
+  }
+}
+
+/** @returns undefined if the client exits without a report */
+async function readReport(stdout: Readable): Promise<FileReport | undefined> {
+  const tooLarge = new Error('The proposed p2p.yaml cannot be stored. Run p2p init --from . in a clone, and commit it')
+  let line = ''
+  try {
+    for await (const chunk of stdout.setEncoding('utf8').iterator({ destroyOnReturn: false })) {
+      line += String(chunk)
+      if (line.length > 2 * STORED_BYTES_MAX) throw tooLarge
+      if (!line.endsWith('\n')) continue
+      const { data } = FILE_REPORT.safeParse(JSON.parse(line))
+      if (!data) throw tooLarge
+      return data
+    }
+    return undefined
+  } finally {
+    stdout.resume()
   }
 }
 

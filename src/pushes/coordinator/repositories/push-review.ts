@@ -29,6 +29,8 @@ export class PushReview implements PushPlanner {
   #clientWarnings: string[] | undefined
   /** Set if the last plan decides the job's result. */
   result: AttemptResult | undefined
+  /** Set if the job deploys a draft, or a commit's own file in place of the stored one. */
+  fileChange: 'draft' | 'takeover' | undefined
 
   constructor(needs: ReviewNeeds, { push, maySkip }: { push: Push; maySkip: boolean }) {
     this.#needs = needs
@@ -46,13 +48,14 @@ export class PushReview implements PushPlanner {
     const digest = digestOf(sent, commit)
     let request: ProjectRequest = { ...sent, push: { approved, setsBackups: !sent.preview } }
     let result = await planned(request)
-    if (this.#maySkip && digest === deployed?.digest) {
+    const isDraft = this.fileChange === 'draft'
+    if (this.#maySkip && !isDraft && digest === deployed?.digest) {
       this.result = { state: 'succeeded', skip: 'unchanged' }
       return { ...result, plan: { ...result.plan, isSkipped: true } }
     }
     // Backup settings wait for an admin, but the rest of the commit does not.
     let ofBackups = backupQuestions(result.plan).filter(isOpen)
-    if (ofBackups.length > 0) {
+    if (ofBackups.length > 0 && !isDraft) {
       result = await planned((request = { ...request, push: { approved, setsBackups: false } }))
       const applied = backupQuestions(result.plan).map((each) => JSON.stringify(each))
       ofBackups = ofBackups.filter((each) => !applied.includes(JSON.stringify(each)))
@@ -61,14 +64,20 @@ export class PushReview implements PushPlanner {
     if (emptied.length > 0 && !emptied.some(isOpen)) result = await planned({ ...request, emptyVolumes: true })
 
     const { plan } = result
-    const open = plan.services.flatMap(questionsOf).filter(isOpen)
+    const open = [
+      ...(isDraft ? [draftQuestion(plan)] : []),
+      ...(this.fileChange ? lossQuestions(plan).filter(isOpen) : []),
+      ...plan.services.flatMap(questionsOf).filter(isOpen),
+      ...(isDraft ? ofBackups : []),
+    ]
     const failures = [...plan.refusals, ...plan.services.flatMap(failuresOf)]
-    const questions = (failures.length > 0 ? [] : open.length > 0 ? open : ofBackups)
+    // The user sets a draft's missing secrets while approving it.
+    const failure = failures.find(({ secret }) => !isDraft || secret === undefined)
+    const questions = (failure ? [] : open.length > 0 ? open : ofBackups)
       .filter(({ message }) => message.length <= CHARACTERS_MAX)
       .slice(0, ITEMS_MAX)
     const reasons = questions.map(({ service, message }) => forPush(withService(service, message)))
     const approver = APPROVERS.findLast((rank) => questions.some((each) => each.approver === rank))
-    const [failure] = failures
     this.result = undefined
     if (failure && failures.every(({ code }) => code === 'P2P_DEPLOY_BUSY'))
       this.result = { state: 'interrupted', message: failure.message }
@@ -104,6 +113,41 @@ function digestOf({ services, isComplete }: ProjectRequest, commit: string): str
   const asked = services.map((each) => ({ ...each, request: { ...each.request, ...copied } }))
   // Otherwise `{git:commit}` would make every commit a change.
   return hash('sha256', JSON.stringify(asked).replaceAll(commit, ''))
+}
+
+function draftQuestion({ project, services }: ProjectPlan): PushQuestion {
+  const changed = services.flatMap(({ service, fromVersion, changes }) =>
+    changes.length === 0 ? [] : `${fromVersion === undefined ? 'adds' : 'changes'} ${service}`,
+  )
+  const message = `${project} has a new project file, which ${changed.join(', ') || 'adds and changes no service'}`
+  return { service: project, message: cutText(message, CHARACTERS_MAX), approver: 'member' }
+}
+
+/** Lists what another file would take away. The author of a repository's first file may never have seen the stored one. */
+function lossQuestions({ services, unlisted }: ProjectPlan): PushQuestion[] {
+  const question = (service: string, text: string): PushQuestion => ({
+    service,
+    message: cutText(`${service} ${text}`, CHARACTERS_MAX),
+    approver: 'member',
+  })
+  return [
+    ...unlisted.map((service) => question(service, 'is not in the new file, so it is removed. Its data is kept')),
+    ...services.flatMap(({ service, changes }) => {
+      const lost = changes.flatMap(({ path, from, to }) => {
+        const [, kind, name] = /^(env|secrets|uses|volumes)\.(.+)/s.exec(path) ?? []
+        if (from === undefined) return []
+        if (kind === 'env' || kind === 'secrets') {
+          const isSet = changes.some(
+            (each) => each.to !== undefined && [`env.${name}`, `secrets.${name}`].includes(each.path),
+          )
+          return `the ${isSet ? 'current value of' : 'variable'} ${name}`
+        }
+        if (kind) return kind === 'uses' ? `its connection to ${from}` : `the volume ${from}`
+        return path === 'host' && to === undefined ? `the host ${from}` : []
+      })
+      return lost.length > 0 ? question(service, `loses ${lost.join(', ')} with the new file`) : []
+    }),
+  ]
 }
 
 function confirmationsOf({ service, confirmations = [] }: DeployPlan, only?: 'EMPTY_VOLUMES'): PushQuestion[] {

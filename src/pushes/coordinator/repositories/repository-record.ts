@@ -4,6 +4,7 @@ import type { Forge } from './forge.ts'
 import type { Remote } from './git-remote.ts'
 
 export const REPOSITORIES_PREFIX = 'deploy/repository/'
+export const FILES_PREFIX = 'deploy/stored-file/'
 
 /** A connected repository. Its credentials are not among the cluster's secrets, because an operator can give any of those to a service. */
 export interface RepositoryRecord extends RepositorySettings, Remote {
@@ -11,6 +12,11 @@ export interface RepositoryRecord extends RepositorySettings, Remote {
   webhookSecret: string
   forge?: Forge | undefined
   by: string
+}
+
+/** A project with only a stored file is watched like a repository, whose one branch has a name that git does not allow. This record is not stored. */
+export function standaloneRecord(name: string, by = ''): RepositoryRecord {
+  return { name, project: name, url: '', branch: 'stored file', hostKeys: [], webhookSecret: '', by }
 }
 
 /** Returns the key of a branch's latest push or of its log, or without a branch the prefix of those keys. */

@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto'
 import {
   type ControlStore,
   getJson,
@@ -18,7 +19,14 @@ import type { Operations } from '../../../deploy/contract/operation.ts'
 import { previewNameOf, previewProjectOf, type Previews } from '../../contract/previews.ts'
 import type { Projects } from '../../../deploy/contract/project.ts'
 import { APPROVER_TEXTS, forPush } from '../../contract/push-text.ts'
-import type { ApprovePush, Approver, PushLog, PushStatus, PushVariables } from '../../contract/repository.ts'
+import type {
+  ApprovePush,
+  Approver,
+  PushClientInput,
+  PushLog,
+  PushStatus,
+  PushVariables,
+} from '../../contract/repository.ts'
 import {
   afterAttempt,
   type AttemptResult,
@@ -28,13 +36,22 @@ import {
   type PushAction,
   queued,
 } from '../../plan/pushes.ts'
+import type { FileReport } from '../../contract/stored-file.ts'
+import {
+  type FileRecord,
+  filesFor,
+  isOnlyProposed,
+  withApproval,
+  withDraftChoice,
+  withProposal,
+} from '../../plan/stored-file.ts'
 import { firstFailure } from '../../../deploy/coordinator/operations/operation-text.ts'
 import { commitStatusOf } from './commit-status.ts'
 import type { sendCommitStatus } from './forge.ts'
 import type { listBranches } from './git-remote.ts'
 import type { PushJob } from './push-job.ts'
 import { PushReview } from './push-review.ts'
-import { branchKey, type RepositoryRecord } from './repository-record.ts'
+import { branchKey, FILES_PREFIX, type RepositoryRecord } from './repository-record.ts'
 
 export const POLL_MS = 30_000
 /** Interval between checks of an operation for which a push waits. */
@@ -58,6 +75,7 @@ export interface WatcherNeeds {
   pushVariables: (project: string, isPreview: boolean) => PushVariables
   /** Returns the origin of the dashboard and the API, as others reach them. */
   publicUrl: () => string
+  proposalDefaults: () => Pick<PushClientInput, 'domain' | 'databaseVersions'>
   /** Returns the URL of a host. */
   hostUrl: (host: string) => string
 }
@@ -72,6 +90,8 @@ export class RepositoryWatcher {
   heads: Heads | undefined
   failure: { message: string; sinceMs: number } | undefined
   statusError: string | undefined
+  /** The stored project file. It changes in the same transactions as the push that plans it. */
+  file: FileRecord | undefined
   readonly #needs: WatcherNeeds
   readonly #turns: Turns
   readonly #otherBranches: (record: RepositoryRecord) => string[]
@@ -111,6 +131,7 @@ export class RepositoryWatcher {
       const push = parseJsonValue(value) as Push
       this.#pushes.set(push.branch, push)
     }
+    this.file = await getJson<FileRecord>(this.#needs.store, FILES_PREFIX + this.record.name)
     this.#timer = this.#needs.clock.after(firstPollMs, () => void this.poll())
   }
 
@@ -170,9 +191,47 @@ export class RepositoryWatcher {
       )
     const approved = [...(push.approved ?? []), ...(push.questions ?? [])]
     const next = queued({ ...push, atMs: this.#needs.clock.wallMs() }, push)
-    const saved = this.#save(branch, { ...next, approved, approvedBy: by, isRequested: true }, null)
-    this.#track(branch, saved)
+    const saved = this.#writes.run(async () => {
+      const file = push.isDraft ? withApproval(this.file) : undefined
+      await this.#write(branch, { ...next, approved, approvedBy: by, isRequested: true }, null, file)
+    })
+    this.#track(
+      branch,
+      saved.catch(() => {}),
+    )
     await saved
+  }
+
+  /** @throws {DeployError} P2P_DEPLOY_REFUSED */
+  requireFile(): FileRecord {
+    if (this.file) return this.file
+    const message = `The cluster stores no project file for ${this.record.name}. Use the one in its repository`
+    throw new DeployError('P2P_DEPLOY_REFUSED', message)
+  }
+
+  /** Stores or discards a draft, and updates the push unless one is running. @throws {DeployError} P2P_DEPLOY_REFUSED */
+  async changeFile(change: (file: FileRecord) => FileRecord): Promise<void> {
+    const { branch } = this.record
+    await this.#writes.run(async () => {
+      this.#stopped.signal.throwIfAborted()
+      const [push, file] = [this.#pushes.get(branch), change(this.requireFile())]
+      if (file.draft && push?.hasOwnFile)
+        throw new DeployError('P2P_DEPLOY_REFUSED', 'The repository has its own project file now. Change that one')
+      await this.#write(branch, push, undefined, file)
+    })
+    await this.poll()
+    await this.#writes.settled
+  }
+
+  /** Without a repository, the latest push is the head. */
+  #followFile(): void {
+    const {
+      file,
+      record: { branch },
+    } = this
+    if (!file?.isStandalone) return
+    const commit = this.#pushes.get(branch)?.commit ?? digestOf(file)
+    this.heads = { commits: new Map([[branch, commit]]), atMs: this.#needs.clock.wallMs() }
   }
 
   /** Returns the review of the job that signs in as this caller. */
@@ -218,6 +277,10 @@ export class RepositoryWatcher {
     this.#timer = clock.after(POLL_MS, () => void this.poll())
     // A restored state may name a repository that has since been disconnected.
     if (recovery.pendingSinceMs !== undefined) return
+    if (this.file?.isStandalone) {
+      this.#followFile()
+      return this.#advance()
+    }
     const { record } = this
     let message: string | undefined
     try {
@@ -255,7 +318,8 @@ export class RepositoryWatcher {
   #advance(): void {
     if (this.#stopped.signal.aborted) return
     const active = new Set(this.#active.keys())
-    for (const action of planPushes(this.record, [...this.#pushes.values()], this.heads, active)) this.#begin(action)
+    for (const action of planPushes(this.record, [...this.#pushes.values()], this.heads, active, this.file))
+      this.#begin(action)
     this.#reportSoon()
   }
 
@@ -289,14 +353,21 @@ export class RepositoryWatcher {
       const [{ commit }, earlier] = [action, this.#pushes.get(branch)]
       // Connecting a repository asks for its first deploy.
       const isRequested = this.#requested.get(branch) === commit || (branch === main && !earlier)
-      return this.#save(
-        branch,
-        { ...queued({ branch, commit, project: target, atMs: clock.wallMs() }, earlier), isRequested },
-        null,
-      )
+      const next = { ...queued({ branch, commit, project: target, atMs: clock.wallMs() }, earlier), isRequested }
+      // The draft for which this push was queued may be discarded before its turn, and the approved file must not be deployed instead.
+      const seen = this.file
+      return this.#writes.run(async () => {
+        const { file } = this
+        if (branch !== main) return this.#write(branch, next, null)
+        if (file !== seen) return
+        const push = withDraftChoice(next, earlier, file)
+        if (push.isDraft && file?.isStandalone) push.commit = digestOf(file)
+        await this.#write(branch, push, null, push.isDraft && file ? { ...file, isPending: false } : undefined)
+      })
     }
     const push = this.#pushes.get(branch) as Push
     if (action.kind === 'deploy') return this.#deploy(push)
+    if (action.kind === 'restore') return this.#save(branch, push.displaced, null)
     if (action.kind === 'resume')
       return this.#finish(branch, { state: 'interrupted', message: 'The leader stopped during the deploy' })
     const preview = previews.list().find((each) => each.runsAs === push.project && each.branch === branch)
@@ -371,10 +442,22 @@ export class RepositoryWatcher {
       { push, maySkip: maySkip && !isMissing },
     )
     this.#reviews.set(actorOf(push), review)
-    const input = { token, variables: pushVariables(choice.project, isPreview), path: record.path, ...choice }
+    const stored = { files: filesFor(this.file, push), ...this.#needs.proposalDefaults() }
+    const input = {
+      token,
+      variables: pushVariables(choice.project, isPreview),
+      path: record.path,
+      ...choice,
+      ...stored,
+    }
+    const onFile = (report: FileReport): Promise<void> =>
+      this.#writes.run(async () => {
+        if (!isPreview && this.#reviews.get(actorOf(push)) === review)
+          review.fileChange = await this.#takeReport(branch, report)
+      })
     const lastRival = () => this.#operationsOn(project).find(({ by }) => by !== actorOf(push))?.id
     const lastId = lastRival()
-    const result = await runJob({ remote: record, commit, input, log, maySkip, signal: this.#stopped.signal })
+    const result = await runJob({ remote: record, commit, input, log, maySkip, onFile, signal: this.#stopped.signal })
       .catch((error: unknown): AttemptResult => ({ state: 'interrupted', message: messageOf(error) }))
       .finally(revoke)
     this.#reviews.delete(actorOf(push))
@@ -382,6 +465,20 @@ export class RepositoryWatcher {
     // The deploy may have been refused only because someone else was changing the project.
     const hasRival = lastRival() !== lastId
     return result.state === 'failed' && hasRival ? { ...result, state: 'interrupted' } : { ...result, ...review.result }
+  }
+
+  /** Records which file the main branch's job deploys. */
+  async #takeReport(branch: string, report: FileReport): Promise<PushReview['fileChange']> {
+    const [{ file }, push] = [this, this.#pushes.get(branch) as Push]
+    if (report === 'stored') return push.isDraft ? 'draft' : undefined
+    if (report !== 'own') {
+      await this.#write(branch, { ...push, isDraft: true }, undefined, withProposal(file, report))
+      return 'draft'
+    }
+    if (!file) return undefined
+    const own = { ...push, hasOwnFile: true, isDraft: undefined, displaced: undefined }
+    await this.#write(branch, own, undefined, isOnlyProposed(file) ? null : undefined)
+    return file.approved && 'takeover'
   }
 
   /** If the attempt created a revision, that decides the result, whatever became of the job. */
@@ -424,7 +521,9 @@ export class RepositoryWatcher {
         : afterAttempt(push, { ...result, message }, clock.wallMs())
     if (next.state !== 'waiting' && this.#requested.get(branch) === commit) this.#requested.delete(branch)
     const tail = this.#logs.get(branch)
-    await this.#save(branch, next, tail && { lines: tail.lines, total: tail.total })
+    const file = next.hasOwnFile && next.state === 'succeeded' ? null : undefined
+    if (file === null) tail?.add(["The repository's project file has replaced the stored one"])
+    await this.#writes.run(() => this.#write(branch, next, tail && { lines: tail.lines, total: tail.total }, file))
     log.info('Push ended', { project, branch, commit, state: next.state, reason: message })
   }
 
@@ -445,14 +544,23 @@ export class RepositoryWatcher {
     return this.#writes.run(() => this.#write(branch, push, log))
   }
 
-  async #write(branch: string, push: Push | undefined, log?: PushLog['log'] | null): Promise<void> {
+  /** @param file replaces the stored project file. `null` deletes it */
+  async #write(
+    branch: string,
+    push: Push | undefined,
+    log?: PushLog['log'] | null,
+    file?: FileRecord | null,
+  ): Promise<void> {
     const write = (key: string, value: unknown): StoreWrite =>
       value ? { type: 'put', key, value: jsonValue(value) } : { type: 'delete', key }
     const operations = [write(branchKey('push', this.record.name, branch), push)]
     if (log !== undefined) operations.push(write(branchKey('push-log', this.record.name, branch), log))
+    if (file !== undefined) operations.push(write(FILES_PREFIX + this.record.name, file))
     await this.#needs.store.transact({ operations })
+    if (file !== undefined) this.file = file ?? undefined
     if (push) this.#pushes.set(branch, push)
     else this.#pushes.delete(branch)
+    this.#followFile()
   }
 
   #reportSoon(): void {
@@ -462,7 +570,7 @@ export class RepositoryWatcher {
       this.#hasNextReport = false
       try {
         for (const push of this.#pushes.values())
-          if (!push.isReported && push.state !== 'waiting') await this.#report(push)
+          if (!push.isReported && !push.displaced && push.state !== 'waiting') await this.#report(push)
       } catch (error) {
         this.statusError = messageOf(error)
       }
@@ -493,10 +601,16 @@ export function statusOfPush({
   questions: _questions,
   approved: _approved,
   deployed: _deployed,
+  displaced: _displaced,
   deployedAtMs: _deployedAtMs,
   ...push
 }: Push): PushStatus {
   return push.state === 'running' ? { ...push, approval: undefined } : push
+}
+
+/** Takes the place of a commit if there is no repository. */
+function digestOf({ draft, approved }: FileRecord): string {
+  return hash('sha256', JSON.stringify((draft ?? approved)?.files))
 }
 
 /** No user can have a name with a colon. */

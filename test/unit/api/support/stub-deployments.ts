@@ -384,6 +384,7 @@ const OPERATION = {
 } as const
 
 export const stubDatabases: Databases = {
+  suggestedVersions: () => ({}),
   formOf: () => ({ form: 'container' }),
   facts: async () => ({ version: '17.2', sizeBytes: 0, connections: 0, isEmpty: true }),
   url: () => ({ url: 'redis://127.0.0.1', target: 'db:redis' }),

@@ -1,0 +1,68 @@
+import { Button } from '@mantine/core'
+import { Link } from '@tanstack/react-router'
+import { call } from '../../api/http.ts'
+import type { ShownProject } from '../../live/use-projects.ts'
+import { isInProgress, type Repository } from '../../live/use-repositories.ts'
+import { ErrorMessage } from '../empty.tsx'
+import { HostLinks } from '../hosts/host-links.tsx'
+import { ProjectFile } from '../project-file/project-file.tsx'
+import { useRepositoryChange } from '../project-file/use-stored-file.ts'
+import { SshKeys } from '../repositories/forge-settings.tsx'
+import { PushActions } from '../repositories/push-actions.tsx'
+import { PushLog, PushState } from '../repositories/push.tsx'
+import { Section } from '../section.tsx'
+import { State } from '../state.tsx'
+import { escapeInvisible } from '../visible-text.ts'
+
+/** Follows a new project from its repository or template to its address. */
+export function FirstDeploy({ project, repository }: { project: ShownProject; repository: Repository }) {
+  const { name, error, last_push: push, stored_file: stored } = repository
+  const checking = useRepositoryChange(() => call('POST /api/repos/{name}/deploy', { params: { name }, body: {} }))
+  const isDeployed = push?.state === 'succeeded'
+  const params = { project: name }
+  if (error !== undefined && !push)
+    return (
+      <Section title="Give the cluster access">
+        <div className="form wrap">
+          <SshKeys repository={repository} />
+          <ErrorMessage>{escapeInvisible(error)}</ErrorMessage>
+          <div className="form-row">
+            <Button loading={checking.isPending} onClick={() => checking.mutate()}>
+              Check again
+            </Button>
+          </div>
+        </div>
+      </Section>
+    )
+  if (!push) return <State word="reading the repository" tone="busy" />
+  return (
+    <>
+      {isDeployed && (
+        <Section title="Address">
+          <div className="form">
+            <p className="addresses">
+              <HostLinks names={project.hosts} />
+              <Link className="link" to="/projects/$project/domains" params={params}>
+                Add a domain
+              </Link>
+            </p>
+            <div className="form-row">
+              <Button renderRoot={(props) => <Link to="/projects/$project" params={params} {...props} />}>
+                Open project
+              </Button>
+            </div>
+          </div>
+        </Section>
+      )}
+      {!push.is_draft && (
+        <Section title="First deploy">
+          <div className="form">
+            <PushState push={push}>{!isInProgress(push) && <PushActions name={name} push={push} />}</PushState>
+            <PushLog name={name} push={push} />
+          </div>
+        </Section>
+      )}
+      {(stored?.has_draft || push.state === 'failed') && <ProjectFile project={project} showsPush={false} />}
+    </>
+  )
+}

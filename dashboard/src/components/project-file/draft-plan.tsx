@@ -1,0 +1,91 @@
+import { Button, Textarea } from '@mantine/core'
+import { type ReactNode, useState } from 'react'
+import { APPROVER_TEXTS } from '../../../../src/pushes/contract/push-text.ts'
+import { call, messageOf } from '../../api/http.ts'
+import { isInProgress, type Push, type Repository } from '../../live/use-repositories.ts'
+import { ErrorMessage } from '../empty.tsx'
+import { PushLog } from '../repositories/push.tsx'
+import { State } from '../state.tsx'
+import { escapeInvisible } from '../visible-text.ts'
+import { type StoredFile, useRepositoryChange } from './use-stored-file.ts'
+import './project-file.css'
+
+/**
+ * Shows what a draft would change, asks for its missing secrets, and deploys it. The children are further buttons.
+ * @param stored the version that the user sees. No other one can be approved here
+ */
+export function DraftPlan(props: {
+  repository: Repository
+  stored: StoredFile
+  isEdited?: boolean
+  onApproved?: () => void
+  children?: ReactNode
+}) {
+  const {
+    repository,
+    stored: { version, draft },
+    isEdited = false,
+    onApproved,
+    children,
+  } = props
+  const { name, last_push: last, stored_file: state, error: unreachable } = repository
+  const params = { name }
+  const [values, setValues] = useState<ReadonlyMap<string, string>>(new Map())
+  const isBusy = state?.version !== version || state.is_pending || isInProgress(last)
+  const push = !isBusy && last?.is_draft ? last : undefined
+  const { approval, missing_secrets: secrets = [] } = push ?? {}
+  const change = useRepositoryChange(async (approved: Push | undefined) => {
+    if (!approved && push) return void (await call('POST /api/repos/{name}/deploy', { params, body: {} }))
+    if (!approved)
+      return void (await call('PUT /api/repos/{name}/file', { params, body: { version, files: draft?.files ?? [] } }))
+    const entered = secrets.map((name) => ({ name, value: (values.get(name) ?? '').replace(/\r?\n$/, '') }))
+    const empty = entered.find(({ value }) => value === '')
+    if (empty) throw new Error(`Enter the value of ${empty.name}, or remove it from the file.`)
+    for (const { name, value } of entered) await call('PUT /api/secrets/{name}', { params: { name }, body: { value } })
+    await call('POST /api/repos/{name}/approve', { params, body: { commit: approved.commit, at_ms: approved.at_ms } })
+    onApproved?.()
+  })
+  if (isEdited) return <p className="muted">Choose "Show the plan" to see what your changes would do.</p>
+  return (
+    <div className="form draft-plan wrap" role="group" aria-label="Plan">
+      {unreachable !== undefined && <ErrorMessage>{escapeInvisible(unreachable)}</ErrorMessage>}
+      {isBusy && <State word="planning" tone="busy" />}
+      {!isBusy && !push && <p className="note">The branch has a newer commit than this draft's plan.</p>}
+      {push && !approval && <ErrorMessage>{escapeInvisible(push.message ?? 'The plan failed.')}</ErrorMessage>}
+      {approval?.reasons.map((reason, index) => (
+        <p key={reason} className={index === 0 ? undefined : 'note note-warn'}>
+          {escapeInvisible(reason)}
+        </p>
+      ))}
+      {approval && approval.approver !== 'member' && (
+        <p>This needs the approval of {APPROVER_TEXTS[approval.approver]}.</p>
+      )}
+      {push &&
+        draft?.warnings?.map((text) => (
+          <p key={text} className="note note-warn">
+            {escapeInvisible(text)}
+          </p>
+        ))}
+      {push && <PushLog name={name} push={push} />}
+      {approval &&
+        secrets.map((secret) => (
+          <Textarea
+            key={secret}
+            label={`Secret ${escapeInvisible(secret.replace(`${name}/`, ''))}`}
+            rows={1}
+            spellCheck={false}
+            autoComplete="off"
+            value={values.get(secret) ?? ''}
+            onChange={(event) => setValues(new Map(values).set(secret, event.currentTarget.value))}
+          />
+        ))}
+      {change.error && <ErrorMessage>{escapeInvisible(messageOf(change.error))}</ErrorMessage>}
+      <div className="form-row">
+        <Button disabled={isBusy} loading={change.isPending} onClick={() => change.mutate(approval && push)}>
+          {approval || isBusy ? 'Deploy' : 'Plan again'}
+        </Button>
+        {children}
+      </div>
+    </div>
+  )
+}

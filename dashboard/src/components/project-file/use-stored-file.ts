@@ -1,0 +1,27 @@
+import { keepPreviousData, useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import type { ApiResult } from '../../../../src/api/types.ts'
+import { call } from '../../api/http.ts'
+import type { Repository } from '../../live/use-repositories.ts'
+
+export type StoredFile = ApiResult<'GET /api/repos/{name}/file'>
+export type Files = NonNullable<StoredFile['draft']>['files']
+
+/** Reads a project's stored file again whenever the list of repositories says that it has changed. */
+export function useStoredFile({ name, stored_file: state }: Repository) {
+  return useQuery({
+    queryKey: ['stored-file', name, state?.version, state?.has_draft],
+    queryFn: ({ signal }) => call('GET /api/repos/{name}/file', { params: { name }, signal }),
+    placeholderData: keepPreviousData,
+    gcTime: 0,
+  })
+}
+
+/** A change that is pending until the list of repositories shows its result. */
+export function useRepositoryChange<Result, Input = void>(change: (input: Input) => Promise<Result>) {
+  const queries = useQueryClient()
+  return useMutation({
+    mutationFn: change,
+    onSettled: () => queries.invalidateQueries({ queryKey: ['repositories'] }),
+    gcTime: 0,
+  })
+}

@@ -1,0 +1,129 @@
+/* Gives a push's checkout a project file if its commit has none. Runs in the push's sandbox. */
+import { existsSync, lstatSync, mkdirSync, writeFileSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
+import { messageOf, P2PError, usageError } from '../../base/errors.ts'
+import { defaultHost } from '../../base/net/default-host.ts'
+import { cutText } from '../../base/text/cut-text.ts'
+import { partsBelow } from '../../builds/detect/app-facts.ts'
+import { runtimePins } from '../../builds/detect/runtime-pins.ts'
+import { git } from '../../builds/packing/git.ts'
+import type { CliContext } from '../../client/context.ts'
+import { findComposeFiles } from '../../project-file/compose/find-compose-files.ts'
+import { projectFileOf } from '../../project-file/project/read-project.ts'
+import type { PushClientInput } from '../../pushes/contract/repository.ts'
+import {
+  type FileReport,
+  type NewFile,
+  type ProjectFiles,
+  REMARK_CHARACTERS_MAX,
+  REMARKS_MAX,
+} from '../../pushes/contract/stored-file.ts'
+
+const PARTS_SHOWN_MAX = 10
+
+/**
+ * @param report resolves once the leader knows which file is deployed
+ * @returns whether the commit has its own file
+ * @throws {P2PError} if there is no file, and none can be proposed
+ */
+export async function provideFile(
+  cli: CliContext,
+  input: PushClientInput,
+  report: (file: FileReport) => Promise<void>,
+): Promise<boolean> {
+  const { files, project, preview, path = '.' } = input
+  const [compose] = await findComposeFiles({ ...cli, stderr: { write: () => true } }, undefined)
+  // A Compose file is often only for development, so p2p.yaml takes precedence wherever it is kept.
+  if (projectFileOf(cli) !== undefined || (compose !== undefined && files?.[0]?.path !== 'p2p.yaml')) {
+    for (const each of files?.slice(1) ?? [])
+      if (!isCommitted(join(cli.workingDirectory, each.path)))
+        cli.stderr.write(`warning: the stored ${each.path} is no longer used. If the app needs it, commit one\n`)
+    await report('own')
+    return true
+  }
+  if (files) {
+    await report('stored')
+    cli.stderr.write(`Using the stored ${files[0]?.path}\n`)
+    if (compose !== undefined)
+      cli.stderr.write(
+        `${compose} is not used. To deploy it instead, run p2p repos add with --path ${join(path, compose)}\n`,
+      )
+    await writeFiles(cli, files)
+    return false
+  }
+  if (preview !== undefined)
+    throw usageError(
+      `The commit has no p2p.yaml or Compose file. Add one, or approve the one that is proposed for ${project}`,
+    )
+  const proposal = await propose(cli.workingDirectory, input).catch(async (error: unknown) => {
+    if (!(error instanceof P2PError)) throw error
+    await report({ files: [{ path: 'p2p.yaml', text: outline(input) }] })
+    cli.stderr.write(`${messageOf(error).replaceAll(cli.workingDirectory, path)}\n`)
+    throw noApp(cli.workingDirectory, input)
+  })
+  await report(proposal)
+  cli.stderr.write('The commit has no p2p.yaml or Compose file, so the cluster proposes one\n')
+  await writeFiles(cli, proposal.files)
+  return false
+}
+
+async function propose(folder: string, { project: name, domain, databaseVersions }: PushClientInput): Promise<NewFile> {
+  const { proposeProject } = await import('../../project-file/init/propose-project.ts')
+  const { text, files, summary, steps } = await proposeProject(folder, { name, domain, databaseVersions })
+  const bounded = (lines: readonly string[]): string[] =>
+    lines.slice(0, REMARKS_MAX).map((line) => cutText(line, REMARK_CHARACTERS_MAX))
+  return {
+    files: Object.entries({ 'p2p.yaml': text, ...files }).map(([path, text]) => ({ path, text })),
+    notes: bounded(summary),
+    warnings: bounded(steps),
+  }
+}
+
+/** A file for the user to complete. */
+function outline({ project, domain }: PushClientInput): string {
+  return `name: ${project}
+services:
+  web:
+    path: . # the app's folder
+    build: true
+    # command: node server.js
+    grant: [net]
+    ${domain === undefined ? `# hosts: [${defaultHost('example', project)}]` : `hosts: [${defaultHost(domain, project)}]`}
+`
+}
+
+function noApp(folder: string, { project, path = '.' }: PushClientInput): P2PError {
+  const parts = partsBelow(folder).map((part) => join(path, part))
+  const found =
+    parts.length > 1
+      ? `it has ${parts.length} folders that may be apps, such as ${parts.slice(0, PARTS_SHOWN_MAX).join(', ')}`
+      : `no app was detected in ${path === '.' ? 'its root' : path}`
+  return usageError(
+    `The commit has no p2p.yaml or Compose file, and ${found}. Choose the app's folder (p2p repos add --path), or complete the file (p2p repos file ${project})`,
+  )
+}
+
+/** A repository has many ways to choose a version of Node.js, and each replaces the proposed one. */
+function isCommitted(file: string): boolean {
+  return existsSync(file) || (basename(file) === '.node-version' && runtimePins(dirname(file), 'node').length > 0)
+}
+
+async function writeFiles({ workingDirectory: folder, stderr }: CliContext, files: ProjectFiles): Promise<void> {
+  for (const { path, text } of files) {
+    const file = join(folder, path)
+    if (isCommitted(file)) {
+      stderr.write(`The stored ${path} is not used, because the commit has its own\n`)
+      continue
+    }
+    for (let at = path; at !== '.'; at = dirname(at))
+      if (lstatSync(join(folder, at), { throwIfNoEntry: false })?.isDirectory() === false)
+        throw usageError(
+          `Cannot write the stored ${path}, because ${at} is a link or a file in the commit. Rename one of them`,
+        )
+    mkdirSync(dirname(file), { recursive: true })
+    writeFileSync(file, text, { flag: 'wx' })
+  }
+  // Builds skip the files that git ignores. This fails inside a submodule.
+  if (existsSync('.git'))
+    await git(folder, 'update-index', '--add', '--remove', '--', ...files.map(({ path }) => path)).catch(() => {})
+}

@@ -1,0 +1,69 @@
+/* How a stored project file changes. Every change begins as a draft, which runs only once its push has been approved. */
+import { DeployError } from '../../base/errors.ts'
+import type { FileEdit, NewFile, ProjectFiles, StoredFile } from '../contract/stored-file.ts'
+import type { Push } from './pushes.ts'
+
+export interface FileRecord extends StoredFile {
+  /** Set if the project has no repository. */
+  isStandalone?: boolean | undefined
+  /** Set until a push has been queued for the draft. */
+  isPending?: boolean | undefined
+}
+
+/** Whether it holds nobody's work, so that the next commit may replace it. */
+export function isOnlyProposed(file: FileRecord | undefined): boolean {
+  return !file?.approved && file?.draft?.by === undefined
+}
+
+/** Returns the files for a job whose commit has none. */
+export function filesFor(file: FileRecord | undefined, { isDraft }: Push): ProjectFiles | undefined {
+  return isOnlyProposed(file) ? undefined : ((isDraft ? file?.draft : undefined) ?? file?.approved)?.files
+}
+
+/** An edit that arrived during the job wins. An unchanged proposal keeps its version, so that a commit does not outdate an open editor. */
+export function withProposal(file: FileRecord | undefined, draft: NewFile): FileRecord {
+  if (!file) return { version: 1, draft }
+  if (!isOnlyProposed(file)) return file
+  return { version: file.version + (JSON.stringify(file.draft?.files) === JSON.stringify(draft.files) ? 0 : 1), draft }
+}
+
+/** @throws {DeployError} P2P_DEPLOY_REFUSED if the version is outdated */
+export function withEdit(file: FileRecord, { files, version }: FileEdit, by: string): FileRecord {
+  requireVersion(file, version)
+  return { ...file, version: version + 1, draft: { ...file.draft, files, by }, isPending: true }
+}
+
+/** @throws {DeployError} P2P_DEPLOY_REFUSED */
+export function withoutDraft(file: FileRecord, version: number): FileRecord {
+  requireVersion(file, version)
+  if (!file.draft) throw refused('The file has no draft to discard')
+  if (file.isStandalone && !file.approved)
+    throw refused('The project has no earlier file to return to. To delete the project, use p2p repos remove')
+  return { ...file, version: version + 1, draft: undefined, isPending: false }
+}
+
+/** @throws {DeployError} P2P_DEPLOY_REFUSED unless the draft is the one that was planned */
+export function withApproval(file: FileRecord | undefined): FileRecord {
+  if (!file?.draft || file.isPending) throw refused('Nothing was approved: the file has changed. Review its new plan')
+  return { ...file, approved: file.draft, draft: undefined }
+}
+
+/** Decides whether a new push to the main branch plans the draft. A new commit uses the approved file, so that a draft delays nothing. */
+export function withDraftChoice(push: Push, earlier: Push | undefined, file: FileRecord | undefined): Push {
+  const isRepeated = earlier?.commit === push.commit && (file?.isPending || earlier.isDraft)
+  if (!file?.draft || !(isRepeated || !file.approved)) return push
+  const displaced = earlier?.isDraft ? earlier.displaced : file.approved && earlier
+  return { ...push, isDraft: true, isRequested: true, approved: undefined, approvedBy: undefined, displaced }
+}
+
+function requireVersion({ version, draft }: FileRecord, seen: number): void {
+  if (seen === version) return
+  const author = draft?.by === undefined ? '' : ` by ${draft.by.replace(/^person:/, '')}`
+  throw refused(
+    `The file was changed${author} after you read it, so nothing was saved. Read version ${version}, and repeat your change`,
+  )
+}
+
+function refused(message: string): DeployError {
+  return new DeployError('P2P_DEPLOY_REFUSED', message)
+}

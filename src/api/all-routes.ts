@@ -36,6 +36,7 @@ import { registerServiceRoutes } from './services/service-routes.ts'
 import { registerTimelineRoutes } from './timeline/timeline-routes.ts'
 import { registerTrustRoutes } from './certificates/trust-routes.ts'
 import { registerUserRoutes } from './users/user-routes.ts'
+import { registerVariableRoutes } from './deployments/variable-routes.ts'
 
 /**
  * Registers all routes. This is done both to serve the routes and to generate the OpenAPI document. `needs` is not used when generating the
@@ -65,6 +66,7 @@ export function registerRoutes(app: App, needs: RouteNeeds, openApi: OpenApiSour
   registerDashboardRoutes(app, needs)
   registerDeploymentRoutes(app, needs)
   registerProjectRoutes(app, needs)
+  registerVariableRoutes(app, needs)
   registerDatabaseRoutes(app, needs)
   registerPreviewRoutes(app, needs)
   registerRepositoryRoutes(app, needs)

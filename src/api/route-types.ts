@@ -59,6 +59,7 @@ import type * as services from './services/schemas.ts'
 import type * as timelineIn from './timeline/requests.ts'
 import type * as timeline from './timeline/schemas.ts'
 import type { NODE_CHECK } from '../machines/contract/node-check.ts'
+import type * as variables from '../deploy/contract/project-variables.ts'
 
 /** The schemas of each route that a client calls. A route without `response` returns no content, or a stream. */
 export interface RouteSchemas {
@@ -221,6 +222,8 @@ export interface RouteSchemas {
   'DELETE /api/previews/{project}/{name}': { response: typeof previews.PREVIEW }
   'GET /api/projects': { response: typeof projects.PROJECTS }
   'GET /api/projects/{project}': { query: typeof WATCH_QUERY; response: typeof projects.PROJECT }
+  'GET /api/projects/{project}/variables': { response: typeof variables.PROJECT_VARIABLES }
+  'POST /api/projects/{project}/variables': { body: typeof variables.VARIABLES_CHANGE; response: typeof variables.VARIABLES_RESULT }
   'GET /api/projects/{project}/definitions': { response: typeof projects.PROJECT_DEFINITIONS }
   'POST /api/projects/{project}/plan': { body: typeof projects.PROJECT_REQUEST; response: typeof projects.PROJECT_PLAN }
   'PUT /api/projects/{project}': { body: typeof projects.PROJECT_REQUEST; response: typeof projects.PROJECT }

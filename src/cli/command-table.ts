@@ -78,7 +78,7 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
     {
       name: 'env',
       usage: '',
-      summary: 'Show or change the environment variables of a service',
+      summary: 'Show or change the variables of a project or a service',
       load: () => import('./commands/deploy/env.ts'),
     },
     {

@@ -2,6 +2,7 @@ import { createReadStream } from 'node:fs'
 import { CliError, codeOf, messageOf } from '../base/errors.ts'
 import { encodingFault } from '../base/text/text-encoding.ts'
 import type { CliContext } from './context.ts'
+import { typedValue } from '../base/text/variables.ts'
 
 const SECRET_BYTES_MAX = 64 * 1_024
 
@@ -31,7 +32,7 @@ export async function readSecretFrom(
     chunks.push(bytes)
     const fault = encodingFault(bytes)
     if (fault !== undefined) throw new Error(fault)
-    return new TextDecoder().decode(bytes).replace(/\r?\n$/, '')
+    return typedValue(new TextDecoder().decode(bytes))
   } catch (error) {
     if (codeOf(error)) throw error
     const where = descriptor === undefined ? 'stdin' : `${flag} ${descriptor}`

@@ -201,6 +201,8 @@ export const ACCESS = {
   'DELETE /api/deployments/{service}': ADMINS,
   'GET /api/projects': { ...VIEWERS, scope: 'handler', tokens: ['previews'] },
   'GET /api/projects/{project}': { ...VIEWERS, scope: 'project' },
+  'GET /api/projects/{project}/variables': { ...VIEWERS, scope: 'project' }, // values only for operators
+  'POST /api/projects/{project}/variables': { ...OPERATORS, scope: 'project' },
   'GET /api/projects/{project}/definitions': { ...OPERATORS, scope: 'project' }, // may contain variables
   'POST /api/projects/{project}/plan': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
   'PUT /api/projects/{project}': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },

@@ -22,6 +22,7 @@ export function projectBackups(needs: RecoveryNeeds): ProjectFeature {
   const { state, backups } = needs
   return {
     plan(request) {
+      if (request.variables) return { finish: () => ({}) }
       const lost = lostDirectories(needs, request)
       return {
         revise: (preview) => withRecovery(needs, preview, lost),

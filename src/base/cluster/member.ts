@@ -56,6 +56,7 @@ export const NODE_FEATURES = {
   portVariables: 'container.portVariables (used by Compose files)',
   previews: 'previews',
   programFolders: "volumes and scratch folders in a program's folder or home",
+  projectVariables: 'project variables',
   proxyProtocol: 'the PROXY protocol',
   release: 'release commands',
   singleton: 'singletons',

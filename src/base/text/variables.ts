@@ -18,3 +18,8 @@ export function looksLikeSecret(name: string, value: string): boolean {
   if (value === '' || value.includes('{secret:') || /^\{file:[\w.-]+\}$/.test(value)) return false
   return SECRET_NAME.test(name) || SECRET_VALUE.test(value)
 }
+
+/** Drops the line break that ends a value which was typed, pasted or piped. */
+export function typedValue(text: string): string {
+  return text.replace(/\r?\n$/, '')
+}

@@ -83,7 +83,7 @@ async function planBuild(
     .revisions(project)
     .flatMap(({ builds = [] }) => builds)
     .find((each) => each.key === key && artifacts.get(each.artifact ?? ''))
-  const record = { service, key, source }
+  const record = { service, key, source, settings: build }
   const refusals: DeployPlan['refusals'][number][] = []
   if (image ? platform === undefined || commands.length > 0 : (platform ?? commands.length === 0)) {
     const message = 'a program is built with commands, and an image without: correct "build"'

@@ -23,6 +23,6 @@ export async function warnOfNextPush(
   // A Compose file sets the count, but keeps the variables that were set by hand.
   const isCompose = !/^p2p\./i.test(file)
   if (!push || (isCompose && key === 'env')) return
-  const fix = `To keep it, change "${isCompose ? 'deploy.replicas' : key}" in ${file}`
+  const fix = `To keep it, change "${isCompose ? 'deploy.replicas' : key}" in ${file}${key === 'env' ? `, or use p2p env set ${name}` : ''}`
   cli.stderr.write(`warning: ${plain(`The next push to ${push.branch} that changes ${name} will undo this. ${fix}`)}\n`)
 }

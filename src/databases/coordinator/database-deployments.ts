@@ -4,9 +4,11 @@ import { dataSource } from '../plan/data-source.ts'
 import { copiesRemarks } from './copies-checks.ts'
 import { collationWarnings, databaseRefusals, dataProblem as problemOfData, missingServer } from './database-checks.ts'
 import { replicationStatus } from './replication-status.ts'
+import { isDatabase } from '../engines/recognition.ts'
 
 /** Checks the deployments of databases, and adds their copies to their status. */
 export const databaseDeployments: DeploymentFeature = {
+  isDatabase,
   dataProblem: (change) => problemOfData(change.deployment, change, change.artifactBefore),
   check(change, isDataRefused) {
     const { deployment, plan, placed, nodes, artifact, artifactBefore } = change

@@ -19,6 +19,10 @@ export function engineOf(service: PackedService): DatabaseEngine | undefined {
   return found ?? ENGINES.find(({ signs }) => env[signs.programVariable ?? '']?.startsWith('{data}'))
 }
 
+export function isDatabase(service: PackedService): boolean {
+  return engineOf(service) !== undefined
+}
+
 /** Tools such as those for backups are built from a database's image too, so the container must also run the server. */
 function serverIn({ manifest, image }: PackedService): DatabaseEngine | undefined {
   const { command, args = [] } = manifest.container ?? {}

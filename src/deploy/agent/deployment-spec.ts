@@ -3,7 +3,7 @@ import { ownValue } from '../../base/json/own-value.ts'
 import type { ServiceKind } from '../../base/services/service-name.ts'
 import { type ContainerImage, type Manifest, requestedPermissions, type ServiceSpec } from '../../service/index.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
-import type { Deployment } from '../contract/deployment.ts'
+import { type Deployment, secretNamesOf, type VariableSet } from '../contract/deployment.ts'
 import { effectivePermissions } from '../../bundles/index.ts'
 import type { AgentClient } from './agent-client.ts'
 import type { AgentState, SecretVersion } from './agent-state.ts'
@@ -78,12 +78,17 @@ export async function specOf(
     config: { ...manifest.config, ...deployment.config },
     secrets,
     ...(env && { env }),
+    ...(deployment.inherited && { projectEnv: projectEnvOf(deployment.inherited, secrets) }),
     ...(uses && { uses }),
     dependsOn,
     ...(volumes && { volumes }),
     ...(callsOnly && { callsOnly }),
     generation: deployment.processGeneration,
   }
+}
+
+function projectEnvOf({ env, secrets }: VariableSet, values: Record<string, string>): Record<string, string> {
+  return { ...env, ...Object.fromEntries(Object.entries(values).filter(([name]) => Object.hasOwn(secrets, name))) }
 }
 
 function withPreviewLimit(manifest: ServiceSpec['manifest'], { previewLimits }: Deployment): ServiceSpec['manifest'] {
@@ -94,8 +99,8 @@ function withPreviewLimit(manifest: ServiceSpec['manifest'], { previewLimits }: 
   return { ...manifest, limits: { ...manifest.limits, memoryMb }, ...(manifest.container && { container }) }
 }
 
-export function requiredSecrets({ secrets, secretVersions = {} }: Deployment): SecretVersion[] {
-  return [...new Set(Object.values(secrets))].map((name) => ({ name, version: ownValue(secretVersions, name) ?? 0 }))
+export function requiredSecrets({ secretVersions = {}, ...used }: Deployment): SecretVersion[] {
+  return secretNamesOf(used).map((name) => ({ name, version: ownValue(secretVersions, name) ?? 0 }))
 }
 
 /** Reads the deployment's secrets from the vault and fetches any missing secrets from a coordinator. */
@@ -113,7 +118,7 @@ export async function loadSecrets(
     for (const { value, ...secret } of fetched) await state.saveSecret(secret, value)
   }
   return Object.fromEntries(
-    Object.entries(deployment.secrets).map(([ownName, name]) => [ownName, secretValue(state, name, deployment)]),
+    Object.entries({ ...deployment.inherited?.secrets, ...deployment.secrets }).map(([ownName, name]) => [ownName, secretValue(state, name, deployment)]),
   )
 }
 

@@ -32,6 +32,8 @@ export interface Deployment extends Omit<Internal<typeof schemas.DEPLOYMENT>, 'e
   processGeneration: number
   /** The version of each secret, keyed by the secret's name in the cluster. Recorded so that a rollback can also restore the values. */
   secretVersions?: Readonly<Record<string, number>>
+  /** The variables that it gets from its project. */
+  inherited?: VariableSet | undefined
   /** The uses that were set by requests. They are kept when the bundle changes. */
   usesOverrides?: Uses
   /** Fixed ports from the manifest. Only one instance per node can listen on each port. */
@@ -50,15 +52,23 @@ export interface Deployment extends Omit<Internal<typeof schemas.DEPLOYMENT>, 'e
   requires?: readonly NodeFeature[]
 }
 
+/** Environment variables: plain values, and the names of the secrets that hold the others. */
+export type VariableSet = Record<'env' | 'secrets', Readonly<Record<string, string>>>
+
+/** Returns the names in the cluster of all the secrets that a deployment gets. */
+export function secretNamesOf({ secrets, inherited }: Pick<Deployment, 'secrets' | 'inherited'>): string[] {
+  return [...new Set([...Object.values(secrets), ...Object.values(inherited?.secrets ?? {})])]
+}
+
 export type UpdateStrategy = Deployment['update']
 export type PlacementRule = Deployment['placement']
 export type JobRule = NonNullable<Deployment['job']>
 export type ReleaseCommand = NonNullable<Deployment['release']>
 
 /** A deployment as viewers may see it: with the names of its environment variables instead of their values. */
-export type VisibleDeployment = Omit<Deployment, 'env'> & { envNames?: readonly string[] }
+export type VisibleDeployment = Omit<Deployment, 'env' | 'inherited'> & { envNames?: readonly string[] }
 
-export function visibleDeployment({ env, ...rest }: Deployment): VisibleDeployment {
+export function visibleDeployment({ env, inherited: _inherited, ...rest }: Deployment): VisibleDeployment {
   return env ? { ...rest, envNames: Object.keys(env).sort() } : rest
 }
 
@@ -71,6 +81,8 @@ export interface DeployRequest extends Internal<typeof schemas.DEPLOY_REQUEST> {
   preview?: { project: string; services: readonly string[]; limits?: Deployment['previewLimits'] }
   /** Set for a push, whose version may be older: the messages of the refusals that a user has approved. */
   approved?: readonly string[]
+  /** Takes the place of the variables that its project has stored. */
+  projectVariables?: VariableSet
   /** Runs the release command even if nothing has changed. */
   repeatsRelease?: boolean
   /** Whether omitted fields get their defaults instead of keeping their values. */

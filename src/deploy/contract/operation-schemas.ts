@@ -31,6 +31,7 @@ export const OPERATION = z
       'rotate',
       'cluster-upgrade',
       'backup',
+      'variables',
     ]),
     scope: describe(z.enum(['project', 'service', 'node', 'cluster']), 'What `subject` names'),
     subject: z.string(),

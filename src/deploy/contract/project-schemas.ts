@@ -140,6 +140,7 @@ export const REVISION = z
       'Why its deploy failed. Before 3.7, this was kept only for the latest deploy',
     ),
     is_running: describe(z.boolean(), 'Whether this is the revision that the project runs'),
+    based_on: describe(z.int().optional(), 'The revision that it repeats with other project variables'),
     rollback_to: describe(z.int().optional(), 'The earlier revision that it repeats'),
     services: z.array(z.string()),
     changed_services: describe(z.array(z.string()), 'The services that its deploy changed or removed'),

@@ -1,11 +1,12 @@
 import { DeployError } from '../../base/errors.ts'
 import type { Internal } from '../../base/json/field-names.ts'
-import type { DeployRequest, MoveRequest } from './deployment.ts'
+import type { DeployRequest, MoveRequest, VariableSet } from './deployment.ts'
 import type { HostSteps } from './host-steps.ts'
 import type { OperationStatus } from './operation.ts'
 import type * as schemas from './project-schemas.ts'
 import type { RevisionBuild } from '../../builds/contract/build.ts'
 import type { DeployRights } from './rights.ts'
+import type { ProjectVariables } from './project-variables.ts'
 
 export type ProjectPlan = Internal<typeof schemas.PROJECT_PLAN>
 export type ProjectStatus = Internal<typeof schemas.PROJECT>
@@ -24,6 +25,8 @@ export interface ProjectRequest extends Internal<typeof schemas.PROJECT_REQUEST>
   }
   /** Set if the job of a push sent the request: what users have approved. */
   push?: { approved: readonly { service: string; message: string }[]; setsBackups: boolean }
+  /** Set if the request only changes the project's variables: the new ones, and the versions that their secrets will get. */
+  variables?: { set: VariableSet; secretVersions: Readonly<Record<string, number>> }
   /** Set if the request was made from an earlier revision. */
   rollback?: {
     to: number
@@ -40,6 +43,7 @@ export interface RollbackChoice extends Pick<ProjectRequest, 'project' | 'rights
 
 /** Deploys applications that consist of several services; coordinators only. */
 export interface Projects {
+  readonly variables: ProjectVariables
   list(): ProjectStatus[]
   /** Returns undefined if there is no such project. */
   get(project: string): ProjectStatus | undefined

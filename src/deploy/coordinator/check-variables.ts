@@ -7,7 +7,7 @@ import { diffDeployments } from '../plan/index.ts'
 import { hasPlaceholder } from './unused-options.ts'
 
 /** Maximum size of a deployment's variables, which are included in the plan of every node that runs it. */
-const ENV_BYTES_MAX = 64 * 1_024
+export const ENV_BYTES_MAX = 64 * 1_024
 
 /** A deployment together with the manifest of its bundle. */
 export interface DescribedDeployment {
@@ -53,8 +53,11 @@ export function variableRefusals(request: DeployRequest, { deployment, manifest 
   ]
 }
 
-function whyReserved(name: string, { exec, container, web, kind }: Manifest): string | undefined {
+/** Without a manifest, only the names that no service may have are reserved. */
+export function whyReserved(name: string, manifest?: Manifest): string | undefined {
   if (/^P2P_/i.test(name)) return 'names that start with P2P_ belong to P2P Core. Choose another name'
+  if (!manifest) return undefined
+  const { exec, container, web, kind } = manifest
   if ((exec ?? container) && web && (name === 'PORT' || name === 'HOST')) {
     return 'the node sets it to the address that the app must listen on. Remove it'
   }

@@ -1,7 +1,7 @@
 import { DeployError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline } from '../../base/cluster/member.ts'
-import type { DeploymentStatus, HistoryEntry, RolloutStatus } from '../contract/deployment.ts'
+import { type DeploymentStatus, type HistoryEntry, type RolloutStatus, secretNamesOf } from '../contract/deployment.ts'
 import type { DrainState } from '../contract/orchestrator.ts'
 import { deploymentOf, type ServicePlan } from '../plan/index.ts'
 import type { DeploymentPreviewNeeds } from './deployment-preview.ts'
@@ -89,7 +89,7 @@ export class DeployedServices {
   usersOf(secret: string): string[] {
     return this.#needs.state
       .plans()
-      .filter((plan) => Object.values(deploymentOf(plan).secrets).includes(secret))
+      .filter((plan) => secretNamesOf(deploymentOf(plan)).includes(secret))
       .map(({ service }) => service)
   }
 
@@ -97,9 +97,9 @@ export class DeployedServices {
   outdatedSecrets(service: string, names: readonly string[]): string[] {
     const plan = this.#needs.state.plan(service)
     if (!plan || deploymentOf(plan).job?.kind === 'once') return []
-    const { secrets: used, secretVersions } = deploymentOf(plan)
+    const { secretVersions, ...used } = deploymentOf(plan)
     return [...new Set(names)].filter(
-      (name) => Object.values(used).includes(name) && secretVersions?.[name] !== this.#needs.secrets.version(name),
+      (name) => secretNamesOf(used).includes(name) && secretVersions?.[name] !== this.#needs.secrets.version(name),
     )
   }
 

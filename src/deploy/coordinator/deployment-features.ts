@@ -8,6 +8,8 @@ import type { PlacementStatus } from './reconciler.ts'
 
 /** What a feature adds to the checks, the deploy and the status of each service. The features are asked in the order of their list. */
 export interface DeploymentFeature {
+  /** Whether a bundle runs a database server, which gets no project variables. */
+  isDatabase?(artifact: ArtifactFacts): boolean
   /** Says why the new version cannot use the service's data. That refuses the deploy, unless it is forced or the service is stopped. */
   dataProblem?(change: DeploymentChange): string | undefined
   /** @param isDataRefused whether a `dataProblem` refuses the deploy already */

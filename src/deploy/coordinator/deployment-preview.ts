@@ -3,7 +3,7 @@ import { type Membership, NODE_FEATURES } from '../../base/cluster/member.ts'
 import { ownValue } from '../../base/json/own-value.ts'
 import type { Clock } from '../../base/time.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
-import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
+import type { Deployment, DeployPlan, DeployRequest, VariableSet } from '../contract/deployment.ts'
 import { settingTextOf } from '../contract/setting-text.ts'
 import { directoriesOf } from '../contract/volumes.ts'
 import { changeTo, deploymentOf, type PlanNode, type ServicePlan } from '../plan/index.ts'
@@ -40,6 +40,7 @@ export interface DeploymentPreviewNeeds {
   isRestoredByDeploy: (service: string) => boolean
   lastBackupOf: (directory: string) => string | undefined
   features: readonly DeploymentFeature[]
+  variablesOf: (project: string | undefined) => VariableSet | undefined
 }
 
 /** The state in which a service of a project is planned: that after the services before it have been deployed. */
@@ -82,6 +83,7 @@ export class DeploymentPreview {
     const prepared = prepareDeployment({
       request,
       features,
+      projectVariables: request.projectVariables ?? this.#needs.variablesOf(request.project ?? (plan && deploymentOf(plan).project)),
       plans: assumed?.plans ?? state.plans(),
       directories: state.directories(),
       generation: state.lastGeneration(request.service) + 1,

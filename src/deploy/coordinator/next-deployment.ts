@@ -111,14 +111,16 @@ export function isSameProcess(a: Deployment, b: Deployment): boolean {
   return PROCESS_FIELDS.every((field) => isDeepStrictEqual(a[field] ?? undefined, b[field] ?? undefined))
 }
 
+/** The project's variables do not count either: like the values of secrets, they belong to no version. */
 export function isSameApartFromSecretValues(a: Deployment, b: Deployment): boolean {
-  return isSameProcess({ ...a, secretVersions: b.secretVersions }, b)
+  return isSameProcess({ ...a, secretVersions: b.secretVersions, inherited: b.inherited }, b)
 }
 
 const PROCESS_FIELDS = [
   'artifact',
   'config',
   'env',
+  'inherited',
   'secrets',
   'secretVersions',
   'uses',

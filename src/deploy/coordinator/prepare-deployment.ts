@@ -9,10 +9,10 @@ import {
   NO_PERMISSIONS,
   withoutUnusedPrivileges,
 } from '../../bundles/index.ts'
-import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
+import type { Deployment, DeployPlan, DeployRequest, VariableSet } from '../contract/deployment.ts'
 import { isFromFile } from '../contract/setting-text.ts'
 import type { ContractOfBundle } from './known-contracts.ts'
-import { changeTo, deploymentOf, planDeployment, type PlanNode, type ServicePlan } from '../plan/index.ts'
+import { changeTo, deploymentOf, jobProgress, planDeployment, type PlanNode, type ServicePlan } from '../plan/index.ts'
 import {
   changesWithManifest,
   isFromSecret,
@@ -28,7 +28,7 @@ import {
   withEngineLabel,
 } from './container-checks.ts'
 import { limitRefusals } from './limited-deploy.ts'
-import { applyChanges, keptFrom, nextDeployment } from './next-deployment.ts'
+import { applyChanges, isSameProcess, keptFrom, nextDeployment, withProcessGeneration } from './next-deployment.ts'
 import { releaseRefusals, releaseRemarks, releaseSettings } from './release-command.ts'
 import { outdatedRefusals, requiredFeatures } from './required-features.ts'
 import { sharedDataRemarks, usesDataDirectory } from './shared-data.ts'
@@ -49,10 +49,12 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 import type { PlanReport } from '../model.ts'
 import type { ServiceDatabase } from '../../databases/contract/database-schemas.ts'
 import type { DeploymentFeature } from './deployment-features.ts'
+import { withInherited } from './variables/inheritance.ts'
 
 export interface PreparationInput {
   request: DeployRequest
   features: readonly DeploymentFeature[]
+  projectVariables?: VariableSet | undefined
   /** Plans of all deployed services. */
   plans: readonly ServicePlan[]
   directories: VolumeContext['directories']
@@ -106,7 +108,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
   const { request, plans, nodes, services, contracts } = input
   const plan = plans.find(({ service }) => service === request.service)
   const base = plan && deploymentOf(plan)
-  const deployment = deploymentFor(input, base)
+  const deployment = withProjectVariables(input, plan, deploymentFor(input, base))
   const next = { deployment, manifest: input.artifact?.manifest ?? {} }
   const before = base && { deployment: base, manifest: input.artifactBefore?.manifest ?? {} }
   const force = request.force ?? false
@@ -294,6 +296,18 @@ function deploymentFor(input: PreparationInput, base: Deployment | undefined): D
   const isBuilt = !artifact?.image && (artifact?.isSource ?? artifact?.output) !== undefined
   const requires = requiredFeatures(next, requested, isBuilt)
   return requires.length > 0 ? { ...next, requires } : next
+}
+
+/** Other variables are no reason to repeat a one-off job, unless it has failed. */
+function withProjectVariables(input: PreparationInput, plan: ServicePlan | undefined, own: Deployment): Deployment {
+  const base = plan && deploymentOf(plan)
+  const next = { ...own, processGeneration: own.generation }
+  if (base?.job?.kind === 'once' && !(plan?.job && jobProgress(plan.job) === 'failed')) {
+    const secretVersion = (name: string): number | undefined => base.secretVersions?.[name]
+    const kept = withInherited(next, { ...input, projectVariables: base.inherited, secretVersion })
+    if (isSameProcess(base, kept)) return withProcessGeneration(base, kept)
+  }
+  return withProcessGeneration(base, withInherited(next, input))
 }
 
 function databaseOfManifest(manifest: Manifest | undefined): ServiceDatabase | undefined {

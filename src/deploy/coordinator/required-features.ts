@@ -30,6 +30,7 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     portVariables: manifest.container?.portVariables !== undefined,
     previews: deployment.callsOnly !== undefined,
     programFolders: manifest.exec?.volumes !== undefined || Boolean(manifest.scratch?.length),
+    projectVariables: deployment.inherited !== undefined,
     // This is a setting of gateways.
     proxyProtocol: false,
     release: deployment.release !== undefined,

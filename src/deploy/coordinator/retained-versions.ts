@@ -2,7 +2,7 @@ import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { Deployment, HistoryEntry } from '../contract/deployment.ts'
 import { deploymentOf, type ServicePlan } from '../plan/index.ts'
 import type { DesiredState } from './desired-state.ts'
-import { isSameApartFromSecretValues, isSameProcess } from './next-deployment.ts'
+import { isSameApartFromSecretValues } from './next-deployment.ts'
 
 /** The bundles that the coordinator retains for one service. */
 interface RetainedVersions {
@@ -73,6 +73,6 @@ export function lastOtherVersion(current: Deployment, history: readonly HistoryE
     .map(({ deployment }) => deployment)
   return (
     earlier.find((deployment) => !isSameApartFromSecretValues(deployment, current)) ??
-    earlier.find((deployment) => !isSameProcess(deployment, current))
+    earlier.find((deployment) => Object.values(current.secrets).some((name) => deployment.secretVersions?.[name] !== current.secretVersions?.[name]))
   )
 }

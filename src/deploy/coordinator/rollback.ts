@@ -1,8 +1,7 @@
 import { hash } from 'node:crypto'
-import { isDeepStrictEqual } from 'node:util'
 import { ownValue } from '../../base/json/own-value.ts'
 import { fixedPorts, missingGrants } from '../../bundles/index.ts'
-import type { Deployment, HistoryEntry } from '../contract/deployment.ts'
+import { type Deployment, type HistoryEntry, secretNamesOf } from '../contract/deployment.ts'
 import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 import type { RollbackPreview, RollbackRequest } from '../contract/rollback.ts'
 import { diffManifests } from '../plan/diff-manifests.ts'
@@ -16,6 +15,7 @@ import { loginVersion } from './projects/generated-secrets.ts'
 import { lastOtherVersion } from './retained-versions.ts'
 import { brokenUses, useRefusals } from './use-checks.ts'
 import { abandonedVolumes } from './volume-checks.ts'
+import { withCurrentVariables } from './variables/inheritance.ts'
 
 interface RollbackNeeds extends DeploymentPreviewNeeds {
   /** Number of versions of each service for which the bundle is retained. */
@@ -71,10 +71,12 @@ export function prepareRollback(
   }
   const [running, restored] = [artifacts.get(current.artifact), artifacts.get(target.artifact)]
   const next = state.lastGeneration(service) + 1
+  const returned = rolledBackTo(target, current, {
+    version: (name, wanted) => secrets.version(name, loginVersion(state, service, name) ?? wanted),
+  })
   const deployment = withProcessGeneration(current, {
-    ...rolledBackTo(target, current, {
-      version: (name, wanted) => secrets.version(name, loginVersion(state, service, name) ?? wanted),
-    }),
+    // Project variables outlive a rollback, unless it undoes their change.
+    ...(request.isExact ? returned : withCurrentVariables(needs, returned)),
     ...(restored && { placement: withEngineLabel(current.placement, running, restored) }),
     ...(request.isExact && { count: target.count, placement: target.placement, isStopped: target.isStopped }),
     ports: fixedPorts(restored),
@@ -264,7 +266,7 @@ export function rolledBackTo(
 ): Deployment {
   const { count, placement, isStopped, project } = current
   const secretVersions = secretsOfRollback(earlier, current, secrets)
-  const isFormerValue = !isDeepStrictEqual(secretVersions, secretVersionsOf({ secrets: earlier.secrets }, secrets))
+  const isFormerValue = secretsOf(earlier).some((name) => secretVersions[name] !== (secrets.version(name) ?? 0))
   const reason = `rollback to ${named(earlier)}${isFormerValue ? ', with its original secrets' : ''}`
   // Releases before 3.2 did not record the network in the history.
   const network = earlier.network === undefined && earlier.volumes === undefined ? current.network : earlier.network
@@ -290,14 +292,14 @@ function secretsOfRollback(
   secrets: Pick<SecretStore, 'version'>,
 ): Record<string, number> {
   const isOnlySecrets = isSameApartFromSecretValues(earlier, current)
-  return secretVersionsOf(isOnlySecrets ? earlier : { secrets: earlier.secrets }, secrets)
+  return { ...secretVersionsOf(earlier, secrets), ...(!isOnlySecrets && secretVersionsOf({ secrets: earlier.secrets }, secrets)) }
 }
 
 /** Returns the version of each secret that the deployment used. If that version is no longer stored, the latest version is returned instead. */
 export function secretVersionsOf(
-  { secrets: used, secretVersions = {} }: Pick<Deployment, 'secrets' | 'secretVersions'>,
+  { secretVersions = {}, ...used }: Pick<Deployment, 'secrets' | 'secretVersions' | 'inherited'>,
   secrets: Pick<SecretStore, 'version'>,
 ): Record<string, number> {
-  const names = [...new Set(Object.values(used))]
+  const names = secretNamesOf(used)
   return Object.fromEntries(names.map((name) => [name, secrets.version(name, ownValue(secretVersions, name)) ?? 0]))
 }

@@ -30,6 +30,8 @@ import { DeployedServices, knownPlan } from './deployed-services.ts'
 import { DeployPlanner, type DeployPlannerNeeds, refuse } from './deploy-planner.ts'
 import { prepareCommand } from './prepare-command.ts'
 import { type ServiceRemovalNeeds, removeOldBundles, removeService } from './remove-service.ts'
+import { withCurrentVariables } from './variables/inheritance.ts'
+import { withProcessGeneration } from './next-deployment.ts'
 
 export interface StoredOrchestratorNeeds extends DeployPlannerNeeds, ServiceRemovalNeeds {
   mover: ServiceMover
@@ -280,7 +282,10 @@ export class StoredOrchestrator
       const plan = this.#known(service)
       const generation = this.#nextGeneration(service)
       const atMs = this.#needs.clock.wallMs()
-      return this.#change({ ...deploymentOf(plan), generation, by, atMs, ...vary(generation) }, options)
+      const varied = { ...deploymentOf(plan), generation, by, atMs, ...vary(generation) }
+      // One-off jobs and previews may have missed a change of their variables.
+      const next = options?.runsJob ? withCurrentVariables(this.#needs, varied) : varied
+      return this.#change(withProcessGeneration(varied, { ...next, processGeneration: generation }), options)
     })
   }
 

@@ -15,6 +15,7 @@ const ALWAYS_SHOWN: ReadonlySet<string> = new Set(['version', 'artifact', 'count
 const UNSET = {
   database: undefined,
   env: undefined,
+  inherited: undefined,
   uses: undefined,
   volumes: undefined,
   release: undefined,
@@ -43,6 +44,8 @@ export function diffDeployments(before: Deployment | undefined, after: Deploymen
 
 /** Abbreviates a value. Hides a variable that looks like a secret, because plans end up in build logs. */
 function displayText(path: string, value: string | undefined): string | undefined {
+  // A deploy token may see a plan, but not the values of project variables.
+  if (value !== undefined && path.startsWith('variables.')) return '(set for the project)'
   const isHidden = value !== undefined && path.startsWith('env.') && looksLikeSecret(path.slice('env.'.length), value)
   return isHidden ? '(hidden)' : shorten(value)
 }
@@ -79,6 +82,8 @@ function fieldsOf(deployment: Deployment): Map<string, string> {
   for (const { service, healthy } of deployment.dependsOn) add(`dependsOn.${service}`, healthy ? 'healthy' : 'running')
   for (const [name, target] of sorted(deployment.uses ?? {})) add(`uses.${name}`, target)
   for (const [name, volume] of sorted(deployment.volumes ?? {})) add(`volumes.${name}`, volume.name)
+  for (const [name, value] of sorted(deployment.inherited?.env ?? {})) add(`variables.${name}`, value)
+  for (const [name, secret] of sorted(deployment.inherited?.secrets ?? {})) add(`variables.${name}`, secretText(deployment, secret))
   for (const [name, value] of sorted(deployment.env ?? {})) add(`env.${name}`, value)
   for (const [name, secret] of sorted(deployment.secrets)) add(`secrets.${name}`, secretText(deployment, secret))
   for (const [name, value] of sorted(granted)) add(`granted.${name}`, value)

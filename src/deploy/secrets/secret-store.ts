@@ -140,6 +140,12 @@ export class SecretStore {
     for (const [name, { lastVersion: version }] of changed) this.#log.info('Secret updated', { name, version, by })
   }
 
+  /** Forgets one value, so that the one before it is the latest again. */
+  async withdraw(name: string, version: number): Promise<void> {
+    const { lastVersion = 0, versions = [] } = this.#secrets.get(name) ?? {}
+    await this.#save([[name, { lastVersion, versions: versions.filter((each) => each.version !== version) }]])
+  }
+
   /** Deletes a secret. @throws {DeployError} P2P_DEPLOY_SECRET_UNKNOWN */
   async delete(name: string, by: string): Promise<void> {
     const { lastVersion = 0, versions = [] } = this.#secrets.get(name) ?? {}

@@ -32,6 +32,8 @@ import {
 import { withBuiltBundle } from '../../builds/coordinator/build-results.ts'
 import type { ProjectFeature } from '../../deploy/coordinator/projects/project-features.ts'
 import { handOver, handOverSteps, untilCopiesSettle } from '../../databases/coordinator/copy-steps.ts'
+import { variableRules } from '../../deploy/coordinator/variables/variable-rules.ts'
+import type { SecretStore } from '../../deploy/secrets/secret-store.ts'
 
 export interface OperationsNeeds
   extends Omit<OperationRunnerNeeds, 'holds' | 'serviceRules' | 'describe' | 'restoreCommands'>,
@@ -40,6 +42,7 @@ export interface OperationsNeeds
   orchestrator: StoredOrchestrator
   records: ProjectStore
   features: readonly ProjectFeature[]
+  secrets: SecretStore
   backups: ClusterBackups
   router: () => HostRouter
   isPreview: (project: string) => boolean
@@ -81,9 +84,10 @@ export function createOperations(needs: OperationsNeeds): {
     beforeRelease: (project, context) => backups.beginPeriods(project, context),
     afterRollout: (service, context) => untilCopiesSettle(needs, service, context),
   }
+  const ofProjects = projectRules({ ...needs, restoreCommands })
   runner.register({
     steps: { ...serviceSteps({ ...needs, holds, rollouts }), ...moveSteps(needs), ...hostSteps(router, records) },
-    rules: { ...projectRules({ ...needs, restoreCommands }), drain: drainRules(orchestrator) },
+    rules: { ...ofProjects, variables: variableRules(needs, ofProjects.deploy), drain: drainRules(orchestrator) },
   })
   runner.register({ steps: { build: needs.build } })
   runner.register({

@@ -64,6 +64,8 @@ import { projectBuilds } from '../../builds/coordinator/plan-build.ts'
 import { databaseDeployments } from '../../databases/coordinator/database-deployments.ts'
 import { serverOf } from '../../databases/engines/engines.ts'
 import { ClusterUpgrades, type ClusterUpgradesNeeds } from '../../upgrades/coordinator/cluster-upgrades.ts'
+import { variableSetOf } from '../../deploy/coordinator/variables/stored-variables.ts'
+import { isDatabase } from '../../databases/engines/recognition.ts'
 
 export interface DeployCoordinatorNeeds extends Pick<ClusterUpgradesNeeds, 'prepareRestart'> {
   clock: Clock
@@ -183,10 +185,10 @@ export function createDeployCoordinator(
       ...operationStore.waitingBundles(),
       ...ofRevisions(REVISIONS_NEEDED),
     ]
-    // The next upload is sent as a patch of the last source.
+    // The next upload is sent as a patch of the last source, and a change of variables may build the running one again.
     const sources = records
       .all()
-      .flatMap(({ name }) => records.revisions(name)[0]?.builds ?? [])
+      .flatMap(({ name }) => records.revisions(name).flatMap(({ builds = [] }, age) => builds.filter(({ artifact = '' }) => age === 0 || needed.includes(artifact))))
       .map(({ source }) => source)
     return { needed, kept: [...needed, ...sources, ...ofRevisions(versionsKept)] }
   })
@@ -205,7 +207,10 @@ export function createDeployCoordinator(
     neededForControl: needs.neededForControl ?? (() => [identity.nodeId]),
   })
   const reviewPlan: ClusterCheck['withNote'] = (previews, plans) => nodeCheck.withNote(previews, plans)
+  const originalOf = (project: string): string | undefined => previewStore.previews.get(project)?.project
+  const variableNeeds = { records, secrets: secretStore, originalOf }
   const orchestrator = new StoredOrchestrator({
+    variablesOf: (project) => (project === undefined ? undefined : variableSetOf(variableNeeds, project)),
     features: [databaseDeployments, deploymentBackups((): DefaultBackups => serviceBackups.defaults)],
     reviewPlan,
     clock,
@@ -269,6 +274,7 @@ export function createDeployCoordinator(
     copies,
     artifacts,
     isPreview,
+    secrets: secretStore,
     store: operationStore,
     backups: serviceBackups,
     upgrades: upgrades.handlers,
@@ -287,6 +293,8 @@ export function createDeployCoordinator(
     admit: (request, by): Promise<void> => previews.admit(request, by),
     hasBackups: (directory) => lastBackupOf(directory) !== undefined,
     serverOf,
+    originalOf,
+    isDatabase,
     isEmptyDatabase: async (service) => (await databases.facts(service).catch(() => undefined))?.isEmpty ?? true,
     restoreCommands: (project, atMs) => serviceBackups.restoreCommands(project, atMs),
   })
@@ -341,7 +349,7 @@ export function createDeployCoordinator(
     },
     isPreviewService: (service) =>
       [...service.matchAll(/-|$/g)].some(({ index }) => isPreview(service.slice(0, index))),
-    pushVariables: (...target) => pushVariables({ secrets: secretStore, backups: serviceBackups, previews }, ...target),
+    pushVariables: (...target) => pushVariables({ ...variableNeeds, backups: serviceBackups, previews }, ...target),
     serviceBackups,
     services: [
       createOrchestratorService(

@@ -2,9 +2,10 @@ import { usageError } from '../../base/errors.ts'
 import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/text/variables.ts'
 import type { CliContext } from '../../client/context.ts'
 import { plain } from '../../client/terminal/style.ts'
-import { parseEnvFile, readEnvFile } from './env-file.ts'
+import { readEnvFile } from './env-file.ts'
 import { asFlag } from '../../deploy/contract/setting-text.ts'
 import type { NameOf } from './spec-keys.ts'
+import { parseEnvFile } from '../../base/text/env-file.ts'
 
 export interface VariableFlags {
   env?: string[] | undefined

@@ -149,6 +149,8 @@ export type PushLog = Internal<typeof PUSH_LOG>
 
 /** The secrets that replace the `.env` of a pushed Compose file. */
 export interface PushVariables {
+  /** The names that services get from the project. In the `.env`, they would keep their values until the next push. */
+  inherited?: readonly string[]
   /** What their names have before the slash. */
   prefix: string
   values: Readonly<Record<string, string>>

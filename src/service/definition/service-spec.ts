@@ -29,6 +29,8 @@ export interface ServiceSpec {
   granted?: Pick<Permissions, 'read' | 'write'>
   /** Returned by `service.config`. With `"reload": "signal"` in the manifest, changing `config` or `secrets` does not restart the service. */
   config: Readonly<Record<string, unknown>>
+  /** The variables that it gets from its project, including secret ones. They have no placeholders. */
+  projectEnv?: Readonly<Record<string, string>>
   /** Secret values by their names in the manifest, returned by `service.secrets`. Held only in memory. */
   secrets: Readonly<Record<string, string>>
   /** Environment variables of the deployment, which override those in the manifest. */

@@ -25,7 +25,10 @@ export function serviceVariables(spec: ServiceSpec, values: Placeholders): Recor
   const own = withSource('env', env).map(
     ([name, { text, where }]) => [name, expandUses(expandVolumes(text, values), values.uses, where)] as const,
   )
-  const variables = { ...secretVariables(spec), ...Object.fromEntries([...expanded, ...own]) }
+  const ofSecret = secretVariables(spec)
+  // The coordinator has left out the other names that the service sets itself.
+  const ofProject = Object.entries(spec.projectEnv ?? {}).filter(([name]) => !Object.hasOwn(ofSecret, name))
+  const variables = { ...ofSecret, ...Object.fromEntries([...expanded, ...ofProject, ...own]) }
   // The errors of Node.js and of container engines would quote the value.
   const invalid = Object.keys(variables).find((name) => variables[name]?.includes('\0'))
   if (invalid === undefined) return variables

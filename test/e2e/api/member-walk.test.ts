@@ -43,6 +43,7 @@ function requestsFor(key: string, project: string): Request[] {
     'POST /api/hosts/{host}/plan': { service },
     'PUT /api/projects/{project}': deploy,
     'POST /api/projects/{project}/plan': deploy,
+    'POST /api/projects/{project}/variables': { variables: [{ name: 'ABSENT', value: null }] },
     'PUT /api/secrets': { secrets: [{ name: `${project}/${project}-key`, value: 'changed' }] },
     'PUT /api/secrets/{name}': { value: 'changed' },
     'POST /api/backups': { action: 'run', names: [`${project}_volumes`] },

@@ -383,6 +383,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     OPERATORS,
     ['GET /api/deployments/{service}/env', 'GET /api/projects/{project}/definitions', 'system/get_config'],
   ],
+  ['change the variables of a project', OPERATORS, ['POST /api/projects/{project}/variables']],
   ['list secrets', OPERATORS, ['GET /api/secrets']],
   ['set a secret that a service uses', OPERATORS, ['PUT /api/secrets', 'PUT /api/secrets/{name}']],
   ['retry or drop tasks', OPERATORS, ['system/retry_tasks', 'system/drop_tasks']],

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { parseEnvFile } from '../../../src/project-file/service/env-file.ts'
+import { parseEnvFile } from '../../../src/base/text/env-file.ts'
 
 function parsed(content: string | Uint8Array): Record<string, string> {
   const variables = parseEnvFile(typeof content === 'string' ? Buffer.from(content) : content, 'app.env')

@@ -2,7 +2,7 @@ import type { Command } from '@commander-js/extra-typings'
 import { CliError } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { requestPlan } from '../../deploy/request-plan.ts'
-import { type VariableFlags, variablesOf } from '../../../project-file/service/variable-flags.ts'
+import { assignmentsOf, type VariableFlags, variablesOf, withoutListenAddress } from '../../../project-file/service/variable-flags.ts'
 import {
   type ActionWrapper,
   collect,
@@ -18,6 +18,9 @@ import { connect } from '../../../client/session/connect.ts'
 import { PREPARATION_MS_MAX } from '../../../client/session/deployment-path.ts'
 import { reportRollout } from '../../../client/session/follow/report-rollout.ts'
 import { warnOfNextPush } from '../../../client/session/push-note.ts'
+import { VARIABLE_NAME } from '../../../base/text/variables.ts'
+import { changeProjectVariables, findVariables, showVariables } from '../../deploy/project-variables.ts'
+import { secretValueOf } from './secrets.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   listCommand(command).action(wrap(list))
@@ -26,23 +29,32 @@ export function register(command: Command, wrap: ActionWrapper): void {
   command.addHelpText(
     'after',
     `
-A change starts a rollout of the current bundle. Variables from manifest.json and secrets are not listed.
+A project's variables reach all its services except databases, and outlive deploys and rollbacks.
+If p2p.yaml sets the same name, the file wins. A value for one of its services lasts until the next deploy.
 
 Examples:
   p2p env list shop
   p2p env set shop LOG_LEVEL=debug WORKERS=4
+  p2p env set shop --secret STRIPE_KEY       prompt for the value
   p2p env set shop --env-file production.env
   p2p env unset shop LOG_LEVEL
 `,
   )
 }
 
-const listCommand = (command: Command) =>
-  withOutput(withConnection(command.command('list <service>').description('List the variables of a service')))
+const withTarget = <Args extends unknown[]>(command: Command<Args>) =>
+  command
+    .option('--project', 'mean the project, if a service has the same name')
+    .option('--previews', "mean the variables that the project's previews share")
 
-/** `p2p env list SERVICE` */
+const listCommand = (command: Command) =>
+  withOutput(withConnection(withTarget(command.command('list <target>').description('List the variables of a project with their sources, or those set for a service'))))
+
+/** `p2p env list TARGET` */
 async function list(cli: CliContext, service: string, flags: FlagsOf<typeof listCommand>): Promise<void> {
   const session = await connect(cli, flags)
+  const ofProject = await findVariables(session, service, flags)
+  if (ofProject) return showVariables(cli, service, ofProject, flags)
   const { env } = await session.call('GET /api/deployments/{service}/env', { params: { service } })
   await showRows(
     cli,
@@ -59,21 +71,23 @@ async function list(cli: CliContext, service: string, flags: FlagsOf<typeof list
 }
 
 const setCommand = (command: Command) =>
-  withChange(command.command('set <service> [name=value...]').description('Set variables and keep the others')).option(
+  withChange(withTarget(command.command('set <target> [name=value...]').description('Set variables of a project or a service, and keep the others'))).option('--secret', "store a project's variables as secrets; a lone NAME reads its value from a prompt or stdin").option(
     '--env-file <file>',
     'set the environment variables in this file (repeatable)',
     collect,
   )
 
-/** `p2p env set SERVICE NAME=value…` */
-function set(cli: CliContext, service: string, env: string[], flags: FlagsOf<typeof setCommand>): Promise<number> {
+/** `p2p env set TARGET NAME=value…` */
+async function set(cli: CliContext, service: string, words: string[], flags: FlagsOf<typeof setCommand>): Promise<number> {
+  const isLoneName = flags.secret && words.length === 1 && VARIABLE_NAME.test(words.join())
+  const env = isLoneName ? [`${words.join()}=${await secretValueOf(cli, undefined)}`] : words
   return change(cli, service, { env, envFile: flags.envFile }, flags)
 }
 
 const unsetCommand = (command: Command) =>
-  withChange(command.command('unset <service> <name...>').description('Remove variables'))
+  withChange(withTarget(command.command('unset <target> <name...>').description('Remove variables of a project or a service')))
 
-/** `p2p env unset SERVICE NAME…` */
+/** `p2p env unset TARGET NAME…` */
 function unset(
   cli: CliContext,
   service: string,
@@ -88,11 +102,13 @@ async function change(
   cli: CliContext,
   service: string,
   variables: VariableFlags,
-  flags: FlagsOf<typeof withChange>,
+  flags: FlagsOf<typeof setCommand>,
 ): Promise<number> {
   const env = await variablesOf(cli, variables)
   if (!env) throw new CliError('P2P_CLI_USAGE', 'No variables given. Specify NAME=value or --env-file')
   const session = await connect(cli, flags)
+  if (await findVariables(session, service, flags))
+    return changeProjectVariables(cli, session, service, withoutListenAddress(cli, env, assignmentsOf(variables)), flags)
   const request = { params: { service }, timeoutMs: PREPARATION_MS_MAX, body: { env } }
   const plan = await requestPlan(session, service, { env })
   cli.stderr.write(planText(plan, styler(cli.stderr, cli.environment)))

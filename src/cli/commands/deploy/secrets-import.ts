@@ -2,12 +2,13 @@ import type { Command } from '@commander-js/extra-typings'
 import { CliError } from '../../../base/errors.ts'
 import { isMaskable, MASKED_CHARACTERS_MIN } from '../../../base/secrets/secret-forms.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { parseEnvFile, readEnvFile } from '../../../project-file/service/env-file.ts'
+import { readEnvFile } from '../../../project-file/service/env-file.ts'
 import { unlessMissing } from '../../../client/session/unless-missing.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
 import { showRows } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { connect } from '../../../client/session/connect.ts'
+import { parseEnvFile } from '../../../base/text/env-file.ts'
 
 /** The node sets these, so a service cannot take them from a secret. */
 const RESERVED = /^(?:PORT|HOST|P2P_.*)$/

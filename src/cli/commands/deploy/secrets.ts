@@ -70,7 +70,7 @@ const setSecretCommand = (command: Command) =>
 /** `p2p secrets set NAME`: the value comes from a prompt, the standard input or a file descriptor, never from an argument. */
 async function setSecret(cli: CliContext, name: string, flags: FlagsOf<typeof setSecretCommand>): Promise<void> {
   const session = await connect(cli, flags)
-  const value = await valueOf(cli, flags.valueFd)
+  const value = await secretValueOf(cli, flags.valueFd)
   const secret = await session.call('PUT /api/secrets/{name}', { params: { name }, body: { value } })
   if (!isMaskable(value)) {
     cli.stderr.write(
@@ -99,7 +99,7 @@ async function deleteSecret(cli: CliContext, name: string, flags: FlagsOf<typeof
   cli.stderr.write(`Deleted: ${plain(name)}\n`)
 }
 
-async function valueOf(cli: CliContext, descriptor: number | undefined): Promise<string> {
+export async function secretValueOf(cli: CliContext, descriptor: number | undefined): Promise<string> {
   const value =
     descriptor === undefined && cli.input.isTTY
       ? await askSecret(cli, 'Secret value')

@@ -9,7 +9,7 @@ import type { DeployRequest } from '../../contract/deployment.ts'
 
 const PREFIX = 'deploy/operation/'
 /** A leader of 3.11 or earlier could neither run nor list these kinds, so they are stored under a prefix that it does not read. */
-const NEWER_KINDS: readonly OperationKind[] = ['cluster-upgrade', 'backup']
+const NEWER_KINDS: readonly OperationKind[] = ['cluster-upgrade', 'backup', 'variables']
 const NEWER_PREFIX = 'deploy/operation-v2/'
 /** `keptMax` operations are kept of each kind and target, so that a slow client still finds its result. */
 const CHANGES = { firstId: 1, keptMax: 3 }

@@ -21,6 +21,7 @@ const VERBS: Readonly<Record<OperationKind, string>> = {
   rotate: 'changing a database password in',
   'cluster-upgrade': 'upgrading',
   backup: 'backing up',
+  variables: 'changing the variables of',
 }
 
 export function actorOf(by: string): string {

@@ -28,6 +28,7 @@ export const REPLACEABLE: readonly OperationKind[] = [
   'restart',
   'scale',
   'secret',
+  'variables',
 ]
 
 /** The steps that features add, by the name of their action. A feature declares its own here by module augmentation, and registers their runners. */

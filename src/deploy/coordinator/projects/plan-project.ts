@@ -1,7 +1,7 @@
 import { ownValue } from '../../../base/json/own-value.ts'
 import { parseUse } from '../../../base/services/uses.ts'
-import { fixedPorts } from '../../../bundles/index.ts'
-import type { Deployment, DeployPlan, DeployRequest } from '../../contract/deployment.ts'
+import { type ArtifactFacts, fixedPorts } from '../../../bundles/index.ts'
+import type { Deployment, DeployPlan, DeployRequest, VariableSet } from '../../contract/deployment.ts'
 import type { ProjectPlan, ProjectRequest } from '../../contract/project.ts'
 import { deploymentOf, isKeptStopped, jobProgress, type ServicePlan, neededBy, startOrder } from '../../plan/index.ts'
 import { secretProblem } from '../../secrets/secret-store.ts'
@@ -18,11 +18,15 @@ import { rightsFor, pruneDenials, serviceDenials } from './project-rights.ts'
 import { indexesOf, isScheduled, withJobHandover } from './project-steps.ts'
 import { onceOnly, withEmptyStart } from '../volume-checks.ts'
 import { type DataNeeds, findEmptyStarts } from './replaced-data.ts'
+import { inheritedBy, namesIn, overrideWarnings } from '../variables/inheritance.ts'
+import { type StoredVariableNeeds, variableSetOf } from '../variables/stored-variables.ts'
 
 export interface ProjectNeeds extends DataNeeds, Pick<DeploymentPreviewNeeds, 'clock' | 'secrets'> {
   orchestrator: StoredOrchestrator
   features: readonly ProjectFeature[]
   operations: OperationRunner
+  originalOf: StoredVariableNeeds['originalOf']
+  isDatabase: (artifact: ArtifactFacts) => boolean
 }
 
 export interface PlannedProject {
@@ -70,6 +74,7 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
   ]
   const generated = missingSecrets(needs, wanted).map(({ name }) => name)
   const isNewProject = unlisted.length === 0 && !wanted.some(({ service }) => state.plan(service))
+  const variables = request.variables?.set ?? variableSetOf(needs, project, { original: request.preview?.project })
   const planners = needs.features.map((feature) => feature.plan(request))
   const ordered = inOrder(wanted, (service) => requestedNeeds(needs, service))
   // Clients go back before what they use, unless they would wait for a service that is not there.
@@ -87,7 +92,9 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
     if (isNewProject) own.isNewProject = true
     if (consents.includes(onceOnly({ service, generation: state.lastGeneration(service) + 1 }))) own.emptyVolumes = true
     const current = state.plan(service)
-    const replaces = current && !isKeptStopped(current.rollout) ? [] : predecessors(needs, each, unlisted)
+    if (request.variables ?? namesIn(variables).length > 0) own.projectVariables = variables
+    if (request.variables && current) own.staysStopped = deploymentOf(current).isStopped
+    const replaces = request.variables || (current && !isKeptStopped(current.rollout)) ? [] : predecessors(needs, each, unlisted)
     if (request.prune) plans = plans.filter((plan) => !replaces.includes(plan.service))
     const changed = secretValues.filter(({ name, value }) => !secrets.isLatest(name, value)).map(({ name }) => name)
     const pinned = ownValue(rollback?.services ?? {}, service)?.secretVersions ?? {}
@@ -96,10 +103,12 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
       secretVersion: (name: string) =>
         changed.includes(name) || generated.includes(name)
           ? secrets.nextVersion(name)
-          : secrets.version(name, ownValue(pinned, name)),
+          : (ownValue(request.variables?.secretVersions ?? {}, name) ?? secrets.version(name, ownValue(pinned, name))),
     }
     const added: ServicePart[] = []
-    for (const planner of planners) added.push((await planner.prepare?.(each, own, assumed)) ?? {})
+    const { env } = inheritedBy(own, needs.artifacts.get(own.artifact ?? '')?.manifest ?? {}, variables)
+    const withVariables = { ...own, env: { ...own.env, ...env } }
+    for (const planner of planners) added.push((await planner.prepare?.(each, withVariables, assumed)) ?? {})
     for (const artifact of added.flatMap((part) => part.artifact ?? [])) {
       own = { ...own, artifact }
       bundles.set(service, artifact)
@@ -123,7 +132,8 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
       ...added.flatMap((part) => part.notes ?? []),
       ...(created.length > 0 && refusals.length === 0 ? [`The coordinator generates ${created.join(', ')}`] : []),
     ]
-    previews.push({ ...preview, refusals, ...(notes.length > 0 && { notes }) })
+    const warnings = [...preview.warnings, ...variableWarnings(needs, request, each, prepared.deployment, variables)]
+    previews.push({ ...preview, refusals, warnings, ...(notes.length > 0 && { notes }) })
     const step = {
       action: 'deploy',
       title: `${rollback ? 'Roll back' : 'Deploy'} ${service}`,
@@ -161,7 +171,7 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
   }
   const isDenied = previews.some(({ refusals }) => refusals.some(({ code }) => code === 'P2P_RPC_ACCESS_DENIED'))
   const { starts = [], replacedData = [] } =
-    request.preview || isDenied ? {} : await findEmptyStarts(needs, request, listed)
+    request.preview || request.variables || isDenied ? {} : await findEmptyStarts(needs, request, listed)
   for (const start of starts) {
     const index = previews.findIndex(({ service }) => service === start.service)
     const emptyVolumes = request.emptyVolumes || consents.includes(start.consent)
@@ -213,6 +223,27 @@ function isWatchedWith(dependency: Deployment, { job, healthyMs }: Deployment): 
   return (
     !dependency.job && dependency.update.kind !== 'canary' && job?.kind !== 'cron' && dependency.healthyMs <= healthyMs
   )
+}
+
+/** Says where a service does not get the current value of a project variable. */
+function variableWarnings(
+  { artifacts, secrets, records, isDatabase }: ProjectNeeds,
+  { project, rollback }: ProjectRequest,
+  { secretValues = [] }: WantedService,
+  deployment: Deployment,
+  variables: VariableSet,
+): string[] {
+  const artifact = artifacts.get(deployment.artifact)
+  if (!artifact || isDatabase(artifact)) return []
+  const valueOf = (secret: string): string | undefined => secretValues.find(({ name }) => name === secret)?.value ?? secrets.values(secret)[0]
+  const later = records.revisions(project).filter(({ number }) => rollback && number > rollback.to)
+  const rebuilt = later.flatMap((each) => (each.variables && each.state === 'succeeded' ? (each.builds ?? []) : []))
+  return [
+    ...overrideWarnings(deployment, artifact.manifest, namesIn(variables), valueOf, variables),
+    ...(rebuilt.some(({ service, state }) => service === deployment.service && state === 'succeeded')
+      ? ['Its build may contain earlier values of project variables. To build it with the current ones, deploy that commit']
+      : []),
+  ]
 }
 
 const NO_CHANGE = { toVersion: '0.0.0', changes: [], nodes: [], incompatible: [], warnings: [] }

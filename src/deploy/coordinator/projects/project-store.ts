@@ -3,7 +3,7 @@ import { SerialQueue } from '../../../base/async/serial-queue.ts'
 import type { Deployment, DeployRequest } from '../../contract/deployment.ts'
 import type { HostRoute, RoutedHost } from '../../contract/host-steps.ts'
 import type { ProjectDeploy, ProjectStatus, RevisionStatus, ServiceDefinitions } from '../../contract/project.ts'
-import type { RevisionBuild } from '../../../builds/contract/build.ts'
+import type { Build, RevisionBuild } from '../../../builds/contract/build.ts'
 
 const PROJECTS = 'deploy/project/'
 const REVISIONS = 'deploy/revision/'
@@ -23,6 +23,15 @@ export interface StoredDeploy extends Omit<ProjectDeploy, 'steps' | 'pruned'> {
   last: { routes: readonly HostRoute[]; removedHosts: readonly string[]; pruned: readonly string[] }
 }
 
+/** A project variable, with either its value or the name of its secret. */
+export interface StoredVariable {
+  name: string
+  value?: string
+  secret?: string
+  by: string
+  changedAtMs: number
+}
+
 /** A project's record. Its current services are the deployments that name it. The record outlives a removal, as the volumes do. */
 export interface ProjectRecord extends Pick<ProjectStatus, 'name' | 'hosts' | 'file' | 'source'> {
   /** Every service that it has had. They may have left data on nodes. */
@@ -34,12 +43,17 @@ export interface ProjectRecord extends Pick<ProjectStatus, 'name' | 'hosts' | 'f
   /** The hosts whose sticky sessions its deploys turned on, and may therefore turn off. */
   stickyHosts?: readonly string[]
   definitions?: ServiceDefinitions
+  variables?: readonly StoredVariable[]
+  /** The variables that its previews share. */
+  previewVariables?: readonly StoredVariable[]
   deploy?: StoredDeploy | undefined
 }
 
 export interface StoredBuild extends RevisionBuild {
   /** Identifies everything that went into it. */
   key: string
+  /** For building it again with other variables. Absent before 3.13. */
+  settings?: Build
   source: string
   artifact?: string | undefined
 }
@@ -47,6 +61,8 @@ export interface StoredBuild extends RevisionBuild {
 /** The whole project as one deploy specified it. */
 export interface Revision extends Omit<RevisionStatus, 'services' | 'isRunning' | 'undoRelease' | 'builtServices'> {
   builds?: readonly StoredBuild[]
+  /** Set for a change of the project's variables: all of them afterwards, and the versions of the secrets that it has stored. */
+  variables?: { stored: readonly StoredVariable[]; secretVersions: Readonly<Record<string, number>> }
   /** Includes the services in `unlisted`. */
   deployments: readonly Deployment[]
   /** Just before its first release command began. */
@@ -118,7 +134,7 @@ export class ProjectStore {
   /** Returns the writes that add or replace a revision, and a function to call once they are durable. */
   prepareRevision(name: string, revision: Revision): [writes: StoreWrite[], onStored: () => void] {
     const all = [revision, ...this.revisions(name).filter(({ number }) => number !== revision.number)]
-    const successful = all.filter(({ state }) => state === 'succeeded').slice(0, SUCCESSFUL_MIN)
+    const successful = goodVersions(all).slice(0, SUCCESSFUL_MIN)
     const expired = all.slice(REVISIONS_MAX).filter((each) => !successful.includes(each))
     const kept = all.filter((each) => !expired.includes(each)).sort((a, b) => b.number - a.number)
     const put: StoreWrite = { type: 'put', key: keyOf(name, revision), value: jsonValue(revision) }
@@ -136,6 +152,12 @@ export class ProjectStore {
     await this.#store.transact({ operations: deletesOf(name, this.revisions(name)) })
     this.#revisions.delete(name)
   }
+}
+
+/** Returns the successful revisions, but only the newest of those that differ in nothing but the project's variables. */
+export function goodVersions(revisions: readonly Revision[]): Revision[] {
+  const good = revisions.filter(({ state }) => state === 'succeeded')
+  return [...Map.groupBy(good, ({ basedOn, number }) => basedOn ?? number).values()].flatMap(([newest]) => newest ?? [])
 }
 
 function keyOf(name: string, { number }: Revision): string {

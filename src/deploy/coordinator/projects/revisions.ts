@@ -3,7 +3,7 @@ import type { ArtifactDigest } from '../../../bundles/contract/artifact.ts'
 import type { Deployment } from '../../contract/deployment.ts'
 import { deploymentOf, diffDeployments, isKeptStopped, type ServicePlan } from '../../plan/index.ts'
 import { isSameApartFromSecretValues } from '../next-deployment.ts'
-import type { Revision } from './project-store.ts'
+import { goodVersions, type Revision, type StoredBuild } from './project-store.ts'
 
 /* Pure questions about a project's revisions, which are always given newest first. */
 
@@ -40,7 +40,7 @@ export function runningRevision(
 }
 
 /** Returns what a service runs, not counting a rollout that may still fail. */
-function settledDeployment(plan: ServicePlan): Deployment | undefined {
+export function settledDeployment(plan: ServicePlan): Deployment | undefined {
   const { rollout } = plan
   if (rollout.state !== 'running') return isKeptStopped(rollout) ? undefined : deploymentOf(plan)
   return rollout.from === undefined ? undefined : deploymentOf(plan, rollout.from)
@@ -57,7 +57,7 @@ export function rollbackTarget(revisions: readonly Revision[], plans: readonly S
   const good = revisions.find(isGood)
   if (!good) return undefined
   const running = runningRevision(revisions, plans)
-  const failed = revisions.filter(({ number }) => number > good.number)
+  const failed = revisions.filter(({ number, variables }) => !variables && number > (good.basedOn ?? good.number))
   const [latest] = failed
   if (latest?.rollbackTo !== undefined) return numbered(latest.rollbackTo)
   const isHalfDeployed = runningRevision([good], plans)?.differing.some((service) =>
@@ -67,8 +67,8 @@ export function rollbackTarget(revisions: readonly Revision[], plans: readonly S
   const current = running?.differing.length === 0 && isGood(running.revision) ? running.revision : good
   // A second rollback goes further back, instead of returning to the revision that the first one withdrew.
   let origin = current.number
-  for (let each: Revision | undefined = current; each?.rollbackTo !== undefined; each = numbered(origin))
-    origin = each.rollbackTo
+  for (let each: Revision | undefined = current; (each?.rollbackTo ?? each?.basedOn) !== undefined; each = numbered(origin))
+    origin = each?.rollbackTo ?? each?.basedOn ?? origin
   return revisions.find((each) => {
     const later = revisions.filter(({ number }) => number > each.number && number <= origin)
     return isGood(each) && each.number < origin && (!isSameRevision(each, current) || later.some(changesSecrets))
@@ -91,8 +91,8 @@ export function changesSecrets({ secrets }: Revision): boolean {
 export function isSameRevision(a: Revision, b: Revision): boolean {
   const isSame = (one: Deployment): boolean => {
     const other = b.deployments.find(({ service }) => service === one.service)
-    const { isStopped, secretVersions } = one
-    return other !== undefined && diffDeployments(one, { ...other, isStopped, secretVersions }).length === 0
+    const { isStopped, secretVersions, inherited } = one
+    return other !== undefined && diffDeployments(one, { ...other, isStopped, secretVersions, inherited }).length === 0
   }
   const hostsOf = ({ hosts }: Revision): Set<string> =>
     new Set(
@@ -107,6 +107,11 @@ export function isSameRevision(a: Revision, b: Revision): boolean {
 
 /** Returns the bundles of the newest successful revisions. A pruned service has no history of its own that would keep them. */
 export function bundlesOf(revisions: readonly Revision[], count: number): ArtifactDigest[] {
-  const kept = revisions.filter(isGood).slice(0, count)
+  const kept = goodVersions(revisions).slice(0, count)
   return kept.flatMap(({ deployments }) => deployments.map(({ artifact }) => artifact))
+}
+
+/** Returns the latest build that has resulted in a bundle. */
+export function buildOfBundle(revisions: readonly Revision[], bundle: ArtifactDigest): StoredBuild | undefined {
+  return revisions.flatMap(({ builds = [] }) => builds).find(({ artifact }) => artifact === bundle)
 }

@@ -125,7 +125,7 @@ function noEarlier(project: string, reason: string): DeployError {
 }
 
 /** Returns the complete request that results in a deployment. */
-function requestFor(deployment: Deployment): WantedService['request'] {
+export function requestFor(deployment: Deployment): WantedService['request'] {
   const { artifact, count, placement, update, growsBatches = false, healthyMs, deadlineMs, config, env } = deployment
   const { secrets, usesOverrides: uses, granted, dependsOn, reserve, release, releaseTimeoutMs, job } = deployment
   const volumes = Object.entries(deployment.volumes ?? {}).map(([local, { name }]) => [local, name] as const)

@@ -34,6 +34,9 @@ import type { Revision } from './project-store.ts'
 import { changesSecrets, isSameRevision } from './revisions.ts'
 import { rollbackRequest } from './rollback-request.ts'
 import type { RevisionBuild } from '../../../builds/contract/build.ts'
+import type { ProjectVariables } from '../../contract/project-variables.ts'
+import { changeVariables } from '../variables/change-variables.ts'
+import { listVariables } from '../variables/list-variables.ts'
 
 export interface StoredProjectsNeeds extends ProjectNeeds, Pick<StoredOrchestratorNeeds, 'reviewPlan'> {
   log: Logger
@@ -52,6 +55,11 @@ export class StoredProjects implements Projects {
   readonly #needs: StoredProjectsNeeds
   /** Two projects must not both claim the name of a service. */
   readonly #deploys = new SerialQueue()
+
+  readonly variables: ProjectVariables = {
+    list: (project) => listVariables(this.#needs, project),
+    change: (change, by) => this.#needs.operations.enter(targetOf(change.project), () => changeVariables(this.#needs, change, by)),
+  }
 
   constructor(needs: StoredProjectsNeeds) {
     this.#needs = needs
@@ -128,6 +136,7 @@ export class StoredProjects implements Projects {
         reason,
         rollbackTo,
         changedServices,
+        ...(revision.basedOn !== undefined && { basedOn: revision.basedOn }),
         cancelledBy: revision.cancelledBy,
         failures: revision.failures ?? (deploy?.number === number ? failuresOf(deploy) : undefined),
         endedAtMs: revision.endedAtMs,

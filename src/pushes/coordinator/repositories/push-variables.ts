@@ -1,22 +1,25 @@
 import { VARIABLE_NAME } from '../../../base/text/variables.ts'
 import { previewPrefixOf } from '../../contract/previews.ts'
 import type { PushVariables } from '../../contract/repository.ts'
-import type { SecretStore } from '../../../deploy/secrets/secret-store.ts'
 import type { ClusterBackups } from '../../../backups/coordinator/cluster-backups.ts'
 import type { StoredPreviews } from '../previews/stored-previews.ts'
+import { type StoredVariableNeeds, storedVariables } from '../../../deploy/coordinator/variables/stored-variables.ts'
 
-interface VariableNeeds {
-  secrets: Pick<SecretStore, 'facts' | 'value'>
+/** A database gets no project variables, so it still needs these in the `.env`. */
+const OF_DATABASES = /^(PG|POSTGRES|MYSQL|MARIADB|MONGO_INITDB|REDIS_(PASSWORD|ARGS))/
+
+interface VariableNeeds extends StoredVariableNeeds {
   backups: Pick<ClusterBackups, 'usesSecret'>
   previews: Pick<StoredPreviews, 'isForeignSecret'>
 }
 
-/** Returns the variables for a pushed Compose file: exactly those secrets that the commit could also give to a service. */
+/** Returns the variables for a pushed Compose file: the project's own, and exactly those secrets that the commit could also give to a service. */
 export function pushVariables(
-  { secrets, backups, previews }: VariableNeeds,
+  needs: VariableNeeds,
   project: string,
   isPreview: boolean,
 ): PushVariables {
+  const { secrets, backups, previews } = needs
   const prefix = isPreview ? previewPrefixOf(project) : project
   const entries = secrets.facts().flatMap(({ name, version }) => {
     const variable = name.slice(prefix.length + 1)
@@ -25,5 +28,8 @@ export function pushVariables(
     const value = secrets.value(name, version)
     return value === undefined ? [] : [[variable, value] as const]
   })
-  return { prefix, values: Object.fromEntries(entries) }
+  const stored = storedVariables(needs, project, isPreview)
+  const plain = stored.flatMap(({ name, value }) => (value === undefined ? [] : [[name, value] as const]))
+  const inherited = stored.map(({ name }) => name).filter((name) => !OF_DATABASES.test(name))
+  return { prefix, values: Object.fromEntries([...entries, ...plain]), ...(inherited.length > 0 && { inherited }) }
 }

@@ -1,0 +1,73 @@
+import { z } from 'zod'
+import { principalLabel } from '../../base/cluster/identity.ts'
+import { RpcError } from '../../base/errors.ts'
+import { toCamelCase, toSnakeCase } from '../../base/json/field-names.ts'
+import { cutText } from '../../base/text/cut-text.ts'
+import { PROJECT_NAME } from '../../deploy/contract/deployment-schemas.ts'
+import {
+  type ListedVariable,
+  PROJECT_VARIABLES,
+  type ProjectVariables,
+  VARIABLES_CHANGE,
+  VARIABLES_RESULT,
+} from '../../deploy/contract/project-variables.ts'
+import type { RouteNeeds } from '../http-needs.ts'
+import { coordinatorPart } from '../server/coordinator-only.ts'
+import type { App } from '../server/fastify-app.ts'
+import { responses } from '../server/response-schemas.ts'
+import { knownProjects } from '../server/rights.ts'
+import { requireSettable } from './secret-rights.ts'
+
+const COMMON = { tags: ['deployments'], params: z.object({ project: PROJECT_NAME }) }
+const NOTE_LENGTH_MAX = 500
+
+/** Routes for the variables of a project. Coordinator only. */
+export function registerVariableRoutes(app: App, needs: RouteNeeds): void {
+  const projects = coordinatorPart(needs.projects, needs.membership, 'manage projects')
+  const secrets = coordinatorPart(needs.secrets, needs.membership, 'store secrets')
+
+  function variablesOf(project: string): ProjectVariables {
+    if (projects().get(project) ?? knownProjects(needs).includes(project)) return projects().variables
+    const message = `Project ${project} was not found. Deploy it or connect its repository first`
+    throw new RpcError('P2P_DEPLOY_UNKNOWN_SERVICE', message, { project })
+  }
+
+  app.route({
+    method: 'GET',
+    url: '/api/projects/:project/variables',
+    schema: {
+      ...COMMON,
+      operationId: 'listProjectVariables',
+      summary: "List the environment variables of a project's services, and where each comes from",
+      response: responses({ 200: PROJECT_VARIABLES }),
+    },
+    handler: async ({ params: { project }, rights }) => {
+      const { variables, forPreviews } = variablesOf(project).list(project)
+      const showsValues = rights.may('GET /api/deployments/{service}/env') && rights.own().hasProject(project)
+      const visible = (each: ListedVariable): ListedVariable => (showsValues ? each : { ...each, value: undefined })
+      return toSnakeCase({ variables: variables.map(visible), forPreviews: forPreviews.map(visible) })
+    },
+  })
+
+  app.route({
+    method: 'POST',
+    url: '/api/projects/:project/variables',
+    schema: {
+      ...COMMON,
+      operationId: 'changeProjectVariables',
+      summary: 'Set or remove variables of a project, which outlive its deploys and rollbacks',
+      description: 'Each service that gets one restarts once. If one of them fails, the whole change is undone.',
+      body: VARIABLES_CHANGE,
+      response: responses({ 200: VARIABLES_RESULT }),
+    },
+    handler: async (request) => {
+      const { params, body, caller, rights } = request
+      const { project } = params
+      const authorise = (names: readonly string[]): void => requireSettable(needs, rights, secrets().list(), names)
+      const change = { ...toCamelCase(body), project, rights: rights.toDeploy(project), authorise }
+      const result = await variablesOf(project).change(change, principalLabel(caller))
+      request.actNote = cutText(`${body.for_previews ? 'for previews: ' : ''}${result.changed.join(', ')}`, NOTE_LENGTH_MAX)
+      return toSnakeCase(result)
+    },
+  })
+}

@@ -223,7 +223,10 @@ export interface RouteSchemas {
   'GET /api/projects': { response: typeof projects.PROJECTS }
   'GET /api/projects/{project}': { query: typeof WATCH_QUERY; response: typeof projects.PROJECT }
   'GET /api/projects/{project}/variables': { response: typeof variables.PROJECT_VARIABLES }
-  'POST /api/projects/{project}/variables': { body: typeof variables.VARIABLES_CHANGE; response: typeof variables.VARIABLES_RESULT }
+  'POST /api/projects/{project}/variables': {
+    body: typeof variables.VARIABLES_CHANGE
+    response: typeof variables.VARIABLES_RESULT
+  }
   'GET /api/projects/{project}/definitions': { response: typeof projects.PROJECT_DEFINITIONS }
   'POST /api/projects/{project}/plan': { body: typeof projects.PROJECT_REQUEST; response: typeof projects.PROJECT_PLAN }
   'PUT /api/projects/{project}': { body: typeof projects.PROJECT_REQUEST; response: typeof projects.PROJECT }

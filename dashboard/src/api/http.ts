@@ -23,6 +23,8 @@ interface RequestOptions {
   /** Raw request body, sent instead of JSON. */
   bytes?: Uint8Array<ArrayBuffer>
   signal?: AbortSignal | undefined
+  /** Receives each line of a successful response as it arrives. */
+  onLine?: (line: string) => Promise<void>
   /** Whether a 401 is an expected response rather than a sign that the session has expired. */
   isLogin?: boolean
 }
@@ -82,7 +84,8 @@ export async function call<Route extends ApiRoute>(
     if (init.signal?.aborted) throw error
     throw new ApiError(0, 'UNREACHABLE', 'Cannot reach the node. Check that it is running.')
   }
-  const body = response.status === 204 ? undefined : await response.json().catch(() => undefined)
+  const { onLine } = init
+  const body = response.status === 204 ? undefined : response.ok && onLine ? await readLines(response, onLine) : await response.json().catch(() => undefined)
   if (response.ok) return body as ApiResult<Route>
   if (response.status === 401 && !init.isLogin) onUnauthorized()
   const problem = body as { code?: string; detail?: string; issues?: { path: string; message: string }[] } | undefined
@@ -92,6 +95,16 @@ export async function call<Route extends ApiRoute>(
     problem?.detail ?? `Request failed with HTTP ${response.status}`,
     problem?.issues?.map(({ path, message }) => ({ field: path.replace(/^body\/|\/\d+$/g, ''), message })),
   )
+}
+
+async function readLines({ body }: Response, onLine: (line: string) => Promise<void>): Promise<void> {
+  let rest = ''
+  const write = async (text: string): Promise<void> => {
+    const lines = (rest + text).split('\n')
+    rest = lines.pop() ?? ''
+    for (const line of lines) await onLine(line)
+  }
+  await body?.pipeThrough(new TextDecoderStream()).pipeTo(new WritableStream({ write }))
 }
 
 /**

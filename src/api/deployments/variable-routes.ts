@@ -66,7 +66,10 @@ export function registerVariableRoutes(app: App, needs: RouteNeeds): void {
       const authorise = (names: readonly string[]): void => requireSettable(needs, rights, secrets().list(), names)
       const change = { ...toCamelCase(body), project, rights: rights.toDeploy(project), authorise }
       const result = await variablesOf(project).change(change, principalLabel(caller))
-      request.actNote = cutText(`${body.for_previews ? 'for previews: ' : ''}${result.changed.join(', ')}`, NOTE_LENGTH_MAX)
+      request.actNote = cutText(
+        `${body.for_previews ? 'for previews: ' : ''}${result.changed.join(', ')}`,
+        NOTE_LENGTH_MAX,
+      )
       return toSnakeCase(result)
     },
   })

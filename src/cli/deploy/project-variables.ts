@@ -15,7 +15,11 @@ type VariableList = ApiResult<'GET /api/projects/{project}/variables'>
 type ProjectFlags = Partial<Record<'project' | 'previews' | 'secret', boolean>>
 
 /** Returns the variables of the project with this name, or undefined if the name means a service. */
-export async function findVariables(session: Session, name: string, flags: ProjectFlags): Promise<VariableList | undefined> {
+export async function findVariables(
+  session: Session,
+  name: string,
+  flags: ProjectFlags,
+): Promise<VariableList | undefined> {
   const flag = (['project', 'previews', 'secret'] as const).find((each) => flags[each])
   try {
     const found = await session.call('GET /api/projects/{project}/variables', { params: { project: name } })

@@ -118,7 +118,10 @@ export async function loadSecrets(
     for (const { value, ...secret } of fetched) await state.saveSecret(secret, value)
   }
   return Object.fromEntries(
-    Object.entries({ ...deployment.inherited?.secrets, ...deployment.secrets }).map(([ownName, name]) => [ownName, secretValue(state, name, deployment)]),
+    Object.entries({ ...deployment.inherited?.secrets, ...deployment.secrets }).map(([ownName, name]) => [
+      ownName,
+      secretValue(state, name, deployment),
+    ]),
   )
 }
 

@@ -83,7 +83,8 @@ export class DeploymentPreview {
     const prepared = prepareDeployment({
       request,
       features,
-      projectVariables: request.projectVariables ?? this.#needs.variablesOf(request.project ?? (plan && deploymentOf(plan).project)),
+      projectVariables:
+        request.projectVariables ?? this.#needs.variablesOf(request.project ?? (plan && deploymentOf(plan).project)),
       plans: assumed?.plans ?? state.plans(),
       directories: state.directories(),
       generation: state.lastGeneration(request.service) + 1,

@@ -73,6 +73,10 @@ export function lastOtherVersion(current: Deployment, history: readonly HistoryE
     .map(({ deployment }) => deployment)
   return (
     earlier.find((deployment) => !isSameApartFromSecretValues(deployment, current)) ??
-    earlier.find((deployment) => Object.values(current.secrets).some((name) => deployment.secretVersions?.[name] !== current.secretVersions?.[name]))
+    earlier.find((deployment) =>
+      Object.values(current.secrets).some(
+        (name) => deployment.secretVersions?.[name] !== current.secretVersions?.[name],
+      ),
+    )
   )
 }

@@ -292,7 +292,10 @@ function secretsOfRollback(
   secrets: Pick<SecretStore, 'version'>,
 ): Record<string, number> {
   const isOnlySecrets = isSameApartFromSecretValues(earlier, current)
-  return { ...secretVersionsOf(earlier, secrets), ...(!isOnlySecrets && secretVersionsOf({ secrets: earlier.secrets }, secrets)) }
+  return {
+    ...secretVersionsOf(earlier, secrets),
+    ...(!isOnlySecrets && secretVersionsOf({ secrets: earlier.secrets }, secrets)),
+  }
 }
 
 /** Returns the version of each secret that the deployment used. If that version is no longer stored, the latest version is returned instead. */

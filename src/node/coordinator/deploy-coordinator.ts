@@ -188,7 +188,13 @@ export function createDeployCoordinator(
     // The next upload is sent as a patch of the last source, and a change of variables may build the running one again.
     const sources = records
       .all()
-      .flatMap(({ name }) => records.revisions(name).flatMap(({ builds = [] }, age) => builds.filter(({ artifact = '' }) => age === 0 || needed.includes(artifact))))
+      .flatMap(({ name }) =>
+        records
+          .revisions(name)
+          .flatMap(({ builds = [] }, age) =>
+            builds.filter(({ artifact = '' }) => age === 0 || needed.includes(artifact)),
+          ),
+      )
       .map(({ source }) => source)
     return { needed, kept: [...needed, ...sources, ...ofRevisions(versionsKept)] }
   })

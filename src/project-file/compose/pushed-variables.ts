@@ -10,7 +10,11 @@ import { LOGIN_SECRET } from '../images/registry-login.ts'
  * Adds the variables' names to the folder's `.env` while Compose reads it, for services with `env_file: .env`. For a name without a value,
  * Compose looks into its environment, so no secret is written to disk.
  */
-export async function withDotEnv<T>(folder: string, { values, inherited = [] }: PushVariables, read: () => Promise<T>): Promise<T> {
+export async function withDotEnv<T>(
+  folder: string,
+  { values, inherited = [] }: PushVariables,
+  read: () => Promise<T>,
+): Promise<T> {
   const path = join(folder, '.env')
   const found = await lstat(path).catch(() => undefined)
   const names = Object.keys(values).filter((name) => name !== LOGIN_SECRET)

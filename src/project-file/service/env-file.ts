@@ -24,4 +24,3 @@ export async function readEnvFile(cli: CliContext, file: string | undefined, des
   if (length <= ENV_FILE_BYTES_MAX) return Buffer.concat(chunks)
   throw new CliError('P2P_CLI_USAGE', `${file ?? described} is larger than 1 MiB, so it is probably not an env file`)
 }
-

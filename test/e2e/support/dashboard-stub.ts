@@ -1226,6 +1226,14 @@ export async function startDashboardStub(t: Cleanup, chosen: Partial<StubOptions
       if (pathname === '/api/tokens') return json(201, { token: 'P2PJ1-join-token', facts: {} })
       return json(200, {})
     }
+    if (pathname.endsWith('/variables')) {
+      const common = { services: ['shop-web'], is_secret: false }
+      const variables = [
+        { ...common, name: 'BANNER', value: 'Winter sale', source: 'project', changed_at_ms: 1 },
+        { ...common, name: 'LOG_LEVEL', value: 'info', source: 'file' },
+      ]
+      return json(200, { variables, for_previews: [], changed: [], warnings: [] })
+    }
     if (pathname.endsWith('/env')) return json(200, { env: { LOG_LEVEL: 'info' } })
     if (pathname === '/api/secrets')
       return json(200, {

@@ -173,6 +173,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
         'projects',
         'projects/{project}',
         'projects/{project}/revisions',
+        'projects/{project}/variables',
         'projects/{project}/revisions/{revision}/builds',
         'operations',
         'operations/{id}',

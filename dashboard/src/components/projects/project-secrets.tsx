@@ -6,8 +6,8 @@ import { SetSecretButton, useSecrets } from '../services/set-secret-button.tsx'
 import { Ago } from '../time.tsx'
 import { actorName, escapeInvisible } from '../visible-text.ts'
 
-/** The secrets of a project and those that its previews share, including any that no service uses yet. For operators. */
-export function ProjectSecrets({ project: { name: project, services } }: { project: ShownProject }) {
+/** The secrets of a project and those that its previews share, apart from the `listed` ones. For operators. */
+export function ProjectSecrets({ project: { name: project, services }, listed }: { project: ShownProject; listed: string[] }) {
   const query = useSecrets()
   const isUnder = (name: string, prefixes: string[]): boolean =>
     prefixes.some((prefix) => name.startsWith(`${prefix}/`))
@@ -16,12 +16,12 @@ export function ProjectSecrets({ project: { name: project, services } }: { proje
       isUnder(name, [project, `${project}-preview`]) || users.some((user) => services.includes(user)),
   )
   return (
-    <Section title="Secrets" actions={<SetSecretButton name={`${project}/`} isNew />}>
+    <Section title="Other secrets" actions={<SetSecretButton name={`${project}/`} isNew />}>
       <DataTable
         label="Secrets"
-        rows={secrets}
+        rows={secrets.filter(({ name }) => !listed.includes(name))}
         keyOf={({ name }) => name}
-        empty={<Empty title="No secrets" query={query} />}
+        empty={<Empty title="No other secrets" query={query} />}
         columns={[
           { title: 'Name', kind: 'grow', cell: ({ name }) => <span className="name">{escapeInvisible(name)}</span> },
           {

@@ -4,6 +4,7 @@ import { useRef, useState } from 'react'
 import { call } from '../../api/http.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
 import { escapeInvisible } from '../visible-text.ts'
+import { typedValue } from '../../../../src/base/text/variables.ts'
 
 export function useSecrets() {
   return useQuery({ queryKey: ['secrets'], queryFn: ({ signal }) => call('GET /api/secrets', { signal }) })
@@ -23,7 +24,7 @@ export function SetSecretButton(props: { name: string; isNew?: boolean; supplied
   const current = useSecrets().data?.secrets.find((secret) => secret.name === name)
   const users = current?.used_by.join(', ')
   const save = async (): Promise<void> => {
-    const value = field.current?.value ?? ''
+    const value = typedValue(field.current?.value ?? '')
     if (name === '' || name.endsWith('/')) throw new Error(`Enter the full name, such as ${props.name}api-key.`)
     if (value === '') throw new Error('Enter the new value.')
     await call('PUT /api/secrets/{name}', { params: { name }, body: { value } })

@@ -1,5 +1,6 @@
 import { Textarea, TextInput } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
+import { Link } from '@tanstack/react-router'
 import { useState } from 'react'
 import type { ApiDeploymentStatus } from '../../../../src/api/types.ts'
 import { call, messageOf } from '../../api/http.ts'
@@ -11,6 +12,7 @@ import { Section } from '../section.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 import { useServiceAction } from './service-control.tsx'
 import { useMayOperate } from '../../live/use-rights.ts'
+import { typedValue } from '../../../../src/base/text/variables.ts'
 
 const REDEPLOYS =
   'The service is redeployed with the change, and rolled back if it does not become healthy. A stopped service stays stopped.'
@@ -77,7 +79,8 @@ export function Variables({ deployment }: Pick<ApiDeploymentStatus, 'deployment'
         columns={columns}
         empty={<Empty title="No variables" />}
       />
-      <p className="muted">These variables override those in the manifest, which are not listed.</p>
+      <p className="muted">These variables override those in the manifest, which are not listed.{' '}
+{deployment.project !== undefined && <Link to="/projects/$project/variables" params={{ project: deployment.project }} search={{ service }}>See all its variables</Link>}</p>
     </Section>
   )
 }
@@ -95,7 +98,7 @@ function SetVariableButton(props: { service: string; name?: string; value?: stri
       title={isNew ? 'Add a variable' : `Edit ${escapeInvisible(name)}`}
       confirm="Save and redeploy"
       appearance="link"
-      perform={() => setVariable(service, name.trim(), value)}
+      perform={() => setVariable(service, name.trim(), value === props.value ? value : typedValue(value))}
       onDone={onDone}
     >
       <div className="form">

@@ -1,7 +1,50 @@
+import { useQuery } from '@tanstack/react-query'
+import { getRouteApi } from '@tanstack/react-router'
+import { call } from '../../api/http.ts'
+import { pollEvery } from '../../api/polling.ts'
+import { LatestOperation } from '../../components/operation-progress.tsx'
 import { ProjectSecrets } from '../../components/projects/project-secrets.tsx'
+import { Segments } from '../../components/segments.tsx'
+import { VariableList } from '../../components/variables/variable-list.tsx'
 import { useOpenProject } from '../../live/use-open-project.ts'
+import { useLatestOperation } from '../../live/use-operations.ts'
+import { usePreviews } from '../../live/use-projects.ts'
+
+const route = getRouteApi('/projects/$project/variables')
+const EVERY_MS = 10_000
 
 export function VariablesTab() {
   const { project, isOperator } = useOpenProject()
-  return <div className="page">{isOperator && <ProjectSecrets project={project} />}</div>
+  const { service = '' } = route.useSearch()
+  const navigate = route.useNavigate()
+  const query = useQuery({
+    queryKey: ['project-variables', project.name],
+    queryFn: ({ signal }) => call('GET /api/projects/{project}/variables', { params: { project: project.name }, signal }),
+    refetchInterval: pollEvery(EVERY_MS),
+  })
+  const { variables = [], for_previews: shared = [] } = query.data ?? {}
+  const kind = useLatestOperation('project', project.name)?.kind
+  const hasPreviews = usePreviews().data?.settings.some((each) => each.project === project.name)
+  const services = [...new Set([service, ...variables.flatMap((each) => each.services)])].filter(Boolean).sort()
+  return (
+    <div className="page">
+      {(kind === 'variables' || kind === 'secret') && <LatestOperation scope="project" subject={project.name} />}
+      <VariableList rows={variables} query={query} service={service} intro="Project variables reach every service except databases, and outlive deploys and rollbacks. If the file sets the same name, the file wins.">
+        {services.length > 1 && (
+          <Segments
+            label="Service"
+            options={['', ...services].map((value) => ({ value, text: value || 'All services' }))}
+            value={service}
+            onChange={(value) => void navigate({ search: value ? { service: value } : {} })}
+          />
+        )}
+      </VariableList>
+      {(hasPreviews === true || shared.length > 0) && (
+        <VariableList rows={shared} query={query} forPreviews intro="Every preview gets these instead of the project variables above." />
+      )}
+      {isOperator && !query.isPending && (
+        <ProjectSecrets project={project} listed={[...variables, ...shared].flatMap(({ secret }) => secret ?? [])} />
+      )}
+    </div>
+  )
 }

@@ -2,7 +2,12 @@ import type { Command } from '@commander-js/extra-typings'
 import { CliError } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { requestPlan } from '../../deploy/request-plan.ts'
-import { assignmentsOf, type VariableFlags, variablesOf, withoutListenAddress } from '../../../project-file/service/variable-flags.ts'
+import {
+  assignmentsOf,
+  type VariableFlags,
+  variablesOf,
+  withoutListenAddress,
+} from '../../../project-file/service/variable-flags.ts'
 import {
   type ActionWrapper,
   collect,
@@ -48,7 +53,15 @@ const withTarget = <Args extends unknown[]>(command: Command<Args>) =>
     .option('--previews', "mean the variables that the project's previews share")
 
 const listCommand = (command: Command) =>
-  withOutput(withConnection(withTarget(command.command('list <target>').description('List the variables of a project with their sources, or those set for a service'))))
+  withOutput(
+    withConnection(
+      withTarget(
+        command
+          .command('list <target>')
+          .description('List the variables of a project with their sources, or those set for a service'),
+      ),
+    ),
+  )
 
 /** `p2p env list TARGET` */
 async function list(cli: CliContext, service: string, flags: FlagsOf<typeof listCommand>): Promise<void> {
@@ -71,21 +84,32 @@ async function list(cli: CliContext, service: string, flags: FlagsOf<typeof list
 }
 
 const setCommand = (command: Command) =>
-  withChange(withTarget(command.command('set <target> [name=value...]').description('Set variables of a project or a service, and keep the others'))).option('--secret', "store a project's variables as secrets; a lone NAME reads its value from a prompt or stdin").option(
-    '--env-file <file>',
-    'set the environment variables in this file (repeatable)',
-    collect,
+  withChange(
+    withTarget(
+      command
+        .command('set <target> [name=value...]')
+        .description('Set variables of a project or a service, and keep the others'),
+    ),
   )
+    .option('--secret', "store a project's variables as secrets; a lone NAME reads its value from a prompt or stdin")
+    .option('--env-file <file>', 'set the environment variables in this file (repeatable)', collect)
 
 /** `p2p env set TARGET NAME=value…` */
-async function set(cli: CliContext, service: string, words: string[], flags: FlagsOf<typeof setCommand>): Promise<number> {
+async function set(
+  cli: CliContext,
+  service: string,
+  words: string[],
+  flags: FlagsOf<typeof setCommand>,
+): Promise<number> {
   const isLoneName = flags.secret && words.length === 1 && VARIABLE_NAME.test(words.join())
   const env = isLoneName ? [`${words.join()}=${await secretValueOf(cli, undefined)}`] : words
   return change(cli, service, { env, envFile: flags.envFile }, flags)
 }
 
 const unsetCommand = (command: Command) =>
-  withChange(withTarget(command.command('unset <target> <name...>').description('Remove variables of a project or a service')))
+  withChange(
+    withTarget(command.command('unset <target> <name...>').description('Remove variables of a project or a service')),
+  )
 
 /** `p2p env unset TARGET NAME…` */
 function unset(
@@ -108,7 +132,13 @@ async function change(
   if (!env) throw new CliError('P2P_CLI_USAGE', 'No variables given. Specify NAME=value or --env-file')
   const session = await connect(cli, flags)
   if (await findVariables(session, service, flags))
-    return changeProjectVariables(cli, session, service, withoutListenAddress(cli, env, assignmentsOf(variables)), flags)
+    return changeProjectVariables(
+      cli,
+      session,
+      service,
+      withoutListenAddress(cli, env, assignmentsOf(variables)),
+      flags,
+    )
   const request = { params: { service }, timeoutMs: PREPARATION_MS_MAX, body: { env } }
   const plan = await requestPlan(session, service, { env })
   cli.stderr.write(planText(plan, styler(cli.stderr, cli.environment)))

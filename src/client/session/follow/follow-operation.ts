@@ -91,7 +91,9 @@ export async function reportOperation(
   for (const { rollout } of ended.steps) if (rollout) await show(cli, flags.output, rollout, () => '')
   const { state, message, kind, subject, steps } = ended
   if (flags.detach) {
-    cli.stderr.write(`The ${kind === 'variables' ? 'change' : kind} of ${plain(subject)} has begun. ${progressHint(started, options.watch)}\n`)
+    cli.stderr.write(
+      `The ${kind === 'variables' ? 'change' : kind} of ${plain(subject)} has begun. ${progressHint(started, options.watch)}\n`,
+    )
     return 0
   }
   const jobCode = kind === 'deploy' ? await reportFailedJobs(cli, session, steps, flags) : 0

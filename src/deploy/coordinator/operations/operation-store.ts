@@ -8,9 +8,12 @@ import { fromStoredRequest, toStoredRequest } from './stored-rights.ts'
 import type { DeployRequest } from '../../contract/deployment.ts'
 
 const PREFIX = 'deploy/operation/'
-/** A leader of 3.11 or earlier could neither run nor list these kinds, so they are stored under a prefix that it does not read. */
-const NEWER_KINDS: readonly OperationKind[] = ['cluster-upgrade', 'backup', 'variables']
-const NEWER_PREFIX = 'deploy/operation-v2/'
+/** A leader of an earlier release could neither run nor list these kinds, so they are stored under prefixes that it does not read. */
+const NEWER_PREFIXES: Partial<Record<OperationKind, string>> = {
+  'cluster-upgrade': 'deploy/operation-v2/',
+  backup: 'deploy/operation-v2/',
+  variables: 'deploy/operation-v3/',
+}
 /** `keptMax` operations are kept of each kind and target, so that a slow client still finds its result. */
 const CHANGES = { firstId: 1, keptMax: 3 }
 /** Backups have their own IDs and limits, because they are frequent enough to displace the changes. */
@@ -33,7 +36,8 @@ export class OperationStore {
 
   async load(): Promise<void> {
     // An earlier release may have used the ID of an operation that it could not see. Its own operation then replaces that one.
-    const entries = [...(await this.#store.range(NEWER_PREFIX)), ...(await this.#store.range(PREFIX))]
+    const prefixes = [...new Set(Object.values(NEWER_PREFIXES).toReversed()), PREFIX]
+    const entries = (await Promise.all(prefixes.map((prefix) => this.#store.range(prefix)))).flat()
     const operations = entries.map(({ value }) => parseJsonValue(value) as StoredOperation)
     for (const operation of operations.sort((a, b) => a.id - b.id))
       this.remember(withRequests(operation, fromStoredRequest))
@@ -118,7 +122,7 @@ export class OperationStore {
 }
 
 function keyOf({ id, kind }: StoredOperation): string {
-  return (NEWER_KINDS.includes(kind) ? NEWER_PREFIX : PREFIX) + String(id).padStart(10, '0')
+  return (NEWER_PREFIXES[kind] ?? PREFIX) + String(id).padStart(10, '0')
 }
 
 function putOf(operation: StoredOperation): StoreWrite {

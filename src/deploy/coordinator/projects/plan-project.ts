@@ -94,7 +94,8 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
     const current = state.plan(service)
     if (request.variables ?? namesIn(variables).length > 0) own.projectVariables = variables
     if (request.variables && current) own.staysStopped = deploymentOf(current).isStopped
-    const replaces = request.variables || (current && !isKeptStopped(current.rollout)) ? [] : predecessors(needs, each, unlisted)
+    const replaces =
+      request.variables || (current && !isKeptStopped(current.rollout)) ? [] : predecessors(needs, each, unlisted)
     if (request.prune) plans = plans.filter((plan) => !replaces.includes(plan.service))
     const changed = secretValues.filter(({ name, value }) => !secrets.isLatest(name, value)).map(({ name }) => name)
     const pinned = ownValue(rollback?.services ?? {}, service)?.secretVersions ?? {}
@@ -235,13 +236,16 @@ function variableWarnings(
 ): string[] {
   const artifact = artifacts.get(deployment.artifact)
   if (!artifact || isDatabase(artifact)) return []
-  const valueOf = (secret: string): string | undefined => secretValues.find(({ name }) => name === secret)?.value ?? secrets.values(secret)[0]
+  const valueOf = (secret: string): string | undefined =>
+    secretValues.find(({ name }) => name === secret)?.value ?? secrets.values(secret)[0]
   const later = records.revisions(project).filter(({ number }) => rollback && number > rollback.to)
   const rebuilt = later.flatMap((each) => (each.variables && each.state === 'succeeded' ? (each.builds ?? []) : []))
   return [
     ...overrideWarnings(deployment, artifact.manifest, namesIn(variables), valueOf, variables),
     ...(rebuilt.some(({ service, state }) => service === deployment.service && state === 'succeeded')
-      ? ['Its build may contain earlier values of project variables. To build it with the current ones, deploy that commit']
+      ? [
+          'Its build may contain earlier values of project variables. To build it with the current ones, deploy that commit',
+        ]
       : []),
   ]
 }

@@ -67,7 +67,11 @@ export function rollbackTarget(revisions: readonly Revision[], plans: readonly S
   const current = running?.differing.length === 0 && isGood(running.revision) ? running.revision : good
   // A second rollback goes further back, instead of returning to the revision that the first one withdrew.
   let origin = current.number
-  for (let each: Revision | undefined = current; (each?.rollbackTo ?? each?.basedOn) !== undefined; each = numbered(origin))
+  for (
+    let each: Revision | undefined = current;
+    (each?.rollbackTo ?? each?.basedOn) !== undefined;
+    each = numbered(origin)
+  )
     origin = each?.rollbackTo ?? each?.basedOn ?? origin
   return revisions.find((each) => {
     const later = revisions.filter(({ number }) => number > each.number && number <= origin)

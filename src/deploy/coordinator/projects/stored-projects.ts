@@ -58,7 +58,8 @@ export class StoredProjects implements Projects {
 
   readonly variables: ProjectVariables = {
     list: (project) => listVariables(this.#needs, project),
-    change: (change, by) => this.#needs.operations.enter(targetOf(change.project), () => changeVariables(this.#needs, change, by)),
+    change: (change, by) =>
+      this.#needs.operations.enter(targetOf(change.project), () => changeVariables(this.#needs, change, by)),
   }
 
   constructor(needs: StoredProjectsNeeds) {

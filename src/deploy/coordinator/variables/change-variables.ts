@@ -21,7 +21,11 @@ type WantedService = ProjectRequest['services'][number]
 const COPIES_BYTES_MAX = 384 * 1_024
 
 /** Rolls out a change of a project's variables. `variableRules` stores it once that has succeeded. Call it in the project's turn. */
-export async function changeVariables(needs: ChangeNeeds, change: VariablesChange, by: string): Promise<VariablesResult> {
+export async function changeVariables(
+  needs: ChangeNeeds,
+  change: VariablesChange,
+  by: string,
+): Promise<VariablesResult> {
   const { state, records, secrets, artifacts, operations, reconciler, clock } = needs
   const { project, forPreviews } = change
   requireUpgraded(reconciler)
@@ -46,7 +50,9 @@ export async function changeVariables(needs: ChangeNeeds, change: VariablesChang
     if (deployment.job?.kind === 'once') continue
     const rebuilt = withBuild(needs, project, deployment)
     if (!rebuilt && artifact.output)
-      warnings.push(`${deployment.service} cannot be built again until its next deploy, so only its processes get the change`)
+      warnings.push(
+        `${deployment.service} cannot be built again until its next deploy, so only its processes get the change`,
+      )
     services.push(rebuilt ?? { service: deployment.service, request: {} })
   }
   const reason = reasonOf(edited)
@@ -54,7 +60,14 @@ export async function changeVariables(needs: ChangeNeeds, change: VariablesChang
   const rights = needs.originalOf(project) === undefined ? change.rights : 'operator'
   const [latest] = records.revisions(project)
   const base = runningRevision(records.revisions(project), plans)?.revision ?? latest
-  const planned = await planProject(needs, { project, services, rights, reason, source: base?.source, variables: { set, secretVersions } })
+  const planned = await planProject(needs, {
+    project,
+    services,
+    rights,
+    reason,
+    source: base?.source,
+    variables: { set, secretVersions },
+  })
   requireAccepted(planned.plan, 'changed')
   await reconciler.inTurn(() => secrets.setAll(secretValues, by))
   if (planned.rollouts.length === 0) {
@@ -62,7 +75,8 @@ export async function changeVariables(needs: ChangeNeeds, change: VariablesChang
     return { changed, warnings }
   }
   const first = planned.parts.flatMap((part) => part.first ?? [])
-  if (base?.state === 'failed') warnings.push(`The last deploy of ${project} failed. Deploy again for the steps that it skipped`)
+  if (base?.state === 'failed')
+    warnings.push(`The last deploy of ${project} failed. Deploy again for the steps that it skipped`)
   const revision: Revision = {
     ...contentOf(base, planned),
     number: (latest?.number ?? 0) + 1,
@@ -91,7 +105,11 @@ function requireUpgraded(reconciler: Reconciler): void {
 }
 
 /** Asks for a service's build again. The plan reuses its result unless it reads what has changed. */
-function withBuild({ records, artifacts }: ChangeNeeds, project: string, current: Deployment): WantedService | undefined {
+function withBuild(
+  { records, artifacts }: ChangeNeeds,
+  project: string,
+  current: Deployment,
+): WantedService | undefined {
   const { source = '', settings: build } = buildOfBundle(records.revisions(project), current.artifact) ?? {}
   if (!build || !artifacts.get(source)) return undefined
   return { service: current.service, build, request: { ...requestFor(current), artifact: source } }
@@ -128,12 +146,16 @@ function valueWarnings(needs: ChangeNeeds, change: VariablesChange, { variables 
   const earlier = storedVariables(needs, project, forPreviews)
   const warnings = change.variables.flatMap(({ name, value }) => {
     const [before, after] = [earlier, variables].map((all) => all.find((each) => each.name === name))
-    if (value === null && !before) return `${name} is not a variable of the project. If the file sets it, remove it there`
+    if (value === null && !before)
+      return `${name} is not a variable of the project. If the file sets it, remove it there`
     if (value === null)
-      return before?.secret ? `The value of ${name} stays stored until an admin runs: p2p secrets delete ${before.secret}` : []
+      return before?.secret
+        ? `The value of ${name} stays stored until an admin runs: p2p secrets delete ${before.secret}`
+        : []
     if (/\$\{\w|\{(url|uses|secret|volume|data|port)[:}]/.test(value))
       return `${name} is passed as written: \${…} is never expanded, and {…} only under "env" in p2p.yaml`
-    if (/(:\/\/|@)(localhost|127\.0\.0\.1)\b/.test(value)) return `${name} refers to localhost, which is probably a value for development`
+    if (/(:\/\/|@)(localhost|127\.0\.0\.1)\b/.test(value))
+      return `${name} refers to localhost, which is probably a value for development`
     return after?.secret === undefined && looksLikeSecret(name, value)
       ? `${name} looks like a secret, and operators can read it. Set it again as a secret (--secret)`
       : []

@@ -21,7 +21,9 @@ export function listVariables(needs: ProjectNeeds, project: string): ReturnType<
   const others = new Map<string, ListedVariable>()
   const plans = plansOf(project, state.plans())
   const { basedOn, number = 0 } = runningRevision(records.revisions(project), plans)?.revision ?? {}
-  const filed = records.revisions(project).flatMap((each) => (each.number >= (basedOn ?? number) ? each.deployments : []))
+  const filed = records
+    .revisions(project)
+    .flatMap((each) => (each.number >= (basedOn ?? number) ? each.deployments : []))
   for (const deployment of plans.map((plan) => settledDeployment(plan) ?? deploymentOf(plan))) {
     const { service } = deployment
     const artifact = artifacts.get(deployment.artifact)
@@ -34,7 +36,9 @@ export function listVariables(needs: ProjectNeeds, project: string): ReturnType<
     const due = new Set(runs ? namesIn(offered) : [])
     for (const row of stored) {
       const found = values.get(row.name)
-      const isSame = row.secret ? found?.secret === row.secret : found?.source === 'project' && found.value === row.value
+      const isSame = row.secret
+        ? found?.secret === row.secret
+        : found?.source === 'project' && found.value === row.value
       if (isSame && !found?.isOutdated) {
         row.services.push(service)
         values.delete(row.name)

@@ -8,7 +8,10 @@ import type { Reconciler } from '../reconciler.ts'
 type RuleNeeds = Pick<ProjectNeeds, 'state' | 'records' | 'secrets'> & { reconciler: Pick<Reconciler, 'inTurn'> }
 
 /** A change of variables reaches all services or none. @param deploy the rules that record a revision's result */
-export function variableRules({ state, records, secrets, reconciler }: RuleNeeds, deploy: OperationRules): OperationRules {
+export function variableRules(
+  { state, records, secrets, reconciler }: RuleNeeds,
+  deploy: OperationRules,
+): OperationRules {
   /** A service that has never worked may need further variables, so its failure says nothing about these. */
   const isAccepted = ({ steps, cancellation, message }: StoredOperation): boolean =>
     (cancellation ?? message) === undefined &&
@@ -34,8 +37,12 @@ export function variableRules({ state, records, secrets, reconciler }: RuleNeeds
           if (!state.plans().some((plan) => deploymentOf(plan).secretVersions?.[name] === version))
             await secrets.withdraw(name, version)
       })
-      const failures = [false, true].map((ofUndo) => firstFailure(steps.filter(({ isUndo = false }) => isUndo === ofUndo)))
-      return [`The change was not saved, and ${subject} keeps its previous variables`, ...failures].filter(Boolean).join('. ')
+      const failures = [false, true].map((ofUndo) =>
+        firstFailure(steps.filter(({ isUndo = false }) => isUndo === ofUndo)),
+      )
+      return [`The change was not saved, and ${subject} keeps its previous variables`, ...failures]
+        .filter(Boolean)
+        .join('. ')
     },
   }
 }

@@ -361,7 +361,9 @@ export class ClusterRepositories implements Repositories, Component {
   /** Returns the latest revision that has succeeded since a push, or for an unchanged one, since the push that it repeats. */
   #revisionAfter({ project, deployedAtMs, ...push }: Push): RevisionStatus | undefined {
     const sinceMs = deployedAtMs ?? push.atMs
-    return this.#needs.projects.revisions(project).find(({ state, atMs, basedOn }) => state === 'succeeded' && atMs > sinceMs && basedOn === undefined)
+    return this.#needs.projects
+      .revisions(project)
+      .find(({ state, atMs, basedOn }) => state === 'succeeded' && atMs > sinceMs && basedOn === undefined)
   }
 
   #replacementOf(push: Push | undefined): string | undefined {

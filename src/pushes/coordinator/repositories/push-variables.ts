@@ -14,11 +14,7 @@ interface VariableNeeds extends StoredVariableNeeds {
 }
 
 /** Returns the variables for a pushed Compose file: the project's own, and exactly those secrets that the commit could also give to a service. */
-export function pushVariables(
-  needs: VariableNeeds,
-  project: string,
-  isPreview: boolean,
-): PushVariables {
+export function pushVariables(needs: VariableNeeds, project: string, isPreview: boolean): PushVariables {
   const { secrets, backups, previews } = needs
   const prefix = isPreview ? previewPrefixOf(project) : project
   const entries = secrets.facts().flatMap(({ name, version }) => {

@@ -419,6 +419,7 @@ export const stubPreviews: Previews = {
 }
 
 export const stubProjects: Projects = {
+  variables: { list: () => ({ variables: [], forPreviews: [] }), change: async () => ({ changed: [], warnings: [] }) },
   list: () => [PROJECT],
   get: () => PROJECT,
   owners: () => new Map(),

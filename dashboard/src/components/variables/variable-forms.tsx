@@ -1,0 +1,206 @@
+import { Button, Checkbox, Textarea, TextInput } from '@mantine/core'
+import { useMutation } from '@tanstack/react-query'
+import { type ReactNode, useState } from 'react'
+import type { ApiResult } from '../../../../src/api/types.ts'
+import { ENV_FILE_BYTES_MAX, type FileVariable, parseEnvFile } from '../../../../src/base/text/env-file.ts'
+import { looksLikeSecret, typedValue } from '../../../../src/base/text/variables.ts'
+import { messageOf } from '../../api/http.ts'
+import { DataTable } from '../data-table.tsx'
+import { Dialog } from '../dialog.tsx'
+import { ErrorMessage } from '../empty.tsx'
+
+export type Variable = ApiResult<'GET /api/projects/{project}/variables'>['variables'][number]
+type Edit = { name: string; value: string | null; is_secret?: boolean }
+
+export interface Editing {
+  /** The variables that these forms can change. */
+  own: Variable[]
+  others: Variable[]
+  restarts: boolean
+  save: (edits: Edit[]) => Promise<void>
+  close: () => void
+}
+
+const VERBATIM = { spellCheck: false, autoComplete: 'off', autoCapitalize: 'none', autoCorrect: 'off' } as const
+
+/** The fields for a variable, which is new if there is no `row`. */
+function useFields(editing: Editing, row?: Variable) {
+  const [typed, setTyped] = useState<{ name?: string; value?: string; isSecret?: boolean }>({})
+  const name = row?.name ?? typed.name?.trim() ?? ''
+  const value = typed.value === undefined ? (row?.value ?? '') : typedValue(typed.value)
+  const staysSecret = isKnownSecret(editing, name)
+  const isSecret = staysSecret || (typed.isSecret ?? row?.is_secret ?? looksLikeSecret(name, value))
+  const remark = remarkOn(row ? { ...editing, own: [] } : editing, name)
+  return {
+    edits: name === '' || (isSecret && value === '') ? [] : [{ name, value, is_secret: isSecret }],
+    clear: () => setTyped({}),
+    fields: (
+      <>
+        {!row && <TextInput label="Name" value={typed.name ?? ''} onChange={(event) => setTyped({ ...typed, name: event.currentTarget.value })} {...VERBATIM} />}
+        <Textarea
+          label={row?.is_secret ? 'New value' : 'Value'}
+          rows={row || value.includes('\n') ? 4 : 1}
+          value={typed.value ?? value}
+          onChange={(event) => setTyped({ ...typed, value: event.currentTarget.value })}
+          {...VERBATIM}
+          data-autofocus
+        />
+        <Checkbox label="Secret" checked={isSecret} disabled={staysSecret} onChange={() => setTyped({ ...typed, isSecret: !isSecret })} />
+      </>
+    ),
+    notes: (
+      <>
+        {isSecret && <p className="muted">A secret is never shown again, and is masked in logs. Builds do not get it.</p>}
+        {value !== value.trim() && <p className="note note-warn">The app also gets the white space at the start or end.</p>}
+        {remark && <p className="note note-warn">{remark}.</p>}
+      </>
+    ),
+  }
+}
+
+export function AddForm({ editing }: { editing: Editing }) {
+  const { edits, fields, notes, clear } = useFields(editing)
+  const mutation = useMutation({ mutationFn: editing.save, onSuccess: clear })
+  return (
+    <>
+      <form
+        className="variables-add"
+        onSubmit={(event) => {
+          event.preventDefault()
+          mutation.mutate(edits)
+        }}
+      >
+        {fields}
+        <Button type="submit" loading={mutation.isPending} disabled={edits.length === 0}>
+          {editing.restarts ? 'Add and redeploy' : 'Add'}
+        </Button>
+      </form>
+      {notes}
+      {mutation.error && <ErrorMessage>{messageOf(mutation.error)}</ErrorMessage>}
+    </>
+  )
+}
+
+export function EditDialog({ editing, row }: { editing: Editing; row: Variable }) {
+  const { edits, fields, notes } = useFields(editing, row)
+  return (
+    <ChangeDialog title={`Edit ${row.name}`} editing={editing} edits={edits}>
+      {fields}
+      {notes}
+    </ChangeDialog>
+  )
+}
+
+export function RemoveDialog({ editing, row: { name, services } }: { editing: Editing; row: Variable }) {
+  return (
+    <ChangeDialog title={`Remove ${name}`} verb="Remove" editing={editing} edits={[{ name, value: null }]}>
+      <p>{services.length > 0 && `${name} is removed from ${services.join(', ')}. `}A rollback does not bring it back.</p>
+    </ChangeDialog>
+  )
+}
+
+/** Sets the variables of an env file, which it reads with the CLI's parser. */
+export function PasteDialog({ editing }: { editing: Editing }) {
+  const [text, setText] = useState('')
+  const [{ found = [], problem }, setParsed] = useState<{ found?: FileVariable[]; problem?: string }>({})
+  const [choices, setChoices] = useState(new Map<string, boolean>())
+  const read = (bytes: Uint8Array, file: string): void => {
+    try {
+      if (bytes.length > ENV_FILE_BYTES_MAX) throw new Error(`${file} is larger than 1 MiB, so it is probably not an env file`)
+      setParsed({ found: parseEnvFile(bytes, file) })
+    } catch (error) {
+      setParsed({ problem: messageOf(error) })
+    }
+  }
+  const choose = async (file: File | undefined): Promise<void> => {
+    if (!file) return
+    setText('')
+    read(new Uint8Array(await file.slice(0, ENV_FILE_BYTES_MAX + 1).arrayBuffer()), file.name)
+  }
+  const rows = [...Map.groupBy(found, ({ name }) => name)].map(([name, all]) => {
+    const { value, line } = all.at(-1) as FileVariable
+    const isSkipped = name === 'PORT' || name === 'HOST'
+    const isSecret = isKnownSecret(editing, name) || (choices.get(name) ?? looksLikeSecret(name, value))
+    const effect = isSkipped ? 'Skipped: the node chooses where the app listens' : (remarkOn(editing, name) ?? 'New')
+    const remark = `${effect}${value === '' ? '. It is empty' : ''}${all.length > 1 ? `. Line ${line} overrides an earlier one` : ''}`
+    return { name, value, isSkipped, isSecret, remark }
+  })
+  const edits = rows.flatMap(({ name, value, isSkipped, isSecret }) => (isSkipped ? [] : { name, value, is_secret: isSecret }))
+  return (
+    <ChangeDialog title="Paste a .env file" editing={editing} edits={edits} isWide>
+      <Textarea
+        label="Contents"
+        description="One NAME=value on each line. Other variables stay."
+        rows={6}
+        value={text}
+        onChange={({ currentTarget: { value } }) => {
+          setText(value)
+          read(new TextEncoder().encode(value), '.env')
+        }}
+        {...VERBATIM}
+        data-autofocus
+      />
+      <input type="file" aria-label="Or choose a file" onChange={(event) => void choose(event.currentTarget.files?.[0])} />
+      {problem !== undefined && <ErrorMessage>{problem}</ErrorMessage>}
+      <div className="variables-pasted">
+        <DataTable
+          label="Variables in the file"
+          rows={rows}
+          keyOf={({ name }) => name}
+          empty={null}
+          columns={[
+            { title: 'Name', cell: ({ name }) => <span className="name">{name}</span> },
+            { title: 'Effect', kind: 'fits', cell: ({ remark }) => remark },
+            {
+              title: 'Secret',
+              cell: ({ name, isSkipped, isSecret }) =>
+                !isSkipped && (
+                  <Checkbox
+                    aria-label={`${name} is secret`}
+                    checked={isSecret}
+                    disabled={isKnownSecret(editing, name)}
+                    onChange={() => setChoices(new Map(choices).set(name, !isSecret))}
+                  />
+                ),
+            },
+          ]}
+        />
+      </div>
+    </ChangeDialog>
+  )
+}
+
+function isKnownSecret({ own, others }: Editing, name: string): boolean {
+  return [...own, ...others].some((row) => row.name === name && row.secret !== undefined)
+}
+
+function remarkOn({ own, others }: Editing, name: string): string | undefined {
+  const winners = others.filter((row) => row.name === name && (row.source === 'file' || row.source === 'service'))
+  const replaced = winners.find(({ secret }) => secret?.endsWith(`/${name}`))
+  if (replaced) return `Replaces the secret ${replaced.secret}`
+  if (winners.length > 0)
+    return `No effect on ${winners.flatMap(({ services }) => services).join(', ')}, where the ${winners[0]?.source} sets it`
+  return own.some((row) => row.name === name) ? 'Replaces the current value' : undefined
+}
+
+function ChangeDialog(props: { title: string; verb?: string; isWide?: boolean; editing: Editing; edits: Edit[]; children: ReactNode }) {
+  const { title, verb = 'Save', isWide = false, editing, edits } = props
+  const mutation = useMutation({ mutationFn: editing.save, onSuccess: editing.close, gcTime: 0 })
+  return (
+    <Dialog title={title} isWide={isWide} isOpen onClose={editing.close}>
+      <div className="form">
+        {props.children}
+        {editing.restarts && <p className="muted">Each service restarts once. If one fails, the change is undone.</p>}
+        {mutation.error && <ErrorMessage>{messageOf(mutation.error)}</ErrorMessage>}
+        <div className="form-row">
+          <Button loading={mutation.isPending} disabled={edits.length === 0} onClick={() => mutation.mutate(edits)}>
+            {editing.restarts ? `${verb} and redeploy` : verb}
+          </Button>
+          <Button variant="default" onClick={editing.close}>
+            Cancel
+          </Button>
+        </div>
+      </div>
+    </Dialog>
+  )
+}

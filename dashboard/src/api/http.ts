@@ -85,7 +85,12 @@ export async function call<Route extends ApiRoute>(
     throw new ApiError(0, 'UNREACHABLE', 'Cannot reach the node. Check that it is running.')
   }
   const { onLine } = init
-  const body = response.status === 204 ? undefined : response.ok && onLine ? await readLines(response, onLine) : await response.json().catch(() => undefined)
+  const body =
+    response.status === 204
+      ? undefined
+      : response.ok && onLine
+        ? await readLines(response, onLine)
+        : await response.json().catch(() => undefined)
   if (response.ok) return body as ApiResult<Route>
   if (response.status === 401 && !init.isLogin) onUnauthorized()
   const problem = body as { code?: string; detail?: string; issues?: { path: string; message: string }[] } | undefined

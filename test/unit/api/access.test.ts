@@ -381,6 +381,11 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   'GET /api/repos/{name}/log': () => ({ path: '/api/repos/shop/log' }),
   'POST /api/repos/{name}/webhook': () => ({ path: '/api/repos/shop/webhook', init: jsonBody({}), status: 204 }),
   'GET /api/projects/{project}': () => ({ path: '/api/projects/shop' }),
+  'GET /api/projects/{project}/variables': () => ({ path: '/api/projects/shop/variables' }),
+  'POST /api/projects/{project}/variables': () => ({
+    path: '/api/projects/shop/variables',
+    init: jsonBody({ variables: [{ name: 'A', value: '1' }] }),
+  }),
   'GET /api/projects/{project}/definitions': () => ({ path: '/api/projects/shop/definitions' }),
   'POST /api/projects/{project}/plan': () => ({ path: '/api/projects/shop/plan', init: jsonBody(PROJECT) }),
   'PUT /api/projects/{project}': () => ({ path: '/api/projects/shop', init: jsonBody(PROJECT, 'PUT'), status: 202 }),

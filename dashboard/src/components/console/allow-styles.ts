@@ -12,7 +12,11 @@ export function allowTerminalStyles(): () => void {
       const sheet = new CSSStyleSheet()
       sheets.push(sheet)
       document.adoptedStyleSheets.push(sheet)
-      Object.defineProperty(element, 'textContent', { set: (text: string) => sheet.replaceSync(text) })
+      Object.defineProperty(element, 'textContent', {
+        set(text: string) {
+          sheet.replaceSync(text)
+        },
+      })
     }
     if (tag === 'span') element.setAttribute = setAttribute
     return element

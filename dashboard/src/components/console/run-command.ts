@@ -23,7 +23,11 @@ const INPUT_EVERY_MS = 50
  * Connects a terminal to a new command, through the routes of `p2p exec`. Aborting kills the command.
  * @returns its exit code
  */
-export async function runCommand(terminal: Terminal, { service, isClient, line }: ConsoleTarget, leaving: AbortSignal): Promise<number> {
+export async function runCommand(
+  terminal: Terminal,
+  { service, isClient, line }: ConsoleTarget,
+  leaving: AbortSignal,
+): Promise<number> {
   const ending = new AbortController()
   const signal = AbortSignal.any([leaving, ending.signal])
   const started = Promise.withResolvers<{ run: string; node: string }>()
@@ -35,7 +39,13 @@ export async function runCommand(terminal: Terminal, { service, isClient, line }
     if (run !== undefined && node !== undefined) started.resolve({ run, node })
     // Waiting until it is drawn slows down a command that prints without end.
     const output = atob(stdout ?? '') + atob(stderr ?? '').replaceAll('\n', '\r\n')
-    if (output) await new Promise<void>((resolve) => terminal.write(Uint8Array.from(output, (each) => each.charCodeAt(0)), resolve))
+    if (output)
+      await new Promise<void>((resolve) =>
+        terminal.write(
+          Uint8Array.from(output, (each) => each.charCodeAt(0)),
+          resolve,
+        ),
+      )
     exitCode = code ?? exitCode
     idle = setTimeout(() => ending.abort(new Error('The node stopped responding')), IDLE_MS_MAX)
   }
@@ -62,7 +72,12 @@ export async function runCommand(terminal: Terminal, { service, isClient, line }
 }
 
 /** Sends what the user types in order, including what was typed before the command started. */
-async function forwardInput(terminal: Terminal, name: string, started: Promise<{ run: string; node: string }>, signal: AbortSignal): Promise<void> {
+async function forwardInput(
+  terminal: Terminal,
+  name: string,
+  started: Promise<{ run: string; node: string }>,
+  signal: AbortSignal,
+): Promise<void> {
   let waiting = new Uint8Array()
   let typed = Promise.withResolvers<void>()
   const listener = terminal.onData((text) => {

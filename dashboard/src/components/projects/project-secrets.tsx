@@ -7,7 +7,13 @@ import { Ago } from '../time.tsx'
 import { actorName, escapeInvisible } from '../visible-text.ts'
 
 /** The secrets of a project and those that its previews share, apart from the `listed` ones. For operators. */
-export function ProjectSecrets({ project: { name: project, services }, listed }: { project: ShownProject; listed: string[] }) {
+export function ProjectSecrets({
+  project: { name: project, services },
+  listed,
+}: {
+  project: ShownProject
+  listed: string[]
+}) {
   const query = useSecrets()
   const isUnder = (name: string, prefixes: string[]): boolean =>
     prefixes.some((prefix) => name.startsWith(`${prefix}/`))

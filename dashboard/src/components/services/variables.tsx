@@ -79,8 +79,14 @@ export function Variables({ deployment }: Pick<ApiDeploymentStatus, 'deployment'
         columns={columns}
         empty={<Empty title="No variables" />}
       />
-      <p className="muted">These variables override those in the manifest, which are not listed.{' '}
-{deployment.project !== undefined && <Link to="/projects/$project/variables" params={{ project: deployment.project }} search={{ service }}>See all its variables</Link>}</p>
+      <p className="muted">
+        These variables override those in the manifest, which are not listed.{' '}
+        {deployment.project !== undefined && (
+          <Link to="/projects/$project/variables" params={{ project: deployment.project }} search={{ service }}>
+            See all its variables
+          </Link>
+        )}
+      </p>
     </Section>
   )
 }

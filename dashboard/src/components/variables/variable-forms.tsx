@@ -36,7 +36,14 @@ function useFields(editing: Editing, row?: Variable) {
     clear: () => setTyped({}),
     fields: (
       <>
-        {!row && <TextInput label="Name" value={typed.name ?? ''} onChange={(event) => setTyped({ ...typed, name: event.currentTarget.value })} {...VERBATIM} />}
+        {!row && (
+          <TextInput
+            label="Name"
+            value={typed.name ?? ''}
+            onChange={(event) => setTyped({ ...typed, name: event.currentTarget.value })}
+            {...VERBATIM}
+          />
+        )}
         <Textarea
           label={row?.is_secret ? 'New value' : 'Value'}
           rows={row || value.includes('\n') ? 4 : 1}
@@ -45,13 +52,22 @@ function useFields(editing: Editing, row?: Variable) {
           {...VERBATIM}
           data-autofocus
         />
-        <Checkbox label="Secret" checked={isSecret} disabled={staysSecret} onChange={() => setTyped({ ...typed, isSecret: !isSecret })} />
+        <Checkbox
+          label="Secret"
+          checked={isSecret}
+          disabled={staysSecret}
+          onChange={() => setTyped({ ...typed, isSecret: !isSecret })}
+        />
       </>
     ),
     notes: (
       <>
-        {isSecret && <p className="muted">A secret is never shown again, and is masked in logs. Builds do not get it.</p>}
-        {value !== value.trim() && <p className="note note-warn">The app also gets the white space at the start or end.</p>}
+        {isSecret && (
+          <p className="muted">A secret is never shown again, and is masked in logs. Builds do not get it.</p>
+        )}
+        {value !== value.trim() && (
+          <p className="note note-warn">The app also gets the white space at the start or end.</p>
+        )}
         {remark && <p className="note note-warn">{remark}.</p>}
       </>
     ),
@@ -94,7 +110,9 @@ export function EditDialog({ editing, row }: { editing: Editing; row: Variable }
 export function RemoveDialog({ editing, row: { name, services } }: { editing: Editing; row: Variable }) {
   return (
     <ChangeDialog title={`Remove ${name}`} verb="Remove" editing={editing} edits={[{ name, value: null }]}>
-      <p>{services.length > 0 && `${name} is removed from ${services.join(', ')}. `}A rollback does not bring it back.</p>
+      <p>
+        {services.length > 0 && `${name} is removed from ${services.join(', ')}. `}A rollback does not bring it back.
+      </p>
     </ChangeDialog>
   )
 }
@@ -106,7 +124,8 @@ export function PasteDialog({ editing }: { editing: Editing }) {
   const [choices, setChoices] = useState(new Map<string, boolean>())
   const read = (bytes: Uint8Array, file: string): void => {
     try {
-      if (bytes.length > ENV_FILE_BYTES_MAX) throw new Error(`${file} is larger than 1 MiB, so it is probably not an env file`)
+      if (bytes.length > ENV_FILE_BYTES_MAX)
+        throw new Error(`${file} is larger than 1 MiB, so it is probably not an env file`)
       setParsed({ found: parseEnvFile(bytes, file) })
     } catch (error) {
       setParsed({ problem: messageOf(error) })
@@ -125,7 +144,9 @@ export function PasteDialog({ editing }: { editing: Editing }) {
     const remark = `${effect}${value === '' ? '. It is empty' : ''}${all.length > 1 ? `. Line ${line} overrides an earlier one` : ''}`
     return { name, value, isSkipped, isSecret, remark }
   })
-  const edits = rows.flatMap(({ name, value, isSkipped, isSecret }) => (isSkipped ? [] : { name, value, is_secret: isSecret }))
+  const edits = rows.flatMap(({ name, value, isSkipped, isSecret }) =>
+    isSkipped ? [] : { name, value, is_secret: isSecret },
+  )
   return (
     <ChangeDialog title="Paste a .env file" editing={editing} edits={edits} isWide>
       <Textarea
@@ -140,7 +161,11 @@ export function PasteDialog({ editing }: { editing: Editing }) {
         {...VERBATIM}
         data-autofocus
       />
-      <input type="file" aria-label="Or choose a file" onChange={(event) => void choose(event.currentTarget.files?.[0])} />
+      <input
+        type="file"
+        aria-label="Or choose a file"
+        onChange={(event) => void choose(event.currentTarget.files?.[0])}
+      />
       {problem !== undefined && <ErrorMessage>{problem}</ErrorMessage>}
       <div className="variables-pasted">
         <DataTable
@@ -183,7 +208,14 @@ function remarkOn({ own, others }: Editing, name: string): string | undefined {
   return own.some((row) => row.name === name) ? 'Replaces the current value' : undefined
 }
 
-function ChangeDialog(props: { title: string; verb?: string; isWide?: boolean; editing: Editing; edits: Edit[]; children: ReactNode }) {
+function ChangeDialog(props: {
+  title: string
+  verb?: string
+  isWide?: boolean
+  editing: Editing
+  edits: Edit[]
+  children: ReactNode
+}) {
   const { title, verb = 'Save', isWide = false, editing, edits } = props
   const mutation = useMutation({ mutationFn: editing.save, onSuccess: editing.close, gcTime: 0 })
   return (

@@ -81,20 +81,20 @@ export function VariableList(props: {
     { title: 'Source', cell: ({ source }) => sources[source] },
     {
       title: 'Services',
-      cell: (row) => reachText(row).split('; ').map((part) => <div key={part} className="muted">{part}</div>),
+      cell: (row) =>
+        reachText(row)
+          .split('; ')
+          .map((part) => (
+            <div key={part} className="muted">
+              {part}
+            </div>
+          )),
     },
     { title: '', kind: 'num', cell: (row) => isOperator && actionsOf(row) },
   ]
   const title = forPreviews ? 'Variables for previews' : 'Variables'
   return (
-    <Section
-      title={title}
-      actions={
-        isOperator && (
-opener('Paste .env…', <PasteDialog editing={editing} />)
-        )
-      }
-    >
+    <Section title={title} actions={isOperator && opener('Paste .env…', <PasteDialog editing={editing} />)}>
       <div className="variables-intro">
         <p className="muted">{props.intro}</p>
         {isOperator && <AddForm editing={editing} />}

@@ -103,7 +103,8 @@ function Console() {
       {result && (result.isError ? <ErrorMessage>{result.text}</ErrorMessage> : <p role="status">{result.text}</p>)}
       {run && part && <part.CommandTerminal run={run} />}
       <p className="muted">
-        Like <code>p2p exec</code>, it has the service's variables, files and live data. The audit log records the command, but not what you type into it.
+        Like <code>p2p exec</code>, it has the service's variables, files and live data. The audit log records the
+        command, but not what you type into it.
       </p>
     </div>
   )

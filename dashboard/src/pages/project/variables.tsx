@@ -19,7 +19,8 @@ export function VariablesTab() {
   const navigate = route.useNavigate()
   const query = useQuery({
     queryKey: ['project-variables', project.name],
-    queryFn: ({ signal }) => call('GET /api/projects/{project}/variables', { params: { project: project.name }, signal }),
+    queryFn: ({ signal }) =>
+      call('GET /api/projects/{project}/variables', { params: { project: project.name }, signal }),
     refetchInterval: pollEvery(EVERY_MS),
   })
   const { variables = [], for_previews: shared = [] } = query.data ?? {}
@@ -29,7 +30,12 @@ export function VariablesTab() {
   return (
     <div className="page">
       {(kind === 'variables' || kind === 'secret') && <LatestOperation scope="project" subject={project.name} />}
-      <VariableList rows={variables} query={query} service={service} intro="Project variables reach every service except databases, and outlive deploys and rollbacks. If the file sets the same name, the file wins.">
+      <VariableList
+        rows={variables}
+        query={query}
+        service={service}
+        intro="Project variables reach every service except databases, and outlive deploys and rollbacks. If the file sets the same name, the file wins."
+      >
         {services.length > 1 && (
           <Segments
             label="Service"
@@ -40,7 +46,12 @@ export function VariablesTab() {
         )}
       </VariableList>
       {(hasPreviews === true || shared.length > 0) && (
-        <VariableList rows={shared} query={query} forPreviews intro="Every preview gets these instead of the project variables above." />
+        <VariableList
+          rows={shared}
+          query={query}
+          forPreviews
+          intro="Every preview gets these instead of the project variables above."
+        />
       )}
       {isOperator && !query.isPending && (
         <ProjectSecrets project={project} listed={[...variables, ...shared].flatMap(({ secret }) => secret ?? [])} />

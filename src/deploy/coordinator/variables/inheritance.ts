@@ -4,9 +4,18 @@ import { escapePlaceholders, isWholeSite, type Manifest } from '../../../service
 import { type Deployment, type DeployRequest, secretNamesOf, type VariableSet } from '../../contract/deployment.ts'
 import { whyReserved } from '../check-variables.ts'
 import type { DeploymentFeature } from '../deployment-features.ts'
-import type { DeploymentPreviewNeeds } from '../deployment-preview.ts'
+import type { SecretStore } from '../../secrets/secret-store.ts'
+import type { OrchestratorArtifacts } from '../orchestrator-artifacts.ts'
 
 /* Decides which of a project's variables a service gets. */
+
+const FEATURE = 'projectVariables' as const
+
+interface InheritanceNeeds extends Pick<Inheritance, 'features'> {
+  artifacts: Pick<OrchestratorArtifacts, 'get'>
+  secrets: Pick<SecretStore, 'version'>
+  variablesOf: (project: string | undefined) => VariableSet | undefined
+}
 
 type OwnSettings = Pick<DeployRequest, 'env' | 'secrets'>
 
@@ -22,7 +31,7 @@ export function namesIn(variables: VariableSet | undefined): string[] {
 }
 
 /** Whether a service has its own value. Plain text in `exec.env` is only a default, such as a detected framework's `NODE_ENV`. */
-export function setsItself({ env, secrets }: OwnSettings, manifest: Manifest, name: string): boolean {
+function setsItself({ env, secrets }: OwnSettings, manifest: Manifest, name: string): boolean {
   const usual = ownValue(manifest.exec?.env ?? {}, name) ?? ''
   const sources = [env, secrets, manifest.env, manifest.container?.env]
   return sources.some((each = {}) => typeof ownValue(each, name) === 'string') || escapePlaceholders(usual) !== usual
@@ -75,10 +84,8 @@ export function withInherited(deployment: Deployment, inheritance: Inheritance):
   }
 }
 
-const FEATURE = 'projectVariables' as const
-
 /** Gives a deployment the variables that its project has now. */
-export function withCurrentVariables(needs: DeploymentPreviewNeeds, deployment: Deployment): Deployment {
+export function withCurrentVariables(needs: InheritanceNeeds, deployment: Deployment): Deployment {
   return withInherited(deployment, {
     projectVariables: needs.variablesOf(deployment.project),
     artifact: needs.artifacts.get(deployment.artifact),

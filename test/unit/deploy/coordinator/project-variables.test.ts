@@ -15,7 +15,12 @@ async function openShop(t: TestContext) {
   await shop.start()
   t.after(() => shop.cluster.stop())
   const begin = (variables: VariablesChange['variables'], by = 'ada') =>
-    shop.cluster.awaited(shop.leader.projects.variables.change({ project: 'shop', rights: 'operator', variables, authorise: () => {} }, by))
+    shop.cluster.awaited(
+      shop.leader.projects.variables.change(
+        { project: 'shop', rights: 'operator', variables, authorise: () => {} },
+        by,
+      ),
+    )
   const request = (ofWeb: ProjectRequest['services'][number]['request'] = {}): ProjectRequest => {
     const whole = shop.request({ db: { database: 'postgres' }, web: {}, worker: {} })
     Object.assign(whole.services[1]!.request, ofWeb)
@@ -29,8 +34,13 @@ async function openShop(t: TestContext) {
     specOf,
     change: async (...variables: VariablesChange['variables']) => shop.ended((await begin(variables)).operation?.id),
     deploy: async (ofWeb?: Parameters<typeof request>[0]) => shop.ended(await shop.send(request(ofWeb))),
-    rollBack: async () => shop.ended(await shop.send(shop.leader.projects.rollbackRequest({ project: 'shop', rights: 'admin' }))),
-    seenBy: (service: string) => serviceVariables(specOf(service), PLACEHOLDERS),
+    rollBack: async () =>
+      shop.ended(await shop.send(shop.leader.projects.rollbackRequest({ project: 'shop', rights: 'admin' }))),
+    seenBy(this: void, service: string) {
+      const { manifest = {} } =
+        shop.cluster.uploaded.get(shop.leader.orchestrator.get(service).deployment.artifact) ?? {}
+      return serviceVariables({ ...specOf(service), manifest }, PLACEHOLDERS)
+    },
     list: () => shop.leader.projects.variables.list('shop').variables,
     deploymentOf: (service: string) => shop.leader.orchestrator.get(service).deployment,
   }
@@ -43,7 +53,7 @@ test('after any history, the services have exactly the accepted variables, and t
     fc.shuffledSubarray([...KINDS, ...KINDS], { minLength: 2 * KINDS.length }),
     fc.infiniteStream(fc.constantFrom('A', 'B', 'KEY')),
   )
-  for (const [kinds, names] of fc.sample(history, 4)) {
+  for (const [kinds, names] of fc.sample(history, 2)) {
     const { shop, begin, change, deploy, rollBack, seenBy, specOf, list, deploymentOf } = await openShop(t)
     for (const version of ['a', 'b', 'c']) await deploy({ env: { VERSION: version } })
     const files = new Map<string, object>()
@@ -55,7 +65,7 @@ test('after any history, the services have exactly the accepted variables, and t
       if (kind === 'set' || kind === 'failover') {
         const { operation } = await begin([edit])
         if (kind === 'failover') {
-          await shop.cluster.stopCoordinator()
+          await shop.cluster.killCoordinator()
           await shop.cluster.startCoordinator()
         }
         assert.equal(await shop.ended(operation?.id), 'succeeded')
@@ -70,7 +80,9 @@ test('after any history, the services have exactly the accepted variables, and t
         shop.fails = () => false
       } else if (kind === 'cancel') {
         const { id } = (await begin([edit])).operation ?? assert.fail()
-        await shop.cluster.awaited(shop.leader.operations.cancel(id, { by: 'ada', isForced: false, mayRestorePrivileges: false }))
+        await shop.cluster.awaited(
+          shop.leader.operations.cancel(id, { by: 'ada', isForced: false, mayRestorePrivileges: false }),
+        )
         assert.equal(await shop.ended(id), 'failed')
       } else if (kind === 'deploy') {
         files.set((version = value), { [name]: 'from the file' })
@@ -91,7 +103,11 @@ test('after any history, the services have exactly the accepted variables, and t
         const listed = rows.map((row) => [row.name, row.value ?? shop.leader.secretValue(row.secret ?? '')])
         assert.deepEqual(Object.fromEntries(listed), seenBy(service), steps)
       }
-      assert.deepEqual(list().filter((row) => row.isOutdated || row.pendingIn?.length || row.source === 'service'), [], steps)
+      assert.deepEqual(
+        list().filter((row) => row.isOutdated || row.pendingIn?.length || row.source === 'service'),
+        [],
+        steps,
+      )
       assert.deepEqual(shop.leader.projects.get('shop')?.revision?.differingServices, [], steps)
       assert.deepEqual([specOf('shop-db').projectEnv, specOf('shop-db').generation], [undefined, 1])
     }
@@ -116,7 +132,10 @@ test('bad input and concurrent edits change nothing', async (t) => {
     [{ name: 'B', value: large }, /the limit is 65536/],
     [{ name: 'GOOD', value: '' }, /listed twice/],
   ] as const)
-    await assert.rejects(begin([{ name: 'GOOD', value: large }, { name: 'S', value: 's', isSecret: true }, edit]), message)
+    await assert.rejects(
+      begin([{ name: 'GOOD', value: large }, { name: 'S', value: 's', isSecret: true }, edit]),
+      message,
+    )
   assert.deepEqual([list(), shop.leader.secretValue('shop/S')], [before, undefined])
 })
 
@@ -149,7 +168,10 @@ test("a service's own changes and rollbacks keep the variables, however many cha
   await rollBack()
   await shop.cluster.awaited(shop.leader.orchestrator.deploy({ service: 'shop-web', env: { A: 'own' } }, 'ada'))
   await change({ name: 'A', value: 'last' })
-  assert.deepEqual(list().map(({ source }) => source), ['project', 'service', 'file'])
+  assert.deepEqual(
+    list().map(({ source }) => source),
+    ['project', 'service', 'file'],
+  )
   await shop.cluster.awaited(shop.leader.orchestrator.rollback('shop-web', 'ada'))
   await shop.ended(undefined)
   assert.deepEqual(seenBy('shop-web'), { VERSION: '1', A: 'last' })

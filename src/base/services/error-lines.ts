@@ -10,7 +10,7 @@ const LOCATION_LINES_MAX = 12
 
 /** What BuildKit, Turborepo, pnpm, npm and a logger's timestamp put before a line. */
 const PREFIX =
-  /^(?:#\d+ (?:\d+\.\d+ )?)?(?:[\w@/.-]+[: ](?:build|postinstall|install): )?(?:\[?\d{4}[-/]\d\d[-/]\d\d[T ][\d:.,]+(?:Z| ?[+-][\d:]{4,5})?\]? )?/
+  /^(?:#\d+ (?:\d+\.\d+ )?)?(?:npm (?:error|ERR!)(?: |$))?(?:[\w@/.-]+[: ](?:build|postinstall|install): )?(?:\[?\d{4}[-/]\d\d[-/]\d\d[T ][\d:.,]+(?:Z| ?[+-][\d:]{4,5})?\]? )?/
 
 /** Lines that may mention an error without reporting one. */
 const NOISE = [
@@ -21,27 +21,28 @@ const NOISE = [
   // Commands that are echoed, and stack frames
   /^(?:\S*\$ |> \S+@|p2p: |(?:\[.{1,40}\] |Step \S+ : )?RUN |at |from \S+:\d|File ".*", line \d)/,
   // Quoted source code, and the properties of an error object
-  /^>? ?\d* *[|│]|^(?:throw|raise|return|const|let|var|if|except|import) |^\w+: (?:'.*'|undefined|-?\d+|\[.*),?$/,
-  /complete log of this run|^npm (?:error|ERR!)(?:$| (?:code|errno|syscall|path|command sh|workspace|location) )/,
+  /^>? ?\d* *[|│]|^(?:throw|raise|return|const|let|var|if|except|import) |^[a-z]\w*: (?:'.*'|undefined|-?\d+|\[(?:.*\])?),?$/,
+  // npm's closing lines
+  /complete log of this run|^(?:code|syscall|path|command sh|workspace) /,
 ]
 
 /** Lines that say that something failed, but not why. */
 const SUMMARY =
-  /ELIFECYCLE|ERR_PNPM_RECURSIVE|Lifecycle script|command (?:failed|finished with error)|exit(?:ed with)? (?:code|status)|exited \(\d|did not complete successfully|non-zero code|(?:build|compilation) (?:failed|failure|error)(?: (?:in|with|because|occurred)\b.*|\W*)$|failed to (?:compile|type check)\W*$|error during build:$|^Traceback |Internal Server Error|^Found \d+ errors?|aborted!$|^make.*\*\*\*|subprocess-exited-with-error|Unhandled 'error' event|^Emitted 'error'/i
+  /ELIFECYCLE|ERR_PNPM_RECURSIVE|Lifecycle script|command (?:failed|finished with error)|exit(?:ed with)? (?:code|status)|exited \(\d|did not complete successfully|non-zero code|(?:build|compilation) (?:failed|failure|error)(?: (?:in|with|because|occurred)\b.*|\W*)$|failed to (?:compile|type check)\W*$|error during build:$|^Traceback |Internal Server Error|^(?:Found )?\d+ errors?\b|not a git repository|\.git can't be found|aborted!$|^make.*\*\*\*|subprocess-exited-with-error|Unhandled 'error' event|^Emitted 'error'/i
 
 /** An exception with its message, or a tool's diagnostic. */
 const MESSAGE = [
   /(?:Error|Exception)(?: \[\w+\])?: +\S|^(?:[a-z_]\w*\.)+[A-Z]\w+: \S|\b[A-Z]\w*(?:::[A-Z]\w*)+(?:: | \()\S/,
   /\((?:\w+::)*\w+Error\)$|\((?:\w+::)+\w+\)$|^\w+Error \(/,
-  /\b(?:error|fatal|panic)(?: TS\d+|\[\w+\])?: +\S|\bERR_PNPM_|^npm (?:error|ERR!) |^E: |^\S+\.go:\d+:\d+: |^\[ERROR\] \S+:\[\d/i,
+  /\b(?:error|fatal|panic)(?: TS\d+|\[\w+\])?: +\S|\bERR_PNPM_|^\[[A-Z]+(?:_[A-Z]+)*_(?:ERROR|IMPORT|EXPORT|ENTRY)\] |^(?:ERESOLVE (?!overriding)|notarget No|404 Not Found -|Missing script:|`npm ci` can only)|^E: |^\S+\.go:\d+:\d+: |^\[ERROR\] \S+:\[\d/i,
   /: (?:command )?not found$|^Module not found|No module named|\bpanic(?:ked at| serving)/,
 ]
 const MENTION =
-  /(?<![\w/.@-])(?:error|exception|fatal|failed|cannot|can't|could not|couldn't|unable to|invalid|missing|refused|denied|not (?:found|set|defined|installed)|is required|must be set|does not exist|no such|read-only file system|out of memory|segmentation fault|killed)(?![\w/@-]|\.\w)|^[⨯✘×] /i
+  /(?<![\w/.@-])(?:error|exception|fatal|failed|cannot|can't|could not|couldn't|unable to|invalid|missing|refused|denied|not (?:found|set|defined|installed)|is required|must be set|does not exist|no such|read-only file system|out of memory|already in use|timed out|segmentation fault|killed)(?![\w/@-]|\.\w)|^[⨯✘×] /i
 const CAUSE = /^(?:Caused by|\[?cause\]?): (?=\S)/
 const LOCATION = /^(?:at |from |file: |File |--> |[,╭][-─]\[)?.{0,200}?\.[a-z]{1,6}(?::\d+|", line \d+)/
 const LIBRARY =
-  /node_modules|node:|(?:site|dist)-packages|\/(?:gems|vendor)\/|\/lib\/(?:python|ruby|go)|java\.base|https?:/
+  /node_modules|node:|(?:site|dist)-packages|\/(?:gems|vendor)\/|\/lib\/(?:python|ruby|go)|java\.base|https?:|<frozen/
 
 /**
  * Picks the lines that explain a failed build, start, release command or request. The error's own message comes first, then its source
@@ -55,15 +56,22 @@ export function errorLines(lines: readonly string[]): string[] {
   const best = Math.max(0, ...ranks)
   if (best === 0) return []
   const at = mainIndex(all, ranks, best)
-  const main = (all[at] as string).replace(CAUSE, '')
-  // Such a line only introduces the next.
-  const first = main.endsWith(':') ? `${main} ${all[at + 1] ?? ''}`.trim() : main
-  const others = all.filter((_, index) => ranks[index] === best || (index > at && ranks[index] === RANK.mention))
+  // A line that ends in a colon only introduces the next.
+  const sentence = (line: string, index: number): string => (line.endsWith(':') ? `${line} ${all[index + 1] ?? ''}`.trim() : line)
+  const first = sentence((all[at] as string).replace(CAUSE, ''), at)
+  const others = all.map(sentence).filter((_, index) => ranks[index] === best || (index > at && ranks[index] === RANK.mention))
   const picked = [first]
   for (const line of [...locationOf(all, ranks, at), ...others])
     if (picked.length < PICKED_MAX && !picked.some((each) => each.includes(line) || line.includes(each)))
       picked.push(line)
   return picked.map((line) => cutText(line, CHARACTERS_MAX))
+}
+
+/** Appends the first two {@link errorLines} of a failed command to a sentence, or else its last line. */
+export function withError(failure: string, output: readonly string[]): string {
+  const picked = errorLines(output).slice(0, 2)
+  const quoted = picked.join(' | ') || cutText(plainLines(output).at(-1) ?? '', CHARACTERS_MAX)
+  return quoted === '' ? failure : `${failure}: ${quoted.replace(/\.$/, '')}`
 }
 
 const RANK = { none: 0, summary: 1, mention: 2, message: 3 } as const

@@ -20,6 +20,7 @@ import type { BuildKit } from './engine/buildkit.ts'
 import { type BuildProcess, type ContainerImage, EngineError } from '../../service/index.ts'
 import type { EngineBuilds } from './engine/engine-builds.ts'
 import type { OutputTail } from '../../deploy/output-tail.ts'
+import { buildFailure } from './build-failure.ts'
 import { copyLayers } from './copy-layers.ts'
 
 export interface ImageBuildRun {
@@ -70,13 +71,10 @@ const FIXES: readonly [RegExp, fix: string][] = [
     /E: (Unable to locate package|Package .* has no installation)/,
     'Correct the package\'s name in "build.packages" or the Dockerfile',
   ],
-  [
-    /No matching distribution found|Could not find gem|could not be found in any version|No releases available for package|Could not resolve (dependencies|all files)|npm error code (E404|ETARGET)/,
-    "Correct the package's name or version. If both are right, check that the node can reach the package's registry",
-  ],
 ]
-/** Maven and Composer print about ten lines of advice after the cause. */
-const EVIDENCE_LINES = 15
+/** How each builder reports the exit of a step's command. */
+const STEP_EXIT =
+  /^.*?(?:process "|The command ')(?:\/bin\/sh -c )?(.*)["'] (?:did not complete successfully: exit|returned a non-zero) code: (\d+)$/
 
 /** Builds the Dockerfile of a source bundle, and packs the image into the build's output directory. See docs/adr/0058-buildkit.md. */
 export async function buildImage(engine: EngineBuilds, run: ImageBuildRun, image: ImageBuild): Promise<void> {
@@ -96,6 +94,15 @@ export async function buildImage(engine: EngineBuilds, run: ImageBuildRun, image
 async function empty(directory: string): Promise<void> {
   await rm(directory, { recursive: true, force: true })
   await mkdir(directory, { mode: 0o700 })
+}
+
+/** Returns what the step with this command has printed. BuildKit numbers the lines, because its steps run in parallel. */
+function stepOutput(lines: readonly string[], command: string): string[] {
+  const headings = lines.filter((line) => /^(?:#\d+ \[.*?\]|Step \S+ :) RUN /.test(line))
+  const heading = headings.findLast((line) => line.includes(command.slice(0, 100))) ?? headings.at(-1)
+  if (heading === undefined) return [...lines]
+  const [number = ''] = /^#\d+ /.exec(heading) ?? []
+  return lines.slice(lines.lastIndexOf(heading) + 1).filter((line) => line.startsWith(number))
 }
 
 class ImageBuilder {
@@ -219,9 +226,10 @@ class ImageBuilder {
     } catch (error) {
       if (!(error instanceof BuildFailure)) throw error
       const reason = mask.text(readable(messageOf(error))).replaceAll(/\s+/g, ' ')
-      const evidence = [reason, ...log.lines.slice(-EVIDENCE_LINES)].join('\n')
-      const fix = KILLED.test(reason) ? this.#memoryFix : FIXES.find(([pattern]) => pattern.test(evidence))?.[1]
-      throw new BuildFailure([cutText(reason, 600), fix].filter(Boolean).join('. '))
+      const [, command, code] = STEP_EXIT.exec(reason) ?? []
+      const failure = command ? `"${cutText(command, 200)}" exited with code ${code}` : cutText(reason, 600)
+      if (KILLED.test(reason)) throw new BuildFailure(`${failure}. ${this.#memoryFix}`)
+      throw new BuildFailure(buildFailure(failure, command ? stepOutput(log.lines, command) : [], FIXES))
     }
   }
 

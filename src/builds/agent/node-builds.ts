@@ -157,7 +157,7 @@ export class NodeBuilds {
       nodeLog.info('Build started', { service: job.service })
       build.progress = await runBuild(this.#needs, job, { directory, log, cancelled: ended.signal }).then(
         (files) => ({ state: 'succeeded', files }),
-        (error: unknown) => ({ state: 'failed', reason: cutText(messageOf(error), 1_000) }),
+        (error: unknown) => ({ state: 'failed', reason: cutText(messageOf(error), 1_500) }),
       )
       log.stop()
       build.wake?.()

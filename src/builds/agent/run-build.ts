@@ -5,6 +5,7 @@ import { basename, dirname, join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { formatBytes } from '../../base/binary/bytes.ts'
 import { cutText } from '../../base/text/cut-text.ts'
+import { withError } from '../../base/services/error-lines.ts'
 import { spanText } from '../../base/text/relative-time.ts'
 import { SecretMask } from '../../base/secrets/secret-mask.ts'
 import type { Clock } from '../../base/time.ts'
@@ -16,6 +17,7 @@ import type { EngineBuilds } from './engine/engine-builds.ts'
 import { type BuildJob, STRICT_VERSIONS } from '../contract/build.ts'
 import type { OutputTail } from '../../deploy/output-tail.ts'
 import { pruneCaches, recordOwner, removeCache } from '../build-caches.ts'
+import { buildFailure, STALE_LOCK } from './build-failure.ts'
 import { buildImage } from './build-image.ts'
 
 export interface BuildNeeds {
@@ -168,8 +170,10 @@ async function build(
       if (inputs !== undefined && prepared === KEPT_PACKAGES) continue
       log.add([mask.text(`${within}$ ${line}`)])
       const command = ['/bin/sh', '-c', 'cd "$1" && exec /bin/sh -c "$2" 2>&1', 'sh', join(root, within), line]
+      const before = log.total
       const result = await run({ command, env, path })
-      if (result !== 0) throw new Error(failureText(mask.text(line), result, advice, log.lines))
+      const printed = log.total > before ? log.lines.slice(before - log.total) : []
+      if (result !== 0) throw new Error(failureText(mask.text(line), result, advice, printed))
     }
     await writeFile(keyFile, `${key} ${packagesKey}`)
   }
@@ -189,10 +193,11 @@ function failureText(
   lines: readonly string[],
 ): string {
   const failure = `"${cutText(line, 200)}" ${typeof result === 'number' ? `exited with code ${result}` : `was killed by ${result}`}`
-  const [, name = 'a program that it needs'] = /([^\s:]+): (?:command )?not found$/.exec(lines.at(-1) ?? '') ?? []
-  if (lines.some((each) => NO_COMPILER.test(each)))
-    return `${failure}, because a package needs a compiler. Run p2p setup for this node again, or install g++, make and python3 on it`
-  const missing = lines.at(-1)?.endsWith('No module named pip') ? 'pip' : result === NOT_FOUND ? name : undefined
-  if (missing === undefined) return [failure, advice].filter(Boolean).join('. ')
-  return `${failure}, because ${missing} is not installed. Install it on the node or add it to the project's packages, choose another node with "build.label", or add a Dockerfile`
+  const notFound = lines.map((each) => /([^\s:]+): (?:command )?not found$/.exec(each)?.[1]).findLast(Boolean)
+  const missing = lines.at(-1)?.endsWith('No module named pip') ? 'pip' : result === NOT_FOUND ? notFound : undefined
+  const install = `${missing} is not installed. Install it on the node or add it to the project's packages, choose another node with "build.label", or add a Dockerfile`
+  const compile =
+    'A package needs a compiler. Run p2p setup for this node again, or install g++, make and python3 on it'
+  const fix = lines.some((each) => NO_COMPILER.test(each)) ? compile : missing && install
+  return fix ? `${withError(failure, lines)}. ${fix}` : buildFailure(failure, lines, [[STALE_LOCK, advice]])
 }

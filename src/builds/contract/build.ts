@@ -11,6 +11,8 @@ export const BUILD_MEMORY_MB = z.int().min(64).max(1_048_576)
 /** How much of a build's log its node keeps for the leader. */
 export const BUILD_OUTPUT = { linesMax: 1_000, charactersMax: 500 } as const
 
+export const READS_MAX = 1_500
+
 /** How a service's source becomes its bundle. */
 export const BUILD = z.strictObject({
   commands: z.array(BUILD_COMMAND).max(64),
@@ -21,6 +23,10 @@ export const BUILD = z.strictObject({
   variables: describe(
     z.array(z.string().max(256)).max(512).optional(),
     "The arguments of the Dockerfile that get the values of the service's variables",
+  ),
+  reads: describe(
+    z.array(z.string().max(128)).max(READS_MAX).optional(),
+    'The variables that the source may read during the build: names, prefixes that end in `_`, or `*`. By default, all',
   ),
   folder: describe(INNER_FOLDER, "The service's folder within the source"),
   env: describe(

@@ -20,6 +20,7 @@ import {
 } from '../../deploy/coordinator/operations/operation.ts'
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrator-artifacts.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
+import { variableAdvice } from './build-variables.ts'
 import { builderProblem, chooseBuilder } from './plan-build.ts'
 
 declare module '../../deploy/coordinator/operations/operation.ts' {
@@ -32,8 +33,10 @@ declare module '../../deploy/coordinator/operations/operation.ts' {
       /** Of the nodes that may build. */
       labels: Readonly<Record<string, string>>
       env: Readonly<Record<string, string>>
-      /** How its variables differ from the service's, for the message of a failure. */
-      differences?: readonly string[]
+      /** The service's variables that it does not get, for the message of a failure. */
+      withheld?: readonly string[]
+      /** The node that has run the same commands on the same files, and so only has to pack their output again. */
+      builtOn?: string | undefined
       secrets: readonly { variable: string; name: string; version: number }[]
       cache: string
       /** Set if the node must not reuse its previous build. */
@@ -155,8 +158,10 @@ class BuildFollower {
         const message =
           state === 'waiting' ? `Waiting for another build on ${nodeId}` : `Building ${service} on ${nodeId}`
         context.report(message, this.#log)
-        if (state === 'failed')
-          return { state, message: [`on ${nodeId}, ${reason}`, ...(this.#step.differences ?? [])].join('. ') }
+        if (state === 'failed') {
+          const advice = variableAdvice(reason ?? '', this.#log.lines, this.#step.withheld ?? [])
+          return { state, message: [`on ${nodeId}, ${reason}`, ...advice].join('. ') }
+        }
         if (files) {
           await context.save({ artifact: await context.waitFor(this.#collect(files)) })
           return { state: 'succeeded', message: `Built ${service} in ${spanText(clock.wallMs() - startedAtMs)}` }

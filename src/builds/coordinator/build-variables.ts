@@ -1,3 +1,4 @@
+import { errorLines } from '../../base/services/error-lines.ts'
 import { parseUse } from '../../base/services/uses.ts'
 import { ARGUMENT_CHARACTERS_MAX } from '../../bundles/contract/build.ts'
 import { escapePlaceholders, type Manifest } from '../../service/index.ts'
@@ -7,11 +8,16 @@ import type { DeployRequest } from '../../deploy/contract/deployment.ts'
 /** It never resolves, and explains itself in a driver's error. */
 const STAND_IN_HOST = 'no-database-during-build.invalid'
 const NAMES_SHOWN_MAX = 32
+/** A validator lists the missing variables after its message. */
+const CLOSING_LINES = 60
+/** Variables that frameworks, package managers and compilers read without the source naming them. */
+const READ_BY_TOOLS =
+  /[a-z]|^_|(?:^|_)(?:PUBLIC|BUILD|ASSETS?|PROXY|MIRROR|REGISTRY|SKIP|SOURCEMAP|BINARY|TELEMETRY|ENV)(?:_|$)|^(?:NEXT|NEXTAUTH|VITE|REACT_APP|VUE|NUXT|NITRO|GATSBY|NG|MIX|ASTRO|EXPO|STORYBOOK|HUGO|JEKYLL|ELEVENTY|TURBO|NX|BABEL|BROWSERSLIST|ESBUILD|TAILWIND|SASS|NODE|NPM|PNPM|YARN|BUN|COREPACK|HUSKY|PRISMA|PUPPETEER|PLAYWRIGHT|CYPRESS|SHARP|PIP|PIPENV|UV|POETRY|PDM|SETUPTOOLS|DJANGO|BUNDLE|GEM|RAILS|COMPOSER|SYMFONY|PHP|CGO|CARGO|CMAKE|JAVA|MAVEN|GRADLE|ORG_GRADLE|QUARKUS|GIT|SSL|XDG|LC|LD)(?:_|$)|^(?:PYTHON|RUBY|GO(?!OGLE)[A-Z\d]+$)|^(?:CI|TZ|LANG|CC|CXX|[A-Z]+FLAGS|(?:BASE_|PKG_CONFIG_)?PATH)$/
 
 export interface BuildVariables {
   env: Record<string, string>
-  /** Sentences that say how they differ from the service's, without final full stops. */
-  differences: string[]
+  /** The service's variables and secrets that the build does not get. */
+  withheld: string[]
 }
 
 /**
@@ -22,7 +28,7 @@ export interface BuildVariables {
 export function buildVariables(
   own: Pick<DeployRequest, 'env' | 'secrets' | 'uses'>,
   manifest: Manifest,
-  build: Pick<Build, 'env' | 'secrets' | 'image' | 'variables'>,
+  build: Pick<Build, 'env' | 'secrets' | 'image' | 'variables' | 'reads'>,
   isDatabase: (service: string) => boolean,
 ): BuildVariables {
   const withStandIns = (value: string): string =>
@@ -35,7 +41,6 @@ export function buildVariables(
       })
   const env = new Map(Object.entries(build.env ?? {}))
   const isMissing = (name: string): boolean => !env.has(name) && !Object.hasOwn(build.secrets ?? {}, name)
-  const standIns: string[] = []
   const withheld = Object.keys(own.secrets ?? {}).filter((name) => /^\w+$/.test(name) && isMissing(name))
   for (const [name, written] of Object.entries({ ...manifest.env, ...own.env })) {
     if (written === null || !isMissing(name)) continue
@@ -43,24 +48,58 @@ export function buildVariables(
     // The folder's own manifest describes only the running program.
     const isForProgram =
       !Object.hasOwn(own.env ?? {}, name) && (value === written || escapePlaceholders(value) !== value)
-    const isUnwanted = build.image && (!build.variables?.includes(name) || value.length > ARGUMENT_CHARACTERS_MAX)
+    // Of images, only one with a generated Dockerfile has `reads`, and it takes every variable.
+    const isDeclared = build.reads !== undefined || build.variables?.includes(name)
+    const isUnwanted = build.image && (!isDeclared || value.length > ARGUMENT_CHARACTERS_MAX)
     if (isUnwanted || isForProgram || /\{(uses|volume):/.test(value)) withheld.push(name)
-    else {
-      env.set(name, value)
-      if (value !== written) standIns.push(name)
-    }
+    else env.set(name, value)
   }
   return {
     env: Object.fromEntries([...env].sort(([a], [b]) => (a < b ? -1 : 1))),
-    differences: [
-      ...(withheld.length > 0
-        ? [`The build did not get ${listOf(withheld)}. If it needs one, add it to "build.env" or "build.secrets"`]
-        : []),
-      ...(standIns.length > 0
-        ? [`A build cannot reach a database, so it got a stand-in for ${listOf(standIns)}. Run migrations in "release"`]
-        : []),
-    ],
+    withheld,
   }
+}
+
+/** Separates the variables that may change a build's output from the others. */
+export function splitVariables(
+  env: Readonly<Record<string, string>>,
+  { reads = ['*'], env: own = {} }: Pick<Build, 'reads' | 'env'>,
+): Record<'read' | 'unread', Record<string, string>> {
+  const isRead = (name: string): boolean =>
+    Object.hasOwn(own, name) ||
+    READ_BY_TOOLS.test(name) ||
+    reads.some((each) => each === '*' || each === name || (each.endsWith('_') && name.startsWith(each)))
+  const { read = [], unread = [] } = Object.groupBy(Object.entries(env), ([name]) => (isRead(name) ? 'read' : 'unread'))
+  return { read: Object.fromEntries(read), unread: Object.fromEntries(unread) }
+}
+
+/** States the guess on which a build is reused. */
+export function unreadNotes(before: Readonly<Record<string, string>>, now: Readonly<Record<string, string>>): string[] {
+  const changed = Object.keys({ ...before, ...now }).filter((name) => before[name] !== now[name])
+  if (changed.length === 0) return []
+  return [`No new build for ${listOf(changed)}, which only the running app seems to read. Otherwise, use "build.env"`]
+}
+
+/** Returns advice if a build's error is about a variable that it did not get, or about a database's stand-in. */
+export function variableAdvice(reason: string, log: readonly string[], withheld: readonly string[]): string[] {
+  // The output of commands that succeeded is no evidence.
+  const output = log.slice(log.findLastIndex((line) => /^(?:\S*\$|#\d+ \[.*?\] RUN|Step \S+ : RUN) /.test(line)) + 1)
+  const [errors, closing] = [errorLines(output).join('\n'), output.slice(-CLOSING_LINES).join('\n')]
+  if (!reason.includes('exited with code') || /SyntaxError|Parse error|error TS\d|Type error/.test(errors)) return []
+  if (`${errors}\n${closing}`.includes(STAND_IN_HOST)) {
+    const fix = /prerender|collect page data|getStatic/i.test(output.join('\n'))
+      ? `Render that page on request. In Next.js, add: export const dynamic = 'force-dynamic'`
+      : /migrat|db[ :]push/i.test(`${reason}\n${closing}`)
+        ? 'Run migrations in "release"'
+        : 'Connect only when the app runs'
+    return [`A build cannot reach a database. ${fix}`]
+  }
+  const words = new Set(
+    (/environment variables|validation error|ZodError/i.test(errors) ? closing + errors : errors).split(/\W+/),
+  )
+  const named = withheld.filter((name) => words.has(name) || (name.includes('_') && words.has(name.toLowerCase())))
+  if (named.length === 0) return []
+  return [`The build did not get ${listOf(named)}. Add what it needs to "build.env" or "build.secrets"`]
 }
 
 function listOf(names: readonly string[]): string {

@@ -12,7 +12,7 @@ import type { ProjectStore, StoredBuild } from '../../deploy/coordinator/project
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import type { StoredOrchestrator } from '../../deploy/coordinator/stored-orchestrator.ts'
 import { withBuilds } from './build-results.ts'
-import { buildVariables } from './build-variables.ts'
+import { buildVariables, splitVariables, unreadNotes } from './build-variables.ts'
 
 interface PlanBuildNeeds {
   state: Pick<DesiredState, 'plan'>
@@ -40,7 +40,7 @@ export function projectBuilds(needs: PlanBuildNeeds): ProjectFeature {
       return {
         async prepare({ build }, own, assumed) {
           if (!build) return {}
-          const planned = await planBuild(needs, request, { own, build, assumed })
+          const planned = await planBuild(needs, request, { own, build, assumed }, builds)
           const { record, step, refusals, notes } = planned
           builds.push(planned)
           return { artifact: record.artifact, isPending: step !== undefined, refusals, notes }
@@ -65,6 +65,7 @@ async function planBuild(
   { records, artifacts, orchestrator, reconciler }: PlanBuildNeeds,
   { project, rights, force, preview: ofPreview }: ProjectRequest,
   { own, build, assumed }: { own: DeployRequest; build: Build; assumed: Assumed },
+  siblings: readonly PlannedBuild[],
 ): Promise<PlannedBuild> {
   const { service, artifact: source = '' } = own
   const { commands, folder, image, secrets = {} } = build
@@ -72,17 +73,25 @@ async function planBuild(
   const labels = { ...(build.labels ?? own.placement?.labels), ...(platform && { [ENGINE_LABEL]: platform }) }
   const isDatabase = (name: string): boolean =>
     assumed.plans.some((plan) => plan.service === name && deploymentOf(plan).database !== undefined)
-  const { env, differences } = buildVariables(own, artifacts.get(source)?.manifest ?? {}, build, isDatabase)
+  const { env: all, withheld } = buildVariables(own, artifacts.get(source)?.manifest ?? {}, build, isDatabase)
   const pinned = Object.entries(secrets).map(([variable, name]) => ({
     variable,
     name,
     version: assumed.secretVersion(name) ?? 0,
   }))
-  const key = idOf([source, commands, folder, env, pinned, labels, ...(image ? [image] : [])])
-  const earlier = records
+  const { read, unread } = splitVariables(all, build)
+  const keyOf = (files: string, variables: object): string =>
+    idOf([files, commands, folder, variables, pinned, labels, ...(image ? [image] : [])])
+  const relevant = build.reads ? [read, build.reads] : all
+  const key = keyOf(source, relevant)
+  // A client before 3.13 sends no `reads`.
+  const keys = [key, keyOf(source, all)]
+  const stored = records
     .revisions(project)
+    .toSorted((a, b) => b.number - a.number)
     .flatMap(({ builds = [] }) => builds)
-    .find((each) => each.key === key && artifacts.get(each.artifact ?? ''))
+    .filter((each) => artifacts.get(each.artifact ?? ''))
+  const earlier = stored.find((each) => keys.includes(each.key))
   const record = { service, key, source, settings: build }
   const refusals: DeployPlan['refusals'][number][] = []
   if (image ? platform === undefined || commands.length > 0 : (platform ?? commands.length === 0)) {
@@ -95,8 +104,11 @@ async function planBuild(
     const denied = preview.refusals.filter(({ code }) => /_(ACCESS_DENIED|SECRET_UNKNOWN)$/.test(code))
     refusals.push(...denied.map((refusal) => ({ ...refusal, key: 'build' })))
   }
-  if (earlier && !force)
-    return { record: { ...record, artifact: earlier.artifact, state: 'reused' }, refusals, notes: [] }
+  if (earlier && !force) {
+    const { artifact, inputs, nodeId, unread: got = unread } = earlier
+    const reused = { ...record, artifact, inputs, nodeId, unread: got, state: 'reused' } as const
+    return { record: reused, refusals, notes: unreadNotes(got, unread) }
+  }
   const problem = builderProblem(reconciler.planNodes(), labels, build)
   if (problem !== undefined) refusals.push({ code: 'P2P_DEPLOY_REFUSED', message: problem, key: 'build' })
   // A build can leave anything in its caches, and read what others have left there.
@@ -105,6 +117,13 @@ async function planBuild(
   const ofImage = build.variables ? artifacts.get(source)?.baseLayers?.map(({ diffId }) => diffId) : service
   const recipe = image ? ofImage : commands.map(({ line }) => line)
   const cache = idOf([project, owner, Object.values(secrets).sort(), recipe, folder])
+  const inputs = idOf([cache, keyOf(artifacts.get(source)?.contentsId ?? source, relevant)])
+  const same = force
+    ? undefined
+    : [...stored, ...siblings.map((each) => each.record)].find((each) => each.inputs === inputs)
+  // With the same variables as before, the node finds every command in its cache.
+  const got = same?.unread ?? unread
+  const env = { ...read, ...got }
   // An app that already runs on another version than it asks for must stay deployable. One with its own PATH chooses its runtime.
   const isStrict = !image && !ofPreview && !('PATH' in env) && !assumed.plans.some((plan) => plan.service === service)
   const step = {
@@ -115,16 +134,19 @@ async function planBuild(
     build: image ? { ...build, image: { ...image, args: { ...env, ...image.args } } } : build,
     labels,
     env: isStrict ? { ...env, [STRICT_VERSIONS]: '1' } : env,
-    differences,
+    withheld,
+    builtOn: same?.nodeId,
     cache,
   } as const
+  const work = image
+    ? ['A node will build the image']
+    : commands.map(({ line, folder: within }) => `A node will run${within && ` in ${within}`}: ${line}`)
+  const reuse = `Only settings have changed, so ${same?.nodeId} reuses its build if it still has it`
   return {
-    record: { ...record, state: 'waiting' },
+    record: { ...record, inputs, unread: got, state: 'waiting' },
     step: { ...step, secrets: pinned, ...(force && { isFresh: true }) },
     refusals,
-    notes: image
-      ? ['A node will build the image']
-      : commands.map(({ line, folder: within }) => `A node will run${within && ` in ${within}`}: ${line}`),
+    notes: [...(same?.nodeId === undefined ? work : [reuse]), ...unreadNotes(got, unread)],
   }
 }
 
@@ -161,18 +183,23 @@ export function builderProblem(
 }
 
 /**
- * Prefers the node with the fewest builds, then one without data, then a worker, and otherwise always the same one, which has the caches.
+ * Prefers the node with the fewest builds, then one that has built the same, then one without data, then a worker, and otherwise always the same one, which has the caches.
  * @param busy the node of each build that this one would have to wait for
  */
 export function chooseBuilder(
   nodes: readonly PlanNode[],
   plans: readonly ServicePlan[],
-  { labels, cache, build = {} }: { labels: Record<string, string>; cache: string; build?: BuildKind },
+  {
+    labels,
+    cache,
+    build = {},
+    builtOn,
+  }: { labels: Record<string, string>; cache: string; build?: BuildKind; builtOn?: string | undefined },
   busy: readonly (string | undefined)[] = [],
 ): string | undefined {
   const withData = new Set(plans.flatMap(({ data = [] }) => data.map(({ nodeId }) => nodeId)))
   const rank = ({ nodeId, role }: PlanNode): string =>
-    `${Number(withData.has(nodeId))}${Number(role === 'coordinator')}${idOf([cache, nodeId])}`
+    `${Number(nodeId !== builtOn)}${Number(withData.has(nodeId))}${Number(role === 'coordinator')}${idOf([cache, nodeId])}`
   const queueOf = ({ nodeId }: PlanNode): number => busy.filter((each) => each === nodeId).length
   // An earlier release refuses many Dockerfiles.
   const ageOf = (node: PlanNode): number =>

@@ -5,6 +5,7 @@ import { dirname, join, posix } from 'node:path'
 import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { messageOf } from '../../base/errors.ts'
+import { VARIABLE_NAME } from '../../base/text/variables.ts'
 import type { BundleManifest } from '../../bundles/archive/bundle-manifest.ts'
 import { fileOnDisk } from '../../bundles/archive/packed-file.ts'
 import { type FileContent, readBundle } from '../../bundles/archive/read-bundle.ts'
@@ -25,6 +26,7 @@ import { CONTEXT_FOLDER, CONTEXT_SETTINGS_PATH, type ContextSettings } from './i
 import { forBuildKit } from './for-buildkit.ts'
 import { forClassicBuilder } from './for-classic-builder.ts'
 import { planDockerfile } from './stages.ts'
+import { ALL_ARGUMENTS } from './syntax.ts'
 
 const MANIFEST_FILE = 'manifest.json'
 const MOUNTS_FOLDER = 'mounts'
@@ -58,6 +60,8 @@ export async function prepareContext(
     if (!base || !tag) throw new Error(`The source lacks the base image ${name}. Deploy again`)
     return { tag, config: parseImageConfig(base.config) }
   }
+  const names = Object.keys(args).filter((name) => VARIABLE_NAME.test(name))
+  dockerfile.text = dockerfile.text.replace(ALL_ARGUMENTS, names.length > 0 ? `ARG ${names.sort().join(' ')}` : '')
   const plan = await planDockerfile(dockerfile, { args, baseOf })
   const prepared: PreparedDockerfiles = {
     buildKit: textOrRefusal(() => forBuildKit(plan, isCurrent)),

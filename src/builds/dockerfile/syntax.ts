@@ -16,6 +16,8 @@ export type DockerfileVariables = ReadonlyMap<string, string>
 
 /** With this comment, a Dockerfile asks for the service's variables. Others may declare the same names for another purpose. */
 export const WANTS_VARIABLES = '# p2p: fill ARG from env'
+/** The node replaces this comment, so that a generated Dockerfile stays the same when a variable is added. */
+export const ALL_ARGUMENTS = '# p2p: an ARG for each variable'
 
 const VALUE_CHARACTERS_MAX = 64 * 1_024
 const HAS_FLAGS = ['FROM', 'RUN', 'COPY', 'ADD', 'HEALTHCHECK']

@@ -7,7 +7,7 @@ import type { BuildSourceFiles } from '../tool/source-files.ts'
 import { frameworkOf } from '../detect/frameworks.ts'
 import { has, statsOf, text } from '../detect/project.ts'
 import type { Runtime } from '../detect/runtime-pins.ts'
-import { WANTS_VARIABLES } from '../dockerfile/syntax.ts'
+import { ALL_ARGUMENTS, WANTS_VARIABLES } from '../dockerfile/syntax.ts'
 import { imageVersion, lacksPackageSources } from './image-versions.ts'
 
 export const APP_FOLDER = '/app'
@@ -25,6 +25,8 @@ export interface TemplateSettings {
   /** The names of the build's variables and secrets. */
   variables: readonly string[]
   secrets: readonly string[]
+  /** Whether the node adds an ARG for each variable. */
+  nodeDeclaresArguments?: boolean
   /** The absolute paths of volumes. A new volume gets their owner. */
   volumes: readonly string[]
   /** The shell command that starts the service, if the file has one. */
@@ -106,7 +108,7 @@ export class TemplateApp {
    * @param steps.inputs the files that `install` needs, so that other changes do not repeat it. By default, all
    */
   steps(steps: { inputs?: string[] | false; install: string[]; build: string[] }): string[] {
-    const { install, command, variables } = this.settings
+    const { install, command, variables, nodeDeclaresArguments } = this.settings
     const assets = javascript(this.source, this.folder)
     const linesOf = (commands: { line: string }[] = []): string[] => commands.map(({ line }) => line)
     const run = (own: string | false | undefined, detected: string[]): string[] =>
@@ -118,7 +120,9 @@ export class TemplateApp {
     return [
       '',
       WANTS_VARIABLES,
-      ['ARG CI=true', ...variables.filter((name) => name !== 'CI')].join(' '),
+      ...(nodeDeclaresArguments
+        ? ['ARG CI=true', ALL_ARGUMENTS]
+        : [['ARG CI=true', ...variables.filter((name) => name !== 'CI')].join(' ')]),
       ...(early.length > 0 ? [`COPY --chown=app:app ${early.join(' ')} ./`, ...run(undefined, steps.install)] : []),
       'COPY --chown=app:app . .',
       ...this.#withUnixLines(/^(bin\/[^/]+|gradlew|mvnw)$/).map((line) => runLine(line)),

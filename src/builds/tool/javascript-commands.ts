@@ -1,9 +1,11 @@
 import { join } from 'node:path'
+import { satisfies, validRange } from 'semver'
 import { RUNTIME_PROGRAMS } from '../../service/index.ts'
 import { readPackageJson } from '../packing/installed-packages.ts'
 import type { BuildCommand } from '../../bundles/contract/build.ts'
 import { startWords } from '../detect/node-apps.ts'
 import { has, text } from '../detect/project.ts'
+import { settingOf } from '../detect/settings-files.ts'
 import { installationInputs, LOCK_FILES, workspaceNeeds } from './source-files.ts'
 import { locked, type Toolchain, unusedLocks } from './toolchain.ts'
 
@@ -58,13 +60,38 @@ export function scriptRunner(root: string): string {
   return packageManager(root).manager
 }
 
+/** Of several lock files, one that contradicts package.json gives way to one that does not. Bun's binary file cannot be checked. */
+function usableLocks(root: string): string[] {
+  const all = LOCK_FILES.filter((file) => has(root, file))
+  if (all.length < 2) return all
+  const { dependencies, devDependencies } = readPackageJson(root)
+  const wanted = Object.entries({ ...dependencies, ...devDependencies }).filter(
+    ([, range]) => range !== '*' && validRange(range),
+  )
+  const current = all.filter((file) => {
+    const content = text(root, file)
+    const packages =
+      file.endsWith('.json') && (settingOf(root, file, 'packages') as Record<string, { version?: string }>)
+    const isLocked = ([name, range]: [string, string]): boolean => {
+      if (!packages) return new RegExp(`[\\s"']${name.replaceAll(/\W/g, '\\$&')}["'@:]`).test(content)
+      const entry = packages[`node_modules/${name}`]
+      return entry !== undefined && (entry.version === undefined || satisfies(entry.version, range))
+    }
+    return file !== 'bun.lockb' && wanted.every(isLocked)
+  })
+  return current.length > 0 ? current : all
+}
+
 /** Development packages are installed whatever NODE_ENV says, because builds need them. */
 function packageManager(root: string): { manager: string; install: BuildCommand[]; lock: string | undefined } {
   const { packageManager: exact, devEngines: { packageManager: engine } = {} } = readPackageJson(root)
   const [, named, pinned] =
     /^(\w+)@[\^~]?(\d[\d.]*\d(?:-[\w.-]+)?|\d)/.exec(exact ?? `${engine?.name}@${engine?.version}`) ?? []
+  const locks = named === undefined ? usableLocks(root) : LOCK_FILES.filter((file) => has(root, file))
   const uses = (manager: string, ...files: string[]): boolean =>
-    named === undefined ? files.some((file) => has(root, file)) : named === manager
+    named === undefined
+      ? files.some((file) => (LOCK_FILES.includes(file) ? locks.includes(file) : has(root, file)))
+      : named === manager
   const using = (manager: string, from: string, file: string, options: string, frozen: string) => {
     const line = `${manager} install ${options} ${has(root, file) ? frozen : ''}`.replaceAll(/ +/g, ' ').trim()
     return { manager, lock: file, install: [fetchCommand(manager, from), locked(line, '', file, `${manager} install`)] }
@@ -90,7 +117,7 @@ function packageManager(root: string): { manager: string; install: BuildCommand[
       berry.install.splice(1, 0, { line: 'yarn config set nodeLinker node-modules', folder: '' })
     return berry
   }
-  const lock = ['npm-shrinkwrap.json', 'package-lock.json'].find((file) => has(root, file))
+  const lock = ['npm-shrinkwrap.json', 'package-lock.json'].find((file) => locks.includes(file))
   // Project generators leave a stale lock file of Bun beside that of npm.
   if (uses('bun', 'bun.lock', 'bun.lockb') && (named !== undefined || lock === undefined)) {
     const file = has(root, 'bun.lock') ? 'bun.lock' : 'bun.lockb'

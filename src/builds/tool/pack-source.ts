@@ -10,7 +10,7 @@ import { fileOnDisk, generatedFile, type PackedFile } from '../../bundles/archiv
 import type { ProjectSettings } from '../packing/project-settings.ts'
 import { applyReserved, isAtOrBelow } from '../packing/reserved-files.ts'
 import { type PackedBundle, packFiles } from '../../bundles/archive/write-bundle.ts'
-import type { BuildCommand } from '../../bundles/contract/build.ts'
+import { type BuildCommand, SOURCE_SETTINGS_PATH } from '../../bundles/contract/build.ts'
 import { DOCKERFILES } from '../detect/detect-service.ts'
 import { has } from '../detect/project.ts'
 import { buildCommands } from './commands.ts'
@@ -19,9 +19,6 @@ import { findSource, slashed } from './source-files.ts'
 import { pinProblem, runtimePins, runtimesOf } from '../detect/runtime-pins.ts'
 import { wantedNode } from './runtimes.ts'
 import { readPackageJson } from '../packing/installed-packages.ts'
-
-/** The file in a source bundle that holds its {@link SourceSettings}. */
-export const SOURCE_SETTINGS_PATH = '.p2p/source.json'
 
 /** What the build tool needs in order to restore the source, and to pack the output as the client would have. */
 export interface SourceSettings {

@@ -6,10 +6,10 @@ import { RUNTIME_PROGRAMS } from '../../service/index.ts'
 import { readBundle } from '../../bundles/archive/read-bundle.ts'
 import { has, text } from '../detect/project.ts'
 import { staysInside } from './links.ts'
-import { SOURCE_SETTINGS_PATH, type SourceSettings } from './pack-source.ts'
+import type { SourceSettings } from './pack-source.ts'
 import { checkRuntimes, provideNode } from './runtimes.ts'
 import { messageOf } from '../../base/errors.ts'
-import { BUILD_NOTE_PREFIX } from '../../bundles/contract/build.ts'
+import { BUILD_NOTE_PREFIX, SOURCE_SETTINGS_PATH } from '../../bundles/contract/build.ts'
 
 /** Folders that make the next build faster. Apart from packages, everything else starts afresh, so that no deleted file survives. */
 export const CACHE_FOLDERS = [

@@ -132,12 +132,9 @@ export const python: Toolchain = (source, absolute) => {
     line: `python3 -m compileall -qq --invalidation-mode checked-hash ${PYTHON_PACKAGES} || true`,
     folder,
   })
-  const advice = 'If the settings read a secret, list it in "build.secrets"'
   return {
     notes,
     install,
-    build: collectsStatic(source, absolute)
-      ? [{ line: 'python3 manage.py collectstatic --noinput', folder, advice }]
-      : [],
+    build: collectsStatic(source, absolute) ? [{ line: 'python3 manage.py collectstatic --noinput', folder }] : [],
   }
 }

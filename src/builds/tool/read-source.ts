@@ -1,7 +1,8 @@
 import { hash } from 'node:crypto'
 import { bundleError } from '../../bundles/archive/bundle-error.ts'
 import { type ReadBundleOptions, readBundle } from '../../bundles/archive/read-bundle.ts'
-import { SOURCE_SETTINGS_PATH, type SourceSettings } from './pack-source.ts'
+import { SOURCE_SETTINGS_PATH } from '../../bundles/contract/build.ts'
+import type { SourceSettings } from './pack-source.ts'
 
 const SETTINGS_BYTES_MAX = 1_024 * 1_024
 

@@ -43,7 +43,7 @@ export interface PackedBundle {
   /** Set to `files` for a static site without code, and to `detected` for a program whose start command was auto-detected. Otherwise undefined. */
   runs?: 'files' | 'detected' | undefined
   /** Set if the bundle is source: how a node builds it. */
-  build?: { folder: string; commands: BuildCommand[]; image?: ImageBuild; variables?: string[] }
+  build?: { folder: string; commands: BuildCommand[]; image?: ImageBuild; variables?: string[]; reads?: string[] }
   /** Sentences that describe what was detected, and any warnings. */
   notes?: readonly string[]
 }

@@ -20,7 +20,7 @@ export const BUILD_COMMAND = z.strictObject({
     z.string().max(64).optional(),
     'A hash of all that it depends on, if it only writes node_modules. It is skipped while that is unchanged',
   ),
-  advice: describe(z.string().max(256).optional(), 'What to check if it fails'),
+  advice: describe(z.string().max(256).optional(), 'What to do if it reports an outdated lock file'),
 })
 
 export type BuildCommand = z.infer<typeof BUILD_COMMAND>
@@ -86,6 +86,9 @@ export type BundleOutput = z.infer<typeof BUNDLE_OUTPUT>
 
 /** The list of {@link BuiltFile}s in the directory to which the build tool packs. Each file there is named after its digest. */
 export const BUILT_LIST_NAME = 'files.json'
+
+/** The file in a source bundle that holds the settings for packing its output. */
+export const SOURCE_SETTINGS_PATH = '.p2p/source.json'
 
 /** The exit code with which the build tool says that it has kept the previous node_modules. */
 export const KEPT_PACKAGES = 20

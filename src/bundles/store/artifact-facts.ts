@@ -1,3 +1,5 @@
+import { hash } from 'node:crypto'
+import { SOURCE_SETTINGS_PATH } from '../contract/build.ts'
 import type { ImageProgram, Manifest } from '../../service/index.ts'
 import type { BundleKind, BundleManifest, BundleMethod } from '../archive/bundle-manifest.ts'
 import type { SignedBundle } from '../archive/signed-bundle.ts'
@@ -21,6 +23,8 @@ export interface ArtifactFacts {
   /** The layers of a source's base images. */
   baseLayers?: readonly StoredLayer[]
   isSource?: BundleManifest['isSource']
+  /** Equal for sources with the same contents, whatever their services' settings. */
+  contentsId?: string
   output?: BundleManifest['output']
   fileCount: number
   /** Total unpacked size of all files. */
@@ -48,11 +52,15 @@ export function factsOf(
       image: { platform: config.platform, layers: image.layers, port: image.port, program: programIn(config) },
     }),
     ...(bases && { baseLayers: bases.flatMap(({ layers }) => layers) }),
-    ...(isSource && { isSource }),
+    ...(isSource && { isSource, contentsId: contentsIdOf(files) }),
     ...(output && { output }),
     fileCount: files.length,
     unpackedBytes: files.reduce((sum, file) => sum + file.sizeBytes, 0),
   }
+}
+
+function contentsIdOf(files: BundleManifest['files']): string {
+  return hash('sha256', files.map(({ path, sha256 }) => (path === SOURCE_SETTINGS_PATH ? '' : path + sha256)).join())
 }
 
 /** Returns the fixed ports that every instance listens on. Port 0 in the manifest means any free port and is excluded. */

@@ -1,5 +1,6 @@
 import type { Readable } from 'node:stream'
 import { RELEASE_OUTPUT } from '../../base/services/bounds.ts'
+import { withError } from '../../base/services/error-lines.ts'
 import { cutReason } from '../../base/text/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
@@ -137,7 +138,8 @@ export class ReleaseRunner {
         spec,
       )
       if (exit.code === 0) return undefined
-      return exit.code === null ? `was killed by ${exit.signal}` : `exited with code ${exit.code}`
+      const how = exit.code === null ? `was killed by ${exit.signal}` : `exited with code ${exit.code}`
+      return withError(how, output.lines)
     } catch (error) {
       if (cancelled.aborted) return 'was interrupted and may have run in part'
       if (!late.signal.aborted) return cutReason(`could not start: ${messageOf(error)}`)

@@ -1,9 +1,13 @@
+import { realpath } from 'node:fs/promises'
 import { messageOf } from '../../base/errors.ts'
 import { ENGINE_LABEL } from '../../base/cluster/member.ts'
 import { generatedForm } from '../../builds/languages/generated-form.ts'
 import type { PackedBundle } from '../../bundles/index.ts'
 import { packBundle } from '../../builds/packing/pack-bundle.ts'
 import { packSource } from '../../builds/tool/pack-source.ts'
+import { readVariables } from '../../builds/tool/read-variables.ts'
+import { findSource } from '../../builds/tool/source-files.ts'
+import type { ApiResult } from '../../api/types.ts'
 import { allDeployments } from '../../client/session/all-services.ts'
 import type { Session } from '../../client/session/connect.ts'
 import { imageError, isImageError } from '../images/image-reference.ts'
@@ -12,6 +16,8 @@ import { type BuildSettings, buildSecretNames } from './build-key.ts'
 
 /** The releases before 3.11, which give a Dockerfile neither variables nor secrets. */
 const OUTDATED_VERSION = /^3\.(\d|10)\./
+/** The releases before 3.13, which reject the variables that a build reads. */
+const WITHOUT_READS = /^3\.(\d|1[0-2])\./
 
 interface BuiltService {
   session: Session
@@ -35,11 +41,17 @@ export async function packForBuild(
 ): Promise<PackedBundle> {
   const { folder, build } = service
   const variables = [...new Set([...service.variables, ...Object.keys(build.env ?? {})])].sort()
-  const form = await generatedForm(folder, options.project, { ...build, variables, secrets: buildSecretNames(build) })
-  const withNotes = (packed: PackedBundle, notes: string[]) => ({
-    ...packed,
-    notes: [...notes, ...(packed.notes ?? [])],
-  })
+  const { nodes } = await service.session.call('GET /cluster/nodes')
+  const isCurrent = !nodes.some(({ metadata }) => WITHOUT_READS.test(metadata.version))
+  const settings = { ...build, variables, secrets: buildSecretNames(build), nodeDeclaresArguments: isCurrent }
+  const form = await generatedForm(folder, options.project, settings)
+  const complete = async (packed: PackedBundle, notes: string[], isGenerated = false): Promise<PackedBundle> => {
+    const result = { ...packed, notes: [...notes, ...(packed.notes ?? [])] }
+    // The app's own Dockerfile declares what it reads.
+    if (!isCurrent || !packed.build || (packed.build.image && !isGenerated)) return result
+    const reads = readVariables(await findSource(await realpath(folder)), build)
+    return { ...result, build: { ...packed.build, reads } }
+  }
   const withoutImage = async (note?: string): Promise<PackedBundle> => {
     if (build.packages?.length) {
       const cause =
@@ -53,14 +65,14 @@ export async function packForBuild(
         `"build.dockerfile" is false, so "container" needs an app in Python, Ruby, PHP, Go or Java, and no "image" or "build". Remove one of the two`,
       )
     const manifest = { ...project.manifest, ...(build.dockerfile === false && { container: false }) }
-    return withNotes(
+    return complete(
       await packSource(folder, output, { ...options, project: { ...project, manifest } }, build),
       note === undefined ? [] : [note],
     )
   }
   if (!form) return withoutImage()
   const ofNode = `${options.name} uses the nodes' own ${form.title}, because`
-  const { deployedAs, obstacle, runtimes } = await clusterFacts(service, options.name)
+  const { deployedAs, obstacle, runtimes } = await clusterFacts(service, options.name, nodes)
   const isSettled = form.isRequested || deployedAs === 'container'
   if (form.obstacle !== undefined) {
     if (!isSettled) return withoutImage(`${ofNode} it has ${form.obstacle}`)
@@ -75,7 +87,7 @@ export async function packForBuild(
   const { project, notes } = await form.generate()
   const chosen = `${options.name} is a container with a generated Dockerfile for ${form.title} (to edit it, run p2p init --dockerfile). Files outside its volumes are lost at each restart`
   try {
-    return withNotes(await packBundle(folder, output, { ...options, project }), [chosen, ...notes])
+    return await complete(await packBundle(folder, output, { ...options, project }), [chosen, ...notes], true)
   } catch (error) {
     if (!isImageError(error)) throw error
     if (!isSettled && error.details['isUnreachable'] && runtimes.includes(form.language))
@@ -84,8 +96,12 @@ export async function packForBuild(
   }
 }
 
-async function clusterFacts({ session, labels, build, siblings }: BuiltService, name: string) {
-  const [{ nodes }, deployments] = await Promise.all([session.call('GET /cluster/nodes'), allDeployments(session)])
+async function clusterFacts(
+  { session, labels, build, siblings }: BuiltService,
+  name: string,
+  nodes: ApiResult<'GET /cluster/nodes'>['nodes'],
+) {
+  const deployments = await allDeployments(session)
   const deployed = [name, ...siblings].flatMap(
     (each) => deployments.find(({ deployment }) => deployment.service === each) ?? [],
   )[0]?.deployment

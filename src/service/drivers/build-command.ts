@@ -5,6 +5,7 @@ import type { ProcessExit } from '../processes/exit-text.ts'
 import { ServiceLog } from '../processes/output/service-log.ts'
 import { ownNodeFiles, servicePath } from '../processes/service-path.ts'
 import { type SpawnNeeds, spawnProcess } from '../processes/spawn-process.ts'
+import { findCommand } from '../processes/system-tools.ts'
 
 const PROCESSES_MAX = 4_096
 /** Interval between measurements, where no control group limits the memory. */
@@ -37,6 +38,8 @@ export async function runBuildProcess(
       volumes,
       stateDirectory,
       executable: '/bin/sh',
+      // The service will run with this one, wherever it is installed.
+      mainExecutable: findCommand('node', '/', servicePath()),
       program: readable,
       libraries: ownNodeFiles(),
     },

@@ -4,6 +4,7 @@ import { chosenPorts } from './chosen-ports.ts'
 import { type DriverNeeds, type DriverOptions, serviceLogOf } from './driver-needs.ts'
 import { causeOf, exitText, isOutOfMemory, type ProcessExit } from '../processes/exit-text.ts'
 import { ELSEWHERE_ADVICE, lockAdvice, readOnlyAdvice } from '../processes/folder-advice.ts'
+import { findCommand } from '../processes/system-tools.ts'
 import type { Settings } from '../child/child-message.ts'
 import type { ProcessTable } from '../processes/process-table.ts'
 import type { ServiceLog } from '../processes/output/service-log.ts'
@@ -197,10 +198,14 @@ class ExecRun implements InstanceRun {
   #exitOf(exit: ProcessExit, serviceLog: ServiceLog, isSandboxed: boolean): RunExit {
     const { spec } = this.#runSpec
     const { limits } = spec.manifest
-    const hint = isSandboxed && NOT_FOUND_CODES.has(exit.code ?? 0) ? HIDDEN : ''
     const { tail } = serviceLog
     const reason = exitText(exit, tail, limits?.memoryMb)
-    const lines = causeOf(exit) === 'fault' ? tail.toReversed() : []
+    const [, missing] = /: ([\w.-]+): (?:command )?not found/.exec(reason) ?? []
+    const mayBeHidden = missing === undefined || findCommand(missing, '/') !== undefined
+    const hint = isSandboxed && mayBeHidden && NOT_FOUND_CODES.has(exit.code ?? 0) ? HIDDEN : ''
+    // If an exception has ended the program, it has survived what it logged before.
+    const fatal = tail.filter(({ text, hasTrace }) => hasTrace && reason.includes(text))
+    const lines = causeOf(exit) !== 'fault' ? [] : fatal.length > 0 ? fatal : tail.toReversed()
     const advice = lines
       .map(({ text }) => this.#process?.adviceFor(text) ?? this.#folderAdvice(text) ?? lockAdvice(text, spec))
       .find(Boolean)

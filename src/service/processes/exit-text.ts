@@ -1,4 +1,5 @@
 import { constants } from 'node:os'
+import { errorLines } from '../../base/services/error-lines.ts'
 import type { ExitCause } from '../supervision/restart-policy.ts'
 import type { LastLine } from './output/service-log.ts'
 
@@ -63,15 +64,13 @@ export function exitText(
 /** Trailing lines that follow the actual error and do not explain it. */
 const CLOSING_LINE =
   /^(?:Node\.js v\d|exit status \d+$|npm (?:ERR!|error|notice)|nginx: \[emerg\] still could not bind|[\s*=_-]*$)/
-const COMPLAINT =
-  /error|exception|fail|cannot|can't|could ?n[o']t|unable|denied|refused|invalid|missing|not found|no such|timed? ?out|already in use/i
 /** Matches a line that continues the previous line. Used for stack traces in an unrecognised format. */
 const DETAIL = /^[\s"]/
 const LINES_SHOWN_MAX = 3
 
 /**
- * Finds the line that best explains an exit. Prefers the last error with a stack trace, then the last error, then the last warning, and falls
- * back to the final lines.
+ * Finds the line that best explains an exit. What the program itself has logged as an error comes first, and above all the last one with a stack
+ * trace. Without any sign of an error, it is the last warning or the final lines.
  */
 function reasonIn(tail: readonly LastLine[]): string | undefined {
   const lines = tail.filter(({ text }) => !CLOSING_LINE.test(text))
@@ -86,7 +85,7 @@ function reasonIn(tail: readonly LastLine[]): string | undefined {
     findLine(({ level }) => level === 'CRITICAL') ??
     findLine(({ level, hasTrace }) => level === 'ERROR' && hasTrace === true) ??
     findLine(({ level }) => level === 'ERROR') ??
-    findLine(({ text }) => COMPLAINT.test(text)) ??
+    errorLines(tail.flatMap(({ text }) => (DETAIL.test(text) ? [] : text)))[0] ??
     findLine(({ level }) => level === 'WARNING')
   if (reason !== undefined) return reason
   const last = lines.slice(-LINES_SHOWN_MAX).map(({ text }) => text.trim())

@@ -1,5 +1,5 @@
-import { existsSync } from 'node:fs'
-import { delimiter, dirname } from 'node:path'
+import { existsSync, realpathSync } from 'node:fs'
+import { delimiter, dirname, isAbsolute, join } from 'node:path'
 import { programLibraries } from './program-libraries.ts'
 
 /** The default search path of a shell when PATH is not set. */
@@ -16,10 +16,15 @@ export function servicePath(path = process.env['PATH'], node = process.execPath)
 
 /**
  * Returns the files that a sandbox must expose so that `#!/usr/bin/env node` finds the running Node.js. That Node.js may be installed in a
- * home directory.
+ * home directory, and PATH may have a link to it in a folder that the sandbox hides.
  */
 export function ownNodeFiles(node = process.execPath): string[] {
-  return existsSync(node) ? [node, ...programLibraries(node)] : []
+  if (!existsSync(node)) return []
+  const links = servicePath()
+    .split(delimiter)
+    .map((folder) => join(folder, 'node'))
+    .filter((path) => path !== node && isAbsolute(path) && existsSync(path) && realpathSync(path) === node)
+  return [node, ...links, ...programLibraries(node)]
 }
 
 /** Returns advice for a missing package manager; undefined for other programs. */

@@ -115,9 +115,25 @@ test('a node builds a project from its source', async (t) => {
     assert.equal(await shows(/^first/), first)
   })
 
+  await t.test('a variable that the build does not read, a secret or a setting runs no command again', async () => {
+    const changed = { ...WEB, env: { TITLE: 'third' } }
+    await deploy({ web: changed })
+    const built = await shows(/^third/)
+    const web = { ...changed, env: { ...changed.env, BANNER: 'sale' }, hosts: [...WEB.hosts, 'www.shop.example'] }
+    const output = await deploy({ web })
+    assert.match(output, /No new build for BANNER/)
+    assert.doesNotMatch(output, /Building/)
+    const secrets = { ...WEB.secrets, ADDED: 'token' }
+    assert.match(await deploy({ web: { ...web, secrets, limits: { memoryMb: 300 } } }), /Reusing the previous build/)
+    assert.match(await run('exec', 'shop-web', '--', 'sh', '-c', 'echo $BANNER ${#ADDED}'), /^sale 19$/m)
+    assert.equal(await page(), built)
+    assert.doesNotMatch(await deploy({}), /Building/)
+  })
+
   await t.test('a failed build names its cause, keeps its log and changes nothing', async () => {
     const failures: [build: object, cause: RegExp][] = [
       [{ command: 'no-such-compiler' }, /no-such-compiler is not installed\. Install it on the node/],
+      [{ command: 'node -e "a = {"' }, /exited with code 1: SyntaxError: Unexpected end of input/],
       [{ command: 'sleep 600', timeout: '1s' }, /timed out after 1 ?s.*"build\.timeout"/],
       [
         { command: 'node -e "a = Buffer.alloc(4e8, 1); setInterval(() => {}, 1e3)"', memory: 250 },
@@ -128,7 +144,7 @@ test('a node builds a project from its source', async (t) => {
     const web = { ...WEB, count: 2 }
     await assert.rejects(
       deploy({ web, site: { ...SITE, path: 'stale', command: 'true', build: true, secrets: WEB.secrets } }),
-      /"npm ci.*" exited with code 1\. If package-lock\.json is out of date, run "npm install".*did not get PASSWORD/,
+      /"npm ci.*" exited with code 1: .*Missing: added.*If package-lock\.json is out of date, run "npm install"(?!.*PASSWORD)/,
     )
     await assert.rejects(
       deploy({ web, pinned: { path: 'pinned', build: true, grant: 'net' } }),

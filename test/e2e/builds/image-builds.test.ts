@@ -134,7 +134,7 @@ FROM ${registry}/unused
   await t.test('a failure names its cause, and changes nothing', async () => {
     builder.docker('tag', images()[0] as string, `${registry}/private:9`)
     const failures: [step: string, cause: RegExp][] = [
-      ['RUN echo written && false', /\| (#\d )?written\n.*code: 1/s],
+      ['RUN echo written && false', /\| (#\d )?written\n.*"echo written && false" exited with code 1: written/s],
       ['RUN dd if=/dev/zero of=/dev/null bs=400M count=1', /its limit is 128 MB\. Raise "build\.memory"/],
       ['COPY debug.log /', /no files that git or \.dockerignore ignores/],
       [`COPY --from=${registry}/private:9 / /`, /Cannot pull \S+private:9/],

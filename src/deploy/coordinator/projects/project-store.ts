@@ -56,6 +56,10 @@ export interface StoredBuild extends RevisionBuild {
   settings?: Build
   source: string
   artifact?: string | undefined
+  /** Identifies what its commands have read, without the settings with which the output is packed. */
+  inputs?: string | undefined
+  /** The variables that it got, but is not thought to read. */
+  unread?: Readonly<Record<string, string>> | undefined
 }
 
 /** The whole project as one deploy specified it. */

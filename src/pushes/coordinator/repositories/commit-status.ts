@@ -1,8 +1,12 @@
+import { redactSecrets } from '../../../base/secrets/redact-secrets.ts'
 import type { Push } from '../../plan/pushes.ts'
 import type { CommitStatus } from './forge.ts'
 
+/** Finds the first line that a failure quotes from a build, a release command or the app. Its secrets are already masked. */
+const QUOTED_ERROR = /(?:exited with code \d+|killed by SIG\w+|logged): (.+?)(?: \| |\. [A-Z]|$)/m
+
 /**
- * Words a push for its forge. Causes and warnings stay in the cluster, because a repository may be public.
+ * Words a push for its forge. It quotes only the app's own error. Other causes and warnings stay in the cluster, because a repository may be public.
  * @param name of the repository
  */
 export function commitStatusOf(name: string, push: Push, link: string): CommitStatus {
@@ -21,6 +25,8 @@ export function commitStatusOf(name: string, push: Push, link: string): CommitSt
   if (state === 'running') return status('pending', `Deploying ${project}`)
   if (state === 'failed' && approval)
     return status('held', `Needs approval. Run: ${run('p2p repos approve')} --commit ${commit.slice(0, 7)}`)
+  const [, error] = QUOTED_ERROR.exec(message ?? '') ?? []
+  if (state === 'failed' && error) return status('failure', `Failed: ${redactSecrets(error)}`)
   if (state === 'failed') return status('failure', `Failed. For the cause, run: ${run('p2p repos log')}`)
   if (isSkipped) return status('success', `Not deployed. ${message}`)
   if (warnings.length === 0) return status('success', `Deployed ${project}`)

@@ -42,6 +42,7 @@ test('a build goes to a current worker without data, unless its labels say other
   const plans = [{ data: [{ nodeId: 'database' }] }] as unknown as ServicePlan[]
   const choose = (labels: Record<string, string>) => chooseBuilder(nodes, plans, { labels, cache: '' })
   assert.deepEqual([choose({}), choose({ node: 'database' }), choose({ node: 'old' })], ['free', 'database', undefined])
+  assert.equal(chooseBuilder(nodes, plans, { labels: {}, cache: '', builtOn: 'database' }), 'database')
   assert.equal(builderProblem(nodes, {}), undefined)
   assert.match(builderProblem(nodes, { node: 'old' }) ?? '', /^old runs an earlier release.*run p2p upgrade$/)
   assert.match(builderProblem(nodes, { size: 'large' }) ?? '', /labels size=large: correct "build\.label"/)
@@ -173,13 +174,13 @@ test('a build gets stand-ins for databases, and no other placeholder or secret',
     env: { URL: 'mysql://{secret:db.user}:{secret:db.password|url}@{uses:db}/app', MIXED: '{secret:KEY}@{uses:db}' },
   }
   const build = { env: { MODE: 'build' }, secrets: { TOKEN: 'shop/token' } }
-  const { env, differences } = buildVariables(own, manifest, build, (service) => service === 'shop-db')
+  const { env, withheld } = buildVariables(own, manifest, build, (service) => service === 'shop-db')
   assert.deepEqual(env, {
     DB_PORT: '1',
     MODE: 'build',
     TITLE: 'a',
     URL: 'mysql://none:none@no-database-during-build.invalid:1/app',
   })
-  assert.match(differences.join('\n'), /did not get API, FILES, KEY, MIXED\..*\n.*stand-in for DB_PORT, URL\./)
+  assert.deepEqual(withheld.sort(), ['API', 'FILES', 'KEY', 'MIXED'])
   assert.deepEqual(buildVariables(own, manifest, { image: { args: {}, labels: {} } }, () => true).env, {})
 })

@@ -1,0 +1,32 @@
+import { errorLines, withError } from '../../base/services/error-lines.ts'
+
+/** Maven and Composer print about ten lines of advice after the cause. */
+const CLOSING_LINES = 15
+
+/** Each fix, after the error that calls for it. */
+const FIXES: readonly [RegExp, fix: string][] = [
+  [/\bERESOLVE\b|ResolutionImpossible/, 'Choose versions of these packages that accept each other'],
+  [
+    /No matching distribution found|Could not find gem|could not be found in any version|No releases available for package|Could not resolve (dependencies|all files)|npm error (code E404|code ETARGET|404 |notarget )|ERR_PNPM_(FETCH_404|NO_MATCHING)/,
+    "Correct the package's name or version. If both are right, check that the node can reach the package's registry",
+  ],
+  [/JavaScript heap out of memory/, 'Set NODE_OPTIONS to --max-old-space-size=MEGABYTES in "build.env"'],
+]
+
+/** How package managers say that a lock file is out of date. */
+export const STALE_LOCK =
+  /are in sync|from lock file|OUTDATED_LOCKFILE|LOCKFILE_CONFIG_MISMATCH|lockfile (?:.* )?(?:needs to be updated|would have been modified|had changes|can't be updated)|changed significantly|lock(?: ?file)? .*(?:not up to date|out.of.date|match)|(?:in|by) the lock file|deployment mode|missing go\.sum entry|updates to go\.mod needed/i
+
+/**
+ * Describes a failed command of a build: its own error, and then a fix only if the output calls for one.
+ * @param fixes these take precedence over the general ones
+ */
+export function buildFailure(
+  failure: string,
+  output: readonly string[],
+  fixes: readonly [RegExp, fix: string | undefined][],
+): string {
+  const evidence = [failure, ...errorLines(output), ...output.slice(-CLOSING_LINES)].join('\n')
+  const [, fix] = [...fixes, ...FIXES].find(([pattern, text]) => text && pattern.test(evidence)) ?? []
+  return [withError(failure, output), fix].filter(Boolean).join('. ')
+}

@@ -1,8 +1,9 @@
 /*
  * Deploys a new Next.js app, which one worker builds and another runs, and then a one-line change. Both are timed until the gateway serves the
  * page, and compared with the same commands by hand, at the build's priority. Then a site on the builder is visited while it is idle, and
- * while a build spins on every core until it runs out of memory. Each round has a new cluster and empty caches.
- *   node --conditions=source bench/builds.ts [--rounds 3] [--only deploys|visitors]
+ * while a build spins on every core until it runs out of memory. A changed run-time variable is compared with
+ * the start of a small app by hand. Each round has a new cluster and empty caches.
+ *   node --conditions=source bench/builds.ts [--rounds 3] [--only deploys|variable|visitors]
  */
 import './support/prepare.ts'
 import assert from 'node:assert/strict'
@@ -28,6 +29,7 @@ import {
 } from './support/timed-builds.ts'
 
 const { values: flags } = parseArgs({ options: { rounds: { type: 'string', default: '3' }, only: { type: 'string' } } })
+const isChosen = (part: string): boolean => (flags.only ?? part) === part
 const VISIT_EVERY_MS = 10
 const IDLE_MS = 10_000
 /** Together, these processes take about 100 MB a second. */
@@ -65,6 +67,28 @@ async function measureDeploys(cluster: BuildCluster, round: number): Promise<voi
     for (const folder of folders) writeFileSync(join(folder, 'app/page.tsx'), page.replace('Hello world!', row))
     await compare(cluster, { row, round, byHand: () => byHand(cluster.cwd, commands, row) })
   }
+}
+
+async function measureVariable({ cwd, port, deploy }: BuildCluster): Promise<void> {
+  const main = join(cwd, 'app/small/main.cjs')
+  mkdirSync(join(main, '..'), { recursive: true })
+  writeFileSync(
+    main,
+    "require('http').createServer((_, response) => response.end(process.env.BANNER)).listen(process.env.PORT)",
+  )
+  const web = { path: 'small', build: { command: 'sleep 5' }, command: 'node main.cjs' }
+  await deploy('app', { ...web, env: { BANNER: 'first' } })
+  const deployed = deploy('app', { ...web, env: { BANNER: 'second' } })
+  const seconds = await untilServed(port, 'second', deployed)
+  await deployed
+  const own = await freePort()
+  const child = spawn(process.execPath, [main], { env: { PORT: String(own), BANNER: 'second' } })
+  const baseline = await untilServed(own, 'second', once(child, 'spawn')).finally(() => child.kill())
+  record({
+    'Changed variable, s': seconds,
+    "The app's own start, s": baseline,
+    'Changed variable, s more': seconds - baseline,
+  })
 }
 
 /** Sends requests at a fixed rate until the work has ended. */
@@ -112,6 +136,7 @@ async function measureVisitors({ cwd, port, deploy }: BuildCluster): Promise<voi
 
 await runRounds(Number(flags.rounds), async (cleanup, round) => {
   const cluster = await startBuildCluster(cleanup)
-  if (flags.only !== 'visitors') await measureDeploys(cluster, round)
-  if (flags.only !== 'deploys') await measureVisitors(cluster)
+  if (isChosen('deploys')) await measureDeploys(cluster, round)
+  if (isChosen('variable')) await measureVariable(cluster)
+  if (isChosen('visitors')) await measureVisitors(cluster)
 })

@@ -74,6 +74,7 @@ export {
   restrictsUserNamespaces,
   type SandboxFailure,
 } from './processes/sandbox-failure.ts'
+export { openFilesLimit } from './containers/open-files.ts'
 export { servicePath } from './processes/service-path.ts'
 export { installedRuntimes } from './processes/installed-runtimes.ts'
 export { systemTools, type SystemTools, trySandbox, findCommand } from './processes/system-tools.ts'

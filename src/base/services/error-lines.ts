@@ -57,9 +57,12 @@ export function errorLines(lines: readonly string[]): string[] {
   if (best === 0) return []
   const at = mainIndex(all, ranks, best)
   // A line that ends in a colon only introduces the next.
-  const sentence = (line: string, index: number): string => (line.endsWith(':') ? `${line} ${all[index + 1] ?? ''}`.trim() : line)
+  const sentence = (line: string, index: number): string =>
+    line.endsWith(':') ? `${line} ${all[index + 1] ?? ''}`.trim() : line
   const first = sentence((all[at] as string).replace(CAUSE, ''), at)
-  const others = all.map(sentence).filter((_, index) => ranks[index] === best || (index > at && ranks[index] === RANK.mention))
+  const others = all
+    .map(sentence)
+    .filter((_, index) => ranks[index] === best || (index > at && ranks[index] === RANK.mention))
   const picked = [first]
   for (const line of [...locationOf(all, ranks, at), ...others])
     if (picked.length < PICKED_MAX && !picked.some((each) => each.includes(line) || line.includes(each)))

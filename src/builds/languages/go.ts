@@ -1,7 +1,7 @@
 import { goTargets } from '../tool/commands.ts'
 import { goModuleName } from '../detect/compiled-apps.ts'
 import { procfileOf } from '../detect/procfile.ts'
-import { APP_FOLDER, APP_HOME, type Template, type TemplateApp } from './template.ts'
+import { APP_FOLDER, FROM_BUILD, PACKAGE_CACHE, type Template, type TemplateApp, TIME_ZONES } from './template.ts'
 
 /** The final image has the source too, because many programs read their templates and migrations from it. */
 export const go: Template = (app) => [
@@ -9,17 +9,18 @@ export const go: Template = (app) => [
   ...app.packages(),
   ...app.node(),
   ...app.user(),
-  `ENV GOMODCACHE=${APP_HOME}/.cache/modules GOTOOLCHAIN=auto`,
+  `ENV GOMODCACHE=${PACKAGE_CACHE}/modules GOCACHE=${PACKAGE_CACHE}/go GOTOOLCHAIN=auto`,
   ...app.steps({
     install: [],
     build: targetsOf(app).map(({ name, from }) => `go build -trimpath -o bin/${name} ${from}`),
   }),
   '',
   'FROM debian:stable-slim',
+  TIME_ZONES,
   ...app.packages(),
   'COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/',
   ...app.user(),
-  `COPY --from=build --chown=app:app ${APP_FOLDER} .`,
+  ...FROM_BUILD,
   `ENV PATH=${APP_FOLDER}/bin:$PATH`,
 ]
 

@@ -58,5 +58,8 @@ export function imageVersion(folder: string, runtime: Runtime): { version: strin
   }
   const reason =
     files === '' ? `the default. To choose another, write it in .${runtime}-version` : `chosen from ${files}`
-  return { version, note: `Using ${title} ${version}, ${reason}` }
+  const frozen = valid(version)
+    ? '. The image of an exact version gets no security updates after the next patch release'
+    : ''
+  return { version, note: `Using ${title} ${version}, ${reason}${frozen}` }
 }

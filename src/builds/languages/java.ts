@@ -1,6 +1,6 @@
 import { javaBuild } from '../tool/commands.ts'
 import { procfileOf } from '../detect/procfile.ts'
-import { APP_FOLDER, APP_HOME, type Template } from './template.ts'
+import { APP_FOLDER, FROM_BUILD, PACKAGE_CACHE, type Template } from './template.ts'
 
 /** The name of a JAR is known only after the build. It has to be the only one with a main class, apart from smaller ones in the same folder. */
 const LINK_JAR = [
@@ -24,14 +24,14 @@ export const java: Template = (app) => {
     ...app.user(),
     // Older wrappers take the image's MAVEN_CONFIG for an argument.
     isMaven
-      ? `ENV MAVEN_CONFIG= MAVEN_USER_HOME=${APP_HOME}/.cache/maven MAVEN_OPTS=-Dmaven.repo.local=${APP_HOME}/.cache/maven/repository`
-      : `ENV GRADLE_USER_HOME=${APP_HOME}/.cache/gradle`,
+      ? `ENV MAVEN_CONFIG= MAVEN_USER_HOME=${PACKAGE_CACHE}/maven MAVEN_OPTS=-Dmaven.repo.local=${PACKAGE_CACHE}/maven/repository`
+      : `ENV GRADLE_USER_HOME=${PACKAGE_CACHE}/gradle`,
     ...app.steps({ install: [], build: javaBuild(app.folder) }),
     ...(hasCommand ? [] : [LINK_JAR]),
     '',
     `FROM eclipse-temurin:${version}-jre`,
     ...app.packages(),
     ...app.user(),
-    `COPY --from=build --chown=app:app ${APP_FOLDER} .`,
+    ...FROM_BUILD,
   ]
 }

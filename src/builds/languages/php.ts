@@ -1,4 +1,5 @@
 import { posix } from 'node:path'
+import { unbuildableError } from '../../bundles/archive/bundle-error.ts'
 import { hasBuildScript } from '../tool/buildable.ts'
 import { dependencyNames } from '../detect/dependencies.ts'
 import { PRIVATE_PATHS, UPLOAD_LIMITS } from '../detect/php-site.ts'
@@ -6,7 +7,7 @@ import { procfileOf } from '../detect/procfile.ts'
 import { lockedPhpNeeds } from '../detect/runtime-pins.ts'
 import { settingOf } from '../detect/settings-files.ts'
 import { documentRoot } from './start-line.ts'
-import { APP_FOLDER, APP_HOME, shellWord, type Template, type TemplateApp } from './template.ts'
+import { APP_FOLDER, PACKAGE_CACHE, shellWord, type Template, type TemplateApp } from './template.ts'
 
 const BUILT_IN =
   'ctype curl date dom fileinfo filter hash iconv json libxml mbstring mysqlnd opcache openssl pcre pdo pdo_sqlite phar posix random readline reflection session simplexml sodium spl sqlite3 standard tokenizer xml xmlreader xmlwriter zend-opcache zlib'.split(
@@ -14,7 +15,7 @@ const BUILT_IN =
   )
 /** The extensions in PHP's source. All others come from PECL. */
 const BUNDLED =
-  'bcmath bz2 calendar dba exif ffi ftp gd gettext gmp intl ldap mysqli pcntl pdo_mysql pdo_pgsql pgsql shmop soap sockets sysvmsg sysvsem sysvshm tidy xsl zip'.split(
+  'bcmath bz2 calendar dba exif ffi ftp gd gettext gmp intl ldap mysqli odbc pcntl pdo_mysql pdo_odbc pdo_pgsql pgsql shmop snmp soap sockets sysvmsg sysvsem sysvshm tidy xsl zip'.split(
     ' ',
   )
 /** The Debian packages that an extension needs. */
@@ -30,13 +31,25 @@ const LIBRARIES = new Map(
     ldap: 'libldap2-dev',
     memcached: 'libmemcached-dev libssl-dev zlib1g-dev',
     mongodb: 'libssl-dev',
+    odbc: 'unixodbc-dev',
+    pdo_odbc: 'unixodbc-dev',
     pdo_pgsql: 'libpq-dev',
     pgsql: 'libpq-dev',
+    snmp: 'libsnmp-dev',
     soap: 'libxml2-dev',
     tidy: 'libtidy-dev',
     xsl: 'libxslt1-dev',
     yaml: 'libyaml-dev',
     zip: 'libzip-dev',
+  }),
+)
+/** The commands that an extension needs before it is compiled. */
+const CONFIGURE = new Map(
+  Object.entries({
+    gd: 'docker-php-ext-configure gd --with-freetype --with-jpeg --with-webp',
+    // On its own, this extension would turn on the drivers of all vendors.
+    odbc: `docker-php-source extract && cd /usr/src/php/ext/odbc && phpize && sed -i 's/test "$PHP_[A-Z0-9_]*" = "no" && PHP_.*=yes/:/' configure && ./configure --with-unixODBC=shared,/usr`,
+    pdo_odbc: 'docker-php-ext-configure pdo_odbc --with-pdo-odbc=unixODBC,/usr',
   }),
 )
 
@@ -45,6 +58,11 @@ const BESIDE_SOURCE = String.raw`^/app/vendor/.*\.php$|/(config|parameters|setti
 
 export const php: Template = (app) => {
   const extensions = extensionsOf(app)
+  if (extensions.includes('imap') && !app.settings.packages?.some((name) => name.startsWith('libc-client')))
+    throw unbuildableError(
+      'ext-imap',
+      'needs a library that Debian 13 no longer has. Use a package that does without it, or add a Dockerfile based on php:VERSION-apache-bookworm',
+    )
   const { bundled = [], pecl = [] } = Object.groupBy(extensions, (name) =>
     BUNDLED.includes(name) ? 'bundled' : 'pecl',
   )
@@ -81,7 +99,7 @@ export const php: Template = (app) => {
       ...(hasComposer ? ['git', 'unzip'] : []),
       ...extensions.flatMap((name) => LIBRARIES.get(name)?.split(' ') ?? []),
     ]),
-    ...(bundled.includes('gd') ? ['RUN docker-php-ext-configure gd --with-freetype --with-jpeg --with-webp'] : []),
+    ...bundled.flatMap((name) => (CONFIGURE.has(name) ? `RUN ${CONFIGURE.get(name)}` : [])),
     `RUN docker-php-ext-install -j"$(nproc)" ${bundled.join(' ')}`,
     ...pecl.map((name) => `RUN yes '' | pecl install ${name} && docker-php-ext-enable ${name}`),
     'RUN cp "$PHP_INI_DIR/php.ini-production" "$PHP_INI_DIR/php.ini"',
@@ -93,14 +111,11 @@ export const php: Template = (app) => {
       '/etc/apache2/sites-available/000-default.conf',
       apacheSite(documentRoot(app.folder, app.settings.start) ?? 'public'),
     ),
-    "RUN echo 'Listen ${PORT}' >/etc/apache2/ports.conf && rm /etc/apache2/mods-enabled/alias.conf && a2enmod expires headers rewrite",
+    "RUN echo 'Listen ${PORT}' >/etc/apache2/ports.conf && rm /etc/apache2/mods-enabled/alias.conf && a2enmod expires headers remoteip rewrite",
     '# The image would send SIGWINCH, which only Apache understands.',
     'STOPSIGNAL SIGTERM',
     ...(hasComposer
-      ? [
-          'COPY --from=composer:2 /usr/bin/composer /usr/local/bin/',
-          `ENV COMPOSER_CACHE_DIR=${APP_HOME}/.cache/composer`,
-        ]
+      ? ['COPY --from=composer:2 /usr/bin/composer /usr/local/bin/', `ENV COMPOSER_CACHE_DIR=${PACKAGE_CACHE}/composer`]
       : []),
     ...app.node(),
     ...app.user(),
@@ -137,6 +152,8 @@ function apacheSite(root: string): string[] {
   return [
     'ServerName localhost',
     `DocumentRoot ${path}`,
+    '# Requests come from a gateway, which replaces these headers.',
+    'RemoteIPHeader X-Forwarded-For',
     'SetEnvIf X-Forwarded-Proto ^https$ HTTPS=on',
     '# Each open connection would occupy a process.',
     'KeepAlive Off',

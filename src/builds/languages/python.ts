@@ -2,7 +2,7 @@ import { collectsStatic, hasOwnPackage, pythonInstallation } from '../tool/pytho
 import { dependencyNames } from '../detect/dependencies.ts'
 import { text } from '../detect/project.ts'
 import { startLine } from './start-line.ts'
-import type { Template } from './template.ts'
+import { PACKAGE_CACHE, type Template, TIME_ZONES } from './template.ts'
 
 const VENV = '/opt/venv'
 /** Package managers get their own environment, so that their dependencies do not mix with the app's. */
@@ -43,12 +43,14 @@ export const python: Template = (app) => {
   app.notes.push(...notes)
   return [
     `FROM python:${app.version('python')}`,
+    TIME_ZONES,
     ...app.packages(dependencies.flatMap((name) => LIBRARIES.get(name) ?? [])),
     ...(tool ? [`RUN python -m venv ${TOOLS} && ${TOOLS}/bin/pip install --no-cache-dir ${tool}`] : []),
     ...app.node(),
     ...app.user(VENV),
     `RUN python -m venv ${VENV}`,
     `ENV VIRTUAL_ENV=${VENV} PATH=${VENV}/bin:$PATH${tool ? `:${TOOLS}/bin` : ''} PYTHONUNBUFFERED=1${hasUv ? ` UV_NO_SYNC=1 UV_PROJECT_ENVIRONMENT=${VENV}` : ''}`,
+    `ENV PIP_CACHE_DIR=${PACKAGE_CACHE}/pip${hasUv ? ` UV_CACHE_DIR=${PACKAGE_CACHE}/uv` : ''}`,
     '# Requests come from a gateway, which sets X-Forwarded-Proto.',
     'ENV FORWARDED_ALLOW_IPS=*',
     ...app.steps({

@@ -1,6 +1,6 @@
 import { railsAssets } from '../tool/commands.ts'
 import { text } from '../detect/project.ts'
-import { APP_FOLDER, type Template } from './template.ts'
+import { APP_FOLDER, type Template, TIME_ZONES } from './template.ts'
 
 export const ruby: Template = (app) => {
   const lock = text(app.folder, 'Gemfile.lock')
@@ -17,6 +17,7 @@ export const ruby: Template = (app) => {
   const isSeparate = isPortable && !readsFiles && !app.has('vendor/cache') && !app.has('.bundle/config')
   return [
     `FROM ruby:${app.version('ruby')}`,
+    TIME_ZONES,
     ...app.packages([
       ...(locks('ruby-vips') ? ['libvips'] : []),
       ...(locks('pg') && app.has('db/structure.sql') ? ['postgresql-client'] : []),

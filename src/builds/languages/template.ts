@@ -12,9 +12,24 @@ import { imageVersion, lacksPackageSources } from './image-versions.ts'
 
 export const APP_FOLDER = '/app'
 export const APP_HOME = '/home/app'
+/** The package managers' downloads, which stay out of the image. What a build puts in ~/.cache, such as a browser, belongs to the app. */
+export const PACKAGE_CACHE = '/var/cache/app'
 export const APP_PORT = 8_080
 /** It stays the same in every release, because it owns the files in volumes. */
 const APP_UID = 10_001
+
+/** Debian 13 has moved names that browsers still send to a package of their own. A node without package sources must still build. */
+export const TIME_ZONES = [
+  'RUN test -e /usr/share/zoneinfo/Asia/Calcutta',
+  '|| { timeout 60 apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y tzdata-legacy && rm -rf /var/lib/apt/lists/*; } >/dev/null 2>&1',
+  "|| echo 'Warning: tzdata-legacy is unavailable, so older time zone names such as Asia/Calcutta are unknown'",
+].join(' \\\n    ')
+
+/** Copies the app from the stage `build`. */
+export const FROM_BUILD = [
+  `COPY --from=build --chown=app:app ${APP_HOME}/.cache ${APP_HOME}/.cache`,
+  `COPY --from=build --chown=app:app ${APP_FOLDER} .`,
+]
 
 /** What `p2p.yaml` says about a build. */
 export interface TemplateSettings {
@@ -77,7 +92,7 @@ export class TemplateApp {
   /** Creates the app's user with its folders, and continues as that user. */
   user(...folders: string[]): string[] {
     const { scratch = [] } = frameworkOf(this.folder) ?? {}
-    const own = [...folders, ...scratch.map((path) => `${APP_FOLDER}/${path}`), ...this.settings.volumes]
+    const own = [PACKAGE_CACHE, ...folders, ...scratch.map((path) => `${APP_FOLDER}/${path}`), ...this.settings.volumes]
     const outside = own.filter((path) => !path.startsWith(`${APP_FOLDER}/`))
     const words = (paths: string[]): string => [APP_FOLDER, ...paths].map(shellWord).join(' ')
     return [
@@ -99,7 +114,7 @@ export class TemplateApp {
       this.notes.push('Warning: webpack 4 fails on Node.js 17 or later. Write 16 in .node-version')
     return [
       `COPY --from=node:${version}-slim /usr/local /opt/node`,
-      `ENV PATH=$PATH:${APP_HOME}/.local/bin:/opt/node/bin npm_config_cache=${APP_HOME}/.cache/npm`,
+      `ENV PATH=$PATH:${APP_HOME}/.local/bin:/opt/node/bin npm_config_cache=${PACKAGE_CACHE}/npm YARN_CACHE_FOLDER=${PACKAGE_CACHE}/yarn`,
     ]
   }
 
@@ -145,7 +160,7 @@ export class TemplateApp {
 
   #run(line: string): string {
     const { secrets } = this.settings
-    const mounts = [`cache,target=${APP_HOME}/.cache`, ...secrets.map((name) => `secret,id=${name}`)]
+    const mounts = [`cache,target=${PACKAGE_CACHE}`, ...secrets.map((name) => `secret,id=${name}`)]
     const exports = secrets.map((name) => `export ${name}="$(cat /run/secrets/${name})"; `).join('')
     return runLine(exports + line, mounts.map((mount) => `--mount=type=${mount},uid=${APP_UID} \\\n    `).join(''))
   }

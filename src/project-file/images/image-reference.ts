@@ -42,7 +42,7 @@ export function parseImageReference(name: string): ImageReference {
 
 /** @param problem the cause and the fix */
 export function pullFailed(name: string, problem: string, details: object = {}): CliError {
-  return imageError(`Cannot pull ${name}: ${problem}`, details)
+  return imageError(`Cannot pull ${name}: ${problem}`, { ...details, image: name })
 }
 
 /** Creates an error that a project reports at the line of the service's `image`. */

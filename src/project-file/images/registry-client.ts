@@ -297,7 +297,7 @@ export class RegistryClient {
         error?.code === 'NAME_UNKNOWN'
           ? `no repository ${repository}. Check the name`
           : `no image ${repository} with this ${DIGEST.test(version) ? 'digest. Check the name and the digest' : 'tag. Check the name and the tag'}`
-      return pullFailed(name, `${host} has ${missing}`)
+      return pullFailed(name, `${host} has ${missing}`, { isMissing: true })
     }
     if (status === 404 && path !== 'token' && path !== ANONYMOUS_TOKEN)
       return this.#failure(`${host} no longer has a part of it. Deploy with --pull, or push the image again`)

@@ -92,7 +92,14 @@ export async function packForBuild(
     if (!isImageError(error)) throw error
     if (!isSettled && error.details['isUnreachable'] && runtimes.includes(form.language))
       return withoutImage(`Warning: ${ofNode} its image is unavailable. ${messageOf(error)}`)
-    throw imageError([messageOf(error), ...notes.filter((note) => note.startsWith('Using '))].join('. '))
+    const versions = notes.filter((note) => note.startsWith('Using '))
+    const image = String(error.details['image'])
+    for (const note of error.details['isMissing'] ? versions : []) {
+      const [, title, version, files] = /^Using (\S+) (\S+), chosen from (.+?)(?:\. |$)/.exec(note) ?? []
+      if (version && image.split(/jdk|[:-]/).includes(version))
+        throw imageError(`${title} ${version} has no official image (${image}). Choose another version in ${files}`)
+    }
+    throw imageError([messageOf(error), ...versions].join('. '))
   }
 }
 

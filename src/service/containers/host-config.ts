@@ -3,6 +3,7 @@ import { workloadOomScore } from '../../platform/os/index.ts'
 import { privilegesOf } from '../definition/container-options.ts'
 import { type Manifest, PROCESSES_MAX } from '../definition/manifest.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
+import { openFilesLimit } from './open-files.ts'
 
 const MIB = 1024 * 1024
 const CPU_PERIOD_US = 100_000
@@ -37,9 +38,10 @@ export function hostConfigOf({ container: options = {}, limits = {} }: Manifest,
     ...(limits.cpus && { CpuPeriod: CPU_PERIOD_US, CpuQuota: Math.round(limits.cpus * CPU_PERIOD_US) }),
     CpuShares: options.cpuShares,
     CpusetCpus: options.cpuset,
-    Ulimits:
-      options.ulimits &&
-      Object.entries(options.ulimits).map(([Name, { soft, hard }]) => ({ Name, Soft: soft, Hard: hard })),
+    Ulimits: [
+      ...(options.ulimits?.['nofile'] ? [] : [openFilesLimit()]),
+      ...Object.entries(options.ulimits ?? {}).map(([Name, { soft, hard }]) => ({ Name, Soft: soft, Hard: hard })),
+    ],
     Sysctls: options.sysctls,
     ReadonlyRootfs: options.readOnly,
     Tmpfs: options.tmpfs,

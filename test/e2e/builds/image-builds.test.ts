@@ -131,6 +131,19 @@ FROM ${registry}/unused
     assert.equal(images().length, before.length)
   })
 
+  await t.test(
+    "a new secret runs no step again, and the container does not have the engine's limit of open files",
+    async () => {
+      const built = (): Promise<string> => run('exec', 'site-web', '--', 'stat', '-c', '%y', '/www/index.html')
+      const before = await built()
+      assert.match(await deploy(build, { secrets: { KEY: { generate: true } } }), /builder reuses its build/)
+      assert.equal(await built(), before)
+      const limit = Math.min(65_536, Number(execFileSync('sh', ['-c', 'ulimit -Hn'])))
+      assert.equal(Number.parseInt(await run('exec', 'site-web', '--', 'sh', '-c', 'ulimit -n'), 10), limit)
+      await assert.rejects(deploy(withStep('RUN ulimit -n && false')), new RegExp(`code 1: ${limit}`))
+    },
+  )
+
   await t.test('a failure names its cause, and changes nothing', async () => {
     builder.docker('tag', images()[0] as string, `${registry}/private:9`)
     const failures: [step: string, cause: RegExp][] = [

@@ -25,6 +25,7 @@ import {
   writeProject,
 } from '../support/compose-projects.ts'
 import { type Cleanup, eventually, makeHome, p2p, p2pRunner } from '../support/node-process.ts'
+import { openFilesLimit } from '../../../src/service/index.ts'
 import { SEED } from '../../support/seed.ts'
 
 const SIDES = ['compose', 'p2p'] as const
@@ -47,6 +48,10 @@ const DELIBERATE: Record<string, (difference: Difference) => boolean> = {
     /^(hostname|variable HOSTNAME)$/.test(fact) &&
     !service['hostname'] &&
     name === `shop-${key === 'sidecar' ? 'db' : key}`,
+  'Open files, without `ulimits`': ({ service, fact, p2p: limits = '' }) =>
+    fact.startsWith('limit open files') &&
+    !service['ulimits'] &&
+    limits.includes(`${openFilesLimit().Soft} ${openFilesLimit().Hard}`),
   'Files outside volumes': ({ fact, p2p: files }) => fact === 'files /scratch' && files === '',
   'Secrets, configs and mounted files': ({ fact, p2p: mode = 'ro' }) =>
     /^mount \/(run\/secrets|etc\/app\/)/.test(fact) && mode.startsWith('ro'),

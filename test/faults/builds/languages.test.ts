@@ -166,10 +166,16 @@ scenario('notes-django', 'a native extension, static files, a worker, pip, uv, P
     builds: /Successfully built shout/,
     async more(site) {
       const { run, deploy, edit } = site
-      const worker = `{ path: ., build: { command: false }, volumes: [mail], env: { BOX: "{volume:mail}" }, command: 'touch "$BOX/sent" && sleep 600' }`
+      const worker = `{ path: ., build: { command: "echo $MODEL >~/.cache/model" }, volumes: [mail], env: { MODEL: small, BOX: "{volume:mail}" }, command: 'touch "$BOX/sent" && sleep 600' }`
       edit('p2p.yaml', /$/, `  worker: ${worker}\n`)
       await deploy()
       assert.match(await run('exec', 'notes-worker', '--', 'ls', '/data/mail'), /sent/)
+      edit('p2p.yaml', 'MODEL: small', 'MODEL: small, BANNER: sale')
+      assert.doesNotMatch(await deploy(), /Building/)
+      assert.match(
+        await run('exec', 'notes-worker', '--', 'sh', '-c', 'echo $BANNER $(cat ~/.cache/*)'),
+        /^sale small$/m,
+      )
       edit('p2p.yaml', /^ {2}worker: .*\n/m, '')
       edit('requirements.txt', /$/, 'no-such-package\n')
       await assert.rejects(deploy(), unknownPackage(/No matching distribution found for no-such-package/))
@@ -207,11 +213,15 @@ scenario('notes-rails', 'precompiled assets, a protected form and a command in i
 scenario('notes-laravel', 'Apache, assets that Node.js builds, a generated key and a volume', (cleanup) =>
   storeNote(cleanup, 'notes-laravel', {
     page: 'resources/views/notes.blade.php',
-    prepare: (folder, engine) => loadNodeStandIn(engine, join(folder, '..')),
+    prepare(folder, engine) {
+      loadNodeStandIn(engine, join(folder, '..'))
+      writeFileSync(join(folder, 'public/address.php'), '<?php echo $_SERVER["REMOTE_ADDR"];')
+    },
     lock: 'composer update --no-install',
     builds: /node build-assets\.mjs/,
     async more({ browser }) {
       assert.match(await browser.open('/'), /Last saved at/)
+      assert.equal(await browser.open('/address.php', '--header', 'x-forwarded-for: 192.0.2.1'), '127.0.0.1')
     },
   }),
 )

@@ -174,3 +174,11 @@ test('no name of a folder, module, extension or tool reaches a shell as code', a
     }
   }
 })
+
+test("PHP's own extensions do not come from PECL, and one without a library is refused", async (t) => {
+  const needing = (name: string) =>
+    generated(t, { 'index.php': '', 'composer.json': `{"require":{"ext-${name}":"*"}}` })
+  for (const name of ['snmp', 'odbc', 'pdo_odbc'])
+    assert.match(await needing(name), new RegExp(`ext-install .* ${name} `))
+  await assert.rejects(needing('imap'), /ext-imap.* Debian 13 no longer has/)
+})

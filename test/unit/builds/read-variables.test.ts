@@ -24,7 +24,10 @@ function readOf(reads: string[]): string {
 const scripts = (all: Files): Files => ({ 'package.json': JSON.stringify({ scripts: all }) })
 
 test('a variable that really reaches the output counts as read', { skip: process.platform === 'win32' }, async (t) => {
-  const printing = (code: string, files: Files = {}): [string, Files] => ['node build.js', { 'build.js': `console.log(${code})`, ...files }]
+  const printing = (code: string, files: Files = {}): [string, Files] => [
+    'node build.js',
+    { 'build.js': `console.log(${code})`, ...files },
+  ]
   const inner = { 'lib/title.js': 'console.log(process.env.SHOP_TITLE)' }
   const builds: [command: string, Files][] = [
     ['echo "$SHOP_TITLE"', {}],
@@ -38,7 +41,9 @@ test('a variable that really reaches the output counts as read', { skip: process
     printing('"" + require("child_process").execSync("node lib/title.js")', inner),
     printing('process.env["shop_title".toUpperCase()]'),
     printing('JSON.stringify(process.env)'),
-    printing('require("fs").readFileSync("page", "utf8").replace(/__(.*)__/, (_, name) => process.env[name])', { page: '__SHOP_TITLE__' }),
+    printing('require("fs").readFileSync("page", "utf8").replace(/__(.*)__/, (_, name) => process.env[name])', {
+      page: '__SHOP_TITLE__',
+    }),
   ]
   for (const [command, files] of builds) {
     const source = await sourceOf(t, files)

@@ -71,6 +71,10 @@ test('a new service gets a generated Dockerfile where it can, and a deployed one
     [{ pullError, node: { runtimes: {} } }, /Error: Cannot pull/],
     [{ pullError: pullFailed('python:3.12', 'no such tag') }, /Error: .*no such tag.*\.python-version/],
     [
+      { pullError: pullFailed('python:3.12', '', { isMissing: true }) },
+      /Python 3\.12 has no official image .* version in \.python-version$/,
+    ],
+    [
       { node: { labels: {} }, build: { packages: ['ffmpeg'] } },
       /Error: "build\.packages" is for a generated Dockerfile/,
     ],

@@ -14,6 +14,7 @@ import {
   ignoreStatuses,
   LIBRARIES,
   type NodeContainerNeeds,
+  openFilesLimit,
   STOP_LABEL,
 } from '../../../service/index.ts'
 import { progressPrinter } from './buildkit-progress.ts'
@@ -212,6 +213,9 @@ export class BuildKit {
       MemorySwap: Memory,
       CpuShares: BUILD_CPU_SHARES,
       PidsLimit: PROCESSES_MAX,
+      Ulimits: [openFilesLimit()],
+      // BuildKit asks a registry before it takes a loaded image. That must not wait for DNS.
+      ExtraHosts: ['p2p.local:127.0.0.1'],
       OomScoreAdj: 1_000,
       LogConfig: { Type: 'json-file', Config: { 'max-size': '1m' } },
     }

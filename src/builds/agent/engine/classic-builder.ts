@@ -10,6 +10,7 @@ import {
   EngineImages,
   type EngineNetworks,
   ignoreStatuses,
+  openFilesLimit,
 } from '../../../service/index.ts'
 import { BUILD_CPU_SHARES, BUILD_NETWORK, contextEntries, type EngineBuild, requestBuild } from './engine-build.ts'
 
@@ -63,7 +64,7 @@ export class ClassicBuilder {
       const [network] = await this.#networks.join(BUILD_NETWORK.name, BUILD_NETWORK)
       if (!network) throw new EngineError('The build has no network')
       const limits = { memory, memswap: memory, cpushares: BUILD_CPU_SHARES, networkmode: network.name }
-      const query = { version: 1, dockerfile: DOCKERFILE, forcerm: true, ...limits }
+      const query = { version: 1, dockerfile: DOCKERFILE, forcerm: true, ulimits: [openFilesLimit()], ...limits }
       return await requestBuild(this.#client, build, { query, archive: archiveOf(build) })
     } finally {
       this.#networks.leave(BUILD_NETWORK.name)

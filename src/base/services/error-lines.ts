@@ -4,7 +4,7 @@ const PICKED_MAX = 5
 const CHARACTERS_MAX = 300
 /** Only the end of a longer output is searched. */
 const SEARCHED_LINES_MAX = 1_000
-const ENTRY_CHARACTERS_MAX = 32_768
+const SEARCHED_CHARACTERS_MAX = 65_536
 /** How far from its message an error's source location may be. */
 const LOCATION_LINES_MAX = 12
 
@@ -32,7 +32,7 @@ const SUMMARY =
 
 /** An exception with its message, or a tool's diagnostic. */
 const MESSAGE = [
-  /(?:Error|Exception)(?: \[\w+\])?: +\S|^(?:[a-z_]\w*\.)+[A-Z]\w+: \S|\b[A-Z]\w*(?:::[A-Z]\w*)+(?:: | \()\S/,
+  /(?:Error|Exception)(?: \[\w+\])?: +\S|^(?:[a-z_]\w*\.)+[A-Z]\w+: \S|\w::[A-Z]\w*(?:: | \()\S/,
   /\((?:\w+::)*\w+Error\)$|\((?:\w+::)+\w+\)$|^\w+Error \(/,
   /\b(?:error|fatal|panic)(?: TS\d+|\[\w+\])?: +\S|\bERR_PNPM_|^\[[A-Z]+(?:_[A-Z]+)*_(?:ERROR|IMPORT|EXPORT|ENTRY)\] |^(?:ERESOLVE (?!overriding)|notarget No|404 Not Found -|Missing script:|`npm ci` can only)|^E: |^\S+\.go:\d+:\d+: |^\[ERROR\] \S+:\[\d/i,
   /: (?:command )?not found$|^Module not found|No module named|\bpanic(?:ked at| serving)/,
@@ -106,9 +106,11 @@ function locationOf(lines: readonly string[], ranks: readonly number[], at: numb
 
 function plainLines(entries: readonly string[]): string[] {
   const lines: string[] = []
+  let left = SEARCHED_CHARACTERS_MAX
   for (const entry of entries.slice(-SEARCHED_LINES_MAX).reverse()) {
-    if (lines.length >= SEARCHED_LINES_MAX) break
-    lines.unshift(...textOf(entry.slice(0, ENTRY_CHARACTERS_MAX)).split('\n', SEARCHED_LINES_MAX))
+    if (lines.length >= SEARCHED_LINES_MAX || left <= 0) break
+    lines.unshift(...textOf(entry.slice(0, left).replace(PREFIX, '')).split('\n', SEARCHED_LINES_MAX))
+    left -= entry.length
   }
   return lines
     .map((line) =>

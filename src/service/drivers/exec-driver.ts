@@ -4,6 +4,7 @@ import { chosenPorts } from './chosen-ports.ts'
 import { type DriverNeeds, type DriverOptions, serviceLogOf } from './driver-needs.ts'
 import { causeOf, exitText, isOutOfMemory, type ProcessExit } from '../processes/exit-text.ts'
 import { ELSEWHERE_ADVICE, lockAdvice, readOnlyAdvice } from '../processes/folder-advice.ts'
+import { appAdvice } from '../processes/app-advice.ts'
 import { findCommand } from '../processes/system-tools.ts'
 import type { Settings } from '../child/child-message.ts'
 import type { ProcessTable } from '../processes/process-table.ts'
@@ -134,6 +135,7 @@ class ExecRun implements InstanceRun {
     const serviceLog = serviceLogOf(this.#needs, spec.name)
     serviceLog.adviseWith((line) => (this.#process?.adviceFor(line) ? undefined : this.#folderAdvice(line)))
     kept?.logTo(serviceLog, mask)
+    serviceLog.adviseWith((line) => appAdvice(line, spec))
     if (kept?.record.exit) return kept.record.exit
     this.#events.loaded(spec.name)
     const exit = await (kept?.isAdopted ? this.#adopt(kept) : this.#spawn(serviceLog))
@@ -208,7 +210,7 @@ class ExecRun implements InstanceRun {
     const lines = causeOf(exit) !== 'fault' ? [] : fatal.length > 0 ? fatal : tail.toReversed()
     const advice = lines
       .map(({ text }) => this.#process?.adviceFor(text) ?? this.#folderAdvice(text) ?? lockAdvice(text, spec))
-      .find(Boolean)
+      .find(Boolean) ?? appAdvice(reason, spec)
     return {
       cause: causeOf(exit),
       reason: advice ? `${reason} (${advice})` : `${reason}${hint}`,

@@ -5,6 +5,9 @@ import type { ServiceSpec } from '../definition/service-spec.ts'
 const READ_ONLY = /read-only file system|EROFS/i
 /** The sandbox has no /var/lib, so creating a directory there fails in another way. */
 const MISSING_PARENT = /^(?=.*(mkdir|creat))(?=.*(ENOENT|no such file)).*[\s'"`\u2018(]\/var\//i
+/** A recursive mkdir in Node.js reports ENOENT on a read-only file system. Without a sandbox, the folder's mode denies the write. */
+const FAILED_WRITE = /(?:ENOENT: [^,]*, mkdir|EACCES: [^,]*, (?:open|mkdir)|Errno 13\] Permission denied:) '([^']+)'/
+const SQLITE = /SQLITE_(?:CANTOPEN|READONLY)|unable to open database file|attempt to write a readonly database/
 const CREATES_DIRECTORY = /mkdir|director(y|ies)\b/i
 const QUOTED_PATH = /(?<=['"\u2018(])[\w.][\w./-]*(?=['"\u2019)])/
 const LOCKED =
@@ -18,7 +21,10 @@ export const ELSEWHERE_ADVICE =
  * @param folder the real path of the program's folder
  */
 export function readOnlyAdvice(line: string, folder: string): string | undefined {
-  if (!READ_ONLY.test(line) && !MISSING_PARENT.test(line)) return undefined
+  if (SQLITE.test(line)) return `SQLite needs a writable folder, and the program's own is read-only. ${ELSEWHERE_ADVICE}`
+  const [, written = '/'] = FAILED_WRITE.exec(line) ?? []
+  const isBesideCode = !written.startsWith('/') || written.startsWith(`${folder}/`)
+  if (!READ_ONLY.test(line) && !MISSING_PARENT.test(line) && !isBesideCode) return undefined
   // PHP ends its messages with the script in which the error occurred.
   const message = line.replace(/ in \/\S+( on line |:)\d+.*/, '')
   const [, below] = message.split(`${folder}/`)

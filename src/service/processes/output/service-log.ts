@@ -75,7 +75,7 @@ export class ServiceLog {
     const retained = level === 'DEBUG' || level === 'INFO' ? this.#information : this.#warnings
     retained.push({
       level,
-      text: textWithError(message, fields),
+      text: withCause(textWithError(message, fields), fields),
       hasTrace: hasStack(fields),
       atMs: this.#clock.nowMs(),
     })
@@ -123,6 +123,13 @@ function textWithError(message: string, { error, err = error }: Record<string, u
   const name = typeof err === 'object' && err !== null && 'name' in err ? err.name : undefined
   const named = typeof name === 'string' && name !== 'Error' && !found.startsWith(name) ? `${name}: ` : ''
   return `${text}: ${named}${found.slice(0, TAIL_CHARACTERS)}`
+}
+
+/** A wrapper such as "Failed query" does not say what went wrong. */
+function withCause(text: string, { error, err = error }: Record<string, unknown>): string {
+  const message = (err as { cause?: { message?: unknown } } | undefined)?.cause?.message
+  if (typeof message !== 'string' || text.includes(message)) return text
+  return `${text.replace(/:\s*$/, '')}: ${message.slice(0, TAIL_CHARACTERS)}`
 }
 
 function hasStack({ error, err = error }: Record<string, unknown>): boolean {

@@ -26,9 +26,10 @@ const CARET = /^\s*\^+\s*$/
 /** Matches unindented lines that can appear inside or after a stack trace. */
 const TRACE_PART =
   /^(?:[}\])]+[,;]?$|Emitted '\w+' event |Node\.js v\d|During handling of the above|The above exception was|note: run with |Stack trace:|#\d+ |goroutine \d+ |created by |\[signal |exit status \d+$)/
+const CAUSE = /^(?:Caused by|\s+\[?cause\]?): (?!undefined|null|[{[])/
 const GO_FRAME = /^[\w./-]+\.[\w(]/
 const ERROR_TEXT =
-  /^(?:Exception in thread "[^"]*" |Unhandled exception\. |Uncaught |Caused by: )?([\w.$]+)(?: \[\w+\])?(?:: (.*))?$/s
+  /^(?:Exception in thread "[^"]*" |Unhandled exception\. |Uncaught )?([\w.$]+)(?: \[\w+\])?(?:: (.*))?$/s
 
 /** Length of the line prefix that is searched for an error name. */
 const HEAD_CHARACTERS = 500
@@ -68,7 +69,8 @@ export function parseTrace(lines: readonly string[]): { headline: string; error:
   if (!isTrace && !GO.test(first) && !RUST.test(first)) return undefined
   const at = errorIndex(lines)
   const errorLine = lines[at] as string
-  const cause = lines.findLast((line) => line.startsWith('Caused by: '))
+  // An AggregateError, as for a host with two addresses, has no message of its own.
+  const cause = lines.findLast((line, index) => CAUSE.test(line) || lines[index - 1]?.endsWith('[errors]: ['))?.replace(CAUSE, '').trim()
   const error: TracedError = {
     ...errorOf(errorLine),
     stack: lines.filter((line, index) => index !== at && index > 0 && !CARET.test(line)).map((line) => line.trim()),

@@ -1,0 +1,68 @@
+/* failed-output.txt has what real tools printed, with shorter stack traces and paths. */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { test } from 'node:test'
+import { errorLines } from '../../../src/base/services/error-lines.ts'
+import { buildFailure, STALE_LOCK } from '../../../src/builds/agent/build-failure.ts'
+import { variableAdvice } from '../../../src/builds/coordinator/build-variables.ts'
+import { commitStatusOf } from '../../../src/pushes/coordinator/repositories/commit-status.ts'
+import type { Push } from '../../../src/pushes/plan/pushes.ts'
+
+const EXPECTED: Record<string, [error: string, advice?: string]> = {
+  'bundler-lock': ['gemfile changed', 'Update the lock'],
+  'django-table': ['no such table: auth_user'],
+  'django-variable': ["KeyError: 'SESSION_KEY'", 'did not get SESSION_KEY.'],
+  drizzle: ['connect ENOENT'],
+  gunicorn: ["No module named 'left_out'"],
+  'java-cause': ['NumberFormatException'],
+  javac: ['cannot find symbol'],
+  'next-prerender': ['no-database-during-build', 'force-dynamic'],
+  'next-syntax': ["Expected '>'"],
+  'node-module': ["Cannot find module 'left-out'"],
+  'node-port': ['EADDRINUSE'],
+  'node-refused': ['ECONNREFUSED 127.0.0.1'],
+  'node-syntax': ['SyntaxError'],
+  'npm-conflict': ['ERESOLVE', 'accept each other'],
+  'npm-install-script': ['Error: no binary'],
+  'npm-lock': ['are in sync', 'Update the lock'],
+  'npm-script': ['Missing script'],
+  'php-exception': ['Class "Cart" not found'],
+  'php-syntax': ['syntax error'],
+  pino: ['TypeError'],
+  'pnpm-lock': ['OUTDATED_LOCKFILE', 'Update the lock'],
+  psql: ['connection to server'],
+  'python-syntax': ['SyntaxError'],
+  rails: ['uninitialized constant Payments'],
+  'ruby-syntax': ['syntax error'],
+  'ruby-variable': ['key not found', 'did not get SESSION_KEY.'],
+  'sh-missing': ['hugo: not found'],
+  'sh-syntax': ['Syntax error'],
+  tsc: ['TS2322'],
+  'vite-import': ['failed to resolve import "left-out"'],
+  'vite-syntax': ['Unexpected token'],
+}
+const FAILURE = '"make" exited with code 1'
+const described = (message: string): string =>
+  commitStatusOf('shop', { project: 'shop', state: 'failed', message } as Push, '').description
+
+for (const sample of readFileSync(new URL('failed-output.txt', import.meta.url), 'utf8').split(/^=== /m).slice(1)) {
+  const [name = '', ...printed] = sample.split(/\r?\n/)
+  test(`${name}: the tool's own error comes first, and advice only if it fits`, () => {
+    const [error, expected] = EXPECTED[name] ?? assert.fail(name)
+    // BuildKit numbers each line.
+    for (const lines of [printed, printed.map((line) => `#7 ${line}`)]) {
+      const quoted = errorLines(lines).slice(0, 2)
+      assert.ok(quoted[0]?.includes(error), quoted[0])
+      const reason = buildFailure(FAILURE, lines, [[STALE_LOCK, 'Update the lock']])
+      const message = [reason, ...variableAdvice(reason, lines, ['SESSION_KEY', 'STRIPE_KEY'])].join('. ')
+      const advice = message.slice(`${FAILURE}: ${quoted.join(' | ')}`.length)
+      assert.ok(expected ? advice.includes(expected) : advice === '', message)
+      assert.ok(described(message).includes(error), described(message))
+    }
+  })
+}
+
+test("a commit's status has no password, and no cause that concerns the cluster", () => {
+  assert.equal(described(`${FAILURE}: Error: postgres://a:b@db`), 'Failed: Error: postgres://a:[redacted]@db')
+  assert.match(described('on worker-1, the disk is almost full'), /^Failed\. For the cause/)
+})

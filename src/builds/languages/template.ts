@@ -92,7 +92,7 @@ export class TemplateApp {
   /** Creates the app's user with its folders, and continues as that user. */
   user(...folders: string[]): string[] {
     const { scratch = [] } = frameworkOf(this.folder) ?? {}
-    const own = [PACKAGE_CACHE, ...folders, ...scratch.map((path) => `${APP_FOLDER}/${path}`), ...this.settings.volumes]
+    const own = [...folders, ...scratch.map((path) => `${APP_FOLDER}/${path}`), ...this.settings.volumes, PACKAGE_CACHE]
     const outside = own.filter((path) => !path.startsWith(`${APP_FOLDER}/`))
     const words = (paths: string[]): string => [APP_FOLDER, ...paths].map(shellWord).join(' ')
     return [

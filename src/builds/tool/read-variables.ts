@@ -1,4 +1,5 @@
 /* Finds the variables that a build may read. In doubt, it reads one: a needless build costs time, but a stale one is wrong. */
+import { isBuiltin } from 'node:module'
 import { join, posix } from 'node:path'
 import type { BuildCommand } from '../../bundles/contract/build.ts'
 import { READS_MAX } from '../contract/build.ts'
@@ -16,7 +17,10 @@ const NAME = /(?<![A-Za-z\d_])_*([A-Z][A-Z\d_]{0,127})(?!\w)/g
 
 /** Commands that run none of the app's code, apart from their own settings. */
 const INERT =
-  /^(?:(?:tsc|tsc-alias|esbuild|swc|tsup|tailwindcss|postcss|sass|vite build|nest build|prisma generate|husky|patch-package|go build|pip3? install|npm (?:ci|install)|rimraf|mkdir|cp|mv|rm|ln|cat|sed|echo|printf|date|sleep|touch|chmod|test|true|set -\w+|export)(?: |$)|#|$)/
+  /^(?:(?:tsc|tsc-alias|esbuild|swc|tsup|tailwindcss|postcss|sass|vite build|nest build|prisma generate|husky|patch-package|go build|pip3? install|npm (?:ci|install)|rimraf|mkdir|cp|mv|rm|ln|cat|sed|echo|printf|date|sleep|touch|chmod|test|true|set -\w+|export)(?: |$)|$)/
+/** Commands that read only the variables that the source names, or that have their own prefix. Any other may read all. */
+const RUNS_SOURCE =
+  /^(?:next|nux[ti]|astro|gatsby|remix|react-router|react-scripts|svelte-kit|ng|vue-tsc|webpack|rollup|node|python3?|ruby|php|mvn|gradle|bash \.\/(?:mvnw|gradlew)|command -v|cd)(?: |$)/
 /** Packages that a build script can use without running the app's code. */
 const INERT_PACKAGE =
   /^(?:node:)?(?:fs|path|os|url|util|crypto|zlib|https?|timers|process|dotenv|esbuild|tsup|vite|prisma|autoprefixer|@?tailwindcss[\w-]*|@vitejs\/plugin-(?:react|react-swc|vue))(?:\/|$)/
@@ -27,7 +31,7 @@ const TOOL_SETTINGS =
 const INSTALL_SCRIPTS = ['install', 'prepare', 'prepublish']
 /** Code that takes variables without naming them. */
 const TAKES_ALL =
-  /(?:(?:keys|entries|values|stringify)\(\s*(?:\{\s*\.\.\.)?|\bin )process\.env\b(?![.[])|process\.env\[(?:`[^`\n]{0,64}\$|[^\]\n]{0,64}[+(])|environ\.(?:items|keys)\b|\bENV\.(?:each|select|to_h)|(?:^|[;&(])[ \t]*(?:print)?env *(?:[|>] )|\bprintenv *(?:[|>]|$)/m
+  /(?:(?:keys|entries|values|stringify)\(\s*(?:\{\s*\.\.\.)?|\bin )process\.env\b(?![.[])|process\.env\[(?:`[^`\n]{0,64}\$|[^\]\n]{0,64}[+(])|environ\.(?:items|keys)\b|\bENV\.(?:each|select|to_h)/
 /** Next.js never prerenders these. */
 const DYNAMIC_ROUTE = /^export const dynamic = .force-dynamic/m
 
@@ -46,12 +50,13 @@ export function readVariables(
   for (const line of [own.install, own.command]) if (line) walk.command({ line, folder })
   if (own.command === undefined) for (const command of buildCommands(source).build) walk.command(command)
   for (const path of paths) {
-    if (TOOL_SCRIPT.test(path)) walk.module(path)
+    if (TOOL_SCRIPT.test(path)) walk.module(path, true)
     else if (TOOL_SETTINGS.test(path)) walk.texts.push(text(root, path))
     else if (/(^|\/)\.env/.test(path)) walk.texts.push(...(text(root, path).match(/\$\{?\w+/g) ?? []))
     if (posix.basename(path) === 'package.json')
       for (const name of INSTALL_SCRIPTS) walk.script(name, posix.dirname(path))
   }
+  if (walk.runsUnknown) return ['*']
   // Composer's scripts and plugins boot the app, and Maven fills in resources.
   const runsApp = walk.runsApp || has(absolute, 'composer.json') || runtimesOf(absolute).includes('java')
   const names = new Set<string>()
@@ -84,6 +89,8 @@ class BuildWalk {
   readonly texts: string[] = []
   /** Whether it may run any other file too. */
   runsApp = false
+  /** Whether it runs a tool or package whose variables are unknown. */
+  runsUnknown = false
   readonly #root: string
   readonly #paths: ReadonlySet<string>
   readonly #seen = new Set<string>()
@@ -96,7 +103,7 @@ class BuildWalk {
   command({ line, folder }: BuildCommand): void {
     if (!this.#isNew(`${folder}$ ${line}`)) return
     this.texts.push(line)
-    for (const part of line.split(/(?<!>)&|[|;\n`]|\$\(/)) {
+    for (const part of line.replaceAll(/^\s*#.*/gm, '').split(/(?<!>)&|[|;\n`]|\$\(/)) {
       const simple = part.trim().replace(/^(?:(?:\w+=\S*|npx|cross-env)(?: +|$))*/, '')
       const [, script] = /^(?:npm|pnpm|yarn|bun) run ([\w:.-]+)$/.exec(simple) ?? []
       const [, program, file = ''] = /^(node|tsx|sh|bash) ([\w.][\w./-]*)(?: |$)/.exec(simple) ?? []
@@ -105,8 +112,8 @@ class BuildWalk {
       if (script !== undefined && this.script(script, folder)) continue
       if (program === 'node' || program === 'tsx') this.module(path)
       else if (program && this.#paths.has(path)) this.command({ line: text(this.#root, path), folder })
-      else if (/^env\b *(?:>|$)/.test(simple)) this.texts.push('printenv')
-      else if (!INERT.test(simple)) this.runsApp = true
+      else if (RUNS_SOURCE.test(simple)) this.runsApp = true
+      else if (!INERT.test(simple)) this.runsUnknown = true
     }
   }
 
@@ -118,7 +125,8 @@ class BuildWalk {
     return scripts?.[name] !== undefined
   }
 
-  module(written: string): void {
+  /** @param isSettings whether it configures a tool, so that its packages are that tool's plugins */
+  module(written: string, isSettings = false): void {
     const candidates = ['', '.js', '.ts', '/index.js', '/index.ts'].map((ending) => written + ending)
     const path = [...candidates, written.replace(/js$/, 'ts')].find((each) => this.#paths.has(each))
     if (path === undefined) this.runsApp = true
@@ -132,8 +140,10 @@ class BuildWalk {
       /\b(?:require|import)\((?:\s*["']([^"'\n]+)["']\s*\))?|\b(?:from|import) *["']([^"'\n]+)["']/g,
     )) {
       const name = called ?? imported ?? ''
-      if (name.startsWith('.')) this.module(posix.join(path, '..', name))
-      else if (!INERT_PACKAGE.test(name)) this.runsApp = true
+      if (name.startsWith('.')) this.module(posix.join(path, '..', name), isSettings)
+      else if (INERT_PACKAGE.test(name)) continue
+      else if (isSettings || (isBuiltin(name) && !name.endsWith('child_process'))) this.runsApp = true
+      else this.runsUnknown = true
     }
   }
 

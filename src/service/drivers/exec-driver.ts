@@ -208,9 +208,10 @@ class ExecRun implements InstanceRun {
     // If an exception has ended the program, it has survived what it logged before.
     const fatal = tail.filter(({ text, hasTrace }) => hasTrace && reason.includes(text))
     const lines = causeOf(exit) !== 'fault' ? [] : fatal.length > 0 ? fatal : tail.toReversed()
-    const advice = lines
-      .map(({ text }) => this.#process?.adviceFor(text) ?? this.#folderAdvice(text) ?? lockAdvice(text, spec))
-      .find(Boolean) ?? appAdvice(reason, spec)
+    const advice =
+      lines
+        .map(({ text }) => this.#process?.adviceFor(text) ?? this.#folderAdvice(text) ?? lockAdvice(text, spec))
+        .find(Boolean) ?? appAdvice(reason, spec)
     return {
       cause: causeOf(exit),
       reason: advice ? `${reason} (${advice})` : `${reason}${hint}`,

@@ -33,6 +33,7 @@ export function appAdvice(
   if (database !== undefined)
     return `${refused}. In p2p.yaml, set the app's variable in "env" to "{url:db}", for a service such as "db: { database: ${database} }"`
   // The port may be that of a service that it uses, or its own.
-  if (hasUses || Object.values({ ...manifest.ports, ...manifest.container?.ports }).includes(Number(port))) return undefined
+  if (hasUses || Object.values({ ...manifest.ports, ...manifest.container?.ports }).includes(Number(port)))
+    return undefined
   return `${refused}. To reach another service, add "uses: { NAME: SERVICE:PORT }" to p2p.yaml, and put its address "{uses:NAME}" in "env"`
 }

@@ -21,7 +21,8 @@ export const ELSEWHERE_ADVICE =
  * @param folder the real path of the program's folder
  */
 export function readOnlyAdvice(line: string, folder: string): string | undefined {
-  if (SQLITE.test(line)) return `SQLite needs a writable folder, and the program's own is read-only. ${ELSEWHERE_ADVICE}`
+  if (SQLITE.test(line))
+    return `SQLite needs a writable folder, and the program's own is read-only. ${ELSEWHERE_ADVICE}`
   const [, written = '/'] = FAILED_WRITE.exec(line) ?? []
   const isBesideCode = !written.startsWith('/') || written.startsWith(`${folder}/`)
   if (!READ_ONLY.test(line) && !MISSING_PARENT.test(line) && !isBesideCode) return undefined

@@ -45,7 +45,9 @@ const FAILURE = '"make" exited with code 1'
 const described = (message: string): string =>
   commitStatusOf('shop', { project: 'shop', state: 'failed', message } as Push, '').description
 
-for (const sample of readFileSync(new URL('failed-output.txt', import.meta.url), 'utf8').split(/^=== /m).slice(1)) {
+for (const sample of readFileSync(new URL('failed-output.txt', import.meta.url), 'utf8')
+  .split(/^=== /m)
+  .slice(1)) {
   const [name = '', ...printed] = sample.split(/\r?\n/)
   test(`${name}: the tool's own error comes first, and advice only if it fits`, () => {
     const [error, expected] = EXPECTED[name] ?? assert.fail(name)

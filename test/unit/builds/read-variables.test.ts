@@ -31,6 +31,7 @@ test('a variable that really reaches the output counts as read', { skip: process
   const inner = { 'lib/title.js': 'console.log(process.env.SHOP_TITLE)' }
   const builds: [command: string, Files][] = [
     ['echo "$SHOP_TITLE"', {}],
+    ['node build.js', { 'build.js': 'require("tool")', 'node_modules/tool.js': inner['lib/title.js'] }],
     ['env | grep -i shop', {}],
     ['sh build.sh', { 'build.sh': 'cd lib\nnode title.js', ...inner }],
     ['echo $(node lib/title.js)', inner],

@@ -70,7 +70,10 @@ export function parseTrace(lines: readonly string[]): { headline: string; error:
   const at = errorIndex(lines)
   const errorLine = lines[at] as string
   // An AggregateError, as for a host with two addresses, has no message of its own.
-  const cause = lines.findLast((line, index) => CAUSE.test(line) || lines[index - 1]?.endsWith('[errors]: ['))?.replace(CAUSE, '').trim()
+  const cause = lines
+    .findLast((line, index) => CAUSE.test(line) || lines[index - 1]?.endsWith('[errors]: ['))
+    ?.replace(CAUSE, '')
+    .trim()
   const error: TracedError = {
     ...errorOf(errorLine),
     stack: lines.filter((line, index) => index !== at && index > 0 && !CARET.test(line)).map((line) => line.trim()),

@@ -1,9 +1,10 @@
 import { z } from 'zod'
 import { didYouMean } from '../../base/text/did-you-mean.ts'
-import { RpcError } from '../../base/errors.ts'
+import { P2PError, RpcError } from '../../base/errors.ts'
 import { type Principal, principalLabel } from '../../base/cluster/identity.ts'
 import { parseDefaultDomain } from '../../base/net/default-host.ts'
 import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
+import { DATABASE_TITLES } from '../../base/services/databases.ts'
 import type {
   GatewayAdmin,
   Gateway,
@@ -221,6 +222,7 @@ export async function permittedChange(
   const keepsTarget = rights.isMember && service === undefined && redirect === undefined
   requireOwnHost(scope, admin.hosts(), { ...place, service: keepsTarget ? current?.service : service })
   if (rights.isMember && Object.keys(settings).length > 0) requireWholeName(scope, admin.hosts(), place.name)
+  if (service !== undefined && service !== current?.service) refuseDatabase(needs, formatHost(place), service)
   const change = {
     ...place,
     ...(service !== undefined && { service }),
@@ -265,6 +267,16 @@ function registerDefaultDomainRoutes(app: App, gatewayAdmin: () => GatewayAdmin)
       return reply.code(204).send(undefined)
     },
   })
+}
+
+/** Visitors would get 502, and their requests would reach the database's port. */
+function refuseDatabase({ deployments }: RouteNeeds, host: string, service: string): void {
+  const database = deployments?.list([service])[0]?.deployment.database
+  if (!database) return
+  throw new P2PError(
+    'P2P_GATEWAY_HOST_INVALID',
+    `${host} cannot route to ${service}, because ${DATABASE_TITLES[database.kind]} does not serve HTTP. Choose the app's web service instead`,
+  )
 }
 
 function registerCertificateRoutes(app: App, gatewayAdmin: () => GatewayAdmin): void {

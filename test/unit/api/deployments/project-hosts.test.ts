@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { planHosts } from '../../../../src/api/deployments/project-hosts.ts'
-import type { HostContext } from '../../../../src/api/hosts/host-routes.ts'
+import { type HostContext, permittedChange } from '../../../../src/api/hosts/host-routes.ts'
 import { DASHBOARD } from '../../../../src/gateway/dashboard-host.ts'
 import { StubGatewayAdmin } from '../support/stub-gateways.ts'
 import { Scope } from '../../../../src/api/auth/scope.ts'
@@ -32,4 +32,25 @@ test("a project's deploy removes no protected host for a token, and no path of t
   assert.match(plan.warnings.join(), /staff\.example\.com is not removed, because .* has access rules/)
   assert.deepEqual((await pruned({ role: 'operator' })).steps.removed, ['open.example.com', 'staff.example.com'])
   assert.equal((await pruned({ role: 'admin' })).steps.removed.length, 3)
+})
+
+test('no host is routed to a database, but one that already is can still be changed', async () => {
+  const hosts = [...HOSTS, { ...HOSTS[0], name: 'old.example.com', service: 'shop-cache' }]
+  const list = ([service]: string[]) => [
+    { deployment: service === 'shop-cache' ? { database: { kind: 'redis' } } : {} },
+  ]
+  const context = {
+    needs: { deployments: { list }, clock: { wallMs: () => 0 } },
+    admin: { hosts: () => hosts },
+    rights: new Rights({} as RightsNeeds, { kind: 'person', name: 'ada', role: 'admin' }),
+    scope: Scope.CLUSTER,
+  } as unknown as HostContext
+  for (const host of ['new.example.com', 'open.example.com']) {
+    await assert.rejects(permittedChange(context, { host, service: 'shop-cache' }), {
+      code: 'P2P_GATEWAY_HOST_INVALID',
+      message: /shop-cache, because Redis does not serve HTTP/,
+    })
+  }
+  for (const service of ['shop-cache', 'shop-web'])
+    assert.equal((await permittedChange(context, { host: 'old.example.com', service })).service, service)
 })

@@ -11,6 +11,7 @@ import './styles/controls.css'
 import './styles/shell.css'
 import './styles/page.css'
 import './styles/tables.css'
+import './styles/cards.css'
 import './styles/lanes.css'
 import './styles/log.css'
 

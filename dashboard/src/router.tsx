@@ -1,5 +1,5 @@
 import { Button } from '@mantine/core'
-import { createRootRoute, createRoute, createRouter, lazyRouteComponent, Link } from '@tanstack/react-router'
+import { createRootRoute, createRoute, createRouter, lazyRouteComponent, Link, Navigate } from '@tanstack/react-router'
 import type { LogLevel } from '../../src/api/types.ts'
 import { messageOf } from './api/http.ts'
 import { PageHeader } from './components/page-header.tsx'
@@ -7,7 +7,7 @@ import { Empty } from './components/empty.tsx'
 import { PageLoading } from './components/loading.tsx'
 import { Shell } from './components/shell/shell.tsx'
 import { parseSearch, stringifySearch, pickStrings } from './live/search-params.ts'
-import { LOG_LEVELS } from './live/log-filter.ts'
+import { LOG_LEVELS, type LogSearch } from './live/log-filter.ts'
 
 const root = createRootRoute({
   component: Shell,
@@ -16,7 +16,7 @@ const root = createRootRoute({
       title="Page not found"
       lead={
         <Link className="link" to="/">
-          Go to overview
+          Go to projects
         </Link>
       }
     />
@@ -25,7 +25,7 @@ const root = createRootRoute({
 
 const overview = createRoute({
   getParentRoute: () => root,
-  path: '/',
+  path: '/cluster',
   component: lazyRouteComponent(() => import('./pages/overview.tsx'), 'OverviewPage'),
 })
 const nodes = createRoute({
@@ -53,8 +53,14 @@ const service = createRoute({
 })
 const projects = createRoute({
   getParentRoute: () => root,
-  path: '/projects',
+  path: '/',
+  validateSearch: (search: Record<string, unknown>) => pickStrings(search, ['search']),
   component: lazyRouteComponent(() => import('./pages/projects.tsx'), 'ProjectsPage'),
+})
+const projectsAlias = createRoute({
+  getParentRoute: () => root,
+  path: '/projects',
+  component: () => <Navigate to="/" replace />,
 })
 const project = createRoute({
   getParentRoute: () => root,
@@ -92,7 +98,7 @@ const projectTabs = [
   createRoute({
     getParentRoute: () => project,
     path: 'metrics',
-    validateSearch: (search: Record<string, unknown>) => pickStrings(search, ['of', 'range']),
+    validateSearch: (search: Record<string, unknown>) => pickStrings(search, ['host', 'service', 'range']),
     component: lazyRouteComponent(() => import('./pages/project/metrics.tsx'), 'MetricsTab'),
   }),
   createRoute({
@@ -129,18 +135,6 @@ const hosts = createRoute({
   validateSearch: (search: Record<string, unknown>) => pickStrings(search, ['host', 'range']),
   component: lazyRouteComponent(() => import('./pages/hosts.tsx'), 'HostsPage'),
 })
-/** Log filter in the URL. `at` is an ISO 8601 time to centre on. */
-interface LogSearch {
-  node?: string
-  level?: LogLevel | undefined
-  logger?: string
-  service?: string
-  host?: string
-  search?: string
-  trace?: string
-  at?: string | undefined
-}
-
 /** Parses and validates the query string, which a user may have typed. */
 function logSearch(search: Record<string, unknown>): LogSearch {
   const level = String(search['level']).toUpperCase() as LogLevel
@@ -200,6 +194,7 @@ export const router = createRouter({
     services,
     service,
     projects,
+    projectsAlias,
     project.addChildren(projectTabs),
     newProject,
     backups,

@@ -49,12 +49,16 @@ function ProgressState({ state, prefix = '' }: { state: string; prefix?: string 
 /**
  * The steps of the running or recently ended operation on a project, service or node. Renders nothing if there is none.
  * @param service set on that service's page, which shows its rollouts and their results itself
+ * @param skipsDeploys set where a deploy has its own row
  */
-export function LatestOperation({ scope, subject, service }: Pick<ApiOperation, 'scope' | 'subject' | 'service'>) {
+export function LatestOperation(
+  props: Pick<ApiOperation, 'scope' | 'subject' | 'service'> & { skipsDeploys?: boolean },
+) {
+  const { scope, subject, service, skipsDeploys } = props
   const operation = useLatestOperation(scope, subject)
   const now = useNow()
-  if (!operation) return null
-  const { id, kind, state, message, by, steps, at_ms: atMs, ended_at_ms: endedAtMs = atMs } = operation
+  if (!operation || (skipsDeploys && operation.revision !== undefined)) return null
+  const { id, kind, state, by, at_ms: atMs, ended_at_ms: endedAtMs = atMs } = operation
   if (state !== 'running' && now - endedAtMs > SHOWN_MS[state]) return null
   const isCancelled = operation.cancelled_by !== undefined
   const isShownElsewhere = service !== undefined && (scope === 'project' || operation.service === service)
@@ -74,37 +78,49 @@ export function LatestOperation({ scope, subject, service }: Pick<ApiOperation, 
           </span>
           {state === 'running' && <CancelButton operation={operation} />}
         </p>
-        {state === 'running' && operation.is_undoing && (
-          <p className="warn">{isCancelled ? 'It was cancelled' : 'A step failed'}, so the changes are being undone.</p>
-        )}
-        {message !== undefined && (
-          <p className={state === 'failed' && !isCancelled ? 'bad wrap' : 'wrap'}>{escapeInvisible(message)}</p>
-        )}
-        <details open={state === 'running' || (state === 'failed' && operation.revision === undefined)}>
-          <summary>{formatCount(steps.length, 'step')}</summary>
-          <DataTable
-            label="Steps of the operation"
-            rows={steps.map((step, index) => ({ ...step, index }))}
-            keyOf={({ index }) => String(index)}
-            columns={STEPS}
-            empty={null}
-          />
-        </details>
-        {steps.map(
-          ({ title, state: own, log }) =>
-            log && own !== 'succeeded' && <BuildLines key={title} log={log} linesMax={BUILD_LINES_MAX} />,
-        )}
-        {steps.map(
-          ({ title, service: own = subject, rollout }) =>
-            rollout?.state === 'running' &&
-            own !== service && <RolloutProgress key={title} rollout={rollout} what={own} />,
-        )}
+        <OperationSteps operation={operation} service={service} />
       </div>
     </Section>
   )
 }
 
-function CancelButton({ operation }: { operation: ApiOperation }) {
+/** An operation's result and steps. @param service whose rollout the page shows elsewhere */
+export function OperationSteps(props: { operation: ApiOperation; service?: string | undefined; hasLogs?: boolean }) {
+  const { operation, service, hasLogs = true } = props
+  const { state, message, steps, subject } = operation
+  const isCancelled = operation.cancelled_by !== undefined
+  return (
+    <>
+      {state === 'running' && operation.is_undoing && (
+        <p className="warn">{isCancelled ? 'It was cancelled' : 'A step failed'}, so the changes are being undone.</p>
+      )}
+      {message !== undefined && (
+        <p className={state === 'failed' && !isCancelled ? 'bad wrap' : 'wrap'}>{escapeInvisible(message)}</p>
+      )}
+      <details open={state === 'running' || (state === 'failed' && operation.revision === undefined)}>
+        <summary>{formatCount(steps.length, 'step')}</summary>
+        <DataTable
+          label="Steps of the operation"
+          rows={steps.map((step, index) => ({ ...step, index }))}
+          keyOf={({ index }) => String(index)}
+          columns={STEPS}
+          empty={null}
+        />
+      </details>
+      {steps.map(
+        ({ title, state: own, log }) =>
+          hasLogs && log && own !== 'succeeded' && <BuildLines key={title} log={log} linesMax={BUILD_LINES_MAX} />,
+      )}
+      {steps.map(
+        ({ title, service: own = subject, rollout }) =>
+          rollout?.state === 'running' &&
+          own !== service && <RolloutProgress key={title} rollout={rollout} what={own} />,
+      )}
+    </>
+  )
+}
+
+export function CancelButton({ operation }: { operation: ApiOperation }) {
   const queries = useQueryClient()
   const { id, kind, subject, service = subject } = operation
   const force = operation.is_undoing === true || operation.cancelled_by !== undefined

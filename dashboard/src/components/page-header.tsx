@@ -1,7 +1,10 @@
 import { Link } from '@tanstack/react-router'
-import type { ReactNode } from 'react'
+import { createContext, type ReactNode, useContext } from 'react'
 import { Mark } from './state.tsx'
 import type { Tone } from './tone.ts'
+
+/** True where the page already has its title, so that further headers are smaller. */
+export const IsSubheader = createContext(false)
 
 /** Page header. It is coloured only when something needs attention. */
 export function PageHeader(props: {
@@ -12,7 +15,7 @@ export function PageHeader(props: {
   /** Text shown after the title in regular font weight. It usually contains a duration. */
   since?: ReactNode
   /** Breadcrumb link to the parent page. */
-  crumb?: { to: '/nodes' | '/services' | '/projects' | '/hosts'; text: string }
+  crumb?: { to: '/nodes' | '/services' | '/' | '/projects' | '/hosts'; text: string; aside?: ReactNode }
   /** Shown next to the title. */
   action?: ReactNode
   lead?: ReactNode
@@ -24,20 +27,22 @@ export function PageHeader(props: {
 }) {
   const { title, tone, since, crumb, action, lead, actions, apart, children } = props
   const isFilled = (tone === 'bad' || tone === 'warn') && !props.isQuiet
+  const Heading = useContext(IsSubheader) ? 'h2' : 'h1'
   return (
     <header className={isFilled ? `band band-${tone}` : 'band'}>
       {crumb && (
         <p className="crumb">
           <Link to={crumb.to}>{crumb.text} /</Link>
+          {crumb.aside}
         </p>
       )}
       <div className="title-row">
-        <h1 className="headline">
+        <Heading className="headline">
           {tone && <Mark tone={tone} />}
           <span>
             {title} {since !== undefined && <span className={isFilled ? `for ${tone}` : 'for muted'}>{since}</span>}
           </span>
-        </h1>
+        </Heading>
         {action}
       </div>
       {lead !== undefined && <div className={isFilled ? 'lead' : 'lead muted'}>{lead}</div>}

@@ -15,14 +15,18 @@ import { ProjectFields, RoleField } from './grant-fields.tsx'
 
 const ROLES: UserRole[] = ['viewer', 'operator', 'admin']
 
+export function useUsers() {
+  return useQuery({
+    queryKey: ['users'],
+    queryFn: ({ signal }) => call('GET /api/users', { signal }),
+  })
+}
+
 /** Lists and manages users and service accounts. */
 export function Users() {
   const queries = useQueryClient()
   const [invited, setInvited] = useState<ApiInvitedUser>()
-  const users = useQuery({
-    queryKey: ['users'],
-    queryFn: ({ signal }) => call('GET /api/users', { signal }),
-  })
+  const users = useUsers()
   const renew = (): void => void queries.invalidateQueries({ queryKey: ['users'] })
   const rows = users.data?.users ?? []
   const signedIn = users.data?.signed_in_by_provider ?? []
@@ -145,7 +149,7 @@ function SsoUsers({ people, onDone }: { people: SsoUser[]; onDone: () => void })
   )
 }
 
-function SignInMethod({ user }: { user: ApiUser }) {
+export function SignInMethod({ user }: { user: ApiUser }) {
   if (user.program !== undefined) return 'service account token'
   if (user.has_password) return user.has_code ? 'password and 2FA' : 'password'
   if (user.invitation_ends_ms === undefined) return 'none'
@@ -209,15 +213,14 @@ function ServiceAccountToken({ name, token }: { name: string; token: string }) {
 }
 
 /** Shows an invitation link once. The node stores only a hash of its secret. */
-function InvitationLink({ invited: { user, invitation } }: { invited: ApiInvitedUser }) {
+export function InvitationLink({ invited: { user, invitation } }: { invited: ApiInvitedUser }) {
   if (!invitation) return null
   const link = `${window.location.origin}/dashboard#invitation=${invitation.secret}`
   return (
     <div className="note form" role="status">
       <span>
         Send this single-use link to <b>{escapeInvisible(user.name)}</b> so that they can set a password. It expires{' '}
-        <Ago at={invitation.ends_at_ms} />
-        and will not be shown again.
+        <Ago at={invitation.ends_at_ms} /> and will not be shown again.
       </span>
       <code className="wrap">{link}</code>
       <div>

@@ -88,3 +88,15 @@ export function logQueryOf({
     ...(traceId !== '' && { trace_id: traceId }),
   }
 }
+
+/** Log filter in the URL. `at` is an ISO 8601 time to centre on. */
+export interface LogSearch {
+  node?: string
+  level?: LogLevel | undefined
+  logger?: string
+  service?: string
+  host?: string
+  search?: string
+  trace?: string
+  at?: string | undefined
+}

@@ -3,7 +3,11 @@ import { useEffect } from 'react'
 import type { Tone } from '../components/tone.ts'
 
 const NAMES: Record<string, string> = {
-  '': 'Overview',
+  '': 'Projects',
+  new: 'New project',
+  cluster: 'Cluster',
+  backups: 'Backups',
+  tasks: 'Tasks',
   nodes: 'Nodes',
   services: 'Services',
   hosts: 'Hosts',

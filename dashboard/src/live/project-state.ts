@@ -1,6 +1,6 @@
-import type { ApiProject } from '../../../src/api/types.ts'
 import { formatCount } from '../components/format.ts'
 import type { Tone } from '../components/tone.ts'
+import { escapeInvisible } from '../components/visible-text.ts'
 import { isUnhealthy, type ShownService } from './shown-service.ts'
 import type { ShownProject } from './use-projects.ts'
 import { isInProgress } from './use-repositories.ts'
@@ -10,13 +10,15 @@ export interface ProjectState {
   word: string
 }
 
-/** Sums up a project in a few words. @param all the services of the cluster */
-export function projectState(project: ShownProject, all: readonly ShownService[]): ProjectState {
+/** Sums up a project in a few words. A problem outranks everything else, even if it was acknowledged. */
+export function projectState(project: ShownProject, own: readonly ShownService[], isKnown: boolean): ProjectState {
   const { services, operation, deploy, repository } = project
   const push = project.pushed?.push
-  const own = all.filter(({ name }) => services.includes(name))
   const unhealthy = own.filter(isUnhealthy)
   const count = formatCount(services.length, 'service')
+  const problem = project.problems.find(({ cause }) => cause !== 'repository')
+  if (problem) return { tone: problem.tone, word: escapeInvisible(problem.headline) }
+  if (!isKnown) return { tone: 'off', word: 'status unknown' }
   if (operation?.state === 'running') return { tone: 'busy', word: `${operation.kind} in progress` }
   if (unhealthy.length > 0) {
     const tone = unhealthy.some((service) => service.tone === 'bad') ? 'bad' : 'warn'
@@ -33,17 +35,4 @@ export function projectState(project: ShownProject, all: readonly ShownService[]
   if (own.length > 0 && own.every(({ status }) => status?.deployment.is_stopped))
     return { tone: 'off', word: 'stopped' }
   return { tone: own.some(({ tone }) => tone === 'ok') ? 'ok' : 'off', word: count }
-}
-
-/** Lists the other environments of a project. Each is a project from the same file, whose name extends that of the main one. */
-export function environmentsOf(name: string, projects: readonly ShownProject[]): string[] {
-  const all = projects.filter(({ preview, services }) => !preview && services.length > 0)
-  if (!all.some((project) => project.name === name)) return []
-  const placeOf = (project?: ApiProject): string =>
-    [project?.source?.remote, project?.source?.path, project?.file].join('/')
-  const place = placeOf(all.find((project) => project.name === name))
-  const names = all.flatMap((other) => (placeOf(other) === place ? other.name : []))
-  const isOf = (main: string, other: string): boolean => other === main || other.startsWith(`${main}-`)
-  const [main = name] = names.filter((other) => isOf(other, name)).sort()
-  return names.filter((other) => other !== name && isOf(main, other))
 }

@@ -1,10 +1,13 @@
 import { createContext, useContext } from 'react'
+import type { ApiHost } from '../../../src/api/types.ts'
 import type { ShownService } from './shown-service.ts'
 import type { ShownProject } from './use-projects.ts'
 
 interface OpenProject {
   project: ShownProject
   services: ShownService[]
+  /** The hosts that route to its services, the main address first. */
+  sites: ApiHost[]
   /** The names of its other environments. */
   environments: string[]
   isOperator: boolean

@@ -6,26 +6,29 @@ import { pollEvery } from '../api/polling.ts'
 
 const EVERY_MS = { idle: 5_000, busy: 1_000 }
 
-/** Polls the latest operation on a project, service or node, often enough to show its progress. */
-export function useLatestOperation(scope: ApiOperation['scope'], subject: string): ApiOperation | undefined {
-  const latestOf = (data?: { operations: ApiOperation[] }): ApiOperation | undefined => {
-    const own = data?.operations.filter((each) => each.scope === scope) ?? []
-    // Later ones wait for the oldest that is running.
-    return own.findLast(({ state }) => state === 'running') ?? own[0]
-  }
-  const { data } = useQuery({
+const hasRunning = (operations: ApiOperation[] = []): boolean => operations.some(({ state }) => state === 'running')
+
+/** Polls the operations on a project, service or node, newest first, often enough to show their progress. */
+export function useOperations(subject: string): ApiOperation[] {
+  const { data = [] } = useQuery({
     queryKey: ['operations', subject],
-    queryFn: ({ signal }) => call('GET /api/operations', { query: { subject }, signal }),
-    refetchInterval: (query) =>
-      pollEvery(latestOf(query.state.data)?.state === 'running' ? EVERY_MS.busy : EVERY_MS.idle)(query),
+    queryFn: async ({ signal }) => (await call('GET /api/operations', { query: { subject }, signal })).operations,
+    refetchInterval: (query) => pollEvery(hasRunning(query.state.data) ? EVERY_MS.busy : EVERY_MS.idle)(query),
   })
+  return data
+}
+
+/** Returns the operation that is running or has ended last, and refreshes the page when it ends. */
+export function useLatestOperation(scope: ApiOperation['scope'], subject: string): ApiOperation | undefined {
+  const own = useOperations(subject).filter((each) => each.scope === scope)
   const queries = useQueryClient()
-  const isRunning = latestOf(data)?.state === 'running'
+  const isRunning = hasRunning(own)
   const wasRunning = useRef(false)
   useEffect(() => {
     // The rest of the page is polled less often, and would contradict the result.
     if (wasRunning.current && !isRunning) void queries.invalidateQueries()
     wasRunning.current = isRunning
   }, [isRunning, queries])
-  return latestOf(data)
+  // Later ones wait for the oldest that is running.
+  return own.findLast(({ state }) => state === 'running') ?? own[0]
 }

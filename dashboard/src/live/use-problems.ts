@@ -9,3 +9,8 @@ export function useProblems(): Problem[] {
   const groups = useCluster((view) => view.problems)
   return useMemo(() => withAlerts(groups ?? [], alerts), [groups, alerts])
 }
+
+/** Whether the list of problems is current. Only the leading coordinator has one. */
+export function useIsStatusKnown(): boolean {
+  return useCluster(({ problems, connection }) => problems !== undefined && connection !== 'offline')
+}

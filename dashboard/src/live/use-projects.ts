@@ -14,6 +14,8 @@ export interface ShownProject extends ApiProject {
   repository: Repository | undefined
   /** Unlike the repository, viewers may read this. */
   repositoryProblem: Problem | undefined
+  /** Everything that affects its services, hosts or repository, worst first. */
+  problems: Problem[]
   /** The last push to its branch, also for a preview. */
   pushed: RepositoryPush | undefined
   /** Set if this project is a preview of another. */
@@ -59,8 +61,19 @@ export function useShownProjects(): ListQuery & { projects: ShownProject[] } {
     previews: previews.filter(({ project }) => project === name),
   }))
   return {
-    projects,
+    projects: projects.map((project) => ({
+      ...project,
+      problems: problems.filter((problem) => affects(problem, project)),
+    })),
     isPending: queries.some(({ isLoading }) => isLoading),
     error: queries.find(({ data, error }) => !data && error)?.error,
   }
+}
+
+function affects(problem: Problem, { name, services, hosts }: ApiProject): boolean {
+  return (
+    problem.project === name ||
+    [problem.service ?? '', ...problem.services].some((service) => services.includes(service)) ||
+    [problem.host ?? '', ...problem.hosts].some((host) => hosts.includes(host))
+  )
 }

@@ -1,40 +1,43 @@
 import { useDebouncedValue } from '@mantine/hooks'
-import { getRouteApi } from '@tanstack/react-router'
-import { useCallback, useState } from 'react'
+import { useSearch } from '@tanstack/react-router'
+import { useCallback, useMemo, useState } from 'react'
 import type { ApiLogLine } from '../../../src/api/types.ts'
 import { LogAround } from '../components/logs/log-around.tsx'
 import { LogDetail } from '../components/logs/log-detail.tsx'
 import { LogFilters, TimeField } from '../components/logs/log-filters.tsx'
 import { LogLive } from '../components/logs/log-live.tsx'
 import { useSearchParams, useFields } from '../live/search-params.ts'
-import { type LogFilter, NO_FILTER } from '../live/log-filter.ts'
+import { type LogFilter, type LogSearch, NO_FILTER } from '../live/log-filter.ts'
 
-const route = getRouteApi('/logs')
 const TYPING_MS = 200
 
-function filterOf(search: ReturnType<typeof route.useSearch>): LogFilter {
+function filterOf(search: LogSearch): LogFilter {
   const { node = '', level = '', logger = '', service = '', host = '', search: words = '', trace = '' } = search
   return { nodeId: node, level, logger, service, host, search: words, traceId: trace }
 }
 
-/** Logs page: a live tail of all nodes, or the lines around a point in time. */
-export function LogsPage() {
-  const search = route.useSearch()
+/** Logs page: a live tail or the lines around a point in time. @param services limits it to those of a project */
+export function LogsPage({ services }: { services?: readonly string[] }) {
+  const search: LogSearch = useSearch({ strict: false })
   const [, changeAddress] = useSearchParams()
   const [filter, change] = useFields(filterOf(search), ({ nodeId: node, traceId: trace, ...rest }) =>
     changeAddress({ ...rest, node, trace }),
   )
   const [selected, setSelected] = useState<ApiLogLine>()
   const [debouncedFilter] = useDebouncedValue(filter, TYPING_MS)
+  const scope = services?.join(',') ?? ''
   const onMoment = (at: string | undefined): void => void changeAddress({ at }, true)
   const shown = {
     filters: (
       <>
         <TimeField key={search.at} at={search.at} onChange={onMoment} />
-        <LogFilters filter={filter} onChange={change} />
+        <LogFilters only={services} filter={filter} onChange={change} />
       </>
     ),
-    filter: debouncedFilter,
+    filter: useMemo(
+      () => ({ ...debouncedFilter, service: debouncedFilter.service || scope }),
+      [debouncedFilter, scope],
+    ),
     selected,
     onSelect: useCallback((line: ApiLogLine) => setSelected((known) => (known === line ? undefined : line)), []),
   }

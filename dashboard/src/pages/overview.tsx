@@ -1,5 +1,5 @@
 import { Link } from '@tanstack/react-router'
-import type { ApiDeploymentStatus, ApiLiveNode } from '../../../src/api/types.ts'
+import type { ApiLiveNode } from '../../../src/api/types.ts'
 import { PageHeader } from '../components/page-header.tsx'
 import { Calls, Meter } from '../components/services/calls.tsx'
 import { type Column, DataTable } from '../components/data-table.tsx'
@@ -10,38 +10,35 @@ import { NewDeployButton } from '../components/deploy/new-deploy-button.tsx'
 import { LastDay, LastHour } from '../components/graphs/overview-lanes.tsx'
 import { usePending } from '../components/nodes/pending.tsx'
 import { BY_PROJECT } from '../components/projects/project-link.tsx'
-import { ProjectTable } from '../components/projects/project-table.tsx'
 import { Section } from '../components/section.tsx'
 import { callsColumn, FAILED, LATENCY, RUNNING, SERVICE_NAME, VERSION } from '../components/services/service-table.tsx'
 import { Mark, toneOf } from '../components/state.tsx'
 import { useNow } from '../components/time.tsx'
-import { ProblemHeader } from '../components/alerts/problem-header.tsx'
+import { WorstProblem } from '../components/alerts/worst-problem.tsx'
 import type { ClusterView } from '../live/cluster-view.ts'
 import { isUnhealthy, type ShownService } from '../live/shown-service.ts'
 import { isQuiet, type Problem, problemOfNode } from '../live/problems.ts'
 import { useAlerts } from '../live/use-alerts.ts'
 import { useDeployments } from '../live/use-deployments.ts'
 import { useCluster } from '../live/use-live.ts'
-import { useShownProjects } from '../live/use-projects.ts'
 import { useServices } from '../live/use-services.ts'
-import { useProblems } from '../live/use-problems.ts'
+import { useIsStatusKnown, useProblems } from '../live/use-problems.ts'
 import { FirstDeployHint } from '../components/deploy/first-deploy-hint.tsx'
 
-/** Maximum number of rows per table. The Projects, Services and Nodes pages have the full lists. */
+/** Maximum number of rows per table. The Services and Nodes pages have the full lists. */
 const ROWS_MAX = 12
 
-/** Overview page: the most important status as a headline, then the projects and a summary of the cluster. */
+/** The cluster's overview: the most important status as a headline, then its timeline, services and nodes. */
 export function OverviewPage() {
   const view = useCluster((view) => view)
   const troubles = useProblems()
+  const isKnown = useIsStatusKnown()
   const services = useServices()
   const recovered = useAlerts()?.alerts.filter((alert) => alert.is_cleared) ?? []
   const pending = usePending()
   const deployments = useDeployments().data ?? []
   if (!view.isLoaded) return <PageLoading />
   const members = view.nodes.filter(({ status }) => status !== 'left')
-  const urgent = troubles.filter((trouble) => !isQuiet(trouble))
-  const first = urgent[0] ?? troubles[0]
   const userServices = services.filter((service) => !service.isBuiltIn || isUnhealthy(service))
   const isBusy = deployments.some(({ rollout }) => rollout?.state === 'running')
   const timeline =
@@ -52,14 +49,9 @@ export function OverviewPage() {
     )
   return (
     <>
-      {first ? (
-        <ProblemHeader
-          trouble={first}
-          others={urgent.slice(1)}
-          status={statusOf(deployments, first.service)}
-          hasWords
-        />
-      ) : view.problems === undefined || view.connection === 'offline' ? (
+      {troubles.length > 0 ? (
+        <WorstProblem problems={troubles} />
+      ) : !isKnown ? (
         <PageHeader
           title="Status unknown"
           tone="off"
@@ -69,9 +61,7 @@ export function OverviewPage() {
         <HealthyHeader services={services} nodes={members.length} />
       )}
       <div className="page">
-        {urgent.length > 0 && timeline}
-        <Projects isClusterEmpty={userServices.length === 0} />
-        {urgent.length === 0 && timeline}
+        {timeline}
         <div className="split">
           <Section
             title="Services"
@@ -118,43 +108,6 @@ export function OverviewPage() {
       </div>
     </>
   )
-}
-
-/** Renders nothing in a cluster that has services but no projects. */
-function Projects({ isClusterEmpty }: { isClusterEmpty: boolean }) {
-  const { projects: all, ...query } = useShownProjects()
-  const projects = all.filter(({ preview }) => !preview)
-  if (projects.length === 0 && !isClusterEmpty) return null
-  return (
-    <Section
-      title="Projects"
-      actions={
-        <Link className="link" to="/projects">
-          View all {projects.length}
-        </Link>
-      }
-    >
-      <ProjectTable
-        projects={projects}
-        rowsMax={ROWS_MAX}
-        empty={
-          <Empty title="No projects yet" query={query}>
-            <Link className="link underlined" to="/projects">
-              Connect a repository
-            </Link>
-            , or run <code>p2p deploy</code> in your application's folder.
-          </Empty>
-        }
-      />
-    </Section>
-  )
-}
-
-function statusOf(
-  deployments: readonly ApiDeploymentStatus[],
-  service: string | undefined,
-): ApiDeploymentStatus | undefined {
-  return deployments.find(({ deployment }) => deployment.service === service)
 }
 
 const DAY_MS = 86_400_000

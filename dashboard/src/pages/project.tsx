@@ -1,19 +1,28 @@
 import { getRouteApi, Link, Outlet } from '@tanstack/react-router'
 import { messageOf } from '../api/http.ts'
 import { PageLoading } from '../components/loading.tsx'
-import { PageHeader } from '../components/page-header.tsx'
-import { ProjectActions, RemoveProjectButton } from '../components/projects/project-actions.tsx'
-import { LatestFailure } from '../components/projects/revisions.tsx'
+import { IsSubheader, PageHeader } from '../components/page-header.tsx'
+import { SiteLink } from '../components/hosts/host-links.tsx'
+import { Commit } from '../components/projects/commit.tsx'
+import { EnvironmentSwitch } from '../components/projects/environment-switch.tsx'
+import { NewProjectLink } from '../components/projects/new-project-link.tsx'
+import { Ago } from '../components/time.tsx'
 import { escapeInvisible } from '../components/visible-text.ts'
-import { environmentsOf, projectState } from '../live/project-state.ts'
+import { environmentsOf, familyOf, mainOf } from '../live/environments.ts'
+import { sitesOf } from '../live/project-hosts.ts'
+import { useHosts } from '../live/use-hosts.ts'
+import { useIsStatusKnown } from '../live/use-problems.ts'
+import { projectState } from '../live/project-state.ts'
 import { useCluster } from '../live/use-live.ts'
 import { useShownProjects } from '../live/use-projects.ts'
 import { useServices } from '../live/use-services.ts'
 import { useMayOperate, useSeesCluster } from '../live/use-rights.ts'
 import { OpenProjectContext } from '../live/use-open-project.ts'
+import '../styles/project.css'
 
 const route = getRouteApi('/projects/$project')
-const PROJECTS = { to: '/projects', text: 'Projects' } as const
+const PROJECTS = { to: '/', text: 'Projects' } as const
+const HOSTS_EVERY_MS = 10_000
 const TABS = [
   { to: '/projects/$project', text: 'Overview' },
   { to: '/projects/$project/deploys', text: 'Deploys' },
@@ -32,6 +41,8 @@ export function ProjectPage() {
   const { projects, error, isPending } = useShownProjects()
   const isOperator = useMayOperate({ project: name })
   const all = useServices()
+  const { data: hosts = [] } = useHosts(HOSTS_EVERY_MS)
+  const isKnown = useIsStatusKnown()
   const isLoaded = useCluster((view) => view.isLoaded)
   const absence = useSeesCluster()
     ? 'It may have been removed, or not deployed yet.'
@@ -49,23 +60,36 @@ export function ProjectPage() {
   }
   const services = all.filter((service) => project.services.includes(service.name))
   const environments = environmentsOf(name, projects)
-  const isDeployed = project.services.length > 0 || project.deploy !== undefined
-  const { tone, word } = projectState(project, all)
-  const { preview } = project
-  const hasActions = isOperator && project.services.length > 0
+  const state = projectState(project, services, isKnown)
+  const sites = sitesOf(project, hosts)
+  const { preview, source } = project
   return (
-    <OpenProjectContext key={name} value={{ project, services, environments, isOperator }}>
+    <div className="project">
       <PageHeader
-        title={escapeInvisible(preview ? `Preview ${preview.branch ?? preview.name}` : `Project ${name}`)}
-        crumb={PROJECTS}
-        tone={tone}
-        since={word}
-        {...(hasActions && {
-          actions: <ProjectActions project={project} services={services} />,
-          apart: <RemoveProjectButton project={project} />,
-        })}
+        title={escapeInvisible(preview ? `Preview ${preview.branch ?? preview.name}` : name)}
+        crumb={{ ...PROJECTS, aside: <NewProjectLink className="muted" /> }}
+        tone={state.tone}
+        isQuiet
+        action={
+          <EnvironmentSwitch current={name} main={mainOf(project, projects)} family={familyOf(project, projects)} />
+        }
       >
-        {isDeployed && <LatestFailure project={project} />}
+        <p className="subline addresses">
+          <span className={state.tone === 'ok' || state.tone === 'off' ? 'muted' : `name ${state.tone}`}>
+            {state.word}
+          </span>
+          {sites[0] && <SiteLink host={sites[0]} />}
+          {source?.commit && (
+            <span className="wide muted">
+              Runs <Commit source={source} />
+            </span>
+          )}
+          {preview && (
+            <span className="muted">
+              Preview of {preview.project}, expires <Ago at={preview.expires_at_ms} />
+            </span>
+          )}
+        </p>
       </PageHeader>
       <nav className="tabs" aria-label="Project tabs">
         {TABS.map(({ to, text }) => (
@@ -74,7 +98,11 @@ export function ProjectPage() {
           </Link>
         ))}
       </nav>
-      <Outlet />
-    </OpenProjectContext>
+      <OpenProjectContext key={name} value={{ project, services, sites, environments, isOperator }}>
+        <IsSubheader value>
+          <Outlet />
+        </IsSubheader>
+      </OpenProjectContext>
+    </div>
   )
 }

@@ -1,31 +1,84 @@
-import { Link } from '@tanstack/react-router'
+import { getRouteApi, Link } from '@tanstack/react-router'
+import { WorstProblem } from '../components/alerts/worst-problem.tsx'
 import { Empty } from '../components/empty.tsx'
-import { PageHeader } from '../components/page-header.tsx'
-import { ProjectTable } from '../components/projects/project-table.tsx'
+import { formatCount } from '../components/format.ts'
+import { PageLoading } from '../components/loading.tsx'
+import { IsSubheader, PageHeader } from '../components/page-header.tsx'
+import { NewProjectLink } from '../components/projects/new-project-link.tsx'
+import { ProjectCards } from '../components/projects/project-cards.tsx'
+import { State } from '../components/state.tsx'
+import { useFields, useSearchParams } from '../live/search-params.ts'
+import { useDeployments } from '../live/use-deployments.ts'
+import { useCluster } from '../live/use-live.ts'
+import { useIsStatusKnown, useProblems } from '../live/use-problems.ts'
 import { useShownProjects } from '../live/use-projects.ts'
 
-/** All projects, with the revision that each runs. A preview is listed on the page of its project. */
+const route = getRouteApi('/')
+const SEARCH_FROM = 7
+
+/** The first page: the worst problem, if there is one, and all projects. A preview is listed on the page of its project. */
 export function ProjectsPage() {
-  const { projects, ...query } = useShownProjects()
+  const { projects: all, ...query } = useShownProjects()
+  const projects = all.filter(({ preview }) => !preview)
+  const problems = useProblems()
+  const isKnown = useIsStatusKnown()
+  const [, changeAddress] = useSearchParams()
+  const [{ search }, change] = useFields({ search: route.useSearch().search ?? '' }, changeAddress)
+  const outside = useDeployments().data?.filter(({ deployment }) => deployment.project === undefined).length ?? 0
+  if (!useCluster((view) => view.isLoaded)) return <PageLoading />
   return (
     <>
-      <PageHeader
-        title="Projects"
-        action={
-          <Link className="button button-main" to="/new">
-            New project
-          </Link>
-        }
-      />
-      <div className="page">
-        <ProjectTable
-          projects={projects.filter(({ preview }) => !preview)}
-          empty={
-            <Empty title="No projects" query={query}>
-              Connect a repository, or run <code>p2p deploy</code> in a folder with a p2p.yaml or a Compose file.
-            </Empty>
+      <WorstProblem problems={problems} />
+      <IsSubheader value={problems.length > 0}>
+        <PageHeader
+          title="Projects"
+          action={
+            <>
+              {(projects.length >= SEARCH_FROM || search !== '') && (
+                <input
+                  className="field project-search"
+                  type="search"
+                  aria-label="Search"
+                  placeholder="Search by name or domain"
+                  value={search}
+                  onChange={(event) => change({ search: event.currentTarget.value })}
+                />
+              )}
+              <NewProjectLink className={problems.length > 0 ? 'button' : 'button button-main'} />
+            </>
           }
-        />
+        >
+          {problems.length === 0 && (
+            <p className="subline muted">
+              <Link to="/cluster">
+                {isKnown ? (
+                  <State tone="ok" word="All systems operational" />
+                ) : (
+                  <State tone="off" word="Status unknown: no connection to the leading coordinator" />
+                )}
+              </Link>
+            </p>
+          )}
+        </PageHeader>
+      </IsSubheader>
+      <div className="page">
+        {projects.length > 0 ? (
+          <ProjectCards projects={projects} search={search} />
+        ) : (
+          <div className="drop">
+            <Empty title="No projects yet" query={query}>
+              An admin can start one here from a git URL or a template. From your app's folder, run{' '}
+              <code>p2p deploy</code>.
+            </Empty>
+          </div>
+        )}
+        {outside > 0 && (
+          <p>
+            <Link className="link" to="/services">
+              {formatCount(outside, 'service')} outside projects
+            </Link>
+          </p>
+        )}
       </div>
     </>
   )

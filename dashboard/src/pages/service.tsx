@@ -1,15 +1,12 @@
-import { versionText } from '../../../src/deploy/contract/deployment.ts'
 import { useQuery } from '@tanstack/react-query'
 import { getRouteApi, Link } from '@tanstack/react-router'
-import type { ApiDeploymentStatus, ApiRollout, ServicePoint, ServiceUsagePoint } from '../../../src/api/types.ts'
+import type { ApiDeploymentStatus, ApiRollout } from '../../../src/api/types.ts'
 import { ApiError, call, messageOf } from '../api/http.ts'
 import { BackupSummary } from '../components/backups/backup-summary.tsx'
 import { ServiceBackups } from '../components/backups/service-backups.tsx'
 import { PageHeader } from '../components/page-header.tsx'
 import { DeployButton } from '../components/deploy/deploy.tsx'
 import { Empty } from '../components/empty.tsx'
-import { formatAmount, bytes, milliseconds, toUnixMs, percent } from '../components/format.ts'
-import { type GraphGroup, GraphLanes, useMetricsHistory } from '../components/graphs/graph-lanes.tsx'
 import { ServiceAddresses } from '../components/hosts/host-links.tsx'
 import { DatabaseFacts } from '../components/services/databases.tsx'
 import { Instances } from '../components/services/instances.tsx'
@@ -25,6 +22,7 @@ import { Section } from '../components/section.tsx'
 import { MoveButton, moveText } from '../components/services/move-button.tsx'
 import { ScaleButton } from '../components/services/scale-button.tsx'
 import { RestartButton, StartButton, StopButton } from '../components/services/service-control.tsx'
+import { ServiceGraphs } from '../components/services/service-graphs.tsx'
 import { ServiceSettings } from '../components/services/service-settings.tsx'
 import { ShortLog } from '../components/logs/short-log.tsx'
 import { For } from '../components/time.tsx'
@@ -37,7 +35,6 @@ import { useBackups } from '../live/use-backups.ts'
 import { useCluster } from '../live/use-live.ts'
 import { useServices } from '../live/use-services.ts'
 import { useWhy } from '../live/use-why.ts'
-import { versionsOf } from '../live/version-history.ts'
 
 const route = getRouteApi('/services/$service')
 const DEPLOYMENT_EVERY_MS = 3_000
@@ -259,69 +256,9 @@ function Now({
           </Section>
         </div>
       )}
-      <Graphs
-        name={name}
-        shown={shown}
-        marks={versionsOf(history).map(({ entry, fromMs }) => ({
-          atMs: fromMs,
-          text: versionText(entry.deployment.version),
-        }))}
-      />
+      <ServiceGraphs name={name} shown={shown} />
       {status && history.length > 0 && <VersionHistory service={name} history={history} status={status} />}
       <Methods service={name} />
     </>
-  )
-}
-
-function Graphs(props: { name: string; shown: ShownService | undefined; marks: { atMs: number; text: string }[] }) {
-  const { name, shown, marks } = props
-  const { data, error } = useMetricsHistory('service', name)
-  const { history = [], usage = [] } = data ?? {}
-  const isCalled = history.some(({ calls_per_s: rate }) => rate > 0)
-  const since = shown?.trouble?.since
-  const ofProcess: GraphGroup<ServiceUsagePoint> = {
-    points: usage,
-    graphs: [
-      {
-        title: 'Restarts',
-        lines: [{ name: 'Restarts', field: 'restarts' }],
-        format: formatAmount,
-        isCounter: true,
-        tone: usage.some(({ restarts }) => restarts !== usage[0]?.restarts) ? 'bad' : undefined,
-      },
-      { title: 'Memory', lines: [{ name: 'Memory', field: 'memory_bytes' }], format: bytes, base: 1_024 },
-      { title: 'CPU', lines: [{ name: 'of one core', field: 'cpu_percent' }], format: percent },
-    ],
-  }
-  const ofCalls: GraphGroup<ServicePoint> = {
-    points: isCalled || usage.length === 0 ? history : [],
-    graphs: [
-      {
-        title: 'Calls/s',
-        lines: [
-          { name: 'all', field: 'calls_per_s' },
-          { name: 'failed', field: 'errors_per_s' },
-        ],
-        format: formatAmount,
-      },
-      {
-        title: 'Latency',
-        lines: [
-          { name: 'p99', field: 'p99_ms' },
-          { name: 'p50', field: 'p50_ms' },
-        ],
-        format: milliseconds,
-      },
-    ],
-  }
-  return (
-    <GraphLanes
-      groups={[ofProcess, ofCalls]}
-      log={{ service: name }}
-      marks={marks}
-      troubleMs={since === undefined ? undefined : toUnixMs(since)}
-      error={error}
-      empty="The coordinator collects metrics from all nodes every few seconds."
-    />
   )
 }

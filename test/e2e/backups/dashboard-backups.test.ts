@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { chromium } from 'playwright-core'
 import { RESTIC } from '../../../scripts/parts.ts'
-import { BROWSER_FLAGS, chromiumPath } from '../support/browser.ts'
+import { BROWSER_FLAGS, chromiumPath, openTab } from '../support/browser.ts'
 import { startCluster } from '../support/cluster.ts'
 import { isLeftOut } from '../support/left-out.ts'
 import { eventually, makeHome, p2pRunner } from '../support/node-process.ts'
@@ -51,6 +51,7 @@ test('the dashboard operates a project, and backs up and restores its volume', {
   await page.goto((await run('login', '--link')).trim())
   await page.getByRole('link', { name: 'shop', exact: true }).first().click()
   await page.getByRole('heading', { level: 1, name: 'shop' }).waitFor()
+  await openTab(page, 'Data')
   await page.getByRole('link', { name: 'shop_volumes' }).click()
 
   const dialog = page.getByRole('dialog')
@@ -74,18 +75,20 @@ test('the dashboard operates a project, and backs up and restores its volume', {
   await menu.getByRole('link', { name: 'Backups' }).click()
   await page.getByRole('region', { name: 'Project shop' }).getByRole('link', { name: 'shop_volumes' }).waitFor()
   await menu.getByRole('link', { name: 'Projects' }).click()
-  await page
-    .getByRole('row', { name: /revision 2/ })
-    .getByRole('link', { name: 'shop' })
-    .click()
+  await page.getByRole('listitem').filter({ hasText: 'Revision 2' }).getByRole('link', { name: 'shop' }).click()
+  await openTab(page, 'Deploys')
   await page.getByRole('button', { name: 'Roll back to 1…' }).click()
   await dialog.getByText('RELEASE').first().waitFor()
   await dialog.getByRole('button', { name: 'Roll back', exact: true }).click()
-  await page.getByRole('status').getByText('Rollback succeeded').waitFor()
-  await page.getByRole('row', { name: /^3 \(running\) Rollback to 1/ }).waitFor()
+  await page
+    .getByRole('listitem')
+    .filter({ hasText: /^succeeded.*live.*Revision 3 · rollback to 1/ })
+    .waitFor()
   assert.equal(await inside('echo "${RELEASE:-first}"'), 'first\n')
 
+  await openTab(page, 'Metrics')
   await page.getByRole('row', { name: /^shop-web .* w1 1.0.0 .*[KM]i?B$/ }).waitFor()
+  await openTab(page, 'Data')
   await inside('echo third >"$UPLOADS/note"')
   await page.getByRole('button', { name: 'Restore…' }).click()
   await dialog.getByText(/The changes of the last .* are lost in shop_volumes/).waitFor()
@@ -93,6 +96,7 @@ test('the dashboard operates a project, and backs up and restores its volume', {
   await page.getByRole('status').getByText('Restore succeeded').waitFor()
   assert.equal(await inside('cat "$UPLOADS/note"'), 'first\n')
 
+  await openTab(page, 'Overview')
   await page.getByRole('button', { name: 'Stop…' }).click()
   // The action must wait for the rate limit, which the page's own refreshes can use up.
   const refusal = await dialog.getByRole('button', { name: 'Stop', exact: true }).evaluate(async (button) => {

@@ -8,8 +8,15 @@ import { AxeBuilder } from '@axe-core/playwright'
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
 import { packBundle } from '../../../src/builds/packing/pack-bundle.ts'
 import { readBundleManifest } from '../../../src/bundles/archive/read-bundle.ts'
-import { BROWSER_FLAGS, chromiumPath } from '../support/browser.ts'
-import { CONNECTED, DATABASE_BACKUPS, HOSTILE_BRANCH, PREVIEW, REPOSITORY } from '../support/dashboard-project.ts'
+import { BROWSER_FLAGS, chromiumPath, openTab } from '../support/browser.ts'
+import {
+  CONNECTED,
+  DATABASE_BACKUPS,
+  FAILING_ROUTE,
+  HOSTILE_BRANCH,
+  PREVIEW,
+  REPOSITORY,
+} from '../support/dashboard-project.ts'
 import {
   ALERTS,
   SILENCES,
@@ -118,7 +125,18 @@ function isAsWideAsTheScreen(page: Page): Promise<boolean> {
 
 /** Matches the labels of buttons that change the cluster, and of the admin-only audit view. */
 const CHANGES =
-  /^(Restart$|Stop…|Scale|Move…|Drain|Deploy…|Roll back|Approve|Revoke|Create|Audit|Acknowledge|Silence|Add (host|gateway)|Edit…|Pause…|Connect|Remove…)/
+  /^(Restart$|Stop…|Scale|Move…|Drain|Deploy…|Roll back|Approve|Revoke|Create|Audit|Acknowledge|Silence|Add (host|gateway|domain|redirect|database)|Invite|Edit…|Pause…|Connect|Remove…)/
+
+/** Tabs of the stub's project, each with a text that shows that it has loaded. */
+const TABS = {
+  Overview: 'Uses db',
+  Deploys: 'Send tickets as PDF',
+  Domains: 'Certificate ready',
+  Logs: 'POST /orders',
+  Metrics: 'Slowest routes',
+  Data: '894 MB',
+  Settings: 'Deployed from',
+}
 
 test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async (t) => {
   const browser = await chromium.launch({ executablePath: chromiumPath(), args: BROWSER_FLAGS })
@@ -251,7 +269,8 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
   })
 
   const pages: [path: string, title: string | RegExp, content: string][] = [
-    ['', HEADLINE, 'worker-madrid-1'],
+    ['', HEADLINE, 'No projects yet'],
+    ['/cluster', HEADLINE, 'worker-madrid-1'],
     ['/nodes', 'Nodes', 'worker-madrid-1'],
     ['/nodes/worker-berlin-1', 'worker-berlin-1', '5b1d0c19…63c1'],
     ['/services', 'Services', 'Cannot find module'],
@@ -344,7 +363,7 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
 
   await t.test('keeps the row order while a row is hovered', async (t) => {
     const own = await startDashboardStub(t, { isCalm: true })
-    const { page } = await enter(t, browser, own)
+    const { page } = await enter(t, browser, own, '/cluster')
     const rows = page.getByRole('group', { name: 'Services', exact: true }).locator('tbody tr')
     await rows.first().getByText('shop', { exact: true }).waitFor()
     const one = { name: 'inventory', wanted: 1, running: 1, healthy: 1, versions: ['1.3.0'], nodes: ['coordinator-1'] }
@@ -581,7 +600,7 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
   })
 
   await t.test('headlines the worst problem, and acknowledges, silences and tests alerts in one click', async (t) => {
-    const { page, complaints } = await enter(t, browser, stub)
+    const { page, complaints } = await enter(t, browser, stub, '/cluster')
     const hour = page.getByRole('region', { name: 'Last hour' })
     await hour.getByText('acknowledged by grace').waitFor()
     // The headline appears once, however many signals there are. The lane below shows only a short note.
@@ -897,7 +916,7 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
   })
 
   await t.test('draws and lists calls between nodes, and links to each node', async (t) => {
-    const { page, complaints } = await enter(t, browser, stub)
+    const { page, complaints } = await enter(t, browser, stub, '/cluster')
     const calls = page.getByRole('region', { name: 'Calls between nodes' }).first()
     await calls.getByRole('row', { name: 'worker-berlin-2 calls worker-oslo-2 1.3k' }).waitFor()
     assert.equal(await calls.locator('path').count(), 6)
@@ -937,7 +956,7 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
 
   await t.test('groups services by project, and warns that its next deploy undoes a manual change', async (t) => {
     const own = await startDashboardStub(t, { isCalm: true, hasProject: true })
-    const { page, complaints } = await enter(t, browser, own, '', { viewport: { width: 1120, height: 800 } })
+    const { page, complaints } = await enter(t, browser, own, '/cluster', { viewport: { width: 1120, height: 800 } })
     const group = page.getByRole('rowgroup').filter({ hasText: 'tickets-confirmation-mailer' })
     const members = ['tickets', 'tickets-confirmation-mailer', 'tickets-db', 'tickets-web']
     const name = group.getByRole('link', { name: 'tickets-confirmation-mailer' })
@@ -953,10 +972,11 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
 
     await page.setViewportSize(SCREENS.phone)
     await group.getByRole('link', { name: 'tickets', exact: true }).click()
-    await page.getByRole('definition').getByText('11c4e7b', { exact: true }).waitFor()
-    await page.getByRole('row', { name: /^12 .* tickets-web: The release command exited.* failed$/ }).waitFor()
-    await page.getByRole('row', { name: /^tickets-db postgres:17 on worker-berlin-1/ }).waitFor()
-    await page.getByRole('row', { name: /^tickets-db backed up 5 h/ }).waitFor()
+    await page
+      .getByRole('region', { name: 'Latest deploy' })
+      .getByText('tickets-web: The release command exited')
+      .waitFor()
+    await page.getByText('postgres:17 on worker-berlin-1').waitFor()
     assert.ok(await isAsWideAsTheScreen(page))
     assert.deepEqual(await violationsOf(page), [])
 
@@ -983,26 +1003,37 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
   await t.test('leads with projects, and shows the logs, rollback and restore of one', async (t) => {
     const own = await startDashboardStub(t, { isCalm: true, hasProject: true })
     const { page, complaints } = await enter(t, browser, own)
-    const row = page.getByRole('row', { name: /^tickets 1 preview last deploy failed harbour.example revision 11/ })
-    await row.waitFor()
-    assert.equal(await page.getByRole('heading', { level: 2 }).first().innerText(), 'Projects')
-    await row.getByRole('link', { name: 'tickets' }).click()
-    await page.getByText('Revision 12 failed').waitFor()
-    await page.getByRole('row', { name: /^tickets-db 1 of 1 worker-berlin-1 postgres:17/ }).waitFor()
+    const cards = page.getByRole('list', { name: 'Projects' }).getByRole('listitem')
+    const card = cards
+      .first()
+      .filter({ hasText: /^tickets.*harbour.example.*last deploy failed.*11c4e7b.*staging.*1 preview/ })
+    await card.waitFor()
+    assert.equal(await cards.count(), 5, 'an environment has no card of its own')
+    assert.deepEqual(await violationsOf(page), [])
+    await card.getByRole('link', { name: 'tickets' }).click()
+    await page.locator('[data-box=tickets-web]').getByText('Uses db, uploads').waitFor()
+    // One arrow from the host, and two from each service to the database and the volume.
+    await waitUntil(page, "document.querySelectorAll('.map-edges path').length === 5")
+    await openTab(page, 'Logs')
     const logs = page.getByRole('region', { name: 'Log lines' })
     for (const text of ['checkpoint complete', 'POST /orders']) await logs.getByText(text).waitFor()
     assert.equal(await logs.locator('.log-row').count(), 3)
     assert.deepEqual(await violationsOf(page), [])
-    await page.getByLabel('Service whose logs are shown').selectOption('tickets-web')
+    await page.getByLabel('Service', { exact: true }).selectOption('service tickets-web')
     await logs.getByText('checkpoint complete').waitFor({ state: 'detached' })
 
     const dialog = page.getByRole('dialog')
+    await openTab(page, 'Deploys')
+    await page.getByText('Checking out 12c4e7b').waitFor()
+    assert.equal(await page.locator('.deploy').count(), 3, 'the push and its revision are one row')
     await page.getByRole('button', { name: 'Roll back to 10…' }).click()
     await dialog.getByRole('row', { name: /^Commit 11c4e7b Round prices.* 10c4e7b Send tickets/ }).waitFor()
     await dialog.getByRole('row', { name: 'env.CURRENCY EUR CHF' }).waitFor()
     assert.doesNotMatch(await dialog.innerText(), /9f8e7d6c5b4a/)
     await dialog.getByRole('button', { name: 'Cancel' }).click()
 
+    await openTab(page, 'Data')
+    await page.getByRole('row', { name: /^tickets-db backed up 5 h/ }).waitFor()
     await page.getByRole('button', { name: 'Restore…' }).first().click()
     await dialog.getByText('The changes of the last 2 d are lost').waitFor()
     await dialog.getByText('was not backed up together').waitFor()
@@ -1011,7 +1042,7 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     await dialog.getByText('All data in tickets-staging-db').waitFor()
     assert.deepEqual(await violationsOf(page), [])
     await dialog.getByRole('button', { name: 'Replace the data' }).click()
-    await heading(page, 'Project tickets-staging').waitFor()
+    await heading(page, 'tickets-staging').waitFor()
     const request = { name: 'tickets', id: '5b1d0c05', into: 'tickets-staging', backups: { 'tickets-db': '5b1d0c05' } }
     assert.deepEqual(own.acts, [`POST /api/restores ${JSON.stringify(request)}`])
     assert.deepEqual(complaints, [])
@@ -1031,14 +1062,14 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     assert.match(own.acts.join(), /^POST \/api\/restores \{"name":"tickets-db","at":"2026-01-02T03:04:00Z","backups"/)
     const json = { code: 'P2P_DEPLOY_REFUSED', detail: 'The server does not answer' }
     await page.route('**/api/databases/*', (route) => route.fulfill({ status: 409, json }))
-    await page.goto(`${own.url}/dashboard/projects/tickets`)
+    await page.goto(`${own.url}/dashboard/projects/tickets/data`)
     await facts.getByText(json.detail).waitFor()
     assert.match(await facts.innerText(), /postgres 17\s+Size\s+unknown\s+Connections\s+unknown/)
   })
 
   await t.test('connects a repository, and shows its error before the project exists', async (t) => {
     const own = await startDashboardStub(t, { isCalm: true })
-    const { page, complaints } = await enter(t, browser, own, '/projects', { viewport: SCREENS.phone })
+    const { page, complaints } = await enter(t, browser, own, '/new', { viewport: SCREENS.phone })
     const dialog = page.getByRole('dialog')
     await page.getByRole('button', { name: 'Connect a repository…' }).click()
     await dialog.getByLabel('Repository URL').fill(` ${REPOSITORY.url} `)
@@ -1053,7 +1084,7 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
       await dialog.getByText(text).waitFor()
     await dialog.getByRole('button', { name: 'Done' }).click()
 
-    await heading(page, 'Project tickets repository unreachable').waitFor()
+    await page.getByText('repository unreachable').waitFor()
     await page.getByRole('alert').getByText(error).waitFor()
     await page.getByText(key).waitFor()
     assert.ok(await isAsWideAsTheScreen(page))
@@ -1082,11 +1113,18 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     assert.equal(await site.getAttribute('href'), 'https://www.harbour.example')
     await page.getByText(refused.message).waitFor()
     assert.equal(await page.locator('img').count(), 0)
-    await page.getByRole('button', { name: 'Log…', exact: true }).first().click()
-    await dialog.getByText('Checking out 12c4e7b').waitFor()
-    await page.keyboard.press('Escape')
-    for (const name of ['Deploy now', 'Remove', 'Disconnect']) {
-      await page.getByRole('button', { name: `${name}…` }).click()
+    await page.getByRole('button', { name: 'Show log' }).click()
+    await page.getByText('Checking out 12c4e7b').waitFor()
+    for (const [tab, region, name] of [
+      ['Deploys', 'Deploys', 'Deploy now'],
+      ['Overview', 'Previews', 'Remove'],
+      ['Settings', 'Repository', 'Disconnect'],
+    ] as const) {
+      await openTab(page, tab)
+      await page
+        .getByRole('region', { name: region })
+        .getByRole('button', { name: `${name}…` })
+        .click()
       await dialog.getByRole('button', { name }).click()
       await dialog.waitFor({ state: 'detached' })
     }
@@ -1100,8 +1138,70 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     const viewed = await startDashboardStub(t, { isCalm: true, hasProject: true, role: 'viewer' })
     const viewer = await enter(t, browser, viewed, '/projects/tickets')
     await viewer.page.getByText('Sell gift cards').waitFor()
-    assert.equal(await viewer.page.getByRole('region', { name: 'Repository' }).count(), 0)
-    assert.deepEqual(await viewer.page.getByRole('button', { name: CHANGES }).allInnerTexts(), [])
+    for (const [tab, content] of Object.entries(TABS)) {
+      await openTab(viewer.page, tab)
+      await viewer.page.getByText(content).first().waitFor()
+      assert.equal(await viewer.page.getByRole('region', { name: 'Repository' }).count(), 0)
+      assert.deepEqual(await viewer.page.getByRole('button', { name: CHANGES }).allInnerTexts(), [], tab)
+    }
+  })
+
+  for (const [size, colorScheme] of [
+    ['phone', 'dark'],
+    ['desktop', 'light'],
+  ] as const) {
+    await t.test(
+      `renders a project's tabs accessibly on a ${size}, and keeps the tab in another environment`,
+      async (t) => {
+        const own = await startDashboardStub(t, { isCalm: true, hasProject: true })
+        const { page, complaints } = await enter(t, browser, own, '/projects', { viewport: SCREENS[size], colorScheme })
+        await page.getByRole('link', { name: 'tickets', exact: true }).click()
+        for (const [tab, content] of Object.entries(TABS)) {
+          await openTab(page, tab)
+          await page.getByText(content).first().waitFor()
+          assert.ok(await page.evaluate('main.scrollWidth <= main.clientWidth'), `${tab} is too wide`)
+          assert.deepEqual(await violationsOf(page), [], tab)
+        }
+        await openTab(page, 'Domains')
+        await page.getByRole('region', { name: 'Domains' }).getByText('DNS ready').waitFor()
+        await page
+          .locator('.domain', { hasText: 'DNS not ready' })
+          .getByText('www.harbour.example. A 203.0.113.11')
+          .waitFor()
+        assert.equal(await page.getByLabel('Routes to').inputValue(), 'tickets-web')
+        assert.doesNotMatch(await page.getByLabel('Routes to').innerText(), /tickets-db/)
+        for (const [label, name] of [
+          ['staging', 'tickets-staging'],
+          ['gift-cards', PREVIEW.runs_as],
+          ['production', 'tickets'],
+        ] as const) {
+          await page.getByLabel('Environment').selectOption({ label })
+          await page.waitForURL(`**/projects/${name}/domains`)
+        }
+        assert.deepEqual(complaints, [])
+      },
+    )
+  }
+
+  await t.test('never shows a project as healthy while its site fails or its status is unknown', async (t) => {
+    const own = await startDashboardStub(t, { isCalm: true, hasProject: true })
+    const { page, complaints } = await enter(t, browser, own)
+    const cards = (tone: string) => page.locator(`.project-card[data-tone=${tone}]`)
+    await cards('ok').first().waitFor()
+    own.push({ type: 'update', data: { problems: [stubProblem('service', 'tickets-web', '', 240, FAILING_ROUTE)] } })
+    await cards('bad').getByRole('link', { name: 'tickets' }).click()
+    await heading(page, 'tickets').locator('svg.bad').waitFor()
+    const banner = page.locator('.band-bad', { hasText: "reading 'cents'" })
+    await banner.locator('.acts').getByRole('button', { name: 'Roll back…' }).click()
+    await page.getByRole('dialog').getByRole('button', { name: 'Roll back' }).click()
+    await page.getByRole('dialog').waitFor({ state: 'detached' })
+    assert.deepEqual(own.acts, ['POST /api/projects/tickets/rollback {"revision":10}'])
+    await navLink(page, 'Projects').click()
+    await cards('ok').first().waitFor()
+    own.fail()
+    await page.getByText('Disconnected.').waitFor()
+    assert.equal(await cards('ok').count(), 0)
+    assert.deepEqual(complaints, [])
   })
 
   await t.test('wraps log lines on a phone, and follows the newest', async (t) => {
@@ -1134,21 +1234,24 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
   await t.test('never shows a refused request as an empty list, and recovers without a reload', async (t) => {
     const own = await startDashboardStub(t, { isCalm: true, hasProject: true })
     const { page } = await enter(t, browser, own)
-    await heading(page, 'All systems operational').waitFor()
+    await heading(page, 'Projects').waitFor()
     const refused = /\/api\/(logs|projects\/tickets\/revisions|backups)\b/
     const json = { code: 'P2P_RPC_RATE_LIMITED', detail: 'Too many requests from person:ada' }
     await page.route(refused, (route) => route.fulfill({ status: 429, json }))
     await page.getByRole('link', { name: 'tickets', exact: true }).first().click()
-    const empty = page.getByText(/No (logs|revisions) yet/)
-    await heading(page, 'Project tickets').waitFor()
+    const empty = page.getByText(/No (matching lines|deploys yet)/)
+    await heading(page, 'tickets').waitFor()
     assert.equal(await empty.count(), 0)
-    await page.getByRole('region', { name: 'Recent logs' }).getByRole('alert').getByText(json.detail).waitFor()
+    await page.getByRole('region', { name: 'Latest deploy' }).getByRole('alert').getByText(json.detail).waitFor()
+    await openTab(page, 'Logs')
+    await page.locator('.page-full').getByRole('alert').getByText(json.detail).waitFor()
     const banner = page.getByText('Part of this page is missing or out of date')
     await banner.waitFor()
     assert.equal(await empty.count(), 0)
     await page.unroute(refused)
     await page.getByText('POST /orders').waitFor()
-    await page.getByText('Revision 12 failed').waitFor()
+    await openTab(page, 'Overview')
+    await page.getByText('The release command exited').waitFor()
     await banner.waitFor({ state: 'detached' })
   })
 
@@ -1310,14 +1413,14 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     await page.getByText('cart crashed').waitFor()
     await page.getByLabel('Type').selectOption('deploy')
     await page.getByText('cart crashed').waitFor({ state: 'detached' })
-    await page.goto(`${own.url}/dashboard`)
+    await page.goto(`${own.url}/dashboard/cluster`)
     const taken = page.getByRole('region', { name: 'Last hour' }).getByText('acknowledged by grace')
     await taken.waitFor()
     own.push({ type: 'alerts', data: { alerts: [], silences: [], targets: [] } })
     await taken.waitFor({ state: 'detached' })
 
     const old = await startDashboardStub(t, { pushes: false })
-    const asking = await enter(t, browser, old)
+    const asking = await enter(t, browser, old, '/cluster')
     await asking.page.getByRole('region', { name: 'Last hour' }).getByText('acknowledged by grace').waitFor()
   })
 
@@ -1418,7 +1521,7 @@ test('dashboard with a real cluster', { skip: isLeftOut('chromium') }, async (t)
     assert.equal(new URL(page.url()).pathname, '/dashboard')
     await (await credentialField(page)).fill(credential)
     await page.keyboard.press('Enter')
-    await heading(page, 'All systems operational').waitFor()
+    await page.getByText('All systems operational').waitFor()
     assert.deepEqual(await page.evaluate('[Object.keys(sessionStorage), document.cookie]'), [[], ''])
   })
 
@@ -1426,7 +1529,7 @@ test('dashboard with a real cluster', { skip: isLeftOut('chromium') }, async (t)
     const answer = await page.request.post(`${url}/auth/link`, { data: { credential } })
     const { secret } = (await answer.json()) as { secret: string }
     const first = await visit(t, browser, `${url}/dashboard#login=${secret}`)
-    await heading(first.page, 'All systems operational').waitFor()
+    await heading(first.page, 'Projects').waitFor()
     const second = await visit(t, browser, `${url}/dashboard#login=${secret}`)
     await second.page.getByRole('alert').waitFor()
   })

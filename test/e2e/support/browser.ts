@@ -1,4 +1,5 @@
 import { execFileSync } from 'node:child_process'
+import type { Page } from 'playwright-core'
 import './own-network.ts'
 
 /** Flags for running headless in a container, without background network traffic. */
@@ -15,4 +16,9 @@ export const BROWSER_FLAGS = [
 /** Returns the path of the installed browser. */
 export function chromiumPath(): string {
   return execFileSync('which', ['chromium'], { encoding: 'utf8' }).trim()
+}
+
+/** Opens a tab of the project that the dashboard shows. */
+export function openTab(page: Page, name: string): Promise<void> {
+  return page.getByRole('navigation', { name: 'Project tabs' }).getByRole('link', { name }).click()
 }

@@ -20,7 +20,7 @@ const sourceOf = (number: number) => ({
 export const PROJECT: ApiProject = {
   name: 'tickets',
   services: ['tickets-db', 'tickets-web', 'tickets-confirmation-mailer'],
-  volumes: ['db', 'uploads'],
+  volumes: ['uploads'],
   hosts: ['harbour.example'],
   file: 'p2p.yaml',
   source: sourceOf(11),
@@ -38,6 +38,38 @@ export const STAGING: ApiProject = {
   deploy: { number: 31, state: 'succeeded', by: 'program:ci', at_ms: NOW_MS - 9_000_000, steps: [] },
 }
 
+/** Further projects, each with a web service and a host. */
+export const SITES = [
+  ['blog', 'Publish the winter timetable'],
+  ['crew', 'Let the crew swap shifts'],
+  ['docs', 'Describe the refund API'],
+  ['tides', 'Cache forecasts for ten minutes'],
+].map(([name = '', subject], index): ApiProject => {
+  const source = { remote: `git.example.org/harbour/${name}`, commit: (0x3fa91c2 * (index + 1)).toString(16), subject }
+  return {
+    name,
+    services: [`${name}-web`],
+    volumes: [],
+    hosts: [`${name}.harbour.example`],
+    file: 'p2p.yaml',
+    source,
+    revision: { number: 4, source, differing_services: [] },
+    deploy: { number: 4, state: 'succeeded', by: 'program:ci', at_ms: NOW_MS - 5 ** index * 1_500_000, steps: [] },
+  }
+})
+
+/** All instances are healthy, but the app is not. */
+export const FAILING_ROUTE = {
+  cause: 'requests-failing',
+  subject: { kind: 'host', name: 'harbour.example' },
+  hosts: ['harbour.example'],
+  impact: 'site-degraded',
+  headline: 'POST /checkout fails on harbour.example',
+  detail:
+    "Since revision 11, it fails 94 % of the time (was 0 %). TypeError: Cannot read properties of undefined (reading 'cents')",
+  remedy: 'Fix the error, or return to the previous revision: p2p rollback tickets',
+}
+
 const revision = (number: number): ApiRevision => ({
   number,
   state: number === 12 ? 'failed' : 'succeeded',
@@ -49,6 +81,7 @@ const revision = (number: number): ApiRevision => ({
   source: sourceOf(number),
   by: 'program:ci',
   at_ms: NOW_MS - (13 - number) * 7_200_000,
+  ended_at_ms: NOW_MS - (13 - number) * 7_200_000 + number * 4_000,
 })
 
 const ROLLBACK: ApiResult<'GET /api/projects/{project}/rollback'> = {
@@ -161,7 +194,14 @@ export const REPOSITORY: ApiResult<'GET /api/repos'>['repositories'][number] = {
   previews: '*',
   state: 'connected',
   checked_at_ms: NOW_MS - 12_000,
-  last_push: { ...sourceOf(12), branch: 'main', project: 'tickets', state: 'failed', at_ms: NOW_MS - 7_100_000 },
+  last_push: {
+    ...sourceOf(12),
+    branch: 'main',
+    project: 'tickets',
+    state: 'failed',
+    revision: 12,
+    at_ms: NOW_MS - 7_100_000,
+  },
   preview_pushes: [],
   deploy_key: `ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${'Example0'.repeat(5)} p2p-tickets`,
   host_keys: [`ssh-ed25519 SHA256:${'Example1'.repeat(5)}`],
@@ -256,7 +296,20 @@ export const PROJECT_ROUTES = {
       { project: 'tickets', hosts: ['*.harbour.example'], is_public: false, max: 10, expire_ms: 7 * 86_400_000 },
     ],
   },
-  '/api/projects': { projects: [PROJECT, STAGING] },
+  '/api/projects': { projects: [PROJECT, STAGING, ...SITES] },
+  '/api/hosts/harbour.example/check': {
+    findings: [{ subject: 'dns', is_fine: true, text: 'harbour.example resolves to 203.0.113.11' }],
+  },
+  '/api/hosts/www.harbour.example/check': {
+    findings: [
+      {
+        subject: 'dns',
+        is_fine: false,
+        text: 'www.harbour.example has no DNS address record yet',
+        remedy: 'Add these records to the DNS zone of harbour.example: www.harbour.example. A 203.0.113.11',
+      },
+    ],
+  },
   '/api/projects/tickets/revisions': { revisions: [12, 11, 10].map(revision) },
   '/api/projects/tickets/rollback': ROLLBACK,
   '/api/projects/tickets-staging/revisions': { revisions: [] },

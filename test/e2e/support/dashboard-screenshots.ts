@@ -8,22 +8,28 @@ import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { chromium } from 'playwright-core'
 import { BROWSER_FLAGS, chromiumPath } from './browser.ts'
-import { HOSTILE_SERVICE, STUB_LINK, startDashboardStub, type StubOptions } from './dashboard-stub.ts'
+import { FAILING_ROUTE } from './dashboard-project.ts'
+import { HOSTILE_SERVICE, stubProblem, STUB_LINK, startDashboardStub, type StubOptions } from './dashboard-stub.ts'
 
 const CALM = { isCalm: true }
 const BAD = { isTaken: false }
 const PROJECT = { ...CALM, hasProject: true }
+const TABS = ['deploys', 'variables', 'domains', 'logs', 'metrics', 'data', 'console', 'settings']
 
 const PAGES: Record<string, [path: string, cluster: Partial<StubOptions>]> = {
-  overview: ['', BAD],
+  overview: ['', { ...BAD, hasProject: true }],
+  cluster: ['/cluster', BAD],
+  empty: ['', CALM],
+  new: ['/new', CALM],
   calm: ['', PROJECT],
   nodes: ['/nodes', BAD],
   node: ['/nodes/worker-berlin-1', CALM],
   services: ['/services', { ...BAD, services: 200 }],
   service: ['/services/payments', BAD],
   grouped: ['/services', { ...BAD, hasProject: true }],
-  projects: ['/projects', PROJECT],
   project: ['/projects/tickets', PROJECT],
+  failing: ['/projects/tickets', PROJECT],
+  ...Object.fromEntries(TABS.map((tab) => [`project-${tab}`, [`/projects/tickets/${tab}`, PROJECT]])),
   backups: ['/services/tickets-web?tab=backups', PROJECT],
   deploying: ['/services/shop', BAD],
   hosts: ['/hosts', BAD],
@@ -44,10 +50,10 @@ const SCHEMES = ['light', 'dark'] as const
 
 /** The screenshots that the docs use. */
 const KEPT = new Set([
-  ...['overview', 'calm', 'service'].flatMap((name) => SCHEMES.map((scheme) => `${name}-desktop-${scheme}`)),
-  'overview-phone-dark',
-  'service-phone-light',
-  'moment-phone-light',
+  ...['overview', 'calm', 'project'].flatMap((name) => SCHEMES.map((scheme) => `${name}-desktop-${scheme}`)),
+  'calm-phone-dark',
+  'project-phone-light',
+  'project-domains-phone-light',
 ])
 
 const { values, positionals } = parseArgs({
@@ -74,6 +80,13 @@ try {
         await page.goto(`${stub.url}/dashboard${path}#login=${STUB_LINK}`)
         await page.getByRole('heading', { level: 1 }).waitFor()
         await page.waitForLoadState('networkidle')
+        if (name === 'failing') {
+          stub.push({
+            type: 'update',
+            data: { problems: [stubProblem('service', 'tickets-web', '', 240, FAILING_ROUTE)] },
+          })
+          await page.getByRole('heading', { name: FAILING_ROUTE.headline }).waitFor()
+        }
         // Hide the hostile service name, which exists only for tests.
         const rows = await page.locator('tr', { hasText: HOSTILE_SERVICE }).all()
         for (const row of rows) await row.evaluate((element) => element.remove())

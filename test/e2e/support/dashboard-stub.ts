@@ -13,6 +13,7 @@ import {
   PROJECT,
   PROJECT_LINES,
   PROJECT_ROUTES,
+  SITES,
   restorePlan,
   STAGING,
 } from './dashboard-project.ts'
@@ -1111,15 +1112,18 @@ function calmAnswers(): Record<string, unknown> {
 }
 
 function addProject(answers: Record<string, unknown>): void {
-  const members = [PROJECT, STAGING].flatMap(({ name, services }) =>
-    services.map((service) => ({ project: name, service })),
-  )
+  const projects = [PROJECT, STAGING, ...SITES]
+  const members = projects.flatMap(({ name, services }) => services.map((service) => ({ project: name, service })))
   const statuses = members.map(({ project, service }) => ({
     deployment: {
       ...deployment(3, '1.8.0', project === PROJECT.name ? 7_200 : 90_000, ''),
       service,
       project,
       count: 1,
+      ...(PROJECT.services.indexOf(service) > 0 && {
+        uses: { db: 'tickets-db:sql' },
+        volumes: { uploads: { name: 'uploads', directory: 'tickets_volumes', folder: 'uploads' } },
+      }),
       ...(service === 'tickets-db' && { database: { kind: 'postgres', version: '17', form: 'container' } }),
     },
     ...(service.endsWith('-db') && { container: { image: 'postgres:17' } }),
@@ -1131,6 +1135,10 @@ function addProject(answers: Record<string, unknown>): void {
   }))
   const { deployments } = answers['/api/deployments'] as { deployments: object[] }
   Object.assign(answers, PROJECT_ROUTES, { '/api/deployments': { deployments: [...deployments, ...statuses] } })
+  const sites = projects.map(({ name, hosts: [host] }) => ({ ...HOSTS[1], host, service: `${name}-web` }))
+  answers['/api/hosts'] = { hosts: [...sites, ...HOSTS.filter(({ redirect }) => redirect)] }
+  answers['/api/users'] = { users: [...USERS, user('member', 'operator', { projects: ['tickets'] })] }
+  answers['/api/dashboard/services/tickets-web/history'] = { history: [], usage: usageOf(0, 240, 15) }
   for (const status of statuses) answers[`/api/deployments/${status.deployment.service}`] = status
 }
 

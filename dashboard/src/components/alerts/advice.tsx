@@ -3,6 +3,8 @@ import { type AdvisedCommand, splitAdvice } from '../../live/split-advice.ts'
 import { useCluster } from '../../live/use-live.ts'
 import { useMayOperate } from '../../live/use-rights.ts'
 import { RollBackButton } from '../deploy/roll-back.tsx'
+import { useProjects } from '../../live/use-projects.ts'
+import { RollBackProjectButton } from '../projects/roll-back-project.tsx'
 import { DeployHeadButton } from '../repositories/push.tsx'
 import { StartButton } from '../services/service-control.tsx'
 import { escapeInvisible } from '../visible-text.ts'
@@ -16,14 +18,15 @@ export function Advice({ text }: { text: string }) {
 
 function Command({ verb, name, flags: { grep: search, ...flags } }: AdvisedCommand) {
   const isNode = useCluster(({ nodes }) => nodes.some(({ node_id: id }) => id === name))
-  const mayOperate = useMayOperate(verb.startsWith('repos') ? { project: name } : { service: name })
+  const named = useProjects().data?.find((each) => verb === 'rollback' && each.name === name)
+  const mayOperate = useMayOperate(named || verb.startsWith('repos') ? { project: name } : { service: name })
   const link = (text: string, target: LinkProps) => (
     <Link className="link underlined" {...target}>
       {text}
     </Link>
   )
   const service = { to: '/services/$service', params: { service: name } } as const
-  const project = link(`the last push to ${name}`, { to: '/projects/$project', params: { project: name } })
+  const project = link(`the last push to ${name}`, { to: '/projects/$project/deploys', params: { project: name } })
   switch (verb) {
     case 'logs':
       return link(`the log of ${name || (flags['host'] ?? flags['node'] ?? 'the cluster')}`, {
@@ -44,6 +47,7 @@ function Command({ verb, name, flags: { grep: search, ...flags } }: AdvisedComma
     case 'history':
       return link(name, service)
     case 'rollback':
+      if (named) return mayOperate ? <RollBackProjectButton project={named} appearance="link" /> : 'ask an operator'
       return <RollBackButton service={name} appearance="link" fallback={link(`the history of ${name}`, service)} />
     case 'start':
       return mayOperate ? <StartButton service={name} appearance="link" /> : 'ask an operator'
@@ -57,7 +61,7 @@ function Command({ verb, name, flags: { grep: search, ...flags } }: AdvisedComma
     case 'repos approve':
       return project
     case 'repos':
-      return link('the list of projects', { to: '/projects' })
+      return link('the list of projects', { to: '/' })
     case 'nodes':
     case 'coordinators':
       return link('the list of nodes', { to: '/nodes' })

@@ -1,8 +1,11 @@
 import { UNVERSIONED } from '../../../../src/bundles/contract/artifact.ts'
-import { Link } from '@tanstack/react-router'
+import { Link, type LinkProps, useParams } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
 import type { ApiDeploymentStatus } from '../../../../src/api/types.ts'
 import { isQuiet, type Problem } from '../../live/problems.ts'
+import { splitAdvice } from '../../live/split-advice.ts'
+import { useProjects } from '../../live/use-projects.ts'
+import { RollBackProjectButton } from '../projects/roll-back-project.tsx'
 import { useWhy } from '../../live/use-why.ts'
 import { versionsOf } from '../../live/version-history.ts'
 import { AlertButtons, alertNotes } from './alert-buttons.tsx'
@@ -54,6 +57,18 @@ export function ProblemHeader(props: {
   const title = down > 0 ? `${name} and ${down} more are down` : escapeInvisible(headline)
   const alertButtons = alert && <AlertButtons alert={alert} />
   const isOperator = useMayOperate({ service })
+  const owner = useProjects().data?.find(({ services }) => services.includes(service ?? ''))
+  const rollsBackOwner =
+    isOperator &&
+    splitAdvice(remedy).some(
+      (part) => typeof part !== 'string' && part.verb === 'rollback' && part.name === owner?.name,
+    )
+  const { project: openProject } = useParams({ strict: false })
+  const at = since === undefined ? {} : { at: since }
+  const logs: LinkProps =
+    owner && service !== undefined
+      ? { to: '/projects/$project/logs', params: { project: owner.name }, search: { service, ...at } }
+      : { to: '/logs', search: { ...(service === undefined ? { node } : { service }), ...at } }
   const hasMainButton = project !== undefined || ((isOperator || isBackup) && service !== undefined)
   // Skip the log lines in which the node reports the service's exit, because the header already shows that.
   const words = why?.logs.filter(({ logger_name: logger }) => logger !== SUPERVISION).slice(-RECENT_LINES) ?? []
@@ -83,7 +98,7 @@ export function ProblemHeader(props: {
       }
       actions={
         <>
-          {project !== undefined && (
+          {project !== undefined && project !== openProject && (
             <Link className="button button-main" to="/projects/$project" params={{ project }}>
               View project
             </Link>
@@ -100,19 +115,16 @@ export function ProblemHeader(props: {
           )}
           {service !== undefined && !isBackup && status && !status.deployment.is_stopped && (
             <>
-              {deploy && <RollBackButton service={service} appearance="main" />}
-              <RestartButton status={status} appearance={deploy ? 'plain' : 'main'} />
+              {owner && rollsBackOwner ? (
+                <RollBackProjectButton project={owner} appearance="main" />
+              ) : (
+                deploy && <RollBackButton service={service} appearance="main" />
+              )}
+              <RestartButton status={status} appearance={deploy || rollsBackOwner ? 'plain' : 'main'} />
             </>
           )}
           {service !== undefined && actions}
-          <Link
-            className={hasMainButton ? 'button' : 'button button-main'}
-            to="/logs"
-            search={{
-              ...(service === undefined ? { node } : { service }),
-              ...(since !== undefined && { at: since }),
-            }}
-          >
+          <Link className={hasMainButton ? 'button' : 'button button-main'} {...logs}>
             {since === undefined ? 'Logs' : `Logs at ${shortTime(since, now)}`}
           </Link>
           {service === undefined && actions}

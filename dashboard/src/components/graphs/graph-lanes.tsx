@@ -1,5 +1,5 @@
 import { useQuery } from '@tanstack/react-query'
-import { useNavigate } from '@tanstack/react-router'
+import { useNavigate, useParams } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
 import type { ApiQuery, ApiHostHistory, ApiNodeHistory, ApiServiceHistory } from '../../../../src/api/types.ts'
 import { isRejected, pollEvery } from '../../api/polling.ts'
@@ -94,16 +94,24 @@ export function GraphLanes<A extends Point, B extends Point>(props: {
   const [range, setRange] = useRange()
   const now = useNow()
   const navigate = useNavigate()
+  const { project } = useParams({ strict: false })
   const axis = { fromMs: now - (RANGES.find(({ value }) => value === range)?.ms ?? 0), toMs: now }
   const toLog = (time: number): void => {
-    void navigate({ to: '/logs', search: { ...log, at: new Date(time * 1000).toISOString() } })
+    const at = new Date(time * 1000).toISOString()
+    if (project === undefined) void navigate({ to: '/logs', search: { ...log, at } })
+    else
+      void navigate({
+        to: '/projects/$project/logs',
+        params: { project },
+        search: { ...('service' in log && log), at },
+      })
   }
   const lanes = (groups as readonly (GraphGroup<Point> | undefined)[]).flatMap((group) =>
     group && group.points.length > 0 ? group.graphs.map((graph) => ({ graph, points: group.points })) : [],
   )
   return (
     <Lanes
-      label="Graphs"
+      label={`Graphs of ${Object.values(log).join()}`}
       className="lanes-plots"
       axis={axis}
       head={<Segments label="Time range" options={RANGES} value={range} onChange={setRange} />}

@@ -4,6 +4,9 @@ import { type FormEvent, useState } from 'react'
 import type { ApiHost, UserRole } from '../../../../src/api/types.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { hasRole } from '../../api/session.ts'
+import { hostTargets } from '../../live/project-hosts.ts'
+import { useDeployments } from '../../live/use-deployments.ts'
+import { useHosts } from '../../live/use-hosts.ts'
 import { useLive } from '../../live/use-live.ts'
 import { useServices } from '../../live/use-services.ts'
 import { type ButtonStyle, StyledButton } from '../confirm-button.tsx'
@@ -41,10 +44,12 @@ export function HostButton({ host, appearance = 'plain' }: { host?: ApiHost; app
 
 function HostForm({ host, onDone }: { host: ApiHost | undefined; onDone: () => void }) {
   const queries = useQueryClient()
-  const services = useServices().filter(({ isBuiltIn }) => !isBuiltIn)
-  const names = [...new Set([...(host?.service === undefined ? [] : [host.service]), ...services.map((s) => s.name)])]
+  const targets = hostTargets(useServices(), useHosts().data ?? [])
+  // Only its deployment says that a service is a database.
+  const suggested = useDeployments().data ? targets.suggested : ''
+  const names = [...new Set([...(host?.service === undefined ? [] : [host.service]), ...targets.names])]
   const [name, setName] = useState(host?.host ?? '')
-  const [target, setTarget] = useState(host?.service ?? (host ? REDIRECT : ''))
+  const [target = suggested, setTarget] = useState(host && (host.service ?? REDIRECT))
   const [redirect, setRedirect] = useState(host?.redirect ?? '')
   const [login, setLogin] = useState<string>(host?.login ?? '')
   const [password, setPassword] = useState('')
@@ -58,7 +63,7 @@ function HostForm({ host, onDone }: { host: ApiHost | undefined; onDone: () => v
       call('PUT /api/hosts', {
         body: {
           host: name.trim(),
-          ...(target === REDIRECT ? { redirect: redirect.trim() } : { service: target || names[0] }),
+          ...(target === REDIRECT ? { redirect: redirect.trim() } : { service: target }),
           // A user who edits an existing host has already seen which service it routes to, so switching to another service needs no further
           // confirmation.
           move: host !== undefined,
@@ -96,9 +101,12 @@ function HostForm({ host, onDone }: { host: ApiHost | undefined; onDone: () => v
       />
       <NativeSelect
         label="Routes to"
+        required
+        withAsterisk={false}
         value={target}
         onChange={(event) => setTarget(event.currentTarget.value)}
         data={[
+          ...(target === '' ? [{ value: '', label: 'Choose a service' }] : []),
           ...names.map((value) => ({ value, label: `service ${escapeInvisible(value)}` })),
           { value: REDIRECT, label: 'redirect to a URL' },
         ]}

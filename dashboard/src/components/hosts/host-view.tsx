@@ -10,7 +10,7 @@ import { useWhy } from '../../live/use-why.ts'
 import { versionsOf } from '../../live/version-history.ts'
 import { useHistory } from '../deploy/roll-back.tsx'
 import { PageHeader } from '../page-header.tsx'
-import { ConfirmButton } from '../confirm-button.tsx'
+import { type ButtonStyle, ConfirmButton } from '../confirm-button.tsx'
 import { formatAmount, milliseconds } from '../format.ts'
 import { type GraphGroup, GraphLanes, useMetricsHistory } from '../graphs/graph-lanes.tsx'
 import { HostButton } from './host-form.tsx'
@@ -28,6 +28,7 @@ import { Advice } from '../alerts/advice.tsx'
 export function HostView({ host }: { host: ApiHost }) {
   const { tone, word } = hostState(host)
   const why = useWhy({ host: host.host })
+  const navigate = useNavigate()
   const { trouble, service } = host
   return (
     <>
@@ -66,10 +67,10 @@ export function HostView({ host }: { host: ApiHost }) {
             <WhyButton why={why} />
           </>
         }
-        apart={<RemoveButton host={host} />}
+        apart={<RemoveHostButton host={host} appearance="harm" onDone={() => void navigate({ to: '/hosts' })} />}
       />
       <div className="page">
-        <Requests host={host} />
+        <HostGraphs host={host} />
         <HostRoutes key={host.host} host={host.host} />
         <Settings host={host} />
       </div>
@@ -77,7 +78,7 @@ export function HostView({ host }: { host: ApiHost }) {
   )
 }
 
-function Requests({ host: { host, service = '' } }: { host: ApiHost }) {
+export function HostGraphs({ host: { host, service = '' } }: { host: ApiHost }) {
   const isDeployed = useServices().some(({ name, status }) => name === service && status)
   const marks = versionsOf(useHistory(service, isDeployed).data ?? []).map(({ entry: { deployment }, fromMs }) => ({
     atMs: fromMs,
@@ -234,20 +235,27 @@ function PauseButton({ host }: { host: ApiHost }) {
   )
 }
 
-function RemoveButton({ host }: { host: ApiHost }) {
+export function RemoveHostButton({
+  host,
+  appearance,
+  onDone,
+}: {
+  host: ApiHost
+  appearance: ButtonStyle
+  onDone?: () => void
+}) {
   const queries = useQueryClient()
-  const navigate = useNavigate()
   if (!useMayOperate(host)) return null
   return (
     <ConfirmButton
       text="Remove…"
       title={`Remove ${escapeInvisible(host.host)}`}
-      appearance="harm"
+      appearance={appearance}
       isDangerous
       perform={() => call('DELETE /api/hosts/{host}', { params: { host: host.host } })}
       onDone={() => {
         void queries.invalidateQueries({ queryKey: ['hosts'] })
-        void navigate({ to: '/hosts' })
+        onDone?.()
       }}
     >
       <div className="form">

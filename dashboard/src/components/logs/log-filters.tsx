@@ -49,14 +49,21 @@ export function TimeField({ at, onChange }: { at: string | undefined; onChange: 
   )
 }
 
-/** Controls for the log filter. */
-export function LogFilters({ filter, onChange }: { filter: LogFilter; onChange: (part: Partial<LogFilter>) => void }) {
+/** Controls for the log filter. @param only the services to offer, instead of everything that logs */
+export function LogFilters(props: {
+  filter: LogFilter
+  only: readonly string[] | undefined
+  onChange: (part: Partial<LogFilter>) => void
+}) {
+  const { filter, only, onChange } = props
   const nodes = useCluster((view) => view.nodes)
   const services = useCluster((view) => view.services)
   const loggers = useCluster((view) => view.loggers).filter((logger) => !logger.startsWith('Service.'))
   const chosen =
     filter.service === '' ? (filter.logger === '' ? '' : `logger ${filter.logger}`) : `service ${filter.service}`
-  const names = [...new Set([...services.map(({ name }) => name), ...(filter.service === '' ? [] : [filter.service])])]
+  const names = [
+    ...new Set([...(only ?? services.map(({ name }) => name)), ...(filter.service === '' ? [] : [filter.service])]),
+  ]
   const others = [...new Set([...loggers, ...(filter.logger === '' ? [] : [filter.logger])])].sort()
   return (
     <>
@@ -87,10 +94,14 @@ export function LogFilters({ filter, onChange }: { filter: LogFilter; onChange: 
               label: escapeInvisible(name.replaceAll(',', ', ')),
             })),
           },
-          {
-            group: 'P2P Core components',
-            items: others.map((name) => ({ value: `logger ${name}`, label: escapeInvisible(name) })),
-          },
+          ...(only
+            ? []
+            : [
+                {
+                  group: 'P2P Core components',
+                  items: others.map((name) => ({ value: `logger ${name}`, label: escapeInvisible(name) })),
+                },
+              ]),
         ]}
       />
       <NativeSelect

@@ -1,5 +1,6 @@
-import { useQuery } from '@tanstack/react-query'
+import { keepPreviousData, useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
+import type { ApiRevision } from '../../../../src/api/types.ts'
 import type { BuildLog } from '../../../../src/builds/contract/build.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { pollEvery } from '../../api/polling.ts'
@@ -21,25 +22,27 @@ export function BuildLines({ log, linesMax = Infinity }: { log: BuildLog; linesM
   )
 }
 
-export function BuildLogButton({ project, revision }: { project: string; revision: number }) {
+export function BuildLogButton({ project, revision }: { project: string; revision: ApiRevision }) {
   const [isOpen, setOpen] = useState(false)
   return (
     <>
       <StyledButton appearance="link" onClick={() => setOpen(true)}>
         Build log…
       </StyledButton>
-      <Dialog title={`Builds of revision ${revision}`} isWide isOpen={isOpen} onClose={() => setOpen(false)}>
-        <Builds project={project} revision={String(revision)} />
+      <Dialog title={`Builds of revision ${revision.number}`} isWide isOpen={isOpen} onClose={() => setOpen(false)}>
+        <Builds project={project} revision={revision} />
       </Dialog>
     </>
   )
 }
 
-function Builds(params: { project: string; revision: string }) {
+export function Builds({ project, revision }: { project: string; revision: ApiRevision }) {
+  const params = { project, revision: String(revision.number) }
   const { data, error } = useQuery({
-    queryKey: ['projects', params.project, 'builds', params.revision],
+    queryKey: ['projects', project, 'builds', revision.number, revision.state],
     queryFn: ({ signal }) => call('GET /api/projects/{project}/revisions/{revision}/builds', { params, signal }),
-    refetchInterval: pollEvery(EVERY_MS),
+    placeholderData: keepPreviousData,
+    ...(revision.state === 'running' && { refetchInterval: pollEvery(EVERY_MS) }),
   })
   return (
     <div className="form">

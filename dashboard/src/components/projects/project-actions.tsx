@@ -33,7 +33,9 @@ const CONTROLS = [
 export function ProjectActions({ project, services }: { project: ApiProject; services: readonly ShownService[] }) {
   const queries = useQueryClient()
   const refresh = (): void => void queries.invalidateQueries()
-  const isRunning = services.every(({ running, status }) => running > 0 && !status?.deployment.is_stopped)
+  const isRunning = services.every(
+    ({ running, status }) => (running > 0 || status?.job) && !status?.deployment.is_stopped,
+  )
   return (
     <>
       {(project.deploy?.number ?? 0) > 1 && <RollBackProjectButton project={project} />}

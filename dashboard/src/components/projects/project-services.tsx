@@ -56,7 +56,7 @@ export function ProjectServices({ services }: { services: readonly ShownService[
 }
 
 /** `postgres:17`, `built image 3f0a9c1` or `1.4.0 3f0a9c1` */
-function codeText({ status }: ShownService): string {
+export function codeText({ status }: ShownService): string {
   if (!status) return '–'
   const { container, deployment } = status
   if (!container && deployment.database) return `${deployment.database.kind} ${deployment.database.version}, installed`
@@ -67,7 +67,7 @@ function codeText({ status }: ShownService): string {
   )
 }
 
-function Nodes({ service }: { service: ShownService }) {
+export function Nodes({ service }: { service: ShownService }) {
   const nodes = nodesOf(service)
   if (nodes.length === 0) return 'no node'
   if (nodes.length > NODES_NAMED_MAX) return <span title={nodes.join(', ')}>{formatCount(nodes.length, 'node')}</span>

@@ -4,7 +4,7 @@ import { useState } from 'react'
 import type { ApiResult, ApiProject } from '../../../../src/api/types.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { useRepositories } from '../../live/use-repositories.ts'
-import { StyledButton } from '../confirm-button.tsx'
+import { type ButtonStyle, StyledButton } from '../confirm-button.tsx'
 import { type ChangeRow, changeRows, ChangeTable, commitRows } from '../deploy/change-table.tsx'
 import { Dialog } from '../dialog.tsx'
 import { ErrorMessage } from '../empty.tsx'
@@ -15,11 +15,12 @@ type Preview = ApiResult<'GET /api/projects/{project}/rollback'>
 const DEPLOYED_AGAIN: ChangeRow[] = [['Service', 'removed', <b>deployed again</b>]]
 
 /** Previews a rollback and asks for confirmation. Without `revision`, the coordinator chooses the target. */
-export function RollBackProjectButton({ project, revision }: { project: ApiProject; revision?: number }) {
+export function RollBackProjectButton(props: { project: ApiProject; revision?: number; appearance?: ButtonStyle }) {
+  const { project, revision, appearance = revision === undefined ? 'plain' : 'link' } = props
   const [isOpen, setOpen] = useState(false)
   return (
     <>
-      <StyledButton appearance={revision === undefined ? 'plain' : 'link'} onClick={() => setOpen(true)}>
+      <StyledButton appearance={appearance} onClick={() => setOpen(true)}>
         {revision === undefined ? 'Roll back…' : `Roll back to ${revision}…`}
       </StyledButton>
       <Dialog

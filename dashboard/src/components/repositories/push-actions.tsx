@@ -11,7 +11,7 @@ import { escapeInvisible } from '../visible-text.ts'
 import { DeployHeadButton, PushLog, PushLogButton } from './push.tsx'
 
 /** The buttons that finish a push, and the one for its log. Only operators can read a push. */
-export function PushActions(pushed: RepositoryPush) {
+export function PushActions({ hasLog = true, ...pushed }: RepositoryPush & { hasLog?: boolean }) {
   const { name, push } = pushed
   // A draft is approved beside its text.
   if (push.is_draft)
@@ -26,7 +26,7 @@ export function PushActions(pushed: RepositoryPush) {
       <ApproveButton key={push.at_ms} {...pushed} />
       {push.state === 'failed' && push.missing_secrets && <SetSecretsButton {...pushed} />}
       {push.state === 'failed' && !push.approval && <DeployHeadButton text="Retry…" name={name} branch={push.branch} />}
-      <PushLogButton {...pushed} />
+      {hasLog && <PushLogButton {...pushed} />}
     </>
   )
 }

@@ -12,7 +12,7 @@ import { DatabaseCopies } from './database-copies.tsx'
 const EVERY_MS = 30_000
 
 /** What a database's server reports, and how far it can be restored. Renders nothing for other services. */
-export function DatabaseFacts({ status }: { status: ApiDeploymentStatus }) {
+export function DatabaseFacts({ status, actions }: { status: ApiDeploymentStatus; actions?: ReactNode }) {
   const { deployment, running } = status
   const { service, database } = deployment
   const { data, error } = useQuery({
@@ -34,7 +34,7 @@ export function DatabaseFacts({ status }: { status: ApiDeploymentStatus }) {
   return (
     <>
       <DatabaseCopies status={status} />
-      <Section title={`Database ${escapeInvisible(service)}`}>
+      <Section title={`Database ${escapeInvisible(service)}`} actions={actions}>
         <div className="form">
           <Facts facts={facts} isRow />
           {running > 0 && error && <p className="warn wrap">{escapeInvisible(messageOf(error))}</p>}

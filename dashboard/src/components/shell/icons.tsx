@@ -102,3 +102,9 @@ export const BackupsIcon = () => (
     <path d="M2 3h12v3H2zM3 6v7h10V6M6.5 8.8h3" strokeLinecap="round" strokeLinejoin="round" />
   </Icon>
 )
+export const DatabaseIcon = () => (
+  <Icon>
+    <ellipse cx="8" cy="4" rx="5" ry="2" />
+    <path d="M3 4v8a5 2 0 0 0 10 0V4M3 8a5 2 0 0 0 10 0" />
+  </Icon>
+)

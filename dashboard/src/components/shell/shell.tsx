@@ -9,7 +9,7 @@ import { isUnhealthy, type ShownService } from '../../live/shown-service.ts'
 import { useFailedRequest } from '../../live/use-failed-request.ts'
 import { useServices } from '../../live/use-services.ts'
 import { useCluster, useLive } from '../../live/use-live.ts'
-import { useProblems } from '../../live/use-problems.ts'
+import { useIsStatusKnown, useProblems } from '../../live/use-problems.ts'
 import { ClusterChart, type NodeBar } from './cluster-chart.tsx'
 import { Dialog } from '../dialog.tsx'
 import { formatCount, timeOfDay } from '../format.ts'
@@ -37,12 +37,12 @@ import { useSeesCluster } from '../../live/use-rights.ts'
 import { grantText } from '../../../../src/base/cluster/identity.ts'
 import { PageHeader } from '../page-header.tsx'
 
-/** Navigation links. Phones show the first five and put the rest under "More". */
+/** Navigation links. Those after Cluster are its pages. */
 const LINKS = [
-  { to: '/', key: '1', text: 'Overview', icon: <OverviewIcon /> },
-  { to: '/projects', key: 'p', text: 'Projects', icon: <ProjectsIcon /> },
-  { to: '/services', key: '2', text: 'Services', icon: <ServicesIcon /> },
+  { to: '/', key: 'p', text: 'Projects', icon: <ProjectsIcon /> },
+  { to: '/cluster', key: '1', text: 'Cluster', icon: <OverviewIcon /> },
   { to: '/nodes', key: '3', text: 'Nodes', icon: <NodesIcon /> },
+  { to: '/services', key: '2', text: 'Services', icon: <ServicesIcon /> },
   { to: '/logs', key: '4', text: 'Logs', icon: <LogsIcon /> },
   { to: '/events', key: '5', text: 'Events', icon: <EventsIcon /> },
   { to: '/hosts', key: '6', text: 'Hosts', icon: <HostsIcon /> },
@@ -54,9 +54,8 @@ const LINKS = [
 ] as const
 /** The pages that show nothing of a single project. */
 const CLUSTER_PAGES = ['/tasks', '/updates', '/certificates']
-const ON_PHONE = 5
-/** The links that are used daily come first. A gap separates them from this link and the rest. */
-const FIRST_RARE = '/backups'
+/** Phones show this many links, and put the rest under "More". */
+const TOP_LINKS = 2
 
 /** Layout of every page: navigation, cluster status and connection status. */
 export function Shell() {
@@ -65,7 +64,8 @@ export function Shell() {
   const troubles = useProblems()
   const urgent = troubles.filter((trouble) => !isQuiet(trouble))
   const bad = urgent.filter(({ tone }) => tone === 'bad').length
-  const isKnown = useCluster(({ problems, connection }) => problems !== undefined && connection !== 'offline')
+  const isKnown = useIsStatusKnown()
+  const isInProject = useRouterState({ select: ({ location }) => /^\/(projects|new)\b/.test(location.pathname) })
   const [isHelpOpen, setHelpOpen] = useState(false)
   const [isOpen, setOpen] = useState(false)
   usePageTitle(name, bad, !isKnown ? 'off' : bad > 0 ? 'bad' : urgent.length > 0 ? 'warn' : 'ok')
@@ -90,9 +90,10 @@ export function Shell() {
             <Link
               key={to}
               to={to}
-              className={`nav-link ${index >= ON_PHONE ? 'nav-late' : ''} ${to === FIRST_RARE ? 'nav-gap' : ''}`}
+              className={`nav-link ${index >= TOP_LINKS ? 'nav-child' : ''}`}
+              {...(to === '/' && isInProject && { 'data-status': 'active' })}
               style={{ '--from-below': links.length - index } as CSSProperties}
-              activeOptions={{ exact: to === '/' }}
+              activeOptions={{ exact: to === '/', includeSearch: false }}
               title={`${text} (${key})`}
               aria-keyshortcuts={key}
               {...(needs[to] && { 'aria-description': `${needs[to].count} need attention` })}
@@ -140,7 +141,7 @@ interface Badge {
   tone: 'bad' | 'warn'
 }
 
-/** Returns the badge for each navigation link. Each count is the one in that page's heading. */
+/** Returns the badge for each navigation link. */
 function badgesOf(
   services: readonly ShownService[],
   urgent: readonly Problem[],
@@ -151,6 +152,7 @@ function badgesOf(
   const unhealthy = services.filter(isUnhealthy)
   const ofNodes = urgent.filter(({ node }) => node !== undefined)
   return {
+    '/cluster': need(urgent.length + waiting, urgent),
     '/services': need(unhealthy.length, unhealthy),
     '/nodes': need(nodesWithProblems(urgent).length + waiting, ofNodes),
   }

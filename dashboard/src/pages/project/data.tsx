@@ -1,15 +1,51 @@
+import { Link } from '@tanstack/react-router'
 import { BackupSummary } from '../../components/backups/backup-summary.tsx'
+import { LatestOperation } from '../../components/operation-progress.tsx'
 import { RestorePoints } from '../../components/projects/restore-points.tsx'
+import { Facts, Section } from '../../components/section.tsx'
 import { DatabaseFacts } from '../../components/services/databases.tsx'
+import { escapeInvisible } from '../../components/visible-text.ts'
+import { isDatabase } from '../../live/project-hosts.ts'
 import { useOpenProject } from '../../live/use-open-project.ts'
 
 export function DataTab() {
-  const { project, services } = useOpenProject()
+  const { project, services, isOperator } = useOpenProject()
+  const databases = services.filter(isDatabase)
   return (
     <div className="page">
-      {services.map(({ name, status }) => status && <DatabaseFacts key={name} status={status} />)}
+      <LatestOperation scope="project" subject={project.name} skipsDeploys />
+      <Section title="Data">
+        <Facts
+          isRow
+          facts={[
+            ['Databases', databases.map(({ name }) => name).join(', ') || 'none'],
+            ['Volumes', escapeInvisible(project.volumes.join(', ')) || 'none'],
+          ]}
+        />
+      </Section>
+      {databases.map(
+        ({ name, status }) =>
+          status && (
+            <DatabaseFacts
+              key={name}
+              status={status}
+              actions={
+                isOperator && (
+                  <Link
+                    className="link"
+                    to="/projects/$project/console"
+                    params={{ project: project.name }}
+                    search={{ service: name }}
+                  >
+                    Open client
+                  </Link>
+                )
+              }
+            />
+          ),
+      )}
       <BackupSummary of={({ project: owner }) => owner === project.name} />
-      <RestorePoints project={project.name} />
+      {(project.services.length > 0 || project.deploy) && <RestorePoints project={project.name} />}
     </div>
   )
 }

@@ -1,13 +1,20 @@
 import { LatestOperation } from '../../components/operation-progress.tsx'
-import { Revisions } from '../../components/projects/revisions.tsx'
+import { Deploys } from '../../components/projects/deploys.tsx'
+import { DeployHeadButton } from '../../components/repositories/push.tsx'
+import { Section } from '../../components/section.tsx'
 import { useOpenProject } from '../../live/use-open-project.ts'
 
 export function DeploysTab() {
-  const { project } = useOpenProject()
+  const { name, repository } = useOpenProject().project
   return (
     <div className="page">
-      <LatestOperation scope="project" subject={project.name} />
-      <Revisions project={project} />
+      <LatestOperation scope="project" subject={name} skipsDeploys />
+      <Section
+        title="Deploys"
+        actions={repository && <DeployHeadButton text="Deploy now…" name={name} branch={repository.branch} />}
+      >
+        <Deploys />
+      </Section>
     </div>
   )
 }

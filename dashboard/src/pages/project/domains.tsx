@@ -1,11 +1,34 @@
-import { HostLinks } from '../../components/hosts/host-links.tsx'
+import { Empty } from '../../components/empty.tsx'
+import { AddDomain, AddRedirect } from '../../components/hosts/add-domain.tsx'
+import { DomainList } from '../../components/hosts/domain-list.tsx'
+import { Section } from '../../components/section.tsx'
+import { redirectsOf } from '../../live/project-hosts.ts'
+import { useHosts } from '../../live/use-hosts.ts'
 import { useOpenProject } from '../../live/use-open-project.ts'
+import { useMayOperate } from '../../live/use-rights.ts'
 
 export function DomainsTab() {
-  const { project } = useOpenProject()
+  const { project, sites, isOperator } = useOpenProject()
+  const query = useHosts()
+  const redirects = redirectsOf(sites, query.data ?? [])
+  const mayRedirect = useMayOperate()
+  const [site] = sites
   return (
     <div className="page">
-      <HostLinks names={project.hosts} />
+      <Section title="Domains">
+        {isOperator && !project.preview && <AddDomain />}
+        {site ? <DomainList hosts={sites} /> : <Empty title="No domains yet" query={query} />}
+      </Section>
+      {site && (isOperator || redirects.length > 0) && (
+        <Section title="Redirects" note="from or to these domains">
+          {mayRedirect ? (
+            <AddRedirect site={site.host.replace('*.', '')} />
+          ) : (
+            <p className="muted">Only an operator of the whole cluster can manage redirects.</p>
+          )}
+          {redirects.length > 0 && <DomainList hosts={redirects} />}
+        </Section>
+      )}
     </div>
   )
 }

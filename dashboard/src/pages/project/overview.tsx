@@ -1,13 +1,54 @@
-import { ProjectServices } from '../../components/projects/project-services.tsx'
+import { Link } from '@tanstack/react-router'
+import { WorstProblem } from '../../components/alerts/worst-problem.tsx'
+import { Empty } from '../../components/empty.tsx'
+import { LatestOperation } from '../../components/operation-progress.tsx'
+import { AppMap } from '../../components/projects/app-map.tsx'
+import { Deploys } from '../../components/projects/deploys.tsx'
 import { Previews } from '../../components/projects/previews.tsx'
+import { ProjectActions } from '../../components/projects/project-actions.tsx'
+import { ProjectRepository } from '../../components/repositories/project-repository.tsx'
+import { Section } from '../../components/section.tsx'
 import { useOpenProject } from '../../live/use-open-project.ts'
 
 export function OverviewTab() {
-  const { project, services } = useOpenProject()
+  const { project, services, environments, isOperator } = useOpenProject()
+  const { name, repository, problems } = project
   return (
-    <div className="page">
-      <ProjectServices services={services} />
-      <Previews project={project} />
-    </div>
+    <>
+      {/* For those who may read the repository, the sections below show its problem with the buttons that fix it. */}
+      <WorstProblem problems={problems.filter(({ cause }) => cause !== 'repository' || !repository)} />
+      <div className="page">
+        {repository?.state === 'unreachable' && <ProjectRepository project={project} environments={environments} />}
+        <LatestOperation scope="project" subject={name} skipsDeploys />
+        <Section
+          title="Latest deploy"
+          actions={
+            <Link className="link" to="/projects/$project/deploys" params={{ project: name }}>
+              View all
+            </Link>
+          }
+        >
+          <Deploys isLatestOnly />
+        </Section>
+        <Section
+          title="App"
+          actions={
+            isOperator &&
+            services.length > 0 && (
+              <span className="form-row">
+                <ProjectActions project={project} services={services} />
+              </span>
+            )
+          }
+        >
+          {project.services.length > 0 ? (
+            <AppMap />
+          ) : (
+            <Empty title="No services">Any volumes and secrets are kept for the next deploy.</Empty>
+          )}
+        </Section>
+        <Previews project={project} />
+      </div>
+    </>
   )
 }

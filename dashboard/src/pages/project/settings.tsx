@@ -1,11 +1,38 @@
+import { hasRole } from '../../api/session.ts'
+import { Members } from '../../components/projects/members.tsx'
+import { RemoveProjectButton } from '../../components/projects/project-actions.tsx'
+import { ProjectLink } from '../../components/projects/project-link.tsx'
 import { ProjectRepository } from '../../components/repositories/project-repository.tsx'
+import { Facts, Section } from '../../components/section.tsx'
+import { escapeInvisible } from '../../components/visible-text.ts'
+import { useLive } from '../../live/use-live.ts'
 import { useOpenProject } from '../../live/use-open-project.ts'
 
 export function SettingsTab() {
   const { project, environments } = useOpenProject()
+  const { name, preview, source, file, services } = project
+  const isAdmin = hasRole(useLive().session.me, 'admin')
+  if (preview) {
+    return (
+      <div className="page">
+        <Facts facts={[['Has the repository and members of', <ProjectLink project={preview.project} />]]} />
+      </div>
+    )
+  }
   return (
-    <div className="page">
-      {!project.preview && <ProjectRepository project={project} environments={environments} />}
+    <div className="page page-divided">
+      {file !== undefined && (
+        <Facts
+          facts={[['Deployed from', escapeInvisible([source?.remote, source?.path, file].filter(Boolean).join('/'))]]}
+        />
+      )}
+      <ProjectRepository project={project} environments={environments} />
+      {isAdmin ? <Members project={name} /> : <p className="muted">Only an admin can invite or remove members.</p>}
+      {isAdmin && services.length > 0 && (
+        <Section title="Remove the project" actions={<RemoveProjectButton project={project} />}>
+          <p className="muted">Its services and domains are removed. Its volumes and secrets are kept.</p>
+        </Section>
+      )}
     </div>
   )
 }

@@ -1,0 +1,92 @@
+import { Button, NativeSelect, TextInput } from '@mantine/core'
+import { useMutation, useQueryClient } from '@tanstack/react-query'
+import { type FormEvent, type ReactNode, useState } from 'react'
+import { call, messageOf } from '../../api/http.ts'
+import { hostTargets } from '../../live/project-hosts.ts'
+import { useOpenProject } from '../../live/use-open-project.ts'
+import { ErrorMessage } from '../empty.tsx'
+
+const PLAIN_TEXT = { autoCapitalize: 'none', autoComplete: 'off', spellCheck: false, inputMode: 'url' } as const
+
+/** Routes a domain to one of the open project's web services. */
+export function AddDomain() {
+  const { services, sites } = useOpenProject()
+  const { names, suggested } = hostTargets(services, sites)
+  const [service = suggested, setService] = useState<string>()
+  if (names.length === 0) return <p className="muted">A domain needs a web service, and this project has none yet.</p>
+  return (
+    <AddHost label="Domain" placeholder="shop.example" action="Add domain" target={{ service }}>
+      <NativeSelect
+        label="Routes to"
+        required
+        withAsterisk={false}
+        value={service}
+        data={[...(suggested === '' ? [{ value: '', label: 'Choose a service' }] : []), ...names]}
+        onChange={(event) => setService(event.currentTarget.value)}
+      />
+    </AddHost>
+  )
+}
+
+/** Adds a redirect, by default to `site`. */
+export function AddRedirect({ site }: { site: string }) {
+  const [redirect = `https://${site}`, setRedirect] = useState<string>()
+  return (
+    <AddHost
+      label="Redirect from"
+      placeholder={`www.${site}`}
+      action="Add redirect"
+      target={{ redirect: redirect.trim() }}
+    >
+      <TextInput
+        label="Redirect to"
+        value={redirect}
+        onChange={(event) => setRedirect(event.currentTarget.value)}
+        {...PLAIN_TEXT}
+      />
+    </AddHost>
+  )
+}
+
+function AddHost(props: {
+  label: string
+  placeholder: string
+  action: string
+  target: { service: string } | { redirect: string }
+  children: ReactNode
+}) {
+  const { label, placeholder, action, target, children } = props
+  const queries = useQueryClient()
+  const [typed, setTyped] = useState('')
+  // The address is often copied from a browser.
+  const host = typed.trim().replace(/^https?:\/\/|\/$/gi, '')
+  const adding = useMutation({
+    mutationFn: () => call('PUT /api/hosts', { body: { host, ...target } }),
+    onSuccess() {
+      setTyped('')
+      void queries.invalidateQueries({ queryKey: ['hosts'] })
+    },
+  })
+  const submit = (event: FormEvent): void => {
+    event.preventDefault()
+    adding.mutate()
+  }
+  return (
+    <form className="form" onSubmit={submit}>
+      <div className="form-row form-inline">
+        <TextInput
+          label={label}
+          placeholder={placeholder}
+          value={typed}
+          onChange={(event) => setTyped(event.currentTarget.value)}
+          {...PLAIN_TEXT}
+        />
+        {children}
+        <Button type="submit" loading={adding.isPending} disabled={host === ''}>
+          {action}
+        </Button>
+      </div>
+      {adding.error && <ErrorMessage>{messageOf(adding.error)}</ErrorMessage>}
+    </form>
+  )
+}

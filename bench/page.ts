@@ -1,19 +1,24 @@
 import './support/prepare.ts'
 import { readFileSync, statSync } from 'node:fs'
+import { loadavg } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { type BrowserContext, type CDPSession, chromium, type Page } from 'playwright-core'
 import { BROWSER_FLAGS, chromiumPath } from '../test/e2e/support/browser.ts'
+import { send, upload } from '../test/e2e/support/deployments.ts'
 import { callMethod } from '../test/e2e/support/node-api.ts'
+import { eventually } from '../test/e2e/support/node-process.ts'
+import type { ApiResult } from '../src/api/types.ts'
 import { withCleanup } from '../test/support/cleanup.ts'
 import { COORDINATOR, LiveCluster, type ServiceFiles } from '../test/faults/support/live-cluster.ts'
 
 /*
  * Benchmarks the built dashboard in Chromium, against a coordinator and a worker that run as separate processes with TLS.
  * Load: size of the first load, time until the cluster state is shown and time to interactive, with an empty cache, a warm cache and a
- * slow link. Tail: a service logs lines while the Logs page follows them. Reports long tasks (W3C Long Tasks: over 50 ms), main thread
+ * slow link, and again with many projects, each of which runs one idle program.
+ * Tail: a service logs lines while the Logs page follows them. Reports long tasks (W3C Long Tasks: over 50 ms), main thread
  * usage and whether every line arrives.
- *   node --conditions=source bench/page.ts [--rounds 5] [--rates 1000] [--seconds 20] [--slowdown 1]
+ *   node --conditions=source bench/page.ts [--projects 200] [--rounds 5] [--rates 1000] [--seconds 20] [--slowdown 1]
  */
 
 const PAGE_DIRECTORY = resolve(import.meta.dirname, '../dist/dashboard')
@@ -24,6 +29,8 @@ const SETTLE_MS = 500
 const LONG_MS = 50
 const LAST_LINE_MS_MAX = 20_000
 const FAR_TOO_LONG_MS = 100
+/** The scripts of the first page in 3.12.0, uncompressed. */
+const BASELINE_SCRIPT_BYTES = 504_188
 const WORKER = 'w1'
 
 /** A service that writes typical log lines. */
@@ -60,7 +67,7 @@ const CHATTER: ServiceFiles = {
     })`,
 }
 
-/** Injected before the page's own scripts to record long tasks and the time of the first render. */
+/** Injected before the page's own scripts to record long tasks and when the projects are shown with their states. */
 const WATCH = `
   window.benchTasks = []
   new PerformanceObserver((list) => {
@@ -68,7 +75,7 @@ const WATCH = `
   }).observe({ type: 'longtask', buffered: true })
   window.benchShown = new Promise((resolve) => {
     const look = () => {
-      if (document.querySelector('h1.headline')) resolve(performance.now())
+      if (document.querySelector('.project-card[data-tone=ok], .drop .empty b')) resolve(performance.now())
       else requestAnimationFrame(look)
     }
     look()
@@ -84,6 +91,8 @@ interface Opened {
 interface Load {
   shownMs: number
   interactiveMs: number
+  /** CPU time of the page's main thread, which depends less on the machine's load. */
+  cpuMs: number
   /** Bytes transferred, including headers. */
   bytes: number
   files: string[]
@@ -115,7 +124,30 @@ async function load(url: string, { page, devtools }: Opened): Promise<Load> {
   const tasks = (await page.evaluate('window.benchTasks')) as Task[]
   const ends = tasks.filter(([start]) => start < shownMs + SETTLE_MS).map(([start, duration]) => start + duration)
   devtools.off('Network.loadingFinished', onBytes)
-  return { shownMs, interactiveMs: Math.max(shownMs, ...ends), bytes, files }
+  return {
+    shownMs,
+    interactiveMs: Math.max(shownMs, ...ends),
+    cpuMs: (await taskSeconds(devtools)) * 1_000,
+    bytes,
+    files,
+  }
+}
+
+async function deployProjects({ api, home }: LiveCluster, count: number): Promise<void> {
+  for (let number = 1; number <= count; number++) {
+    const service = `app${number}-web`
+    const manifest = { name: service, version: '1.0.0', exec: { command: 'sleep', args: ['3600'] } }
+    const artifact = await upload(api, join(home.directory, service), { 'manifest.json': manifest })
+    await send(api, 'PUT', `/api/projects/app${number}`, {
+      services: [{ service, request: { artifact, healthy_ms: 0 } }],
+      source: { remote: `git.example/app${number}`, commit: artifact.slice(0, 40), subject: 'Add the first page' },
+    })
+    if (number % 10 !== 0 && number !== count) continue
+    await eventually(
+      () => send<ApiResult<'GET /api/projects'>>(api, 'GET', '/api/projects'),
+      ({ projects }) => projects.every(({ deploy }) => deploy?.state === 'succeeded'),
+    )
+  }
 }
 
 interface Tail {
@@ -184,11 +216,16 @@ function loadLine(name: string, loads: Load[]): string {
       loads.map(({ bytes }) => bytes / 1_000),
       'kB',
     )} transferred`,
+    `main thread ${spread(
+      loads.map(({ cpuMs }) => cpuMs),
+      'ms',
+    )}`,
   ].join(', ')
 }
 
 const { values } = parseArgs({
   options: {
+    projects: { type: 'string', default: '200' },
     rounds: { type: 'string', default: '5' },
     rates: { type: 'string', default: '1000' },
     seconds: { type: 'string', default: '20' },
@@ -226,6 +263,10 @@ await withCleanup(async (cleanup) => {
   const files = new Set(cold[0]?.files)
   const gzip = [...files].reduce((sum, file) => sum + statSync(join(PAGE_DIRECTORY, `${file}.gz`)).size, 0)
   console.log(`first load: ${files.size} files, ${(gzip / 1_000).toFixed(0)} kB with gzip`)
+  const scripts = [...files]
+    .filter((file) => file.endsWith('.js'))
+    .reduce((sum, file) => sum + statSync(join(PAGE_DIRECTORY, file)).size, 0)
+  console.log(`scripts: ${scripts} bytes, ${(scripts / BASELINE_SCRIPT_BYTES).toFixed(3)} times those of 3.12.0`)
   console.log(loadLine('warm cache', warm))
 
   const poor = await enter()
@@ -234,7 +275,7 @@ await withCleanup(async (cleanup) => {
   console.log(loadLine('slow link (1.6 Mbit/s, 150 ms), empty cache', [await load(url, opened)]))
   await poor.close()
 
-  for (const rate of values.rates.split(',').map(Number)) {
+  for (const rate of values.rates.split(',').filter(Boolean).map(Number)) {
     const context = await enter()
     const measured = await tail(cluster, await open(context, slowdown), {
       rate,
@@ -247,4 +288,15 @@ await withCleanup(async (cleanup) => {
     )
     await context.close()
   }
+
+  await deployProjects(cluster, Number(values.projects))
+  const full: Load[] = []
+  for (let round = 0; round < rounds; round++) {
+    const context = await enter()
+    full.push(await load(url, await open(context, slowdown)))
+    await context.close()
+  }
+  console.log(loadLine(`${values.projects} projects, empty cache (target: interactive within 1000 ms)`, full))
+  const ratios = full.map(({ interactiveMs }, round) => (100 * interactiveMs) / (cold[round]?.interactiveMs ?? 0))
+  console.log(`that is ${spread(ratios, '%')} of the time without projects, at a load average of ${loadavg()[0]}`)
 })

@@ -1,7 +1,8 @@
-import type { ApiRevision } from '../../../src/api/types.ts'
+import type { ApiResult, ApiRevision } from '../../../src/api/types.ts'
 import { pushWord } from '../../../src/pushes/contract/push-text.ts'
 import type { Tone } from '../components/tone.ts'
-import type { Push } from './use-repositories.ts'
+
+type Push = ApiResult<'GET /api/repos/{name}/log'>['push']
 
 /** One deploy. It has no revision if its push has not got that far, and no push unless it is the latest of its branch. */
 export interface DeployRow {

@@ -34,5 +34,7 @@ export function projectState(project: ShownProject, own: readonly ShownService[]
   if (services.length === 0 && !deploy) return { tone: 'off', word: 'not deployed yet' }
   if (own.length > 0 && own.every(({ status }) => status?.deployment.is_stopped))
     return { tone: 'off', word: 'stopped' }
-  return { tone: own.some(({ tone }) => tone === 'ok') ? 'ok' : 'off', word: count }
+  return own.some(({ tone }) => tone === 'ok')
+    ? { tone: 'ok', word: `healthy, ${count}` }
+    : { tone: 'off', word: count }
 }

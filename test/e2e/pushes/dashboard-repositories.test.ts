@@ -10,7 +10,7 @@ import { promisify } from 'node:util'
 import { chromium, type Locator } from 'playwright-core'
 import { GITEA, SANDBOX } from '../../../scripts/parts.ts'
 import { writeFolder } from '../../unit/bundles/archive/support.ts'
-import { BROWSER_FLAGS, chromiumPath } from '../support/browser.ts'
+import { BROWSER_FLAGS, chromiumPath, openTab } from '../support/browser.ts'
 import { startCluster } from '../support/cluster.ts'
 import { startGitea } from '../support/gitea.ts'
 import { isLeftOut } from '../support/left-out.ts'
@@ -97,6 +97,7 @@ test('the dashboard connects a repository, and shows its pushes and previews', {
   await forge.api('repos/team/shop/hooks', { type: 'gitea', active: true, events: ['push'], config })
 
   // The first push fails, so there is no project yet.
+  await page.goto(new URL('/dashboard/projects/shop/settings', page.url()).href)
   await click(repository, 'Deploy now…')
   await click(dialog, 'Deploy now')
   await repository.getByText(/^p2p.yaml:3:\d+: services.web.healthy-for: must be a duration/).waitFor()
@@ -110,10 +111,13 @@ test('the dashboard connects a repository, and shows its pushes and previews', {
   await viewer.getByLabel('Password', { exact: true }).fill('a long and odd passphrase')
   await viewer.getByRole('button', { name: 'Set password' }).click()
   await viewer.getByRole('link', { name: 'View project' }).click()
+  await openTab(viewer, 'Settings')
   await viewer.getByRole('region', { name: 'Repository' }).getByText('must be a duration').waitFor()
   assert.deepEqual(await viewer.getByRole('main').getByRole('button').allInnerTexts(), [])
   await viewer.close()
 
+  await openTab(page, 'Overview')
+  const latest = page.getByRole('region', { name: 'Latest deploy' })
   await click(previews, 'Allow previews…')
   await fill('Hosts', '*.shop.localhost')
   await fill('Maximum number of previews', '1')
@@ -126,7 +130,7 @@ test('the dashboard connects a repository, and shows its pushes and previews', {
   await row.getByText('ready').waitFor()
   await push('try-more', 'One too many', { 'site/index.html': 'more' })
   await row.getByText(SUBJECT).waitFor()
-  await repository.getByText('succeeded').waitFor()
+  await latest.locator('.deploy > .state').getByText('succeeded').waitFor()
   await leadsTo(page.getByRole('link', { name: 'shop.localhost', exact: true }), 'production')
   await leadsTo(row.getByRole('link', { name: /\.shop\.localhost$/ }), 'preview')
   await previews.getByRole('row', { name: /^try-more .* reached its limit .* not deployed/ }).waitFor()
@@ -135,24 +139,27 @@ test('the dashboard connects a repository, and shows its pushes and previews', {
   // A preview's page has its own push, and none of production's buttons.
   await row.getByRole('link', { name: BRANCH }).click()
   await page.getByRole('heading', { name: `Preview ${BRANCH}` }).waitFor()
-  await page.getByRole('region', { name: 'Summary' }).getByRole('button', { name: 'Log…' }).waitFor()
-  assert.equal(await page.getByRole('button', { name: /^(Stop|Remove project)…$/ }).count(), 1)
-  await page.goBack()
+  await latest.getByText(`push to ${BRANCH}`).waitFor()
+  await openTab(page, 'Settings')
+  await page.getByText('Has the repository and members of').waitFor()
+  assert.equal(await page.getByRole('main').getByRole('button').count(), 0)
+  await openTab(page, 'Overview')
+  await page.getByLabel('Environment').selectOption('shop')
 
   // A push that lacks a secret and an approval is finished without a command.
   const worker =
     '  worker: { path: site, command: sleep 3600, secrets: { KEY: pay }, grant: [read=/usr/share], healthy-for: 0s }\n'
   await push('main', 'Add a worker', { 'p2p.yaml': PROJECT.replace('environments', `${worker}$&`) })
-  await click(repository, 'Set secrets…')
+  await click(latest, 'Set secrets…')
   await fill('shop/pay', 'the-value-of-pay')
   await click(dialog, 'Save and retry')
-  await click(repository, 'Approve…')
+  await click(latest, 'Approve…')
   await dialog.getByText(/^shop-worker: a push cannot grant read/).waitFor()
   await dialog.locator('pre').getByText('shop-worker, new').waitFor()
   await click(dialog, 'Approve and deploy')
-  await repository.getByText('succeeded').waitFor()
+  await latest.locator('.deploy > .state').getByText('succeeded').waitFor()
 
-  // The host's page shows paths as text, and no query.
+  // The Metrics tab shows paths as text, and no query.
   for (const path of ['/<img>/17?key=hidden', '/<img>/18']) {
     const sent = request({ port: ports[1], method: 'POST', path, agent: false, headers: { host: 'shop.localhost' } })
     await once(
@@ -160,9 +167,26 @@ test('the dashboard connects a repository, and shows its pushes and previews', {
       'close',
     )
   }
-  await page.goto(new URL('/dashboard/hosts?host=shop.localhost', page.url()).href)
+  await openTab(page, 'Metrics')
   await page.getByRole('region', { name: 'Slowest routes' }).getByText('POST /<img>/:id', { exact: true }).waitFor()
-  await page.goBack()
+
+  // A new domain goes to the web service, not to the worker.
+  await openTab(page, 'Domains')
+  await page.getByLabel('Domain', { exact: true }).fill('https://outlet.localhost/')
+  await page.keyboard.press('Enter')
+  await page
+    .locator('.domain', { hasText: /^outlet.localhost.*Routes to shop-web.*DNS (not )?ready.*Certificate not ready/ })
+    .waitFor()
+
+  await openTab(page, 'Settings')
+  const members = page.getByRole('region', { name: 'Members' })
+  await members.getByLabel('Username').fill('colleague')
+  await click(members, 'Invite')
+  await members.getByText('#invitation=').waitFor()
+  assert.match(await run('users'), /colleague\s+operator of shop/)
+  await click(members, 'Remove…')
+  await click(dialog, 'Remove')
+  await members.getByText('No members yet').waitFor()
 
   await page.getByRole('button', { name: 'Remove project…' }).click()
   await dialog.getByText('The next push to main brings the project back').waitFor()
@@ -173,9 +197,10 @@ test('the dashboard connects a repository, and shows its pushes and previews', {
   await fill('Branch', 'try-more')
   await click(dialog, 'Save and show the webhook')
   await click(dialog, 'Done')
+  await openTab(page, 'Overview')
   await click(row, 'Remove…')
   await click(dialog, 'Remove')
-  await page.getByRole('row', { name: /^1 \(running\) \w+ One too many/ }).waitFor()
+  await latest.filter({ hasText: /One too many live.*Revision 1 / }).waitFor()
   await previews.getByText('No previews').waitFor()
   assert.deepEqual(errors, [])
 })

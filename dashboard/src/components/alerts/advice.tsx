@@ -18,7 +18,7 @@ export function Advice({ text }: { text: string }) {
 
 function Command({ verb, name, flags: { grep: search, ...flags } }: AdvisedCommand) {
   const isNode = useCluster(({ nodes }) => nodes.some(({ node_id: id }) => id === name))
-  const named = useProjects().data?.find((each) => verb === 'rollback' && each.name === name)
+  const named = useProjects().data?.find((each) => ['rollback', 'history'].includes(verb) && each.name === name)
   const mayOperate = useMayOperate(named || verb.startsWith('repos') ? { project: name } : { service: name })
   const link = (text: string, target: LinkProps) => (
     <Link className="link underlined" {...target}>
@@ -45,7 +45,9 @@ function Command({ verb, name, flags: { grep: search, ...flags } }: AdvisedComma
       )
     case 'services':
     case 'history':
-      return link(name, service)
+      return named
+        ? link(`the deploys of ${name}`, { to: '/projects/$project/deploys', params: { project: name } })
+        : link(name, service)
     case 'rollback':
       if (named) return mayOperate ? <RollBackProjectButton project={named} appearance="link" /> : 'ask an operator'
       return <RollBackButton service={name} appearance="link" fallback={link(`the history of ${name}`, service)} />

@@ -88,7 +88,8 @@ export function AppMap() {
               >
                 {escapeInvisible(site.host)}
               </Link>
-              <State {...state} />
+              {/* Only the Domains tab checks that DNS sends visitors here. */}
+              <State tone={state.tone} word={state.tone === 'ok' ? 'routed' : state.word} />
               <p className="muted small">
                 {site.requests_per_s ? `${formatAmount(site.requests_per_s)} requests/s` : 'Routes'} to{' '}
                 {short(site.service ?? '')}

@@ -88,7 +88,9 @@ export function Members({ project }: { project: string }) {
           </Button>
         </div>
         {inviting.error && <ErrorMessage>{messageOf(inviting.error)}</ErrorMessage>}
-        {inviting.data && <InvitationLink invited={inviting.data} />}
+        {inviting.data && users.some((user) => user.name === inviting.data?.user.name) && (
+          <InvitationLink invited={inviting.data} />
+        )}
       </form>
       <DataTable
         label="Members"

@@ -38,10 +38,11 @@ export function ProjectActions({ project, services }: { project: ApiProject; ser
   )
   return (
     <>
-      {(project.deploy?.number ?? 0) > 1 && <RollBackProjectButton project={project} />}
+      {(project.deploy?.number ?? 0) > 1 && <RollBackProjectButton project={project} appearance="link" />}
       {CONTROLS.filter(({ verb }) => verb !== 'Start' || !isRunning).map(({ verb, route, effect }) => (
         <ConfirmButton
           key={verb}
+          appearance="link"
           text={`${verb}…`}
           title={`${verb} ${escapeInvisible(project.name)}`}
           isDangerous={verb === 'Stop'}
@@ -98,6 +99,7 @@ function MoveProjectButton(props: { project: string; services: readonly ShownSer
   return (
     <ConfirmButton
       text="Move…"
+      appearance="link"
       title={`Move ${escapeInvisible(project)}`}
       isIncomplete={!ids.includes(to)}
       perform={() => call('POST /api/projects/{project}/move', { params: { project }, body: { to } })}

@@ -35,7 +35,7 @@ export function OverviewTab() {
           actions={
             isOperator &&
             services.length > 0 && (
-              <span className="form-row">
+              <span className="addresses">
                 <ProjectActions project={project} services={services} />
               </span>
             )

@@ -180,7 +180,10 @@ function linesOf(proposal: Proposal, draft: Draft): string[] {
     // Without hosts, a service with a command needs "web" in order to get a port.
     ...(hosts && keys.command !== undefined && keys.port === undefined && { web: {} }),
     ...keys,
-    ...(dockerfile !== undefined && { path: '.', container: { ...keys.container, build: { dockerfile } } }),
+    ...(dockerfile !== undefined && {
+      path: '.',
+      container: { ...(typeof keys.container === 'object' && keys.container), build: { dockerfile } },
+    }),
     ...(hosts && isRouted && { hosts: [host] }),
   }
   const lines = [

@@ -174,6 +174,8 @@ test('the dashboard connects a repository, and shows its pushes and previews', {
   await openTab(page, 'Domains')
   await page.getByLabel('Domain', { exact: true }).fill('https://outlet.localhost/')
   await page.keyboard.press('Enter')
+  await dialog.locator('pre').getByText('"outlet.localhost"').waitFor()
+  await click(dialog, 'Done')
   await page
     .locator('.domain', { hasText: /^outlet.localhost.*Routes to shop-web.*DNS (not )?ready.*Certificate not ready/ })
     .waitFor()

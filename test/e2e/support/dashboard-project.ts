@@ -285,7 +285,7 @@ export const NODE_CHECK: ApiResult<'GET /api/node-check'> = {
 }
 
 export const PROJECT_ROUTES = {
-  '/api/repos': { repositories: [REPOSITORY] },
+  '/api/repos': { repositories: [REPOSITORY], database_versions: { postgres: '17' } },
   '/api/repos/tickets/log': {
     push: REPOSITORY.last_push,
     log: { lines: ['Checking out 12c4e7b', RELEASE_FAILURE], total: 2 },

@@ -4,7 +4,10 @@ import { type FormEvent, type ReactNode, useState } from 'react'
 import { call, messageOf } from '../../api/http.ts'
 import { hostTargets } from '../../live/project-hosts.ts'
 import { useOpenProject } from '../../live/use-open-project.ts'
+import { Dialog } from '../dialog.tsx'
 import { ErrorMessage } from '../empty.tsx'
+import { AddDomainToFile } from '../project-file/add-domain-to-file.tsx'
+import { escapeInvisible } from '../visible-text.ts'
 
 const PLAIN_TEXT = { autoCapitalize: 'none', autoComplete: 'off', spellCheck: false, inputMode: 'url' } as const
 
@@ -60,8 +63,14 @@ function AddHost(props: {
   const [typed, setTyped] = useState('')
   // The address is often copied from a browser.
   const host = typed.trim().replace(/^https?:\/\/|\/$/gi, '')
+  const { project } = useOpenProject()
+  // A stored file gets the domain through its plan. Any other file is the user's to change, so the domain is routed meanwhile.
+  const isStored = project.repository?.stored_file !== undefined && !project.repository.last_push?.has_own_file
   const adding = useMutation({
-    mutationFn: () => call('PUT /api/hosts', { body: { host, ...target } }),
+    async mutationFn() {
+      if (!isStored || 'redirect' in target) await call('PUT /api/hosts', { body: { host, ...target } })
+      return 'service' in target && { host, ...target }
+    },
     onSuccess() {
       setTyped('')
       void queries.invalidateQueries({ queryKey: ['hosts'] })
@@ -72,21 +81,35 @@ function AddHost(props: {
     adding.mutate()
   }
   return (
-    <form className="form" onSubmit={submit}>
-      <div className="form-row form-inline">
-        <TextInput
-          label={label}
-          placeholder={placeholder}
-          value={typed}
-          onChange={(event) => setTyped(event.currentTarget.value)}
-          {...PLAIN_TEXT}
-        />
-        {children}
-        <Button type="submit" loading={adding.isPending} disabled={host === ''}>
-          {action}
-        </Button>
-      </div>
-      {adding.error && <ErrorMessage>{messageOf(adding.error)}</ErrorMessage>}
-    </form>
+    <>
+      <form className="form" onSubmit={submit}>
+        <div className="form-row form-inline">
+          <TextInput
+            label={label}
+            placeholder={placeholder}
+            value={typed}
+            onChange={(event) => setTyped(event.currentTarget.value)}
+            {...PLAIN_TEXT}
+          />
+          {children}
+          <Button type="submit" loading={adding.isPending} disabled={host === ''}>
+            {action}
+          </Button>
+        </div>
+        {adding.error && <ErrorMessage>{messageOf(adding.error)}</ErrorMessage>}
+      </form>
+      {adding.data && (
+        <Dialog title={`Add ${escapeInvisible(adding.data.host)} to the file`} isWide isOpen onClose={adding.reset}>
+          <div className="form">
+            {!isStored && (
+              <p>
+                The domain is routed now. Add it to the file too, or <code>p2p deploy --prune</code> removes it.
+              </p>
+            )}
+            <AddDomainToFile project={project} {...adding.data} onDone={adding.reset} />
+          </div>
+        </Dialog>
+      )}
+    </>
   )
 }

@@ -6,6 +6,7 @@ import { nodesOf, type ShownService } from '../../live/shown-service.ts'
 import { hostState } from '../../live/use-hosts.ts'
 import { useOpenProject } from '../../live/use-open-project.ts'
 import { formatAmount } from '../format.ts'
+import { AddDatabaseButton } from '../project-file/add-database-button.tsx'
 import { BackupsIcon, DatabaseIcon, EventsIcon, HostsIcon, ServicesIcon } from '../shell/icons.tsx'
 import { State } from '../state.tsx'
 import type { Tone } from '../tone.ts'
@@ -26,11 +27,8 @@ const volumesOf = ({ status }: ShownService): string[] => [
 
 /** Draws the open project: its domains, services, databases and volumes, what uses what, and where each runs. */
 export function AppMap() {
-  const {
-    project: { name: project, problems },
-    services,
-    sites,
-  } = useOpenProject()
+  const { project: shown, services, sites } = useOpenProject()
+  const { name: project, problems } = shown
   const isRouted = ({ name }: ShownService): number => Number(sites.some(({ service }) => service === name))
   const apps = services.filter((service) => !isDatabase(service)).sort((a, b) => isRouted(b) - isRouted(a))
   const databases = services.filter(isDatabase)
@@ -106,7 +104,7 @@ export function AppMap() {
         )}
       </Column>
       <Column title="Services">{apps.map(serviceBox)}</Column>
-      <Column title="Data">
+      <Column title="Data" action={<AddDatabaseButton project={shown} />}>
         {databases.map(serviceBox)}
         {volumes.map((name) => {
           const user = services.find((service) => volumesOf(service).includes(name) && nodesOf(service).length > 0)
@@ -138,11 +136,12 @@ export function AppMap() {
   )
 }
 
-function Column({ title, children }: { title: string; children: ReactNode }) {
+function Column({ title, action, children }: { title: string; action?: ReactNode; children: ReactNode }) {
   return (
     <div className="map-column">
       <h3>{title}</h3>
       <ul>{children}</ul>
+      {action}
     </div>
   )
 }

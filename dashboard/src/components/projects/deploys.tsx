@@ -65,7 +65,7 @@ function Deploy({ row, opens }: { row: DeployRow; opens: boolean }) {
       <State word={word} tone={tone} />
       <div className="deploy-what wrap">
         <p>
-          {source?.commit ? (
+          {source?.commit && project.repository?.url !== '' ? (
             <Commit source={source} />
           ) : (
             escapeInvisible(revision?.reason ?? `Deploy of ${revision?.file ?? 'the project'}`)

@@ -1,6 +1,7 @@
 import { Link } from '@tanstack/react-router'
 import { BackupSummary } from '../../components/backups/backup-summary.tsx'
 import { LatestOperation } from '../../components/operation-progress.tsx'
+import { AddDatabaseButton } from '../../components/project-file/add-database-button.tsx'
 import { RestorePoints } from '../../components/projects/restore-points.tsx'
 import { Facts, Section } from '../../components/section.tsx'
 import { DatabaseFacts } from '../../components/services/databases.tsx'
@@ -14,7 +15,7 @@ export function DataTab() {
   return (
     <div className="page">
       <LatestOperation scope="project" subject={project.name} skipsDeploys />
-      <Section title="Data">
+      <Section title="Data" actions={<AddDatabaseButton project={project} />}>
         <Facts
           isRow
           facts={[

@@ -11,7 +11,7 @@ export function DeploysTab() {
       <LatestOperation scope="project" subject={name} skipsDeploys />
       <Section
         title="Deploys"
-        actions={repository && <DeployHeadButton text="Deploy now…" name={name} branch={repository.branch} />}
+        actions={repository?.url && <DeployHeadButton text="Deploy now…" name={name} branch={repository.branch} />}
       >
         <Deploys />
       </Section>

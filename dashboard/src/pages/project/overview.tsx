@@ -18,6 +18,13 @@ export function OverviewTab() {
       {/* For those who may read the repository, the sections below show its problem with the buttons that fix it. */}
       <WorstProblem problems={problems.filter(({ cause }) => cause !== 'repository' || !repository)} />
       <div className="page">
+        {repository?.stored_file?.is_approved === false && (
+          <p>
+            <Link className="button button-main" to="/new" search={{ project: name }}>
+              Review the proposed file
+            </Link>
+          </p>
+        )}
         {repository?.state === 'unreachable' && <ProjectRepository project={project} environments={environments} />}
         <LatestOperation scope="project" subject={name} skipsDeploys />
         <Section

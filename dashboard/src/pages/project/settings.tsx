@@ -1,4 +1,5 @@
 import { hasRole } from '../../api/session.ts'
+import { ProjectFile } from '../../components/project-file/project-file.tsx'
 import { Members } from '../../components/projects/members.tsx'
 import { RemoveProjectButton } from '../../components/projects/project-actions.tsx'
 import { ProjectLink } from '../../components/projects/project-link.tsx'
@@ -27,6 +28,7 @@ export function SettingsTab() {
         />
       )}
       <ProjectRepository project={project} environments={environments} />
+      <ProjectFile project={project} />
       {isAdmin ? <Members project={name} /> : <p className="muted">Only an admin can invite or remove members.</p>}
       {isAdmin && services.length > 0 && (
         <Section title="Remove the project" actions={<RemoveProjectButton project={project} />}>

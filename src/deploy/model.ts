@@ -4,6 +4,7 @@ import type { LeaseReport } from './contract/node-report.ts'
 import type { NodeId } from '../base/cluster/identity.ts'
 import type { UsePermit } from '../base/services/uses.ts'
 import type { Replication } from '../databases/contract/replication.ts'
+import type { Site } from '../base/services/pages.ts'
 
 export type { AssignmentReport, LeaseReport, MoveProgress, PlanReport, UnusedData } from './contract/node-report.ts'
 
@@ -48,8 +49,7 @@ export interface NodePlan {
   permits?: readonly UsePermit[]
   /** Bundles of services that wait for their dependencies, and will probably be assigned next. The node fetches them in the meantime. */
   upcoming?: readonly ArtifactDigest[]
-  /** Some hostnames of each service that has an HTTP health check, which sends them. */
-  sites?: readonly { service: string; hostnames: readonly string[] }[]
+  sites?: readonly Site[]
   /** Services with data on this node that an operation keeps stopped. Requests wait for them. */
   held?: readonly string[]
   isDraining: boolean

@@ -107,6 +107,16 @@ class GatewayAgent implements Component {
             return needs.process.routes.of(host, rangeMs)
           },
         }),
+        get_failing_routes: method({
+          description: "Returns the counts over time of a host's failing routes. Used by coordinators",
+          public: true,
+          requiredRole: 'admin',
+          params: z.strictObject({ host: z.string() }),
+          handler: ({ host }, { caller }) => {
+            requireLeader(caller, 'gateway/get_failing_routes', 'front_door', needs.membership)
+            return { routes: needs.process.routes.failing(host) }
+          },
+        }),
         dial_gateway: method({
           description: 'Makes this node dial a gateway when that gateway cannot reach the node. Used by gateways',
           public: true,

@@ -1,13 +1,18 @@
 import { type Clock, DAY_MS, HOUR_MS, MINUTE_MS } from '../base/time.ts'
-import type { HostRoutes, RouteCounts } from './contract/route-traffic.ts'
+import {
+  FAILING_ROUTES_MAX,
+  type HostRoutes,
+  OTHER_ROUTES,
+  type RouteCounts,
+  type RouteSlot,
+} from './contract/route-traffic.ts'
 import { ROUTES_MAX, RouteTable } from './route-table.ts'
-
-/** The hosts of one slot share this many routes. */
-const SLOT_ROUTES_MAX = 2_000
 
 interface Tier {
   stepMs: number
   keptMs: number
+  /** The hosts of one slot share this many routes. */
+  routesMax: number
   /** The table of each host, by the time at which the slot begins. */
   slots: Map<number, Map<string, RouteTable>>
 }
@@ -15,8 +20,11 @@ interface Tier {
 /** The routes of a gateway's hosts over the last day, in its node's memory. */
 export class RouteHistory {
   readonly #clock: Pick<Clock, 'nowMs'>
-  readonly #fine: Tier = { stepMs: 5 * MINUTE_MS, keptMs: HOUR_MS, slots: new Map() }
-  readonly #coarse: Tier = { stepMs: HOUR_MS, keptMs: DAY_MS, slots: new Map() }
+  /** Shows whether failures began with a deploy. */
+  readonly #latest: Tier = { stepMs: 5_000, keptMs: 10 * MINUTE_MS, routesMax: 500, slots: new Map() }
+  readonly #fine: Tier = { stepMs: 5 * MINUTE_MS, keptMs: 70 * MINUTE_MS, routesMax: 2_000, slots: new Map() }
+  readonly #coarse: Tier = { stepMs: HOUR_MS, keptMs: DAY_MS, routesMax: 2_000, slots: new Map() }
+  readonly #tiers = [this.#latest, this.#fine, this.#coarse]
   /** Since when the gateway has served each host. */
   #hosts = new Map<string, number>()
 
@@ -27,15 +35,18 @@ export class RouteHistory {
   /** Evicts all other hosts. */
   setHosts(hosts: ReadonlySet<string>): void {
     for (const host of this.#hosts.keys().filter((each) => !hosts.has(each)))
-      for (const slot of [...this.#fine.slots.values(), ...this.#coarse.slots.values()]) slot.delete(host)
+      for (const slot of this.#tiers.flatMap(({ slots }) => [...slots.values()])) slot.delete(host)
     this.#hosts = new Map(hosts.values().map((host) => [host, this.#hosts.get(host) ?? this.#clock.nowMs()]))
   }
 
   add(report: readonly [host: string, routes: RouteCounts][]): void {
     const nowMs = this.#clock.nowMs()
-    for (const { stepMs, keptMs, slots } of [this.#fine, this.#coarse]) {
+    for (const { stepMs, keptMs, routesMax, slots } of this.#tiers) {
       const beganMs = nowMs - (nowMs % stepMs)
-      for (const atMs of slots.keys()) if (atMs < beganMs - keptMs) slots.delete(atMs)
+      for (const atMs of slots.keys()) {
+        if (atMs >= beganMs - keptMs) break
+        slots.delete(atMs)
+      }
       const slot = slots.get(beganMs) ?? new Map<string, RouteTable>()
       slots.set(beganMs, slot)
       for (const [host, routes] of report.filter(([each]) => this.#hosts.has(each))) {
@@ -43,10 +54,41 @@ export class RouteHistory {
         slot.set(host, table)
         table.add(routes)
       }
-      const isFull = slot.values().reduce((sum, { size }) => sum + size, 0) > SLOT_ROUTES_MAX
-      const sizeMax = isFull ? Math.min(ROUTES_MAX, Math.ceil(SLOT_ROUTES_MAX / slot.size)) : ROUTES_MAX
+      const isFull = slot.values().reduce((sum, { size }) => sum + size, 0) > routesMax
+      const sizeMax = isFull ? Math.min(ROUTES_MAX, Math.ceil(routesMax / slot.size)) : ROUTES_MAX
       for (const table of slot.values()) if (table.size > sizeMax) table.shrink(sizeMax)
     }
+  }
+
+  /** Returns the counts over time of the routes that have failed most in the last hour. Times are relative to now, as clocks may differ. */
+  failing(host: string): [route: string, slots: RouteSlot[]][] {
+    const nowMs = this.#clock.nowMs()
+    const tables: { fromMs: number; toMs: number; table: RouteTable }[] = []
+    let untilMs = Infinity
+    for (const [index, { stepMs, keptMs, slots }] of this.#tiers.entries()) {
+      // Each tier takes over where a slot of the next one ends, so that no request is counted twice.
+      const nextStepMs = this.#tiers[index + 1]?.stepMs ?? stepMs
+      const sinceMs = Math.ceil((nowMs - keptMs) / nextStepMs) * nextStepMs
+      for (const [atMs, slot] of slots) {
+        const table = atMs >= sinceMs && atMs < untilMs && slot.get(host)
+        if (table) tables.push({ fromMs: atMs - nowMs, toMs: atMs + stepMs - nowMs, table })
+      }
+      untilMs = sinceMs
+    }
+    const weights = new Map<string, number>()
+    for (const { fromMs, table } of tables.filter(({ toMs }) => toMs > -HOUR_MS))
+      for (const [route, { failures }] of table.entries())
+        if (failures > 0) weights.set(route, (weights.get(route) ?? 0) + failures / (MINUTE_MS - fromMs))
+    weights.delete(OTHER_ROUTES)
+    const slotsOf = (route: string): RouteSlot[] =>
+      tables.flatMap(({ table, ...times }) => {
+        const traffic = table.get(route)
+        return traffic ? { ...times, requests: traffic.requests, failures: traffic.failures } : []
+      })
+    return [...weights]
+      .sort(([, a], [, b]) => b - a)
+      .slice(0, FAILING_ROUTES_MAX)
+      .map(([route]) => [route, slotsOf(route)])
   }
 
   /** The range is extended to the beginning of a slot. */

@@ -14,6 +14,10 @@ export class RouteTable {
     return this.#routes.size
   }
 
+  get(route: string): RouteTraffic | undefined {
+    return this.#routes.get(route)
+  }
+
   entries(): RouteCounts {
     return [...this.#routes]
   }

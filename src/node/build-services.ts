@@ -61,7 +61,7 @@ export async function buildServices(
   const { stateDirectory } = config
   const tunnels = new OpenTunnels()
   let permits: DeploymentComponents['permits'] = () => []
-  let hostnamesOf: DeploymentComponents['hostnamesOf'] = () => []
+  let siteOf: DeploymentComponents['siteOf'] = () => undefined
   let routesOf: DeploymentComponents['routesOf'] = () => undefined
   const uses: ReturnType<typeof createUseTunnels> = await stack.start(
     createUseTunnels({
@@ -92,7 +92,7 @@ export async function buildServices(
       audit,
       stopped: stoppedServices(vault.store),
       visitors: tunnels,
-      hostnamesOf: (service) => hostnamesOf(service),
+      siteOf: (service) => siteOf(service),
       uses,
       engine: access.engine,
       shim,
@@ -128,7 +128,7 @@ export async function buildServices(
   )
   permits = deployments.permits
   routesOf = deployments.routesOf
-  hostnamesOf = deployments.hostnamesOf
+  siteOf = deployments.siteOf
   const gatewayParts = createGatewayParts(access, { services, tunnels, log, shim }, stateDirectory)
   const tasks = createTasks({ log, store: vault.store, calls: services }, { identity, stateDirectory })
   const metrics = createMetrics(

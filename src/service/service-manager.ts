@@ -43,6 +43,7 @@ import type { ServiceDefinition } from './sdk/define-service.ts'
 import { type ServiceSource, sourceOfDefinition } from './definition/loaded-service.ts'
 import { ServiceLifecycle } from './service-lifecycle.ts'
 import type { ServiceHost } from './definition/service-spec.ts'
+import type { CheckedSite } from '../base/services/pages.ts'
 
 const CALL_TIMEOUT_MS = 45_000
 const PROCESS_START_MS = 10_000
@@ -68,8 +69,8 @@ export interface ServiceManagerNeeds {
   stopped?: StoppedServices
   /** Absent if no HTTP requests are routed to services. */
   visitors?: WebClients
-  /** Returns the hostnames that are routed to a service, for its HTTP health check. */
-  hostnamesOf?: (service: string) => readonly string[]
+  /** Returns the hosts that are routed to a service, for its HTTP health check and the check of its pages. */
+  siteOf?: (service: string) => CheckedSite | undefined
   /** If absent, services with `uses` cannot start. */
   uses?: UseListeners
   /** If absent, containers cannot start. */
@@ -211,7 +212,7 @@ class NodeServiceManager implements ServiceManager, Component {
         expected: this.#expected,
         membership,
         visitors,
-        hostnamesOf: needs.hostnamesOf,
+        siteOf: needs.siteOf,
         uses: needs.uses,
         engine: needs.engine,
         shim: needs.shim,

@@ -52,6 +52,7 @@ export const NODE_FEATURES = {
   imageVariables: "recognising a database by its image's variables",
   logTimelines: 'continuing a continuous backup on a new primary',
   name: '--name',
+  pageChecks: 'the key "check"',
   physicalBackups: 'physical and continuous backups of PostgreSQL',
   portVariables: 'container.portVariables (used by Compose files)',
   previews: 'previews',

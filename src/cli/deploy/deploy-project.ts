@@ -14,7 +14,7 @@ import { PREPARATION_MS_MAX } from '../../client/session/deployment-path.ts'
 import { reportOperation } from '../../client/session/follow/follow-operation.ts'
 import { followPreview, requirePreviews } from '../../client/session/follow/follow-preview.ts'
 import { INTERRUPTED } from '../../client/session/follow/follow-rollout.ts'
-import { addressLines, hostAdvice } from '../../client/session/host-advice.ts'
+import { addressLines, checkedPages, hostAdvice } from '../../client/session/host-advice.ts'
 import { askGrants } from './ask-grants.ts'
 import { checkProjectSource } from './check-source.ts'
 import { deployOneByOne, planOneByOne } from '../older-coordinators/compose-deploy.ts'
@@ -93,7 +93,8 @@ export async function deployProject(
   const params = { project: project.name }
   const started = await session.call('PUT /api/projects/{project}', { params, body, timeoutMs: PREPARATION_MS_MAX })
   let exitCode = 0
-  if (started.operation) exitCode = await reportOperation(cli, session, started.operation, flags, { isBrief })
+  if (started.operation)
+    exitCode = await reportOperation(cli, session, started.operation, flags, { isBrief, omitsPages: true })
   else if (!prepared.hasOperations) {
     if (started.deploy?.state === 'running') exitCode = await followDeploy(cli, session, started, flags)
     if (exitCode !== INTERRUPTED) exitCode = (await applyBackups(cli, session, prepared.members)) || exitCode
@@ -107,21 +108,15 @@ export async function deployProject(
   const routed = plan.services.flatMap(({ service, changes }) =>
     changes.some(({ path, to }) => path === 'host' && to) ? service : [],
   )
-  if (exitCode === 0 && isBrief)
-    cli.stderr.write(
-      await addressLines(
-        session,
-        body.services.map(({ service }) => service),
-      ),
-    )
-  if (exitCode !== 0 || routed.length === 0) return exitCode
-  const { hosts } = await session.call('GET /api/hosts')
+  if (exitCode !== 0) return exitCode
+  if (routed.length > 0) {
+    const { hosts } = await session.call('GET /api/hosts')
+    const added = hosts.filter(({ service = '' }) => routed.includes(service))
+    cli.stderr.write(await hostAdvice(cli, session, added))
+  }
+  const services = body.services.map(({ service }) => service)
   cli.stderr.write(
-    await hostAdvice(
-      cli,
-      session,
-      hosts.filter(({ service = '' }) => routed.includes(service)),
-    ),
+    (await Promise.all([addressLines(session, services), checkedPages(cli, session, services)])).join(''),
   )
   return 0
 }

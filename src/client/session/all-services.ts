@@ -1,6 +1,7 @@
 import type { ApiClusterNode, ApiDeploymentStatus, ApiProject } from '../../api/types.ts'
 import { codeOf, P2PError } from '../../base/errors.ts'
 import type { Session } from './connect.ts'
+import { pageFailure } from '../../base/services/pages.ts'
 
 /** Cluster-wide summary of a service. */
 export interface ServiceSummary {
@@ -118,15 +119,16 @@ function summary(
     nodes: distinct(instances.map((instance) => instance.node_id)),
     restarts: instances.reduce((sum, instance) => sum + instance.restarts, 0),
     description,
-    problems,
+    problems: problems.concat(pageFailure(deployed.pages) ?? []),
   }
 }
 
-function statusOf({ deployment, rollout, healthy, running, wanted, job, hold }: ApiDeploymentStatus): string {
+function statusOf({ deployment, rollout, healthy, running, wanted, job, hold, pages }: ApiDeploymentStatus): string {
   if (deployment.is_stopped || hold) return 'stopped'
   if (rollout?.state === 'running') return 'updating'
   if (job) return 'job'
   if (rollout?.state === 'failed' && running === 0) return 'failed'
+  if (pageFailure(pages)) return 'failing'
   if (healthy >= wanted) return 'healthy'
   return healthy > 0 ? 'degraded' : 'failing'
 }

@@ -1,9 +1,10 @@
 import type { ApiHost } from '../../api/types.ts'
 import { addressForDns, isPrivateAddress } from '../../base/net/private-address.ts'
 import type { CliContext } from '../context.ts'
-import { plain } from '../terminal/style.ts'
+import { plain, styler } from '../terminal/style.ts'
 import type { Session } from './connect.ts'
 import { confirmedGateways, gatewayWarnings } from './host-coverage.ts'
+import { pageLines } from '../terminal/page-lines.ts'
 
 /** Describes the target of each host's route or redirect, how to test the hosts, and which setup steps remain. */
 export async function hostAdvice(cli: CliContext, session: Session, hosts: readonly ApiHost[]): Promise<string> {
@@ -95,6 +96,16 @@ export async function addressLines(session: Session, services: readonly string[]
   } catch {
     return 'To see its address, run: p2p hosts\n'
   }
+}
+
+/** Says what visitors of these services get, including those that the deploy has left unchanged. Never rejects. */
+export async function checkedPages(cli: CliContext, session: Session, services: readonly string[]): Promise<string> {
+  const listed = await session.call('GET /api/deployments').catch(() => undefined)
+  if (!listed) return 'To see whether its pages work, run: p2p status\n'
+  const own = listed.deployments.flatMap(({ deployment: { service }, pages }) =>
+    services.includes(service) ? { service, pages } : [],
+  )
+  return pageLines(own, styler(cli.stderr, cli.environment))
 }
 
 function dnsAdvice(

@@ -4,6 +4,7 @@ import type { ApiRollout } from '../../api/types.ts'
 import { progressBar } from './progress-bar.ts'
 import { spanText } from '../../base/text/relative-time.ts'
 import { type Format, plain } from './style.ts'
+import { pageFailure } from '../../base/services/pages.ts'
 
 type Style = (format: Format, text: string) => string
 
@@ -42,8 +43,8 @@ export function rolloutText(rollout: ApiRollout, style: Style): string {
 }
 
 /** Formats progress as `2 of 3 healthy`. */
-function countText({ done, wanted }: ApiRollout): string {
-  return `${done} of ${wanted} healthy`
+function countText({ done, wanted, pages }: ApiRollout): string {
+  return `${done} of ${wanted} ${pageFailure(pages) ? 'running' : 'healthy'}`
 }
 
 /** Formats the number of healthy instances. If the rollout is waiting for something, appends the reason. */
@@ -62,6 +63,7 @@ export function outcomeText(rollout: ApiRollout, style: Style): string {
     case 'succeeded':
       // No instances are expected for a scheduled job, or for a service that is scaled to zero.
       if (rollout.wanted === 0) return `${style('green', 'Done:')} ${name}${durationText}`
+      if (pageFailure(rollout.pages)) return `${style('yellow', 'Started:')} ${name}${durationText}, but its site fails`
       return `${style('green', 'Done:')} ${name} is running, ${countText(rollout)}${durationText}`
     case 'rolled-back':
       if (rollout.release?.state === 'failed') {

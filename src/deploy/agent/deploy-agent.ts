@@ -347,6 +347,7 @@ class VaultDeployAgent implements DeployAgent {
     const desired = new Map(this.#plan.value?.assignments.map((assignment) => [assignment.service, assignment]))
     const { held = [] } = this.#plan.value ?? {}
     this.#pauses.add(held)
+    this.#needs.host.sitesChanged()
     // The host may have adopted a service that the plan no longer names.
     const states = isFirst ? this.#needs.host.states() : []
     const adopted = states.filter(({ origin }) => origin === 'deployed').map(({ name }) => name)

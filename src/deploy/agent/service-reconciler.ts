@@ -210,6 +210,8 @@ export class ServiceReconciler {
           ...(mayRetry && { mayRetry }),
         })),
       ...(run && { run }),
+      ...(state?.pages && { pages: state.pages }),
+      ...(state?.instances.some(({ isBeingChecked }) => isBeingChecked) && { waitsForPages: true }),
       ...(this.#failure !== undefined && { failure: this.#failure, failureCause: this.#failureCause }),
       ...(this.#waitsFor !== undefined && { waitsFor: this.#waitsFor }),
       ...(this.waitsForLease && { waitsForLease: true }),

@@ -8,6 +8,7 @@ import { VARIABLE_CHARACTERS_MAX, VARIABLE_NAME, VARIABLE_NAME_RULE } from '../.
 import { GRANTED } from '../../service/contract/permissions.ts'
 import { DATABASE, REPLICATION_STATUS } from '../../databases/contract/database-schemas.ts'
 import { SOURCE_CHARACTERS_MAX } from './source.ts'
+import { CHECK_PATHS, PAGE_REPORT } from './page-schemas.ts'
 
 /* Schemas for the desired state. The contents of `config` and the labels are user-defined; everything else is bounded. */
 
@@ -146,6 +147,10 @@ export const DEPLOY_REQUEST = z.strictObject({
     z.int().min(1_000).max(DAY_MS).optional(),
     'The rollout fails if a new version is not healthy within this time',
   ),
+  check: describe(
+    z.union([z.boolean(), CHECK_PATHS]).optional(),
+    "The paths that must work before a new version gets visitors. True stands for each host's root, which is the default",
+  ),
   config: describe(
     z.record(z.string(), z.unknown()).optional(),
     'Configuration exposed as `service.config`. Must not contain secrets',
@@ -227,6 +232,7 @@ export const DEPLOYMENT = z
     healthy_ms: z.number(),
     /** Defaults to 30 seconds. */
     deadline_ms: z.number(),
+    check: z.union([z.literal(false), z.array(z.string())]).optional(),
     config: z.record(z.string(), z.unknown()),
     env_names: describe(z.array(z.string()).optional(), 'Names of the environment variables that the deployment sets'),
     /** These override the variables in the manifest. */
@@ -284,6 +290,7 @@ export const ROLLOUT = z
         .optional(),
       'Progress of the release command, if the rollout has one',
     ),
+    pages: describe(PAGE_REPORT.optional(), 'What the new generation responded when its pages were requested'),
     done: describe(z.int(), 'Number of healthy instances of the new generation'),
     wanted: z.int(),
     nodes: z.array(
@@ -322,6 +329,10 @@ export const DEPLOYMENT_STATUS = z
       'Set if the service is a container. `image` is absent if the deploy has built it',
     ),
     rollout: ROLLOUT.optional(),
+    pages: describe(
+      PAGE_REPORT.optional(),
+      'The last check of its pages. One that fails is requested again until it works',
+    ),
     problems: describe(z.array(z.string()), 'Reasons why fewer instances are running than desired'),
     data: describe(
       z

@@ -1,4 +1,5 @@
 import type { NodeId, UserRole } from '../../base/cluster/identity.ts'
+import type { SiteHost } from '../../base/services/pages.ts'
 
 export interface HostRoute {
   host: string
@@ -25,10 +26,14 @@ export interface RoutedHost extends Pick<HostRoute, 'host' | 'service'> {
   settings: object
 }
 
+export interface ListedHost extends HostRoute, SiteHost {
+  grpc?: boolean | undefined
+}
+
 /** Changes hosts for an operation. */
 export interface HostRouter {
   /** Lists the hosts that route to a service. */
-  list(): HostRoute[]
+  list(): ListedHost[]
   /** Lists the gateways that serve requests. */
   gateways(): NodeId[]
   /** The DNS zones that follow the gateways. */

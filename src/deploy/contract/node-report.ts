@@ -5,6 +5,7 @@ import { FAILURE_CAUSES } from '../../base/services/failure-cause.ts'
 import type { Internal } from '../../base/json/field-names.ts'
 import { RELEASE_STATES } from './deployment-schemas.ts'
 import { REPLICA_REPORT } from '../../databases/contract/replication.ts'
+import { PAGE_REPORT } from './page-schemas.ts'
 
 /** Maximum number of assignments per node. */
 const ASSIGNMENTS_MAX = 512
@@ -95,6 +96,10 @@ const ASSIGNMENT = z.object({
   waitsFor: optional(z.string().max(63)),
   /** Set if the service is a singleton and this node does not hold its lease. */
   waitsForLease: optional(z.boolean()),
+  /** Set while new instances wait for the check of their pages. */
+  waitsForPages: optional(z.boolean()),
+  /** The pages of the instances that get visitors. */
+  pages: optional(PAGE_REPORT.extend({ generation: COUNT, isChecking: optional(z.literal(true)) })),
   /** Set if the service's data directory on this node contains persistent data. */
   hasData: optional(z.boolean()),
   /** An entry of the program's home on this node that holds more than caches. */

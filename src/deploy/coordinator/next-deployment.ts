@@ -29,6 +29,7 @@ export function nextDeployment(next: NextDeployment): Deployment {
   const { request, base, generation, artifact, version, ports, secretVersions, by, atMs } = next
   const kept = keptFrom(request, base)
   const job = request.job === undefined ? kept?.job : request.job
+  const check = request.check ?? kept?.check ?? true
   const project = request.project ?? base?.project
   const callsOnly = request.preview?.services ?? base?.callsOnly
   const previewLimits = request.preview?.limits ?? base?.previewLimits
@@ -51,6 +52,7 @@ export function nextDeployment(next: NextDeployment): Deployment {
     ...(growsBatches && { growsBatches }),
     healthyMs: request.healthyMs ?? current.healthyMs,
     deadlineMs: request.deadlineMs ?? current.deadlineMs,
+    ...(check !== true && { check }),
     config: request.config ?? current.config,
     ...(Object.keys(env).length > 0 && { env }),
     secrets: request.secrets ? applyChanges({}, request.secrets) : current.secrets,

@@ -3,10 +3,13 @@ import type { Membership } from '../../base/cluster/member.ts'
 import { parseUse, type UsePermit } from '../../base/services/uses.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { Assignment, NodePlan, PlanReport } from '../model.ts'
-import { idleAssignment, leasesOf, usePermits } from '../plan/index.ts'
+import { deploymentOf, idleAssignment, leasesOf, usePermits } from '../plan/index.ts'
 import type { DesiredState } from './desired-state.ts'
 import type { PlanContent } from './plan-sender.ts'
-import type { siteHostnames } from './site-hostnames.ts'
+import type { planSites } from './plan-sites.ts'
+import { startsAlone } from '../plan/rollout.ts'
+
+const PREFETCHES_MAX = 4
 
 export interface NodePlansNeeds {
   membership: Membership
@@ -14,7 +17,7 @@ export interface NodePlansNeeds {
   /** See `NodePlan.upcoming`. */
   upcomingBundles(): ReadonlyMap<NodeId, readonly ArtifactDigest[]>
   /** Is called once for all nodes. */
-  sites(): ReturnType<typeof siteHostnames>
+  sites(): ReturnType<typeof planSites>
 }
 
 /** Derives the content of each node's plan from the plans of the services. */
@@ -70,7 +73,7 @@ export class NodePlans {
     const nodeIds = new Set([...membership.members().map(({ record }) => record.nodeId), ...state.sentNodes()])
     const assigned = new Map([...nodeIds].map((nodeId) => [nodeId, this.assignmentsOf(nodeId)]))
     const all = this.#permits(assigned)
-    const bundles = this.#needs.upcomingBundles()
+    const bundles = this.#upcomingBundles()
     const sitesOf = this.#needs.sites()
     return [...assigned].map(([nodeId, planned]) => {
       const isDraining = state.drained().has(nodeId)
@@ -94,6 +97,16 @@ export class NodePlans {
         ...(leases && { leases }),
       }
     })
+  }
+
+  /** Adds the bundles of the nodes that wait for a first instance, so that its head start does not delay their downloads. */
+  #upcomingBundles(): ReadonlyMap<NodeId, readonly ArtifactDigest[]> {
+    const bundles = new Map(this.#needs.upcomingBundles())
+    for (const plan of this.#needs.state.plans().filter(({ rollout }) => startsAlone(rollout))) {
+      for (const { nodeId } of plan.rollout.nodes.slice(0, PREFETCHES_MAX).filter(({ isTouched }) => !isTouched))
+        bundles.set(nodeId, [...(bundles.get(nodeId) ?? []), deploymentOf(plan).artifact])
+    }
+    return bundles
   }
 
   /**

@@ -25,6 +25,7 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
     logTimelines: false,
     // A program does not know its own service name.
     name: manifest.renamedFrom !== undefined && !programOf(manifest),
+    pageChecks: Boolean(deployment.check),
     // The leader checks this for each backup.
     physicalBackups: false,
     portVariables: manifest.container?.portVariables !== undefined,

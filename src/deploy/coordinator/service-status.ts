@@ -10,6 +10,7 @@ import { usesDataOn } from '../plan/move.ts'
 import type { DeploymentFeature, ObservedService } from './deployment-features.ts'
 import type { PlacementStatus } from './reconciler.ts'
 import { standbyOn } from '../../databases/contract/replication.ts'
+import { mergePages } from '../../base/services/pages.ts'
 
 export interface StatusInput {
   plan: ServicePlan
@@ -77,6 +78,7 @@ export function serviceStatus({
     ({ service, holder, witnesses }) =>
       witnesses.length === 0 && !reports.has(holder) && (group ?? [plan.service]).includes(service),
   )
+  const pages = mergePages(ownReports.flatMap(({ report }) => report.pages ?? []))
   const job = jobStatus(plan)
   const move = moveStatus(plan, reports)
   const commandsOn = ownReports.filter(({ report }) => report.commands).map(({ nodeId }) => nodeId)
@@ -105,6 +107,7 @@ export function serviceStatus({
     instances,
     ...(manifest?.container && { container: { image: manifest.container.image } }),
     rollout: rolloutStatus(plan),
+    ...(pages && { pages }),
     problems: reasons.map(({ text }) => text),
     ...(reasons[0]?.cause && { cause: reasons[0].cause }),
     ...(unreachable.length > 0 && { unreachableUses: unreachable }),
@@ -215,6 +218,7 @@ export function rolloutStatus({ service, rollout }: ServicePlan): RolloutStatus 
     state,
     reason,
     ...(rollout.release && { release: releaseStatus(rollout.release) }),
+    ...(rollout.pages && { pages: rollout.pages }),
     done,
     wanted,
     nodes: nodes.map((node) => ({

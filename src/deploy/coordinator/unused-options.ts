@@ -28,6 +28,7 @@ export function unusedOptions(
     granted && !manifest.container?.compose ? missingGrants(granted, manifest.permissions ?? NO_PERMISSIONS) : []
   const unused: [isUnused: unknown, option: string, reason: string][] = [
     [job && request.update, setting('strategy'), 'a job has no rollout'],
+    [job && deployment.check, setting('check'), 'a job has no visitors'],
     [job && request.healthyMs !== undefined, setting('healthy-for'), 'a job has no rollout'],
     [
       (job ?? count === 'every') && (placement?.perNodeMax ?? 1) > 1,

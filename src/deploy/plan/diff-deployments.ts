@@ -13,6 +13,7 @@ const TEXT_MAX = 80
 const ALWAYS_SHOWN: ReadonlySet<string> = new Set(['version', 'artifact', 'count', 'job'])
 /** Optional fields, which have no default value and are therefore shown for a new service whenever they are set. */
 const UNSET = {
+  check: undefined,
   database: undefined,
   env: undefined,
   inherited: undefined,
@@ -72,6 +73,7 @@ function fieldsOf(deployment: Deployment): Map<string, string> {
   add('update', updateText(deployment))
   add('healthyFor', seconds(deployment.healthyMs))
   add('deadline', seconds(deployment.deadlineMs))
+  add('check', deployment.check && deployment.check.join(', '))
   add('reserve.memoryMb', reserve.memoryMb)
   add('reserve.cpus', reserve.cpus)
   for (const [name, limit] of sorted(deployment.previewLimits ?? {})) add(`previewLimits.${name}`, limit)

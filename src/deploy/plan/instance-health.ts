@@ -10,7 +10,7 @@ export interface DesiredInstances {
 export type InstanceHealth =
   | { kind: 'good' }
   | { kind: 'fetching'; reason?: string }
-  /** The previous instances must exit first. */
+  /** The node waits for something that has its own time limit, such as the exit of the previous instances. */
   | { kind: 'stopping'; reason: string }
   | { kind: 'starting'; reason?: string }
   /** The instances are unhealthy. `isFinal` is true if waiting longer would not help. */
@@ -83,6 +83,7 @@ export function healthOf(
     }
   }
   if (healthyCount(report, desired.processGeneration) >= desired.instances) return { kind: 'good' }
+  if (report.waitsForPages) return { kind: 'stopping', reason: 'checking its pages' }
   const failing = own.find(({ state, health }) => state === 'running' && health === 'failing')
   if (failing)
     return {

@@ -12,7 +12,7 @@ import type { ServicePlacement } from './place.ts'
 import { PlacementCache } from './placement-cache.ts'
 import { AWAY_GRACE_MS, hasLostEngine, isGone, lacksEngine, type PlanNode, isEligible } from './plan-node.ts'
 import type { ReplicationPlanner } from './replication-planner.ts'
-import { isKeptStopped } from './rollout.ts'
+import { isKeptStopped, startsAlone } from './rollout.ts'
 import {
   type DataPlace,
   deploymentOf,
@@ -239,7 +239,7 @@ function plannedNodes(plan: ServicePlan, at: Place, facts: NodeFacts): PlannedNo
   const planned = [...generations].map(([nodeId, of]) => ({
     nodeId,
     generation: of,
-    instances: (at.nodes.get(nodeId) ?? 0) + (retained.get(nodeId) ?? 0),
+    instances: startsAlone(rollout) ? 1 : (at.nodes.get(nodeId) ?? 0) + (retained.get(nodeId) ?? 0),
   }))
   return withTemporary(planned, temporary, good).sort(byNodeId)
 }

@@ -1,6 +1,7 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Deployment, RolloutNodeState, RolloutState, UpdateStrategy } from '../contract/deployment.ts'
 import type { ReleaseRun } from './release.ts'
+import type { PageReport } from '../../base/services/pages.ts'
 
 /** One node's progress in a rollout. */
 export interface RolloutNode {
@@ -54,6 +55,11 @@ export interface Rollout {
   state: RolloutState
   /** Set while a failed or cancelled rollout is being rolled back. */
   isReturning: boolean
+  /** Set if a user returns to an earlier version, which never waits for the check of its pages. */
+  isRollback?: true
+  /** Set while the first instance of a new service runs alone: how long it must be healthy before the others start. */
+  aloneMs?: number
+  pages?: PageReport
   hasCanaryPassed: boolean
   /** Set if the new processes failed. They are not started again. */
   isBad: boolean
@@ -92,11 +98,14 @@ export interface RolloutStart {
   from: Deployment | undefined
   /** Nodes and generations in the current plans. */
   nodes: readonly { nodeId: NodeId; generation: number }[]
+  /** Whether no instance of the service has been healthy yet. */
+  isNew?: boolean
   wallMs: number
 }
 
-export function beginRollout({ to, from, nodes, wallMs }: RolloutStart): Rollout {
+export function beginRollout({ to, from, nodes, isNew, wallMs }: RolloutStart): Rollout {
   const isSamePlace = from !== undefined && JSON.stringify(from.placement) === JSON.stringify(to.placement)
+  const isFirstOfSeveral = isNew && to.count !== 1 && to.update.kind !== 'all-at-once'
   return {
     to: to.generation,
     toVersion: to.version,
@@ -106,6 +115,8 @@ export function beginRollout({ to, from, nodes, wallMs }: RolloutStart): Rollout
     ...(to.growsBatches && { growsBatches: true }),
     healthyMs: to.healthyMs,
     deadlineMs: to.deadlineMs,
+    // An app may create its tables after it has begun to listen.
+    ...(isFirstOfSeveral && { aloneMs: to.uses ? to.healthyMs : 0 }),
     coveredNodes: isSamePlace ? nodes.length : 0,
     state: 'running',
     isReturning: false,
@@ -120,7 +131,12 @@ export function beginRollout({ to, from, nodes, wallMs }: RolloutStart): Rollout
 
 /** Creates the rollout for a change that takes effect immediately: a stop or a job. */
 export function immediateRollout(beginning: RolloutStart): Rollout {
-  return { ...beginRollout({ ...beginning, nodes: [] }), state: 'succeeded', endedAtMs: beginning.wallMs }
+  return { ...beginRollout({ ...beginning, nodes: [], isNew: false }), state: 'succeeded', endedAtMs: beginning.wallMs }
+}
+
+/** Whether only one instance may run yet. Several would race to create the same tables or files. */
+export function startsAlone({ state, aloneMs }: Rollout): boolean {
+  return state === 'running' && aloneMs !== undefined
 }
 
 /** Whether the service is kept stopped because its first version failed. A user must decide what runs next. */

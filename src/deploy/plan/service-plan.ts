@@ -96,7 +96,7 @@ export interface PlannedNode extends PlacedInstances {
 /**
  * Makes `deployment` the desired state in response to a user command. Any rollout in progress is superseded, and the last known good
  * generation becomes the rollback target. Stops and jobs take effect immediately, without a rollout.
- * @param release whether to run the release command. By default it runs only if the current version still needs it
+ * @param release whether to run the release command, which only a rollback skips. By default it runs only if the current version still needs it
  */
 export function changeTo(
   plan: ServicePlan | undefined,
@@ -106,7 +106,8 @@ export function changeTo(
 ): ServicePlan {
   const run = releaseFor(plan, deployment, wallMs, release)
   const from = plan && lastGood(plan)
-  const beginning = { to: deployment, from, nodes: plan?.nodes ?? [], wallMs }
+  const isNew = !plan || (!from && plan.rollout.aloneMs !== undefined)
+  const beginning = { to: deployment, from, nodes: plan?.nodes ?? [], isNew, wallMs }
   const isImmediate = deployment.isStopped || deployment.job !== undefined || plan?.hold !== undefined
   // A change by a user clears the records of stray instances that have stopped.
   const strays = plan?.strays?.filter(({ untilMs }) => untilMs === undefined) ?? []
@@ -114,7 +115,11 @@ export function changeTo(
     service: deployment.service,
     generation: deployment.generation,
     deployments: [...(plan?.deployments ?? []), deployment],
-    rollout: { ...(isImmediate ? immediateRollout(beginning) : beginRollout(beginning)), ...(run && { release: run }) },
+    rollout: {
+      ...(isImmediate ? immediateRollout(beginning) : beginRollout(beginning)),
+      ...(run && { release: run }),
+      ...(release === 'skip' && { isRollback: true }),
+    },
     nodes: plan?.nodes ?? [],
     ...(plan?.data && { data: plan.data }),
     ...(plan?.move && { move: plan.move }),

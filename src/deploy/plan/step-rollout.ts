@@ -3,7 +3,8 @@ import type { AssignmentReport } from '../model.ts'
 import type { RolloutState } from '../contract/deployment.ts'
 import { type InstanceHealth, healthOf, healthyCount, mayRetry, restartCount } from './instance-health.ts'
 import { isReleasing, releaseDueMs, type ReleaseInput, releaseText, stepRelease } from './release.ts'
-import { type Rollout, type RolloutNode, waitingNode } from './rollout.ts'
+import { type Rollout, type RolloutNode, startsAlone, waitingNode } from './rollout.ts'
+import { mergePages, type NodePageReport } from '../../base/services/pages.ts'
 
 /** Maximum number of nodes that fetch the bundle of a first deployment at the same time. */
 const FIRST_FETCHES_MAX = 12
@@ -107,6 +108,9 @@ class Step {
       rollBack(rollout, failure, !this.#isInPlace, this.#input.wallMs)
       return
     }
+    const pages = mergePages(rollout.nodes.flatMap((node) => this.#pagesOn(node) ?? []))
+    if (pages) rollout.pages = pages
+    if (this.#awaitsFirstInstance()) return
     const { update } = rollout
     const nodes = this.#awaited
     const done = nodes.filter((node) => this.#isNew(node) && node.state === 'done').length
@@ -194,7 +198,8 @@ class Step {
     switch (health.kind) {
       case 'good':
         node.wasHealthy = true
-        node.state = node.healthyForMs >= this.#healthyMs() ? 'done' : 'watching'
+        node.state = node.healthyForMs >= this.#healthyMs() && !this.#awaitsPages(node) ? 'done' : 'watching'
+        if (this.#awaitsPages(node)) node.reason = 'checking its pages'
         return undefined
       case 'fetching':
         node.state = 'fetching'
@@ -236,7 +241,7 @@ class Step {
     }
     const elapsedMs = node.isAway ? 0 : this.#input.elapsedMs
     node.isAway = false
-    const instances = this.#input.target.get(node.nodeId) ?? 0
+    const instances = startsAlone(this.#rollout) ? 1 : (this.#input.target.get(node.nodeId) ?? 0)
     const desired = { generation, processGeneration, instances }
     const health = healthOf(this.#input.report(node.nodeId), desired, this.#input.planFailure(node.nodeId), restartsMax)
     // Steps are triggered by reports and may be a minute apart, so the elapsed time is attributed to the node's previous state.
@@ -256,7 +261,36 @@ class Step {
     return health
   }
 
-  /** A first deployment waits for no instance, but limits the downloads. Later nodes then get the bundle from earlier ones. */
+  /** Starts one instance of a new service. @returns whether the others must still wait for it */
+  #awaitsFirstInstance(): boolean {
+    const rollout = this.#rollout
+    const { aloneMs, nodes, release, to } = rollout
+    if (aloneMs === undefined) return false
+    const online = nodes.filter(({ nodeId }) => this.#input.isUp(nodeId))
+    const begun = online.filter((node) => this.#isNew(node))
+    const isProven = begun.some((node) => node.wasHealthy && node.healthyForMs >= aloneMs && !this.#awaitsPages(node))
+    if (isProven || this.#awaited.length === 0) {
+      delete rollout.aloneMs
+      // Further instances on the same node get a deadline of their own.
+      for (const node of nodes)
+        if (this.#isNew(node) && (this.#input.target.get(node.nodeId) ?? 0) > 1) this.#assign(node, to)
+      return false
+    }
+    const first = online.find(({ nodeId }) => nodeId === release?.nodeId) ?? online[0]
+    if (first && begun.length === 0) this.#assign(first, to)
+    return true
+  }
+
+  #pagesOn({ nodeId }: RolloutNode): NodePageReport | undefined {
+    const { pages } = this.#input.report(nodeId) ?? {}
+    return pages?.generation === this.#rollout.toProcess ? pages : undefined
+  }
+
+  #awaitsPages(node: RolloutNode): boolean {
+    return !this.#rollout.isRollback && this.#pagesOn(node)?.isChecking === true
+  }
+
+  /** The remaining nodes of a first deployment do not wait for each other, but their downloads are limited. Later nodes then get the bundle from earlier ones. */
   #assignFirst(): void {
     const { nodes, to } = this.#rollout
     let slots = Math.floor(FIRST_FETCHES_MAX / this.#input.slowdown) - nodes.filter(holdsFetchSlot).length
@@ -401,6 +435,7 @@ class Step {
 
   #doneOn(node: RolloutNode): number {
     const report = this.#input.report(node.nodeId)
+    if (this.#awaitsPages(node)) return 0
     if (!this.#isNew(node) || !this.#input.isUp(node.nodeId) || report?.generation !== this.#rollout.to) return 0
     return Math.min(healthyCount(report, this.#rollout.toProcess), this.#input.target.get(node.nodeId) ?? 0)
   }
@@ -413,7 +448,12 @@ class Step {
     if (this.#rollout.from === undefined && nodes.some((node) => node.state === 'waiting'))
       dueMs.push(...nodes.filter(holdsFetchSlot).map(({ fetchingMs }) => FETCH_SLOT_MS - fetchingMs))
     for (const node of nodes) {
-      if (node.isAway || (!node.isTouched && node.pendingMs === 0)) continue
+      if (
+        node.isAway ||
+        (node.state === 'watching' && this.#awaitsPages(node)) ||
+        (!node.isTouched && node.pendingMs === 0)
+      )
+        continue
       if (node.state === 'watching') dueMs.push(this.#healthyMs() - node.healthyForMs)
       else if (node.state === 'fetching' || node.isStopping) dueMs.push(FETCH_MS_MAX - node.fetchingMs)
       else if (node.state !== 'done' && node.state !== 'returned')

@@ -23,6 +23,14 @@ export interface HostRoutes {
   spanMs: number
 }
 
+/** The requests to one route during one interval. */
+export interface RouteSlot extends Pick<RouteTraffic, 'requests' | 'failures'> {
+  fromMs: number
+  toMs: number
+}
+
+export const FAILING_ROUTES_MAX = 10
+
 export function noRouteTraffic(): RouteTraffic {
   return { requests: 0, failures: 0, durationMsTotal: 0, durations: RESPONSE_BOUNDS_MS.map(() => 0) }
 }

@@ -2,10 +2,15 @@ import { z } from 'zod'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { GatewayAdmin } from '../contract/gateway-admin.ts'
 import { ROUTES_MAX, RouteTable } from '../route-table.ts'
+import { FAILING_ROUTES_MAX, type RouteSlot } from '../contract/route-traffic.ts'
 
 const COUNT = z.number().min(0)
 const TRAFFIC = z.object({ requests: COUNT.min(1), failures: COUNT, durationMsTotal: COUNT, durations: z.array(COUNT) })
 const RESPONSE = z.object({ spanMs: COUNT, routes: z.array(z.tuple([z.string().max(255), TRAFFIC])).max(ROUTES_MAX) })
+const SLOT = z.object({ fromMs: z.number(), toMs: z.number(), requests: COUNT.min(1), failures: COUNT })
+const FAILING = z.object({
+  routes: z.array(z.tuple([z.string().max(255), z.array(SLOT).max(200)])).max(FAILING_ROUTES_MAX),
+})
 
 /** Adds up what each gateway has counted for a host. */
 export async function collectRoutes(
@@ -22,4 +27,26 @@ export async function collectRoutes(
   }
   await Promise.all(gateways.map((nodeId) => collect(nodeId).catch(() => missing.push(nodeId))))
   return { routes: table.entries(), spanMs, missing: missing.sort() }
+}
+
+/** Returns the slots of a host's failing routes in wall time, oldest first. A gateway that does not respond is left out. */
+export async function collectFailingRoutes(
+  gateways: readonly NodeId[],
+  ask: (nodeId: NodeId) => Promise<unknown>,
+  wallMs: () => number,
+): Promise<Map<string, RouteSlot[]>> {
+  const routes = new Map<string, RouteSlot[]>()
+  const collect = async (nodeId: NodeId): Promise<void> => {
+    const counted = FAILING.parse(await ask(nodeId))
+    const nowMs = wallMs()
+    for (const [route, slots] of counted.routes) {
+      const timed = slots.map((slot) => ({ ...slot, fromMs: nowMs + slot.fromMs, toMs: nowMs + slot.toMs }))
+      routes.set(
+        route,
+        [...(routes.get(route) ?? []), ...timed].sort((a, b) => a.toMs - b.toMs),
+      )
+    }
+  }
+  await Promise.allSettled(gateways.map(collect))
+  return routes
 }

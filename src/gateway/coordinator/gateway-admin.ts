@@ -28,7 +28,7 @@ import { formatHost, isAddress } from '../host-name.ts'
 import { encodePath, HostTable } from '../host-table.ts'
 import { isBehindProxy } from '../https-port.ts'
 import { validityOf } from './certificate-validity.ts'
-import { collectRoutes } from './collect-routes.ts'
+import { collectFailingRoutes, collectRoutes } from './collect-routes.ts'
 import { planOfGateway } from './gateway-plan.ts'
 import { CustomCertificates } from './custom-certificates.ts'
 import { checkHost, type HostProbes } from './host-check.ts'
@@ -69,6 +69,7 @@ export function createGatewayAdmin(
     readonly recovery: HostRecovery
     readonly zones: ClusterZones
     onHostsChange(listener: () => void): void
+    failingRoutes(host: string): ReturnType<typeof collectFailingRoutes>
     deleteIssuedCertificates(name: string): Promise<void>
   } {
   return new StoredGatewayAdmin(needs, identity)
@@ -259,17 +260,19 @@ class StoredGatewayAdmin implements GatewayAdmin, Component {
   }
 
   routes(host: string, rangeMs: number): ReturnType<GatewayAdmin['routes']> {
-    const context = contextOfNode(
-      this.#needs,
-      this.#identity,
-      'front_door',
-      ROUTES_MS_MAX,
-      AbortSignal.timeout(ROUTES_MS_MAX),
-    )
-    return collectRoutes(
-      this.gateways().map(({ nodeId }) => nodeId),
-      (nodeId) => this.#needs.calls.call('gateway/get_routes', { host, range_ms: rangeMs }, context, nodeId),
-    )
+    return collectRoutes(...this.#askGateways('gateway/get_routes', { host, range_ms: rangeMs }))
+  }
+
+  failingRoutes(host: string): ReturnType<typeof collectFailingRoutes> {
+    const wallMs = (): number => this.#needs.clock.wallMs()
+    return collectFailingRoutes(...this.#askGateways('gateway/get_failing_routes', { host }), wallMs)
+  }
+
+  #askGateways(method: string, params: Record<string, unknown>): Parameters<typeof collectRoutes> {
+    const signal = AbortSignal.timeout(ROUTES_MS_MAX)
+    const context = contextOfNode(this.#needs, this.#identity, 'front_door', ROUTES_MS_MAX, signal)
+    const gateways = this.gateways().map(({ nodeId }) => nodeId)
+    return [gateways, (nodeId) => this.#needs.calls.call(method, params, context, nodeId)]
   }
 
   async check(requested: Pick<Host, 'name' | 'path'>, signal: AbortSignal): Promise<HostFinding[] | undefined> {

@@ -61,7 +61,7 @@ export async function buildControlPlane(
   const deployments = createOrchestration(needs, options)
   const gateways = await createGatewayControl(needs, deployments, options)
   const backups = await createBackups(needs, options, deployments)
-  const pushes = createRepositories(needs, deployments, gateways.admin, options)
+  const pushes = createRepositories(needs, deployments, gateways, options)
   const oidc = config.oidc && (await createOidcLogin(config.oidc, log, deployments.secretValue))
   const timeline = createTimeline(
     {
@@ -142,6 +142,7 @@ export async function buildControlPlane(
         authority.caRotation.follow(gossip),
         ...deployments.components,
         gateways.admin,
+        gateways.sites,
         ...timeline.components,
         createCertificateReissuer({ membership: gossip, ca, recovery, log, renew }),
         createStateFileWriter({ authority, membership: gossip, log }, { url: node.url }),

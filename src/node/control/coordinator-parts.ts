@@ -93,6 +93,7 @@ function clusterMetrics({ gossip, control }: BuiltNode): ClusterMetrics {
     gatewayAdmin: {
       gateways: () => control.plane?.gateways.view.gateways() ?? [],
       hosts: () => control.plane?.gateways.view.hosts() ?? [],
+      siteProblems: () => control.plane?.gateways.sites.findings() ?? [],
     },
     drained: () => new Set(deployments()?.drains().keys()),
     // A job that is idle between runs must not be reported as missing instances.

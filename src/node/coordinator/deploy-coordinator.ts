@@ -52,7 +52,7 @@ import { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import { RetainedBundles } from '../../deploy/coordinator/retained-versions.ts'
 import { secretsForNode } from '../../deploy/coordinator/secrets-for-node.ts'
 import { ServiceMover } from '../../deploy/coordinator/service-mover.ts'
-import { siteHostnames } from '../../deploy/coordinator/site-hostnames.ts'
+import { planSites } from '../../deploy/coordinator/plan-sites.ts'
 import { StoredOrchestrator } from '../../deploy/coordinator/stored-orchestrator.ts'
 import { createUpdateManagerService } from '../../deploy/coordinator/update-manager-service.ts'
 import { withNetwork } from '../../deploy/coordinator/volume-checks.ts'
@@ -173,7 +173,14 @@ export function createDeployCoordinator(
       backedUpMs: (service, nodes): number | undefined => backedUpMs(serviceBackups.backedUpData(), service, nodes),
       replication: REPLICATION_PLANNER,
       upcomingBundles: () => operationStore.upcomingBundles(),
-      sites: () => siteHostnames(hosts?.list() ?? [], operationStore.running(), artifacts),
+      sites: (): ReturnType<typeof planSites> =>
+        planSites({
+          routed: hosts?.list() ?? [],
+          running: operationStore.running(),
+          artifacts,
+          state,
+          reports: reconciler.reports(),
+        }),
     },
     identity,
   )

@@ -29,6 +29,7 @@ import type { Orchestration } from '../services/orchestration.ts'
 import { deleteAccountKey, loadAccountKey } from './acme-account-key.ts'
 import { createHostProbes } from './host-probes.ts'
 import { zoneFindings } from './zone-findings.ts'
+import { SiteWatch } from '../../telemetry/coordinator/index.ts'
 
 /** Time limit for checking a host. Short, because a user is waiting. */
 const CHECK_MS_MAX = 15_000
@@ -41,6 +42,7 @@ export interface GatewayControl {
   view: NonNullable<ClusterMetricsNeeds['gatewayAdmin']>
   /** Reports the nodes that have rejoined without their gateway, and the problems of DNS zones. */
   findings: () => Finding[]
+  sites: SiteWatch
   signIns: HostSignIns
   /** Methods that the leader adds to its `gateway` service. */
   methods: ServiceDefinition['methods']
@@ -51,7 +53,7 @@ export interface GatewayControl {
 /** @throws {ConfigError} P2P_CONFIG_INVALID if `acme.ca_file` cannot be read */
 export async function createGatewayControl(
   { node, coordinator, authority: { ca, tokenIssuer, recovery }, term: { store } }: ControlPlaneNeeds,
-  { admin: { deployments }, zoneSecrets, isPreviewService }: Orchestration,
+  { admin: { deployments, projects }, zoneSecrets, isPreviewService }: Orchestration,
   { config: { acme }, log }: NodeOptions,
 ): Promise<GatewayControl> {
   const { identity, signer, verifier } = node
@@ -79,8 +81,30 @@ export async function createGatewayControl(
     },
     identity,
   )
+  const listHosts: GatewayControl['view']['hosts'] = () => {
+    const hosts = admin.hosts()
+    const table = new HostTable(hosts)
+    return hosts.map((host) => ({
+      host: formatHost(host),
+      name: host.name,
+      service: isDashboard(host) ? undefined : host.service,
+      isPaused: table.covering(host).some(({ pause }) => pause !== undefined),
+      certificate: admin.certificateOf(host.name),
+    }))
+  }
+  const sites = new SiteWatch({
+    clock,
+    log,
+    deployments,
+    projects,
+    logs: coordinator.logs,
+    hosts: listHosts,
+    hasFailures: (host) => coordinator.metrics.hasFailedRequests(host),
+    failingRoutes: (host) => admin.failingRoutes(host),
+  })
   return {
     admin,
+    sites,
     ...createHostSignIns(() => admin, tokenIssuer, identity.cluster),
     checkHost: (host) => admin.check(parseHost(host), AbortSignal.timeout(CHECK_MS_MAX)),
     findings: () =>
@@ -106,17 +130,7 @@ export async function createGatewayControl(
           isDrained: deployments.drains().has(nodeId),
           plan: admin.gatewayState(nodeId).plan,
         })),
-      hosts: () => {
-        const hosts = admin.hosts()
-        const table = new HostTable(hosts)
-        return hosts.map((host) => ({
-          host: formatHost(host),
-          name: host.name,
-          service: isDashboard(host) ? undefined : host.service,
-          isPaused: table.covering(host).some(({ pause }) => pause !== undefined),
-          certificate: admin.certificateOf(host.name),
-        }))
-      },
+      hosts: listHosts,
     },
   }
 }

@@ -15,7 +15,9 @@ export function projectRouter(admin: ReturnType<typeof createGatewayAdmin>, cloc
     list: () =>
       admin
         .hosts()
-        .flatMap((each) => (each.service === undefined ? [] : { host: formatHost(each), service: each.service })),
+        .flatMap(({ name, path, service, port, stripPrefix, grpc }) =>
+          service === undefined ? [] : { host: formatHost({ name, path }), service, port, stripPrefix, grpc },
+        ),
     gateways: () =>
       admin
         .gateways()

@@ -45,6 +45,7 @@ import { buildTool, folderThreadUrl } from '../../platform/release-files.ts'
 import { releasesDirectory, requireCoordinatorSupport } from '../../upgrades/agent/selected-release.ts'
 import { agentFeatures } from './agent-features.ts'
 import { BundleMirror } from './bundle-mirror.ts'
+import type { CheckedSite } from '../../base/services/pages.ts'
 
 export interface DeploymentsNeeds {
   log: Logger
@@ -79,8 +80,8 @@ export interface DeploymentComponents {
   routesOf: (service: string) => ReplicaRoutes | undefined
   /** Moves the primaries of databases with copies to other nodes, before this one shuts down. */
   handOver: () => Promise<void>
-  /** Returns a service's hostnames in this node's plan. */
-  hostnamesOf: (service: string) => readonly string[]
+  /** Returns a service's hosts in this node's plan. */
+  siteOf: (service: string) => CheckedSite | undefined
   /** Call this when the node is ready. */
   ready: () => void
   /** The bundles on this node's disk. */
@@ -241,7 +242,11 @@ export async function createDeployments(
     permits: () => agent.plan()?.permits ?? [],
     handOver: () => agent.handOver(),
     routesOf: (service) => agent.routesOf(service),
-    hostnamesOf: (service) => agent.plan()?.sites?.find((site) => site.service === service)?.hostnames ?? [],
+    siteOf(service) {
+      const { sites, assignments } = agent.plan() ?? {}
+      const site = sites?.find((each) => each.service === service)
+      return site && { ...site, check: assignments?.find((each) => each.service === service)?.deployment.check }
+    },
     ready: () => upgradeAgent.ready(),
     store,
     describe,

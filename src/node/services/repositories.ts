@@ -2,7 +2,7 @@ import { ClusterRepositories } from '../../pushes/coordinator/repositories/clust
 import { findForge, sendCommitStatus } from '../../pushes/coordinator/repositories/forge.ts'
 import { listBranches } from '../../pushes/coordinator/repositories/git-remote.ts'
 import { runPushJob } from '../../pushes/coordinator/repositories/push-job.ts'
-import type { GatewayAdmin } from '../../gateway/contract/gateway-admin.ts'
+import type { GatewayControl } from '../gateway/gateway-control.ts'
 import { dashboardOrigin, httpsPortOf } from '../../gateway/index.ts'
 import { diskFacts, systemClock as clock, systemRandom as random } from '../../platform/index.ts'
 import { systemTools } from '../../service/index.ts'
@@ -18,7 +18,7 @@ import { repositoryProblems } from './repository-problems.ts'
 export function createRepositories(
   { node, coordinator: { checkouts: directory }, authority: { ca, recovery, people }, term }: ControlPlaneNeeds,
   { admin: { projects, operations, previews, databases }, pushVariables }: Orchestration,
-  gateways: Pick<GatewayAdmin, 'hosts' | 'gateways' | 'defaultDomain'>,
+  { admin: gateways, sites }: Pick<GatewayControl, 'admin' | 'sites'>,
   { config, log }: NodeOptions,
 ): { repositories: ClusterRepositories; findings: () => Finding[] } {
   const connection = (): Record<string, string> => {
@@ -39,6 +39,7 @@ export function createRepositories(
     listBranches,
     findForge,
     sendCommitStatus,
+    siteFailure: (project) => sites.failureOf(projects.servicesOf(project)),
     log: log.child('Repositories'),
     store: term.store,
     runJob: (job) => runPushJob({ ...jobNeeds, client: pushClient() }, job),

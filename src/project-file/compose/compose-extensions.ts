@@ -2,6 +2,7 @@ import { parse } from 'yaml'
 import { z } from 'zod'
 import type { BackupSettings } from '../../backups/contract/service-backups.ts'
 import { PROJECT_BACKUP, resolveBackup, SERVICE_BACKUP_KEYS } from '../project/project-backups.ts'
+import { CHECK_KEY } from '../project/service-keys.ts'
 
 const PREFIX = 'x-p2p-'
 const BACKUP = 'x-p2p-backup'
@@ -15,6 +16,7 @@ const SERVICE_KEYS = {
   'x-p2p-preview-hosts': LIST,
   // An interpolated value is a string.
   'x-p2p-sticky': z.union([z.boolean(), z.stringbool()]).optional(),
+  'x-p2p-check': z.union([CHECK_KEY, z.stringbool()]).optional(),
   'x-p2p-old-key': z.string().optional(),
   'x-p2p-start-empty': LIST,
 }
@@ -28,6 +30,7 @@ export interface ComposeExtensions {
   backups: Map<string, BackupSettings | false>
   hosts: Map<string, string[]>
   sticky: Map<string, boolean>
+  checks: Map<string, boolean | string[]>
   oldKeys: Map<string, string>
   startEmpty: Map<string, string[]>
   problems: string[]
@@ -49,6 +52,7 @@ export function composeExtensions(project: string, yaml = '{}', isPreview = fals
     backups: new Map(),
     hosts: new Map(),
     sticky: new Map(),
+    checks: new Map(),
     oldKeys: new Map(),
     startEmpty: new Map(),
     problems,
@@ -60,6 +64,8 @@ export function composeExtensions(project: string, yaml = '{}', isPreview = fals
     const hosts = service[isPreview ? 'x-p2p-preview-hosts' : 'x-p2p-hosts']
     if (hosts) found.hosts.set(key, hosts)
     if (service['x-p2p-sticky'] !== undefined) found.sticky.set(key, service['x-p2p-sticky'])
+    const check = service['x-p2p-check']
+    if (check !== undefined) found.checks.set(key, typeof check === 'string' ? [check] : check)
     if (service['x-p2p-old-key']) found.oldKeys.set(key, service['x-p2p-old-key'])
     if (service['x-p2p-start-empty']) found.startEmpty.set(key, service['x-p2p-start-empty'])
     for (const name of Object.keys(service).filter((each) => each.startsWith(PREFIX) && !(each in SERVICE_KEYS)))

@@ -90,6 +90,7 @@ export function exportedKeys({ project, keys, deployment, definition, env, hosts
       deployment.deadline_ms === (database ? DATABASE_START_MS : engine === undefined && DEPLOYMENT_DEFAULTS.deadlineMs)
         ? undefined
         : durationText(deployment.deadline_ms),
+    check: deployment.check,
     release: release?.is_from_manifest ? undefined : release?.command,
     'release-timeout': deployment.release_timeout_ms && durationText(deployment.release_timeout_ms),
     ...(job?.kind === 'cron' ? { cron: job.schedule, 'time-zone': job.time_zone } : job && { once: true }),

@@ -20,6 +20,9 @@ export function refuseServiceFlags(flags: ProjectFlags, allowed: readonly string
   const [flag] =
     Object.entries(flags).find(([name, value]) => !known.includes(name) && !(name === 'job' && value)) ?? []
   if (flag === undefined) return
-  const written = flag === 'job' ? 'no-job' : flag.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)
+  const written =
+    flag === 'job' || (flag === 'check' && !flags.check)
+      ? `no-${flag}`
+      : flag.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)
   throw new CliError('P2P_CLI_USAGE', `--${written} cannot be used with ${kind}. Configure each service in the file`)
 }

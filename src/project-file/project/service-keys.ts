@@ -12,6 +12,7 @@ import { type Manifest, MANIFEST_FIELDS } from '../../service/index.ts'
 import { COPIES_KEY, DATABASE_KEY, SETTINGS_KEY } from './database-keys.ts'
 import { PROJECT_BACKUP, SERVICE_BACKUP_KEYS } from './project-backups.ts'
 import { BUILD_KEY } from './build-key.ts'
+import { CHECK_PATH, CHECK_PATHS } from '../../deploy/contract/page-schemas.ts'
 
 const NAME = z.string().refine(isServiceName, 'must be 1 to 63 letters, digits, "_" or "-", starting with a letter')
 const TEXT = z.string().trim().min(1)
@@ -20,6 +21,8 @@ const DURATION = z.string().refine((text) => parseDuration(text) !== undefined, 
 const listOf = (item: z.ZodString) => z.union([item, z.array(item).max(64)])
 /** Numbers and booleans are taken as they are written. */
 const SCALAR = z.union([z.string(), z.number(), z.boolean()])
+
+export const CHECK_KEY = z.union([z.boolean(), CHECK_PATH, CHECK_PATHS])
 
 /** The keys that are flags of `p2p deploy`. `requestOf` checks how they combine. */
 const FLAG_KEYS = {
@@ -60,6 +63,9 @@ const FLAG_KEYS = {
   watch: DURATION.describe('How long to observe a canary'),
   'healthy-for': DURATION.describe('How long a new instance must stay healthy'),
   deadline: DURATION.describe('The rollout fails if new instances are not healthy within this time'),
+  check: CHECK_KEY.describe(
+    "Paths that must work before a new version gets visitors, instead of each host's root; or false",
+  ),
   after: listOf(TEXT).describe('Services that must be running first, or healthy with SERVICE=healthy'),
   release: z
     .union([TEXT.max(4_096), z.literal(false)])

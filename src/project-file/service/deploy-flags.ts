@@ -9,7 +9,15 @@ import { decodeText } from '../../base/text/text-encoding.ts'
 import { USE_NAME, USE_NAME_RULE, USE_TARGET, USE_TARGET_RULE } from '../../base/services/uses.ts'
 import { DataFile, parseDuration } from '../../config/index.ts'
 import type { CliContext } from '../../client/context.ts'
-import { collect, coreCount, countOption, type FlagsOf, instanceCount, optionSet } from '../../client/options.ts'
+import {
+  collect,
+  collectList,
+  coreCount,
+  countOption,
+  type FlagsOf,
+  instanceCount,
+  optionSet,
+} from '../../client/options.ts'
 import { requestOf, type ServiceSettings } from './service-settings.ts'
 import { asFlag } from '../../deploy/contract/setting-text.ts'
 import { assignmentsOf } from './variable-flags.ts'
@@ -80,6 +88,12 @@ export const withDeployment = optionSet((command) =>
       '--deadline <duration>',
       'fail the rollout if new instances are not healthy within this time (default: 30s; 2m for a container with a volume)',
     )
+    .option(
+      '--check <path>',
+      "page that must work before a new version gets visitors, instead of each host's root (repeatable)",
+      collectList,
+    )
+    .option('--no-check', 'do not request any page')
     .option(
       '--after <service>',
       'wait until this service is running, or healthy with SERVICE=healthy (repeatable)',

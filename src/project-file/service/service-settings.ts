@@ -14,7 +14,7 @@ import { mergeVariables } from './variable-flags.ts'
 type DurationKey = 'watch' | 'healthy-for' | 'deadline' | 'release-timeout'
 type PlacementKey = 'count' | 'every' | 'spread-by' | 'per-node' | 'memory' | 'cpus'
 type JobKey = 'once' | 'cron' | 'time-zone' | 'retries'
-type OtherKey = 'port' | 'pull' | 'platform' | 'config' | 'strategy' | 'batch' | 'release'
+type OtherKey = 'port' | 'pull' | 'platform' | 'config' | 'strategy' | 'batch' | 'release' | 'check'
 
 /** The settings of a service, from flags or from `p2p.yaml`, under the keys of that file. A null value removes an entry. */
 export interface ServiceSettings
@@ -55,6 +55,7 @@ export async function requestOf(cli: CliContext, spec: ServiceSettings, nameOf: 
     ...(job !== undefined && { job }),
     ...(healthyMs !== undefined && { healthy_ms: healthyMs }),
     ...(deadlineMs !== undefined && { deadline_ms: deadlineMs }),
+    ...(spec.check !== undefined && { check: typeof spec.check === 'string' ? [spec.check] : spec.check }),
     ...(release !== undefined && { release }),
     ...(releaseTimeoutMs !== undefined && { release_timeout_ms: releaseTimeoutMs }),
     ...(spec.after && { depends_on: spec.after.map((text) => dependencyOf(text, nameOf)) }),

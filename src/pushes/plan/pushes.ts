@@ -22,6 +22,8 @@ export interface Push extends PushStatus {
   blockedAtMs?: number | undefined
   /** Whether the forge shows its state. */
   isReported?: boolean
+  /** What the forge shows about the site, if that fails with this commit. */
+  siteFailure?: string | undefined
   /** Set if a user asked for the deploy, so that it is never skipped. */
   isRequested?: boolean
   /** Identifies what the commit asks of the project. Known once it has been planned. */

@@ -7,6 +7,7 @@ import type { Volume } from '../contract/volume.ts'
 import type { ContainerImage } from './container.ts'
 import type { ServiceContract } from './descriptor.ts'
 import type { Manifest } from './manifest.ts'
+import type { NodePageReport } from '../../base/services/pages.ts'
 
 /** Everything needed to run a service on a node. */
 export interface ServiceSpec {
@@ -98,6 +99,8 @@ export interface InstanceFacts {
   isComplete?: true
   /** Set while the instance has not crashed more often than `container.startRetries` allows. */
   mayRetry?: true
+  /** Set while the instance waits only for the check of its pages. */
+  isBeingChecked?: true
   startedAtMs: number | undefined
   /** Resident memory. Both this field and `cpuPercent` (a percentage of one core) are undefined if the instance has no process of its own. */
   memoryBytes: number | undefined
@@ -130,6 +133,7 @@ export interface ServiceState {
   isKept?: true
   /** Describes each use whose target is currently unreachable. */
   unreachableUses?: string[]
+  pages?: NodePageReport
   instances: InstanceFacts[]
 }
 
@@ -226,6 +230,8 @@ export interface ServiceHost {
   drained(name: string): Promise<void>
   /** Leaves a service out of the node's gossip record, because its instance serves nobody, as with a database's standby. */
   setHidden(name: string, isHidden: boolean): void
+  /** Call this when the sites in the node's plan may have changed. */
+  sitesChanged(): void
   /** Whether HTTP requests for the service must wait, because a service that it needs is paused. */
   isBlocked(name: string): boolean
   /** Stops and removes a deployed service. If this node has a local service folder with the same name, the service in that folder runs again. */

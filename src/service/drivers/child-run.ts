@@ -57,7 +57,7 @@ export interface ChildLauncher {
 export class ChildRun implements InstanceRun {
   readonly #needs: DriverNeeds
   readonly #launcher: ChildLauncher
-  readonly #serviceLog: ServiceLog
+  readonly log: ServiceLog
   readonly #runSpec: RunSpec
   readonly #events: RunEvents
   readonly #calls: CallCounter
@@ -88,7 +88,7 @@ export class ChildRun implements InstanceRun {
   constructor(needs: DriverNeeds, launcher: ChildLauncher, runSpec: RunSpec, events: RunEvents) {
     this.#needs = needs
     this.#launcher = launcher
-    this.#serviceLog = serviceLogOf(needs, runSpec.spec.name)
+    this.log = serviceLogOf(needs, runSpec.spec.name)
     this.#runSpec = runSpec
     this.#events = events
     this.#calls = new CallCounter(runSpec.mask)
@@ -195,7 +195,7 @@ export class ChildRun implements InstanceRun {
     const runSpec = await this.#launcher.prepare()
     const stopped: RunExit = { cause: 'killed', reason: 'stopped before it started' }
     if (this.#isStopRequested || this.#isKillRequested) return stopped
-    const host = await this.#launcher.launch(runSpec, this.#serviceLog, {
+    const host = await this.#launcher.launch(runSpec, this.log, {
       onCall: (payload) => this.#link?.receive(payload),
       onControl: (message) => this.#handleMessage(message),
     })
@@ -277,7 +277,7 @@ export class ChildRun implements InstanceRun {
 
   #log({ level, message, traceId, fields = {} }: Extract<ChildReport, { type: 'log' }>): void {
     const { mask } = this.#runSpec
-    this.#serviceLog.write(level, mask?.text(message) ?? message, {
+    this.log.write(level, mask?.text(message) ?? message, {
       ...(traceId !== undefined && { traceId }),
       ...(mask?.fields(fields) ?? fields),
     })

@@ -55,7 +55,7 @@ class ContainerRun implements InstanceRun, RunContainer {
   readonly #needs: ContainerNeeds
   readonly #runSpec: RunSpec
   readonly #events: RunEvents
-  readonly #log: ServiceLog
+  readonly log: ServiceLog
   /** Aborted when the run is asked to stop. */
   readonly #stopping = new AbortController()
   /** This node's containers that have started and not exited. */
@@ -89,7 +89,7 @@ class ContainerRun implements InstanceRun, RunContainer {
     this.#needs = needs
     this.#runSpec = runSpec
     this.#events = events
-    this.#log = serviceLogOf(needs, name)
+    this.log = serviceLogOf(needs, name)
     this.#running = running
     this.#finished = this.#run()
   }
@@ -139,7 +139,7 @@ class ContainerRun implements InstanceRun, RunContainer {
       ? 'set "init: true", or raise stop_grace_period'
       : 'set "init": true in "container", or raise stopTimeoutMs'
     if (this.#request === 'end' && this.#isSignalled && !this.#isOver)
-      this.#log.write('WARNING', `${NO_HANDLER}, ${fix}`, {})
+      this.log.write('WARNING', `${NO_HANDLER}, ${fix}`, {})
     if (this.#request !== 'kill') this.#stop('kill')
   }
 
@@ -200,7 +200,7 @@ class ContainerRun implements InstanceRun, RunContainer {
     const isRequired = (await Promise.all(others.map((run) => run.#isListening()))).includes(true)
     const untilMs = isRequired ? Number.POSITIVE_INFINITY : clock.nowMs() + PORT_WAIT_MS
     while (!this.#isOver && !(await this.#isListening())) {
-      if (clock.nowMs() >= untilMs) return this.#log.write('WARNING', 'Container listens on none of its ports', {})
+      if (clock.nowMs() >= untilMs) return this.log.write('WARNING', 'Container listens on none of its ports', {})
       await delay(clock, POLL_MS)
     }
   }
@@ -293,7 +293,7 @@ class ContainerRun implements InstanceRun, RunContainer {
     this.#container = container
     const aside = await prepareFirstStart(engine.stateDirectory, spec)
     if (aside !== undefined)
-      this.#log.write(
+      this.log.write(
         'WARNING',
         `Creating the database again, because a reboot interrupted that. The unfinished files are in ${aside}`,
         {},
@@ -315,7 +315,7 @@ class ContainerRun implements InstanceRun, RunContainer {
     if (usesThroughBridge(spec))
       void engine.firewall
         .checkIfDue()
-        .then((block) => block && this.#log.write('ERROR', `On this node, ${firewallBlockText(block)}`, {}))
+        .then((block) => block && this.log.write('ERROR', `On this node, ${firewallBlockText(block)}`, {}))
     return container
   }
 
@@ -349,7 +349,7 @@ class ContainerRun implements InstanceRun, RunContainer {
   async #runUntilExit(): Promise<RunExit> {
     const { clock } = this.#needs
     const { spec, kept, mask } = this.#runSpec
-    kept?.logTo(this.#log, mask)
+    kept?.logTo(this.log, mask)
     this.#events.loaded(spec.name)
     const container = await (kept?.isAdopted ? this.#adopt(kept) : this.#start())
     if (!(container instanceof Container)) return container
@@ -407,7 +407,7 @@ class ContainerRun implements InstanceRun, RunContainer {
     this.#output?.close()
     this.#output = attachedStreams(await container.attach(), this.#runSpec.spec.manifest.container?.tty)
     const onLine: Parameters<typeof readLines>[1]['onLine'] = ({ level, message, fields }) =>
-      this.#log.write(level, message, { ...fields })
+      this.log.write(level, message, { ...fields })
     readLines(this.#output.stdout, { clock, level: 'INFO', onLine, mask: this.#runSpec.mask })
     readLines(this.#output.stderr, { clock, level: 'WARNING', onLine, mask: this.#runSpec.mask })
   }
@@ -439,7 +439,7 @@ class ContainerRun implements InstanceRun, RunContainer {
     const { memoryMb } = this.#runSpec.spec.manifest.limits ?? {}
     const reported = withSignal({ code, signal: null, ranOutOfMemory: OOMKilled }, true)
     const exit = this.#explainExit?.(reported) ?? reported
-    const { tail } = this.#log
+    const { tail } = this.log
     // Podman 4 does not report a kill for memory.
     const mayLackMemory = code === SIGKILL_CODE && !OOMKilled && memoryMb !== undefined && this.#request === undefined
     const limitName = this.#isCompose ? 'mem_limit in MiB' : 'limits.memoryMb'

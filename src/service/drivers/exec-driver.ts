@@ -47,6 +47,7 @@ class ExecRun implements InstanceRun {
   /** Whether the program has been sent its stop signal and has not been killed. */
   #isSignalled = false
 
+  readonly log: ServiceLog
   readonly callsInFlight = 0
   readonly isComputing = false
   ports: Readonly<Record<string, number>> = {}
@@ -61,6 +62,7 @@ class ExecRun implements InstanceRun {
     this.#options = options
     this.#runSpec = runSpec
     this.#events = events
+    this.log = serviceLogOf(needs, runSpec.spec.name)
     void this.#run()
   }
 
@@ -132,7 +134,7 @@ class ExecRun implements InstanceRun {
 
   async #runUntilExit(): Promise<RunExit> {
     const { spec, mask, kept } = this.#runSpec
-    const serviceLog = serviceLogOf(this.#needs, spec.name)
+    const serviceLog = this.log
     serviceLog.adviseWith((line) => (this.#process?.adviceFor(line) ? undefined : this.#folderAdvice(line)))
     kept?.logTo(serviceLog, mask)
     serviceLog.adviseWith((line) => appAdvice(line, spec))

@@ -4,7 +4,7 @@ import type { SecretMask } from '../../base/secrets/secret-mask.ts'
 import type { ServiceContract, ServiceMetricsSnapshot } from '../definition/descriptor.ts'
 import type { HostCommand, InstanceFacts, ServiceSpec } from '../definition/service-spec.ts'
 import type { ProcessExit } from '../processes/exit-text.ts'
-import type { LastLine } from '../processes/output/service-log.ts'
+import type { LastLine, ServiceLog } from '../processes/output/service-log.ts'
 import type { RunUsage } from '../processes/spawn-process.ts'
 import type { KeptRun } from '../shim/run-record.ts'
 import type { RunExit } from '../supervision/run-exit.ts'
@@ -80,6 +80,8 @@ export interface RunEvents {
 export interface InstanceRun {
   readonly pid: number | undefined
   readonly ports: Readonly<Record<string, number>>
+  /** Absent for an inline service, which has no output of its own. */
+  readonly log?: ServiceLog
   /** Set if the run is a container. */
   readonly container?: RunContainer
   /** Number of in-flight calls, including open streams. */

@@ -80,11 +80,14 @@ async function errorAfterRedirects(
   return undefined
 }
 
+/** Returns the headers that a gateway sends for a request over HTTPS. */
+export function visitorHeaders(hostname: string): Record<string, string> {
+  const host = hostname.includes(':') ? `[${hostname}]` : hostname
+  return { host, 'x-forwarded-host': host, 'x-forwarded-proto': 'https', 'x-forwarded-for': LOOPBACK }
+}
+
 function request(port: number, hostname: string, path: string, signal: AbortSignal): Promise<IncomingMessage> {
-  const visitor =
-    hostname === LOOPBACK
-      ? { host: `${LOOPBACK}:${port}` }
-      : { host: hostname, 'x-forwarded-host': hostname, 'x-forwarded-proto': 'https', 'x-forwarded-for': LOOPBACK }
+  const visitor = hostname === LOOPBACK ? { host: `${LOOPBACK}:${port}` } : visitorHeaders(hostname)
   const headers = { ...visitor, 'user-agent': 'p2p-core health check' }
   return new Promise((resolve, reject) => {
     get({ ...LOCALHOST, port, path, headers, signal, agent: false }, (response) => resolve(response.resume())).on(

@@ -11,6 +11,7 @@ import type { Drivers } from '../drivers/drivers.ts'
 import type { RunSpec } from '../drivers/instance-run.ts'
 import { healthProbe } from './health-probe.ts'
 import { type InstanceOwner, InstanceSupervisor } from './instance-supervisor.ts'
+import type { CheckedSite } from '../../base/services/pages.ts'
 
 export interface InstanceFactoryNeeds {
   clock: Clock
@@ -18,7 +19,7 @@ export interface InstanceFactoryNeeds {
   log: Logger
   identity: NodeIdentity
   visitors?: WebClients | undefined
-  hostnamesOf?: ((service: string) => readonly string[]) | undefined
+  siteOf?: ((service: string) => CheckedSite | undefined) | undefined
   /** Absent if all services stop with the node process. */
   shim?: ShimClient | undefined
 }
@@ -63,7 +64,7 @@ export class InstanceFactory {
               clock,
               random,
               identity,
-              hostnames: () => this.#needs.hostnamesOf?.(spec.name) ?? [],
+              hostnames: () => this.#needs.siteOf?.(spec.name)?.hostnames ?? [],
               execCommand: (script) => {
                 const request = { ...script, mask: runSpec().mask }
                 return run.container?.runCheck(request) ?? this.#drivers.execCommand(runSpec(), request)

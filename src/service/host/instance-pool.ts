@@ -14,8 +14,9 @@ import { PoolCalls, type PoolCallsNeeds } from './pool-calls.ts'
 import { descriptionOf, type PoolSnapshot, recordOf, stateOf } from './pool-reports.ts'
 import type { KeptRun } from '../shim/run-record.ts'
 import { hasSameContent, isSameDeployment, takesSettings } from './spec-changes.ts'
+import { type PageGate, PoolPages, type PoolPagesNeeds } from './pages/pool-pages.ts'
 
-export interface PoolNeeds extends PoolCallsNeeds {
+export interface PoolNeeds extends PoolCallsNeeds, PoolPagesNeeds {
   /** See `PlannedStops`. */
   stops: { begin(service: string): () => void; drained(service: string): Promise<unknown> | undefined }
   /** @throws {RpcError} P2P_SERVICE_LOAD_FAILED if this node cannot run that kind */
@@ -36,8 +37,11 @@ export interface DeployOptions extends ReadyOptions {
   isForced?: boolean
 }
 
+type StartOptions = ReadyOptions & { gate?: PageGate | undefined }
+
 /** The instances of one service. All run the same version, except during an update. */
 export class InstancePool implements InstanceOwner {
+  readonly pages: PoolPages
   #name: string
   #origin: 'folder' | 'deployed'
   /**
@@ -66,6 +70,7 @@ export class InstancePool implements InstanceOwner {
   constructor(needs: PoolNeeds, spec: ServiceSpec, options: { name: string; origin: 'folder' | 'deployed' }) {
     this.#needs = needs
     this.#calls = new PoolCalls(needs, this)
+    this.pages = new PoolPages(needs, this)
     this.#data = needs.dataFolder(() => needs.onChange())
     this.#home = needs.homeFolder?.(() => needs.onChange())
     this.#spec = spec
@@ -172,7 +177,7 @@ export class InstancePool implements InstanceOwner {
       else if (hasSameContent(spec, this.#spec) && spec.generation === this.#spec.generation) {
         await this.#rescale(spec, options)
       } else if (takesSettings(spec, this.#spec)) {
-        await this.#reconfigure(spec)
+        await this.#reconfigure(spec, await this.pages.gate(spec, true, options))
         await this.#rescale(spec, options)
       } else await this.#replace(spec, options)
     })
@@ -217,7 +222,7 @@ export class InstancePool implements InstanceOwner {
     return this.#operations.run(async () => {
       for (const old of this.#instances) {
         const fresh = this.#needs.createInstance(spec, this, old.slot)
-        await this.#startReplacements([old], [fresh], spec, {})
+        await this.#startReplacements([old], [fresh], await this.#isStopFirst(spec), {})
         this.#instances = this.#instances.map((instance) => (instance === old ? fresh : instance))
         this.#others.delete(fresh)
         this.changed()
@@ -290,6 +295,7 @@ export class InstancePool implements InstanceOwner {
     await this.#retire([...this.#instances, ...this.#others])
     this.#data?.close()
     this.#home?.close()
+    this.pages.close()
   }
 
   claim(name: string): void {
@@ -319,6 +325,7 @@ export class InstancePool implements InstanceOwner {
   changed(): void {
     this.#home?.follow(this.#spec)
     this.#calls.update()
+    this.pages.update()
     this.#needs.onChange()
   }
 
@@ -331,7 +338,8 @@ export class InstancePool implements InstanceOwner {
   }
 
   state(): ServiceState {
-    return stateOf(this.#snapshot())
+    const pages = this.pages.report()
+    return { ...stateOf(this.#snapshot()), ...(pages && { pages }) }
   }
 
   #snapshot(): PoolSnapshot {
@@ -382,7 +390,7 @@ export class InstancePool implements InstanceOwner {
    * Reconfigures the instances one at a time. If any instance rejects the new settings, all instances return to their previous settings.
    * @throws {RpcError} P2P_SERVICE_START_FAILED
    */
-  async #reconfigure(spec: ServiceSpec): Promise<void> {
+  async #reconfigure(spec: ServiceSpec, gate: PageGate | undefined): Promise<void> {
     this.#calls.methods.forgetResults()
     const before = this.#spec
     const notified: InstanceSupervisor[] = []
@@ -390,6 +398,7 @@ export class InstancePool implements InstanceOwner {
       for (const instance of this.#instances) {
         await instance.reconfigure(spec)
         notified.push(instance)
+        if (notified.length === 1) await gate?.(instance)
       }
     } catch (error) {
       for (const instance of notified) await instance.reconfigure(before).catch(() => instance.relabel(before))
@@ -401,8 +410,9 @@ export class InstancePool implements InstanceOwner {
   async #replace(spec: ServiceSpec, options: DeployOptions): Promise<void> {
     const old = this.#instances
     const fresh = this.#create(spec, spec.instances)
-    if (old.length === 0) {
-      await this.#data?.check()
+    const isStopFirst = (await this.#isStopFirst(spec)) && old.length > 0
+    const gate = await this.pages.gate(spec, isStopFirst, options)
+    if (old.length === 0 && !gate) {
       this.#spec = spec
       this.#instances = fresh
       for (const instance of fresh) instance.start()
@@ -410,7 +420,7 @@ export class InstancePool implements InstanceOwner {
       await allReady(this.#needs.clock, this, fresh, options)
       return
     }
-    await this.#startReplacements(old, fresh, spec, options)
+    await this.#startReplacements(old, fresh, isStopFirst, { ...options, gate })
     this.#spec = spec
     this.#instances = fresh
     for (const instance of fresh) this.#others.delete(instance)
@@ -426,10 +436,10 @@ export class InstancePool implements InstanceOwner {
   async #startReplacements(
     old: readonly InstanceSupervisor[],
     fresh: readonly InstanceSupervisor[],
-    spec: ServiceSpec,
-    options: DeployOptions,
+    isStopFirst: boolean,
+    options: StartOptions,
   ): Promise<void> {
-    if (!(await this.#isStopFirst(spec))) return this.#startInstances(fresh, options)
+    if (!isStopFirst) return this.#startInstances(fresh, options)
     await this.#whilePaused(old, async () => {
       // An inline service's methods belong to its instance, so calls cannot wait for the next instance.
       if (!this.#calls.facts?.direct) this.#calls.gap.open('update', () => this.changed())
@@ -456,13 +466,16 @@ export class InstancePool implements InstanceOwner {
    * Starts instances alongside the running ones.
    * @throws {RpcError} P2P_SERVICE_START_FAILED after stopping the new instances
    */
-  async #startInstances(fresh: readonly InstanceSupervisor[], options: DeployOptions): Promise<void> {
+  async #startInstances(fresh: readonly InstanceSupervisor[], { gate, ...options }: StartOptions): Promise<void> {
     for (const instance of fresh) {
+      instance.isWithheld = gate !== undefined
       this.#others.add(instance)
       instance.start()
     }
     try {
       await allReady(this.#needs.clock, this, fresh, options)
+      if (fresh[0]) await gate?.(fresh[0])
+      for (const instance of fresh) instance.isWithheld = false
     } catch (error) {
       await this.#retireInBackground(fresh)
       throw error
@@ -486,7 +499,7 @@ export class InstancePool implements InstanceOwner {
 
   /** Stops instances that are still starting. Otherwise, the operation that is waiting for them would block the queue. */
   #abortStart(): void {
-    const starting = [...this.#instances, ...this.#others].filter(({ isStarting }) => isStarting)
+    const starting = [...this.#instances, ...this.#others].filter((each) => each.isStarting || each.isWithheld)
     void this.#retire(starting)
   }
 

@@ -78,6 +78,8 @@ const WORK_MS_MAX = 10_000
 /** Keeps one instance of a service running until it is stopped. Restarts the instance if it exits or fails its health check. */
 export class InstanceSupervisor {
   readonly id: string
+  /** While set, the instance is reported as starting, so that it gets no visitors or connections. */
+  isWithheld = false
   readonly #needs: SupervisedNeeds
   #order: RunSpec
   readonly #owner: InstanceOwner
@@ -171,6 +173,10 @@ export class InstanceSupervisor {
     return this.#run
   }
 
+  get mask(): SecretMask {
+    return this.#mask
+  }
+
   /** Whether the instance is starting, or waits for another attempt that `container.startRetries` allows. */
   get isStarting(): boolean {
     const { state } = this.#machine
@@ -193,6 +199,7 @@ export class InstanceSupervisor {
     return {
       id: this.id,
       state,
+      ...(this.isWithheld && state === 'running' && { state: 'starting', isBeingChecked: true }),
       version: this.#runFacts?.version || this.#spec.version,
       generation: this.#spec.generation,
       kind: this.#spec.kind,
@@ -394,6 +401,7 @@ export class InstanceSupervisor {
       },
     )
     this.#run = run
+    if (run.log) run.log.onHint = () => this.#owner.changed()
   }
 
   #nextKeptRun(): KeptRun | undefined {

@@ -229,6 +229,10 @@ export class NodeServiceHost implements ServiceHost {
     this.#changed()
   }
 
+  sitesChanged(): void {
+    for (const pool of this.#pools.all()) pool.pages.update()
+  }
+
   isHidden(name: string): boolean {
     return this.#hidden.has(name)
   }
@@ -331,6 +335,7 @@ export class NodeServiceHost implements ServiceHost {
     this.#isStopping = true
     this.#needs.engine?.beginClosing()
     const kept = this.#keptPools()
+    for (const pool of kept) pool.pages.close()
     await this.#order.end(this.#pools.all().filter((pool) => !kept.includes(pool)))
     // A stop signal may have arrived in the meantime.
     if (!this.#needs.shim?.isKeeping) await this.#order.end(kept)
@@ -389,6 +394,8 @@ export class NodeServiceHost implements ServiceHost {
         clock,
         dispatch,
         stops: this.#stops,
+        siteOf: (name) => this.#needs.siteOf?.(name),
+        serving: (name) => this.#pools.get(name)?.instances.find(({ isReady }) => isReady),
         createInstance: (...instance) => this.#factory.create(...instance),
         dataFolder: (onChange) =>
           outside && new DataFolder(files, dataDirectoryOf(outside.stateDirectory, spec.name), onChange),

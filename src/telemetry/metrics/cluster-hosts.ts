@@ -22,6 +22,8 @@ import { RecentRequests } from './recent-requests.ts'
 export interface RoutingView {
   gateways(): readonly Pick<GatewayProblemFacts, 'nodeId' | 'isDrained' | 'plan'>[]
   hosts(): readonly Omit<HostFacts, 'recent' | 'instances'>[]
+  /** Lists the failing pages and routes. */
+  siteProblems?(): readonly Finding[]
 }
 
 /** The number of running instances of each reported service. */
@@ -108,6 +110,10 @@ export class ClusterHosts {
     return this.#gateways.get(nodeId)?.problem
   }
 
+  hasFailures(host: string): boolean {
+    return this.#recent.of(host, this.#clock.wallMs()).failures > 0
+  }
+
   findings(running: Running): Finding[] {
     return routingProblems(this.#facts(running))
   }
@@ -139,7 +145,8 @@ export class ClusterHosts {
       instances: host.service === undefined ? undefined : instancesOf(host.service),
       recent: this.#recent.of(host.host, nowMs),
     }))
-    return { nowMs, gateways, hosts }
+    const sites = new Map(this.#routing.siteProblems?.().map((finding) => [finding.host, finding]))
+    return { nowMs, gateways, hosts, sites }
   }
 
   #sums(): Map<string, CallSums> {

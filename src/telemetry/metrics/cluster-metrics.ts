@@ -34,6 +34,8 @@ export interface ClusterMetricsNeeds extends ReportedProblemsNeeds {
 
 /** Reports and histories of the cluster's machines and services, on a coordinator. */
 export interface ClusterMetrics extends DashboardSource {
+  /** Whether any request to the host has failed in the last few minutes. */
+  hasFailedRequests(host: string): boolean
   /** Records a node's report. @returns false if the report was discarded because the maximum number of nodes has been reached */
   report(nodeId: NodeId, report: MetricsReport): boolean
   /** Deletes the history of one node, or of all nodes and services, including persisted history. @returns the number of nodes cleared */
@@ -244,6 +246,10 @@ class ReportedMetrics implements ClusterMetrics {
 
   gatewayProblem(nodeId: NodeId): string | undefined {
     return this.#hosts.problemOf(nodeId)
+  }
+
+  hasFailedRequests(host: string): boolean {
+    return this.#hosts.hasFailures(host)
   }
 
   calls(): CallEdge[] {

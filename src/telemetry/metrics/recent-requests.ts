@@ -66,13 +66,18 @@ export class RecentRequests {
 
 function hasRecovered({ lastFailure }: History, nowMs: number): boolean {
   if (!lastFailure || nowMs - lastFailure.atMs < RECOVERY_MS) return false
-  return (1 - lastFailure.share) ** lastFailure.successes < RECOVERY_PROBABILITY
+  return isRecovery(lastFailure.share, lastFailure.successes)
 }
 
-function totalOf(minutes: readonly Minute[]): RequestCounts {
+/** Whether this many successes in a row would be unlikely if the share of failures were unchanged. */
+export function isRecovery(share: number, successes: number): boolean {
+  return (1 - share) ** successes < RECOVERY_PROBABILITY
+}
+
+export function totalOf(counts: readonly RequestCounts[]): RequestCounts {
   return {
-    requests: minutes.reduce((sum, { requests }) => sum + requests, 0),
-    failures: minutes.reduce((sum, { failures }) => sum + failures, 0),
+    requests: counts.reduce((sum, { requests }) => sum + requests, 0),
+    failures: counts.reduce((sum, { failures }) => sum + failures, 0),
   }
 }
 

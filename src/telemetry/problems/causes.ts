@@ -102,6 +102,12 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
     'errors',
     "View the requests: p2p logs --host {host} --level WARNING. View the service's logs: p2p logs {service}",
   ],
+  'page-failing': [
+    'errors',
+    'If that page is not meant to work, name another under "check". Otherwise, read the log: p2p logs {service}',
+  ],
+  'route-failing': ['errors', 'Read the log: p2p logs {service}'],
+  'route-regressed': ['deploy', 'Go back to the previous version: p2p rollback {service}'],
   'tasks-dead-lettered': [
     'tasks',
     'To see why, run p2p tasks --node {node} --service {service}. Once you have fixed the cause, run p2p tasks retry --all --node {node} --service {service}',

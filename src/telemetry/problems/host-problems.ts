@@ -21,6 +21,8 @@ export interface RoutingFacts {
   nowMs: number
   gateways: readonly GatewayProblemFacts[]
   hosts: readonly HostFacts[]
+  /** The failing page or route of each host, if one is known. */
+  sites?: ReadonlyMap<string | undefined, Finding>
 }
 
 export interface GatewayProblemFacts extends Pick<GatewayTraffic, 'problem' | 'crashes'> {
@@ -47,8 +49,9 @@ export interface HostFacts {
 }
 
 /** Lists the problems that stop clients from reaching a service. */
-export function routingProblems({ nowMs, gateways, hosts }: RoutingFacts): Finding[] {
+export function routingProblems({ nowMs, gateways, hosts, sites }: RoutingFacts): Finding[] {
   return [
+    ...(sites?.values() ?? []),
     ...gateways.flatMap((gateway) => gatewayProblem(gateway, gateways, hosts) ?? []),
     ...hosts.flatMap((host) => [hostProblem(host, gateways) ?? [], certificateProblem(host, nowMs) ?? []].flat()),
   ]
@@ -58,22 +61,29 @@ export function routingProblems({ nowMs, gateways, hosts }: RoutingFacts): Findi
 const TROUBLES: Partial<Record<ProblemCause, NonNullable<HostStats['trouble']>['what']>> = {
   'no-gateway': 'gateway',
   'requests-failing': 'requests',
+  'page-failing': 'requests',
+  'route-failing': 'requests',
+  'route-regressed': 'requests',
   'gateway-crashed': 'crash',
   'host-certificate': 'certificate',
   'certificate-pending': 'certificate',
 }
 
 /** Presents the first problem that a client's request would run into. */
-export function hostState(host: HostFacts, { gateways, nowMs }: RoutingFacts): Pick<HostStats, 'state' | 'trouble'> {
+export function hostState(
+  host: HostFacts,
+  { gateways, nowMs, sites }: RoutingFacts,
+): Pick<HostStats, 'state' | 'trouble'> {
   if (host.isPaused) return { state: 'paused' }
+  const own = hostProblem(host, gateways)
   const found =
-    hostProblem(host, gateways) ??
+    (own && own.cause !== 'requests-failing' ? own : (sites?.get(host.host) ?? own)) ??
     gateways.map(crashProblem).find((crash) => crash !== undefined) ??
     certificateProblem(host, nowMs)
   if (!found) return { state: 'well' }
   const { cause, impact, detail: text } = found
   return {
-    state: impact === 'site-down' ? 'down' : 'degraded',
+    state: impact === 'site-down' || own?.impact === 'site-down' ? 'down' : 'degraded',
     trouble: { what: TROUBLES[cause] ?? 'instance', cause, text, remedy: remedyOf(found) },
   }
 }
@@ -168,6 +178,7 @@ function hostProblem(facts: HostFacts, gateways: readonly GatewayProblemFacts[])
   return {
     ...about,
     ...ofService,
+    ...(ofService && { causedBy: [...ofService.causedBy, `page/${host}`, `regression/${host}`, `route/${host}`] }),
     cause: 'requests-failing',
     severity: isMost ? 'error' : 'warning',
     impact: isMost ? 'site-down' : 'site-degraded',

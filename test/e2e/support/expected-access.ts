@@ -504,6 +504,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       ['deploy_agent/use_repository', { name: 'x', request: { op: 'check' } }],
       ['gateway/dial_gateway', { token: 'x', addresses: [] }],
       ['gateway/get_plan', {}],
+      ['gateway/get_failing_routes', { host: 'a.example' }],
       ['gateway/get_routes', { host: 'a.example', range_ms: 0 }],
       ['gateway/take_plan', { plan: null }],
       ['orchestrator/read_secrets', { secrets: [] }],

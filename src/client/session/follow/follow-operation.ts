@@ -9,6 +9,8 @@ import { followJobRun } from './report-job-run.ts'
 import { watchUntil } from './watch-until.ts'
 import { buildLogText } from '../../terminal/build-log.ts'
 import { ServiceLines } from './service-lines.ts'
+import { pageFailure } from '../../../base/services/pages.ts'
+import { pageLines } from '../../terminal/page-lines.ts'
 
 type Step = ApiOperation['steps'][number]
 
@@ -28,6 +30,8 @@ export interface FollowOperationOptions {
   isQuiet?: boolean
   /** Shows one live line per service, and the full log only after a failure. Needs a terminal. */
   isBrief?: boolean
+  /** Set if the caller prints the results of the page checks. */
+  omitsPages?: boolean
 }
 
 /** Shows the steps of an operation until it ends. Interrupting does not cancel it. @returns undefined if the user interrupted */
@@ -97,8 +101,12 @@ export async function reportOperation(
     return 0
   }
   const jobCode = kind === 'deploy' ? await reportFailedJobs(cli, session, steps, flags) : 0
-  const title = state === 'succeeded' ? `${styler(cli.stderr, cli.environment)('green', 'Done:')} ` : ''
+  const style = styler(cli.stderr, cli.environment)
+  const rollouts = steps.flatMap(({ rollout }) => (rollout?.state === 'succeeded' ? rollout : []))
+  const isDone = state === 'succeeded' && !rollouts.some(({ pages }) => pageFailure(pages))
+  const title = isDone ? `${style('green', 'Done:')} ` : ''
   if (message !== undefined) cli.stderr.write(`${title}${plain(message)}\n`)
+  if (!options.omitsPages) cli.stderr.write(pageLines(rollouts, style))
   return state === 'succeeded' ? 0 : jobCode || 1
 }
 

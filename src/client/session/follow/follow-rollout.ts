@@ -6,6 +6,7 @@ import { plain, styler } from '../../terminal/style.ts'
 import { requestFor } from '../api-client.ts'
 import type { Session } from '../connect.ts'
 import { followEvents } from './follow-events.ts'
+import { pageLines } from '../../terminal/page-lines.ts'
 
 /** Conventional shell exit code for an interrupted process. */
 export const INTERRUPTED = 130
@@ -47,6 +48,7 @@ export async function followRollout(cli: CliContext, session: Session, started: 
     interruption.dispose()
   }
   cli.stderr.write(`${outcomeText(rollout, style)}\n`)
+  if (rollout.state === 'succeeded') cli.stderr.write(pageLines([rollout], style))
   if (rollout.state === 'failed' || rollout.state === 'rolled-back') {
     cli.stderr.write(`For the cause, run: p2p why ${plain(rollout.service)}\n`)
   }

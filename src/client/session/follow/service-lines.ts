@@ -4,6 +4,7 @@ import type { CliContext } from '../../context.ts'
 import { createLiveText, type LiveText } from '../../terminal/live-text.ts'
 import { progressText } from '../../terminal/rollout-text.ts'
 import { type Format, plain, styler } from '../../terminal/style.ts'
+import { pageFailure } from '../../../base/services/pages.ts'
 
 type Step = ApiOperation['steps'][number]
 
@@ -42,7 +43,7 @@ export class ServiceLines {
     this.#lines = [...groups].flatMap(([name, own]) => {
       const step = own.find(({ state }) => state !== 'succeeded') ?? (own.at(-1) as Step)
       if (name === '' && step.state !== 'running') return []
-      const [format, mark] = MARKS[step.state]
+      const [format, mark] = MARKS[own.some(({ rollout }) => pageFailure(rollout?.pages)) ? 'failed' : step.state]
       const text = name === '' ? plain(step.title) : `${name.padEnd(width)}  ${plain(stateText(step))}`
       return { state: step.state, text: `${style(format, mark)} ${text}\n` }
     })

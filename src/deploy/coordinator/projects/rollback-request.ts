@@ -137,6 +137,7 @@ export function requestFor(deployment: Deployment): WantedService['request'] {
     growsBatches,
     healthyMs,
     deadlineMs,
+    check: deployment.check,
     config,
     env,
     secrets,

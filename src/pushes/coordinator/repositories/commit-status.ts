@@ -28,6 +28,10 @@ export function commitStatusOf(name: string, push: Push, link: string): CommitSt
   const [, error] = QUOTED_ERROR.exec(message ?? '') ?? []
   if (state === 'failed' && error) return status('failure', `Failed: ${redactSecrets(error)}`)
   if (state === 'failed') return status('failure', `Failed. For the cause, run: ${run('p2p repos log')}`)
+  if (push.siteFailure !== undefined) {
+    const [, logged = push.siteFailure] = QUOTED_ERROR.exec(push.siteFailure) ?? []
+    return status('failure', `Deployed, but not working: ${redactSecrets(logged)}`)
+  }
   if (isSkipped) return status('success', `Not deployed. ${message}`)
   if (warnings.length === 0) return status('success', `Deployed ${project}`)
   return status(

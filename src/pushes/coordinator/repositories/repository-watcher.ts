@@ -69,6 +69,8 @@ export interface WatcherNeeds {
   previews: Pick<Previews, 'list' | 'reserve' | 'remove' | 'settings'>
   listBranches: typeof listBranches
   sendCommitStatus: typeof sendCommitStatus
+  /** Says, in words that may be public, how a project's site fails although its deploy has succeeded. */
+  siteFailure?(project: string): string | undefined
   runJob: (job: PushJob) => Promise<AttemptResult>
   /** Creates a service account that only this leader knows. */
   lendToken: (name: string, rights: 'deploy' | 'previews', project: string) => { token: string; revoke: () => void }
@@ -569,12 +571,24 @@ export class RepositoryWatcher {
     void this.#reports.run(async () => {
       this.#hasNextReport = false
       try {
-        for (const push of this.#pushes.values())
-          if (!push.isReported && !push.displaced && push.state !== 'waiting') await this.#report(push)
+        for (const push of this.#pushes.values()) {
+          const siteFailure = this.#siteFailureOf(push)
+          const isDue = !push.isReported || siteFailure !== push.siteFailure
+          if (isDue && !push.displaced && push.state !== 'waiting') await this.#report({ ...push, siteFailure })
+        }
       } catch (error) {
         this.statusError = messageOf(error)
       }
     })
+  }
+
+  /** A commit that was rolled back keeps its last result. */
+  #siteFailureOf({ project, commit, state, siteFailure }: Push): string | undefined {
+    if (state !== 'succeeded') return undefined
+    const running = this.#needs.projects.get(project)?.revision?.source?.commit
+    if (running === undefined || !commit.startsWith(running)) return siteFailure
+    const now = this.#needs.siteFailure?.(project)
+    return now && (siteFailure ?? now)
   }
 
   async #report(push: Push): Promise<void> {
@@ -590,7 +604,7 @@ export class RepositoryWatcher {
     await this.#writes.run(async () => {
       const now = this.#pushes.get(branch)
       if (now?.commit === push.commit && now.state === state && now.atMs === push.atMs)
-        await this.#write(branch, { ...now, isReported: true })
+        await this.#write(branch, { ...now, isReported: true, siteFailure: push.siteFailure })
     })
   }
 }
@@ -602,6 +616,7 @@ export function statusOfPush({
   approved: _approved,
   deployed: _deployed,
   displaced: _displaced,
+  siteFailure: _siteFailure,
   deployedAtMs: _deployedAtMs,
   ...push
 }: Push): PushStatus {

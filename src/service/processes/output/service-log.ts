@@ -1,6 +1,7 @@
 import type { LogLevel, Logger } from '../../../base/logging/log.ts'
 import type { Clock } from '../../../base/time.ts'
 import type { LogShare } from './log-budget.ts'
+import type { LogHint } from '../../../base/services/pages.ts'
 
 /** Minimum interval between warnings about dropped lines. */
 const REPORT_MS = 10_000
@@ -35,11 +36,13 @@ const WRITE = {
 
 /** Writes the log lines of one instance to the node's log. Lines that exceed the service's log budget are dropped and counted. */
 export class ServiceLog {
+  readonly hints: LogHint[] = []
+  onHint: (() => void) | undefined
   readonly #clock: Clock
   readonly #log: Logger
   readonly #share: LogShare
   readonly #advice = new Set<Advice>()
-  readonly #hints = new Set<string>()
+  readonly #listeners = new Set<(line: string) => void>()
   #dropped = 0
   readonly #warnings: (LastLine & { atMs: number })[] = []
   /**
@@ -57,6 +60,12 @@ export class ServiceLog {
 
   adviseWith(advice: Advice): void {
     this.#advice.add(advice)
+  }
+
+  /** Passes on the text of each line. @returns a function that unsubscribes */
+  onLine(listener: (line: string) => void): () => void {
+    this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
   }
 
   /** Recent informational lines, followed by recent warnings and errors. Each group is ordered oldest first. */
@@ -80,6 +89,7 @@ export class ServiceLog {
       atMs: this.#clock.nowMs(),
     })
     if (retained.length > TAIL_LINES) retained.shift()
+    for (const listener of this.#listeners) listener(retained.at(-1)?.text ?? '')
     const isError = level === 'ERROR' || level === 'CRITICAL'
     if (held?.isBacklog || this.#share.take(lengthOf(message, fields), isError))
       this.#log[WRITE[level]](message, fields, held?.atMs)
@@ -89,11 +99,12 @@ export class ServiceLog {
 
   #advise(line: string): void {
     for (const advice of this.#advice) {
-      if (this.#hints.size >= HINTS_MAX) return
+      if (this.hints.length >= HINTS_MAX) return
       const text = advice(line)
-      if (text === undefined || this.#hints.has(text)) continue
-      this.#hints.add(text)
+      if (text === undefined || this.hints.some((hint) => hint.advice === text)) continue
+      this.hints.push({ line, advice: text })
       this.#log.warning(text)
+      this.onHint?.()
     }
   }
 

@@ -37,6 +37,9 @@ const ERRORS = 3
 /** By then, the standbys follow the new primary. */
 const AFTER_SWITCHOVER_MS = 10_000
 
+/** Instances that return errors to visitors are not called healthy. */
+const SITE_CAUSES = new Set<Problem['cause']>(['page-failing', 'route-failing', 'route-regressed'])
+
 /** Presents a service's problems, with the events and log lines that led to them. */
 export function whyService(facts: ServiceWhyFacts): WhyAnswer {
   const { name, deployment, healthy, events, nowMs } = facts
@@ -75,7 +78,11 @@ export function whyService(facts: ServiceWhyFacts): WhyAnswer {
     const [engine] = !main || main.cause === 'unknown' || main.cause === 'engine-down' ? engines : []
     const cause = engine ? causeOfProblem(engine) : main ? explain(main, facts) : causeFromHistory(facts)
     const others = problems.filter(
-      ({ id, title }) => id !== `service/${name}` && id !== `deploy/${name}` && title !== cause?.text,
+      ({ id, title }) =>
+        !(id === main?.id && SITE_CAUSES.has(main.cause)) &&
+        id !== `service/${name}` &&
+        id !== `deploy/${name}` &&
+        title !== cause?.text,
     )
     sentences.push(...titlesOf(others))
     const trigger = cause && findTrigger(facts, cause)
@@ -122,6 +129,7 @@ function jobState({ name, deployment }: ServiceWhyFacts): string | undefined {
 function currentState({ name, wanted, running, healthy, nodes, deployment }: ServiceWhyFacts, main?: Problem): string {
   if (main?.id === `deploy/${name}`) return `${name} is not running: ${deployment?.problems[0] ?? main.detail}`
   if (main?.cause === 'service-missing' && !deployment && wanted === 0) return `${name} is not deployed`
+  if (main && SITE_CAUSES.has(main.cause)) return `${name} is running, but ${main.title}`
   const { copies = [] } = deployment?.replication ?? {}
   if (copies.length > 1)
     return `${name}: ${copies.map(({ role, nodeId, state }) => `the ${role} on ${nodeId} is ${state}`).join(', ')}`
@@ -145,6 +153,7 @@ function explain(problem: Problem, facts: ServiceWhyFacts): WhyCause {
   const evidence = isAboutErrors ? recentErrors(facts) : isVague ? causeFromHistory(facts) : undefined
   if (evidence) return { ...evidence, code, likely: evidence.code, ...(code !== 'unknown' && { remedy }) }
   const cause = causeOfProblem(problem)
+  if (SITE_CAUSES.has(code)) return { ...cause, text: detail }
   if (id !== `service/${facts.name}`) return cause
   if (nodeId === undefined) return { ...cause, text: detail }
   const event = facts.events.find((one) => isFailure(one, facts.name) && one.nodeId === nodeId)
@@ -179,7 +188,8 @@ function findTrigger(
   facts: ServiceWhyFacts,
   { sinceMs, code, likely = code }: WhyCause,
 ): { event: TimelineEvent; beganMs: number } | undefined {
-  if (likely === 'engine-down') return undefined
+  // The counts of a route show better than the time alone whether a deploy is to blame.
+  if (likely === 'engine-down' || SITE_CAUSES.has(likely)) return undefined
   if (sinceMs === undefined || likely === 'deploy' || likely === 'node-down' || likely === 'service-missing')
     return undefined
   const { events, elsewhere = [], name, nodes } = facts

@@ -38,6 +38,8 @@ export class StubHost implements ServiceHost {
     this.#stopped = stopped
   }
 
+  sitesChanged(): void {}
+
   /** Every command prints its own name and succeeds. */
   async runCommand(name: string, { command, takeOutput }: HostCommand): Promise<{ code: number; signal: null }> {
     this.calls.push(`run ${name} ${command}`)

@@ -489,7 +489,7 @@ test('a node fetches the bundle of a service that still waits for its dependency
   assert.equal(web.agent?.plan()?.upcoming, undefined)
 })
 
-test('a node learns the hostnames for an HTTP health check before they are routed', async (t) => {
+test('a node learns the hosts for its checks before they are routed', async (t) => {
   const cluster = await started(t)
   const request = requestOf(cluster, { web: { version: 1, count: 2 }, worker: { version: 1, count: 2 } })
   const manifest = { health: { kind: 'http', path: '/' } } as Manifest
@@ -498,7 +498,14 @@ test('a node learns the hostnames for an HTTP health check before they are route
     ...['*.shop.example', 'shop.example/api', 'shop.example'].map((host) => ({ host, service: 'shop-web' })),
     { host: 'jobs.example', service: 'shop-worker' },
   ]
-  const sites = [{ service: 'shop-web', hostnames: ['shop.example', '*.shop.example'] }]
+  const sites = [
+    {
+      service: 'shop-web',
+      hostnames: ['shop.example', '*.shop.example'],
+      hosts: [{ host: 'shop.example' }, { host: 'shop.example/api' }],
+    },
+    { service: 'shop-worker', hostnames: ['jobs.example'], hosts: [{ host: 'jobs.example' }] },
+  ]
   await projectsOf(cluster).deploy(request, { ...NO_HOSTS, last, owned: last }, 'ada')
   await cluster.pass(1_000)
   assert.deepEqual([cluster.hosts.size, cluster.agent('w1').plan()?.sites], [0, sites])

@@ -81,7 +81,7 @@ test('a rollout waits for an engine that has just stopped, and succeeds on anoth
 test('new instances and release commands avoid an engine that has just stopped', () => {
   const list = [node('n1', { ...FEATURES, ...STOPPED }), node('n2', FEATURES)]
   const cluster = new Cluster(list, container({ count: 2 }))
-  assert.equal(cluster.counts, 'n2:2')
+  assert.equal(cluster.run(1).counts, 'n2:2')
   assert.deepEqual(releaseNode(cluster.plan, ['n1', 'n2'], list), { nodeId: 'n2' })
   assert.deepEqual(releaseNode(cluster.plan, ['n1'], list), { reason: 'the container engine of n1 is down' })
 })

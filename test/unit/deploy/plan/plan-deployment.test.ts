@@ -23,7 +23,7 @@ const LEND: MethodDescriptor = {
 
 /** Returns the `p2p plan` result for a cluster where generation 1 runs on two nodes. */
 function plan(next: Partial<Deployment>, input: Partial<PlanDeploymentInput> = {}): DeployPlan {
-  const cluster = new Cluster(nodes(3), deployment({ count: 2, version: '1.2.0' }))
+  const cluster = new Cluster(nodes(3), deployment({ count: 2, version: '1.2.0' })).run(1)
   return planDeployment({
     next: deployment({ generation: 2, count: 2, version: '1.3.0', artifact: 'b'.repeat(64), ...next }),
     plans: [cluster.plan],

@@ -22,36 +22,46 @@ function most(cluster: Cluster, generation: number): number {
   return cluster.plan.nodes.filter((each) => each.generation === generation).length
 }
 
-test('starts a first deployment on all nodes at once and succeeds after the healthy period', () => {
+test('starts the first instance alone, then all others at once, and succeeds after the healthy period', () => {
   const cluster = new Cluster(nodes(3), deployment({ count: 3, update: ROLLING }))
-  assert.equal(cluster.generations, 'n1:1 n2:1 n3:1')
+  assert.equal(cluster.generations, 'n1:1')
+  assert.equal(cluster.run(1).generations, 'n1:1 n2:1 n3:1')
   cluster.run(5)
   assert.equal(cluster.plan.rollout.state, 'running')
-  assert.equal(cluster.states, 'n1:watching n2:watching n3:watching')
+  assert.equal(cluster.states, 'n1:done n2:watching n3:watching')
   assert.equal(cluster.plan.rollout.done, 3)
   cluster.run(1)
   assert.equal(cluster.plan.rollout.state, 'succeeded')
   assert.equal(cluster.plan.rollout.endedAtMs, cluster.wallMs)
 })
 
+test('the first instance of a service that uses a database stays alone for the healthy period, even on one node', () => {
+  const cluster = new Cluster(nodes(1), deployment({ count: 3, uses: { db: 'db:sql' } }))
+  assert.deepEqual([cluster.run(5).counts, cluster.run(1).counts], ['n1:1', 'n1:3'])
+  assert.equal(cluster.plan.rollout.state, 'running')
+  assert.equal(cluster.run(6).plan.rollout.state, 'succeeded')
+  const atOnce = new Cluster(nodes(2), deployment({ count: 2, update: { kind: 'all-at-once' } }))
+  assert.equal(atOnce.counts, 'n1:1 n2:1')
+})
+
 test('lets twelve nodes at a time fetch a first deployment, and does not wait for their instances', () => {
-  const cluster = new Cluster(nodes(30), deployment({ count: 30 }))
+  const cluster = new Cluster(nodes(30), deployment({ count: 30 })).run(1)
   cluster.behaviour.set('*/1', 'slow')
-  assert.deepEqual([most(cluster, 1), most(cluster.run(1), 1), most(cluster.run(1), 1)], [12, 24, 30])
+  assert.deepEqual([most(cluster, 1), most(cluster.run(1), 1), most(cluster.run(1), 1)], [13, 25, 30])
 })
 
 test('lets further nodes fetch a first deployment when the downloads take over ten seconds', () => {
-  const cluster = new Cluster(nodes(30), deployment({ count: 30 }))
+  const cluster = new Cluster(nodes(30), deployment({ count: 30 })).run(1)
   cluster.behaviour.set('*/1', 'no-artifact')
-  assert.equal(most(cluster.run(9), 1), 12)
+  assert.equal(most(cluster.run(9), 1), 13)
   assert.equal(cluster.nextMs, 1_000)
-  assert.equal(most(cluster.run(1), 1), 24)
+  assert.equal(most(cluster.run(1), 1), 25)
 })
 
 test('fails a first deployment that crashes and keeps it stopped', () => {
   const cluster = new Cluster(nodes(2), deployment({ count: 2 }))
   cluster.behaviour.set('n2/1', 'crash')
-  cluster.run(1)
+  cluster.run(2)
   const { state, reason, isBad } = cluster.plan.rollout
   assert.deepEqual([state, isBad, cluster.generations], ['failed', true, ''])
   assert.equal(reason, 'n2: exit code 1 (main.ts:3)')
@@ -267,9 +277,9 @@ test('resumes on a node that returns, without counting its downtime against the 
 
 test('starts a first deployment on fewer nodes at a time while the coordinator is overloaded', () => {
   const cluster = new Cluster(nodes(40), deployment({ count: 'every' }))
-  assert.equal(cluster.plan.nodes.length, 12)
+  assert.equal(cluster.run(1).plan.nodes.length, 13)
   cluster.slowdown = 4
-  assert.equal(cluster.run(1).plan.nodes.length, 15)
+  assert.equal(cluster.run(1).plan.nodes.length, 16)
 })
 
 test('extends the deadline while the coordinator is overloaded', () => {

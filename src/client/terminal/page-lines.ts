@@ -1,0 +1,27 @@
+import { adviceFor, type PageReport, type PageResult } from '../../base/services/pages.ts'
+import { type Format, plain } from './style.ts'
+
+const LABELS = {
+  fails: ['red', 'Not working:'],
+  warning: ['yellow', 'warning:'],
+  works: ['green', 'Checked:'],
+} as const satisfies Record<PageResult['verdict'], readonly [Format, string]>
+
+/** Says what visitors of these services get. A failure and its fix come last, where the user reads first. */
+export function pageLines(
+  services: readonly { service: string; pages?: PageReport | undefined }[],
+  style: (format: Format, text: string) => string,
+): string {
+  const line = (verdict: PageResult['verdict'], text: string): string =>
+    `${style(LABELS[verdict][0], LABELS[verdict][1])} ${plain(text)}\n`
+  const parts = { works: '', warning: '', fails: '' }
+  for (const { service, pages: { results, hints } = { results: [], hints: [] } } of services) {
+    for (const { verdict, url, text } of results) parts[verdict] += line(verdict, `${url} ${text}`)
+    const failed = results.find(({ verdict }) => verdict === 'fails')
+    const fix = failed && adviceFor(failed.text, hints)
+    if (failed) parts.fails += `  ${plain(fix ?? `Read its log: p2p logs ${service}`)}\n`
+    for (const hint of hints.filter(({ advice }) => advice !== fix))
+      parts.warning += `${line('warning', `${service} logged: ${hint.line}`)}  ${plain(hint.advice)}\n`
+  }
+  return parts.works + parts.warning + parts.fails
+}

@@ -1,0 +1,37 @@
+import { errorLines } from '../../base/services/error-lines.ts'
+import type { LogLine, LogReader } from '../contract/log-line.ts'
+
+const LINES_MAX = 60
+
+/**
+ * Finds the error that services have logged most often since a time, and did not log before `untilMs`.
+ * @param path a line that names it goes first
+ */
+export async function findNewError(
+  logs: Pick<LogReader, 'query'>,
+  services: readonly string[],
+  { sinceMs, untilMs, path }: { sinceMs: number; untilMs: number; path: string },
+): Promise<string | undefined> {
+  // Many apps print their errors without a level, among the lines of an access log.
+  for (const level of ['WARNING', undefined] as const) {
+    const errorsIn = async (range: { sinceMs: number } | { untilMs: number }): Promise<string[]> => {
+      const { lines } = await logs.query({ service: services.join(), level, ...range }, { limit: LINES_MAX })
+      return lines.flatMap((line) => (line.logger.startsWith('Service.') ? (errorLines(textOf(line))[0] ?? []) : []))
+    }
+    const known = new Set((await errorsIn({ untilMs })).map(essenceOf))
+    const weightOf = ([essence, same]: [string, string[]]): number =>
+      same.length + (known.has(essence) ? 0 : 2 * LINES_MAX) + (path !== '/' && same[0]?.includes(path) ? LINES_MAX : 0)
+    const [best] = [...Map.groupBy(await errorsIn({ sinceMs }), essenceOf)].sort((a, b) => weightOf(b) - weightOf(a))
+    if (best) return best[1][0]
+  }
+  return undefined
+}
+
+function textOf({ level, message, fieldsJson }: LogLine): string[] {
+  return [message, JSON.stringify({ ...(JSON.parse(fieldsJson) as object), level, message })]
+}
+
+/** Leaves out the times and IDs in which two occurrences differ. */
+function essenceOf(error: string): string {
+  return error.replace(/\w*\d\w*/g, '')
+}

@@ -1,0 +1,123 @@
+/* Sends generated traffic through a gateway's counters, around a deploy that is healthy or breaks one route, and counts the deploys that get blamed. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { collectFailingRoutes } from '../../../../src/gateway/coordinator/collect-routes.ts'
+import { RouteCounter } from '../../../../src/gateway/process/route-counter.ts'
+import { RouteHistory } from '../../../../src/gateway/route-history.ts'
+import { judgeRoute } from '../../../../src/telemetry/problems/route-verdict.ts'
+import { SimulatedRandom } from '../../../../src/testing/index.ts'
+import { seeds } from '../../../support/seed.ts'
+
+const DEPLOYS = Number(process.env['P2P_SIMULATION_SEEDS'] ?? 3_000)
+const HOST = 'shop.example'
+const STEP_S = 5
+/** Traffic runs for this long before and after the deploy. */
+const SPAN_S = 600
+const PATHS = ['/checkout', '/', '/orders/17', '/search', '/app.js']
+const SCANNED = ['/.env', '/wp-login.php', '/%ff', '/cgi-bin/luci', '/search']
+
+/** @param brokenShare the share of checkouts that the new version fails */
+async function simulate(seed: number, brokenShare: number) {
+  const random = new SimulatedRandom(seed)
+  const between = (min: number, max: number) => min * (max / min) ** random.float()
+  const chance = (probability: number) => random.float() < probability
+  const period = (probability: number, minS: number, maxS: number) => {
+    const fromS = chance(probability) ? (2 * random.float() - 1) * SPAN_S : Infinity
+    const toS = fromS + between(minS, maxS)
+    return (atS: number) => atS >= fromS && atS < toS
+  }
+  const routes = PATHS.map((path, index) => ({
+    path,
+    perS: brokenShare > 0 && index === 0 ? between(0.3, 3) : between(0.01, 3),
+    usual: chance(0.3) ? between(0.001, 0.05) : 0,
+    isBursting: period(0.2, 2, 30),
+  }))
+  const [isBursting, isScanning] = [period(0.5, 2, 30), period(0.5, 10, 300)]
+  // The leader sees the outage of a database in the cluster, but not that of one elsewhere.
+  const [isOwnDown, isOtherDown] = [period(brokenShare > 0 ? 0 : 0.2, 10, 400), period(0.02, 10, 400)]
+  const zeroMs = 1e12 + random.float() * 3.6e6
+  const change = { startedAtMs: zeroMs - between(1, 20) * 1_000, endedAtMs: zeroMs + 5_000 }
+  let [nowMs, outageMs, failedMs] = [0, 0, 0]
+  const [counter, history] = [new RouteCounter(), new RouteHistory({ nowMs: () => nowMs })]
+  history.setHosts(new Set([HOST]))
+  const count = (path: string, status: number) => {
+    const route = counter.of(HOST, 'GET', path, status)
+    route.requests++
+    route.failures += Number(status >= 500)
+    if (status >= 500) failedMs = nowMs
+  }
+  const seen = { burst: false, scan: false, outage: false, failing: false }
+  for (let atS = -SPAN_S; atS < SPAN_S; atS += STEP_S) {
+    nowMs = zeroMs + (atS + STEP_S) * 1_000
+    const isDown = isOwnDown(atS) || isOtherDown(atS)
+    if (isOwnDown(atS)) outageMs = nowMs + 10_000
+    for (const { path, perS, usual, isBursting: isOwnBurst } of routes) {
+      const isFailing = (isDown && path !== '/app.js') || isBursting(atS) || isOwnBurst(atS)
+      const share = isFailing ? 1 : atS >= 0 && path === '/checkout' ? Math.max(usual, brokenShare) : usual
+      for (let s = 0; (s -= Math.log(1 - random.float()) / perS) < STEP_S; ) count(path, chance(share) ? 500 : 200)
+    }
+    if (isScanning(atS)) for (const path of SCANNED) if (chance(0.3)) count(path, chance(0.3) ? 500 : 404)
+    history.add(counter.take())
+    if (atS < 0) continue
+    seen.burst ||= isBursting(atS)
+    seen.scan ||= isScanning(atS)
+    seen.outage ||= isDown
+    if (nowMs - failedMs > 70_000 || atS % (atS > 120 ? 60 : 15) !== 0) continue
+    const failing = await collectFailingRoutes(
+      ['g'],
+      async () => ({ routes: history.failing(HOST) }),
+      () => nowMs,
+    )
+    for (const [route, slots] of failing) {
+      const { kind } = judgeRoute(route, slots, { nowMs, change, outageMs }) ?? {}
+      if (kind === 'regressed') return { seed, ...seen, blamed: route, atS }
+      seen.failing ||= kind === 'failing'
+    }
+  }
+  return { seed, ...seen, blamed: undefined, atS: Infinity }
+}
+
+async function simulateMany(count: number, brokenShare: number) {
+  const results = []
+  for (const seed of seeds(count)) results.push(await simulate(seed, brokenShare))
+  return results
+}
+
+test('fewer than 1 in 1,000 healthy deploys are blamed, despite scanners, bursts of errors and outages', async (t) => {
+  const results = await simulateMany(DEPLOYS, 0)
+  for (const kind of ['burst', 'scan', 'outage', 'failing'] as const)
+    assert.ok(results.filter((each) => each[kind]).length > DEPLOYS / 20, `too few deploys met a ${kind}`)
+  const blamed = results.filter((each) => each.blamed)
+  t.diagnostic(`${blamed.length} of ${DEPLOYS} blamed`)
+  assert.ok(blamed.length < Math.max(2, DEPLOYS / 1_000), JSON.stringify(blamed))
+})
+
+for (const share of [1, 0.5]) {
+  test(`a deploy that fails ${100 * share} % of one route is blamed within two minutes`, async (t) => {
+    const results = await simulateMany(Math.max(50, DEPLOYS / 10), share)
+    const found = results.filter(({ blamed, atS }) => blamed === 'GET /checkout' && atS <= 120)
+    t.diagnostic(`${found.length} of ${results.length} found`)
+    assert.ok(found.length >= 0.9 * results.length)
+  })
+}
+
+test('a failing route is reported without a deploy, until it works again or its errors are old', () => {
+  const slot = (atS: number, requests: number, failures: number) => ({
+    fromMs: atS * 1_000,
+    toMs: (atS + 5) * 1_000,
+    requests,
+    failures,
+  })
+  const slots = [slot(0, 500, 0), slot(100, 4, 4), slot(110, 4, 4)]
+  const at = (atS: number, outageMs = 0) => ({ nowMs: atS * 1_000, outageMs })
+  assert.deepEqual(judgeRoute('GET /a', slots, at(120)), {
+    kind: 'failing',
+    sinceMs: 100_000,
+    requests: 8,
+    failures: 8,
+  })
+  assert.equal(judgeRoute('GET /a', [...slots, slot(115, 2, 0)], at(120)), undefined)
+  assert.equal(judgeRoute('GET /a', slots, at(500)), undefined)
+  assert.equal(judgeRoute('GET /a', slots, at(120, 115_000)), undefined, 'an outage explains them')
+  assert.equal(judgeRoute('GET /.env', slots.slice(1), at(120)), undefined, 'it has never worked')
+})

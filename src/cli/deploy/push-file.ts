@@ -19,6 +19,7 @@ import {
   REMARKS_MAX,
 } from '../../pushes/contract/stored-file.ts'
 
+const NO_ADDRESS = 'The cluster has no default domain, so the app has an address only if the file sets "hosts"'
 const PARTS_SHOWN_MAX = 10
 
 /**
@@ -69,13 +70,18 @@ export async function provideFile(
 
 async function propose(folder: string, { project: name, domain, databaseVersions }: PushClientInput): Promise<NewFile> {
   const { proposeProject } = await import('../../project-file/init/propose-project.ts')
-  const { text, files, summary, steps } = await proposeProject(folder, { name, domain, databaseVersions })
+  const { text, files, summary, steps, missingVariables, needsHosts } = await proposeProject(folder, {
+    name,
+    domain,
+    databaseVersions,
+  })
   const bounded = (lines: readonly string[]): string[] =>
     lines.slice(0, REMARKS_MAX).map((line) => cutText(line, REMARK_CHARACTERS_MAX))
   return {
     files: Object.entries({ 'p2p.yaml': text, ...files }).map(([path, text]) => ({ path, text })),
     notes: bounded(summary),
-    warnings: bounded(steps),
+    warnings: bounded(needsHosts ? [NO_ADDRESS, ...steps] : steps),
+    variables: bounded(missingVariables),
   }
 }
 

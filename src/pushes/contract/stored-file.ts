@@ -43,6 +43,7 @@ export const NEW_FILE = z.strictObject({
   files: FILES,
   notes: describe(REMARKS, 'What the files run'),
   warnings: describe(REMARKS, 'What the user should do before approving them'),
+  variables: describe(REMARKS, 'The names of variables that the app needs and the files do not set'),
 })
 
 export const FILE_EDIT = z.strictObject({ files: FILES, version: VERSION })
@@ -52,6 +53,7 @@ const CONTENTS = z.object({
   files: z.array(z.object({ path: z.string(), text: z.string() })),
   notes: REMARKS,
   warnings: REMARKS,
+  variables: REMARKS,
   by: describe(z.string().optional(), 'Unset if the cluster proposed the files'),
 })
 

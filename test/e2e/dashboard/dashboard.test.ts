@@ -1071,20 +1071,24 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     const own = await startDashboardStub(t, { isCalm: true })
     const { page, complaints } = await enter(t, browser, own, '/new', { viewport: SCREENS.phone })
     const dialog = page.getByRole('dialog')
-    await page.getByRole('button', { name: 'Connect a repository…' }).click()
-    await dialog.getByLabel('Repository URL').fill(` ${REPOSITORY.url} `)
-    await dialog.getByLabel('Project', { exact: true }).fill('tickets')
-    await dialog.getByLabel('Branches with previews').fill('*')
+    await page.getByLabel('Repository URL').fill(` ${REPOSITORY.url} `)
+    await page.getByLabel('Project', { exact: true }).fill('tickets')
+    await page.getByLabel('Branch', { exact: true }).fill('main')
+    await page.getByText('More settings').click()
+    await page.getByLabel('Branches with previews').fill('*')
     assert.deepEqual(await violationsOf(page), [])
     const error = 'The server refused the deploy key'
-    own.respond('/api/repos', { repositories: [{ ...REPOSITORY, state: 'unreachable', error, last_push: undefined }] })
-    await dialog.getByRole('button', { name: 'Connect and deploy' }).click()
+    await page.route('**/api/repos', async (route) => {
+      if (route.request().method() === 'POST')
+        own.respond('/api/repos', {
+          repositories: [{ ...REPOSITORY, state: 'unreachable', error, last_push: undefined }],
+        })
+      await route.continue()
+    })
+    await page.getByRole('button', { name: 'Continue' }).click()
     const { deploy_key: key = '', host_keys: hostKeys, webhook_url: webhook } = REPOSITORY
     for (const text of [key, ...hostKeys, webhook, CONNECTED.webhook_secret, ...CONNECTED.notes])
-      await dialog.getByText(text).waitFor()
-    await dialog.getByRole('button', { name: 'Done' }).click()
-
-    await page.getByText('repository unreachable').waitFor()
+      await page.getByText(text).waitFor()
     await page.getByRole('alert').getByText(error).waitFor()
     await page.getByText(key).waitFor()
     assert.ok(await isAsWideAsTheScreen(page))

@@ -69,7 +69,7 @@ test('the dashboard connects a repository, and shows its pushes and previews', {
   const previews = page.getByRole('region', { name: 'Previews' })
   const click = (place: Locator, name: string) => place.getByRole('button', { name, exact: true }).click()
   const fill = (label: string, text: string) => dialog.getByLabel(label, { exact: true }).fill(text)
-  const shown = (name: string) => dialog.getByRole('group', { name }).locator('pre').innerText()
+  const shown = (name: string) => page.getByRole('group', { name }).locator('pre').innerText()
   const leadsTo = async (link: Locator, text: string): Promise<void> => {
     const site = await open((await link.getAttribute('href')) ?? '')
     await eventually(
@@ -80,19 +80,19 @@ test('the dashboard connects a repository, and shows its pushes and previews', {
   }
 
   // Bad input names its field, and the form keeps the rest.
-  await page.getByRole('link', { name: 'Connect a repository' }).click()
-  await page.getByRole('button', { name: 'Connect a repository…' }).click()
-  await fill('Repository URL', `${forge.sshUrl}/team/shop.git`)
-  await fill('Project', 'My shop')
-  await fill('Branches with previews', 'try*')
-  await click(dialog, 'Connect and deploy')
-  await dialog.getByText(/^Project: must be 1 to 63 letters/).waitFor()
-  await fill('Project', 'shop')
-  await click(dialog, 'Connect and deploy')
+  const main = page.getByRole('main')
+  await page.getByRole('link', { name: 'New project' }).first().click()
+  await main.getByLabel('Repository URL').fill(`${forge.sshUrl}/team/shop.git`)
+  await main.getByLabel('Project', { exact: true }).fill('My shop')
+  await main.getByText('More settings').click()
+  await main.getByLabel('Branches with previews').fill('try*')
+  await click(main, 'Continue')
+  await main.getByText(/^Project: must be 1 to 63 letters/).waitFor()
+  await main.getByLabel('Project', { exact: true }).fill('shop')
+  await click(main, 'Continue')
   const key = await shown('Deploy key')
   const config = { url: await shown('Webhook URL'), secret: await shown('Webhook secret'), content_type: 'json' }
-  await click(dialog, 'Done')
-  await repository.getByText('Permission denied').waitFor()
+  await main.getByRole('alert').getByText('Permission denied').waitFor()
   await forge.api('repos/team/shop/keys', { title: 'p2p', key, read_only: true })
   await forge.api('repos/team/shop/hooks', { type: 'gitea', active: true, events: ['push'], config })
 

@@ -7,7 +7,7 @@ import { build } from 'esbuild'
 import { chromium, type Locator, type Page } from 'playwright-core'
 import { EXPRESS } from '../../../scripts/parts.ts'
 import { writeFolder } from '../../unit/bundles/archive/support.ts'
-import { BROWSER_FLAGS, chromiumPath } from '../support/browser.ts'
+import { BROWSER_FLAGS, chromiumPath, openTab } from '../support/browser.ts'
 import { isLeftOut } from '../support/left-out.ts'
 import { eventually, p2pRunner } from '../support/node-process.ts'
 import { bootServers, type Server } from '../support/ssh-servers.ts'
@@ -38,6 +38,7 @@ const APP = {
   }),
   'server.js': `const express = require('express')
 const pool = new (require('pg').Pool)({ connectionString: process.env.DATABASE_URL })
+if (!process.env.OWNER) throw new Error('OWNER is required')
 const app = express().use(express.urlencoded())
 app.get('/', async (_, response) => {
   const { rows } = await pool.query('SELECT text FROM notes')
@@ -88,8 +89,6 @@ test('a repository without a file stores a form post four clicks after its URL i
   context.on('weberror', (error) => errors.push(error.error()))
   const page = await context.newPage()
   const click = (place: Page | Locator, name: string) => place.getByRole('button', { name, exact: true }).click()
-  const openTab = (name: string) =>
-    page.getByRole('navigation', { name: 'Project tabs' }).getByRole('link', { name }).click()
   const editor = (of: Page) => of.getByRole('textbox', { name: 'p2p.yaml' })
   await page.goto((await run('login', '--link')).trim())
   await page.getByRole('link', { name: 'New project' }).first().click()
@@ -98,6 +97,7 @@ test('a repository without a file stores a form post four clicks after its URL i
   // The four clicks: Continue, Deploy, the address, and the app's own button.
   await click(page, 'Continue')
   await page.getByLabel('Secret MAIL_API_KEY').fill('the-mail-key\n')
+  await page.getByLabel('Variable OWNER').fill('Ada')
   const proposed = await editor(page).inputValue()
   assert.match(proposed, /database: "postgres:\d+".*guestbook\.apps\.example/s)
   assert.ok(proposed.includes(MARKUP))
@@ -121,7 +121,7 @@ test('a repository without a file stores a form post four clicks after its URL i
   const settled = () => run('repos', 'log', 'guestbook', '--follow')
 
   await t.test('two people edit at once, and neither loses their text', async () => {
-    await openTab('Settings')
+    await openTab(page, 'Settings')
     await editor(page).fill(`${proposed}# mine\n`)
     await site.goto(page.url())
     await editor(site).fill(`${proposed}theirs: true\n`)
@@ -138,7 +138,7 @@ test('a repository without a file stores a form post four clicks after its URL i
   })
 
   await t.test('a database and a domain are added to the stored file', async () => {
-    await openTab('Data')
+    await openTab(page, 'Data')
     await click(page, 'Add database…')
     await click(dialog, 'Show the plan')
     await dialog.getByText('adds guestbook-db2').waitFor()
@@ -148,7 +148,7 @@ test('a repository without a file stores a form post four clicks after its URL i
     await click(dialog, 'Deploy')
     await dialog.waitFor({ state: 'detached' })
     await settled()
-    await openTab('Domains')
+    await openTab(page, 'Domains')
     await page.getByRole('textbox', { name: 'Domain' }).fill('guests.example')
     await click(page, 'Add domain')
     await Promise.all([page.waitForResponse(/\/approve$/), click(page, 'Deploy')])
@@ -163,7 +163,7 @@ test('a repository without a file stores a form post four clicks after its URL i
     await commit({ 'p2p.yaml': text, '.node-version': await run('repos', 'file', 'guestbook', '.node-version') })
     assert.match(await settled(), /has replaced the stored one/)
     await serves('https://guests.example/', '<p>Hello')
-    await openTab('Data')
+    await openTab(page, 'Data')
     await click(page, 'Add database…')
     await click(dialog, 'Show the lines')
     await dialog.getByText('DATABASE2_URL: "{url:db2}"').waitFor()

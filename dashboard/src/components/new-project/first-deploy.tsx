@@ -57,7 +57,9 @@ export function FirstDeploy({ project, repository }: { project: ShownProject; re
       {!push.is_draft && (
         <Section title="First deploy">
           <div className="form">
-            <PushState push={push}>{!isInProgress(push) && <PushActions name={name} push={push} />}</PushState>
+            <PushState push={push}>
+              {!isInProgress(push) && <PushActions hasLog={false} name={name} push={push} />}
+            </PushState>
             <PushLog name={name} push={push} />
           </div>
         </Section>

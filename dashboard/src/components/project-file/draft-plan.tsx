@@ -1,5 +1,6 @@
 import { Button, Textarea } from '@mantine/core'
 import { type ReactNode, useState } from 'react'
+import { looksLikeSecret, typedValue } from '../../../../src/base/text/variables.ts'
 import { APPROVER_TEXTS } from '../../../../src/pushes/contract/push-text.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { isInProgress, type Push, type Repository } from '../../live/use-repositories.ts'
@@ -34,14 +35,26 @@ export function DraftPlan(props: {
   const isBusy = state?.version !== version || state.is_pending || isInProgress(last)
   const push = !isBusy && last?.is_draft ? last : undefined
   const { approval, missing_secrets: secrets = [] } = push ?? {}
+  const valueOf = (key: string): string => typedValue(values.get(key) ?? '')
+  const fields = [
+    ...secrets.map((key) => ({ key, label: `Secret ${key.replace(`${name}/`, '')}` })),
+    ...(draft?.variables ?? []).map((key) => ({ key, label: `Variable ${key}` })),
+  ]
+  // A field takes the place of the advice to set it.
+  const warnings = draft?.warnings?.filter((text) => !fields.some(({ key }) => text.endsWith(` ${key}`)))
   const change = useRepositoryChange(async (approved: Push | undefined) => {
     if (!approved && push) return void (await call('POST /api/repos/{name}/deploy', { params, body: {} }))
     if (!approved)
       return void (await call('PUT /api/repos/{name}/file', { params, body: { version, files: draft?.files ?? [] } }))
-    const entered = secrets.map((name) => ({ name, value: (values.get(name) ?? '').replace(/\r?\n$/, '') }))
+    const entered = secrets.map((name) => ({ name, value: valueOf(name) }))
     const empty = entered.find(({ value }) => value === '')
     if (empty) throw new Error(`Enter the value of ${empty.name}, or remove it from the file.`)
     for (const { name, value } of entered) await call('PUT /api/secrets/{name}', { params: { name }, body: { value } })
+    const variables = (draft?.variables ?? [])
+      .filter((key) => valueOf(key) !== '')
+      .map((key) => ({ name: key, value: valueOf(key), is_secret: looksLikeSecret(key, valueOf(key)) }))
+    if (variables.length > 0)
+      await call('POST /api/projects/{project}/variables', { params: { project: name }, body: { variables } })
     await call('POST /api/repos/{name}/approve', { params, body: { commit: approved.commit, at_ms: approved.at_ms } })
     onApproved?.()
   })
@@ -61,22 +74,22 @@ export function DraftPlan(props: {
         <p>This needs the approval of {APPROVER_TEXTS[approval.approver]}.</p>
       )}
       {push &&
-        draft?.warnings?.map((text) => (
+        warnings?.map((text) => (
           <p key={text} className="note note-warn">
             {escapeInvisible(text)}
           </p>
         ))}
       {push && <PushLog name={name} push={push} />}
       {approval &&
-        secrets.map((secret) => (
+        fields.map(({ key, label }) => (
           <Textarea
-            key={secret}
-            label={`Secret ${escapeInvisible(secret.replace(`${name}/`, ''))}`}
+            key={key}
+            label={escapeInvisible(label)}
             rows={1}
             spellCheck={false}
             autoComplete="off"
-            value={values.get(secret) ?? ''}
-            onChange={(event) => setValues(new Map(values).set(secret, event.currentTarget.value))}
+            value={values.get(key) ?? ''}
+            onChange={(event) => setValues(new Map(values).set(key, event.currentTarget.value))}
           />
         ))}
       {change.error && <ErrorMessage>{escapeInvisible(messageOf(change.error))}</ErrorMessage>}

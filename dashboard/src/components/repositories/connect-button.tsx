@@ -91,7 +91,7 @@ export function RepositoryForm(props: {
       const given: Fields = Object.fromEntries(
         Object.entries(fields).flatMap(([name, text]) => (text?.trim() ? [[name, text.trim()]] : [])),
       )
-      const { url = '', project = projectNameOf(url), environment } = given
+      const { url = '', project = projectNameOf(url), branch, environment } = given
       const { name = [project, environment].filter(Boolean).join('-') } = given
       if (props.takenNames?.includes(name))
         throw new Error(
@@ -103,7 +103,7 @@ export function RepositoryForm(props: {
         ...(known?.previews !== undefined && { previews: null }),
       }
       return call('POST /api/repos', {
-        body: { url, project, ...resets, ...given, ...(isSwitching && { switch_branch: true }) },
+        body: { url, project, branch, ...resets, ...given, ...(isSwitching && { switch_branch: true }) },
       })
     },
     onSuccess: props.onConnected,

@@ -16,7 +16,7 @@ import { connect, type Session } from '../../../client/session/connect.ts'
 import { addressLines } from '../../../client/session/host-advice.ts'
 import { actorName } from '../../../client/terminal/actor-name.ts'
 import { INTERRUPTED } from '../../../client/session/follow/follow-rollout.ts'
-import { draftText, printFile, readReplacement, withFile } from './stored-file.ts'
+import { askForValues, draftText, printFile, readReplacement, withFile } from './stored-file.ts'
 import { commandLine } from '../../../client/run-tool.ts'
 
 type Repository = ApiResult<'GET /api/repos'>['repositories'][number]
@@ -234,17 +234,14 @@ async function approvePush(
   // The coordinator explains why anything else cannot be approved.
   if (push.approval && push.commit.startsWith(commit)) {
     const reasons = push.approval.reasons.map((reason) => `  ${plain(reason)}\n`).join('')
-    const draft = push.is_draft
-      ? draftText(name, await session.call('GET /api/repos/{name}/file', { params: { name } }))
-      : ''
+    const stored = push.is_draft ? await session.call('GET /api/repos/{name}/file', { params: { name } }) : undefined
+    const draft = stored ? draftText(name, stored) : ''
     cli.stderr.write(
       `${followed ? '' : buildLogText(log, 0)}${draft}\n${plain(push.branch)} at ${commitText(push)} needs approval for:\n${reasons}`,
     )
     if (!flags.yes && cli.input.isTTY) await confirm(cli, 'Approve and deploy it?', '--yes')
-    for (const secret of cli.input.isTTY ? (push.missing_secrets ?? []) : []) {
-      const value = await askSecret(cli, `Value of ${plain(secret)} (leave it empty if you have set it)`)
-      if (value !== '') await session.call('PUT /api/secrets/{name}', { params: { name: secret }, body: { value } })
-    }
+    if (cli.input.isTTY && !flags.yes)
+      await askForValues(cli, session, name, { secrets: push.missing_secrets, variables: stored?.draft?.variables })
   }
   const body = { branch, commit, at_ms: (followed ?? push).at_ms }
   await session.call('POST /api/repos/{name}/approve', { params: { name }, body, timeoutMs: FORGE_MS_MAX })

@@ -6,6 +6,9 @@ import { messageOf, usageError } from '../../../base/errors.ts'
 import { explainSystemError } from '../../../base/system/system-errors.ts'
 import { decodeText } from '../../../base/text/text-encoding.ts'
 import type { CliContext } from '../../../client/context.ts'
+import { looksLikeSecret } from '../../../base/text/variables.ts'
+import { askSecret } from '../../../client/prompt.ts'
+import type { Session } from '../../../client/session/connect.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { STORED_BYTES_MAX } from '../../../pushes/contract/stored-file.ts'
 
@@ -32,6 +35,22 @@ export function draftText(project: string, { draft, approved }: Stored): string 
     ...warnings.map((text) => `warning: ${plain(text)}\n`),
     `To edit the file first, save it with "p2p repos file ${plain(project)} > FILE", and store it with --set FILE\n`,
   ].join('')
+}
+
+/** Prompts for the secrets and variables that a draft lacks, and sets them. */
+export async function askForValues(
+  cli: CliContext,
+  session: Session,
+  project: string,
+  { secrets = [], variables = [] }: Record<'secrets' | 'variables', readonly string[] | undefined>,
+): Promise<void> {
+  for (const name of [...secrets, ...variables]) {
+    const value = await askSecret(cli, `Value of ${plain(name)} (Enter skips it)`)
+    if (value === '') continue
+    const body = { variables: [{ name, value, is_secret: looksLikeSecret(name, value) }] }
+    if (secrets.includes(name)) await session.call('PUT /api/secrets/{name}', { params: { name }, body: { value } })
+    else await session.call('POST /api/projects/{project}/variables', { params: { project }, body })
+  }
 }
 
 /** @throws {CliError} P2P_CLI_USAGE */

@@ -1,6 +1,8 @@
 import { Button } from '@mantine/core'
 import { Link } from '@tanstack/react-router'
 import { call } from '../../api/http.ts'
+import { hasRole } from '../../api/session.ts'
+import { useLive } from '../../live/use-live.ts'
 import type { ShownProject } from '../../live/use-projects.ts'
 import { isInProgress, type Repository } from '../../live/use-repositories.ts'
 import { ErrorMessage } from '../empty.tsx'
@@ -8,6 +10,7 @@ import { HostLinks } from '../hosts/host-links.tsx'
 import { ProjectFile } from '../project-file/project-file.tsx'
 import { useRepositoryChange } from '../project-file/use-stored-file.ts'
 import { SshKeys } from '../repositories/forge-settings.tsx'
+import { DisconnectButton } from '../repositories/project-repository.tsx'
 import { PushActions } from '../repositories/push-actions.tsx'
 import { PushLog, PushState } from '../repositories/push.tsx'
 import { Section } from '../section.tsx'
@@ -19,10 +22,12 @@ export function FirstDeploy({ project, repository }: { project: ShownProject; re
   const { name, error, last_push: push, stored_file: stored } = repository
   const checking = useRepositoryChange(() => call('POST /api/repos/{name}/deploy', { params: { name }, body: {} }))
   const isDeployed = push?.state === 'succeeded'
+  // A wrong URL or name can only be corrected by starting again.
+  const disconnect = hasRole(useLive().session.me, 'admin') && !stored && !isDeployed && <DisconnectButton repository={repository} />
   const params = { project: name }
   if (error !== undefined && !push)
     return (
-      <Section title="Give the cluster access">
+      <Section title="Give the cluster access" actions={disconnect}>
         <div className="form wrap">
           <SshKeys repository={repository} />
           <ErrorMessage>{escapeInvisible(error)}</ErrorMessage>
@@ -55,7 +60,7 @@ export function FirstDeploy({ project, repository }: { project: ShownProject; re
         </Section>
       )}
       {!push.is_draft && (
-        <Section title="First deploy">
+        <Section title="First deploy" actions={disconnect}>
           <div className="form">
             <PushState push={push}>
               {!isInProgress(push) && <PushActions hasLog={false} name={name} push={push} />}

@@ -107,7 +107,7 @@ function RepositoryState({ repository }: { repository: Repository }) {
   )
 }
 
-function DisconnectButton({ repository: { name, stored_file: stored } }: { repository: Repository }) {
+export function DisconnectButton({ repository: { name, stored_file: stored } }: { repository: Repository }) {
   const queries = useQueryClient()
   return (
     <ConfirmButton

@@ -156,6 +156,7 @@ async function add(cli: CliContext, url: string, flags: FlagsOf<typeof addComman
   const { deploy_key: key, error } = repository
   const follows =
     cli.input.isTTY &&
+    cli.output.isTTY &&
     flags.output === 'table' &&
     !flags.detach &&
     error === undefined &&
@@ -174,7 +175,8 @@ async function add(cli: CliContext, url: string, flags: FlagsOf<typeof addComman
     ...(follows ? [] : [`Follow the deploy with: p2p repos log ${repository.name} --follow`]),
   ]
   await show(cli, flags.output, connected, () => lines.map((line) => `${plain(line)}\n`).join(''))
-  return follows ? followDraft(cli, session, repository.name, {}) : 0
+  // Scripts rely on an exit code that is about the connection, whatever becomes of the deploy.
+  return follows && (await followDraft(cli, session, repository.name, {})) === INTERRUPTED ? INTERRUPTED : 0
 }
 
 async function readToken(cli: CliContext): Promise<string> {

@@ -25,6 +25,7 @@ const skip = [
   'nginx, mosquitto, gunicorn, postgres',
 ].some(isLeftOut)
 
+const PASSWORD = 'a long and odd passphrase'
 const MARKUP = '</textarea><img src=x>'
 const APP = {
   'package.json': JSON.stringify({
@@ -64,9 +65,18 @@ async function pack(name: string, entry: string, work: string, repository: strin
 test('a repository without a file stores a form post four clicks after its URL is pasted', { skip }, async (t) => {
   const { servers, laptop } = await bootServers(t, ['a'], { hasPackages: true })
   const [server] = servers as [Server]
-  const run = p2pRunner(laptop)
-  await run('setup', `root@${server.host.address}`, '--without', 'docker', '--without', 'git', '--yes')
-  await run('hosts', 'default', 'apps.example')
+  const run = p2pRunner({ ...laptop, env: { ...laptop.env, P2P_USER_PASSWORD: PASSWORD } })
+  await run(
+    'setup',
+    `root@${server.host.address}`,
+    '--without',
+    'docker',
+    '--without',
+    'git',
+    '--domain',
+    'apps.example',
+    '--yes',
+  )
 
   const repository = join(server.root, 'srv/git/guestbook')
   const commit = async (files: Record<string, string>): Promise<void> => {
@@ -90,7 +100,10 @@ test('a repository without a file stores a form post four clicks after its URL i
   const page = await context.newPage()
   const click = (place: Page | Locator, name: string) => place.getByRole('button', { name, exact: true }).click()
   const editor = (of: Page) => of.getByRole('textbox', { name: 'p2p.yaml' })
-  await page.goto((await run('login', '--link')).trim())
+  await page.goto(`https://${server.host.address}:8001/dashboard`)
+  await page.getByLabel('Username').fill('ada')
+  await page.getByLabel(/^Password/).fill(PASSWORD)
+  await page.keyboard.press('Enter')
   await page.getByRole('link', { name: 'New project' }).first().click()
   await page.getByLabel('Repository URL').fill('git://127.0.0.1/guestbook')
 

@@ -1,7 +1,9 @@
 import { Button } from '@mantine/core'
 import { Link } from '@tanstack/react-router'
+import { adviceFor, pageFailure } from '../../../../src/base/services/pages.ts'
 import { call } from '../../api/http.ts'
 import { hasRole } from '../../api/session.ts'
+import { useDeployments } from '../../live/use-deployments.ts'
 import { useLive } from '../../live/use-live.ts'
 import type { ShownProject } from '../../live/use-projects.ts'
 import { isInProgress, type Repository } from '../../live/use-repositories.ts'
@@ -23,7 +25,14 @@ export function FirstDeploy({ project, repository }: { project: ShownProject; re
   const checking = useRepositoryChange(() => call('POST /api/repos/{name}/deploy', { params: { name }, body: {} }))
   const isDeployed = push?.state === 'succeeded'
   // A wrong URL or name can only be corrected by starting again.
-  const disconnect = hasRole(useLive().session.me, 'admin') && !stored && !isDeployed && <DisconnectButton repository={repository} />
+  const disconnect = hasRole(useLive().session.me, 'admin') && !stored && !isDeployed && (
+    <DisconnectButton repository={repository} />
+  )
+  // A first deploy succeeds even if its page fails.
+  const failures = (useDeployments(isDeployed).data ?? []).flatMap(({ deployment, pages }) => {
+    const failure = deployment.project === name && pageFailure(pages)
+    return failure ? [failure, adviceFor(failure, pages?.hints ?? [])].filter(Boolean).join('. ') : []
+  })
   const params = { project: name }
   if (error !== undefined && !push)
     return (
@@ -45,6 +54,9 @@ export function FirstDeploy({ project, repository }: { project: ShownProject; re
       {isDeployed && (
         <Section title="Address">
           <div className="form">
+            {failures.map((text) => (
+              <ErrorMessage key={text}>Not working: {escapeInvisible(text)}</ErrorMessage>
+            ))}
             <p className="addresses">
               <HostLinks names={project.hosts} />
               <Link className="link" to="/projects/$project/domains" params={params}>
@@ -69,7 +81,9 @@ export function FirstDeploy({ project, repository }: { project: ShownProject; re
           </div>
         </Section>
       )}
-      {(stored?.has_draft || push.state === 'failed') && <ProjectFile project={project} showsPush={false} />}
+      {(stored?.has_draft || failures.length > 0 || push.state === 'failed') && (
+        <ProjectFile project={project} showsPush={false} />
+      )}
     </>
   )
 }

@@ -13,7 +13,6 @@ import { plain } from '../../../client/terminal/style.ts'
 import { askSecret } from '../../../client/prompt.ts'
 import { readSecretFrom } from '../../../client/read-secret.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
-import { addressLines } from '../../../client/session/host-advice.ts'
 import { actorName } from '../../../client/terminal/actor-name.ts'
 import { INTERRUPTED } from '../../../client/session/follow/follow-rollout.ts'
 import { askForValues, draftText, printFile, readReplacement, withFile } from './stored-file.ts'
@@ -247,12 +246,7 @@ async function approvePush(
   }
   const body = { branch, commit, at_ms: (followed ?? push).at_ms }
   await session.call('POST /api/repos/{name}/approve', { params: { name }, body, timeoutMs: FORGE_MS_MAX })
-  const exitCode = await followQueued(cli, session, name, flags)
-  if (exitCode === 0 && push.is_draft && !flags.detach) {
-    const { services } = await session.call('GET /api/projects/{project}', { params: { project: name } })
-    cli.stderr.write(await addressLines(session, services))
-  }
-  return exitCode
+  return followQueued(cli, session, name, flags)
 }
 
 /**

@@ -288,6 +288,7 @@ async function buildProgram(): Promise<void> {
       entryPoints: {
         p2p: join(root, 'bin/p2p.ts'),
         'push-client': join(root, 'src/cli/deploy/push-client.ts'),
+        'template-tool': join(root, 'src/templates/tool/main.ts'),
         index: join(root, 'src/index.ts'),
         service: join(root, 'src/service/sdk/index.ts'),
         decorators: join(root, 'src/service/decorators.ts'),

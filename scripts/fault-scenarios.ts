@@ -1,7 +1,7 @@
 /* The fault scenarios in test/faults/. Most of them put three coordinators and a worker through one fault. */
 import { globSync } from 'node:fs'
 import { join } from 'node:path'
-import { APPS, type AppName } from './gallery.ts'
+import { APPS, type AppName, TEMPLATE_IMAGES, type TemplateName } from './gallery.ts'
 
 /** Scenarios that are split into NAME-1, NAME-2 and so on. */
 export const PART_COUNTS = {
@@ -93,7 +93,8 @@ const WHOLE = {
   'copies-valkey': ['database-copies', [...COPIES, 'valkey server']],
 } satisfies Record<string, [file: string, needs?: string | string[]]>
 
-export type ScenarioName = keyof typeof WHOLE | AppName | `${keyof typeof PART_COUNTS}-${number}`
+export type ScenarioName =
+  keyof typeof WHOLE | AppName | `template-${TemplateName}` | `${keyof typeof PART_COUNTS}-${number}`
 
 export interface Scenario {
   name: string
@@ -116,6 +117,18 @@ export const SCENARIOS: readonly Scenario[] = [
     needs: standIns
       ? [name, ...parts, ...standIns.map((each) => `${each} image`), 'container engines', 'current Docker', 'curl']
       : [name, 'bubblewrap', 'restic 0.14', 'curl'],
+  })),
+  ...Object.entries(TEMPLATE_IMAGES).map(([name, images]) => ({
+    name: `template-${name}`,
+    file: images.length > 0 ? 'image-templates' : 'npm-templates',
+    needs: [
+      'bubblewrap',
+      'restic 0.14',
+      'curl',
+      ...(images.length > 0 ? ['container engines', 'current Docker'] : [`${name} packages`]),
+      ...images.map((each) => `${each} image`),
+      ...(name === 'gitea' ? [name] : []),
+    ],
   })),
 ].map((scenario) => ({
   ...scenario,

@@ -15,6 +15,7 @@ const OTHER_FOLDERS = {
   'scripts/package/': 'cli',
   'scripts/stand-ins/': 'builds',
   'services/': 'service',
+  'templates/apps/': 'templates',
   'templates/install/': 'machines',
   'test/platforms/': 'platform',
 }

@@ -1,8 +1,23 @@
-/* The applications in examples/gallery, and what their tests need. */
+/* The applications in examples/gallery and templates/apps, and what their tests need. */
 import { resolve } from 'node:path'
 
 /** The stand-ins for official images that scripts/stand-ins makes. The first is the base of the others. */
-export const STAND_INS = ['debian', 'python', 'ruby', 'php', 'golang', 'maven', 'postgres'] as const
+export const STAND_INS = [
+  'debian',
+  'python',
+  'ruby',
+  'php',
+  'golang',
+  'maven',
+  'postgres',
+  'mariadb',
+  'miniflux',
+  'gitea',
+  'wordpress',
+  'mediawiki',
+  'adminer',
+  'redmine',
+] as const
 
 export type StandIn = (typeof STAND_INS)[number]
 
@@ -19,9 +34,6 @@ interface GalleryApp {
 const RAILS = ['ruby-rails', 'ruby-bundler', 'ruby-sqlite3', 'puma']
 
 const GALLERY = {
-  'node-red': {},
-  verdaccio: {},
-  tiddlywiki: {},
   gitea: { condaPackage: 'gitea=1.25' },
   wordpress: {
     debianPackages: ['php-cli', 'php-mysql', 'mariadb-server-core', 'mariadb-client'],
@@ -42,6 +54,21 @@ const GALLERY = {
   'notes-chi': { standIns: ['golang', 'debian', 'postgres'] },
   'notes-spring': { standIns: ['maven', 'postgres'] },
 } satisfies Record<string, GalleryApp>
+
+/** The stand-ins that each built-in template needs. One without any is installed from npm. */
+export const TEMPLATE_IMAGES = {
+  'node-red': [],
+  verdaccio: [],
+  tiddlywiki: [],
+  wordpress: ['wordpress', 'mariadb'],
+  gitea: ['gitea', 'postgres'],
+  redmine: ['redmine', 'postgres'],
+  mediawiki: ['mediawiki', 'mariadb'],
+  miniflux: ['miniflux', 'postgres'],
+  adminer: ['adminer', 'postgres'],
+} satisfies Record<string, StandIn[]>
+
+export type TemplateName = keyof typeof TEMPLATE_IMAGES
 
 export type AppName = keyof typeof GALLERY
 

@@ -1,7 +1,7 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, existsSync, globSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
-import { APPS, type AppName, exampleOf, STAND_INS, type StandIn } from './gallery.ts'
+import { APPS, type AppName, exampleOf, STAND_INS, type StandIn, TEMPLATE_IMAGES } from './gallery.ts'
 
 /** An external program that the tests need, and how to install it. */
 export interface Part {
@@ -87,6 +87,11 @@ export const GIT_LFS = join(condaFolder('git-lfs'), 'bin')
 /** Returns the copy of an example that has its application's code. */
 export function fetchedApp(name: AppName): string {
   return join(PARTS_DIRECTORY, 'gallery', name)
+}
+
+/** Returns the folder with a lock file and an npm cache for a built-in template, whose test reaches no registry. */
+export function templatePackages(name: string): string {
+  return join(PARTS_DIRECTORY, 'templates', name)
 }
 
 /** Returns the archive with the files of a stand-in for an official image. */
@@ -604,12 +609,24 @@ export const PARTS: readonly Part[] = [
     (name): Part => ({
       name: `${name} image`,
       tier: 'listed',
-      usedBy: 'generated Dockerfiles',
+      usedBy: 'generated Dockerfiles and templates',
       isThere: () => existsSync(standInFile(name)),
       debianPackages: ['debootstrap', 'debian-archive-keyring'],
       build: () => buildStandIn(name),
     }),
   ),
+  ...Object.entries(TEMPLATE_IMAGES)
+    .filter(([, images]) => images.length === 0)
+    .map(
+      ([name]): Part => ({
+        name: `${name} packages`,
+        tier: 'listed',
+        usedBy: `the template of ${name}`,
+        isThere: () => existsSync(templatePackages(name)),
+        debianPackages: [],
+        build: () => fetchTemplatePackages(name),
+      }),
+    ),
   ...APPS.map(([name, { debianPackages = [], condaPackage }]): Part => {
     const hasScript = existsSync(join(exampleOf(name), 'fetch.sh'))
     return {
@@ -652,6 +669,15 @@ function fetchApp(name: AppName): void {
   )
   const { status } = spawnSync('sh', ['fetch.sh'], { cwd: partial, env, stdio: ['ignore', 'ignore', 'inherit'] })
   if (status === 0) renameSync(partial, fetchedApp(name))
+}
+
+function fetchTemplatePackages(name: string): void {
+  const partial = `${templatePackages(name)}.partial`
+  cpSync(resolve(import.meta.dirname, '../templates/apps', name, 'package.json'), join(partial, 'package.json'))
+  const npm = 'npm --prefix . --no-audit --no-fund --ignore-scripts --loglevel=error'
+  const script = `${npm} install --package-lock-only; ${npm} ci --cache npm-cache; rm -r node_modules package.json`
+  const { status } = spawnSync('sh', ['-ec', script], { cwd: partial, stdio: ['ignore', 'ignore', 'inherit'] })
+  if (status === 0) renameSync(partial, templatePackages(name))
 }
 
 function installPackages(parts: readonly Part[]): void {

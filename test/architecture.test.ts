@@ -8,7 +8,7 @@ const root = resolve(import.meta.dirname, '..')
 const FOUNDATION = ['platform', 'config', 'storage', 'cache', 'audit', 'transport', 'pki', 'network', 'rpc']
 /** What the features build on. */
 const CORE = ['service', 'bundles', 'data', 'deploy']
-const FEATURES = ['builds', 'databases', 'backups', 'pushes', 'upgrades', 'machines']
+const FEATURES = ['builds', 'databases', 'backups', 'pushes', 'templates', 'upgrades', 'machines']
 const IN_NODE = [...FOUNDATION, ...CORE, ...FEATURES, 'gateway', 'tasks', 'telemetry', 'api']
 const IN_CLIENT = ['config', ...CORE, 'builds', 'databases', 'upgrades', 'api', 'node']
 
@@ -35,6 +35,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   databases: CORE,
   backups: [...CORE, 'builds', 'databases'],
   pushes: [...CORE, 'builds', 'backups'],
+  templates: [...CORE, 'builds', 'pushes'],
   upgrades: ['config', ...CORE, 'builds'],
   machines: [...CORE, 'databases', 'backups'],
   gateway: ['transport', 'service', 'deploy'],
@@ -45,7 +46,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   client: IN_CLIENT,
   'project-file': [...IN_CLIENT, 'client'],
   'machines/client': [...IN_CLIENT, 'client', 'project-file'],
-  cli: [...IN_CLIENT, 'client', 'project-file', 'machines/client'],
+  cli: [...IN_CLIENT, 'templates', 'client', 'project-file', 'machines/client'],
   testing: [...IN_NODE, 'node'],
 }
 

@@ -31,6 +31,7 @@ import { registerPasskeyRoutes } from './users/passkeys/passkey-routes.ts'
 import { registerPreviewRoutes } from './deployments/preview-routes.ts'
 import { registerRecoveryRoutes } from './deployments/recovery-routes.ts'
 import { registerRepositoryRoutes } from './deployments/repository-routes.ts'
+import { registerTemplateRoutes } from './deployments/template-routes.ts'
 import { registerSecretRoutes } from './deployments/secret-routes.ts'
 import { registerServiceRoutes } from './services/service-routes.ts'
 import { registerTimelineRoutes } from './timeline/timeline-routes.ts'
@@ -70,6 +71,7 @@ export function registerRoutes(app: App, needs: RouteNeeds, openApi: OpenApiSour
   registerDatabaseRoutes(app, needs)
   registerPreviewRoutes(app, needs)
   registerRepositoryRoutes(app, needs)
+  registerTemplateRoutes(app, needs)
   registerOperationRoutes(app, needs)
   registerNodeCheckRoute(app, needs)
   registerControlRoutes(app, needs)

@@ -29,6 +29,7 @@ import type { DashboardSource, MachineReading } from '../telemetry/contract/dash
 import type { PortConnector } from '../gateway/index.ts'
 import type { Drains, Operations, ServiceRoutes } from '../deploy/contract/operation.ts'
 import type { Repositories } from '../pushes/contract/repository.ts'
+import type { Templates } from '../templates/contract/templates.ts'
 import type { Repairs, Restores } from '../backups/contract/restore-operations.ts'
 import type { Previews } from '../pushes/contract/previews.ts'
 import type { Projects } from '../deploy/contract/project.ts'
@@ -144,6 +145,7 @@ export interface HttpApiNeeds {
   previews?: Previews
   operations?: Operations & Drains & ServiceRoutes & Restores & Repairs
   repositories?: Repositories
+  templates?: Templates
   artifacts?: ArtifactUploads
   secrets?: Secrets
   /** Whether the cluster itself uses a secret, for example for backups or single sign-on. */

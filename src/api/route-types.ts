@@ -45,6 +45,7 @@ import type * as previews from '../pushes/contract/preview-schemas.ts'
 import type * as projects from '../deploy/contract/project-schemas.ts'
 import type * as stored from '../pushes/contract/stored-file.ts'
 import type * as repos from '../pushes/contract/repository.ts'
+import type * as templates from '../templates/contract/templates.ts'
 import type * as zones from '../gateway/contract/zones.ts'
 import type * as hostsIn from './hosts/requests.ts'
 import type * as hosts from './hosts/schemas.ts'
@@ -300,6 +301,17 @@ export interface RouteSchemas {
   }
   'DELETE /api/zones/{zone}': object
   'POST /api/hosts/{host}/adopt': { query: typeof zones.ZONE_QUERY; response: typeof zones.ZONE_PLAN }
+  'GET /api/templates': { response: typeof templates.TEMPLATES }
+  'POST /api/templates/render': {
+    body: typeof templates.TEMPLATE_REQUEST
+    response: typeof templates.RENDERED_TEMPLATE
+  }
+  'POST /api/templates/projects': {
+    body: typeof templates.TEMPLATE_REQUEST
+    response: typeof templates.TEMPLATE_PROJECT
+  }
+  'PUT /api/templates/catalogue': { body: typeof templates.CATALOGUE_REQUEST; response: typeof templates.CATALOGUE }
+  'DELETE /api/templates/catalogue': object
   'PUT /api/default-domain': { body: typeof hosts.DEFAULT_DOMAIN; response: typeof hosts.DEFAULT_DOMAIN }
   'DELETE /api/default-domain': object
   'GET /api/hosts': { response: typeof hosts.HOSTS }

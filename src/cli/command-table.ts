@@ -114,6 +114,12 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       load: () => import('./commands/pushes/repos.ts'),
     },
     {
+      name: 'templates',
+      usage: '[options]',
+      summary: 'List the templates for new projects, or connect a catalogue',
+      load: () => import('./commands/deploy/templates.ts'),
+    },
+    {
       name: 'services',
       usage: '[options] [name]',
       summary: 'List services, or show a service and its methods',

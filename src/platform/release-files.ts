@@ -84,6 +84,13 @@ export function pushClient(): { command: string[]; readable: string[] } {
   return { command, readable: buildTool().readable }
 }
 
+/** Returns the command that reads a catalogue of templates, and the files that it needs. */
+export function templateTool(): { command: string[]; readable: string[] } {
+  const entry = isSource ? new URL('../templates/tool/main.ts', here) : new URL('template-tool.js', dist)
+  const command = [process.execPath, ...serviceProcessEntry().nodeArgs, fileURLToPath(entry)]
+  return { command, readable: buildTool().readable }
+}
+
 /** Returns the entry point of a coordinator's log store threads. */
 export function logStoreThreadUrl(): URL {
   return isSource ? new URL('../telemetry/logs/thread/main.ts', here) : new URL('log-store-thread.js', dist)

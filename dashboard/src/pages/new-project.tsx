@@ -12,6 +12,9 @@ import {
   RepositoryForm,
 } from '../components/repositories/connect-button.tsx'
 import { Section } from '../components/section.tsx'
+import { GeneratedPasswords } from '../components/templates/generated-passwords.tsx'
+import type { CreatedProject } from '../components/templates/template-form.tsx'
+import { TemplatePicker } from '../components/templates/template-picker.tsx'
 import { escapeInvisible } from '../components/visible-text.ts'
 import { useLive } from '../live/use-live.ts'
 import { useShownProjects } from '../live/use-projects.ts'
@@ -20,16 +23,20 @@ const CRUMB = { to: '/projects', text: 'Projects' } as const
 
 /** Asks where a project comes from. With `?project=NAME`, follows its first deploy. */
 export function NewProjectPage() {
-  const { project: name } = useSearch({ from: '/new' })
+  const { project: name, template } = useSearch({ from: '/new' })
   const isAdmin = hasRole(useLive().session.me, 'admin')
   const [navigate, queries] = [useNavigate(), useQueryClient()]
   const { projects, ...query } = useShownProjects()
   const [connected, setConnected] = useState<Connected>()
+  const [created, setCreated] = useState<CreatedProject>()
+  const takenNames = projects.map((each) => each.name)
   const project = projects.find((each) => each.name === name)
-  const follow = async (result: Connected): Promise<void> => {
-    setConnected(result)
+  const follow = async (result: Connected | CreatedProject): Promise<void> => {
+    const isRepository = 'repository' in result
+    if (isRepository) setConnected(result)
+    else setCreated(result)
     await queries.invalidateQueries({ queryKey: ['repositories'] })
-    await navigate({ to: '/new', search: { project: result.repository.name } })
+    await navigate({ to: '/new', search: { project: isRepository ? result.repository.name : result.project } })
   }
   if (project?.repository) {
     const { repository } = project
@@ -48,6 +55,7 @@ export function NewProjectPage() {
           }
         />
         <div className="page">
+          {created?.project === project.name && <GeneratedPasswords created={created} />}
           <FirstDeploy project={project} repository={repository} />
           {connected?.repository.name === project.name && (
             <Section title="Later pushes">
@@ -65,11 +73,14 @@ export function NewProjectPage() {
       <PageHeader title="New project" crumb={CRUMB} />
       <div className="page">
         {isAdmin && !(name !== undefined && query.isPending) ? (
-          <Section title="From a git repository">
-            <div className="new-repository">
-              <RepositoryForm takenNames={projects.map((each) => each.name)} onConnected={follow} />
-            </div>
-          </Section>
+          <>
+            <Section title="From a git repository">
+              <div className="new-repository">
+                <RepositoryForm takenNames={takenNames} onConnected={follow} />
+              </div>
+            </Section>
+            <TemplatePicker preselected={template} takenNames={takenNames} onCreated={follow} />
+          </>
         ) : (
           <Empty title="Only an admin can create a project here" query={query}>
             Ask one, or run <code>p2p deploy</code> in your app's folder.

@@ -264,6 +264,11 @@ export const ACCESS = {
   'GET /api/segments': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
   'POST /api/artifacts': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
   'PUT /api/artifacts/{digest}': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
+  'GET /api/templates': { ...VIEWERS, scope: 'shared' },
+  'POST /api/templates/render': { ...OPERATORS, scope: 'shared' },
+  'POST /api/templates/projects': ADMINS,
+  'PUT /api/templates/catalogue': ADMINS,
+  'DELETE /api/templates/catalogue': ADMINS,
   'GET /api/secrets': { ...OPERATORS, scope: 'handler' }, // names, never values
   'PUT /api/secrets': { ...OPERATORS, scope: 'handler' },
   'PUT /api/secrets/{name}': { ...OPERATORS, scope: 'handler' },

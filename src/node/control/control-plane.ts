@@ -16,6 +16,7 @@ import type { NodeOptions } from '../options.ts'
 import { projectRouter } from '../gateway/project-router.ts'
 import { createOrchestration, type Orchestration } from '../services/orchestration.ts'
 import { createRepositories } from '../services/repositories.ts'
+import { createClusterTemplates } from '../services/templates.ts'
 import { createTimeline } from '../telemetry/timeline.ts'
 import { createCertificateReissuer } from '../trust/certificate-reissuer.ts'
 import { createOidcLogin } from '../trust/oidc-login.ts'
@@ -62,6 +63,7 @@ export async function buildControlPlane(
   const gateways = await createGatewayControl(needs, deployments, options)
   const backups = await createBackups(needs, options, deployments)
   const pushes = createRepositories(needs, deployments, gateways, options)
+  const templates = createClusterTemplates(needs, deployments, gateways.admin, pushes.repositories)
   const oidc = config.oidc && (await createOidcLogin(config.oidc, log, deployments.secretValue))
   const timeline = createTimeline(
     {
@@ -119,6 +121,7 @@ export async function buildControlPlane(
       ...(development && { secrets: observedSecrets(deployments.admin.secrets, development) }),
       machineInstaller,
       repositories: pushes.repositories,
+      templates,
       ...(oidc && { oidc }),
       ...(term.group && { isCoordinator: term.group.has }),
       dashboard: coordinator.metrics,
@@ -151,6 +154,7 @@ export async function buildControlPlane(
       }
       deployments.startOperations(projectRouter(gateways.admin, clock))
       await stack.start(pushes.repositories)
+      await stack.start(templates)
     },
   }
 }

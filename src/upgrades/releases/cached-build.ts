@@ -71,7 +71,9 @@ async function ownRuntime(
 async function releaseStamp(): Promise<string> {
   const cwd = releaseDirectory()
   const parts = [cwd]
-  for await (const path of glob(['package.json', 'dist/*.js', 'dist/chunks/*.js', 'templates/install/*'], { cwd })) {
+  for await (const path of glob(['package.json', 'dist/*.js', 'dist/chunks/*.js', 'templates/{install,apps/*}/*'], {
+    cwd,
+  })) {
     const { size, mtimeMs } = await stat(join(cwd, path))
     parts.push(`${path} ${size} ${mtimeMs}`)
   }

@@ -466,6 +466,13 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     ['POST /api/coordinators/add', 'POST /api/coordinators/remove', 'GET /api/recovery', 'POST /api/recovery/confirm'],
   ],
   ['manage gateways', ADMINS, ['PUT /api/gateways/{id}', 'DELETE /api/gateways/{id}']],
+  ['list templates', VIEWERS, ['GET /api/templates']],
+  ['convert a template', OPERATORS, ['POST /api/templates/render']],
+  [
+    'create a project from a template, or choose the catalogue',
+    ADMINS,
+    ['POST /api/templates/projects', 'PUT /api/templates/catalogue', 'DELETE /api/templates/catalogue'],
+  ],
   ['set the default domain', ADMINS, ['PUT /api/default-domain', 'DELETE /api/default-domain']],
   ['manage DNS zones', ADMINS, ['PUT /api/zones/{zone}', 'DELETE /api/zones/{zone}', 'POST /api/hosts/{host}/adopt']],
   ['upgrade nodes', ADMINS, ['upgrades/plan', 'upgrades/begin']],

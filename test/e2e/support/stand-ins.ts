@@ -3,7 +3,7 @@ import { realpathSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import type { StandIn } from '../../../scripts/gallery.ts'
-import { standInFile } from '../../../scripts/parts.ts'
+import { GITEA, standInFile } from '../../../scripts/parts.ts'
 import { findCommand } from '../../../src/service/processes/system-tools.ts'
 import type { TestEngine } from './engine.ts'
 
@@ -30,6 +30,34 @@ const IMAGES: Record<StandIn, { tags: string[]; settings?: string[] }> = {
   maven: {
     tags: ['maven:3-eclipse-temurin-21', 'eclipse-temurin:21-jre'],
     settings: ['ENV MAVEN_ARGS=--quiet JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1'],
+  },
+  mariadb: {
+    tags: ['mariadb:11.8'],
+    settings: [
+      'ENV MARIADB_VERSION=1:11.8.0',
+      'VOLUME /var/lib/mysql',
+      'EXPOSE 3306',
+      'ENTRYPOINT ["docker-entrypoint.sh"]',
+      'CMD ["mariadbd"]',
+    ],
+  },
+  miniflux: {
+    tags: ['miniflux/miniflux:2.2.19'],
+    settings: ['ENV LISTEN_ADDR=0.0.0.0:8080', 'EXPOSE 8080', 'USER 65534', 'CMD ["miniflux"]'],
+  },
+  gitea: { tags: ['docker.gitea.com/gitea:1.25'], settings: ['EXPOSE 22 3000', 'VOLUME /data', 'CMD ["start"]'] },
+  wordpress: {
+    tags: ['wordpress:6-apache'],
+    settings: ['EXPOSE 80', 'VOLUME /var/www/html', 'CMD ["docker-entrypoint.sh"]'],
+  },
+  mediawiki: {
+    tags: ['mediawiki:1.43'],
+    settings: ['EXPOSE 80', 'WORKDIR /var/www/html', 'STOPSIGNAL SIGINT', 'CMD ["php", "-S", "0.0.0.0:80"]'],
+  },
+  adminer: { tags: ['adminer:5'], settings: ['EXPOSE 8080', 'CMD ["start"]'] },
+  redmine: {
+    tags: ['redmine:6.0'],
+    settings: ['ENV LANG=C.UTF-8', 'EXPOSE 3000', 'VOLUME /usr/src/redmine/files', 'CMD ["start"]'],
   },
   postgres: {
     tags: ['postgres:17'],
@@ -58,6 +86,11 @@ export async function loadStandIn(engine: TestEngine, name: StandIn): Promise<st
     standInFile(name),
     tag,
   ])
+  if (name === 'gitea') {
+    const container = engine.docker('create', tag).trim()
+    engine.docker('cp', join(GITEA, 'gitea'), `${container}:/usr/local/bin`)
+    engine.docker('commit', container, tag)
+  }
   for (const other of others) engine.docker('tag', tag, other)
   return tag
 }

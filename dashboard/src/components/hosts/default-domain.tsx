@@ -10,7 +10,7 @@ import { ErrorMessage } from '../empty.tsx'
 import { Section } from '../section.tsx'
 
 /** Its data is empty if the cluster has no default domain. */
-function useDefaultDomain() {
+export function useDefaultDomain() {
   return useQuery({
     queryKey: ['default-domain'],
     queryFn: async ({ signal }) => (await call('GET /api/hosts', { signal })).default_domain ?? '',

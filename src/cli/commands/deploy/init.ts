@@ -1,12 +1,13 @@
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
 import { type Command, Option } from '@commander-js/extra-typings'
-import { CliError } from '../../../base/errors.ts'
+import { CliError, usageError } from '../../../base/errors.ts'
+import { parseDefaultDomain } from '../../../base/net/default-host.ts'
 import { isServiceName, nearServiceName } from '../../../base/services/service-name.ts'
 import { linkPackage } from '../../develop/link-package.ts'
 import { packageRoot } from '../../../client/package-root.ts'
 import type { CliContext } from '../../../client/context.ts'
-import type { ActionWrapper, FlagsOf } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, withConnection } from '../../../client/options.ts'
 import { styler } from '../../../client/terminal/style.ts'
 
 const SUFFIX = '.template'
@@ -15,8 +16,10 @@ export function register(command: Command, wrap: ActionWrapper): void {
   initCommand(command).action(wrap(init))
 }
 
+type InitFlags = FlagsOf<typeof initCommand>
+
 const initCommand = (command: Command) =>
-  command
+  withConnection(command)
     .argument('[name]')
     .option('--directory <path>', 'directory to create (default: the service name)')
     .addOption(new Option('--class', 'use a class with decorators instead of a service definition').conflicts('web'))
@@ -33,14 +36,29 @@ const initCommand = (command: Command) =>
         ['directory', 'class', 'web'],
       ),
     )
+    .addOption(
+      new Option('--template <template>', 'write a project for an application that "p2p templates" lists').conflicts([
+        'class',
+        'web',
+        'from',
+        'dockerfile',
+      ]),
+    )
+    .option('--host <host>', "with --template: the project's hostname")
+    .option('--domain <domain>', "with --from or --template: use the host NAME.DOMAIN (default: the cluster's domain)")
     .addHelpText(
       'after',
-      '\nExamples:\n  p2p init shop\n  p2p init shop --web\n  p2p init shop --class --directory services/shop\n  p2p init --from .\n  p2p init --dockerfile\n',
+      '\nExamples:\n  p2p init shop\n  p2p init shop --web\n  p2p init shop --class --directory services/shop\n  p2p init --from .\n  p2p init --dockerfile\n  p2p init blog --template wordpress\n',
     )
 
 /** `p2p init NAME`: creates a working service with tests from the templates. */
-async function init(cli: CliContext, name: string | undefined, flags: FlagsOf<typeof initCommand>): Promise<void> {
+async function init(cli: CliContext, name: string | undefined, flags: InitFlags): Promise<void> {
   if (name !== undefined && !isServiceName(name)) throw badName(name)
+  if (flags.template !== undefined) return initFromTemplate(cli, flags.template, name, flags)
+  if (flags.host !== undefined) throw usageError('--host requires --template')
+  const unused = (['domain', 'url', 'profile'] as const).find((flag) => flags[flag] !== undefined)
+  if (unused && (flags.dockerfile || flags.from === undefined))
+    throw usageError(`--${unused} applies only when --from or --template writes a project file`)
   if (flags.dockerfile)
     return (await import('../../../project-file/init/write-dockerfile.ts')).writeDockerfile(
       cli,
@@ -48,7 +66,12 @@ async function init(cli: CliContext, name: string | undefined, flags: FlagsOf<ty
       name,
     )
   if (flags.from !== undefined)
-    return (await import('../../../project-file/init/write-project-file.ts')).writeProjectFile(cli, flags.from, name)
+    return (await import('../../../project-file/init/write-project-file.ts')).writeProjectFile(
+      cli,
+      flags.from,
+      name,
+      await domainOf(cli, flags),
+    )
   if (name === undefined) {
     throw new CliError(
       'P2P_CLI_USAGE',
@@ -66,14 +89,38 @@ async function init(cli: CliContext, name: string | undefined, flags: FlagsOf<ty
   }
   const hasNodeTypes = linkPackage(folder)
   const style = styler(cli.stderr, cli.environment)
-  const path = relative(cli.workingDirectory, folder) || '.'
-  const shown = /^[\w./:\\-]+$/.test(path) ? path : `"${path}"`
+  const shown = shownPath(cli, folder)
   cli.stderr.write(`Wrote ${shown}: ${[...files.keys()].sort().join(', ')}
 ${hasNodeTypes ? '' : `To get Node.js types in your editor, run this in ${shown}: npm install --save-dev @types/node\n`}Next:
   ${style('cyan', `p2p test ${shown}`)}      run its tests
   ${style('cyan', `p2p dev ${shown}`)}       run it locally and reload on every save
   ${style('cyan', `p2p deploy ${shown}`)}    deploy it to a cluster
 `)
+}
+
+async function domainOf(cli: CliContext, flags: InitFlags): Promise<string | undefined> {
+  if (flags.domain !== undefined) return parseDefaultDomain(flags.domain)
+  return (await import('../../../client/session/default-domain.ts')).findDefaultDomain(cli, flags)
+}
+
+async function initFromTemplate(
+  cli: CliContext,
+  template: string,
+  name: string | undefined,
+  flags: InitFlags,
+): Promise<void> {
+  const project = name ?? template.replace(/^.*\//, '').toLowerCase()
+  if (!isServiceName(project)) throw usageError('The project needs a name: p2p init NAME --template TEMPLATE')
+  const folder = resolve(cli.workingDirectory, flags.directory ?? project)
+  refuseUsed(folder, flags.directory ?? project)
+  const request = { template, project, host: flags.host, domain: await domainOf(cli, flags) }
+  const { writeTemplate } = await import('../../deploy/write-template.ts')
+  await writeTemplate(cli, request, { folder, shown: shownPath(cli, folder), flags })
+}
+
+function shownPath(cli: CliContext, folder: string): string {
+  const path = relative(cli.workingDirectory, folder) || '.'
+  return /^[\w./:\\-]+$/.test(path) ? path : `"${path}"`
 }
 
 /**

@@ -5,6 +5,7 @@ import { parseDuration } from '../../../config/duration.ts'
 import { previewPrefixOf } from '../../../pushes/contract/previews.ts'
 import { commitText } from '../../../deploy/contract/source.ts'
 import { confirm } from '../../../client/confirm.ts'
+import { defaultHost } from '../../../base/net/default-host.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { previewNameFrom } from '../../../project-file/project/preview.ts'
 import {
@@ -116,6 +117,13 @@ async function allow(cli: CliContext, project: string, flags: FlagsOf<typeof all
   const settings = await session.call('PUT /api/previews/{project}', { params: { project }, body })
   const exposed = [`the secrets under ${previewPrefixOf(project)}/`, ...(seed ? [`the data of ${seed}`] : [])]
   cli.stderr.write(`${plain(settingsText(settings))}\n`)
+  const domain = hosts.length === 0 ? (await session.call('GET /api/hosts')).default_domain : undefined
+  if (domain !== undefined) {
+    const pattern = plain(defaultHost(domain, project, 'preview').replace('.', '-*.'))
+    cli.stderr.write(
+      `To use the default domain, add --hosts '${pattern}', and give previews the host "${pattern.replace('*', '{preview}')}"\n`,
+    )
+  }
   const wasPublic = before.settings.find((each) => each.project === project)?.is_public
   if (flags.public && !wasPublic && before.previews.some((each) => each.project === project))
     cli.stderr.write('Existing previews keep their login. To open one, run: p2p hosts set HOST --login none\n')

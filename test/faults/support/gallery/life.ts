@@ -5,8 +5,8 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { promisify } from 'node:util'
 import { parseDocument } from 'yaml'
-import { type AppName, exampleOf } from '../../../../scripts/gallery.ts'
-import { fetchedApp, GITEA, RESTIC, SANDBOX } from '../../../../scripts/parts.ts'
+import { type AppName, exampleOf, type TemplateName } from '../../../../scripts/gallery.ts'
+import { fetchedApp, GITEA, RESTIC, SANDBOX, templatePackages } from '../../../../scripts/parts.ts'
 import { startCluster } from '../../../e2e/support/cluster.ts'
 import { type Cleanup, eventually, freePort, makeHome, p2p, p2pRunner } from '../../../e2e/support/node-process.ts'
 import { timed } from '../scenario.ts'
@@ -14,6 +14,8 @@ import { Browser } from './browser.ts'
 
 /** What a user does in an application. */
 export interface Visit {
+  /** Further secrets that are set to the password. */
+  secrets?: string[]
   /** Completes the application's own installer. */
   install?(browser: Browser, password: string): Promise<unknown>
   /** Signs in, and saves the text. @param directory for files to upload */
@@ -28,20 +30,48 @@ const LOG_CHARACTERS = 8_000
 /** Installs an application of the gallery, saves something, and finds it after an update, a move and a restore into staging. */
 export async function liveThrough(cleanup: Cleanup, name: AppName, visit: Visit): Promise<string> {
   const home = makeHome(cleanup)
-  const cwd = home.directory
-  const folder = join(cwd, name)
+  const folder = join(home.directory, name)
   await execute('cp', ['-a', existsSync(fetchedApp(name)) ? fetchedApp(name) : exampleOf(name), folder])
   await execute('cp', ['-a', `${exampleOf(name)}/.`, folder])
+  return live(cleanup, visit, { home, name })
+}
+
+/** The same for a template. @param engine its address. There is only one, so containers do not move */
+export async function liveThroughTemplate(
+  cleanup: Cleanup,
+  name: TemplateName,
+  visit: Visit,
+  engine?: string,
+): Promise<string> {
+  const home = makeHome(cleanup)
+  await p2pRunner({ cwd: home.directory })('init', '--template', name, '--host', `${name}.example`)
+  if (!engine) {
+    await execute('cp', ['-a', `${templatePackages(name)}/.`, join(home.directory, name)])
+    const path = join(home.directory, name, 'p2p.yaml')
+    const install = 'install: npm ci --offline --cache npm-cache && rm -r npm-cache'
+    const offline = (_: string, command?: string) => `build: { ${install}${command ? `, command: ${command}` : ''} }`
+    writeFileSync(path, readFileSync(path, 'utf8').replace(/build: (?:true|(.+))/, offline))
+  }
+  return live(cleanup, visit, { home, name, engine })
+}
+
+async function live(
+  cleanup: Cleanup,
+  visit: Visit,
+  { home, name, engine }: { home: ReturnType<typeof makeHome>; name: string; engine?: string | undefined },
+): Promise<string> {
+  const cwd = home.directory
+  const folder = join(cwd, name)
   const file = parseDocument(readFileSync(join(folder, 'p2p.yaml'), 'utf8'))
   const project = file.get('name') as string
   const PATH = [RESTIC.oldest, process.env['PATH'], SANDBOX, GITEA].join(delimiter)
   const cluster = await startCluster(cleanup, home, {
     coordinatorId: 'c1',
-    workers: { w1: {} },
-    config: { rate_limit_enabled: false },
+    workers: engine ? {} : { w1: {} },
+    config: { rate_limit_enabled: false, ...(engine && { container_engine: engine }) },
     start: { env: { PATH } },
   })
-  const run = p2pRunner({ cwd, includesStderr: true })
+  const run = p2pRunner({ cwd, includesStderr: true, env: engine ? { DOCKER_HOST: engine } : {} })
   const [port, password, text] = [await freePort(), randomUUID(), `saved-${randomUUID()}`]
   const caFile = join(cwd, 'ca.pem')
   const browserFor = (host: string) => new Browser(host, { port, caFile, cookieFile: join(cwd, randomUUID()) })
@@ -65,6 +95,10 @@ export async function liveThrough(cleanup: Cleanup, name: AppName, visit: Visit)
     JSON.parse(await p2pRunner({ cwd })('volumes', '-o', 'json')).directories.find(
       (each: { project?: string; state: string }) => each.project === project && each.state === 'in-use',
     ).node_id
+  const setKey = (path: string[], value: string): void => {
+    file.setIn(['services', 'web', ...path], value)
+    writeFileSync(join(folder, 'p2p.yaml'), String(file))
+  }
   const durations: string[] = []
   const step = async (title: string, work: Promise<unknown>) => durations.push(`${title} ${await timed(work)}`)
   try {
@@ -72,27 +106,36 @@ export async function liveThrough(cleanup: Cleanup, name: AppName, visit: Visit)
     writeFileSync(caFile, JSON.parse(readFileSync(cluster.operatorFile, 'utf8')).ca_certificate)
     await run('gateways', 'add', 'c1', '--http-port', String(await freePort()), '--https-port', String(port))
     for (const each of [project, `${project}-staging`])
-      assert.equal((await p2p(['secrets', 'set', `${each}/password`], { cwd, input: password })).code, 0)
+      for (const secret of ['password', 'ADMIN_PASSWORD', ...(visit.secrets ?? [])])
+        assert.equal((await p2p(['secrets', 'set', `${each}/${secret}`], { cwd, input: password })).code, 0)
     await step(
       'first deploy',
       deploy().then((output) => assert.doesNotMatch(output, /Warning: /)),
     )
+    if (file.hasIn(['services', 'web', 'login'])) {
+      assert.match(await run('hosts'), /login: operator/)
+      setKey(['login'], 'none')
+      await deploy()
+    }
     await reach(site)
     await visit.install?.(browserFor(site), password)
     await visit.save(browserFor(site), password, text, cwd)
     await find(site)
 
-    writeFileSync(join(folder, file.getIn(['services', 'web', 'path']) as string, 'update.txt'), '')
+    if (engine || file.hasIn(['services', 'web', 'build'])) setKey(['env', 'UPDATED'], 'yes')
+    else writeFileSync(join(folder, file.getIn(['services', 'web', 'path']) as string, 'update.txt'), '')
     await step(
       'update',
       deploy().then((output) => assert.doesNotMatch(output, /Nothing to change|home folder/)),
     )
     await find(site)
 
-    const other = (await nodeOf()) === 'c1' ? 'w1' : 'c1'
-    await step('move', run('move', project, other))
-    assert.equal(await nodeOf(), other)
-    await find(site)
+    if (!engine) {
+      const other = (await nodeOf()) === 'c1' ? 'w1' : 'c1'
+      await step('move', run('move', project, other))
+      assert.equal(await nodeOf(), other)
+      await find(site)
+    }
 
     await run('backups', 'set', project, '--to', 'node:c1')
     await step('backup', run('backups', 'run', project))

@@ -11,6 +11,6 @@ module.exports = {
     type: 'credentials',
     users: async (name) => (name === admin.username ? admin : null),
     authenticate: async (name, password) =>
-      name === admin.username && timingSafeEqual(digest(password), digest(process.env.PASSWORD)) ? admin : null,
+      name === admin.username && timingSafeEqual(digest(password), digest(process.env.ADMIN_PASSWORD)) ? admin : null,
   },
 }

@@ -1,5 +1,0 @@
-storage: storage/packages
-auth:
-  htpasswd: { file: storage/htpasswd, max_users: 1 }
-packages:
-  '**': { access: $authenticated, publish: $authenticated }

@@ -1,2 +1,0 @@
-#!/bin/sh
-exec npm install --no-audit --no-fund --loglevel=error

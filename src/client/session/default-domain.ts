@@ -1,0 +1,34 @@
+import { codeOf } from '../../base/errors.ts'
+import { parseDefaultDomain } from '../../base/net/default-host.ts'
+import type { CliContext } from '../context.ts'
+import { type ConnectionFlags, connect, hasEnvironmentLogin } from './connect.ts'
+import { LeaderFinder } from './leader-finder.ts'
+import { DEFAULT_PROFILE, readLogin } from './sign-in/login-file.ts'
+
+/** Long enough to skip one unreachable coordinator. */
+const WAIT_MS_MAX = 3_000
+
+/** Asks the cluster for its default domain, for a command that also works offline. Returns undefined if there is no cluster or no response. */
+export async function findDefaultDomain(cli: CliContext, flags: ConnectionFlags = {}): Promise<string | undefined> {
+  const { profile = DEFAULT_PROFILE } = flags
+  let isSignedIn = hasEnvironmentLogin(cli)
+  try {
+    const login = isSignedIn ? undefined : readLogin(cli, profile)
+    if (login) {
+      isSignedIn = true
+      // Connecting may refresh the token, and a refresh that is cut short loses the session. So the time limit applies to a probe.
+      await new LeaderFinder(cli, { url: flags.url ?? login.url, profile }).send(
+        { caCertificate: login.ca_certificate, accessToken: undefined },
+        { method: 'GET', path: '/health', signal: AbortSignal.timeout(WAIT_MS_MAX) },
+      )
+    }
+    const session = await connect(cli, flags)
+    const hosts = await session.call('GET /api/hosts', { signal: AbortSignal.timeout(WAIT_MS_MAX) })
+    return hosts.default_domain === undefined ? undefined : parseDefaultDomain(hosts.default_domain)
+  } catch (error) {
+    if ((flags.profile ?? flags.url) !== undefined) throw error
+    if (isSignedIn || codeOf(error) !== 'P2P_CLI_NOT_LOGGED_IN')
+      cli.stderr.write('warning: Could not ask the cluster for its default domain. To specify one, use --domain\n')
+    return undefined
+  }
+}

@@ -1,0 +1,24 @@
+name: PROJECT
+services:
+  db: { database: "postgres:17" }
+  web:
+    image: docker.gitea.com/gitea:1.25
+    port: 3000
+    hosts: ["{{host}}"]
+    login: operator # Change it to "none" once you have created the admin
+    volumes: [data:/data]
+    env:
+      GITEA__server__ROOT_URL: "https://{{host}}"
+      GITEA__server__DISABLE_SSH: true
+      GITEA__service__DISABLE_REGISTRATION: true
+      GITEA__database__DB_TYPE: postgres
+      GITEA__database__HOST: "{url:db.host}:{url:db.port}"
+      GITEA__database__NAME: "{url:db.name}"
+      GITEA__database__USER: "{url:db.user}"
+      GITEA__database__PASSWD: "{url:db.password}"
+environments:
+  staging:
+    services:
+      web:
+        hosts: ["{{staging-host}}"]
+        env: { GITEA__server__ROOT_URL: "https://{{staging-host}}" }

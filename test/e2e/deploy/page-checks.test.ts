@@ -59,12 +59,12 @@ test('a version whose pages fail reaches no visitor', async (t) => {
       get(options, (response) => resolve(response.resume().statusCode)).on('error', reject)
     })
   /** Runs a command that must fail, while visitors must get their page. */
-  const refused = async (args = ['deploy', 'shop'], input?: string): Promise<string> => {
+  const refused = async (args = ['deploy', 'shop']): Promise<string> => {
     await eventually(visit, (status) => status === 200)
     const statuses = new Set()
-    const command = p2p(args, { cwd, input })
+    const command = p2p(args, { cwd })
     while (!(await Promise.race([command, setTimeout(100)])))
-      for (const status of await Promise.all([visit(), visit(), visit()])) statuses.add(status)
+      for (const status of await Promise.all([visit(), visit(), visit('/pay')])) statuses.add(status)
     const { code, stderr } = await command
     assert.deepEqual([code, ...statuses], [1, 200], stderr)
     return stderr
@@ -104,7 +104,9 @@ test('a version whose pages fail reaches no visitor', async (t) => {
       if (request.url === '/' || KEY.includes('right')) return ${WORKS}
       response.writeHead(500).end('<title>Unknown key ' + KEY + '</title>')`
     await deploy(code, { check: ['/', '/pay'], secrets: { KEY: 'key' } })
-    const output = await refused(['secrets', 'set', 'shop/key'], 'the-wrong-key')
+    await p2p(['secrets', 'set', 'shop/key'], { cwd, input: 'the-wrong-key' })
+    const [{ id }] = JSON.parse(await p2pRunner({ cwd })('operations', '-o', 'json'))
+    const output = await refused(['operations', String(id), '--follow'])
     assert.match(output, /shop\.example\/pay responds with 500 \("Unknown key /)
     assert.doesNotMatch(output, /the-wrong-key/)
   })

@@ -1252,7 +1252,10 @@ suite('p2p secrets', () => {
     user.typed = ['hunter2\r']
     const typed = await user.run('secrets', 'set', 'shop/db')
     assert.equal(typed.code, 0, typed.stderr)
-    assert.match(typed.stderr, /Set: shop\/db, version 2; rolling out to shop, cart\n$/)
+    assert.match(
+      typed.stderr,
+      /Set: shop\/db, version 2; rolling out to shop, cart\. For the result, run: p2p operations\n$/,
+    )
     user.typed = []
     user.piped = '-----BEGIN KEY-----\nabc\n-----END KEY-----\n'
     const piped = await user.run('secrets', 'set', 'shop/db')

@@ -79,7 +79,8 @@ async function setSecret(cli: CliContext, name: string, flags: FlagsOf<typeof se
   }
   for (const warning of secret.warnings ?? []) cli.stderr.write(`Warning: ${plain(warning)}\n`)
   const users = secret.used_by.map(plain).join(', ')
-  const more = users === '' || secret.is_unchanged ? '' : `; rolling out to ${users}`
+  const more =
+    users === '' || secret.is_unchanged ? '' : `; rolling out to ${users}. For the result, run: p2p operations`
   cli.stderr.write(
     `${secret.is_unchanged ? 'Unchanged' : 'Set'}: ${plain(secret.name)}, version ${secret.version}${more}\n`,
   )

@@ -13,6 +13,7 @@ const EXPECTED: Record<string, [error: string, advice?: string]> = {
   'django-table': ['no such table: auth_user'],
   'django-variable': ["KeyError: 'SESSION_KEY'", 'did not get SESSION_KEY.'],
   drizzle: ['connect ENOENT'],
+  go: ['undefined: total'],
   gunicorn: ["No module named 'left_out'"],
   'java-cause': ['NumberFormatException'],
   javac: ['cannot find symbol'],

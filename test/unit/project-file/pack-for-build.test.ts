@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict'
+import { createReadStream, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { prepareContext } from '../../../src/builds/dockerfile/build-tasks.ts'
+import { imageSource } from '../../../src/builds/dockerfile/image-source.ts'
 import { NO_PERMISSIONS } from '../../../src/bundles/index.ts'
 import { pullFailed } from '../../../src/project-file/images/image-reference.ts'
 import { packForBuild } from '../../../src/project-file/project/pack-for-build.ts'
@@ -80,4 +83,34 @@ test('a new service gets a generated Dockerfile where it can, and a deployed one
     ],
   ]
   for (const [situation, expected] of outcomes) assert.match(await formIn(t, situation).catch(String), expected)
+})
+
+test('the source of a generated image does not depend on the variables, unless a node has an earlier release', async (t) => {
+  const folder = temporaryDirectory(t)
+  await writeFolder(folder, { 'app.py': 'app = Flask(__name__)', 'requirements.txt': 'flask' })
+  const storeBase = async () => ({ config: '{"os":"linux","architecture":"amd64","rootfs":{}}', layers: [] })
+  const pack = async (version: string, variables: string[]) => {
+    const nodes = [{ node_id: 'w1', status: 'alive', metadata: { version, labels: { engine: 'linux/amd64' } } }]
+    const session = { call: async () => ({ nodes, deployments: [] }) } as unknown as Session
+    const file = join(temporaryDirectory(t), 'bundle')
+    const packed = await packForBuild({ session, folder, build: { command: 'echo $MODEL' }, variables, labels: {}, siblings: [] }, file, {
+      name: 'web',
+      project: { manifest: {}, listens: true, hasHosts: true, permissions: NO_PERMISSIONS, volumes: [] },
+      async imageOf({ build = {} }) {
+        const source = await imageSource(build, { folder, platform: 'linux/amd64', reserved: [], storeBase })
+        return { config: source.config, source, isJob: false, upload: async () => [] }
+      },
+    })
+    return { ...packed, file }
+  }
+  const { digest, sizeBytes, build, file } = await pack('3.13.0', ['MODEL'])
+  assert.equal((await pack('3.13.0', ['BANNER', 'MODEL'])).digest, digest)
+  assert.deepEqual(build?.reads, ['MODEL'])
+  const work = temporaryDirectory(t)
+  const request = { args: { MODEL: 'a', BANNER: 'b' }, label: 'a', tags: ['base'], isCurrent: true }
+  await prepareContext(work, { content: createReadStream(file), digest, sizeBytes }, request)
+  const { buildKit, classic } = JSON.parse(readFileSync(join(work, 'dockerfiles.json'), 'utf8'))
+  for (const { text } of [buildKit, classic]) assert.match(text, /\nARG BANNER MODEL\n.*echo \$MODEL/s)
+  const { build: earlier } = await pack('3.12.0', ['MODEL'])
+  assert.deepEqual([earlier?.reads, earlier?.variables], [undefined, ['CI', 'MODEL']])
 })

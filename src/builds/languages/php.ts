@@ -154,6 +154,8 @@ function apacheSite(root: string): string[] {
     `DocumentRoot ${path}`,
     '# Requests come from a gateway, which replaces these headers.',
     'RemoteIPHeader X-Forwarded-For',
+    '# Otherwise a private address in that header would be ignored.',
+    'RemoteIPInternalProxy 0.0.0.0/1 128.0.0.0/1 ::/1 8000::/1',
     'SetEnvIf X-Forwarded-Proto ^https$ HTTPS=on',
     '# Each open connection would occupy a process.',
     'KeepAlive Off',

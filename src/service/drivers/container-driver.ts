@@ -10,6 +10,7 @@ import { EngineError, ignoreStatuses } from '../containers/engine-client.ts'
 import { usesThroughBridge } from '../containers/engine-firewall.ts'
 import { finishFirstStart, prepareFirstStart } from '../containers/first-start.ts'
 import type { ServiceSpec } from '../definition/service-spec.ts'
+import { appAdvice } from '../processes/app-advice.ts'
 import { causeOf, exitText, isOutOfMemory, type ProcessExit, withSignal } from '../processes/exit-text.ts'
 import { familyOf, memoryOf, statOf } from '../processes/linux-processes.ts'
 import { listenersInside } from '../processes/listening-ports.ts'
@@ -90,6 +91,7 @@ class ContainerRun implements InstanceRun, RunContainer {
     this.#runSpec = runSpec
     this.#events = events
     this.log = serviceLogOf(needs, name)
+    this.log.adviseWith((line) => appAdvice(line, runSpec.spec))
     this.#running = running
     this.#finished = this.#run()
   }
@@ -444,9 +446,11 @@ class ContainerRun implements InstanceRun, RunContainer {
     const mayLackMemory = code === SIGKILL_CODE && !OOMKilled && memoryMb !== undefined && this.#request === undefined
     const limitName = this.#isCompose ? 'mem_limit in MiB' : 'limits.memoryMb'
     const hint = mayLackMemory ? `, probably for exceeding ${limitName} (${memoryMb})` : ''
+    const reason = exitText(exit, tail, memoryMb, limitName) + hint
+    const advice = appAdvice(reason, this.#runSpec.spec)
     return {
       cause: causeOf(exit),
-      reason: exitText(exit, tail, memoryMb, limitName) + hint,
+      reason: advice ? `${reason} (${advice})` : reason,
       isOutOfMemory: isOutOfMemory(exit, tail),
       ...(exit.code !== null && { exitCode: exit.code }),
     }

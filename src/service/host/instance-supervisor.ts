@@ -2,6 +2,7 @@ import type { Duplex, Writable } from 'node:stream'
 import { cutReason } from '../../base/text/cut-text.ts'
 import { runsProgram } from '../../base/services/service-name.ts'
 import { messageOf, RpcError } from '../../base/errors.ts'
+import { errorLines } from '../../base/services/error-lines.ts'
 import { causeOfOutput, type FailureCause } from '../../base/services/failure-cause.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
@@ -82,6 +83,8 @@ export class InstanceSupervisor {
   isWithheld = false
   readonly #needs: SupervisedNeeds
   #order: RunSpec
+  /** The last error that was logged during a start. It is remembered, because a program may then hang in silence. */
+  #startError: string | undefined
   readonly #owner: InstanceOwner
   readonly #times: InstanceTimes
   readonly #machine: InstanceMachine
@@ -194,7 +197,10 @@ export class InstanceSupervisor {
     const { state, restarts, reason, wakeAtMs } = this.#machine
     const isAlive = state === 'starting' || state === 'running' || state === 'stopping'
     const failing = this.#failing()
-    const why = failing ?? this.#waitsBecause() ?? reason
+    const why =
+      failing ??
+      this.#waitsBecause() ??
+      (reason && this.#fault === 'health-check' ? this.#withStartError(reason) : reason)
     const { ports } = this.#run ?? {}
     return {
       id: this.id,
@@ -487,6 +493,7 @@ export class InstanceSupervisor {
     if (state === 'stopping') this.#kept?.note({ isStopping: true })
     if (state === 'running') {
       this.#kept?.note({ wasReady: true })
+      this.#startError = undefined
       this.#sampling = clock.every(SAMPLE_MS, () => void this.#sample(), { coalesce: true })
       void this.#sample()
       return
@@ -536,7 +543,14 @@ export class InstanceSupervisor {
   /** Why a starting program is not ready yet. */
   #waitsBecause(): string | undefined {
     const reason = this.#loops.find(({ waitsBecause }) => waitsBecause !== undefined)?.waitsBecause
-    return reason === undefined ? undefined : `health check has not passed: ${reason}`
+    if (reason === undefined) return undefined
+    const errors = this.#run?.log?.tail.filter(({ level }) => level !== 'INFO' && level !== 'DEBUG') ?? []
+    this.#startError = errorLines(errors.map(({ text }) => text))[0] ?? this.#startError
+    return this.#withStartError(`health check has not passed: ${reason}`)
+  }
+
+  #withStartError(reason: string): string {
+    return this.#startError === undefined ? reason : `${reason}, and the app logged: ${this.#startError}`
   }
 
   #cause(): FailureCause {

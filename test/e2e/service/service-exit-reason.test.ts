@@ -115,12 +115,14 @@ test('a UDP-only program is healthy, and a program on the wrong port gets a hint
   const port = await freePort()
   const node = await startServices(t, {
     ...listening('names', `require('node:dgram').createSocket('udp4').bind(Number(process.env.AT), '127.0.0.1')`),
+    ...listening('stuck', `console.error(new Error('no tenant')); setInterval(() => {}, 1e3)`),
     ...listening('stubborn', `require('node:http').createServer().listen(${port}, '127.0.0.1')`),
   })
   await node.until(() => node.instances('names')[0]?.state === 'running')
   const told = `(the program listens on port ${port}; set that in "ports", or pass {port} to the program)`
   await node.until(() => node.instances('stubborn')[0]?.reason?.includes(told) === true)
   assert.match(node.instances('stubborn')[0]?.reason ?? '', /ECONNREFUSED/)
+  await node.until(() => node.instances('stuck')[0]?.reason?.endsWith('the app logged: Error: no tenant') === true)
 })
 
 test('a program that exits successfully right away gets a hint about the likely cause', async (t) => {

@@ -93,14 +93,18 @@ test('the source of a generated image does not depend on the variables, unless a
     const nodes = [{ node_id: 'w1', status: 'alive', metadata: { version, labels: { engine: 'linux/amd64' } } }]
     const session = { call: async () => ({ nodes, deployments: [] }) } as unknown as Session
     const file = join(temporaryDirectory(t), 'bundle')
-    const packed = await packForBuild({ session, folder, build: { command: 'echo $MODEL' }, variables, labels: {}, siblings: [] }, file, {
-      name: 'web',
-      project: { manifest: {}, listens: true, hasHosts: true, permissions: NO_PERMISSIONS, volumes: [] },
-      async imageOf({ build = {} }) {
-        const source = await imageSource(build, { folder, platform: 'linux/amd64', reserved: [], storeBase })
-        return { config: source.config, source, isJob: false, upload: async () => [] }
+    const packed = await packForBuild(
+      { session, folder, build: { command: 'echo $MODEL' }, variables, labels: {}, siblings: [] },
+      file,
+      {
+        name: 'web',
+        project: { manifest: {}, listens: true, hasHosts: true, permissions: NO_PERMISSIONS, volumes: [] },
+        async imageOf({ build = {} }) {
+          const source = await imageSource(build, { folder, platform: 'linux/amd64', reserved: [], storeBase })
+          return { config: source.config, source, isJob: false, upload: async () => [] }
+        },
       },
-    })
+    )
     return { ...packed, file }
   }
   const { digest, sizeBytes, build, file } = await pack('3.13.0', ['MODEL'])

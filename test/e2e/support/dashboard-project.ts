@@ -40,9 +40,9 @@ export const STAGING: ApiProject = {
 
 /** Further projects, each with a web service and a host. */
 export const SITES = [
-  ['blog', 'Publish the winter timetable'],
-  ['crew', 'Let the crew swap shifts'],
-  ['docs', 'Describe the refund API'],
+  ['timetable', 'Publish the winter timetable'],
+  ['watches', 'Let the crew swap shifts'],
+  ['wiki', 'Describe the refund API'],
   ['tides', 'Cache forecasts for ten minutes'],
 ].map(([name = '', subject], index): ApiProject => {
   const source = { remote: `git.example.org/harbour/${name}`, commit: (0x3fa91c2 * (index + 1)).toString(16), subject }

@@ -1235,7 +1235,7 @@ export async function startDashboardStub(t: Cleanup, chosen: Partial<StubOptions
       return json(200, {})
     }
     if (pathname.endsWith('/variables')) {
-      const common = { services: ['shop-web'], is_secret: false }
+      const common = { services: ['tickets-web'], is_secret: false }
       const variables = [
         { ...common, name: 'BANNER', value: 'Winter sale', source: 'project', changed_at_ms: 1 },
         { ...common, name: 'LOG_LEVEL', value: 'info', source: 'file' },

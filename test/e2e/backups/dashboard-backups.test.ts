@@ -82,7 +82,7 @@ test('the dashboard operates a project, and backs up and restores its volume', {
   await dialog.getByRole('button', { name: 'Roll back', exact: true }).click()
   await page
     .getByRole('listitem')
-    .filter({ hasText: /^succeeded.*live.*Revision 3 · rollback to 1/ })
+    .filter({ hasText: /^succeeded.*current.*Revision 3 · rollback to 1/ })
     .waitFor()
   assert.equal(await inside('echo "${RELEASE:-first}"'), 'first\n')
 

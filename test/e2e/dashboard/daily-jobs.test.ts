@@ -63,8 +63,8 @@ const JOBS: Record<string, [steps: [Step?, Step?, Step?], result: string | RegEx
   ],
   'remove a colleague': [[tab('Settings'), removeMember, button('Remove')], /^DELETE \/api\/users\/member/],
   'start an app from a git URL': [
-    [link('New project'), fill({ 'Repository URL': 'https://git.example/team/wiki.git' }), button('Continue')],
-    /^POST \/api\/repos .*wiki.git/,
+    [link('New project'), fill({ 'Repository URL': 'https://git.example/team/forum.git' }), button('Continue')],
+    /^POST \/api\/repos .*forum.git/,
   ],
 }
 

@@ -1200,6 +1200,8 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     await page.getByRole('dialog').getByRole('button', { name: 'Roll back' }).click()
     await page.getByRole('dialog').waitFor({ state: 'detached' })
     assert.deepEqual(own.acts, ['POST /api/projects/tickets/rollback {"revision":10}'])
+    await openTab(page, 'Deploys')
+    await page.locator('.deploy', { hasText: /^site fails.*Revision 11.*POST .checkout/ }).waitFor()
     await navLink(page, 'Projects').click()
     await cards('ok').first().waitFor()
     own.fail()

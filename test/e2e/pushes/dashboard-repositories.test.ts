@@ -202,7 +202,7 @@ test('the dashboard connects a repository, and shows its pushes and previews', {
   await openTab(page, 'Overview')
   await click(row, 'Remove…')
   await click(dialog, 'Remove')
-  await latest.filter({ hasText: /One too many live.*Revision 1 / }).waitFor()
+  await latest.filter({ hasText: /One too many current.*Revision 1 / }).waitFor()
   await previews.getByText('No previews').waitFor()
   assert.deepEqual(errors, [])
 })

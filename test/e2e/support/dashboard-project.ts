@@ -60,11 +60,12 @@ export const SITES = [
 
 /** All instances are healthy, but the app is not. */
 export const FAILING_ROUTE = {
-  cause: 'requests-failing',
+  cause: 'route-regressed',
+  title: 'POST /checkout is failing on harbour.example',
   subject: { kind: 'host', name: 'harbour.example' },
   hosts: ['harbour.example'],
   impact: 'site-degraded',
-  headline: 'POST /checkout fails on harbour.example',
+  headline: 'POST /checkout is failing on harbour.example',
   detail:
     "Since revision 11, it fails 94 % of the time (was 0 %). TypeError: Cannot read properties of undefined (reading 'cents')",
   remedy: 'Fix the error, or return to the previous revision: p2p rollback tickets',

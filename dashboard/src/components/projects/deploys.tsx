@@ -2,6 +2,7 @@ import { useQuery } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
 import { useState } from 'react'
 import type { ApiRevision } from '../../../../src/api/types.ts'
+import { pageFailure } from '../../../../src/base/services/pages.ts'
 import { call } from '../../api/http.ts'
 import { type DeployRow, deployRows } from '../../live/deploy-rows.ts'
 import { useOpenProject } from '../../live/use-open-project.ts'
@@ -42,8 +43,15 @@ export function Deploys({ isLatestOnly = false }: { isLatestOnly?: boolean }) {
 }
 
 function Deploy({ row, opens }: { row: DeployRow; opens: boolean }) {
-  const { project, isOperator } = useOpenProject()
-  const { revision, push, atMs, word, tone } = row
+  const { project, services, isOperator } = useOpenProject()
+  const { revision, push, atMs } = row
+  // A deploy can succeed although its site does not work: a first one, or one that breaks a route that is not checked.
+  const siteFailure =
+    revision?.is_running && row.tone === 'ok'
+      ? (services.map(({ status }) => pageFailure(status?.pages)).find(Boolean) ??
+        project.problems.find(({ cause }) => cause === 'route-regressed')?.title)
+      : undefined
+  const { word, tone } = siteFailure ? ({ word: 'site fails', tone: 'bad' } as const) : row
   const [isOpen = opens, setOpen] = useState<boolean>()
   const operation = useOperations(project.name).find(
     (each) => revision && each.scope === 'project' && each.revision === revision.number,
@@ -71,7 +79,7 @@ function Deploy({ row, opens }: { row: DeployRow; opens: boolean }) {
             escapeInvisible(revision?.reason ?? `Deploy of ${revision?.file ?? 'the project'}`)
           )}{' '}
           {revision?.is_running && (
-            <span className="tag">{project.revision?.differing_services.length ? 'partly live' : 'live'}</span>
+            <span className="tag">{project.revision?.differing_services.length ? 'partly current' : 'current'}</span>
           )}
         </p>
         <p className="muted small">
@@ -89,6 +97,7 @@ function Deploy({ row, opens }: { row: DeployRow; opens: boolean }) {
             )}
           </p>
         )}
+        {siteFailure && <p className="bad">{escapeInvisible(siteFailure)}</p>}
         {push?.warnings?.map((text) => (
           <p key={text} className="muted">
             Warning: {escapeInvisible(text)}

@@ -152,6 +152,7 @@ test('a node builds a project from its source', async (t) => {
     )
     for (const [build, cause] of failures)
       await assert.rejects(deploy({ web, site: { ...SITE, command: 'true', build } }), cause)
+    assert.match((await p2p(['why', 'shop'], { cwd })).stdout, /"out" is a symbolic link/)
     const [{ number }] = await json('history', 'shop', '--by', 'revision')
     assert.match(await run('history', 'shop', '--build', String(number)), /\| written\n.*shop-site: failed/s)
     assert.equal((await json('history', 'shop-web'))[0].deployment.count, 1)

@@ -51,7 +51,7 @@ async function why(cli: CliContext, name: string, flags: FlagsOf<typeof whyComma
     for (const service of project.services)
       answers.push(await session.call('GET /api/why/{kind}/{name}', { params: { kind: 'service', name: service } }))
     const pushed = await pushText(session, name)
-    return show(cli, flags.output, answers, () => pushed + changeText(project) + projectText(cli, answers))
+    return show(cli, flags.output, answers, () => pushed + changeText(project, pushed) + projectText(cli, answers))
   }
   try {
     const answer = flags.kind ? await ask(flags.kind) : await firstOf(kindsOf(name), ask)
@@ -105,19 +105,20 @@ function isUnknown(error: unknown): boolean {
   return error instanceof P2PError && UNKNOWN.has(error.code)
 }
 
-/** Gives one line for each service that needs no attention, followed by the full answer for each that does. */
-/** Names the running operation, or else a last deploy that did not succeed. */
-function changeText({ name, operation, deploy }: ApiProject): string {
+/** Names the running operation, or else a last deploy that did not succeed, with its cause unless that is already `shown`. */
+function changeText({ name, operation, deploy }: ApiProject, shown: string): string {
   if (operation) {
     const { id, kind, service = name } = operation
     return `Operation ${id} (${kind} ${plain(service)}) is in progress. Follow it with p2p operations ${id} --follow, or cancel it with p2p operations cancel ${id}\n`
   }
-  const result = deploy?.cancelled_by === undefined ? 'failed' : 'was cancelled'
-  return deploy?.state === 'failed'
-    ? `The last deploy of ${name} ${result}. To see how: p2p history ${name} --follow\n`
-    : ''
+  if (deploy?.state !== 'failed') return ''
+  const result = deploy.cancelled_by === undefined ? 'failed' : 'was cancelled'
+  const cause = plain(deploy.steps.find(({ state }) => state === 'failed')?.reason ?? deploy.reason ?? '')
+  const quoted = result !== 'failed' || shown.includes(cause) ? '' : `  ${cause}\n`
+  return `The last deploy of ${name} ${result}. To see how: p2p history ${name} --follow\n${quoted}`
 }
 
+/** Gives one line for each service that needs no attention, followed by the full answer for each that does. */
 function projectText(cli: CliContext, answers: readonly WhyAnswer[]): string {
   const style = styler(cli.output, cli.environment)
   const { fine = [], ill = [] } = Object.groupBy(answers, ({ state }) =>

@@ -50,7 +50,8 @@ export function withApproval(file: FileRecord | undefined): FileRecord {
 
 /** Decides whether a new push to the main branch plans the draft. A new commit uses the approved file, so that a draft delays nothing. */
 export function withDraftChoice(push: Push, earlier: Push | undefined, file: FileRecord | undefined): Push {
-  const isRepeated = earlier?.commit === push.commit && (file?.isPending || earlier.isDraft)
+  const hasEnded = earlier?.state === 'succeeded' || earlier?.state === 'failed'
+  const isRepeated = earlier?.commit === push.commit && ((file?.isPending && hasEnded) || earlier.isDraft)
   if (!file?.draft || !(isRepeated || !file.approved)) return push
   const displaced = earlier?.isDraft ? earlier.displaced : file.approved && earlier
   return { ...push, isDraft: true, isRequested: true, approved: undefined, approvedBy: undefined, displaced }

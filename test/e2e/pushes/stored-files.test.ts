@@ -20,6 +20,7 @@ services:
   web:
     path: a
     healthy-for: 0s
+    grant: [net]
     env: { COLOUR: blue }
     secrets: { KEY: { generate: true } }
 `
@@ -60,8 +61,8 @@ test('the cluster stores a project file until the repository has its own', { ski
   })
 
   await t.test('an edit is checked and planned, and replaces no draft unseen', async () => {
-    writeFileSync(join(cwd, 'edited.yaml'), FILE.replace('0s', 'soon'))
-    assert.match(await fails(...set, '--yes'), /p2p.yaml:5:\d+: services.web.healthy-for/)
+    writeFileSync(join(cwd, 'edited.yaml'), FILE.replace('[net]', '[]'))
+    assert.match(await fails(...set, '--yes'), /failed: p2p.yaml:6:\d+: it needs permissions/)
     writeFileSync(join(cwd, 'edited.yaml'), `\ufeff${FILE.replaceAll('\n', '\r\n')}`, 'utf16le')
     assert.match(await fails(...set), /has a draft .* --if-version 2/)
     assert.match(await fails(...set, '--if-version', '1'), /after you read it/)

@@ -160,6 +160,21 @@ test('in any history, only approved files run, no edit is lost, and a draft dela
   )
 })
 
+test('a retry deploys the approved file before it plans a draft that arrived meanwhile', async () => {
+  const world = simulate()
+  await world.leader.createFromFile('shop', { files: filesOf('FIRST') }, 'ada')
+  await world.clock.run(SETTLED_MS)
+  await world.leader.approve('shop', world.leader.list()[0]?.lastPush ?? assert.fail(), { by: 'ada', rank: 'member' })
+  await world.leader.editFile('shop', { version: 1, files: filesOf('SECOND') }, 'bo')
+  await world.clock.run(1_000)
+  await world.leader.stop()
+  await (world.leader = world.create()).start()
+  await world.clock.run(1_000)
+  await world.leader.deploy('shop', undefined)
+  await world.clock.run(SETTLED_MS)
+  assert.deepEqual([world.deploys.at(-1)?.text, world.leader.list()[0]?.lastPush?.isDraft], ['FIRST', true])
+})
+
 test('stored files stay inside the project, and within one value of the store', () => {
   const accepts = (path: string, text = ''): boolean =>
     NEW_FILE.safeParse({ files: [...filesOf(''), { path, text }] }).success

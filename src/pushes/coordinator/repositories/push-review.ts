@@ -64,10 +64,11 @@ export class PushReview implements PushPlanner {
     if (emptied.length > 0 && !emptied.some(isOpen)) result = await planned({ ...request, emptyVolumes: true })
 
     const { plan } = result
+    const ofServices = plan.services.flatMap(questionsOf).filter(isOpen)
     const open = [
       ...(isDraft ? [draftQuestion(plan)] : []),
       ...(this.fileChange ? lossQuestions(plan).filter(isOpen) : []),
-      ...plan.services.flatMap(questionsOf).filter(isOpen),
+      ...ofServices,
       ...(isDraft ? ofBackups : []),
     ]
     const failures = [...plan.refusals, ...plan.services.flatMap(failuresOf)]
@@ -78,10 +79,13 @@ export class PushReview implements PushPlanner {
       .slice(0, ITEMS_MAX)
     const reasons = questions.map(({ service, message }) => forPush(withService(service, message)))
     const approver = APPROVERS.findLast((rank) => questions.some((each) => each.approver === rank))
+    // The client reports the first refusal with its place in the file.
+    const isFirstRefusal = failure && failure === failures[0] && ofServices.length === 0
     this.result = undefined
     if (failure && failures.every(({ code }) => code === 'P2P_DEPLOY_BUSY'))
       this.result = { state: 'interrupted', message: failure.message }
-    else if (open.length > 0) this.result = { state: 'failed', message: failure?.message ?? reasons.join('. ') }
+    else if (open.length > 0 && !isFirstRefusal)
+      this.result = { state: 'failed', message: failure?.message ?? reasons.join('. ') }
     await this.#needs.save({
       digest,
       questions,

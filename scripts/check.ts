@@ -12,6 +12,7 @@ const bin = (name: string, from = name): string => join(root, 'node_modules', fr
 const SHELL_SCRIPTS = [
   '{bin,scripts,src}/**/*.sh',
   'examples/gallery/*/{fetch,db/start}.sh',
+  'templates/apps/*/*.sh',
   'scripts/package/debian/{pre,post}{inst,rm}',
   '.ci/run',
 ]

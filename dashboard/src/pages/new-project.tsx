@@ -55,7 +55,9 @@ export function NewProjectPage() {
           }
         />
         <div className="page">
-          {created?.project === project.name && <GeneratedPasswords created={created} />}
+          {created?.project === project.name && (
+            <GeneratedPasswords created={created} isDraft={repository.stored_file?.has_draft === true} />
+          )}
           <FirstDeploy project={project} repository={repository} />
           {connected?.repository.name === project.name && (
             <Section title="Later pushes">

@@ -57,6 +57,7 @@ export const RENDERED_TEMPLATE = NEW_FILE.extend({
 
 export const TEMPLATE_PROJECT = z.object({
   passwords: describe(VALUES, 'The new passwords that a user may need. No other response contains them'),
+  notes: describe(z.array(z.string()).optional(), 'How to sign in'),
   reused: describe(z.array(z.string()), 'The secrets that existed already, and keep their values'),
 })
 

@@ -100,7 +100,11 @@ export function createTemplates(needs: TemplateNeeds): Templates & Component {
             by,
           )
       })
-      return { passwords: Object.fromEntries(added.filter(([name]) => passwords.includes(name))), reused }
+      return {
+        passwords: Object.fromEntries(added.filter(([name]) => passwords.includes(name))),
+        reused,
+        notes: BUILT_IN.some(({ name }) => name === request.template) ? file.notes : [],
+      }
     },
   }
 }

@@ -862,6 +862,7 @@ function answersOf(options: StubOptions): Record<string, unknown> {
     '/api/artifacts': { artifacts: ARTIFACTS },
     '/api/projects': { projects: [] },
     '/api/repos': { repositories: [] },
+    '/api/templates': { templates: [] },
     '/api/previews': { previews: [], settings: [] },
     '/api/operations': { operations: [] },
     '/api/backups': { directories: [] },

@@ -6,7 +6,7 @@ import { readFileSync, statSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { test } from 'node:test'
 import { chromium } from 'playwright-core'
-import { RESTIC, SANDBOX, templatePackages } from '../../../scripts/parts.ts'
+import { RESTIC, SANDBOX } from '../../../scripts/parts.ts'
 import { commitFolder } from '../../support/git-repository.ts'
 import { writeFolder } from '../../unit/bundles/archive/support.ts'
 import { BROWSER_FLAGS, chromiumPath } from '../support/browser.ts'
@@ -39,7 +39,7 @@ const composeFile = (image: string, ...volumes: string[]): string =>
   })
 
 test('a project starts from a template', {
-  skip: NO_ENGINE || ['chromium', 'docker-registry', 'bubblewrap', 'tiddlywiki packages'].some(isLeftOut),
+  skip: NO_ENGINE || ['chromium', 'docker-registry', 'bubblewrap'].some(isLeftOut),
 }, async (t) => {
   const engine = await startEngine('docker')
   const home = makeHome(t)
@@ -66,8 +66,6 @@ test('a project starts from a template', {
   )
   t.after(() => daemon.kill())
   const url = `git://127.0.0.1:${gitPort}/catalogue`
-  // A build's sandbox sees /usr.
-  execFileSync('mount', ['--bind', templatePackages('tiddlywiki'), '/usr/src'])
 
   const DOCKER_HOST = `unix://${engine.socketPath}`
   const cluster = await startCluster(t, home, {
@@ -95,8 +93,8 @@ test('a project starts from a template', {
     await open('new')
     await page.getByRole('button', { name: title }).click()
   }
-  const shownPassword = () => page.getByRole('region', { name: 'Passwords' }).locator('code').innerText()
-  const serves = (project: string, text: string, path = '/', ...flags: string[]) =>
+  const shownPassword = () => page.getByRole('region', { name: 'First sign-in' }).locator('code').innerText()
+  const serves = (project: string, text: string) =>
     eventually(
       async () =>
         String(
@@ -106,8 +104,8 @@ test('a project starts from a template', {
             '*',
             '-H',
             `host: ${project}.apps.localhost`,
-            ...flags,
-            `http://127.0.0.1:${port}${path}`,
+
+            `http://127.0.0.1:${port}/`,
           ]),
         ),
       (body) => body.includes(text),
@@ -122,19 +120,22 @@ test('a project starts from a template', {
     assert.match(await run('hosts', 'default'), /DNS record \*\.apps\.localhost at your gateways/)
   })
 
-  await t.test('a built-in template accepts the password that was shown, and is backed up', async () => {
+  await t.test('a built-in template gets the password that was shown, and is backed up', async () => {
     await choose('TiddlyWiki')
     await dialog.getByText('backed up to node:coordinator-1').waitFor()
     await click('Show plan')
     const password = await shownPassword()
     await plan.getByText('tiddlywiki.apps.localhost').first().waitFor()
     const editor = page.getByRole('textbox', { name: 'p2p.yaml' })
-    const install = 'cp -r /usr/src/. . && npm ci --offline --cache npm-cache && rm -r npm-cache'
-    await editor.fill((await editor.inputValue()).replace(/build: (.*)/, `build: { install: ${install}, command: $1 }`))
+    // The scenario template-tiddlywiki runs the application itself. Here, a small server shows its file of users.
+    const server = `command: node -e "http.createServer((_, out) => out.end(fs.readFileSync('{file:users}'))).listen($PORT, '127.0.0.1')"`
+    await editor.fill((await editor.inputValue()).replace(/build: .*\n.*/, server))
+    await click('package.json')
+    await page.getByRole('textbox', { name: 'package.json' }).fill('{}')
     await click('Show the plan')
     await click('Deploy')
     await page.getByRole('region', { name: 'Address' }).waitFor()
-    await serves('tiddlywiki', '"username":"admin"', '/status', '--user', `admin:${password}`)
+    await serves('tiddlywiki', `admin,${password}`)
     assert.match(await run('backups'), /tiddlywiki.*node:coordinator-1/)
   })
 
@@ -170,7 +171,7 @@ test('a project starts from a template', {
   })
 
   await t.test('a mistake or a name in use changes nothing', async () => {
-    const secrets = () => run('secrets', '-o', 'json')
+    const secrets = () => run('secrets', 'list', '-o', 'json')
     const before = await secrets()
     await choose('broken')
     await click('Show plan')

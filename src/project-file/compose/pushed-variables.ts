@@ -20,7 +20,10 @@ export async function withDotEnv<T>(
   const names = Object.keys(values).filter((name) => name !== LOGIN_SECRET)
   if (names.length === 0 || found?.isFile() === false) return read()
   const committed = found && (await readFile(path))
-  await writeFile(path, `\n${names.filter((name) => !inherited.includes(name)).join('\n')}\n`, { flag: 'a' })
+  // A committed default would otherwise win over the project's value.
+  const assigned: string[] = committed?.toString().match(/(?<=^(?:export )?)\w+/gm) ?? []
+  const added = names.filter((name) => !inherited.includes(name) || assigned.includes(name))
+  await writeFile(path, `\n${added.join('\n')}\n`, { flag: 'a' })
   try {
     return await read()
   } finally {

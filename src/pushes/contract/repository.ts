@@ -151,6 +151,8 @@ export type PushLog = Internal<typeof PUSH_LOG>
 export interface PushVariables {
   /** The names that services get from the project. In the `.env`, they would keep their values until the next push. */
   inherited?: readonly string[]
+  /** The names whose values are not secret. */
+  plain?: readonly string[]
   /** What their names have before the slash. */
   prefix: string
   values: Readonly<Record<string, string>>

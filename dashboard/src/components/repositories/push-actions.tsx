@@ -9,6 +9,7 @@ import type { RepositoryPush } from '../../live/use-repositories.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 import { DeployHeadButton, PushLog, PushLogButton } from './push.tsx'
+import { typedValue } from '../../../../src/base/text/variables.ts'
 
 /** The buttons that finish a push, and the one for its log. Only operators can read a push. */
 export function PushActions({ hasLog = true, ...pushed }: RepositoryPush & { hasLog?: boolean }) {
@@ -67,10 +68,10 @@ function SetSecretsButton({ name, push: { branch, missing_secrets: secrets = [] 
   const form = useRef<HTMLDivElement>(null)
   const save = async (): Promise<void> => {
     const fields = [...(form.current?.querySelectorAll('textarea') ?? [])]
-    const empty = fields.find(({ value }) => value === '')
+    const empty = fields.find(({ value }) => typedValue(value) === '')
     if (empty) throw new Error(`Enter the value of ${empty.name}.`)
     for (const field of fields)
-      await call('PUT /api/secrets/{name}', { params: { name: field.name }, body: { value: field.value } })
+      await call('PUT /api/secrets/{name}', { params: { name: field.name }, body: { value: typedValue(field.value) } })
     await call('POST /api/repos/{name}/deploy', { params: { name }, body: { branch } })
   }
   return (

@@ -85,7 +85,7 @@ export function VariableList(props: {
         reachText(row)
           .split('; ')
           .map((part) => (
-            <div key={part} className="muted">
+            <div key={part} className={row.services.length === 0 || row.is_outdated ? 'warn' : 'muted'}>
               {part}
             </div>
           )),
@@ -121,6 +121,6 @@ export function VariableList(props: {
 }
 
 function valueOf({ value, secret = '', is_secret: isSecret }: Variable): ReactNode {
-  if (value) return <span className="mono variable-value">{escapeInvisible(cutText(value, VALUE_LENGTH_MAX))}</span>
+  if (value) return <span className="mono variable-value">{cutText(value, VALUE_LENGTH_MAX).split('\n').map(escapeInvisible).join('\n')}</span>
   return <span className="muted">{isSecret ? `secret ${secret}` : value === '' ? 'empty' : 'hidden'}</span>
 }

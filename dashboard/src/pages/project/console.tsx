@@ -87,7 +87,7 @@ function Console() {
         <TextInput
           className="console-command"
           label="Command"
-          placeholder={`Leave empty for ${isDatabase ? "the database's own client" : 'a shell'}`}
+          placeholder={`A shell command, or empty for ${isDatabase ? "the database's client" : 'a shell'}`}
           value={line}
           onChange={(event) => setLine(event.currentTarget.value)}
           autoCapitalize="none"

@@ -24,12 +24,12 @@ export function VariablesTab() {
     refetchInterval: pollEvery(EVERY_MS),
   })
   const { variables = [], for_previews: shared = [] } = query.data ?? {}
-  const kind = useLatestOperation('project', project.name)?.kind
+  const { kind, state } = useLatestOperation('project', project.name) ?? {}
   const hasPreviews = usePreviews().data?.settings.some((each) => each.project === project.name)
   const services = [...new Set([service, ...variables.flatMap((each) => each.services)])].filter(Boolean).sort()
   return (
     <div className="page">
-      {(kind === 'variables' || kind === 'secret') && <LatestOperation scope="project" subject={project.name} />}
+      {((kind === 'variables' && state !== 'succeeded') || kind === 'secret') && <LatestOperation scope="project" subject={project.name} />}
       <VariableList
         rows={variables}
         query={query}

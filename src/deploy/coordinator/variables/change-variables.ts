@@ -4,6 +4,7 @@ import { looksLikeSecret } from '../../../base/text/variables.ts'
 import type { Deployment } from '../../contract/deployment.ts'
 import type { VariablesChange, VariablesResult } from '../../contract/project-variables.ts'
 import { type ProjectRequest, requireAccepted } from '../../contract/project.ts'
+import type { SecretValue } from '../../contract/secrets.ts'
 import { deploymentOf, outdatedText } from '../../plan/index.ts'
 import type { Reconciler } from '../reconciler.ts'
 import { type PlannedProject, planProject, plansOf, type ProjectNeeds } from '../projects/plan-project.ts'
@@ -34,6 +35,7 @@ export async function changeVariables(
   const warnings = valueWarnings(needs, change, edited)
   if (changed.length === 0) return { changed, warnings }
   const secretValues = edited.secretValues.filter(({ name, value }) => !secrets.isLatest(name, value))
+  if (!forPreviews) requireUnshared(needs, project, secretValues)
   const secretVersions = Object.fromEntries(secretValues.map(({ name }) => [name, secrets.nextVersion(name)]))
   const set = variableSetOf(needs, project, { own: variables })
   const given = namesIn(set).filter((name) => changed.includes(name))
@@ -102,6 +104,17 @@ function requireUpgraded(reconciler: Reconciler): void {
     .filter(({ role, status }) => role === 'coordinator' && status === 'alive')
     .flatMap((node) => outdatedText(node, { requires: ['projectVariables'] }) ?? [])
   if (outdated.length > 0) throw new DeployError('P2P_DEPLOY_REFUSED', `${outdated.join('; ')}. Run p2p upgrade`)
+}
+
+/** A pasted file must not replace a database's password, or a secret whose other users this change would not reach. */
+function requireUnshared({ state, artifacts, isDatabase }: ChangeNeeds, project: string, values: readonly SecretValue[]): void {
+  for (const deployment of state.plans().map((plan) => deploymentOf(plan))) {
+    const used = values.find(({ name }) => Object.values(deployment.secrets).includes(name))
+    const artifact = artifacts.get(deployment.artifact)
+    if (!used || (deployment.project === project && !(artifact && isDatabase(artifact)))) continue
+    const message = `${deployment.service} uses the secret ${used.name}. Leave that variable out, or replace it with p2p secrets set ${used.name}. Nothing was changed`
+    throw new DeployError('P2P_DEPLOY_REFUSED', message, { project })
+  }
 }
 
 /** Asks for a service's build again. The plan reuses its result unless it reads what has changed. */

@@ -108,7 +108,7 @@ export function overrideWarnings(
     if (secret !== undefined)
       return secret === ownValue(secrets, name)
         ? undefined
-        : `the file sets it from the secret ${secret}, and the file wins`
+        : `the file sets it from the secret ${secret}, and the file wins. To change that, run p2p secrets set ${secret}`
     if (ofCompose.includes(name))
       return `the Compose file sets it too, and the file wins. Each push fills in \${${name}} with the project's value`
     return setsItself(deployment, manifest, name)

@@ -115,8 +115,12 @@ test('after any history, the services have exactly the accepted variables, and t
 })
 
 test('bad input and concurrent edits change nothing', async (t) => {
-  const { shop, begin, deploy, list } = await openShop(t)
-  await deploy()
+  const { shop, begin, request, list } = await openShop(t)
+  await shop.cluster.awaited(shop.leader.secrets.set('shop/OF_DATABASE', 'password', 'ada'))
+  const whole = request()
+  Object.assign(whole.services[0]!.request.secrets!, { OF_DATABASE: 'shop/OF_DATABASE' })
+  whole.services[1]!.generatedSecrets = [{ name: 'shop/GENERATED', length: 32 }]
+  await shop.ended(await shop.send(whole))
   const { operation } = await begin([{ name: 'A', value: '1', ifChangedAtMs: 0 }], 'bob')
   await assert.rejects(begin([{ name: 'B', value: '' }]), /bob is still changing the variables of shop/)
   await shop.ended(operation?.id)
@@ -124,6 +128,8 @@ test('bad input and concurrent edits change nothing', async (t) => {
   const large = 'x'.repeat(32_768)
   for (const [edit, message] of [
     [{ name: 'A', value: '2', ifChangedAtMs: 0 }, /bob has set A in the meantime/],
+    [{ name: 'OF_DATABASE', value: 'dev', isSecret: true }, /shop-db uses the secret/],
+    [{ name: 'GENERATED', value: 'dev', isSecret: true }, /The file generates GENERATED/],
     [{ name: 'PORT', value: '1' }, /PORT is reserved/],
     [{ name: 'p2p_data', value: '1' }, /reserved/],
     [{ name: 'B=hunter2', value: '' }, /"B=…" must be/],

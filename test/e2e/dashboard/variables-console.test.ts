@@ -17,7 +17,8 @@ services:
   db: { database: "postgres:15", healthy-for: 0s }
   web: { path: ., command: sleep 3600, healthy-for: 0s, env: { DATABASE_URL: "{url:db}", LEVEL: info } }
 `
-const ENV_FILE = '\ufeff# Keys\r\nexport TITLE="<img src=x>\r\ngrößer"\r\nAPI_KEY=from-the-file \r\nPORT=3000\r\nLEVEL=debug\r\n'
+const ENV_FILE =
+  '\ufeff# Keys\r\nexport TITLE="<img src=x>\r\ngrößer"\r\nAPI_KEY=from-the-file \r\nPORT=3000\r\nLEVEL=debug\r\n'
 const PASSWORD = 'plum-tree-harbour-91'
 const skip = ['chromium', 'nginx, mosquitto, gunicorn, postgres'].some(isLeftOut) && 'needs chromium and postgres'
 
@@ -34,7 +35,10 @@ test('a member edits variables and opens consoles', { skip }, async (t) => {
   t.after(() => browser.close())
   const [errors, requests] = [[] as string[], [] as string[]]
   const openAs = async (name: string, role: string) => {
-    await p2p(['users', 'add', name, '--role', role, '--project', 'shop', '--password'], { cwd, env: { P2P_USER_PASSWORD: PASSWORD } })
+    await p2p(['users', 'add', name, '--role', role, '--project', 'shop', '--password'], {
+      cwd,
+      env: { P2P_USER_PASSWORD: PASSWORD },
+    })
     const opened = await browser.newPage({ ignoreHTTPSErrors: true })
     opened.setDefaultTimeout(90_000)
     opened.on('pageerror', ({ message }) => errors.push(message))
@@ -57,7 +61,9 @@ test('a member edits variables and opens consoles', { skip }, async (t) => {
     await click('Paste .env…')
     await dialog.getByLabel('Contents').fill('A=1\nB="open')
     await dialog.getByText('.env:2: the value of B has no closing quote').waitFor()
-    await dialog.getByLabel('Or choose a file').setInputFiles({ name: '.env', mimeType: 'text/plain', buffer: Buffer.from(ENV_FILE, 'utf16le') })
+    await dialog
+      .getByLabel('Or choose a file')
+      .setInputFiles({ name: '.env', mimeType: 'text/plain', buffer: Buffer.from(ENV_FILE, 'utf16le') })
     await dialog.getByRole('row', { name: /LEVEL No effect on shop-web/ }).waitFor()
     await click('Save and redeploy')
     await row('TITLE').getByText('<img src=x>').waitFor()
@@ -66,7 +72,10 @@ test('a member edits variables and opens consoles', { skip }, async (t) => {
     await page.getByLabel('Value', { exact: true }).fill('from-the-form\n')
     await click('Add and redeploy')
     await row('MAIL_TOKEN').getByText('secret shop/MAIL_TOKEN').waitFor()
-    assert.equal(await seen('TITLE', 'API_KEY', 'LEVEL', 'MAIL_TOKEN'), '<img src=x>\ngrößer\nfrom-the-file\ninfo\nfrom-the-form\n')
+    assert.equal(
+      await seen('TITLE', 'API_KEY', 'LEVEL', 'MAIL_TOKEN'),
+      '<img src=x>\ngrößer\nfrom-the-file\ninfo\nfrom-the-form\n',
+    )
     assert.doesNotMatch(`${await page.content()}${await run('env', 'list', 'shop')}${await run('audit')}`, /from-the-f/)
   })
 

@@ -1,4 +1,5 @@
 /* After each step of a generated history, compares a real app's environment with the list of variables and with a model. */
+import '../support/own-network.ts'
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { get, type IncomingMessage } from 'node:http'
@@ -7,6 +8,7 @@ import { json } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { stringify } from 'yaml'
 import type { ApiResult } from '../../../src/api/types.ts'
+import { childEnvironment } from '../../../src/service/processes/child-environment.ts'
 import { fc } from '../../support/fast-check.ts'
 import { writeFolder } from '../../unit/bundles/archive/support.ts'
 import { startCluster } from '../support/cluster.ts'
@@ -21,16 +23,16 @@ const APP = {
   'package.json': '{ "name": "shop", "scripts": { "build": "node build.js", "start": "node server.js" } }',
   'build.js': `require('fs').writeFileSync('built.json', JSON.stringify({ title: process.env.VITE_TITLE, id: Math.random() }))`,
   'server.js': `const fs = require('fs'), { env } = process
-if (env.APP_CRASH) process.exit(1)
 require('http').createServer((request, response) => {
+  if (env.APP_BROKEN) return response.writeHead(500).end()
   fs.appendFileSync(env.APP_NOTES, request.url === '/note' ? 'x' : '')
   const [notes, version] = [env.APP_NOTES, 'version'].map((path) => fs.readFileSync(path, 'utf8'))
   response.end(JSON.stringify({ env, notes, version, built: require('./built.json') }))
 }).listen(process.env.PORT)`,
 }
-/** The list leaves out what the operating system provides. */
-const OF_SYSTEM = /^(PATH|HOME|USER|LOGNAME|PWD|TMPDIR|LANG|TZ|(LC|XDG|P2P)_\w+)$/
-const KINDS = ['push', 'laptop', 'edit', 'edit', 'compile', 'unset', 'crash', 'rollback', 'own file'] as const
+/** The list leaves out what every program gets from its machine. */
+const OF_SYSTEM = /^(USER|LOGNAME|PWD|TMPDIR|PYTHONUNBUFFERED|(\w+_)?HOME|P2P_\w+)$/
+const KINDS = ['push', 'laptop', 'edit', 'edit', 'compile', 'unset', 'break', 'rollback', 'own file'] as const
 const HISTORY = fc.tuple(
   fc.shuffledSubarray([...KINDS], { minLength: KINDS.length }),
   fc.infiniteStream(fc.constantFrom('APP_A', 'APP_B', 'APP_KEY')),
@@ -52,7 +54,11 @@ test('after any history, the app sees what the list shows, and has lost nothing'
   const forge = await startGitea(t)
   const home = makeHome(t)
   const cwd = home.directory
-  const cluster = await startCluster(t, home, { workers: {}, config: { rate_limit_enabled: false }, start: { cwd, env: variablesFor(forge) } })
+  const cluster = await startCluster(t, home, {
+    workers: {},
+    config: { rate_limit_enabled: false },
+    start: { cwd, env: variablesFor(forge) },
+  })
   const run = p2pRunner({ cwd, includesStderr: true })
   const port = await freePort()
   await run('login', '--credential-file', cluster.operatorFile, cluster.url)
@@ -64,7 +70,12 @@ test('after any history, the app sees what the list shows, and has lost nothing'
       const [response] = await once(get({ port, path: page, agent: false, headers: { host } }), 'response')
       return json(response as IncomingMessage).catch(() => undefined)
     }
-    return (await eventually(read, Boolean)) as { env: Values; notes: string; version: string; built: { title?: string } }
+    return (await eventually(read, Boolean)) as {
+      env: Values
+      notes: string
+      version: string
+      built: { title?: string }
+    }
   }
   const repository = async () => (await getJson<ApiResult<'GET /api/repos'>>(api, '/api/repos')).repositories[0]
   /** Sends the dashboard's request. @returns its warnings */
@@ -97,6 +108,7 @@ test('after any history, the app sees what the list shows, and has lost nothing'
   await fromLaptop('second', pushed)
   const versions = ['first', 'second'].map((version) => ({ version, file: pushed }))
 
+  const ofMachine = childEnvironment({ ...process.env, ...variablesFor(forge) })
   let before = await visit('/note')
   for (const [index, kind] of kinds.entries()) {
     const name = names.next().value as string
@@ -105,7 +117,7 @@ test('after any history, the app sees what the list shows, and has lost nothing'
     if (kind === 'push' || kind === 'own file') {
       if (kind === 'own file') pushed = { [name]: 'from the repository' }
       await push('shop', version, { version, ...(kind === 'own file' && { 'p2p.yaml': projectFile(pushed) }) })
-      const { stdout, stderr } = await p2p(['repos', 'deploy', 'shop'], { cwd })
+      const { stdout, stderr } = await p2p(['repos', 'log', 'shop', '--follow'], { cwd })
       said = stdout + stderr
       if ((await repository())?.last_push?.approval) await run('repos', 'approve', 'shop')
       versions.push({ version, file: pushed })
@@ -116,7 +128,7 @@ test('after any history, the app sees what the list shows, and has lost nothing'
     } else if (kind === 'rollback') {
       said = await run('rollback', 'shop', '--yes')
       versions.pop()
-    } else if (kind === 'crash') await edit({ APP_CRASH: '1', APP_KEY: value, [name]: value }, 'failed')
+    } else if (kind === 'break') await edit({ APP_BROKEN: '1', APP_KEY: value, [name]: value }, 'failed')
     else if (kind === 'unset') {
       said = await run('env', 'unset', 'shop', name)
       delete stored[name]
@@ -130,7 +142,7 @@ test('after any history, the app sees what the list shows, and has lost nothing'
     const { file, version: running } = versions.at(-1)!
     await t.test(`${index}: ${kind}`, async () => {
       assert.deepEqual([now.version, now.notes], [running, `${before.notes}x`], said)
-      const seen = Object.entries(now.env).filter(([each]) => !OF_SYSTEM.test(each))
+      const seen = Object.entries(now.env).filter(([each]) => !OF_SYSTEM.test(each) && !(each in ofMachine))
       const own = seen.filter(([each]) => /^(APP_(?!NOTES)|VITE_)/.test(each))
       assert.deepEqual(Object.fromEntries(own), { ...stored, ...file })
       const { variables } = await getJson<ApiResult<'GET /api/projects/{project}/variables'>>(api, path)
@@ -143,10 +155,12 @@ test('after any history, the app sees what the list shows, and has lost nothing'
       assert.deepEqual(namesFrom('project'), Object.keys(stored).sort())
       assert.deepEqual(namesFrom('file'), [...Object.keys(file), 'APP_NOTES'].sort())
 
-      for (const lost of Object.keys(before.env).filter((each) => !(each in now.env))) assert.match(said, new RegExp(lost))
+      for (const lost of Object.keys(before.env).filter((each) => !(each in now.env)))
+        assert.match(said, new RegExp(lost))
       const isDeploy = now.version !== before.version
       for (const hidden of Object.keys(file).filter((each) => each in stored))
-        if (isDeploy || (kind === 'edit' && hidden === name)) assert.match(said, new RegExp(`project variable ${hidden}`))
+        if (isDeploy || (kind === 'edit' && hidden === name))
+          assert.match(said, new RegExp(`project variable ${hidden}`))
       const isBuilt = now.built.title === stored['VITE_TITLE']
       if (kind === 'rollback' && !isBuilt) assert.match(said, /build may contain earlier values/)
       else if (isDeploy || kind === 'compile') assert.ok(isBuilt)
@@ -161,7 +175,12 @@ test('after any history, the app sees what the list shows, and has lost nothing'
     await fromLaptop('preview', {}, '--preview', 'try')
     await run('env', 'set', 'shop-preview-try', 'VITE_TITLE=own')
     const { env, built } = await visit('/', 'try.shop.example')
-    assert.deepEqual(Object.keys(env).filter((name) => name.startsWith('APP_')).sort(), ['APP_FIRST', 'APP_NOTES'])
+    assert.deepEqual(
+      Object.keys(env)
+        .filter((name) => name.startsWith('APP_'))
+        .sort(),
+      ['APP_FIRST', 'APP_NOTES'],
+    )
     assert.deepEqual([env['APP_FIRST'], built.title], ['for previews', 'own'])
     assert.deepEqual((await visit('/')).env, before.env)
   })

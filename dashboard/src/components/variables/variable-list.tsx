@@ -121,6 +121,11 @@ export function VariableList(props: {
 }
 
 function valueOf({ value, secret = '', is_secret: isSecret }: Variable): ReactNode {
-  if (value) return <span className="mono variable-value">{cutText(value, VALUE_LENGTH_MAX).split('\n').map(escapeInvisible).join('\n')}</span>
+  if (value)
+    return (
+      <span className="mono variable-value">
+        {cutText(value, VALUE_LENGTH_MAX).split('\n').map(escapeInvisible).join('\n')}
+      </span>
+    )
   return <span className="muted">{isSecret ? `secret ${secret}` : value === '' ? 'empty' : 'hidden'}</span>
 }

@@ -29,7 +29,9 @@ export function VariablesTab() {
   const services = [...new Set([service, ...variables.flatMap((each) => each.services)])].filter(Boolean).sort()
   return (
     <div className="page">
-      {((kind === 'variables' && state !== 'succeeded') || kind === 'secret') && <LatestOperation scope="project" subject={project.name} />}
+      {((kind === 'variables' && state !== 'succeeded') || kind === 'secret') && (
+        <LatestOperation scope="project" subject={project.name} />
+      )}
       <VariableList
         rows={variables}
         query={query}

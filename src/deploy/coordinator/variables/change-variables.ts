@@ -107,7 +107,11 @@ function requireUpgraded(reconciler: Reconciler): void {
 }
 
 /** A pasted file must not replace a database's password, or a secret whose other users this change would not reach. */
-function requireUnshared({ state, artifacts, isDatabase }: ChangeNeeds, project: string, values: readonly SecretValue[]): void {
+function requireUnshared(
+  { state, artifacts, isDatabase }: ChangeNeeds,
+  project: string,
+  values: readonly SecretValue[],
+): void {
   for (const deployment of state.plans().map((plan) => deploymentOf(plan))) {
     const used = values.find(({ name }) => Object.values(deployment.secrets).includes(name))
     const artifact = artifacts.get(deployment.artifact)

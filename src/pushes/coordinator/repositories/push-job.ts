@@ -96,7 +96,13 @@ async function checkOutAndDeploy(
   // Compose names a project after its folder.
   const [checkout, home] = [join(work, 'source', input.project), join(work, 'home')]
   for (const path of [checkout, home]) await mkdir(path, { recursive: true })
-  const mask = new SecretMask([input.token, remote.token ?? input.token, ...Object.entries(input.variables.values).flatMap(([name, value]) => (input.variables.plain?.includes(name) ? [] : value))])
+  const mask = new SecretMask([
+    input.token,
+    remote.token ?? input.token,
+    ...Object.entries(input.variables.values).flatMap(([name, value]) =>
+      input.variables.plain?.includes(name) ? [] : value,
+    ),
+  ])
   const failed = new AbortController()
   const signal = AbortSignal.any([stopped, failed.signal])
   const run = (what: string, limitMs: number, process: Pick<BuildProcess, 'command' | 'env'> & Partial<BuildProcess>) =>

@@ -27,5 +27,9 @@ export function pushVariables(needs: VariableNeeds, project: string, isPreview: 
   const stored = storedVariables(needs, project, isPreview)
   const plain = stored.flatMap(({ name, value }) => (value === undefined ? [] : [[name, value] as const]))
   const inherited = stored.map(({ name }) => name).filter((name) => !OF_DATABASES.test(name))
-  return { prefix, values: Object.fromEntries([...entries, ...plain]), ...(stored.length > 0 && { inherited, plain: plain.map(([name]) => name) }) }
+  return {
+    prefix,
+    values: Object.fromEntries([...entries, ...plain]),
+    ...(stored.length > 0 && { inherited, plain: plain.map(([name]) => name) }),
+  }
 }

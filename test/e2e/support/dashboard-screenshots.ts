@@ -68,32 +68,38 @@ try {
   endings.push(() => browser.close())
   for (const [name, [path, cluster]] of Object.entries(PAGES)) {
     if (positionals.length > 0 && !positionals.includes(name)) continue
+    const shots = Object.entries(SIZES)
+      .flatMap(([size, viewport]) =>
+        SCHEMES.map((colorScheme) => ({ file: `${name}-${size}-${colorScheme}`, viewport, colorScheme })),
+      )
+      .filter(({ file }) => values.all || KEPT.has(file))
+    if (shots.length === 0) continue
     const stub = await startDashboardStub({ after: (end) => void endings.push(end) }, cluster)
-    for (const [size, viewport] of Object.entries(SIZES)) {
-      for (const colorScheme of SCHEMES) {
-        const file = `${name}-${size}-${colorScheme}`
-        if (!values.all && !KEPT.has(file)) continue
-        // Disable animations to make the screenshots reproducible.
-        const context = await browser.newContext({ viewport, colorScheme, reducedMotion: 'reduce' })
-        const page = await context.newPage()
-        page.on('pageerror', (error) => console.error(file, error))
-        await page.goto(`${stub.url}/dashboard${path}#login=${STUB_LINK}`)
-        await page.getByRole('heading', { level: 1 }).waitFor()
-        await page.waitForLoadState('networkidle')
-        if (name === 'failing') {
-          stub.push({
-            type: 'update',
-            data: { problems: [stubProblem('service', 'tickets-web', '', 240, FAILING_ROUTE)] },
-          })
-          await page.getByRole('heading', { name: FAILING_ROUTE.headline }).waitFor()
-        }
-        // Hide the hostile service name, which exists only for tests.
-        const rows = await page.locator('tr', { hasText: HOSTILE_SERVICE }).all()
-        for (const row of rows) await row.evaluate((element) => element.remove())
-        await page.screenshot({ path: join(directory, `${file}.png`) })
-        await context.close()
-      }
+    // Disable animations to make the screenshots reproducible.
+    const page = await browser.newPage({ viewport: SIZES.desktop, reducedMotion: 'reduce' })
+    page.on('pageerror', (error) => console.error(name, error))
+    await page.goto(`${stub.url}/dashboard${path}#login=${STUB_LINK}`)
+    await page.getByRole('heading', { level: 1 }).waitFor()
+    await page.waitForLoadState('networkidle')
+    if (name === 'failing') {
+      stub.push({
+        type: 'update',
+        data: { problems: [stubProblem('service', 'tickets-web', '', 240, FAILING_ROUTE)] },
+      })
+      await page.getByRole('heading', { name: FAILING_ROUTE.headline }).waitFor()
     }
+    // Hide the hostile service name, which exists only for tests.
+    const rows = await page.locator('tr', { hasText: HOSTILE_SERVICE }).all()
+    for (const row of rows) await row.evaluate((element) => element.remove())
+    for (const { file, viewport, colorScheme } of shots) {
+      await page.setViewportSize(viewport)
+      await page.emulateMedia({ colorScheme })
+      await page.locator(`html[data-mantine-color-scheme=${colorScheme}]`).waitFor()
+      // Graphs and arrows are redrawn in the next frame.
+      await page.evaluate('new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve)))')
+      await page.screenshot({ path: join(directory, `${file}.png`) })
+    }
+    await page.close()
   }
 } finally {
   for (const end of endings.reverse()) await end()

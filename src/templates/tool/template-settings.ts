@@ -73,7 +73,7 @@ export function readSettings(toml: string, hosts: TemplateHosts, secrets: Templa
 
 function scalarsOf(table: Record<string, unknown>): [string, string][] {
   return Object.entries(table).flatMap(([name, value]) =>
-    typeof value === 'object' ? [] : [[name, `${value as string}`]],
+    typeof value === 'object' ? [] : [[name, typeof value === 'string' ? value : JSON.stringify(value)]],
   )
 }
 
@@ -128,7 +128,7 @@ class Expander {
   }
 
   #helper(call: string, hint: string): string | undefined {
-    const [, helper, argument = ''] = /^(\w+)(?::(?![-+?])(.*))?$/.exec(call) ?? []
+    const [, helper = '', argument = ''] = /^(\w+)(?::(?![-+?])(.*))?$/.exec(call) ?? []
     const length = (usual: number): number => Math.min(Number.parseInt(argument) || usual, LENGTH_MAX)
     const secret = (value: string): string => this.#secrets.add(hint, value)
     const timeMs = argument === '' ? Date.now() : Date.parse(argument)

@@ -60,7 +60,7 @@ function comparable(json: string, hidden: readonly string[]): unknown {
 /** Lists the differences, other than a fixed password that was replaced. */
 function differences(actual: unknown, expected: unknown, path = ''): string[] {
   if (actual instanceof Object && expected instanceof Object)
-    return Object.keys({ ...actual, ...expected }).flatMap((key) =>
+    return [...new Set([...Object.keys(actual), ...Object.keys(expected)])].flatMap((key) =>
       differences(Reflect.get(actual, key), Reflect.get(expected, key), `${path}.${key}`),
     )
   const parts = typeof actual === 'string' ? actual.split(/[a-z\d]{28}-Aa1/) : []

@@ -142,8 +142,10 @@ class ExecRun implements InstanceRun {
     this.#events.loaded(spec.name)
     const exit = await (kept?.isAdopted ? this.#adopt(kept) : this.#spawn(serviceLog))
     if (!exit) return { cause: 'killed', reason: 'stopped before it started' }
+    const result = this.#exitOf(exit, serviceLog, (await this.#needs.processes.needs()).tools.bwrap !== undefined)
+    // On a busy machine, this takes so long that the last lines would no longer count as recent.
     await this.#needs.processes.killEscaped(this.#runSpec.id)
-    return this.#exitOf(exit, serviceLog, (await this.#needs.processes.needs()).tools.bwrap !== undefined)
+    return result
   }
 
   /** @returns undefined if the run was stopped first */

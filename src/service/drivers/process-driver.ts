@@ -114,8 +114,8 @@ export class ProcessDriver implements Driver {
     closeWithSocket(socket, channel, `the process exited. For details, run: p2p why ${spec.name}`)
     const ended = child.exited.then(
       async (exit): Promise<RunExit> => {
-        if (spec.permissions.childProcess) await this.#needs.processes.killEscaped(id)
         const { tail } = serviceLog
+        if (spec.permissions.childProcess) await this.#needs.processes.killEscaped(id)
         return {
           cause: causeOf(exit),
           reason: exitText(exit, tail, memoryMb),

@@ -15,6 +15,8 @@ const COUNTED_BYTES_MAX = 8 * KIB ** 3
 const PROCESSES_MAX = 256
 /** Number of processes that a scan of /proc examines in one turn of the event loop. This takes about a millisecond. */
 const PROCESSES_PER_TURN = 64
+/** Each read takes a turn of the event loop, which is long on a busy node. An exit is reported only after the scan. */
+const CONCURRENT_READS = 16
 
 export interface ProcessStat {
   /** Start time in ticks since boot. Distinguishes the process from an earlier one with the same PID. */
@@ -144,12 +146,16 @@ export async function* membersOf(group: number): AsyncGenerator<number> {
 export async function processesWith(variable: string, isNeeded: (value: string) => boolean): Promise<number[]> {
   const prefix = `${variable}=`
   const found: number[] = []
-  const buffer = Buffer.allocUnsafe(64 * KIB)
-  for await (const pid of allProcesses()) {
-    const environment = await environmentOf(pid, buffer).catch(() => undefined)
-    const value = environment?.split('\0').find((entry) => entry.startsWith(prefix))
-    if (value !== undefined && isNeeded(value.slice(prefix.length))) found.push(pid)
+  const pids = allProcesses()
+  const scan = async (): Promise<void> => {
+    const buffer = Buffer.allocUnsafe(16 * KIB)
+    for await (const pid of pids) {
+      const environment = await environmentOf(pid, buffer).catch(() => undefined)
+      const value = environment?.split('\0').find((entry) => entry.startsWith(prefix))
+      if (value !== undefined && isNeeded(value.slice(prefix.length))) found.push(pid)
+    }
   }
+  await Promise.all(Array.from({ length: CONCURRENT_READS }, scan))
   return found
 }
 

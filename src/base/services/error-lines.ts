@@ -12,10 +12,18 @@ const LOCATION_LINES_MAX = 12
 const PREFIX =
   /^(?:#\d+ (?:\d+\.\d+ )?)?(?:npm (?:error|ERR!)(?: |$))?(?:[\w@/.-]+[: ](?:build|postinstall|install): )?(?:\[?\d{4}[-/]\d\d[-/]\d\d[T ][\d:.,]+(?:Z| ?[+-][\d:]{4,5})?\]? )?/
 
+/** What Ruby's logger, Rails, PHP's server and Django put before an error. */
+const APP_PREFIX =
+  /^(?:[DIWEF], \[[^\]]{20,50}\] +[A-Z]+ -- : ?(?=\[[\da-f-]{36}\]|\s*$))?(?:\[[\da-f-]{36}\] *)?(?:(?:\[\d+\] )?\[\w{3} \w{3} [ \d]\d [\d:]{8} \d{4}\] )?(?:(?:ERROR:django\.request:)?Internal Server Error: \/\S*: )?/
+/** Where a node keeps the app. It would take a third of the quote. */
+const BUNDLE_FOLDER = /(?<![\w/.-])(?:file:\/\/)?\/[\w/.-]{0,200}\/bundles\/[\da-f]{64}\//g
+/** PHP's functions warn and return false, and the fatal error is only about that value. */
+const PHP_FALSE = /PHP Fatal error: .*(?:(?:bool|false) given|\(\) on (?:bool|false))/
+
 /** Lines that may mention an error without reporting one. */
 const NOISE = [
   // Access logs
-  /"[A-Z]{3,7} \S+ HTTP\/[\d.]+"|^(?:<-- |--> |Started )?(?:GET|HEAD|POST|PUT|PATCH|DELETE) "?\/|\[\d{3}\]: [A-Z]+ \/\S*$/,
+  /"[A-Z]{3,7} \S+ HTTP\/[\d.]+"|^(?:<-- |--> |Started )?(?:GET|HEAD|POST|PUT|PATCH|DELETE) "?\/|\[\d{3}\]: [A-Z]+ \/\S*(?:$| - )/,
   // Warnings and progress
   /^\W*(?:npm |PHP )?(?:warn(?:ing)?|notice|deprecat\w+|debug|hint|note)\b|\w*Warning: |\b(?:0|no|without) (?:errors?|fail\w+)\b/i,
   // Commands that are echoed, and stack frames
@@ -35,7 +43,7 @@ const MESSAGE = [
   /(?:Error|Exception)(?: \[\w+\])?: +\S|^(?:[a-z_]\w*\.)+[A-Z]\w+: \S|\w::[A-Z]\w*(?:: | \()\S/,
   /\((?:\w+::)*\w+Error\)$|\((?:\w+::)+\w+\)$|^\w+Error \(/,
   /\b(?:error|fatal|panic)(?: TS\d+|\[\w+\])?: +\S|\bERR_PNPM_|^\[[A-Z]+(?:_[A-Z]+)*_(?:ERROR|IMPORT|EXPORT|ENTRY)\] |^(?:ERESOLVE (?!overriding)|notarget No|404 Not Found -|Missing script:|`npm ci` can only)|^E: |^\S+\.go:\d+:\d+: |^\[ERROR\] \S+:\[\d/i,
-  /: (?:command )?not found$|^Module not found|No module named|\bpanic(?:ked at| serving)/,
+  /: (?:command )?not found$|^Module not found|\] Blocked hosts?: |No module named|\bpanic(?:ked at| serving)/,
 ]
 const MENTION =
   /(?<![\w/.@-])(?:error|exception|fatal|failed|cannot|can't|could not|couldn't|unable to|invalid|missing|refused|denied|not (?:found|set|defined|installed)|is required|must be set|does not exist|no such|read-only file system|out of memory|already in use|timed out|segmentation fault|killed)(?![\w/@-]|\.\w)|^[⨯✘×] /i
@@ -63,7 +71,8 @@ export function errorLines(lines: readonly string[]): string[] {
   const others = all
     .map(sentence)
     .filter((_, index) => ranks[index] === best || (index > at && ranks[index] === RANK.mention))
-  const picked = [first]
+  const warning = all.slice(0, all.lastIndexOf(first)).findLast((line) => line.startsWith('PHP '))
+  const picked = PHP_FALSE.test(first) && warning?.startsWith('PHP Warning: ') ? [warning, first] : [first]
   for (const line of [...locationOf(all, ranks, at), ...others])
     if (picked.length < PICKED_MAX && !picked.some((each) => each.includes(line) || line.includes(each)))
       picked.push(line)
@@ -104,7 +113,8 @@ function locationOf(lines: readonly string[], ranks: readonly number[], at: numb
   return []
 }
 
-function plainLines(entries: readonly string[]): string[] {
+/** Returns the non-empty lines without colours, loggers' prefixes and the app's folder. */
+export function plainLines(entries: readonly string[]): string[] {
   const lines: string[] = []
   let left = SEARCHED_CHARACTERS_MAX
   for (const entry of entries.slice(-SEARCHED_LINES_MAX).reverse()) {
@@ -119,6 +129,8 @@ function plainLines(entries: readonly string[]): string[] {
         .replaceAll(/\p{Cc}\[[\d;]*[A-Za-z]/gu, '')
         .replaceAll(/\p{Cc}/gu, ' ')
         .replace(PREFIX, '')
+        .replace(APP_PREFIX, '')
+        .replaceAll(BUNDLE_FOLDER, '')
         .trim(),
     )
     .filter(Boolean)

@@ -21,3 +21,22 @@ test('a JSON record or an entry of several lines gives its message, and then its
     assert.deepEqual(errorLines(['listening', entry]), ['TypeError: x is not a function', 'at g (/app/server.js:4:2)'])
   assert.deepEqual(errorLines(['{"level":"error","message":"no tenant"}']), ['Error: no tenant'])
 })
+
+test("a failed request's error is found behind the prefixes of Rails, Django and PHP", () => {
+  const tag = '[14d79d8e-8f3e-4168-a3bf-b9b1a187c40b]'
+  const fatal = `F, [2026-12-31T16:25:32.188651 #2] FATAL -- : ${tag}`
+  assert.deepEqual(errorLines([fatal]), [])
+  assert.deepEqual(errorLines([fatal, `${tag} KeyError (no cart):`, tag, `${tag} app/shop.rb:7`]), [
+    'KeyError (no cart): app/shop.rb:7',
+  ])
+  const django = ['Failed to read .env', "ERROR:django.request:Internal Server Error: /: KeyError: 'cart'"]
+  assert.deepEqual(errorLines(django), ["KeyError: 'cart'"])
+  const php = [
+    'PHP Warning:  fopen(a.txt): Failed to open stream: Read-only file system in index.php on line 4',
+    'PHP Fatal error:  Uncaught TypeError: fwrite(): Argument #1 must be of type resource, bool given in index.php:4',
+    '127.0.0.1:44176 [500]: GET / - Uncaught TypeError: fwrite() in index.php:4',
+  ]
+  const file = `/var/lib/p2p-core/bundles/${'7b'.repeat(32)}/index.php`
+  const logged = php.map((line) => `[3] [Thu Dec 31 16:28:03 2026] ${line.replace('index.php', file)}`)
+  assert.deepEqual(errorLines(logged), php.slice(0, 2))
+})

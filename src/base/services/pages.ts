@@ -121,5 +121,7 @@ export function pageFailure(report: PageReport | undefined): string | undefined 
 export function adviceFor(text: string, hints: readonly LogHint[]): string | undefined {
   // The same error has another time or process ID in each line.
   const essenceOf = (each: string): string => each.replace(/[^a-z]+/gi, '')
-  return hints.find(({ line }) => essenceOf(text).includes(essenceOf(line.slice(0, 200)).slice(-30)))?.advice
+  // PHP ends different errors with the same file.
+  const messageOf = (line: string): string => line.replace(/ in \S+\.php\b.*/, '').slice(0, 200)
+  return hints.find(({ line }) => essenceOf(text).includes(essenceOf(messageOf(line)).slice(-30)))?.advice
 }

@@ -93,7 +93,7 @@ export function healthOf(
     }
   const isAnyStopping = report.instances.some(({ state }) => state === 'stopping')
   if (isAnyStopping && own.every(({ state }) => state === 'stopping' || state === 'stopped'))
-    return { kind: 'stopping', reason: 'waiting for the previous instance to exit' }
+    return { kind: 'stopping', reason: `waiting for the ${own.length > 0 ? 'new' : 'previous'} instance to exit` }
   const reason = own.find(({ reason }) => reason !== undefined)?.reason
   return { kind: 'starting', ...(reason !== undefined && { reason }) }
 }

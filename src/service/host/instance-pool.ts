@@ -396,9 +396,12 @@ export class InstancePool implements InstanceOwner {
     const notified: InstanceSupervisor[] = []
     try {
       for (const instance of this.#instances) {
-        await instance.reconfigure(spec)
+        const isChecked = gate !== undefined && notified.length === 0
+        // With the new generation, the rollout would count the instance as healthy before the check has ended.
+        await instance.reconfigure(isChecked ? { ...spec, generation: before.generation ?? 0 } : spec)
         notified.push(instance)
-        if (notified.length === 1) await gate?.(instance)
+        if (isChecked) await gate(instance)
+        instance.relabel(spec)
       }
     } catch (error) {
       for (const instance of notified) await instance.reconfigure(before).catch(() => instance.relabel(before))

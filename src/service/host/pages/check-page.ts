@@ -37,7 +37,9 @@ export async function checkPage(clock: Clock, check: PageCheck): Promise<PageOut
     const { status, isNotHttp } = response
     if (isWorking(status) && status < 400) return { response }
     const before = [await previous?.()].find(isWorking)
-    if (isWorking(status)) return { response, before }
+    // Only the app's log tells a blocked host from a new login, and it may arrive late.
+    const isNewlyForbidden = status === 403 && before !== undefined && before !== status
+    if (isWorking(status) && !isNewlyForbidden) return { response, before }
     const isShared = previous !== undefined && before === undefined
     if (isShared && ++sharedFailures >= SHARED_FAILURES) return { response }
     const nowMs = clock.nowMs()

@@ -7,6 +7,13 @@ const QUOTE_CHARACTERS_MAX = 200
 const LOCAL_NAME = /^(localhost|127\.[\d.]+|0\.0\.0\.0|\[::1?\])$/
 const GENERIC_BODY = /^\W*(\d{3}\W*)?(error|(internal )?server error|bad (request|gateway)|not found)?\W*(\d{3}\W*)?$/i
 const MENTIONS_HOST = /(\b|_|allowed)host(s|name)?\b|\bdomain\b/i
+/** How Rails and Vite reject a hostname. Their status is 403, which is otherwise a login's. */
+const BLOCKED_HOST = /\bBlocked (hosts?: |request\. This host)/
+/** By the titles of Django's own error pages. With its default settings, it only emails its errors. */
+const SILENT_ERRORS: ReadonlyMap<string, string> = new Map([
+  ['Bad Request (400)', 'Django sends this page if ALLOWED_HOSTS lacks the host'],
+  ['Server Error (500)', 'To make Django log it, add "import logging; logging.basicConfig()" to its settings'],
+])
 
 export interface PageEvidence {
   /** What the instance wrote during the requests. */
@@ -24,7 +31,7 @@ export function pageResult(page: Page, response: PageResponse, { lines, mask, be
   const result = (verdict: PageResult['verdict'], text: string): PageResult => ({ url, host, status, verdict, text })
   // Masking comes before cutting, which could leave half of a secret.
   const body = quote(summaryOf(mask(response.body ?? ''), contentType))
-  const logged = errorLines(lines.map(mask)).slice(0, 2).join(' | ')
+  const logged = errorLines(lines.map(mask)).slice(0, 2).join(' | ').replace(/\.$/, '')
   const outcome =
     status === undefined ? `does not respond (${quote(mask(response.error ?? ''))})` : `responds with ${status}`
   const withBody = GENERIC_BODY.test(body) ? outcome : `${outcome} ("${body}")`
@@ -34,10 +41,13 @@ export function pageResult(page: Page, response: PageResponse, { lines, mask, be
     // An API may answer a bare GET with 400, and the name for a wildcard is a guess.
     const mayBeNormal =
       host.startsWith('*') || (status === 400 && !isListed && !rejectsHost && !/html/.test(contentType))
-    const text = logged === '' && status !== undefined ? `${explained}, and the app logged no error` : explained
+    const silence = [`${explained}, and the app logged no error`, SILENT_ERRORS.get(body) ?? []].flat().join('. ')
+    const text = logged === '' && status !== undefined ? silence : explained
     return result(mayBeNormal && before === undefined ? 'warning' : 'fails', text)
   }
   if (status >= 400) {
+    const isBlocked = [body, ...lines].some((line) => BLOCKED_HOST.test(line) && line.includes(page.hostname))
+    if (status === 403 && isBlocked && !host.startsWith('*')) return result('fails', explained)
     if (before !== undefined && before < 400)
       return result('warning', `${explained}; the previous version sent ${before}`)
     if (status === 403 && rejectsHost) return result('warning', explained)

@@ -1,5 +1,6 @@
 import { backoffMs } from '../../../base/async/backoff.ts'
 import { RpcError } from '../../../base/errors.ts'
+import { errorLines, plainLines } from '../../../base/services/error-lines.ts'
 import {
   adviceFor,
   type CheckedSite,
@@ -27,6 +28,8 @@ const PREVIOUS_MS_MAX = 10_000
 const RECHECK = { minMs: 2_000, maxMs: 20_000 }
 /** An app may log its error after it has responded, and a stack trace is held until it is complete. */
 const LOG_DELAY_MS = 400
+/** A program does not say when it has reloaded, and answers with its old settings until then. */
+const RELOAD_MS = 2_000
 const LINES_MAX = 100
 
 export interface PoolPagesNeeds {
@@ -93,14 +96,17 @@ export class PoolPages {
     if (pages.length === 0) return undefined
     const limits = { startMs: this.#startMs, errorMs: ERROR_MS.refusal }
     return async (instance) => {
+      if (!instance.isWithheld) await delay(this.#needs.clock, RELOAD_MS, signal)
       const checked = await this.#check(instance, pages, { previous, proxy, limits, signal })
-      const broken = checked.find(({ result, before }) => before !== undefined && !isWorking(result.status))
+      const broken = checked.find(
+        ({ result, before }) => result.verdict === 'fails' && before !== undefined && before !== result.status,
+      )
       if (broken) {
         this.#refusal = { generation: candidate, error: refusalOf(spec, broken.result, hintsOf(instance)) }
         throw this.#refusal.error
       }
       const results = checked.map(({ result }) => result)
-      if (results.every(({ status }) => isWorking(status))) this.#passed = { key: keyOf(spec, pages), results }
+      if (results.every(({ verdict }) => verdict !== 'fails')) this.#passed = { key: keyOf(spec, pages), results }
     }
   }
 
@@ -184,8 +190,11 @@ export class PoolPages {
           })),
         })),
       )
-      if (outcomes.some(({ response: { status } }) => !isWorking(status) || status === 403))
+      if (outcomes.some(({ response: { status } }) => !isWorking(status) || status === 403)) {
         await delay(clock, LOG_DELAY_MS, signal)
+        // Rails, for one, writes its errors to stdout.
+        for (const line of new Set(lines)) if (errorLines([line]).length > 0) instance.run?.log?.advise(line)
+      }
       const mask = (text: string): string => instance.mask.text(text)
       return outcomes.map(({ page, response, before }) => ({
         before,
@@ -208,7 +217,7 @@ function keyOf({ generation }: ServiceSpec, pages: readonly Page[]): string {
 function hintsOf({ run, mask }: InstanceSupervisor): LogHint[] {
   return (run?.log?.hints ?? [])
     .slice(0, PAGE_HINTS_MAX)
-    .map(({ line, advice }) => ({ line: mask.text(line), advice: mask.text(advice) }))
+    .map(({ line, advice }) => ({ line: plainLines([mask.text(line)]).join(' '), advice: mask.text(advice) }))
 }
 
 function refusalOf({ name }: ServiceSpec, { url, text, status }: PageResult, hints: readonly LogHint[]): RpcError {

@@ -94,10 +94,11 @@ export class ServiceLog {
     if (held?.isBacklog || this.#share.take(lengthOf(message, fields), isError))
       this.#log[WRITE[level]](message, fields, held?.atMs)
     else this.#count()
-    if (retained === this.#warnings) this.#advise(retained.at(-1)?.text ?? '')
+    if (retained === this.#warnings) this.advise(retained.at(-1)?.text ?? '')
   }
 
-  #advise(line: string): void {
+  /** Adds the hints for an error. Warnings and errors get them automatically. */
+  advise(line: string): void {
     for (const advice of this.#advice) {
       if (this.hints.length >= HINTS_MAX) return
       const text = advice(line)

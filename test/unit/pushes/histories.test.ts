@@ -5,7 +5,7 @@ import { silentLogger } from '../../../src/base/logging/log.ts'
 import { delay, MINUTE_MS } from '../../../src/base/time.ts'
 import type { OperationStatus } from '../../../src/deploy/contract/operation.ts'
 import { previewNameOf, previewProjectOf, type PreviewStatus } from '../../../src/pushes/contract/previews.ts'
-import type { ProjectPlan, RevisionStatus } from '../../../src/deploy/contract/project.ts'
+import type { ProjectPlan, ProjectStatus, RevisionStatus } from '../../../src/deploy/contract/project.ts'
 import { ClusterRepositories } from '../../../src/pushes/coordinator/repositories/cluster-repositories.ts'
 import { SimulatedClock, SimulatedRandom } from '../../../src/testing/index.ts'
 import { fc } from '../../support/fast-check.ts'
@@ -27,7 +27,9 @@ async function simulate(previewsMax = 100) {
     mayReport: true,
     branches: new Map([['main', 'good-0']]),
     statuses: new Map<string, string>(),
+    descriptions: [] as string[],
   }
+  const siteFailures = new Map<string, string>()
   const [live, previews] = [new Map<string, string>(), new Map<string, PreviewStatus>()]
   const revisions = new Map<string, RevisionStatus[]>()
   const operations: OperationStatus[] = []
@@ -72,7 +74,8 @@ async function simulate(previewsMax = 100) {
       random: new SimulatedRandom(1),
       recovery: { pendingSinceMs: undefined },
       projects: {
-        get: () => undefined,
+        get: (project) =>
+          live.has(project) ? ({ revision: { source: { commit: live.get(project) } } } as ProjectStatus) : undefined,
         revisions: (project) => revisions.get(project) ?? [],
         servicesOf: (project) => (live.has(project) ? ['web'] : []),
       },
@@ -108,12 +111,14 @@ async function simulate(previewsMax = 100) {
         return new Map(forge.branches)
       },
       findForge: async () => ({ kind: 'gitea', api: 'https://forge.example/api/v1/repos/shop' }),
-      async sendCommitStatus(_forge, _token, { commit, name, state }) {
+      async sendCommitStatus(_forge, _token, { commit, name, state, description }) {
         requireForge()
         if (!forge.mayReport) return 'the forge responded with 403'
         forge.statuses.set(`${name} ${commit}`, state)
+        forge.descriptions.push(description)
         return undefined
       },
+      siteFailure: (project) => siteFailures.get(project),
       lendToken(name, rights, project) {
         assert.deepEqual(
           [rights, project],
@@ -152,6 +157,7 @@ async function simulate(previewsMax = 100) {
     store,
     forge,
     live,
+    siteFailures,
     previews,
     jobs,
     tokens,
@@ -420,4 +426,27 @@ test('a skipped commit gets no preview, and is deployed on request, even if that
   await world.leader().deploy('shop', undefined)
   await world.clock.run(SETTLED_MS)
   assert.equal(world.live.get('shop'), 'skipped-2')
+})
+
+test("a deployed commit's status fails while its site does, and stays failed after a rollback", async () => {
+  const world = await simulate()
+  const { clock, forge, siteFailures } = world
+  const failure = 'shop.example/ responds with 500, and the app logged: TypeError: no price list | at cart.js:3'
+  const failed = ['failure', 'Deployed, but not working: TypeError: no price list']
+  /** @returns the commit's state, and the descriptions that were sent meanwhile */
+  const after = async (change: () => unknown): Promise<unknown[]> => {
+    forge.descriptions.length = 0
+    await change()
+    await clock.run(SETTLED_MS)
+    return [forge.statuses.get('p2p/shop good-0'), ...forge.descriptions]
+  }
+  await clock.run(SETTLED_MS)
+  assert.deepEqual(await after(() => siteFailures.set('other', failure)), ['success'])
+  assert.deepEqual(await after(() => siteFailures.set('shop', failure)), failed)
+  assert.deepEqual(await after(() => siteFailures.set('shop', `${failure}1`)), ['failure'])
+  assert.deepEqual(await after(() => world.failOver()), ['failure'])
+  assert.deepEqual(await after(() => siteFailures.clear()), ['success', 'Deployed shop'])
+  assert.deepEqual(await after(() => siteFailures.set('shop', failure)), failed)
+  await after(() => world.deploy('shop', 'older', 'person:ada'))
+  assert.deepEqual(await after(() => siteFailures.clear()), ['failure'])
 })

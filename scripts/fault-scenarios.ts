@@ -53,6 +53,7 @@ const WHOLE = {
   rollout: ['work-in-progress'],
   'ca-rotation': ['work-in-progress'],
   upgrade: ['work-in-progress'],
+  breakages: ['breakages', ['bubblewrap', 'new-django', 'dokuwiki', 'php-sqlite3', 'rails']],
   'routine-operations': ['routine-operations', SHOP],
   'routine-remote-database': ['routine-operations', SHOP],
   'routine-kills': ['routine-operations', SHOP],

@@ -209,6 +209,13 @@ export const PARTS: readonly Part[] = [
   },
   { name: 'php', usedBy: 'PHP sites', isThere: () => hasCommand('php'), debianPackages: ['php-cli'] },
   {
+    name: 'php-sqlite3',
+    tier: 'listed',
+    usedBy: 'a forgotten migration in PHP',
+    isThere: () => hasPackages(['php-sqlite3']),
+    debianPackages: ['php-sqlite3'],
+  },
+  {
     name: 'mongod',
     usedBy: 'the manifest of MongoDB in docs/guides/programs.md',
     isThere: () => existsSync(join(MONGODB, 'mongod')) || hasCommand('mongod'),

@@ -41,6 +41,7 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   node: ['openssl'],
   orchestrators: [...ENGINE, 'docker-registry'],
   page: [NAMESPACES, 'chromium'],
+  'page-checks': ['bubblewrap'],
   renewal: [],
   repositories: ['gitea for repositories', 'openssl'],
   revocation: [],

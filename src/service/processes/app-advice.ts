@@ -16,11 +16,12 @@ const HOST_SETTINGS: readonly [RegExp, setting: string][] = [
 export function appAdvice(
   line: string,
   { manifest, uses = {} }: Pick<ServiceSpec, 'manifest' | 'uses'>,
+  hasVisitors: boolean = Boolean(manifest.web),
 ): string | undefined {
   const isCompose = Boolean(manifest.container?.compose)
   const hasUses = Object.keys(uses).length > 0
   // A database logs the mistakes of its clients.
-  if (!manifest.web && !hasUses) return undefined
+  if (!hasVisitors && !hasUses) return undefined
   const [, setting] = HOST_SETTINGS.find(([pattern]) => pattern.test(line)) ?? []
   if (setting !== undefined) return `The app rejects this host. Add it to ${setting}`
   if (MISSING_SCHEMA.test(line))

@@ -14,6 +14,7 @@ import {
 } from '../../../base/services/pages.ts'
 import { type Clock, delay } from '../../../base/time.ts'
 import type { ServiceSpec } from '../../definition/service-spec.ts'
+import { appAdvice } from '../../processes/app-advice.ts'
 import type { ReadyOptions } from '../all-ready.ts'
 import type { InstanceSupervisor } from '../instance-supervisor.ts'
 import { checkPage, type PageCheck } from './check-page.ts'
@@ -96,6 +97,7 @@ export class PoolPages {
     if (pages.length === 0) return undefined
     const limits = { startMs: this.#startMs, errorMs: ERROR_MS.refusal }
     return async (instance) => {
+      if (proxy) instance.run?.log?.adviseWith((line) => appAdvice(line, spec, true))
       if (!instance.isWithheld) await delay(this.#needs.clock, RELOAD_MS, signal)
       const checked = await this.#check(instance, pages, { previous, proxy, limits, signal })
       const broken = checked.find(

@@ -26,6 +26,8 @@ export interface RolloutNode {
   fetchedBytes?: number
   /** Set while the previous instances are stopping. */
   isStopping?: true
+  /** The last known reason why the instances were not ready. A report lacks it once the node has given up on them. */
+  startReason?: string
   /** How long the node has been continuously healthy. */
   healthyForMs: number
 }

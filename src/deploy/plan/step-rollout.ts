@@ -222,7 +222,7 @@ class Step {
       health.kind === 'starting'
         ? '; if it needs longer to start, deploy it with a longer --deadline, or "deadline" in p2p.yaml'
         : ''
-    return `not healthy after ${seconds(deadlineMs)}${reasonSuffix(health.reason)}${remedy}`
+    return `not healthy after ${seconds(deadlineMs)}${reasonSuffix(health.reason ?? node.startReason)}${remedy}`
   }
 
   /** Updates the node's timers. @returns undefined while the node is offline */
@@ -258,6 +258,8 @@ class Step {
     else delete node.isStopping
     if (health.kind === 'good' || health.reason === undefined) delete node.reason
     else node.reason = health.reason
+    if (health.kind === 'starting' && health.reason !== undefined) node.startReason = health.reason
+    else if (health.kind === 'good' || health.kind === 'fetching') delete node.startReason
     return health
   }
 

@@ -483,3 +483,14 @@ test('succeeds immediately when scaling to zero', () => {
   cluster.change(second(0, { processGeneration: 1 }))
   assert.deepEqual([cluster.plan.rollout.state, cluster.generations], ['succeeded', ''])
 })
+
+test('a missed deadline names the last known reason, although the final report has none', () => {
+  const cluster = running(1)
+  cluster.behaviour.set('*/2', 'slow')
+  cluster.instance = { reason: 'it listens on port 3000' }
+  cluster.change(second(1))
+  cluster.run(20)
+  cluster.instance = {}
+  cluster.run(15)
+  assert.match(JSON.stringify(cluster.plan.rollout), /not healthy after 30 s: it listens on port 3000/)
+})

@@ -40,7 +40,7 @@ const SIGNS = {
   uploads:
     /(?:multer\(\{\s*dest: *|\bdestination: *|\bcb\(null, *(?=["'`][./\w-]*(?:uploads?|images)\b)|UPLOADS?_(?:FOLDER|DIR)\w*["'\]]* *= *)["'`](?:\.\/)?(\w[\w-]*(?:\/[\w-]+)*)\/?["'`]/,
   writesFiles:
-    /\b(?:writeFile|appendFile)(?:Sync)?\(|createWriteStream\(|transports\.File\(|DailyRotateFile\(|move_uploaded_file\(/,
+    /\b(?:writeFile|appendFile)(?:Sync)?\(|createWriteStream\(|transports\.File\(|DailyRotateFile\(|move_uploaded_file\(|file_put_contents\(/,
   needsEnvFile:
     /(godotenv)\.Load\([^)]{0,40}\)(?:;|\s+if) err != nil \{\s+(?:log\.Fatal|panic)|SetConfigFile\("\.env"\)|Dotenv::create\w+\([^)]{0,80}\)(?:;\s+\$dotenv)?->load\(/,
   absolutePath: /["'`]((?:\/var\/(?:data|lib|log|www)|\/mnt)\/[\w./-]*)["'`]/,
@@ -64,6 +64,18 @@ export function appCode(folder: string, paths: readonly string[]): CodeFile[] {
     .slice(0, FILES_MAX)
     .filter((path) => (statsOf(folder, path)?.size ?? 0) <= FILE_BYTES_MAX)
     .map((path) => [path, text(folder, path).replaceAll(COMMENT, '')])
+}
+
+/** Finds a folder that git ignores, and that the code names as the place of its data. */
+export function dataFolder(folder: string, code: readonly CodeFile[]): string | undefined {
+  return text(folder, '.gitignore')
+    .match(/(?<=^\/?)\w[\w-]*(?=(\/\*?)?$)/gm)
+    ?.find((name) => {
+      const purpose = /^(data|storage)$/.test(name) ? '' : '(data|save|storage)_?'
+      const setting = String.raw`${purpose}(dir|directory|path|folder)["']? *[=:].{0,60}["'](\.?/)?${name}/?["']`
+      const pattern = new RegExp(setting, 'i')
+      return code.some(([, source]) => pattern.test(source))
+    })
 }
 
 /** Finds the first file with each sign. Migrations do not count, because they run only when a command applies them. */

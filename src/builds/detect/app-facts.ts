@@ -5,7 +5,7 @@ import { readPackageJson } from '../packing/installed-packages.ts'
 import { scriptRunner } from '../tool/javascript-commands.ts'
 import { wantedNode } from '../tool/runtimes.ts'
 import { findSource, workspaceNeeds } from '../tool/source-files.ts'
-import { appCode, codeSigns, type CodeSigns } from './app-code.ts'
+import { appCode, codeSigns, type CodeSigns, dataFolder } from './app-code.ts'
 import { datedPackage } from './dated-packages.ts'
 import { prismaProvider } from './prisma.ts'
 import { appVariables, type AppVariables } from './app-variables.ts'
@@ -28,6 +28,7 @@ export interface AppFacts {
   drivers: ReturnType<typeof databaseDrivers>
   variables: AppVariables
   signs: CodeSigns
+  dataFolder: string | undefined
   migration: ReturnType<typeof migrationOf>
   scripts: Readonly<Record<string, string>>
   packageManager: string
@@ -67,6 +68,7 @@ export async function appFacts(folder: string): Promise<AppFacts> {
     ),
     variables: appVariables({ folder, root, hasCommittedEnv: paths.includes('.env') }, code),
     signs: codeSigns(code),
+    dataFolder: dataFolder(folder, code),
     migration:
       framework?.migration === undefined
         ? (migrationOf(folder) ??

@@ -59,6 +59,14 @@ export function datedPackage(folder: string, runtime: string): { name: string; v
   return found.sort((a, b) => (isBefore(a.version, b.version) ? -1 : 1))[0]
 }
 
+/** Returns the app's version of pg if that never finishes connecting on Node.js 14 or later. */
+export function hangingPgVersion(folder: string): string | undefined {
+  const file = LOCKS['node']?.find((each) => lockedVersion(text(folder, each), 'pg'))
+  const version = file && lockedVersion(text(folder, file), 'pg')
+  // Without a lock file, a range such as ^8.0.0 installs a later release.
+  return version && isBefore(version, file === 'package.json' ? '8.0' : '8.0.3') ? version : undefined
+}
+
 function isBefore(a: string, b: string): boolean {
   return lt(coerce(a) ?? '0.0.0', coerce(b) ?? '0.0.0')
 }

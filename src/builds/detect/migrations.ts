@@ -24,6 +24,12 @@ const SCRIPTS = [
 const FOR_DEVELOPMENT =
   /\b(dev|development|reset|fresh|push|seed|generate|make|rollback|undo|down|dotenv|docker|build)\b|--env-file\b/
 
+/** Whether a script does nothing but migrate, perhaps in another folder. */
+export function onlyMigrates(script: string): boolean {
+  const command = script.replace(/^cd \S+ && /, '')
+  return MIGRATES.test(command) && !/[&;|]|\b(run-[sp]|npm-run-all|build)\b/.test(command)
+}
+
 /** Finds how an app migrates its database if its framework does not. @returns a command, or what the user has to do */
 export function migrationOf(folder: string): { command: string } | { advice: string } | undefined {
   const { scripts = {}, devDependencies = {} } = readPackageJson(folder)
@@ -48,9 +54,10 @@ export function migrationOf(folder: string): { command: string } | { advice: str
     [packages.includes('flask-migrate') && has(folder, 'migrations'), 'python3 -m flask db upgrade'],
     [has(folder, 'alembic.ini'), 'python3 -m alembic upgrade head'],
   ]
-  const ofBuild = scripts['build']
-    ?.split(' && ')
-    .find((step) => MIGRATES.test(step) && !/^(run-[sp]|npm-run-all) /.test(step) && !FOR_DEVELOPMENT.test(step))
+  const build = scripts['heroku-postbuild'] ?? scripts['build'] ?? ''
+  const ofBuild = (
+    onlyMigrates(build) ? [build] : [build, scripts['build'] ?? ''].flatMap((line) => line.split(' && '))
+  ).find((step) => MIGRATES.test(step) && !/^(run-[sp]|npm-run-all) /.test(step) && !FOR_DEVELOPMENT.test(step))
   const command = own ?? ofBuild ?? tools.find(([isUsed]) => isUsed)?.[1]
   return command === undefined ? undefined : { command }
 }

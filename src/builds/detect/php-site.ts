@@ -91,6 +91,16 @@ export function withRouter({ command, args = [] }: Command, folder: string): str
   return args.map((arg) => arg.replaceAll(PHP_CALL, routed))
 }
 
+/** Warns of a rule in .htaccess that passes parameters to a script, which the router's fallback to index.php does not replace. */
+export function rewriteWarnings({ command, args = [] }: Command, folder: string): string[] {
+  const file = posix.join(documentRootIn([[command, ...args].join(' ')]) ?? '', '.htaccess')
+  const [, rule] = /^[ \t]*(RewriteRule[ \t]+\S+[ \t]+\S+\.php\?\w+=\S*)/im.exec(text(folder, file)) ?? []
+  if (rule === undefined) return []
+  return [
+    `Warning: PHP's built-in server ignores "${rule}" in ${file}, so those URLs may fail. To use Apache, set "build: true" and "container: {}" in p2p.yaml, which needs a node with Docker`,
+  ]
+}
+
 export function hasRouter({ args = [] }: Command): boolean {
   return args.some((arg) => arg.includes(ROUTER_ARGUMENT))
 }

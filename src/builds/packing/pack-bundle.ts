@@ -23,7 +23,7 @@ import { checkInstalled, checkLocked } from './check-packages.ts'
 import { type Detection, detectionNotes, detectService, procfileNotes, releaseNotes } from '../detect/detect-service.ts'
 import { applyFrameworkFolders } from '../detect/framework-folders.ts'
 import { procfileRelease } from '../detect/procfile.ts'
-import { hasRouter, withRouter } from '../detect/php-site.ts'
+import { hasRouter, rewriteWarnings, withRouter } from '../detect/php-site.ts'
 import type { KnownProgram } from '../detect/project.ts'
 import { ignoredFiles, ignoredNotes } from './ignored-files.ts'
 import { checkSubmodules, missingSubmodules, refuseLfsPointers } from './incomplete-checkout.ts'
@@ -123,6 +123,7 @@ export async function packBundle(folder: string, output: string, options: PackOp
   if (routed && hasRouter(routed)) {
     manifest.exec = routed
     notes.push('Added a PHP router script that returns 404 for private files, such as dotfiles, logs and databases')
+    notes.push(...rewriteWarnings(routed, real))
   }
   if (manifest.exec && options.packBuilt) return options.packBuilt({ manifest, program, notes, hasOwnManifest })
   const requested = program && (await options.releaseOf?.(manifest.name as string))

@@ -4,7 +4,8 @@ import { messageOf } from '../../base/errors.ts'
 import { appFacts, type AppFacts } from '../../builds/detect/app-facts.ts'
 import { generateDockerfile, languageOf } from '../../builds/languages/generate-dockerfile.ts'
 import { imageLayout, type ImageLayout, installsOnOldDebian } from '../../builds/detect/image-layout.ts'
-import { MIGRATES } from '../../builds/detect/migrations.ts'
+import { hangingPgVersion } from '../../builds/detect/dated-packages.ts'
+import { MIGRATES, onlyMigrates } from '../../builds/detect/migrations.ts'
 import { usesSdk } from '../../builds/detect/detect-service.ts'
 import { frameworkName } from '../../builds/detect/frameworks.ts'
 import { otherLanguageOf } from '../../builds/detect/other-languages.ts'
@@ -63,6 +64,7 @@ export async function completeServices(proposal: Proposal): Promise<void> {
         if (image) checkImage(proposal, draft, image, folder)
         if (image && draft.hosts) proposeImagePort(proposal, draft, app, image)
         const hasDatabase = connectDatabases(proposal, draft, app, image)
+        if (!hasDatabase && draft === main) addDataVolume(proposal, draft, app)
         proposeVariables(proposal, draft, app, host)
         const isMigrated =
           drafts.some(({ keys }) => keys.release) || /"release"\s*:/.test(sourceText(folder, 'manifest.json'))
@@ -74,6 +76,7 @@ export async function completeServices(proposal: Proposal): Promise<void> {
     await describeImage(proposal, main, app, folder)
     nameFramework(proposal, main, app, folder)
     checkSettings(proposal, main, folder)
+    if (!isContainer(main)) checkNodePackages(proposal, main, app, folder)
     nameGaps(proposal, main, app)
   }
 }
@@ -142,6 +145,14 @@ function addVolumes(
         `${owner} keeps the files that its users save in the volume ${addVolume(draft, name, path, image?.directory)}`,
       )
   }
+}
+
+function addDataVolume({ guesses }: Proposal, draft: Draft, { dataFolder, signs, holdsCode }: AppFacts): void {
+  if (isContainer(draft) || draft.keys.volumes || !signs.writesFiles) return
+  if (dataFolder === undefined || holdsCode(dataFolder)) return
+  guesses.add(
+    `${draft.key} gets the volume ${addVolume(draft, 'data', dataFolder)}, because its code names that folder and git ignores it`,
+  )
 }
 
 function addMigration(
@@ -234,7 +245,9 @@ function nodeBuild(
   app: AppFacts,
 ): string | undefined {
   const { scripts, packageManager, prismaProvider, signs } = app
-  const own = ['heroku-postbuild', 'build'].find((name) => name in scripts)
+  const own = ['heroku-postbuild', 'build'].find(
+    (name) => name in scripts && (name === 'build' || !onlyMigrates(scripts[name] ?? '')),
+  )
   const existing = [own ?? '', 'prebuild', 'postinstall'].map((name) => scripts[name]).join('\n')
   const client = signs.servedFolder?.value ?? ''
   const hasClient = client !== '' && /"build"/.test(sourceText(join(folder, path), `${client}/package.json`))
@@ -332,6 +345,19 @@ function checkSettings({ warnings }: Proposal, main: Draft, folder: string): voi
     if (commands)
       warnings.add(`${file} starts other processes. Add a service for each that you need: ${commands.join('; ')}`)
   }
+}
+
+function checkNodePackages({ warnings }: Proposal, main: Draft, app: AppFacts, folder: string): void {
+  const pg = app.dependencies.includes('pg') ? hangingPgVersion(folder) : undefined
+  if (pg !== undefined)
+    warnings.add(
+      `${main.key} depends on pg ${pg}, which never connects on Node.js 14 or later. Run: ${app.packageManager} add pg@8`,
+    )
+  const file = main.buildsSite && names(folder, '.').find((name) => name.startsWith('vite.config.'))
+  if (!file || app.scripts['build']?.includes('--base')) return
+  const [, base] = /(?:^|[{,])[ \t]*base: *["']((?:https?:|\/)[^"']+)["']/m.exec(sourceText(folder, file)) ?? []
+  if (base !== undefined)
+    warnings.add(`${file} makes the site load its scripts from ${base}. Unless you serve them there, set "base" to "/"`)
 }
 
 function nameGaps(proposal: Proposal, main: Draft, app: AppFacts): void {

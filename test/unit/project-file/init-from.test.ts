@@ -804,3 +804,40 @@ test('reads schemas and files of settings, and gives SQLite a path or a URL as t
     /services\.0\.type: .*"web"/,
   )
 })
+
+test('gives a volume to a data folder only if the app writes files and git ignores the folder', async (t) => {
+  const write = 'file_put_contents($file, $text);'
+  const cases: [code: string, ignored: string, volume?: string][] = [
+    [`$savePath = '_notes'; ${write}`, '/vendor\r\n/_notes/\r\n', 'data:_notes'],
+    [`$options = ['dir' => __DIR__ . '/data']; ${write}`, 'data/*', 'data:data'],
+    [`$dir = 'data'; ${write}`, 'data/*.log'],
+    [`$dir = 'dist'; ${write}`, 'dist'],
+    [`$dir = 'data';`, 'data'],
+  ]
+  for (const [code, ignored, volume] of cases) {
+    const { text = '' } = await init(t, { 'index.php': `<?php ${code}`, '.gitignore': ignored })
+    assert.equal(/volumes: \[(.*)\]/.exec(text)?.[1], volume, code)
+  }
+})
+
+test('makes a heroku-postbuild that only migrates the release command, and warns of a pg that hangs', async (t) => {
+  const release = 'cd api && npx knex migrate:latest'
+  const scripts = { start: 'node server.js', 'heroku-postbuild': release }
+  for (const pg of ['^7.4.1', '^8.0.0']) {
+    const files = { 'package.json': JSON.stringify({ scripts, dependencies: { pg } }), 'server.js': '' }
+    const { text = '' } = await init(t, files)
+    assert.partialDeepStrictEqual(parse(text), { services: { web: { build: true, release } } })
+    assert.equal(/never connects.*npm add pg@8/.test(text), pg === '^7.4.1')
+  }
+})
+
+test('warns of a Vite site that is built for another address', async (t) => {
+  for (const base of ['https://pages.example/shop/', '/shop/', '/', './']) {
+    const { text = '' } = await init(t, {
+      'package.json': '{"scripts":{"build":"vite build"},"devDependencies":{"vite":"7"}}',
+      'index.html': '<script type="module" src="/src/main.jsx"></script>',
+      'vite.config.js': `export default { base: '${base}' }`,
+    })
+    assert.equal(text.includes(`load its scripts from ${base}`), base.includes('shop'), base)
+  }
+})

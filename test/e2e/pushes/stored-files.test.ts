@@ -100,7 +100,10 @@ test('the cluster stores a project file until the repository has its own', { ski
       if (shown.endsWith('[y/N] ')) child.stdin.write('y\n')
     })
     assert.deepEqual(await once(child, 'close'), [0, null], shown)
-    assert.match(shown, /hosts: \[blog.apps.example\].*Approve and deploy it.*succeeded.*blog.apps.example/s)
+    assert.match(
+      shown,
+      / {6}hosts: \[blog.apps.example\].*Approve and deploy it.*Address: \S*blog.apps.example.*succeeded/s,
+    )
   })
 
   await t.test('a file without a repository shows its grants first', async () => {

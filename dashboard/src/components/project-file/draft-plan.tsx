@@ -11,6 +11,10 @@ import { escapeInvisible } from '../visible-text.ts'
 import { type StoredFile, useRepositoryChange } from './use-stored-file.ts'
 import './project-file.css'
 
+/** Lines of a held push's log that would bury its plan. */
+const PROGRESS =
+  /^(Running on|Packed|Uploading:|Using the stored|The coordinator already has|Nothing was changed)|\(NEEDS_APPROVAL\)$/
+
 /**
  * Shows what a draft would change, asks for its missing secrets, and deploys it. The children are further buttons.
  * @param stored the version that the user sees. No other one can be approved here
@@ -79,13 +83,13 @@ export function DraftPlan(props: {
             {escapeInvisible(text)}
           </p>
         ))}
-      {push && <PushLog name={name} push={push} />}
+      {push && <PushLog name={name} push={push} omitted={approval && PROGRESS} />}
       {approval &&
         fields.map(({ key, label }) => (
           <Textarea
             key={key}
             label={escapeInvisible(label)}
-            rows={1}
+            rows={values.get(key)?.includes('\n') ? 4 : 1}
             spellCheck={false}
             autoComplete="off"
             value={values.get(key) ?? ''}

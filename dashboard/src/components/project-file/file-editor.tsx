@@ -63,7 +63,6 @@ export function FileEditor({ repository }: { repository: Repository }) {
           className="file-text"
           aria-label={escapeInvisible(file.path)}
           rows={Math.min(ROWS.max, Math.max(ROWS.min, file.text.split('\n').length + 1))}
-          wrap="off"
           spellCheck={false}
           autoCapitalize="none"
           readOnly={saving.isPending}

@@ -63,7 +63,8 @@ export function PushLogButton({ name, push }: RepositoryPush) {
   )
 }
 
-export function PushLog({ name, push }: RepositoryPush) {
+/** @param omitted matches the lines to hide */
+export function PushLog({ name, push, omitted }: RepositoryPush & { omitted?: RegExp | undefined }) {
   const { data, error } = useQuery({
     queryKey: ['push-log', name, push.branch, push.at_ms],
     queryFn: ({ signal }) =>
@@ -71,8 +72,9 @@ export function PushLog({ name, push }: RepositoryPush) {
     placeholderData: keepPreviousData,
     ...(isInProgress(push) && { refetchInterval: pollEvery(LOG_EVERY_MS) }),
   })
+  const lines = data?.log.lines.filter((line) => !omitted?.test(line)) ?? []
   return data?.log.total ? (
-    <BuildLines log={data.log} />
+    <BuildLines log={{ lines, total: data.log.total - data.log.lines.length + lines.length }} />
   ) : (
     <Empty title="No output" query={{ isPending: !data, error }} />
   )

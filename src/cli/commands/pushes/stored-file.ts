@@ -79,6 +79,6 @@ function forTerminal(text: string, indent: string): string {
   return text
     .trimEnd()
     .split('\n')
-    .map((line) => `${indent}${plain(line)}\n`)
+    .map((line) => `${indent}${line.replaceAll(/[^ \t]+/g, (word) => plain(word))}\n`)
     .join('')
 }

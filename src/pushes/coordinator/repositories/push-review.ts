@@ -120,10 +120,12 @@ function digestOf({ services, isComplete }: ProjectRequest, commit: string): str
 }
 
 function draftQuestion({ project, services }: ProjectPlan): PushQuestion {
-  const changed = services.flatMap(({ service, fromVersion, changes }) =>
-    changes.length === 0 ? [] : `${fromVersion === undefined ? 'adds' : 'changes'} ${service}`,
+  const groups = Map.groupBy(
+    services.filter(({ changes }) => changes.length > 0),
+    ({ fromVersion }) => (fromVersion === undefined ? 'adds' : 'changes'),
   )
-  const message = `${project} has a new project file, which ${changed.join(', ') || 'adds and changes no service'}`
+  const changed = Array.from(groups, ([verb, plans]) => `${verb} ${plans.map(({ service }) => service).join(', ')}`)
+  const message = `${project} has a new project file, which ${changed.join(', and ') || 'adds and changes no service'}`
   return { service: project, message: cutText(message, CHARACTERS_MAX), approver: 'member' }
 }
 

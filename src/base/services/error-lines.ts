@@ -24,6 +24,7 @@ const PHP_FALSE = /PHP Fatal error: .*(?:(?:bool|false) given|\(\) on (?:bool|fa
 const NOISE = [
   // Access logs
   /"[A-Z]{3,7} \S+ HTTP\/[\d.]+"|^(?:<-- |--> |Started )?(?:GET|HEAD|POST|PUT|PATCH|DELETE) "?\/|\[\d{3}\]: [A-Z]+ \/\S*(?:$| - )/,
+  /^Completed \d{3} .* in \d+ms/,
   // Warnings and progress
   /^\W*(?:npm |PHP )?(?:warn(?:ing)?|notice|deprecat\w+|debug|hint|note)\b|\w*Warning: |\b(?:0|no|without) (?:errors?|fail\w+)\b/i,
   // Commands that are echoed, and stack frames
@@ -153,6 +154,6 @@ function textOf(entry: string): string {
   const text = [thrown, inner['stack'], inner['message'], isError && (msg ?? message ?? event)].find(
     (each): each is string => typeof each === 'string' && each !== '',
   )
-  if (text === undefined) return ''
+  if (text === undefined || text.replace(APP_PREFIX, '') === '') return ''
   return text.includes('\n') || rankOf(text.slice(0, CHARACTERS_MAX)) === RANK.message ? text : `Error: ${text}`
 }

@@ -23,7 +23,7 @@ const TOPICS: [RegExp, Breakage?][] = [
   [/ALLOWED_HOSTS|config\.hosts|this host/, 'wrong host'],
   [/\b(install|dependenc|build)/i, 'missing package'],
   [/\b(volume|scratch|read-only)/i, 'write beside the code'],
-  [/\b(deadline|memory|port|localhost|permissions?|health check|stop-first|startTimeoutMs)\b/i],
+  [/\b(deadline|memory|port|localhost|permissions?|health check(?! has not passed)|stop-first|startTimeoutMs)\b/i],
 ]
 
 function chosenFor(name: string, index: number): Breakage[] {

@@ -25,7 +25,8 @@ test('a JSON record or an entry of several lines gives its message, and then its
 test("a failed request's error is found behind the prefixes of Rails, Django and PHP", () => {
   const tag = '[14d79d8e-8f3e-4168-a3bf-b9b1a187c40b]'
   const fatal = `F, [2026-12-31T16:25:32.188651 #2] FATAL -- : ${tag}`
-  assert.deepEqual(errorLines([fatal]), [])
+  const record = JSON.stringify({ level: 'CRITICAL', message: fatal })
+  assert.deepEqual(errorLines([fatal, record, `${tag} Completed 500 Internal Server Error in 43ms`]), [])
   assert.deepEqual(errorLines([fatal, `${tag} KeyError (no cart):`, tag, `${tag} app/shop.rb:7`]), [
     'KeyError (no cart): app/shop.rb:7',
   ])

@@ -10,6 +10,8 @@ export interface SiteHost {
   /** The name of the service's port, unless it is the web port. */
   port?: string | undefined
   stripPrefix?: boolean | undefined
+  /** Set if visitors sign in at the gateway, which then sends headers that the check lacks. */
+  hasLogin?: true | undefined
 }
 
 /** What a node's plan says about the visitors of one service. */
@@ -33,7 +35,7 @@ export interface CheckedSite extends Site {
 }
 
 /** One request of the check. */
-export interface Page extends Pick<SiteHost, 'host' | 'port'> {
+export interface Page extends Pick<SiteHost, 'host' | 'port' | 'hasLogin'> {
   /** As a visitor would type it, without the scheme. */
   url: string
   hostname: string
@@ -84,9 +86,9 @@ export function pagesOf({ hosts, check }: Pick<CheckedSite, 'hosts' | 'check'>):
   const isWithin = (path: string, { prefix }: Route): boolean =>
     `${path.replace(/\?.*/s, '')}/`.startsWith(`${prefix}/`)
   const pageOf = (route: Route, path: string): Page => {
-    const { host, hostname, port, prefix, stripPrefix } = route
+    const { host, hostname, port, prefix, stripPrefix, hasLogin } = route
     const received = stripPrefix && isWithin(path, route) ? path.slice(prefix.length).replace(/^\/?/, '/') : path
-    return { host, hostname, port, url: hostname + path, path: received, isListed: check !== undefined }
+    return { host, hostname, port, hasLogin, url: hostname + path, path: received, isListed: check !== undefined }
   }
   if (!check) return routes.map((route) => pageOf(route, route.prefix || '/'))
   return [...Map.groupBy(routes, ({ hostname }) => hostname).values()]

@@ -1,5 +1,5 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
-import { isWorking, type Site } from '../../base/services/pages.ts'
+import { isWorking, type Site, type SiteHost } from '../../base/services/pages.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import type { ListedHost } from '../contract/host-steps.ts'
 import type { Assignment, PlanReport } from '../model.ts'
@@ -62,7 +62,15 @@ export function planSites(sources: SiteSources): (assignments: readonly Assignme
       const hosts = (checked.get(service) ?? [])
         .sort((a, b) => wildcardsLast(a.host, b.host))
         .filter(({ host }, index) => index === 0 || !host.startsWith('*'))
-        .map(({ host, port, stripPrefix }) => ({ host, port, stripPrefix }))
+        // A preview has a login whether or not its app knows of one.
+        .map(
+          ({ host, port, stripPrefix, login }): SiteHost => ({
+            host,
+            port,
+            stripPrefix,
+            ...(login && !deployment.callsOnly && { hasLogin: true }),
+          }),
+        )
       const site = { service, hostnames: hostnames.slice(0, HOSTS_MAX), hosts: hosts.slice(0, HOSTS_MAX) }
       if (!plan || candidate === undefined) return site
       if (!baselines.has(service)) baselines.set(service, baselineOf(plan, reports))

@@ -15,8 +15,8 @@ export function projectRouter(admin: ReturnType<typeof createGatewayAdmin>, cloc
     list: () =>
       admin
         .hosts()
-        .flatMap(({ name, path, service, port, stripPrefix, grpc }) =>
-          service === undefined ? [] : { host: formatHost({ name, path }), service, port, stripPrefix, grpc },
+        .flatMap(({ name, path, service, port, stripPrefix, grpc, login }) =>
+          service === undefined ? [] : { host: formatHost({ name, path }), service, port, stripPrefix, grpc, login },
         ),
     gateways: () =>
       admin

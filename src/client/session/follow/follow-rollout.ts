@@ -138,9 +138,12 @@ function lineView(write: WriteLine): RolloutProgress {
       for (const { node_id: id, state, reason } of rollout.nodes) {
         const text = reason === undefined ? state : `${state}: ${plain(reason)}`
         if (known.get(id) === text) continue
+        const isRepeated = known.get(id) === text.replace(/^returned:/, 'failed:')
         known.set(id, text)
-        write(`${plain(id)}: ${text}\n`)
+        write(`${plain(id)}: ${isRepeated ? state : text}\n`)
       }
+      // The reason of a failure has been printed with its node.
+      if (rollout.nodes.some(({ state }) => state === 'failed' || state === 'returned')) return
       if (rollout.wanted === 0 || count === progressText(rollout)) return
       count = progressText(rollout)
       write(`${count}\n`)

@@ -14,6 +14,7 @@ const SILENT_ERRORS: ReadonlyMap<string, string> = new Map([
   ['Bad Request (400)', 'Django sends this page if ALLOWED_HOSTS lacks the host'],
   ['Server Error (500)', 'To make Django log it, add "import logging; logging.basicConfig()" to its settings'],
 ])
+const NO_USER = 'The check sends no X-P2P-User. If the page needs that header, list another under "check"'
 
 export interface PageEvidence {
   /** What the instance wrote during the requests. */
@@ -43,7 +44,10 @@ export function pageResult(page: Page, response: PageResponse, { lines, mask, be
       host.startsWith('*') || (status === 400 && !isListed && !rejectsHost && !/html/.test(contentType))
     const silence = [`${explained}, and the app logged no error`, SILENT_ERRORS.get(body) ?? []].flat().join('. ')
     const text = logged === '' && status !== undefined ? silence : explained
-    return result(mayBeNormal && before === undefined ? 'warning' : 'fails', text)
+    return result(
+      mayBeNormal && before === undefined ? 'warning' : 'fails',
+      page.hasLogin && status ? `${text}. ${NO_USER}` : text,
+    )
   }
   if (status >= 400) {
     const isBlocked = [body, ...lines].some((line) => BLOCKED_HOST.test(line) && line.includes(page.hostname))
@@ -60,6 +64,8 @@ export function pageResult(page: Page, response: PageResponse, { lines, mask, be
   // The query may be confidential.
   const text = `${outcome}, a redirect to ${quote((target.host === own?.host ? '' : target.origin) + target.pathname)}`
   const isLocal = LOCAL_NAME.test(target.hostname) && target.hostname !== page.hostname
+  if (target.host === own?.host && !isListed)
+    return result('works', `${text}. To check that too, list it under "check"`)
   return isLocal ? result('warning', `${text}, which visitors cannot reach`) : result('works', text)
 }
 

@@ -33,9 +33,7 @@ test('the page check covers containers, Compose and reloads', { skip: NO_ENGINE,
     ExposedPorts: { '80/tcp': {} },
     StopSignal: 'SIGKILL',
   }
-  const files = [
-    { name: 'respond', content: RESPOND },
-  ]
+  const files = [{ name: 'respond', content: RESPOND }]
   const image = 'shop:1'
   await engine.load(await busyboxImage(config, files), image)
   const { cwd, visit, visitDuring } = await startVisitedNode(t, {

@@ -54,7 +54,8 @@ async function simulate(seed: number, brokenShare: number) {
     for (const { path, perS, usual, isBursting: isOwnBurst } of routes) {
       const isFailing = (isDown && path !== '/app.js') || isBursting(atS) || isOwnBurst(atS)
       const share = isFailing ? 1 : atS >= 0 && path === '/checkout' ? Math.max(usual, brokenShare) : usual
-      for (let s = 0; (s -= Math.log(1 - random.float()) / perS) < STEP_S; ) count(path, chance(share) ? 500 : 200)
+      const gapS = () => -Math.log(1 - random.float()) / perS
+      for (let s = gapS(); s < STEP_S; s += gapS()) count(path, chance(share) ? 500 : 200)
     }
     if (isScanning(atS)) for (const path of SCANNED) if (chance(0.3)) count(path, chance(0.3) ? 500 : 404)
     history.add(counter.take())

@@ -28,5 +28,15 @@ export function buildFailure(
 ): string {
   const evidence = [failure, ...errorLines(output), ...output.slice(-CLOSING_LINES)].join('\n')
   const [, fix] = [...fixes, ...FIXES].find(([pattern, text]) => text && pattern.test(evidence)) ?? []
-  return [withError(failure, output), fix].filter(Boolean).join('. ')
+  return [withError(failure, output), fix ?? addonFix(output)].filter(Boolean).join('. ')
+}
+
+/** Names a native addon that uses parts of V8 which this version of Node.js lacks. */
+function addonFix(output: readonly string[]): string | undefined {
+  const find = (pattern: RegExp): string | undefined => output.map((line) => pattern.exec(line)?.[1]).find(Boolean)
+  const name = find(/gyp ERR! cwd \S*node_modules\/((?:@[\w.-]+\/)?[\w.-]+)/)
+  const version = find(/gyp ERR! node -v v(\d+)/)
+  const isOfV8 = output.some((line) => line.includes(' error: ') && /\b(?:v8|Nan)\b|\/(?:nan|v8)[\w-]*\.h:/.test(line))
+  if (!name || !version || !isOfV8) return undefined
+  return `The native addon ${name} does not compile on Node.js ${version}. Upgrade or replace that package, or write the version of Node.js that the app was developed with in .node-version`
 }

@@ -195,7 +195,11 @@ function failureText(
   const failure = `"${cutText(line, 200)}" ${typeof result === 'number' ? `exited with code ${result}` : `was killed by ${result}`}`
   const notFound = lines.map((each) => /([^\s:]+): (?:command )?not found$/.exec(each)?.[1]).findLast(Boolean)
   const missing = lines.at(-1)?.endsWith('No module named pip') ? 'pip' : result === NOT_FOUND ? notFound : undefined
-  const install = `${missing} is not installed. Install it on the node or add it to the project's packages, choose another node with "build.label", or add a Dockerfile`
+  const vendored =
+    missing === 'composer'
+      ? '. If the repository contains its vendor folder, set "build: { install: false }" instead'
+      : ''
+  const install = `${missing} is not installed. Install it on the node or add it to the project's packages, choose another node with "build.label", or add a Dockerfile${vendored}`
   const compile =
     'A package needs a compiler. Run p2p setup for this node again, or install g++, make and python3 on it'
   const fix = lines.some((each) => NO_COMPILER.test(each)) ? compile : missing && install

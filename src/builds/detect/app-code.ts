@@ -1,4 +1,4 @@
-/* Reads an app's code for signs of what it needs. Patterns miss things, so nothing but `p2p init` may depend on them. */
+/* Reads an app's code for signs of what it needs. Patterns miss things, so nothing but `p2p init` and warnings may depend on them. */
 import type { CodeFile } from './app-variables.ts'
 import { statsOf, text } from './project.ts'
 

@@ -9,6 +9,7 @@ import { has, shellScripts, text } from './project.ts'
 export interface ImageLayout {
   directory: string | undefined
   ports: number[]
+  volumes: string[]
   /** The variables that it sets. */
   variables: Map<string, string>
   /** Its CMD and ENTRYPOINT, and the folder's shell scripts that they name. */
@@ -26,6 +27,7 @@ export function imageLayout(folder: string, dockerfile: string): ImageLayout {
   const empty: ImageLayout = {
     directory: undefined,
     ports: [],
+    volumes: [],
     variables: new Map(),
     startup: '',
     base: '',
@@ -52,6 +54,10 @@ export function imageLayout(folder: string, dockerfile: string): ImageLayout {
       stage.ports.push(...words.map((word) => Number(word.replace('/tcp', ''))).filter(Boolean))
     else if (keyword === 'COPY' && words.at(-2) === '.' && words.at(-1)?.startsWith('/'))
       stage.directory ??= words.at(-1)
+    else if (keyword === 'VOLUME')
+      stage.volumes.push(
+        ...(jsonList(line)?.map((path) => expand(path, known)) ?? words).map((path) => posix.resolve('/', path)),
+      )
     else if (keyword === 'USER') stage.hasUser = !/^(root|0)\b/.test(first)
     else if (keyword === 'RUN') stage.steps += `${line}\n`
     else if (keyword === 'CMD' || keyword === 'ENTRYPOINT') {

@@ -13,6 +13,7 @@ import { type PackedBundle, packFiles } from '../../bundles/archive/write-bundle
 import { type BuildCommand, SOURCE_SETTINGS_PATH } from '../../bundles/contract/build.ts'
 import { DOCKERFILES } from '../detect/detect-service.ts'
 import { has } from '../detect/project.ts'
+import { unkeptFolderWarnings } from '../detect/unkept-folders.ts'
 import { buildCommands } from './commands.ts'
 import { innerTarget } from './links.ts'
 import { findSource, slashed } from './source-files.ts'
@@ -105,6 +106,10 @@ export async function packSource(
   for (const runtime of runtimesOf(absolute)) {
     const problem = pinProblem(runtime, runtimePins(absolute, runtime))
     if (problem !== undefined) notes.push(`Warning: ${problem}`)
+  }
+  if (project.volumes.length === 0 && !manifest.exec?.volumes) {
+    const paths = source.paths.map((path) => posix.relative(source.folder, path))
+    notes.push(...unkeptFolderWarnings(absolute, paths))
   }
   const node = wantedNode([absolute, root])
   if (node) notes.push(`Using Node.js ${node.range}, because ${node.origin} asks for it`)

@@ -1,7 +1,7 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { copyFileSync, mkdirSync } from 'node:fs'
+import { copyFileSync, mkdirSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
-import { satisfies, subset, validRange } from 'semver'
+import { gtr, satisfies, subset, validRange } from 'semver'
 import { RUNTIME_PROGRAMS } from '../../service/index.ts'
 import { pinProblem, type Runtime, runtimePins, RUNTIMES, runtimesOf } from '../detect/runtime-pins.ts'
 import { BUILD_NOTE_PREFIX } from '../../bundles/contract/build.ts'
@@ -42,20 +42,28 @@ export function wantedNode(folders: readonly string[]): { range: string; origin:
   return wanted
 }
 
+/** A current npm does not start on a Node.js before 16. Each release here suits the versions before the given one. */
+const OLD_NPM = Object.entries({ '10.0.0': 'npm@6', '12.13.0': 'npm@7', '16.0.0': 'npm@8' })
+
 /** npm verifies the download's checksum. @param folders the service's, and then its workspace */
 export function provideNode(folders: readonly [string, string], home: string): void {
+  const tools = join(home, '.local/bin')
+  for (const tool of ['npm', 'npx']) rmSync(join(tools, tool), { force: true })
   const { range, origin } = wantedNode(folders) ?? {}
   if (range === undefined) return
   const installed = execFileSync('node', ['--version'], { encoding: 'utf8' }).trim()
   if (satisfies(installed, range)) return
   const name = `node-${process.platform === 'darwin' && process.arch === 'arm64' ? 'bin-' : ''}${process.platform}-${process.arch}`
+  const [, npm] = OLD_NPM.find(([first]) => gtr(first, range)) ?? []
   process.stdout.write(
-    `${BUILD_NOTE_PREFIX}Installing Node.js ${range}, because ${origin} asks for it and this node has ${installed}\n`,
+    `${BUILD_NOTE_PREFIX}Installing Node.js ${range}${npm ? ` with ${npm}` : ''}, because ${origin} asks for it and this node has ${installed}\n`,
   )
   const prefix = join(home, 'node')
   const options = ['--no-save', '--no-audit', '--no-fund', '--ignore-scripts', '--no-bin-links', '--prefix', prefix]
   try {
-    execFileSync('npm', ['install', ...options, `${name}@${range}`], { stdio: ['ignore', 'inherit', 'inherit'] })
+    execFileSync('npm', ['install', ...options, `${name}@${range}`, ...(npm ? [npm] : [])], {
+      stdio: ['ignore', 'inherit', 'inherit'],
+    })
   } catch (error) {
     const fix = `Correct ${origin}, or install that version and npm on the node`
     throw new Error(`npm could not install Node.js ${range}, and this node has ${installed}. ${fix}`, { cause: error })
@@ -63,4 +71,7 @@ export function provideNode(folders: readonly [string, string], home: string): v
   const programs = join(folders[0], RUNTIME_PROGRAMS)
   mkdirSync(programs, { recursive: true })
   copyFileSync(join(prefix, 'node_modules', name, 'bin/node'), join(programs, 'node'))
+  if (npm === undefined) return
+  mkdirSync(tools, { recursive: true })
+  for (const tool of ['npm', 'npx']) symlinkSync(join(prefix, `node_modules/npm/bin/${tool}-cli.js`), join(tools, tool))
 }

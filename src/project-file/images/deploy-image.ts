@@ -177,7 +177,7 @@ async function platformOf(
   if (flags.platform !== undefined && (flags.force || found.includes(withoutVariant(flags.platform))))
     return flags.platform
   if (found.length === 0) {
-    const message = `Cannot place ${service}: no node has a container engine. Install and start Docker or Podman on a node, set container_engine in its configuration, and restart the node. To deploy a folder without its Dockerfile, add "container": false to manifest.json. In a project, "build: true" then installs its packages`
+    const message = `Cannot place ${service}: no node has a container engine. Install and start Docker or Podman on a node, set container_engine in its configuration, and restart the node. To deploy a folder without its Dockerfile, set "build: { dockerfile: false }" in p2p.yaml or, if there is none, add "container": false to manifest.json`
     throw new CliError('P2P_DEPLOY_REFUSED', message)
   }
   const platforms = plain(found.sort().join(', '))

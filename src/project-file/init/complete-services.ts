@@ -64,7 +64,7 @@ export async function completeServices(proposal: Proposal): Promise<void> {
         if (image) checkImage(proposal, draft, image, folder)
         if (image && draft.hosts) proposeImagePort(proposal, draft, app, image)
         const hasDatabase = connectDatabases(proposal, draft, app, image)
-        if (!hasDatabase && draft === main) addDataVolume(proposal, draft, app)
+        if (draft === main) addDataVolume(proposal, draft, app, hasDatabase)
         proposeVariables(proposal, draft, app, host)
         const isMigrated =
           drafts.some(({ keys }) => keys.release) || /"release"\s*:/.test(sourceText(folder, 'manifest.json'))
@@ -147,12 +147,22 @@ function addVolumes(
   }
 }
 
-function addDataVolume({ guesses }: Proposal, draft: Draft, { dataFolder, signs, holdsCode }: AppFacts): void {
+function addDataVolume(
+  { guesses, warnings }: Proposal,
+  draft: Draft,
+  { dataFolder, signs, holdsCode }: AppFacts,
+  hasDatabase: boolean,
+): void {
   if (isContainer(draft) || draft.keys.volumes || !signs.writesFiles) return
   if (dataFolder === undefined || holdsCode(dataFolder)) return
-  guesses.add(
-    `${draft.key} gets the volume ${addVolume(draft, 'data', dataFolder)}, because its code names that folder and git ignores it`,
-  )
+  if (hasDatabase)
+    warnings.add(
+      `the code names the data folder ${dataFolder}. Unless ${draft.key} saves everything in its database, add "volumes: [data:${dataFolder}]"`,
+    )
+  else
+    guesses.add(
+      `${draft.key} gets the volume ${addVolume(draft, 'data', dataFolder)}, because its code names that folder and git ignores it`,
+    )
 }
 
 function addMigration(

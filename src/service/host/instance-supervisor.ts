@@ -2,7 +2,6 @@ import type { Duplex, Writable } from 'node:stream'
 import { cutReason } from '../../base/text/cut-text.ts'
 import { runsProgram } from '../../base/services/service-name.ts'
 import { messageOf, RpcError } from '../../base/errors.ts'
-import { errorLines } from '../../base/services/error-lines.ts'
 import { causeOfOutput, type FailureCause } from '../../base/services/failure-cause.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
@@ -17,6 +16,7 @@ import {
   TCP_DEFAULT,
 } from '../definition/manifest.ts'
 import type { InstanceFacts, ServiceSpec } from '../definition/service-spec.ts'
+import { withLastOutput } from '../processes/exit-text.ts'
 import type { RunUsage } from '../processes/spawn-process.ts'
 import {
   type InstanceAction,
@@ -83,8 +83,8 @@ export class InstanceSupervisor {
   isWithheld = false
   readonly #needs: SupervisedNeeds
   #order: RunSpec
-  /** The last error that was logged during a start. It is remembered, because a program may then hang in silence. */
-  #startError: string | undefined
+  /** The error that was logged while the health check did not pass. It is remembered, because a program may then hang in silence. */
+  #loggedError: string | undefined
   readonly #owner: InstanceOwner
   readonly #times: InstanceTimes
   readonly #machine: InstanceMachine
@@ -198,9 +198,9 @@ export class InstanceSupervisor {
     const isAlive = state === 'starting' || state === 'running' || state === 'stopping'
     const failing = this.#failing()
     const why =
-      failing ??
+      (failing && this.#withLoggedError(failing)) ??
       this.#waitsBecause() ??
-      (reason && this.#fault === 'health-check' ? this.#withStartError(reason) : reason)
+      (reason && this.#fault === 'health-check' ? this.#withLoggedError(reason) : reason)
     const { ports } = this.#run ?? {}
     return {
       id: this.id,
@@ -400,7 +400,10 @@ export class InstanceSupervisor {
           this.#isCutOff = false
           this.#exitCause = this.#fault ?? (isOutOfMemory ? 'out-of-memory' : (causeOfOutput(reason) ?? 'exit'))
           const isDoneAtOnce = cause === 'done' && clock.nowMs() - beganMs < WORK_MS_MAX
-          const message = isDoneAtOnce ? withJobHint(reason, this.#spec) : withPortHint(reason, this.#spec.manifest)
+          const hinted = isDoneAtOnce ? withJobHint(reason, this.#spec) : withPortHint(reason, this.#spec.manifest)
+          const log = cause === 'fault' || hinted !== reason ? this.#run?.log : undefined
+          // An earlier node process may have read all of an adopted program's output.
+          const message = log && (log.lastText || !kept?.isAdopted) ? withLastOutput(hinted, log.lastText) : hinted
           this.#step({ type: 'ended', cause, reason: mask.text(message), jitter: random.float() })
           kept?.note({ isReported: true })
         },
@@ -468,6 +471,8 @@ export class InstanceSupervisor {
   }
 
   #onCheckResult(check: HealthCheck, loop: HealthLoop): void {
+    if (this.#machine.state === 'running')
+      this.#loggedError = this.isHealthy ? undefined : (this.#loggedError ?? this.#run?.log?.recentError())
     if (this.#machine.state === 'starting' && loop.hasSucceeded) this.#step({ type: 'ready' })
     else if (loop.needsRestart) {
       const reason = `health check (${check.kind}) failed: ${loop.reason}`
@@ -493,7 +498,7 @@ export class InstanceSupervisor {
     if (state === 'stopping') this.#kept?.note({ isStopping: true })
     if (state === 'running') {
       this.#kept?.note({ wasReady: true })
-      this.#startError = undefined
+      this.#loggedError = undefined
       this.#sampling = clock.every(SAMPLE_MS, () => void this.#sample(), { coalesce: true })
       void this.#sample()
       return
@@ -544,13 +549,12 @@ export class InstanceSupervisor {
   #waitsBecause(): string | undefined {
     const reason = this.#loops.find(({ waitsBecause }) => waitsBecause !== undefined)?.waitsBecause
     if (reason === undefined) return undefined
-    const errors = this.#run?.log?.tail.filter(({ level }) => level !== 'INFO' && level !== 'DEBUG') ?? []
-    this.#startError = errorLines(errors.map(({ text }) => text))[0] ?? this.#startError
-    return this.#withStartError(`health check has not passed: ${reason}`)
+    this.#loggedError = this.#run?.log?.recentError() ?? this.#loggedError
+    return this.#withLoggedError(`health check has not passed: ${reason}`)
   }
 
-  #withStartError(reason: string): string {
-    return this.#startError === undefined ? reason : `${reason}, and the app logged: ${this.#startError}`
+  #withLoggedError(reason: string): string {
+    return this.#loggedError === undefined ? reason : `${reason}, and the app logged: ${this.#loggedError}`
   }
 
   #cause(): FailureCause {

@@ -61,6 +61,12 @@ export function exitText(
   return reason === undefined ? how : `${how}: ${reason}`
 }
 
+/** Completes an {@link exitText} that quotes nothing. @param lastText the program's last line, however old */
+export function withLastOutput(reason: string, lastText: string | undefined): string {
+  if (!/^(?:exited with code \d+|killed by SIG\w+)(?:$| \()/.test(reason)) return reason
+  return `${reason}. ${lastText === undefined ? 'It printed nothing' : `Its last output was: ${lastText.trim()}`}`
+}
+
 /** Trailing lines that follow the actual error and do not explain it. */
 const CLOSING_LINE =
   /^(?:Node\.js v\d|exit status \d+$|npm (?:ERR!|error|notice)|nginx: \[emerg\] still could not bind|[\s*=_-]*$)/

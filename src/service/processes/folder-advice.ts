@@ -32,7 +32,9 @@ export function readOnlyAdvice(line: string, folder: string): string | undefined
   const path = subfolderOf(
     (below === undefined ? QUOTED_PATH.exec(message) : /^[^\s'"`\u2019:,)]+/.exec(below))?.[0] ?? '',
   )
-  const directory = path && (CREATES_DIRECTORY.test(message) ? path : posix.dirname(path))
+  // Python does not name the call that failed, but a top-level name without an extension is rarely a file's.
+  const isDirectory = CREATES_DIRECTORY.test(message) || (message.includes('[Errno ') && /^\.?[\w-]+$/.test(path ?? ''))
+  const directory = path && (isDirectory ? path : posix.dirname(path))
   if (directory === undefined || directory === '.')
     return `The program's folder and the system's folders are read-only. ${ELSEWHERE_ADVICE}`
   const name = /[A-Za-z][\w-]*$/.exec(directory)?.[0] ?? 'files'

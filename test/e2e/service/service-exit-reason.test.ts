@@ -134,3 +134,33 @@ test('a program that exits successfully right away gets a hint about the likely 
     /exited with code 0 \(.* job, deploy it with --once or --cron/.test(node.instances('greet')[0]?.reason ?? ''),
   )
 })
+
+test('a silent exit, a syntax error and a server that closes each show their cause', async (t) => {
+  const node = await startServices(t, {
+    ...program('silent', process.execPath, 'main.cjs', 'process.exit(1)'),
+    ...program('script', process.execPath, 'main.cjs', '\nconst = 1'),
+    ...program('module', process.execPath, 'main.mjs', '\nconst = 1'),
+    'closes/main.cjs': `const server = require('node:net').createServer(() => {
+      console.error(new Error("EROFS: read-only file system, mkdir 'data'"))
+      server.close()
+    }).listen(process.env.AT, '127.0.0.1')
+    setInterval(() => {}, 1e3)`,
+    'closes/manifest.json': JSON.stringify({
+      exec: { command: process.execPath, args: ['main.cjs'], env: { AT: '{port}' } },
+      ports: { main: 0 },
+      permissions: { net: true },
+      health: { kind: 'tcp', intervalMs: 1_000, timeoutMs: 1_000, failures: 1 },
+      ...once,
+    }),
+  })
+  const reasons = {
+    silent: /^exited with code 1\. It printed nothing$/,
+    script: /SyntaxError: .*main\.cjs:2\)$/,
+    module: /SyntaxError: .*main\.mjs:2\)$/,
+    closes: /ECONNREFUSED.*the app logged: Error: EROFS.*"volumes: \[data:data\]"/,
+  }
+  for (const [name, reason] of Object.entries(reasons)) {
+    await node.until(() => node.instances(name)[0]?.state === 'failed')
+    assert.match(node.instances(name)[0]?.reason ?? '', reason)
+  }
+})

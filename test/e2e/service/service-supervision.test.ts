@@ -31,7 +31,7 @@ describe('an instance that exits', () => {
     const before = await node.call('shop/who')
     await assert.rejects(node.call('shop/die'), { code: 'P2P_TRANSPORT_CHANNEL_CLOSED' })
     await node.until(() => first(node, 'shop').state === 'backoff')
-    assert.equal(first(node, 'shop').reason, 'exited with code 3')
+    assert.match(first(node, 'shop').reason ?? '', /^exited with code 3\. It printed nothing$/)
     assert.equal(node.manager.get('shop')?.status, 'error')
     assert.equal(node.manager.records()[0]?.isAwaited, true)
     const answers = await Promise.all(Array.from({ length: 5 }, () => node.call('shop/who')))

@@ -69,3 +69,16 @@ test("a commit's status has no password, and no cause that concerns the cluster"
   assert.equal(described(`${FAILURE}: Error: postgres://a:b@db`), 'Failed: Error: postgres://a:[redacted]@db')
   assert.match(described('on worker-1, the disk is almost full'), /^Failed\. For the cause/)
 })
+
+test('names a native addon that does not compile, and blames Node.js only for an error about V8', () => {
+  const closing = [
+    'npm error gyp ERR! cwd /app/node_modules/a/node_modules/@b/hash',
+    'npm error gyp ERR! node -v v26.1.0',
+  ]
+  const failure = (error: string): string => buildFailure(FAILURE, [`npm error ${error}`, ...closing], [])
+  assert.match(
+    failure("../../nan/nan_callbacks.h:55:23: error: 'AccessorSignature' is not a member of 'v8'"),
+    /AccessorSignature.*addon @b\/hash does not compile on Node\.js 26\. Upgrade/,
+  )
+  assert.doesNotMatch(failure('../src/a.cc:1:1: fatal error: cairo.h: No such file or directory'), /Node\.js 26/)
+})

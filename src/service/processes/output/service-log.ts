@@ -1,6 +1,7 @@
 import type { LogLevel, Logger } from '../../../base/logging/log.ts'
 import type { Clock } from '../../../base/time.ts'
 import type { LogShare } from './log-budget.ts'
+import { errorLines } from '../../../base/services/error-lines.ts'
 import type { LogHint } from '../../../base/services/pages.ts'
 
 /** Minimum interval between warnings about dropped lines. */
@@ -12,6 +13,8 @@ const TAIL_LINES = 20
 const TAIL_CHARACTERS = 500
 /** Lines older than this are not used to explain an exit. */
 const TAIL_MS = 10_000
+/** A health check fails only after several attempts, so an older error may explain it. */
+const RECENT_ERROR_MS = 60_000
 /** Maximum number of different hints for one instance. */
 const HINTS_MAX = 8
 
@@ -38,6 +41,8 @@ const WRITE = {
 export class ServiceLog {
   readonly hints: LogHint[] = []
   onHint: (() => void) | undefined
+  /** The last line, however old. */
+  lastText: string | undefined
   readonly #clock: Clock
   readonly #log: Logger
   readonly #share: LogShare
@@ -74,6 +79,18 @@ export class ServiceLog {
     return [...this.#information, ...this.#warnings].filter(({ atMs }) => atMs >= sinceMs)
   }
 
+  /** Returns the most telling of the recent errors, with its advice. */
+  recentError(): string | undefined {
+    const sinceMs = this.#clock.nowMs() - RECENT_ERROR_MS
+    const texts = this.#warnings.filter(({ atMs }) => atMs >= sinceMs).map(({ text }) => text)
+    const [error] = errorLines(texts)
+    if (error === undefined) return undefined
+    // Advice needs the whole paths, which the quote lacks.
+    const line = texts.find((text) => errorLines([text])[0] === error) ?? error
+    const advice = [...this.#advice].map((advise) => advise(line)).find(Boolean)
+    return advice ? `${error} (${advice})` : error
+  }
+
   /** @param held set for output that the shim has buffered. A backlog is limited by that buffer, so it does not count against the budget. */
   write(
     level: LogLevel,
@@ -89,12 +106,13 @@ export class ServiceLog {
       atMs: this.#clock.nowMs(),
     })
     if (retained.length > TAIL_LINES) retained.shift()
-    for (const listener of this.#listeners) listener(retained.at(-1)?.text ?? '')
+    this.lastText = retained.at(-1)?.text ?? ''
+    for (const listener of this.#listeners) listener(this.lastText)
     const isError = level === 'ERROR' || level === 'CRITICAL'
     if (held?.isBacklog || this.#share.take(lengthOf(message, fields), isError))
       this.#log[WRITE[level]](message, fields, held?.atMs)
     else this.#count()
-    if (retained === this.#warnings) this.advise(retained.at(-1)?.text ?? '')
+    if (retained === this.#warnings) this.advise(this.lastText)
   }
 
   /** Adds the hints for an error. Warnings and errors get them automatically. */

@@ -1,3 +1,5 @@
+import { plainLines } from '../../../base/services/error-lines.ts'
+
 /** An error with its stack, in the log's error format. */
 export interface TracedError {
   name: string
@@ -80,7 +82,10 @@ export function parseTrace(lines: readonly string[]): { headline: string; error:
     ...(cause !== undefined && { cause: errorOf(cause) }),
   }
   const isOwnHeadline = isTraceStart(first) || at === 0
-  return { headline: isOwnHeadline ? errorLine : first, error }
+  // A file that does not parse is in none of the stack's frames.
+  const isUnparsed = error.name === 'SyntaxError' && NODE_PLACE.test(first) && !first.startsWith('node:')
+  const place = isUnparsed ? ` (${plainLines([first])[0]})` : ''
+  return { headline: isOwnHeadline ? errorLine + place : first, error }
 }
 
 function isTraceStart(line: string): boolean {

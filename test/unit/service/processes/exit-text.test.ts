@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { LogLevel } from '../../../../src/base/logging/log.ts'
-import { causeOf, exitText, withSignal } from '../../../../src/service/processes/exit-text.ts'
+import { causeOf, exitText, withLastOutput, withSignal } from '../../../../src/service/processes/exit-text.ts'
 import type { LastLine } from '../../../../src/service/processes/output/service-log.ts'
 
 test('distinguishes an external kill from a crash', () => {
@@ -77,4 +77,6 @@ test('falls back to the last lines if the program logged no warning or error', (
     'exited with code 3: licence not found',
   )
   assert.equal(ended([]), 'exited with code 3')
+  assert.equal(withLastOutput(ended([]), 'connecting'), 'exited with code 3. Its last output was: connecting')
+  assert.equal(withLastOutput(ended(said), 'four'), ended(said))
 })

@@ -13,6 +13,10 @@ test('a write to a read-only path names the key to add', () => {
     'file_put_contents(data/a.txt): Failed to open stream: Read-only file system in /b/1/lib/a.php on line 3':
       'data:data',
     "OSError: [Errno 30] Read-only file system: 'out.txt'": 'files',
+    "OSError: [Errno 30] Read-only file system: 'uploads'": 'uploads:uploads',
+    "OSError: [Errno 30] Read-only file system: '/b/1/instance'": 'instance:instance',
+    "OSError: [Errno 30] Read-only file system: 'cache/3fa9'": 'cache:cache',
+    "OSError: [Errno 30] Read-only file system: 'notes/abc'": 'notes:notes',
     'mkdir /var: read-only file system': 'files',
     "ENOENT: no such file or directory, mkdir '/var/lib/shop'": 'files',
     "ENOENT: no such file or directory, open '/b/1/a'": undefined,

@@ -12,6 +12,8 @@ export const BUILD_MEMORY_MB = z.int().min(64).max(1_048_576)
 export const BUILD_OUTPUT = { linesMax: 1_000, charactersMax: 500 } as const
 
 export const READS_MAX = 1_500
+/** Starts a plan's note that a build is reused although variables have changed. */
+export const NO_NEW_BUILD = 'No new build for'
 
 /** How a service's source becomes its bundle. */
 export const BUILD = z.strictObject({

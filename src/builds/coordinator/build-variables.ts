@@ -2,7 +2,7 @@ import { errorLines } from '../../base/services/error-lines.ts'
 import { parseUse } from '../../base/services/uses.ts'
 import { ARGUMENT_CHARACTERS_MAX } from '../../bundles/contract/build.ts'
 import { escapePlaceholders, type Manifest } from '../../service/index.ts'
-import type { Build } from '../contract/build.ts'
+import { type Build, NO_NEW_BUILD } from '../contract/build.ts'
 import type { DeployRequest } from '../../deploy/contract/deployment.ts'
 
 /** It never resolves, and explains itself in a driver's error. */
@@ -77,7 +77,7 @@ export function splitVariables(
 export function unreadNotes(before: Readonly<Record<string, string>>, now: Readonly<Record<string, string>>): string[] {
   const changed = Object.keys({ ...before, ...now }).filter((name) => before[name] !== now[name])
   if (changed.length === 0) return []
-  return [`No new build for ${listOf(changed)}, which only the running app seems to read. Otherwise, use "build.env"`]
+  return [`${NO_NEW_BUILD} ${listOf(changed)}, which only the running app seems to read. Otherwise, use "build.env"`]
 }
 
 /** Returns advice if a build's error is about a variable that it did not get, or about a database's stand-in. */

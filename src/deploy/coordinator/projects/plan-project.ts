@@ -18,6 +18,7 @@ import { rightsFor, pruneDenials, serviceDenials } from './project-rights.ts'
 import { indexesOf, isScheduled, withJobHandover } from './project-steps.ts'
 import { onceOnly, withEmptyStart } from '../volume-checks.ts'
 import { type DataNeeds, findEmptyStarts } from './replaced-data.ts'
+import { keptVariablesAdvice } from './revisions.ts'
 import { inheritedBy, namesIn, overrideWarnings } from '../variables/inheritance.ts'
 import { type StoredVariableNeeds, variableSetOf } from '../variables/stored-variables.ts'
 
@@ -240,7 +241,9 @@ function variableWarnings(
     secretValues.find(({ name }) => name === secret)?.value ?? secrets.values(secret)[0]
   const later = records.revisions(project).filter(({ number }) => rollback && number > rollback.to)
   const rebuilt = later.flatMap((each) => (each.variables && each.state === 'succeeded' ? (each.builds ?? []) : []))
+  const advice = rollback && keptVariablesAdvice(project, later)
   return [
+    ...(advice ? [advice] : []),
     ...overrideWarnings(deployment, artifact.manifest, namesIn(variables), valueOf, variables),
     ...(rebuilt.some(({ service, state }) => service === deployment.service && state === 'succeeded')
       ? [

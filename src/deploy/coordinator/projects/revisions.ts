@@ -50,6 +50,13 @@ function isGood({ state }: Revision): boolean {
   return state === 'succeeded'
 }
 
+/** If the last successful change was one of variables, whoever rolls back probably wants to undo that. */
+export function keptVariablesAdvice(project: string, revisions: readonly Revision[]): string | undefined {
+  const last = revisions.find(isGood)
+  if (!last?.variables) return undefined
+  return `A rollback does not undo the change of variables in revision ${last.number} (${last.reason}). To undo it, use "p2p env set ${project} NAME=VALUE" or "p2p env unset ${project} NAME"`
+}
+
 /** Chooses the revision for a rollback without a number: the last successful one before what is running. */
 export function rollbackTarget(revisions: readonly Revision[], plans: readonly ServicePlan[]): Revision | undefined {
   const numbered = (number: number | undefined): Revision | undefined =>

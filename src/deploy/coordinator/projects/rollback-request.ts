@@ -7,7 +7,7 @@ import { deploymentOf } from '../../plan/index.ts'
 import { isSameApartFromSecretValues } from '../next-deployment.ts'
 import { plansOf, type ProjectNeeds } from './plan-project.ts'
 import type { Revision } from './project-store.ts'
-import { rollbackTarget } from './revisions.ts'
+import { keptVariablesAdvice, rollbackTarget } from './revisions.ts'
 import { mayPrune } from '../../contract/rights.ts'
 
 type WantedService = ProjectRequest['services'][number]
@@ -108,7 +108,9 @@ function chosenRevision({ state, records }: ProjectNeeds, { project, revision: n
   if (number === undefined) {
     const target = rollbackTarget(revisions, plansOf(project, state.plans()))
     if (target) return target
-    const fix = `Deploy the version that you want, or choose a revision from ${list} and run: p2p rollback ${project} REVISION`
+    const fix =
+      keptVariablesAdvice(project, revisions) ??
+      `Deploy the version that you want, or choose a revision from ${list} and run: p2p rollback ${project} REVISION`
     throw noEarlier(project, `it has no successful revision before the one that is running. ${fix}`)
   }
   const chosen = revisions.find((each) => each.number === number)

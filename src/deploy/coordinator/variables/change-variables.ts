@@ -1,6 +1,7 @@
 import { DeployError } from '../../../base/errors.ts'
 import { cutText } from '../../../base/text/cut-text.ts'
 import { looksLikeSecret } from '../../../base/text/variables.ts'
+import { NO_NEW_BUILD } from '../../../builds/contract/build.ts'
 import type { Deployment } from '../../contract/deployment.ts'
 import type { VariablesChange, VariablesResult } from '../../contract/project-variables.ts'
 import { type ProjectRequest, requireAccepted } from '../../contract/project.ts'
@@ -71,6 +72,9 @@ export async function changeVariables(
     variables: { set, secretVersions },
   })
   requireAccepted(planned.plan, 'changed')
+  // The user sees no plan, but must learn of its guess.
+  for (const { service, notes = [] } of planned.plan.services)
+    warnings.push(...notes.filter((note) => note.startsWith(NO_NEW_BUILD)).map((note) => `${service}: ${note}`))
   await reconciler.inTurn(() => secrets.setAll(secretValues, by))
   if (planned.rollouts.length === 0) {
     await records.update(project, () => (forPreviews ? { previewVariables: variables } : { variables }))

@@ -183,6 +183,22 @@ test("a service's own changes and rollbacks keep the variables, however many cha
   assert.deepEqual(seenBy('shop-web'), { VERSION: '1', A: 'last' })
 })
 
+test('a rollback after a change of variables says how to undo that change', async (t) => {
+  const { shop, deploy, change, rollBack } = await openShop(t)
+  await deploy()
+  await change({ name: 'A', value: 'bad' })
+  await assert.rejects(rollBack, /revision 2 \(set A\).*p2p env set shop/)
+  const { projects } = shop.leader
+  const plan = async () =>
+    JSON.stringify(
+      await shop.cluster.awaited(projects.plan(projects.rollbackRequest({ project: 'shop', rights: 'admin' }))),
+    )
+  await deploy({ env: { VERSION: '2' } })
+  assert.doesNotMatch(await plan(), /p2p env/)
+  await change({ name: 'A', value: null })
+  assert.match(await plan(), /revision 4 \(removed A\).*p2p env set shop/)
+})
+
 test("a Compose file's environment wins, and its database gets nothing", async (t) => {
   const { shop, begin, seenBy, list } = await openShop(t)
   const services = ['app', 'postgres'].map((image) => {

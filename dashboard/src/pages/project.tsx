@@ -62,7 +62,8 @@ export function ProjectPage() {
   const environments = environmentsOf(name, projects)
   const state = projectState(project, services, isKnown)
   const sites = sitesOf(project, hosts)
-  const { preview, source } = project
+  const { preview } = project
+  const source = project.revision || project.deploy?.state === 'succeeded' ? project.source : undefined
   return (
     <div className="project">
       <PageHeader

@@ -93,7 +93,7 @@ export function ProblemHeader(props: {
             </>
           )}{' '}
           <Advice text={remedy} />
-          {notes.length > 0 && <span className="muted"> {reasonSentence(notes.join(', '))}</span>}
+          {notes.length > 0 && <span className="muted"> · {reasonSentence(notes.join(', '))}</span>}
         </>
       }
       actions={

@@ -68,6 +68,7 @@ function AddHost(props: {
   const isStored = project.repository?.stored_file !== undefined && !project.repository.last_push?.has_own_file
   const adding = useMutation({
     async mutationFn() {
+      if (/^[^/]*,|\s/.test(host)) throw new Error('Enter one domain at a time, without spaces or commas.')
       if (!isStored || 'redirect' in target) await call('PUT /api/hosts', { body: { host, ...target } })
       return 'service' in target && { host, ...target }
     },

@@ -7,6 +7,7 @@ import { useDeployments } from '../../live/use-deployments.ts'
 import { useLive } from '../../live/use-live.ts'
 import type { ShownProject } from '../../live/use-projects.ts'
 import { isInProgress, type Repository } from '../../live/use-repositories.ts'
+import { useVariables } from '../../live/use-variables.ts'
 import { ErrorMessage } from '../empty.tsx'
 import { HostLinks } from '../hosts/host-links.tsx'
 import { ProjectFile } from '../project-file/project-file.tsx'
@@ -17,6 +18,7 @@ import { PushActions } from '../repositories/push-actions.tsx'
 import { PushLog, PushState } from '../repositories/push.tsx'
 import { Section } from '../section.tsx'
 import { State } from '../state.tsx'
+import { VariableList } from '../variables/variable-list.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 
 /** Follows a new project from its repository or template to its address. */
@@ -62,6 +64,16 @@ export function FirstDeploy({ project, repository }: { project: ShownProject; re
               <Link className="link" to="/projects/$project/domains" params={params}>
                 Add a domain
               </Link>
+              {failures.length > 0 && (
+                <>
+                  <Link className="link" to="/projects/$project/logs" params={params}>
+                    App logs
+                  </Link>
+                  <Link className="link" to="/projects/$project/variables" params={params}>
+                    Set variables
+                  </Link>
+                </>
+              )}
             </p>
             <div className="form-row">
               <Button renderRoot={(props) => <Link to="/projects/$project" params={params} {...props} />}>
@@ -74,7 +86,7 @@ export function FirstDeploy({ project, repository }: { project: ShownProject; re
       {!push.is_draft && (
         <Section title="First deploy" actions={disconnect}>
           <div className="form">
-            <PushState push={push}>
+            <PushState push={push} siteFails={isDeployed && failures.length > 0}>
               {!isInProgress(push) && <PushActions hasLog={false} name={name} push={push} />}
             </PushState>
             <PushLog name={name} push={push} />
@@ -84,6 +96,15 @@ export function FirstDeploy({ project, repository }: { project: ShownProject; re
       {(stored?.has_draft || failures.length > 0 || push.state === 'failed') && (
         <ProjectFile project={project} showsPush={false} />
       )}
+      {repository.url !== '' && project.services.length === 0 && (push.is_draft || push.state === 'failed') && (
+        <FirstVariables project={project} />
+      )}
     </>
   )
+}
+
+function FirstVariables({ project }: { project: ShownProject }) {
+  const query = useVariables(project.name)
+  const intro = 'If the app needs other variables, add them before you deploy it.'
+  return <VariableList project={project} rows={query.data?.variables ?? []} query={query} intro={intro} />
 }

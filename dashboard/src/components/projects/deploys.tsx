@@ -73,7 +73,9 @@ function Deploy({ row, opens }: { row: DeployRow; opens: boolean }) {
       <State word={word} tone={tone} />
       <div className="deploy-what wrap">
         <p>
-          {source?.commit && project.repository?.url !== '' ? (
+          {revision?.based_on !== undefined ? (
+            `Variables: ${escapeInvisible(revision.reason ?? 'changed')}`
+          ) : source?.commit && project.repository?.url !== '' ? (
             <Commit source={source} />
           ) : (
             escapeInvisible(revision?.reason ?? `Deploy of ${revision?.file ?? 'the project'}`)

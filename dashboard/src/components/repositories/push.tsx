@@ -18,15 +18,16 @@ import { actorName, escapeInvisible } from '../visible-text.ts'
 const LOG_EVERY_MS = 2_000
 
 /** A push's commit and result. The children are its buttons. */
-export function PushState({ push, children }: { push: Push; children?: ReactNode }) {
+export function PushState({ push, siteFails, children }: { push: Push; siteFails?: boolean; children?: ReactNode }) {
   const { state, message = '', approval, warnings = [], missing_secrets: secrets, approved_by: approver } = push
   const isHeld = state === 'failed' && approval !== undefined
   const tone = isInProgress(push) ? 'busy' : isHeld ? 'warn' : push.is_skipped ? 'off' : toneOf(state)
+  const word = state === 'running' ? (push.is_draft ? 'planning' : 'deploying') : pushWord(push)
   return (
     <div className="wrap">
       <Commit source={push} />
       <div className="addresses">
-        <State word={state === 'running' ? (push.is_draft ? 'planning' : 'deploying') : pushWord(push)} tone={tone} />
+        {siteFails ? <State word="site fails" tone="bad" /> : <State word={word} tone={tone} />}
         <span className="muted">
           <Ago at={push.at_ms} />
           {approver !== undefined && `, approved by ${actorName(approver)}`}

@@ -4,7 +4,8 @@ import { type ReactNode, useState } from 'react'
 import { cutText } from '../../../../src/base/text/cut-text.ts'
 import { reachText } from '../../../../src/deploy/contract/variable-text.ts'
 import { call } from '../../api/http.ts'
-import { useOpenProject } from '../../live/use-open-project.ts'
+import type { ShownProject } from '../../live/use-projects.ts'
+import { useMayOperate } from '../../live/use-rights.ts'
 import { StyledButton } from '../confirm-button.tsx'
 import { type Column, DataTable } from '../data-table.tsx'
 import { Empty, type ListQuery } from '../empty.tsx'
@@ -16,8 +17,9 @@ import './variables.css'
 
 const VALUE_LENGTH_MAX = 160
 
-/** A list of the open project's variables, which operators can change. @param props.service shows only what that service gets */
+/** A list of a project's variables, which operators can change. @param props.service shows only what that service gets */
 export function VariableList(props: {
+  project: ShownProject
   rows: Variable[]
   query: ListQuery
   service?: string
@@ -25,8 +27,8 @@ export function VariableList(props: {
   intro: string
   children?: ReactNode
 }) {
-  const { rows, query, service, forPreviews = false } = props
-  const { project, isOperator } = useOpenProject()
+  const { project, rows, query, service, forPreviews = false } = props
+  const isOperator = useMayOperate({ project: project.name })
   const queries = useQueryClient()
   // A dialog keeps the rows with which it was opened, so that the coordinator notices another user's change.
   const [dialog, setDialog] = useState<ReactNode>()

@@ -93,6 +93,8 @@ function Console() {
           autoCapitalize="none"
           autoCorrect="off"
           spellCheck={false}
+          // After "Open client", typed digits would otherwise act as shortcuts to other pages.
+          autoFocus={chosen !== undefined}
           disabled={isRunning}
         />
         <Button type="submit" variant={isRunning ? 'default' : 'filled'}>

@@ -1,7 +1,4 @@
-import { useQuery } from '@tanstack/react-query'
 import { getRouteApi } from '@tanstack/react-router'
-import { call } from '../../api/http.ts'
-import { pollEvery } from '../../api/polling.ts'
 import { LatestOperation } from '../../components/operation-progress.tsx'
 import { ProjectSecrets } from '../../components/projects/project-secrets.tsx'
 import { Segments } from '../../components/segments.tsx'
@@ -9,20 +6,15 @@ import { VariableList } from '../../components/variables/variable-list.tsx'
 import { useOpenProject } from '../../live/use-open-project.ts'
 import { useLatestOperation } from '../../live/use-operations.ts'
 import { usePreviews } from '../../live/use-projects.ts'
+import { useVariables } from '../../live/use-variables.ts'
 
 const route = getRouteApi('/projects/$project/variables')
-const EVERY_MS = 10_000
 
 export function VariablesTab() {
   const { project, isOperator } = useOpenProject()
   const { service = '' } = route.useSearch()
   const navigate = route.useNavigate()
-  const query = useQuery({
-    queryKey: ['project-variables', project.name],
-    queryFn: ({ signal }) =>
-      call('GET /api/projects/{project}/variables', { params: { project: project.name }, signal }),
-    refetchInterval: pollEvery(EVERY_MS),
-  })
+  const query = useVariables(project.name)
   const { variables = [], for_previews: shared = [] } = query.data ?? {}
   const { kind, state } = useLatestOperation('project', project.name) ?? {}
   const hasPreviews = usePreviews().data?.settings.some((each) => each.project === project.name)
@@ -33,6 +25,7 @@ export function VariablesTab() {
         <LatestOperation scope="project" subject={project.name} />
       )}
       <VariableList
+        project={project}
         rows={variables}
         query={query}
         service={service}
@@ -49,6 +42,7 @@ export function VariablesTab() {
       </VariableList>
       {(hasPreviews === true || shared.length > 0) && (
         <VariableList
+          project={project}
           rows={shared}
           query={query}
           forPreviews

@@ -8,5 +8,9 @@ fi
 private=$(mktemp -d -p /dev/shm)
 printenv DB_PASSWORD >"$private/database"
 printenv ADMIN_PASSWORD >"$private/admin"
-MW_CONFIG_FILE=$private/LocalSettings.php php maintenance/run.php install --confpath "$private" --server "$SITE_URL" \
-  --dbserver "$DB_SERVER" --dbname "$DB_NAME" --dbuser "$DB_USER" --dbpassfile "$private/database" --passfile "$private/admin" Wiki admin
+# The installer's output describes settings that are discarded, so only a failure prints it.
+if ! MW_CONFIG_FILE=$private/LocalSettings.php php maintenance/run.php install --confpath "$private" --server "$SITE_URL" \
+  --dbserver "$DB_SERVER" --dbname "$DB_NAME" --dbuser "$DB_USER" --dbpassfile "$private/database" --passfile "$private/admin" Wiki admin >"$private/log" 2>&1; then
+  cat "$private/log"
+  exit 1
+fi

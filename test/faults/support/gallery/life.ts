@@ -46,9 +46,12 @@ export async function liveThroughTemplate(
   const home = makeHome(cleanup)
   await p2pRunner({ cwd: home.directory })('init', '--template', name, '--host', `${name}.example`)
   if (!engine) {
-    await execute('cp', ['-a', `${templatePackages(name)}/.`, join(home.directory, name)])
+    // The names in npm's cache are too long for a bundle.
+    const copy = 'cp package-lock.json "$0" && tar -cf "$0/npm-cache.tar" npm-cache'
+    await execute('sh', ['-c', copy, join(home.directory, name)], { cwd: templatePackages(name) })
     const path = join(home.directory, name, 'p2p.yaml')
-    const install = 'install: npm ci --offline --cache npm-cache && rm -r npm-cache'
+    const install =
+      'install: tar -xf npm-cache.tar --no-same-owner && npm ci --offline --cache npm-cache && rm -r npm-cache npm-cache.tar'
     const offline = (_: string, command?: string) => `build: { ${install}${command ? `, command: ${command}` : ''} }`
     writeFileSync(path, readFileSync(path, 'utf8').replace(/build: (?:true|(.+))/, offline))
   }

@@ -29,9 +29,9 @@ const APPS: [name: string, title: string, text: string, TemplateSummary['tested'
   ['mediawiki', 'MediaWiki', 'A public wiki, with MariaDB', 'stand-in', 'password'],
   ['miniflux', 'Miniflux', 'A feed reader, with PostgreSQL', 'stand-in', 'password'],
   ['adminer', 'PostgreSQL with Adminer', 'A database, and a web interface for it', 'stand-in', 'database'],
-  ['node-red', 'Node-RED', 'Automation with a visual editor', 'yes', 'password'],
-  ['verdaccio', 'Verdaccio', 'A private npm registry', 'yes', 'password'],
-  ['tiddlywiki', 'TiddlyWiki', 'A personal wiki', 'yes', 'password'],
+  ['node-red', 'Node-RED', 'Automation with a visual editor', 'no', 'password'],
+  ['verdaccio', 'Verdaccio', 'A private npm registry', 'no', 'password'],
+  ['tiddlywiki', 'TiddlyWiki', 'A personal wiki', 'no', 'password'],
 ]
 
 export const BUILT_IN: readonly TemplateSummary[] = APPS.map(([name, title, description, tested]) => ({

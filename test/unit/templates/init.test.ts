@@ -12,7 +12,7 @@ test('every built-in template is written without a cluster, is protected, and sa
   const user = fakeUser(t)
   assert.deepEqual(
     new Map(BUILT_IN.map(({ name, tested }) => [name, tested])),
-    new Map(Object.entries(TEMPLATE_IMAGES).map(([name, images]) => [name, images.length > 0 ? 'stand-in' : 'yes'])),
+    new Map(Object.entries(TEMPLATE_IMAGES).map(([name, images]) => [name, images.length > 0 ? 'stand-in' : 'no'])),
   )
   for (const { name } of BUILT_IN) {
     const { code, stderr } = await user.run('init', '--template', name, '--domain', 'apps.example')

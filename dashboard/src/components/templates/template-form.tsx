@@ -20,7 +20,7 @@ interface FormProps {
 const TESTED = {
   yes: 'Built in and tested.',
   'stand-in': 'Built in. Tested with a packaged build of the application, not with its official image.',
-  no: 'Untested: it is converted from the catalogue.',
+  no: 'Untested.',
 }
 
 export function TemplateForm({ template, takenNames, onCreated, onCancel }: FormProps) {

@@ -135,6 +135,8 @@ async function havePorts(session: Session, hosts: readonly ApiHost[]): Promise<b
   const { deployments } = await session.call('GET /api/deployments')
   return behindLogin.some((service) => {
     const found = deployments.find(({ deployment }) => deployment.service === service)
+    // A container has to listen on all its addresses. Its node decides where the port is published.
+    if (found?.container) return false
     return !found || found.instances.some(({ ports = {} }) => Object.keys(ports).length > 0)
   })
 }

@@ -75,7 +75,9 @@ async function simulate(previewsMax = 100) {
       recovery: { pendingSinceMs: undefined },
       projects: {
         get: (project) =>
-          live.has(project) ? ({ revision: { source: { commit: live.get(project) } } } as ProjectStatus) : undefined,
+          live.has(project)
+            ? ({ revision: { differingServices: [], source: { commit: live.get(project) } } } as ProjectStatus)
+            : undefined,
         revisions: (project) => revisions.get(project) ?? [],
         servicesOf: (project) => (live.has(project) ? ['web'] : []),
       },

@@ -76,7 +76,9 @@ async function simulate(previewsMax = 100) {
       projects: {
         get: (project) =>
           live.has(project)
-            ? ({ revision: { differingServices: [], source: { commit: live.get(project) } } } as ProjectStatus)
+            ? ({
+                revision: { differingServices: [], source: { commit: live.get(project) } },
+              } as unknown as ProjectStatus)
             : undefined,
         revisions: (project) => revisions.get(project) ?? [],
         servicesOf: (project) => (live.has(project) ? ['web'] : []),

@@ -54,6 +54,11 @@ export function generateProject(random: Random, name: string): GeneratedProject 
   return { name, services, hasPreview: chance(50) }
 }
 
+/** Each instance needs a machine of its own, so that production and previews compete for the remaining machines. */
+export function generateLargeProject(random: Random, name: string): GeneratedProject {
+  return { name, services: [{ key: 'web', count: 1, memoryShare: pick(random, [0.55, 0.6]) }], hasPreview: true }
+}
+
 /** Returns the commands in a piece of advice that change something, each as its arguments. */
 export function advisedCommands(text: string): string[][] {
   const commands = [...text.matchAll(/\bp2p (.+?)(?=[,;")]|\.\s|\.?$| to | and | or )/gm)].map(([, line = '']) => line)

@@ -13,7 +13,7 @@ import type { GeneratedProject } from '../../support/generated-projects.ts'
 import { PERSON } from '../deploy/agent/node.ts'
 import { Shop, type ShopFile } from '../deploy/coordinator/shop-file.ts'
 
-const MEMORY_MB = 7_629
+export const MEMORY_MB = 7_629
 const ROWS = 'rows'
 
 /** A simulated cluster with generated projects. The coordinator, the agents and the data directories are real; processes and restic are not. */

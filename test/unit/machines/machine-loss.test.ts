@@ -8,9 +8,15 @@ import { codeOf, messageOf } from '../../../src/base/errors.ts'
 import { randomInt } from '../../../src/base/random.ts'
 import type { NodeLoss } from '../../../src/machines/contract/node-check.ts'
 import { SimulatedRandom } from '../../../src/testing/simulated-random.ts'
-import { advisedCommands, generateProject, HISTORY_STEPS, pick } from '../../support/generated-projects.ts'
+import {
+  advisedCommands,
+  generateLargeProject,
+  generateProject,
+  HISTORY_STEPS,
+  pick,
+} from '../../support/generated-projects.ts'
 import { SEED, seeds } from '../../support/seed.ts'
-import { LossWorld } from './machine-loss-world.ts'
+import { LossWorld, MEMORY_MB } from './machine-loss-world.ts'
 
 const RUNS = Number(process.env['P2P_TEST_RUNS'] ?? 30)
 const COMMANDS_MAX = 20
@@ -25,18 +31,19 @@ class Trial {
     this.#random = new SimulatedRandom(seed)
   }
 
-  async build(): Promise<void> {
+  async build(generate: typeof generateProject): Promise<void> {
     const [world, random] = [this.world, this.#random]
     await world.start()
     const to = pick(random, ['/nas', 'node:c1', 'node:w1', 'node:w2', 'node:w3', undefined])
     if (to !== undefined) await world.cluster.awaited(world.leader.serviceBackups.setDefault({ to }, 'ada'))
     this.events.push(`default destination ${to}`)
     for (const name of ['shop', 'blog', 'wiki'].slice(0, 2 + randomInt(random, 2))) {
-      const project = generateProject(random, name)
+      const project = generate(random, name)
       if (!(await world.deployProject(project))) continue
       this.events.push(JSON.stringify(project))
+      // With the default memory limit, previews are too small to compete with production.
       await world.leader.previews.allow(
-        { project: name, hosts: [], isPublic: false, max: 1, expireMs: 86_400_000 },
+        { project: name, hosts: [], isPublic: false, max: 1, expireMs: 86_400_000, memoryMb: MEMORY_MB },
         'ada',
       )
       if (project.hasPreview && (await world.deployProject(project, 'cart'))) this.events.push('deployed a preview')
@@ -149,12 +156,17 @@ class Trial {
 
 const events: string[] = []
 
-for (const seed of seeds(RUNS))
-  test(`the loss of a machine goes as predicted, and the advice repairs it: seed ${seed}`, async (t) => {
+const trials = [
+  ...seeds(RUNS).map((seed) => ({ seed, kind: 'mixed', generate: generateProject })),
+  ...seeds(Math.ceil(RUNS / 3)).map((seed) => ({ seed, kind: 'large', generate: generateLargeProject })),
+]
+
+for (const { seed, kind, generate } of trials)
+  test(`the loss of a machine goes as predicted, and the advice repairs it: ${kind} projects, seed ${seed}`, async (t) => {
     const trial = new Trial(seed)
     t.after(() => trial.world.cluster.stop())
     try {
-      await trial.build()
+      await trial.build(generate)
       await trial.loseMachine()
       events.push(...trial.events)
     } catch (error) {

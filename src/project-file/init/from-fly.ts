@@ -1,5 +1,6 @@
 import { parse } from 'smol-toml'
 import { z } from 'zod'
+import { looksLikeSecret } from '../../base/text/variables.ts'
 import { dockerfileOf } from '../../builds/detect/detect-service.ts'
 import { text as sourceText } from '../../builds/detect/project.ts'
 import { volumeName } from '../../builds/packing/image-defaults.ts'
@@ -89,7 +90,11 @@ export async function addFromFly(proposal: Proposal): Promise<void> {
   const main = proposal.drafts.find(({ hosts }) => hosts) ?? proposal.drafts[0]
   if (main) main.keys.release = fly.deploy?.release_command ?? main.keys.release
   for (const [name, value] of Object.entries(args ?? {}))
-    if (OLD_ADDRESS.test(value))
+    if (looksLikeSecret(name, value))
+      warnings.add(
+        `the build argument ${name} looks like a secret, and can be read from the image. Use "build.secrets"`,
+      )
+    else if (OLD_ADDRESS.test(value))
       warnings.add(`the build argument ${name} has an address on the previous platform. Replace it`)
   proposal.summary.add('fly.toml lists no secrets. Add those from "fly secrets list" to "secrets"')
   if (/\blitefs\b/.test(sourceText(folder, dockerfile ?? '')))

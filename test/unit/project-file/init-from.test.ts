@@ -752,6 +752,17 @@ test('moves Phoenix to the default domain without its old addresses, and lists w
   assert.equal(existsSync(join(folder, 'p2p.yaml')), false)
 })
 
+test('warns of a build argument in fly.toml that looks like a secret, without quoting its value', async (t) => {
+  const { folder } = fakeUser(t)
+  await writeFolder(folder, {
+    Dockerfile: 'FROM a',
+    'fly.toml': '[build.args]\nNPM_TOKEN = "hunter2"\nFLAVOUR = "slim"',
+  })
+  const steps = (await proposeProject(folder, { name: 'shop' })).steps.join('\n')
+  assert.match(steps, /build argument NPM_TOKEN looks like a secret/)
+  assert.doesNotMatch(steps, /hunter2|FLAVOUR/)
+})
+
 test('accounts for every part of a workspace', async (t) => {
   const root = { 'package.json': '{"workspaces":["packages/*"],"scripts":{"build":"tsc -p packages/api"}}' }
   const site = {

@@ -18,13 +18,18 @@ export function requirePrivileges({ name, manifest, permissions }: ServiceSpec):
 
 /**
  * Returns a container's limits and security settings, as the engine's `HostConfig` takes them.
- * @param hostGateway replaces `host-gateway`, for an engine that does not know that word
+ * @param nodeAddress replaces `host-gateway` in Podman, which does not know that word
  */
-export function hostConfigOf({ container: options = {}, limits = {} }: Manifest, hostGateway = 'host-gateway'): object {
+export function hostConfigOf(
+  { container: options = {}, limits = {} }: Manifest,
+  isPodman: boolean,
+  nodeAddress: string | undefined,
+): object {
   const { compose, shmMb, memorySwapMb, hostNamespaces, securityOptions = [] } = options
   const modeOf = (namespace: NonNullable<typeof hostNamespaces>[number]) =>
     hostNamespaces?.includes(namespace) ? 'host' : undefined
   const memory = limits.memoryMb && limits.memoryMb * MIB
+  const hostGateway = (isPodman && nodeAddress) || 'host-gateway'
   return {
     RestartPolicy: { Name: 'no' },
     LogConfig: { Type: 'none' },
@@ -39,7 +44,8 @@ export function hostConfigOf({ container: options = {}, limits = {} }: Manifest,
     CpuShares: options.cpuShares,
     CpusetCpus: options.cpuset,
     Ulimits: [
-      ...(options.ulimits?.['nofile'] ? [] : [openFilesLimit()]),
+      // Podman's own limit is usable, and any entry here makes it ignore all of its `default_ulimits`.
+      ...(isPodman || options.ulimits?.['nofile'] ? [] : [openFilesLimit()]),
       ...Object.entries(options.ulimits ?? {}).map(([Name, { soft, hard }]) => ({ Name, Soft: soft, Hard: hard })),
     ],
     Sysctls: options.sysctls,

@@ -5,7 +5,7 @@ const LIMITS_FILE = '/proc/self/limits'
 const USUAL = { soft: 65_536, hard: 524_288 }
 
 /**
- * Returns a container's default limit of open files, as an entry of `Ulimits`. An engine's own is either 1,024, which a server exhausts, or a
+ * Returns a container's default limit of open files, as an entry of `Ulimits`. Docker's own is either 1,024, which a server exhausts, or a
  * billion, for which some programs reserve memory. It stays within the node's hard limit, which a rootless engine cannot exceed either.
  */
 export function openFilesLimit(): { Name: string; Soft: number; Hard: number } {

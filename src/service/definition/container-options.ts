@@ -135,7 +135,7 @@ export const CONTAINER_OPTIONS = z.strictObject({
         ),
     )
     .optional(),
-  /** Resource limits by name. By default, `nofile` is 65,536 (hard: 524,288), or the node's own hard limit if that is lower. */
+  /** Resource limits by name. In Docker, `nofile` defaults to 65,536 (hard: 524,288), or the node's own hard limit if that is lower. */
   ulimits: ULIMITS.optional(),
   /** Kernel parameters, as for `docker run --sysctl`. */
   sysctls: z.record(SHORT_TEXT, TEXT).optional(),

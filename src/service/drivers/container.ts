@@ -163,7 +163,7 @@ export class Container {
         [STOP_LABEL]: String(spec.lease || oneOff ? 0 : stopSeconds),
       },
       HostConfig: {
-        ...hostConfigOf(spec.manifest, isPodman ? nodeAddress : undefined),
+        ...hostConfigOf(spec.manifest, isPodman, nodeAddress),
         Binds: [
           ...engineSocket.map((target) => `${this.#engine.client.socketPath}:${target}`),
           ...this.#mounts,

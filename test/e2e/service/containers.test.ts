@@ -589,10 +589,20 @@ describe('containers', { skip: NO_ENGINE }, () => {
     await node.host.deploy(spec)
     const lease = { isHeld: () => true, killAtMs: () => Number.POSITIVE_INFINITY, onChange: () => () => {} }
     await node.host.deploy({ ...spec, name: 'singleton', lease })
+    const singleton = engine.docker('ps', '--quiet', '--filter', 'name=p2p-singleton')
+    const pid = Number(engine.docker('inspect', '--format', '{{.State.Pid}}', singleton))
+    assert.ok(pid > 1)
+    const { isPodman } = await engine.client.version()
     await engine.stop()
     // Another node can take a singleton over only once it has stopped here.
-    await node.host.remove('singleton')
+    const removed = node.host.remove('singleton').then(() => 'removed')
     await node.until(() => node.instances('app')[0]?.reason?.includes('Start Docker or Podman') ?? false)
+    // Podman's containers outlive its API service.
+    if (isPodman) {
+      assert.equal(await Promise.race([removed, 'waiting']), 'waiting')
+      process.kill(pid, 'SIGTERM')
+    }
+    await removed
     await assert.rejects(node.host.deploy({ ...spec, generation: 2 }), /Cannot reach the container engine/)
     assert.match((await node.engine.problem()) ?? '', /Start Docker or Podman/)
     await engine.start()

@@ -293,7 +293,12 @@ test('a restore replaces all data or none, whatever fails, and whenever it is ca
       .add(`${restarts.length > 0}`)
       .add(message.split(' ')[0] ?? '')
   })
-  await fc.assert(property, { numRuns: Number(process.env['P2P_TEST_RUNS'] ?? 20), endOnFailure: true })
+  await fc.assert(property, {
+    numRuns: Number(process.env['P2P_TEST_RUNS'] ?? 21),
+    endOnFailure: true,
+    // The node is busy when the previous data is to be put back.
+    examples: [[{ node: 'w1', failure: 'swap', restarts: [{ victim: 'cancel', afterCalls: 8 }] }]],
+  })
   assert.ok(seen.has('failed') && seen.has('true') && seen.has('Cancelled'))
 })
 

@@ -171,7 +171,9 @@ test('after any edits, manual changes and interrupted deploys, one deploy gives 
         }
         if (!('file' in event)) {
           // A manual change may be refused, for example because the service does not exist.
-          await Promise.all([changes[event.kind]?.().catch(() => {}), used.pass(16_000)])
+          const change = Promise.allSettled([changes[event.kind]?.()])
+          await used.pass(16_000)
+          await used.awaited(change)
           continue
         }
         const workers = ['w1', 'w2'].map((nodeId) => used.host(nodeId))

@@ -75,7 +75,7 @@ function regressionOf(
   if (before.requests === 0 || since.failures < FAILURES_MIN || hasRecovered(after)) return undefined
   const [shareBefore, share] = [shareOf(before), shareOf(since)]
   if (share < SHARE_MIN.regressed || share < 2 * shareBefore) return undefined
-  if (fitOf(before) + fitOf(since) - fitOf(totalOf([before, since])) < EVIDENCE_MIN) return undefined
+  if (!differs(before, since) || hasWorkedBeforeFailing(after)) return undefined
   const first = after.findIndex(({ failures }) => failures > 0)
   const ongoing = shareOf(totalOf(after.slice(first)))
   if ((1 - ongoing) ** totalOf(after.slice(0, first)).requests < STREAK_PROBABILITY) return undefined
@@ -94,11 +94,29 @@ function regressionOf(
   return isWaiting ? { kind: 'suspected', sinceMs, ...since } : undefined
 }
 
+/** Whether the route worked for a period, and has mostly failed since. Errors before or within that period do not make the deploy the cause. */
+function hasWorkedBeforeFailing(slots: readonly RouteSlot[]): boolean {
+  let period = totalOf([])
+  let rest = totalOf(slots)
+  for (const slot of slots.slice(0, -1)) {
+    period = totalOf([period, slot])
+    rest = { requests: rest.requests - slot.requests, failures: rest.failures - slot.failures }
+    if (shareOf(period) >= SHARE_MIN.regressed) period = totalOf([])
+    else if (shareOf(rest) >= SHARE_MIN.failing && differs(period, rest)) return true
+  }
+  return false
+}
+
 /** Whether the latest requests are too good for the failures before them. A few may fail, as some always do. */
 export function hasRecovered(slots: readonly RouteSlot[]): boolean {
   const last = slots.findLastIndex((slot) => shareOf(slot) >= SHARE_MIN.regressed / 2)
   const { requests, failures } = totalOf(slots.slice(last + 1))
   return last === -1 || isRecovery(shareOf(totalOf(slots.slice(0, last + 1))), requests - failures)
+}
+
+/** Whether two shares of failures are too far apart to be chance. */
+function differs(first: RequestCounts, second: RequestCounts): boolean {
+  return fitOf(first) + fitOf(second) - fitOf(totalOf([first, second])) >= EVIDENCE_MIN
 }
 
 /** The log-likelihood of counts under their own share of failures. */

@@ -84,6 +84,7 @@ async function simulateMany(count: number, brokenShare: number) {
   return results
 }
 
+// The rate is about 1 in 3,000, so one fresh seed in twelve fails by chance. Check such a seed with P2P_SIMULATION_SEEDS=24000.
 test('fewer than 1 in 1,000 healthy deploys are blamed, despite scanners, bursts of errors and outages', async (t) => {
   const results = await simulateMany(DEPLOYS, 0)
   for (const kind of ['burst', 'scan', 'outage', 'failing'] as const)
@@ -91,6 +92,11 @@ test('fewer than 1 in 1,000 healthy deploys are blamed, despite scanners, bursts
   const blamed = results.filter((each) => each.blamed)
   t.diagnostic(`${blamed.length} of ${DEPLOYS} blamed`)
   assert.ok(blamed.length < Math.max(2, DEPLOYS / 1_000), JSON.stringify(blamed))
+})
+
+test('an early error does not get a deploy blamed for a later burst or outage', async () => {
+  for (const seed of [600_003_353, 600_003_830, 600_004_364, 600_007_599, 600_017_657])
+    assert.equal((await simulate(seed, 0)).blamed, undefined, `seed ${seed}`)
 })
 
 for (const share of [1, 0.5]) {

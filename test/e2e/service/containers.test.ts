@@ -599,7 +599,7 @@ describe('containers', { skip: NO_ENGINE }, () => {
     await node.until(() => node.instances('app')[0]?.reason?.includes('Start Docker or Podman') ?? false)
     // Podman's containers outlive its API service.
     if (isPodman) {
-      assert.equal(await Promise.race([removed, 'waiting']), 'waiting')
+      assert.equal(await Promise.race([removed, Promise.resolve('waiting')]), 'waiting')
       process.kill(pid, 'SIGTERM')
     }
     await removed

@@ -6,6 +6,7 @@ import { connectForward, PORT_FORWARD_PROTOCOL, forwardConnection } from '../../
 import { CliError, codeOf, messageOf, P2PError } from '../../../base/errors.ts'
 import { systemCode } from '../../../base/system/system-errors.ts'
 import { systemClock } from '../../../node/index.ts'
+import { reset } from '../../../service/index.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, countOption, type FlagsOf, withConnection } from '../../../client/options.ts'
 import { plain } from '../../../client/terminal/style.ts'
@@ -71,7 +72,7 @@ async function forward(cli: CliContext, target: string, flags: FlagsOf<typeof fo
   const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
     clients.add(socket.on('error', () => {}).once('close', () => clients.delete(socket)))
     forwardConnection(tunnels, socket, onReset).catch((error: unknown) => {
-      socket.resetAndDestroy()
+      reset(socket)
       report(error)
     })
   })
@@ -90,7 +91,7 @@ async function forward(cli: CliContext, target: string, flags: FlagsOf<typeof fo
     stopping.abort()
     interruption.dispose()
     server.close()
-    for (const socket of clients) socket.resetAndDestroy()
+    for (const socket of clients) reset(socket)
     tunnels.close()
   }
 }

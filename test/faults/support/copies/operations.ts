@@ -102,6 +102,10 @@ export function exclusiveOperations(machines: Machines, ledger: Ledger): Operati
       const { stdout } = await answer(() => promisify(execFile)(command, [...prefix, ...client])).finally(() =>
         forward.kill(),
       )
+      await eventually(
+        async () => forward.exitCode ?? forward.signalCode ?? 'p2p forward is still running',
+        (status) => status === 0,
+      ).finally(() => forward.kill('SIGKILL'))
       assert.match(stdout, /^(master|f)\n/)
     },
   }

@@ -213,7 +213,7 @@ async function swap(needs: DataStepNeeds, step: Step<'swap'>, context: StepConte
   }
 }
 
-/** Giving up on one directory would leave a project with data from two different times. */
+/** Retries for longer than other steps do, because giving up on one directory would leave a project with data from two different times. */
 async function retryWhileBusy<T>(
   { clock }: DataStepNeeds,
   context: Pick<StepContext, 'report' | 'waitFor'>,

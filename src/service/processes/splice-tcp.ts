@@ -18,7 +18,7 @@ export function spliceTcp(a: SpliceEnd, b: SpliceEnd, readAheadBytes = 0): void 
 /** Closes a connection so that its peer sees an error. */
 export function reset(end: SpliceEnd): void {
   if (end.destroyed) return
-  // Node.js cannot reset a socket that is shutting down, and the process would then never exit.
+  // Resetting a socket that is shutting down fails, and keeps Node.js from exiting.
   if (end instanceof Socket && !end.writableEnded) end.resetAndDestroy()
   else end.destroy(new Error('the other side of the tunnel was reset'))
 }

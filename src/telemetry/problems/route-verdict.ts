@@ -75,7 +75,7 @@ function regressionOf(
   if (before.requests === 0 || since.failures < FAILURES_MIN || hasRecovered(after)) return undefined
   const [shareBefore, share] = [shareOf(before), shareOf(since)]
   if (share < SHARE_MIN.regressed || share < 2 * shareBefore) return undefined
-  if (!differs(before, since) || hasWorkedBeforeFailing(after)) return undefined
+  if (!differSignificantly(before, since) || hasWorkedBeforeFailing(after)) return undefined
   const first = after.findIndex(({ failures }) => failures > 0)
   const ongoing = shareOf(totalOf(after.slice(first)))
   if ((1 - ongoing) ** totalOf(after.slice(0, first)).requests < STREAK_PROBABILITY) return undefined
@@ -102,7 +102,7 @@ function hasWorkedBeforeFailing(slots: readonly RouteSlot[]): boolean {
     period = totalOf([period, slot])
     rest = { requests: rest.requests - slot.requests, failures: rest.failures - slot.failures }
     if (shareOf(period) >= SHARE_MIN.regressed) period = totalOf([])
-    else if (shareOf(rest) >= SHARE_MIN.failing && differs(period, rest)) return true
+    else if (shareOf(rest) >= SHARE_MIN.failing && differSignificantly(period, rest)) return true
   }
   return false
 }
@@ -115,7 +115,7 @@ export function hasRecovered(slots: readonly RouteSlot[]): boolean {
 }
 
 /** Whether two shares of failures are too far apart to be chance. */
-function differs(first: RequestCounts, second: RequestCounts): boolean {
+function differSignificantly(first: RequestCounts, second: RequestCounts): boolean {
   return fitOf(first) + fitOf(second) - fitOf(totalOf([first, second])) >= EVIDENCE_MIN
 }
 

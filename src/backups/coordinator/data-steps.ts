@@ -1,7 +1,7 @@
-import { codeOf, DeployError } from '../../base/errors.ts'
+import { DeployError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline } from '../../base/cluster/member.ts'
-import { type Clock, delay } from '../../base/time.ts'
+import type { Clock } from '../../base/time.ts'
 import { EMPTY_DATA_KEY } from '../../data/contract/unused-data.ts'
 import { neededBy } from '../../deploy/plan/dependencies.ts'
 import { deploymentOf } from '../../deploy/plan/index.ts'
@@ -29,7 +29,6 @@ import { untilCopiesSettle } from '../../databases/coordinator/copy-steps.ts'
 
 /** Added to a service's own deadline, because its node may have to load an image first. */
 const START_MARGIN_MS = 60_000
-const BUSY_RETRY_MS = 2_000
 const DONE: StepResult = { state: 'succeeded' }
 
 export interface DataStepNeeds extends Pick<ServiceStepNeeds, 'artifacts'> {
@@ -81,7 +80,11 @@ export function dataSteps(
         return result === DONE && !step.isUnchecked ? untilCopiesSettle(needs, step.service, context) : result
       },
     },
-    unswap: { run: (step, context) => retryWhileBusy(needs, context, () => unswap(needs, step, context)) },
+    // Giving up on one directory would leave a project with data from two different times.
+    unswap: {
+      run: (step, context) => unswap(needs, step, context),
+      busyMessage: 'Waiting for a command or a job that is using the data',
+    },
     discard: {
       async run({ directory, nodeId, copy }, context) {
         // Once a service has run on it, it may hold writes that exist nowhere else.
@@ -210,24 +213,6 @@ async function swap(needs: DataStepNeeds, step: Step<'swap'>, context: StepConte
   return {
     ...DONE,
     notes: [...notes, `Any previous data is kept. To restore or delete it, see: p2p data ${directory}`],
-  }
-}
-
-/** Retries for longer than other steps do, because giving up on one directory would leave a project with data from two different times. */
-async function retryWhileBusy<T>(
-  { clock }: DataStepNeeds,
-  context: Pick<StepContext, 'report' | 'waitFor'>,
-  work: () => Promise<T>,
-): Promise<T> {
-  const endMs = clock.nowMs() + WAIT_MS_MAX
-  for (;;) {
-    try {
-      return await work()
-    } catch (error) {
-      if (codeOf(error) !== 'P2P_DEPLOY_BUSY' || clock.nowMs() >= endMs) throw error
-      context.report('Waiting for a command or a job that is using the data')
-      await context.waitFor(delay(clock, BUSY_RETRY_MS))
-    }
   }
 }
 

@@ -218,9 +218,14 @@ export class OperationRun {
       if (hasEnded(turn)) return
     }
     let attempts = 0
+    let busyAttempts = 0
     const result = await this.#persistently(context.signal, () =>
       runner.run(current(), context).catch((error: unknown): StepResult => {
-        const isFinal = isRefusal(error) || (!codeOf(error)?.startsWith('P2P_STORAGE_') && ++attempts >= ATTEMPTS_MAX)
+        const busyMessage = codeOf(error) === 'P2P_DEPLOY_BUSY' ? runner.busyMessage : undefined
+        if (busyMessage) context.report(busyMessage)
+        const isFinal = busyMessage
+          ? ++busyAttempts * RETRY_MS > WAIT_MS_MAX
+          : isRefusal(error) || (!codeOf(error)?.startsWith('P2P_STORAGE_') && ++attempts >= ATTEMPTS_MAX)
         if (context.signal.aborted || !isFinal) throw error
         return { state: 'failed', message: messageOf(error) }
       }),

@@ -136,6 +136,8 @@ export interface StepRunner<Name extends StepAction['action']> {
   run(step: Step<Name>, context: StepContext<Name>): Promise<StepResult>
   /** Whether a step in `needs` has got far enough. By default it must have succeeded. */
   isMet?(step: Step<Name>, needed: Step): boolean
+  /** If set, P2P_DEPLOY_BUSY is retried for {@link WAIT_MS_MAX}, while the step shows this message. */
+  busyMessage?: string
 }
 
 export type StepRunners = { readonly [Name in StepAction['action']]: StepRunner<Name> }

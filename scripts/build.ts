@@ -197,8 +197,9 @@ const ZOD_CUTS = Object.fromEntries(
 const FREQUENT_COMMANDS = ['nodes', 'services', 'call', 'logs', 'status', 'events', 'why']
 /** The same for commands that always need the packages below, which are therefore part of their bundles and their code caches. */
 const PACKING_COMMANDS = ['deploy', 'plan']
-/** Packages that the other commands load on demand. */
-const LAZY_PACKAGES = ['yaml', 'semver', 'zod']
+const PACKING_PACKAGES = ['yaml', 'semver', 'zod']
+/** Packages that are otherwise loaded on demand. */
+const LAZY_PACKAGES = [...PACKING_PACKAGES, 'undici']
 
 const COMMON_JS = {
   ...PROGRAM,
@@ -220,14 +221,14 @@ function onlyCommand({ name, usage, summary }: CommandEntry): Plugin {
           export const COMMANDS = { Commands: [{ ...${JSON.stringify({ name, usage, summary })}, load: async () => ({ register }) }] }`,
       }))
       pluginBuild.onResolve(
-        { filter: /\/run-node\.ts$|\/node\/index\.ts$|\/reboot\/reboot\.ts$|^@bomb\.sh\/|^pg$/ },
+        { filter: /\/run-node\.ts$|\/node\/index\.ts$|\/reboot\/reboot\.ts$|^@bomb\.sh\/|^pg$|^redis$/ },
         ({ path }) => ({
           path,
           namespace: 'unused',
         }),
       )
-      if (PACKING_COMMANDS.includes(name)) return
-      pluginBuild.onResolve({ filter: new RegExp(`^(${LAZY_PACKAGES.join('|')})$`) }, ({ path }) => ({
+      const lazy = LAZY_PACKAGES.filter((each) => !(PACKING_COMMANDS.includes(name) && PACKING_PACKAGES.includes(each)))
+      pluginBuild.onResolve({ filter: new RegExp(`^(${lazy.join('|')})$`) }, ({ path }) => ({
         path: `./package-${path}.cjs`,
         external: true,
         sideEffects: false,

@@ -10,6 +10,8 @@ import { p2p } from '../support/node-process.ts'
 
 /** A command's bundle has about 200 kB. The smallest of the large libraries would add 150 kB. */
 const BUNDLE_BYTES_MAX = 300_000
+/** This bundle has about 1.65 MB. The HTTP client and the Redis client would each add 0.9 MB. */
+const DEPLOY_BUNDLE_BYTES_MAX = 2_200_000
 /** Built-in modules that are slow to load, and that no command needs before its first request. */
 const SLOW_BUILTINS = /^NativeModule (child_process|http2|readline|worker_threads|zlib|internal\/deps\/undici\/undici)$/
 
@@ -59,6 +61,18 @@ for (const words of [['nodes'], ['services'], ['call', 'shop/price'], ['logs', '
     assert.ok(statSync(join(loader, '..', `command-${words[0]}.cjs`)).size < BUNDLE_BYTES_MAX)
   })
 }
+
+test('p2p deploy starts without the HTTP and database client libraries', async (t) => {
+  const cwd = temporaryDirectory(t, 'p2p-startup-')
+  writeFileSync(join(cwd, 'list.cjs'), LIST_MODULES)
+
+  await p2p(['deploy', '--help'], { cwd, env: { NODE_OPTIONS: '--require ./list.cjs' } })
+
+  const { files } = JSON.parse(readFileSync(join(cwd, 'loaded.json'), 'utf8')) as { files: string[] }
+  assert.doesNotMatch(files.join(), /package-\w+\.cjs/)
+  const loader = files.find((file) => file.endsWith('code-cache.cjs')) as string
+  assert.ok(statSync(join(loader, '..', 'command-deploy.cjs')).size < DEPLOY_BUNDLE_BYTES_MAX)
+})
 
 test('a command bundle loads the configuration parser and its libraries on demand', async (t) => {
   const cwd = temporaryDirectory(t, 'p2p-startup-')

@@ -42,8 +42,10 @@ export function rolloutText(rollout: ApiRollout, style: Style): string {
   return [...lines, ...count].map((line) => `${line}\n`).join('')
 }
 
-/** Formats progress as `2 of 3 healthy`. */
-function countText({ done, wanted, pages }: ApiRollout): string {
+/** Formats progress as `2 of 3 healthy`, or `2 of 3 updated` during an update. */
+function countText({ state, from_version: from, done, wanted, pages }: ApiRollout): string {
+  // The previous instances are not counted, so "0 healthy" would read like an outage.
+  if (state === 'running' && from !== undefined) return `${done} of ${wanted} updated`
   return `${done} of ${wanted} ${pageFailure(pages) ? 'running' : 'healthy'}`
 }
 

@@ -245,7 +245,7 @@ suite('p2p deploy', () => {
     const waiting = { ...ROLLOUT, reason: 'waits for the end of migrate, which failed' }
     node.answers['GET /api/deployments/shop/rollout/events'] = events(waiting, SUCCEEDED)
     const { stderr } = await user.run('deploy', 'shop')
-    assert.match(stderr, /^0 of 2 healthy: waits for the end of migrate, which failed$/m)
+    assert.match(stderr, /^0 of 2 updated: waits for the end of migrate, which failed$/m)
   })
 
   test('packs, uploads, shows the plan and follows the rollout to its end', async (t) => {
@@ -278,7 +278,7 @@ suite('p2p deploy', () => {
       'warning: it has one instance only',
       'worker-1: starting',
       'worker-2: waiting',
-      '0 of 2 healthy',
+      '0 of 2 updated',
       'worker-1: done',
       'worker-2: done',
       '2 of 2 healthy',

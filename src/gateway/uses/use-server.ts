@@ -16,6 +16,8 @@ import type { RevocableConnections } from './revocable-connections.ts'
 
 /** Commits wait behind a standby's log, to which each physical backup of PostgreSQL adds up to two whole segments. */
 const STANDBY_READ_AHEAD_BYTES = 2 * 1024 * 1024
+/** A node that was cut off may hear from a coordinator this much sooner than from its clients. */
+const REJOIN_GRACE_MS = 15_000
 
 export interface UseServerNeeds {
   clock: Clock
@@ -65,10 +67,13 @@ export class UseServer {
 
   /** A dead client's connections hold database locks. A node that is itself cut off sees all clients as dead, and keeps waiting for them. */
   #isDead(nodeId: NodeId): boolean {
-    const { membership } = this.#needs
-    if (isOnline(membership.get(nodeId))) return false
+    const { clock, membership } = this.#needs
+    const client = membership.get(nodeId)
+    if (isOnline(client)) return false
     const coordinators = membership.members().filter(({ record }) => record.role === 'coordinator')
-    return leaderOf(membership) !== undefined || 2 * coordinators.filter(isOnline).length > coordinators.length
+    const cutoffMs = Math.max(client?.sinceMs ?? Infinity, clock.wallMs() - REJOIN_GRACE_MS)
+    const reachable = coordinators.filter(({ status, sinceMs }) => status === 'alive' && sinceMs <= cutoffMs)
+    return leaderOf({ members: () => reachable }) !== undefined || 2 * reachable.length > coordinators.length
   }
 
   /** Never rejects. @param from undefined if the caller's certificate has expired since the handshake */

@@ -282,6 +282,9 @@ for (const [situation, client, coordinator, silentMs, isKept] of [
   ['was declared dead during a short outage', 'dead', 'alive', 13_000, true],
   ['still responds to other nodes', 'alive', 'alive', 60_000, true],
   ['seems dead to a node that is itself cut off', 'dead', 'dead', 60_000, true],
+  ['seems dead to a node that also suspects the coordinator', 'dead', 'suspect', 17_000, true],
+  ['still seems dead to a node that has just rejoined', 'dead', 'returns', 10_000, true],
+  ['remains dead after the node has rejoined', 'dead', 'returns', 17_000, false],
 ] as const) {
   test(`${isKept ? 'keeps' : 'resets'} the connections of a silent client that ${situation}`, async (t) => {
     const { b, clock, addresses, run, dial } = await cluster(t, 'b')
@@ -293,7 +296,11 @@ for (const [situation, client, coordinator, silentMs, isKept] of [
     assert.equal(await echo(old, 'before'), 'before')
     line.setSilent(true)
     b.membership.set('a', 'worker', { status: client })
-    b.membership.set('c', 'coordinator', { status: coordinator })
+    b.membership.set('c', 'coordinator', { status: coordinator === 'returns' ? 'dead' : coordinator })
+    if (coordinator === 'returns') {
+      clock.advance(20_000)
+      b.membership.set('c', 'coordinator', { status: 'alive' })
+    }
     clock.advance(silentMs)
     if (!isKept) return assert.rejects(readAll(accepted[0] as Socket), { code: 'ECONNRESET' })
     line.setSilent(false)

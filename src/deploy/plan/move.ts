@@ -96,7 +96,8 @@ export function moveRefusal({ plan, from, to, plans, nodes, withoutData, isInGro
   if (plan.job && isJobRunning(plan.job) && !withoutData) return 'the job is running. Wait for it to finish'
   if (count === 'every' && !isInGroup) return 'it runs on every node'
   const isLost = plan.data?.some((place) => place.nodeId === from && place.isLost) ?? false
-  const isSourceUp = nodes.find(({ nodeId }) => nodeId === from)?.status === 'alive'
+  const source = nodes.find(({ nodeId }) => nodeId === from)
+  const isSourceUp = source?.status === 'alive'
   // A rollout that waits for lost data would never finish.
   const isRescue = withoutData && (isLost || !isSourceUp)
   if (plan.rollout.state === 'running' && !isRescue) return 'a rollout is in progress. Wait for it to finish'
@@ -111,6 +112,7 @@ export function moveRefusal({ plan, from, to, plans, nodes, withoutData, isInGro
   if (!places.includes(from) && !(isInGroup && places.length === 0))
     return `it is not on ${from} (current nodes: ${[...new Set(places)].join(', ') || 'none'})`
   if (!withoutData && !isSourceUp) {
+    if (source?.status === 'suspect') return `${from} has its data but is not responding. Try again in a few seconds`
     return `${from} has its data but is not responding. Start ${from} again, or use --without-data to start without the data`
   }
   if (isLost && !withoutData) {

@@ -1,5 +1,6 @@
 import type { NodeId } from '../../../base/cluster/identity.ts'
 import { isOnline } from '../../../base/cluster/member.ts'
+import { messageOf } from '../../../base/errors.ts'
 import type { Clock } from '../../../base/time.ts'
 import type { DeploymentStatus } from '../../contract/deployment.ts'
 import type { HostRouter } from '../../contract/host-steps.ts'
@@ -70,7 +71,10 @@ async function move(needs: MoveStepNeeds, step: Step<'move'>, context: StepConte
     const announcement = `Moving ${group.join(', ')} to ${to}${data && !request.withoutData ? ', with the data' : ''}`
     await context.save({ request, previousMove: lastMoveOf(state.plan(service) ?? plan), message: announcement })
     const { warnings = [] } = await context.complete(
-      orchestrator.move(service, { ...request, to }, context.operation().by),
+      orchestrator.move(service, { ...request, to }, context.operation().by).catch((error: unknown) => {
+        // Unlike a refusal, a plain error is retried. Within seconds, a suspected node is either alive again or declared dead.
+        throw isAnySuspected(needs, [request.from, to]) ? new Error(messageOf(error), { cause: error }) : error
+      }),
     )
     notes = [announcement, ...warnings]
     await context.save({ notes, hasBegun: true })
@@ -98,6 +102,10 @@ async function move(needs: MoveStepNeeds, step: Step<'move'>, context: StepConte
     },
     () => (offlineNode() === undefined ? OWN_LIMIT : WAIT_MS_MAX),
   )
+}
+
+function isAnySuspected({ reconciler }: MoveStepNeeds, nodeIds: readonly (NodeId | undefined)[]): boolean {
+  return reconciler.planNodes().some(({ nodeId, status }) => status === 'suspect' && nodeIds.includes(nodeId))
 }
 
 /** Returns what a move has to wait for. A rollout that waits for lost data would never finish. */

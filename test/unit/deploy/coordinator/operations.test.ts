@@ -186,6 +186,22 @@ test('a drain moves a service with its data although the leader restarts', async
   assert.equal(readFileSync(join(cluster.dataOf(to, 'shop-db'), 'rows'), 'utf8'), 'order 41')
 })
 
+test('a drain moves a service with its data although its node is briefly suspected', async (t) => {
+  const cluster = await started(t)
+  for (const nodeId of WORKERS) cluster.host(nodeId).data.add('shop-db')
+  await ended(cluster, deploy(cluster, { db: 1 }))
+  const [from = ''] = Object.keys(cluster.running('shop-db'))
+  const to = from === 'w1' ? 'w2' : 'w1'
+  mkdirSync(cluster.dataOf(from, 'shop-db'), { recursive: true })
+  writeFileSync(join(cluster.dataOf(from, 'shop-db'), 'rows'), 'order 41')
+  cluster.members.set(from, 'worker', { status: 'suspect' })
+  await assert.rejects(cluster.orchestrator.move('shop-db', { to }, 'ada'), /Try again in a few seconds$/)
+  cluster.clock.after(5_000, () => cluster.members.set(from, 'worker'))
+  await leaderOf(cluster).operations.drain(from, 'ada')
+  assert.equal((await ended(cluster))?.message, `${from} runs no deployed service`)
+  assert.equal(readFileSync(join(cluster.dataOf(to, 'shop-db'), 'rows'), 'utf8'), 'order 41')
+})
+
 test('a drain waits while its gateway leaves DNS, and warns if the provider fails', async (t) => {
   const cluster = await started(t)
   const withdrawal = { text: 'shop.example still names w1', isStuck: false }

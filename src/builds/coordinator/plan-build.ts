@@ -181,8 +181,11 @@ function featureOf({ image, secrets = {} }: BuildKind): NodeFeature {
   return !image ? 'builds' : Object.keys(secrets).length > 0 ? 'buildKit' : 'imageBuilds'
 }
 
+/** A suspected node is usually only busy, so it builds if no other node can. */
 function labelled(nodes: readonly PlanNode[], labels: Record<string, string>): PlanNode[] {
-  return nodes.filter((node) => node.status === 'alive' && isEligible(node, { placement: { labels } }))
+  const online = nodes.filter((node) => isOnline(node) && isEligible(node, { placement: { labels } }))
+  const alive = online.filter(({ status }) => status === 'alive')
+  return alive.length > 0 ? alive : online
 }
 
 /** Explains why no node can build. Every coordinator must know builds, because it may have to take over. */

@@ -16,13 +16,12 @@ import type { RevocableConnections } from './revocable-connections.ts'
 
 /** Commits wait behind a standby's log, to which each physical backup of PostgreSQL adds up to two whole segments. */
 const STANDBY_READ_AHEAD_BYTES = 2 * 1024 * 1024
-/** A node that was cut off may hear from a coordinator this much sooner than from its clients. */
-const REJOIN_GRACE_MS = 15_000
+const REJOIN_GRACE_MS_MAX = 15_000
 
 export interface UseServerNeeds {
   clock: Clock
   transport: Pick<Transport, 'onUpgrade' | 'facts'>
-  membership: Pick<Membership, 'get' | 'members'>
+  membership: Pick<Membership, 'get' | 'members' | 'onChange'>
   local: LocalTargets
   /** Also reaches a primary that is not open to apps yet. */
   localCopies: LocalTargets
@@ -35,6 +34,9 @@ export interface UseServerNeeds {
 export class UseServer {
   readonly #needs: UseServerNeeds
   readonly #sessions = new Set<ServerHttp2Session>()
+  #cutOffAtMs: number | undefined
+  #graceEndMs = 0
+  #unsubscribe: (() => void) | undefined
 
   constructor(needs: UseServerNeeds) {
     this.#needs = needs
@@ -42,9 +44,13 @@ export class UseServer {
 
   start(): void {
     this.#needs.transport.onUpgrade(this.#onUpgrade, USES_PROTOCOL)
+    this.#unsubscribe = this.#needs.membership.onChange(({ member }) => {
+      if (member.record.role === 'coordinator') this.#trackOutage()
+    })
   }
 
   stop(): void {
+    this.#unsubscribe?.()
     for (const session of this.#sessions) session.destroy(new Error('the node is stopping'))
   }
 
@@ -68,12 +74,24 @@ export class UseServer {
   /** A dead client's connections hold database locks. A node that is itself cut off sees all clients as dead, and keeps waiting for them. */
   #isDead(nodeId: NodeId): boolean {
     const { clock, membership } = this.#needs
-    const client = membership.get(nodeId)
-    if (isOnline(client)) return false
-    const coordinators = membership.members().filter(({ record }) => record.role === 'coordinator')
-    const cutoffMs = Math.max(client?.sinceMs ?? Infinity, clock.wallMs() - REJOIN_GRACE_MS)
-    const reachable = coordinators.filter(({ status, sinceMs }) => status === 'alive' && sinceMs <= cutoffMs)
-    return leaderOf({ members: () => reachable }) !== undefined || 2 * reachable.length > coordinators.length
+    return !isOnline(membership.get(nodeId)) && !this.#isCutOff() && clock.nowMs() >= this.#graceEndMs
+  }
+
+  #isCutOff(): boolean {
+    const coordinators = this.#needs.membership.members().filter(({ record }) => record.role === 'coordinator')
+    const alive = coordinators.filter(({ status }) => status === 'alive')
+    return leaderOf({ members: () => alive }) === undefined && 2 * alive.length <= coordinators.length
+  }
+
+  /** A node that rejoins may hear from a coordinator before it hears from its clients, so it gives them as long as it was cut off. */
+  #trackOutage(): void {
+    const nowMs = this.#needs.clock.nowMs()
+    if (this.#isCutOff()) this.#cutOffAtMs ??= nowMs
+    else if (this.#cutOffAtMs !== undefined) {
+      const graceMs = Math.min(nowMs - this.#cutOffAtMs, REJOIN_GRACE_MS_MAX)
+      this.#graceEndMs = Math.max(this.#graceEndMs, nowMs + graceMs)
+      this.#cutOffAtMs = undefined
+    }
   }
 
   /** Never rejects. @param from undefined if the caller's certificate has expired since the handshake */

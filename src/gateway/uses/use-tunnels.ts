@@ -20,7 +20,8 @@ const LOOPBACK = '127.0.0.1'
 export interface UseTunnelsNeeds
   extends UseConnectionsNeeds,
     Pick<UseServerNeeds, 'transport' | 'routesOf'>,
-    Pick<UseRouterNeeds, 'random' | 'membership'> {
+    Pick<UseRouterNeeds, 'random'> {
+  membership: UseRouterNeeds['membership'] & UseServerNeeds['membership']
   log: Logger
   shim?: ShimListeners | undefined
   /** A function, because the service runner is created after this component. */

@@ -26,7 +26,7 @@ export async function startUseNode(authority: TestAuthority, nodeId: string, opt
   const { addresses, permits, clock = systemClock, leaf } = options
   const node = await startTestNode(authority, nodeId, leaf && { leaf })
   addresses.set(nodeId, node.address)
-  const membership = new StubMembers(nodeId, () => clock.wallMs())
+  const membership = new StubMembers(nodeId, () => 0)
   membership.set(nodeId, 'worker')
   const instances: Pick<InstanceFacts, 'id' | 'state' | 'health' | 'ports'>[] = []
   const listed: LocalTargetHost = {

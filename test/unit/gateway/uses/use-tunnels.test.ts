@@ -277,14 +277,15 @@ test('keeps the connections to a silent node, sends new ones elsewhere, and rese
   await assert.rejects(readAll(old), { code: 'ECONNRESET' })
 })
 
-for (const [situation, client, coordinator, silentMs, isKept] of [
+for (const [situation, client, coordinator, silentMs, isKept, coordinatorAwayMs] of [
   ['is dead', 'dead', 'alive', 17_000, false],
   ['was declared dead during a short outage', 'dead', 'alive', 13_000, true],
   ['still responds to other nodes', 'alive', 'alive', 60_000, true],
   ['seems dead to a node that is itself cut off', 'dead', 'dead', 60_000, true],
   ['seems dead to a node that also suspects the coordinator', 'dead', 'suspect', 17_000, true],
-  ['still seems dead to a node that has just rejoined', 'dead', 'returns', 10_000, true],
-  ['remains dead after the node has rejoined', 'dead', 'returns', 17_000, false],
+  ['still seems dead to a node that has just rejoined', 'dead', 'dead', 10_000, true, 20_000],
+  ['remains dead after the node has rejoined', 'dead', 'dead', 17_000, false, 20_000],
+  ['is dead, although the coordinator was briefly suspected', 'dead', 'suspect', 13_000, false, 4_000],
 ] as const) {
   test(`${isKept ? 'keeps' : 'resets'} the connections of a silent client that ${situation}`, async (t) => {
     const { b, clock, addresses, run, dial } = await cluster(t, 'b')
@@ -296,9 +297,9 @@ for (const [situation, client, coordinator, silentMs, isKept] of [
     assert.equal(await echo(old, 'before'), 'before')
     line.setSilent(true)
     b.membership.set('a', 'worker', { status: client })
-    b.membership.set('c', 'coordinator', { status: coordinator === 'returns' ? 'dead' : coordinator })
-    if (coordinator === 'returns') {
-      clock.advance(20_000)
+    b.membership.set('c', 'coordinator', { status: coordinator })
+    if (coordinatorAwayMs) {
+      clock.advance(coordinatorAwayMs)
       b.membership.set('c', 'coordinator', { status: 'alive' })
     }
     clock.advance(silentMs)

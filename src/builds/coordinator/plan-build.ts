@@ -181,11 +181,8 @@ function featureOf({ image, secrets = {} }: BuildKind): NodeFeature {
   return !image ? 'builds' : Object.keys(secrets).length > 0 ? 'buildKit' : 'imageBuilds'
 }
 
-/** A suspected node is usually only busy, so it builds if no other node can. */
 function labelled(nodes: readonly PlanNode[], labels: Record<string, string>): PlanNode[] {
-  const online = nodes.filter((node) => isOnline(node) && isEligible(node, { placement: { labels } }))
-  const alive = online.filter(({ status }) => status === 'alive')
-  return alive.length > 0 ? alive : online
+  return nodes.filter((node) => isOnline(node) && isEligible(node, { placement: { labels } }))
 }
 
 /** Explains why no node can build. Every coordinator must know builds, because it may have to take over. */
@@ -236,9 +233,12 @@ export function chooseBuilder(
   // An earlier release refuses many Dockerfiles.
   const ageOf = (node: PlanNode): number =>
     Number(Boolean(build.image && outdatedText(node, { requires: ['buildKit'] })))
-  return labelled(nodes, labels)
-    .filter((node) => outdatedText(node, { requires: [featureOf(build)] }) === undefined)
-    .sort((a, b) => ageOf(a) - ageOf(b) || queueOf(a) - queueOf(b) || (rank(a) < rank(b) ? -1 : 1))[0]?.nodeId
+  const able = labelled(nodes, labels).filter((node) => !outdatedText(node, { requires: [featureOf(build)] }))
+  const alive = able.filter(({ status }) => status === 'alive')
+  // A suspected node is usually only busy, so it builds if no other node can.
+  return (alive.length > 0 ? alive : able).sort(
+    (a, b) => ageOf(a) - ageOf(b) || queueOf(a) - queueOf(b) || (rank(a) < rank(b) ? -1 : 1),
+  )[0]?.nodeId
 }
 
 /** An offline node whose release is unknown counts as an earlier one. */

@@ -49,7 +49,7 @@ function countText({ state, from_version: from, done, wanted, pages }: ApiRollou
   return `${done} of ${wanted} ${pageFailure(pages) ? 'running' : 'healthy'}`
 }
 
-/** Formats the number of healthy instances. If the rollout is waiting for something, appends the reason. */
+/** Formats a rollout's progress. If it is waiting for something, appends the reason. */
 export function progressText(rollout: ApiRollout): string {
   const { state, reason } = rollout
   return state === 'running' && reason ? `${countText(rollout)}: ${plain(reason)}` : countText(rollout)

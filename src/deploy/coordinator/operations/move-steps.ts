@@ -1,6 +1,6 @@
 import type { NodeId } from '../../../base/cluster/identity.ts'
 import { isOnline } from '../../../base/cluster/member.ts'
-import { messageOf } from '../../../base/errors.ts'
+import { codeOf, messageOf } from '../../../base/errors.ts'
 import type { Clock } from '../../../base/time.ts'
 import type { DeploymentStatus } from '../../contract/deployment.ts'
 import type { HostRouter } from '../../contract/host-steps.ts'
@@ -57,25 +57,32 @@ async function move(needs: MoveStepNeeds, step: Step<'move'>, context: StepConte
   const hasLeft = (): boolean => !placesOf(orchestrator.get(service)).includes(request.from ?? '')
   const hasBegun = step.hasBegun ?? (previousMove !== undefined && (lastMoveOf(plan) !== previousMove || hasLeft()))
   if (!hasBegun) {
-    if (context.operation().kind === 'drain') await context.claim(targetOf(orchestrator.get(service).deployment))
+    const isDrain = context.operation().kind === 'drain'
+    if (isDrain) await context.claim(targetOf(orchestrator.get(service).deployment))
     await context.until(() => {
       const obstacle = obstacleTo(needs, service, request)
       if (obstacle !== undefined) context.report(`Waiting: ${obstacle}`)
       return obstacle === undefined
     }, JOB_WAIT_MS_MAX)
     const { data, group = [service] } = orchestrator.get(service)
-    const to = request.to ?? (data?.problem?.nodeId === request.from ? data?.problem?.moveTo : undefined)
+    // A drain chooses again on a retry, because its first destination may have failed since.
+    const chooses = isDrain && !step.isUndo && data?.problem?.nodeId === request.from
+    const to = (chooses ? data?.problem?.moveTo : undefined) ?? request.to
+    const [suspected] = to === undefined && !hasLeft() ? suspectedNodes(needs) : []
+    // That node may be the only destination, so the step is retried.
+    if (suspected !== undefined) throw new Error(`no node can take it, and ${suspected} is not responding`)
     // The drain's last step reports what is left on the node.
     if (to === undefined || (hasLeft() && !request.withoutData)) return { state: 'skipped' }
     request = { ...request, to }
     const announcement = `Moving ${group.join(', ')} to ${to}${data && !request.withoutData ? ', with the data' : ''}`
     await context.save({ request, previousMove: lastMoveOf(state.plan(service) ?? plan), message: announcement })
-    const { warnings = [] } = await context.complete(
-      orchestrator.move(service, { ...request, to }, context.operation().by).catch((error: unknown) => {
-        // Unlike a refusal, a plain error is retried. Within seconds, a suspected node is either alive again or declared dead.
-        throw isAnySuspected(needs, [request.from, to]) ? new Error(messageOf(error), { cause: error }) : error
-      }),
-    )
+    const moving = orchestrator.move(service, { ...request, to }, context.operation().by)
+    const { warnings = [] } = await context.complete(moving).catch((error: unknown) => {
+      const isSuspected = suspectedNodes(needs).some((nodeId) => nodeId === request.from || nodeId === to)
+      if (!isSuspected || codeOf(error) !== 'P2P_DEPLOY_REFUSED') throw error
+      // Unlike a refusal, a plain error is retried.
+      throw new Error(messageOf(error), { cause: error })
+    })
     notes = [announcement, ...warnings]
     await context.save({ notes, hasBegun: true })
   }
@@ -104,8 +111,9 @@ async function move(needs: MoveStepNeeds, step: Step<'move'>, context: StepConte
   )
 }
 
-function isAnySuspected({ reconciler }: MoveStepNeeds, nodeIds: readonly (NodeId | undefined)[]): boolean {
-  return reconciler.planNodes().some(({ nodeId, status }) => status === 'suspect' && nodeIds.includes(nodeId))
+/** Within seconds, such a node is either alive again or declared dead. */
+function suspectedNodes({ reconciler }: MoveStepNeeds): NodeId[] {
+  return reconciler.planNodes().flatMap(({ nodeId, status }) => (status === 'suspect' ? nodeId : []))
 }
 
 /** Returns what a move has to wait for. A rollout that waits for lost data would never finish. */

@@ -51,11 +51,13 @@ test('a build goes to a current worker without data, unless its labels say other
   assert.match(builderProblem([node('leader', { features: [] }), node('free')], {}) ?? '', /^leader runs an earlier/)
 })
 
-test('a build goes to a suspected node only if no other has its labels', () => {
+test('a build goes to a suspected node only if no other can build it', () => {
   const nodes = [node('slow', { status: 'suspect' }), node('free'), node('away', { status: 'dead' })]
   const choose = (labels: Record<string, string>) => chooseBuilder(nodes, [], { labels, cache: '', builtOn: 'slow' })
   assert.deepEqual([choose({}), choose({ node: 'slow' }), choose({ node: 'away' })], ['free', 'slow', undefined])
   assert.equal(builderProblem(nodes, { node: 'slow' }), undefined)
+  const mixed = nodes.with(1, node('old', { features: [] }))
+  assert.equal(chooseBuilder(mixed, [], { labels: {}, cache: '' }), 'slow')
 })
 
 test('a build goes to the node that will run it, if that has memory to spare', () => {

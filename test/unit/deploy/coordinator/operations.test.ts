@@ -186,20 +186,35 @@ test('a drain moves a service with its data although the leader restarts', async
   assert.equal(readFileSync(join(cluster.dataOf(to, 'shop-db'), 'rows'), 'utf8'), 'order 41')
 })
 
-test('a drain moves a service with its data although its node is briefly suspected', async (t) => {
+for (const suspected of ['source', 'only destination']) {
+  test(`a drain moves a service with its data although its ${suspected} is briefly suspected`, async (t) => {
+    const cluster = await started(t)
+    for (const nodeId of WORKERS) cluster.host(nodeId).data.add('shop-db')
+    await ended(cluster, deploy(cluster, { db: 1 }))
+    const [from = ''] = Object.keys(cluster.running('shop-db'))
+    const to = from === 'w1' ? 'w2' : 'w1'
+    mkdirSync(cluster.dataOf(from, 'shop-db'), { recursive: true })
+    writeFileSync(join(cluster.dataOf(from, 'shop-db'), 'rows'), 'order 41')
+    const slow = suspected === 'source' ? from : to
+    cluster.members.set(slow, 'worker', { status: 'suspect' })
+    if (slow === from)
+      await assert.rejects(cluster.orchestrator.move('shop-db', { to }, 'ada'), /Try again in a few seconds$/)
+    cluster.clock.after(5_000, () => cluster.members.set(slow, 'worker'))
+    await leaderOf(cluster).operations.drain(from, 'ada')
+    assert.equal((await ended(cluster))?.message, `${from} runs no deployed service`)
+    assert.equal(readFileSync(join(cluster.dataOf(to, 'shop-db'), 'rows'), 'utf8'), 'order 41')
+  })
+}
+
+test('a drain fails if its suspected node dies with the data', async (t) => {
   const cluster = await started(t)
   for (const nodeId of WORKERS) cluster.host(nodeId).data.add('shop-db')
   await ended(cluster, deploy(cluster, { db: 1 }))
   const [from = ''] = Object.keys(cluster.running('shop-db'))
-  const to = from === 'w1' ? 'w2' : 'w1'
-  mkdirSync(cluster.dataOf(from, 'shop-db'), { recursive: true })
-  writeFileSync(join(cluster.dataOf(from, 'shop-db'), 'rows'), 'order 41')
   cluster.members.set(from, 'worker', { status: 'suspect' })
-  await assert.rejects(cluster.orchestrator.move('shop-db', { to }, 'ada'), /Try again in a few seconds$/)
-  cluster.clock.after(5_000, () => cluster.members.set(from, 'worker'))
+  cluster.dropPackets(from)
   await leaderOf(cluster).operations.drain(from, 'ada')
-  assert.equal((await ended(cluster))?.message, `${from} runs no deployed service`)
-  assert.equal(readFileSync(join(cluster.dataOf(to, 'shop-db'), 'rows'), 'utf8'), 'order 41')
+  assert.equal((await ended(cluster))?.state, 'failed')
 })
 
 test('a drain waits while its gateway leaves DNS, and warns if the provider fails', async (t) => {

@@ -75,7 +75,8 @@ class JsonClient implements EtcdClient {
     const options = { isRepeatable: true, signal }
     const input = await this.#request(`/v3/${method}`, JSON.stringify(body), options, async (response) => response)
     try {
-      for await (const line of createInterface({ input, signal }))
+      // readline re-emits the stream's errors even after the loop has ended.
+      for await (const line of createInterface({ input, signal }).on('error', () => {}))
         if (line !== '') yield resultOf(line, this.isExternal) as T
     } finally {
       input.destroy()

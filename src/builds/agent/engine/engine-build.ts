@@ -68,7 +68,8 @@ export async function requestBuild(
     const query = { buildargs, labels, nocache: !usesCache, ...request.query }
     const response = await client.open('POST', '/build', { ...request, query, signal })
     const images: string[] = []
-    for await (const line of createInterface({ input: response, crlfDelay: Infinity })) {
+    // Even after the loop has ended, readline re-emits the stream's errors, and an unhandled error would crash the node.
+    for await (const line of createInterface({ input: response, crlfDelay: Infinity }).on('error', () => {})) {
       const { stream, aux, errorDetail } = JSON.parse(line || '{}') as BuildMessage
       if (stream) onOutput(stream)
       if (typeof aux === 'string') onProgress?.(Buffer.from(aux, 'base64'))

@@ -154,7 +154,7 @@ class ImageBuilder {
   async #startBuildKit(isRetry = false): Promise<BuildKit | string> {
     const { cache, memoryMb, signal } = this.#run
     try {
-      // A power cut may have damaged the cache.
+      // The cache may be damaged.
       if (isRetry || this.#image.cache === false) await this.#engine.removeVolume(cache)
       const builder = await this.#engine.buildKit(cache, memoryMb, signal)
       await builder.loadBases(this.#bases, signal)

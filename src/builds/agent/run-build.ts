@@ -30,6 +30,8 @@ export interface BuildNeeds {
   tool: { command: readonly string[]; readable: readonly string[] }
   disk: (path: string) => Promise<{ totalBytes: number; freeBytes: number }>
   memoryBytes: number
+  /** Only Linux has one. */
+  bootId: string | undefined
 }
 
 const DISK_CHECK_MS = 100
@@ -89,7 +91,7 @@ export async function runBuild(
 }
 
 async function build(
-  { host, engine, store, fetchBundle, tool, memoryBytes }: BuildNeeds,
+  { host, engine, store, fetchBundle, tool, memoryBytes, bootId = '' }: BuildNeeds,
   job: BuildJob,
   { directory, log, signal }: { directory: string; log: OutputTail; signal: AbortSignal },
 ): Promise<BuiltFile[]> {
@@ -98,6 +100,10 @@ async function build(
   const folder = join(root, job.folder)
   await recordOwner(directory, job.project)
   for (const path of [work, output]) await mkdir(path, { recursive: true, mode: 0o700 })
+  await discardAfterReboot(directory, bootId, log, async () => {
+    await rm(keyFile, { force: true })
+    if (job.image) await engine?.keepOnly((cache) => cache !== basename(directory))
+  })
   const memoryMb = job.memoryMb ?? Math.floor(memoryBytes / 2 / 2 ** 20)
   const mask = new SecretMask(Object.values(job.secrets))
   const own = { npm_config_update_notifier: 'false', HOME: home, TMPDIR: join(work, 'tmp') }
@@ -179,6 +185,21 @@ async function build(
   }
   await runTool(['pack', work, output, job.zstd ? 'zstd' : 'gzip'], () => [settings], { writable: [work, output] })
   return builtFiles(output)
+}
+
+/** Builds do not sync their files, so a power cut can leave empty ones in a cache. No step of an earlier boot is therefore reused. */
+async function discardAfterReboot(
+  directory: string,
+  bootId: string,
+  log: OutputTail,
+  discard: () => Promise<void>,
+): Promise<void> {
+  const file = join(directory, 'boot')
+  const recorded = await readFile(file, 'utf8').catch(() => '')
+  if (recorded === bootId) return
+  if (recorded !== '') log.add(['Not reusing the previous build, because the machine has rebooted since'])
+  await discard()
+  await writeFile(file, bootId)
 }
 
 async function builtFiles(output: string): Promise<BuiltFile[]> {

@@ -26,7 +26,13 @@ import { NodeBuilds } from '../../builds/agent/node-builds.ts'
 import type { ReleaseControl } from '../../upgrades/agent/release-control.ts'
 import { createServiceData, installationId } from '../../data/index.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
-import { diskFacts, systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
+import {
+  bootId,
+  diskFacts,
+  systemClock as clock,
+  systemFiles as files,
+  systemRandom as random,
+} from '../../platform/index.ts'
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/index.ts'
 import {
   type Caller,
@@ -190,6 +196,7 @@ export async function createDeployments(
     fetchBundle: (digest, signal) => fetchBundle(digest, signal),
     install: async (build, signal) => (folders.has(build.digest) ? undefined : early.begin(build, signal)),
     disk: diskFacts,
+    bootId: await bootId(),
     memoryBytes: Math.min(totalmem(), process.constrainedMemory() || Infinity),
   })
   const agent = createDeployAgent(

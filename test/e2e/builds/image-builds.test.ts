@@ -3,7 +3,7 @@ import { busyboxImage, NO_ENGINE, startBuilder, startEngine } from '../support/e
 import assert from 'node:assert/strict'
 import { execFile, execFileSync } from 'node:child_process'
 import { createSocket } from 'node:dgram'
-import { chmodSync, statfsSync, symlinkSync, writeFileSync } from 'node:fs'
+import { chmodSync, globSync, statfsSync, symlinkSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -183,11 +183,13 @@ FROM ${registry}/unused
     await assert.rejects(deploy(steps, settings, '--name', 'other'), /other\/TOKEN/)
   })
 
-  await t.test("a cache mount outlasts a build, and is not another project's", async () => {
+  await t.test("a cache mount outlasts a build but not a reboot, and is not another project's", async () => {
     const steps = withStep('RUN --mount=type=cache,target=/c echo >>/c/runs; wc -l /c/runs; false')
     await assert.rejects(deploy(steps), / 1 \/c\/runs/)
     await assert.rejects(deploy(steps, {}, '--name', 'other'), / 1 \/c\/runs/)
     await assert.rejects(deploy(steps), / 2 \/c\/runs/)
+    for (const file of globSync('**/builds/*/boot', { cwd })) writeFileSync(join(cwd, file), 'an earlier boot')
+    await assert.rejects(deploy(steps), / 1 \/c\/runs/)
   })
 
   await t.test('a generated Dockerfile and context give the same files as docker build', async () => {

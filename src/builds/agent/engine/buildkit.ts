@@ -24,6 +24,7 @@ import { BUILD_CPU_SHARES, BUILD_NETWORK, type EngineBuild, requestBuild } from 
 export interface BuilderEngine extends NodeContainerNeeds {
   networks: EngineNetworks
   stateDirectory: string
+  ready(): Promise<void>
   reserve(purpose: string): Promise<string>
 }
 

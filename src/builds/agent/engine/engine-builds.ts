@@ -83,6 +83,8 @@ export class EngineBuilds {
   async removeVolume(cache: string): Promise<void> {
     const volume = this.#volumeOf(cache)
     if (this.#running?.options.volume === volume) await this.stopBuildKit()
+    // A builder of an earlier node process would keep the volume in use.
+    await this.#engine.ready()
     await this.#engine.client.call('DELETE', `/volumes/${volume}`).catch(ignoreStatuses(404, 409))
   }
 

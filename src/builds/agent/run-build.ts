@@ -30,7 +30,7 @@ export interface BuildNeeds {
   tool: { command: readonly string[]; readable: readonly string[] }
   disk: (path: string) => Promise<{ totalBytes: number; freeBytes: number }>
   memoryBytes: number
-  /** Only Linux has one. */
+  /** Changes with every reboot. Undefined except on Linux. */
   bootId: string | undefined
 }
 
@@ -187,7 +187,7 @@ async function build(
   return builtFiles(output)
 }
 
-/** Builds do not sync their files, so a power cut can leave empty ones in a cache. No step of an earlier boot is therefore reused. */
+/** Builds do not sync their files, so a power cut can leave empty ones in a cache. Steps from before a reboot are never reused. */
 async function discardAfterReboot(
   directory: string,
   bootId: string,

@@ -12,7 +12,7 @@ export interface NameFault {
 /** Number of files to check per event loop turn. A batch of this size takes about a millisecond. */
 export const FILES_PER_TURN = 128
 
-/** Names that Windows reserves for devices, with any extension, also with the superscripts 1 to 3. Opening such a file would open the device. */
+/** Names that Windows reserves for devices, with any extension. Opening such a file would open the device. Superscripts count as digits. */
 const RESERVED = /^(con|prn|aux|nul|conin\$|conout\$|clock\$|(?:com|lpt)[0-9\xb9\xb2\xb3])(\.|$)/i
 /** Characters that Windows rejects or interprets: drive letters, streams, wildcards and its path separator. */
 const SPECIAL = /[<>:"|?*\\]/

@@ -83,7 +83,7 @@ export class UseServer {
     return leaderOf({ members: () => alive }) === undefined && 2 * alive.length <= coordinators.length
   }
 
-  /** A node that rejoins may hear from a coordinator before it hears from its clients, so it gives them as long as it was cut off. */
+  /** A node that rejoins may hear from a coordinator before it hears from its clients, so they get a grace period as long as the outage. */
   #trackOutage(): void {
     const nowMs = this.#needs.clock.nowMs()
     if (this.#isCutOff()) this.#cutOffAtMs ??= nowMs

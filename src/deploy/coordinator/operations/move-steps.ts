@@ -66,8 +66,8 @@ async function move(needs: MoveStepNeeds, step: Step<'move'>, context: StepConte
     }, JOB_WAIT_MS_MAX)
     const { data, group = [service] } = orchestrator.get(service)
     // A drain chooses again on a retry, because its first destination may have failed since.
-    const chooses = isDrain && !step.isUndo && data?.problem?.nodeId === request.from
-    const to = (chooses ? data?.problem?.moveTo : undefined) ?? request.to
+    const canChoose = isDrain && !step.isUndo && data?.problem?.nodeId === request.from
+    const to = (canChoose ? data?.problem?.moveTo : undefined) ?? request.to
     const [suspected] = to === undefined && !hasLeft() ? suspectedNodes(needs) : []
     // That node may be the only destination, so the step is retried.
     if (suspected !== undefined) throw new Error(`no node can take it, and ${suspected} is not responding`)

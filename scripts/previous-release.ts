@@ -8,7 +8,7 @@ import { install, lockedPackages } from './install-program.ts'
 const root = resolve(import.meta.dirname, '..')
 
 /** Update this after each release (docs/internals/checklists/release.md). */
-export const PREVIOUS_RELEASE = { version: '3.14.1', commit: '0ab7e81e661ed5ad67da03c0d677b4658050e3f7' }
+export const PREVIOUS_RELEASE = { version: '3.14.2', commit: 'd4d86facb1ecd7800b39c2267d7ff9ab40f3e957' }
 /** The first release with `p2p setup` and the key `database`. */
 export const RELEASE_3_8 = { version: '3.8.0', commit: '27ae81d5a96244e65b557aa39ebbe643e9fd296c' }
 /** The last release whose services stop with the node process. */

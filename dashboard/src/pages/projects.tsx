@@ -1,22 +1,24 @@
 import { getRouteApi, Link } from '@tanstack/react-router'
 import { WorstProblem } from '../components/alerts/worst-problem.tsx'
 import { Empty } from '../components/empty.tsx'
-import { formatCount } from '../components/format.ts'
 import { PageLoading } from '../components/loading.tsx'
+import { NodesSection } from '../components/nodes/nodes-section.tsx'
 import { IsSubheader, PageHeader } from '../components/page-header.tsx'
 import { NewProjectLink } from '../components/projects/new-project-link.tsx'
 import { ProjectCards } from '../components/projects/project-cards.tsx'
+import { ServicesSection } from '../components/services/services-section.tsx'
 import { State } from '../components/state.tsx'
 import { useFields, useSearchParams } from '../live/search-params.ts'
 import { useDeployments } from '../live/use-deployments.ts'
 import { useCluster } from '../live/use-live.ts'
 import { useIsStatusKnown, useProblems } from '../live/use-problems.ts'
 import { useShownProjects } from '../live/use-projects.ts'
+import { useServices } from '../live/use-services.ts'
 
 const route = getRouteApi('/')
 const SEARCH_FROM = 7
 
-/** The first page: the worst problem, if there is one, and all projects. A preview is listed on the page of its project. */
+/** The first page: the worst problem, if there is one, then all projects, other services and nodes. A preview is listed on the page of its project. */
 export function ProjectsPage() {
   const { projects: all, ...query } = useShownProjects()
   const projects = all.filter(({ preview }) => !preview)
@@ -24,7 +26,6 @@ export function ProjectsPage() {
   const isKnown = useIsStatusKnown()
   const [, changeAddress] = useSearchParams()
   const [{ search }, change] = useFields({ search: route.useSearch().search ?? '' }, changeAddress)
-  const outside = useDeployments().data?.filter(({ deployment }) => deployment.project === undefined).length ?? 0
   if (!useCluster((view) => view.isLoaded)) return <PageLoading />
   return (
     <>
@@ -65,21 +66,32 @@ export function ProjectsPage() {
         {projects.length > 0 ? (
           <ProjectCards projects={projects} search={search} />
         ) : (
-          <div className="drop">
-            <Empty title="No projects yet" query={query}>
+          <div className="drop drop-compact">
+            <Empty title="Deploy an app as a project" query={query}>
               An admin can start one here from a git URL or a template. From your app's folder, run{' '}
               <code>p2p deploy</code>.
             </Empty>
           </div>
         )}
-        {outside > 0 && (
-          <p>
-            <Link className="link" to="/services">
-              {formatCount(outside, 'service')} outside projects
-            </Link>
-          </p>
-        )}
+        <ServicesAndNodes />
       </div>
     </>
+  )
+}
+
+/** A service outside projects was deployed on its own, or runs from a node's services directory. */
+function ServicesAndNodes() {
+  const services = useServices()
+  const deployments = useDeployments()
+
+  const outside = services.filter(({ isBuiltIn, status }) => !isBuiltIn && status?.deployment.project === undefined)
+  const isShown = deployments.isFetched && outside.length > 0
+  // Only the deployments tell which services belong to a project.
+  const title = deployments.data ? 'Services outside projects' : 'Services'
+  return (
+    <div className={isShown ? 'split' : undefined}>
+      {isShown && <ServicesSection title={title} services={outside} />}
+      <NodesSection />
+    </div>
   )
 }

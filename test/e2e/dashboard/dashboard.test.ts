@@ -269,7 +269,7 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
   })
 
   const pages: [path: string, title: string | RegExp, content: string][] = [
-    ['', HEADLINE, 'No projects yet'],
+    ['', HEADLINE, 'Services outside projects'],
     ['/cluster', HEADLINE, 'worker-madrid-1'],
     ['/nodes', 'Nodes', 'worker-madrid-1'],
     ['/nodes/worker-berlin-1', 'worker-berlin-1', '5b1d0c19…63c1'],

@@ -1,0 +1,82 @@
+/* Follows the README's section on nodes and services word for word, on the default ports, and then opens the dashboard. */
+import '../support/own-network.ts'
+import assert from 'node:assert/strict'
+import { cpSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { chromium } from 'playwright-core'
+import { writeFolder } from '../../unit/bundles/archive/support.ts'
+import { BROWSER_FLAGS, chromiumPath } from '../support/browser.ts'
+import { isLeftOut } from '../support/left-out.ts'
+import { eventually, makeHome, p2pRunner, startNode } from '../support/node-process.ts'
+import { PASSWORD } from '../support/two-projects.ts'
+
+const ROOT = join(import.meta.dirname, '../../..')
+const README = readFileSync(join(ROOT, 'README.md'), 'utf8')
+const skip = process.env['P2P_TEST_OWN_NETWORK'] === undefined && 'needs network namespaces'
+
+/** Returns the arguments of each `npx p2p` line. */
+function commandsOf(block: string): string[][] {
+  return Array.from(block.matchAll(/^npx p2p (.+)/gm), ([, args = '']) => args.split(' '))
+}
+
+test("the README's two nodes run its service and answer its call", { skip }, async (t) => {
+  const section = README.split('\n## ').find((text) => text.startsWith('Start nodes')) ?? ''
+  const [, file = ''] = /save this as `(.+?)`/.exec(section) ?? []
+  const blocks = Array.from(section.matchAll(/^```\w+\n([^]*?)^```/gm), ([, text]) => text)
+  const [source = '', starts = '', calls = '', expected] = blocks
+
+  const { directory: cwd } = makeHome(t)
+  const run = p2pRunner({ cwd, env: { P2P_USER_PASSWORD: PASSWORD } })
+  for (const config of ['config/coordinator.yaml', 'config/worker.yaml']) cpSync(join(ROOT, config), join(cwd, config))
+  await writeFolder(cwd, { [file]: source })
+
+  for (const [flag, config = '', ...args] of commandsOf(starts)) {
+    assert.equal(flag, '--config')
+    await startNode(t, config, { cwd, args }).ready()
+  }
+
+  const [login = [], call = []] = commandsOf(calls)
+  await run(...login)
+  // The coordinator learns of the worker's service by gossip.
+  await eventually(
+    () => run(...call).catch(String),
+    (output) => output === expected,
+  )
+
+  await t.test("the dashboard's first page shows what runs", { skip: isLeftOut('chromium') }, async (t) => {
+    const browser = await chromium.launch({ executablePath: chromiumPath(), args: BROWSER_FLAGS })
+    t.after(() => browser.close())
+    const open = async (url: string) => {
+      const page = await browser.newPage({ ignoreHTTPSErrors: true, viewport: { width: 390, height: 844 } })
+      page.setDefaultTimeout(90_000)
+      await page.goto(url)
+      return page
+    }
+    const usageOf = (node: string) => ({ name: new RegExp(`${node}( \\d+\\s%){3}$`) })
+
+    const admin = await open(await run('login', '--link'))
+    const services = admin.getByRole('region', { name: 'Services outside projects' })
+    await services.getByRole('row', { name: /^greeter 2 of 2/ }).waitFor()
+    for (const node of ['coordinator-1', 'worker-1']) await admin.getByRole('row', usageOf(node)).waitFor()
+
+    for (const name of ['shop', 'blog']) {
+      const project = `name: ${name}\nservices:\n  worker: { path: ., command: sleep 3600, healthy-for: 0s }\n`
+      await writeFolder(join(cwd, name), { 'p2p.yaml': project, notes: '' })
+      await run('deploy', name)
+    }
+    await admin.reload()
+    await admin.getByRole('list', { name: 'Projects' }).getByRole('link', { name: 'blog' }).waitFor()
+    await services.waitFor()
+    assert.deepEqual(await services.getByRole('table').getByRole('link').allInnerTexts(), ['greeter'])
+
+    await run('users', 'add', 'ada', '--role', 'operator', '--project', 'shop', '--password')
+    const member = await open(admin.url())
+    await member.getByLabel('Username').fill('ada')
+    await member.getByLabel(/^Password/).fill(PASSWORD)
+    await member.keyboard.press('Enter')
+    await member.getByRole('list', { name: 'Projects' }).getByRole('link', { name: 'shop' }).waitFor()
+    await member.getByRole('row', usageOf('worker-1')).waitFor()
+    assert.doesNotMatch(await member.locator('main').innerText(), /greeter|blog|Services/)
+  })
+})

@@ -1,6 +1,7 @@
 import type { DeployPlan, DeployRequest } from '../../contract/deployment.ts'
 import type { ProjectRequest } from '../../contract/project.ts'
 import { deploymentOf } from '../../plan/index.ts'
+import { sharedDirectoryOf } from '../../plan/volume-directories.ts'
 import type { SecretStore } from '../../secrets/secret-store.ts'
 import type { DesiredState } from '../desired-state.ts'
 import type { ProjectRecord } from './project-store.ts'
@@ -61,8 +62,7 @@ function nameDenial(service: string, { request, record, projects, state }: Right
   const fix = `ask an ${limits.isMember ? 'admin' : 'operator'} to deploy the project once`
   if (state.plan(service)) return `${who} cannot take over the service ${service}: ${fix}`
   const reservedFor = (others: readonly string[]): string | undefined => {
-    // The names of shop-staging also start with shop-.
-    const nearer = others.find((other) => other.startsWith(`${project}-`) && `${service}-`.startsWith(`${other}-`))
+    const nearer = others.find((other) => isReservedFor(other, service, project))
     return (
       nearer &&
       `${who} cannot add ${service}, because that name is reserved for the project ${nearer}: choose another name, or ${fix}`
@@ -82,6 +82,12 @@ function nameDenial(service: string, { request, record, projects, state }: Right
   return undefined
 }
 
+/** Whether a name that a project wants is one of a longer-named project. The services and volumes of shop-staging also start with shop-. */
+function isReservedFor(other: string, service: string, project: string): boolean {
+  if (!other.startsWith(`${project}-`)) return false
+  return `${service}-`.startsWith(`${other}-`) || service === sharedDirectoryOf(other)
+}
+
 /** A preview's removal deletes the data of its services, so it must never get a name that anything else has, or has had. */
 function previewNameDenial(service: string, { request, projects, state }: RightsContext): string | undefined {
   const { project } = request
@@ -95,9 +101,7 @@ function previewNameDenial(service: string, { request, projects, state }: Rights
     former === project ||
     state.lastGeneration(service) === 0 ||
     (former !== undefined && !projects.includes(former) && state.dataLeftOn(service).length === 0)
-  const isReserved = [...projects, ...expectedProjects].some(
-    (other) => other.startsWith(`${project}-`) && `${service}-`.startsWith(`${other}-`),
-  )
+  const isReserved = [...projects, ...expectedProjects].some((other) => isReservedFor(other, service, project))
   return isFree && !isReserved && !state.plan(service)
     ? undefined
     : `the name ${service} belongs to another project or service: give the preview another name`

@@ -372,7 +372,7 @@ test("a project's token cannot take the names of a project whose name extends it
   assert.equal(await attempt('shop-mail-worker'), '')
   assert.match(await attempt('shop-eu-db', ['shop-eu']), /reserved for the project shop-eu/)
   await deploy(cluster, { web: { version: 1 } }, { project: 'shop-eu' })
-  for (const service of ['shop-eu-db', 'shop-eu'])
+  for (const service of ['shop-eu-db', 'shop-eu', 'shop-eu_volumes'])
     assert.match(await attempt(service), /reserved for the project shop-eu/)
   for (const service of ['shop-staging-db', 'shop-staging'])
     assert.match(await attempt(service), /reserved for the project shop-staging/, 'before that project exists')

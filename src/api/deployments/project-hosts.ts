@@ -4,6 +4,7 @@ import type { HostRoute, HostSteps } from '../../deploy/contract/host-steps.ts'
 import type { ProjectPlan, ProjectRequest } from '../../deploy/contract/project.ts'
 import type { Host } from '../../gateway/contract/gateway-admin.ts'
 import { formatHost, HostTable, isDashboard, parseHost } from '../../gateway/index.ts'
+import { isCreatedBy, type PreviewStatus } from '../../pushes/contract/previews.ts'
 import { type HostContext, permittedChange } from '../hosts/host-routes.ts'
 import { foreignHost } from '../hosts/host-rights.ts'
 
@@ -101,12 +102,21 @@ export async function planHosts(
 }
 
 /** Returns the services of the previews whose hosts a project may take. A limited caller cannot touch the previews of other projects. */
-function yieldingServices({ needs, scope }: HostContext, { project, preview }: ProjectRequest): string[] {
-  if (preview) return []
-  const original = needs.repositories?.list().find(({ name }) => name === project)?.project ?? project
-  return (needs.previews?.list() ?? []).flatMap((each) =>
-    !scope.limits || each.project === original ? (needs.projects?.servicesOf(each.runsAs) ?? []) : [],
-  )
+function yieldingServices({ needs, rights, scope }: HostContext, request: ProjectRequest): string[] {
+  if (request.preview) return []
+  const repository = needs.repositories?.list().find(({ name }) => name === request.project)
+
+  function yields(preview: PreviewStatus): boolean {
+    if (!scope.limits || preview.project === request.project) return true
+    if (preview.project !== repository?.project) return false
+
+    // The request is for an environment, which replaces the preview of its own branch.
+    const isReplaced = preview.branch === repository.branch && isCreatedBy(preview, repository.url)
+    return isReplaced || rights.own().hasPreviewsOf(preview.project)
+  }
+
+  const previews = needs.previews?.list() ?? []
+  return previews.filter(yields).flatMap(({ runsAs }) => needs.projects?.servicesOf(runsAs) ?? [])
 }
 
 /**

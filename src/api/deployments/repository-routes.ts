@@ -26,15 +26,16 @@ const tags = ['deployments']
 const params = z.object({ name: PROJECT_NAME })
 const noContent = (description: string) => responses({ 204: z.undefined().register(SCHEMA_DOCS, { description }) })
 
-/** An owner must own the project that the pushes deploy, and for previews also the original of an environment. */
-function ownersProject(
-  rights: Rights,
-  { project, environment, name, previews }: z.output<typeof REPOSITORY_REQUEST>,
-): string {
-  const job = 'connect a repository'
-  const original = project ?? rights.ownedProject(undefined, job)
-  rights.ownedProject(name ?? (environment === undefined ? original : `${original}-${environment}`), job)
-  if (name !== undefined || typeof previews === 'string') rights.ownedProject(original, job)
+/**
+ * Checks that an owner owns every project that the repository can affect. For an environment, that includes the original: the repository may
+ * deploy its previews, and the environment's branch loses its preview.
+ * @returns the original project
+ */
+function ownersProject(rights: Rights, { project, environment, name }: z.output<typeof REPOSITORY_REQUEST>): string {
+  const job = environment === undefined ? 'connect a repository' : "connect an environment's repository"
+  const original = rights.ownedProject(project, job)
+  const defaultName = environment === undefined ? original : `${original}-${environment}`
+  rights.ownedProject(name ?? defaultName, job)
   return original
 }
 
@@ -47,11 +48,22 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
     return toSnakeCase(scope.hasPreviewsOf(repository.project) ? repository : { ...repository, previewPushes: [] })
   }
 
-  function requireBranch(scope: Scope, name: string, branch: string | undefined): void {
-    const repository = repositories()
+  function find(name: string): RepositoryStatus | undefined {
+    return repositories()
       .list()
       .find((each) => each.name === name)
+  }
+
+  function requireBranch(scope: Scope, name: string, branch: string | undefined): void {
+    const repository = find(name)
     if (repository && branch !== undefined && branch !== repository.branch) scope.requirePreviews(repository.project)
+  }
+
+  /** Checks a change that also affects the previews that a repository deploys. */
+  function requireItsPreviews(scope: Scope, name: string, job: string): void {
+    const repository = find(name)
+    if (repository?.previews === undefined || scope.hasPreviewsOf(repository.project)) return
+    throw scope.denial(`cannot ${job} of ${name}, which also deploys another project's previews. Ask an admin`)
   }
 
   app.route({
@@ -106,7 +118,8 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
       params,
       response: noContent('Disconnected'),
     },
-    handler: async ({ params: { name } }, reply) => {
+    handler: async ({ params: { name }, rights }, reply) => {
+      requireItsPreviews(rights.owned(), name, 'disconnect the repository')
       await repositories().remove(name)
       return reply.code(204).send(undefined)
     },
@@ -210,8 +223,11 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
       body: FILE_EDIT,
       response: responses({ 202: REPOSITORY }),
     },
-    handler: async ({ params: { name }, body, caller, rights }, reply) =>
-      reply.code(202).send(shown(await repositories().editFile(name, body, principalLabel(caller)), rights.own())),
+    handler: async ({ params: { name }, body, caller, rights }, reply) => {
+      requireItsPreviews(rights.own(), name, 'edit the stored file')
+      const repository = await repositories().editFile(name, body, principalLabel(caller))
+      return reply.code(202).send(shown(repository, rights.own()))
+    },
   })
 
   app.route({

@@ -55,6 +55,10 @@ export const PREVIEW = z
     name: z.string(),
     runs_as: describe(z.string(), 'Its own project, `PROJECT-preview-NAME`'),
     branch: describe(z.string().optional(), 'Set if it follows a branch of a connected repository'),
+    repository: describe(
+      z.string().nullish(),
+      'The repository whose push created it, such as `github.com/team/shop`, or `null` if no push did. May be absent if it was created before 3.15',
+    ),
     state: describe(
       z.enum(['waiting', 'deploying', 'seeding', 'ready', 'failed', 'removing']),
       'In the state `waiting`, its first deploy has not begun',

@@ -2,6 +2,7 @@ import { hash } from 'node:crypto'
 import type { Internal } from '../../base/json/field-names.ts'
 import { isPreviewName, PREVIEW_NAME_LENGTH_MAX } from './preview-name.ts'
 import type * as schemas from './preview-schemas.ts'
+import { repositoryIdOf } from './repository-id.ts'
 import type { ProjectRequest } from '../../deploy/contract/project.ts'
 
 /*
@@ -37,6 +38,11 @@ export function previewProjectOf(project: string, name: string): string {
   return `${previewPrefixOf(project)}-${name}`
 }
 
+/** Whether a push to the repository at this URL is known to have created the preview. */
+export function isCreatedBy(preview: Pick<PreviewStatus, 'repository'>, url: string): boolean {
+  return preview.repository === repositoryIdOf(url)
+}
+
 /** Manages previews; leader only. `project` is always the original, such as `shop`. */
 export interface Previews {
   /** Returns the settings of each project that may have previews. */
@@ -53,7 +59,7 @@ export interface Previews {
    * @throws {DeployError} P2P_DEPLOY_REFUSED with the fix, if previews are not allowed, there are too many or the name is taken;
    * P2P_DEPLOY_BUSY while an earlier preview of that name is being removed
    */
-  reserve(project: string, branch: string, by: string): Promise<PreviewStatus>
+  reserve(project: string, branch: string, by: string, repositoryUrl: string): Promise<PreviewStatus>
   /**
    * Begins to delete a preview with everything that it has. Resolves once that is durable: any later leader finishes it.
    * @throws {DeployError} P2P_DEPLOY_UNKNOWN_SERVICE; P2P_DEPLOY_REFUSED if an agent asks for someone else's

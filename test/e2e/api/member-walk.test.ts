@@ -1,99 +1,30 @@
 /* Continues access-walk.test.ts as an operator and an owner of one project. Nothing that the member receives may contain the marker of another. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { Agent, get } from 'node:https'
+import { get } from 'node:https'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { WebSocket } from 'ws'
-import { ACCESS, type AccessRule } from '../../../src/api/auth/access.ts'
 import { PORT_FORWARD_PROTOCOL } from '../../../src/gateway/index.ts'
 import { send } from '../support/deployments.ts'
 import { EXPECTED } from '../support/expected-access.ts'
 import { ask, getJson, type NodeApi } from '../support/node-api.ts'
 import { eventually, p2p } from '../support/node-process.ts'
+import { answer, type Request, requestsFor, ROUTES } from '../support/route-walk.ts'
 import { MARKER, PASSWORD, startTwoProjects } from '../support/two-projects.ts'
 
 const MARKED = new RegExp(`.{0,120}${MARKER}.{0,60}`, 'is')
 /** No project has this name, but it is close enough to the marker for a "Did you mean". */
 const NEAR = 'zebro'
-const ROUTES = Object.entries<AccessRule>(ACCESS).flatMap(([key, rule]) =>
-  rule === 'open' || /install|channel|DELETE \/auth\/session$/.test(key) ? [] : { key, rule },
-)
 const METHODS = EXPECTED.flatMap(([, , ways]) => ways.map((way) => (typeof way === 'string' ? way : way[0]))).filter(
   (key) => !key.includes(' '),
 )
-
-const agent = new Agent({ keepAlive: true, timeout: 2_000 })
-
-type Request = [method: string, path: string, body?: object | undefined]
 
 const rpc = (method: string, params: object = {}): Request => [
   'POST',
   '/rpc',
   { jsonrpc: '2.0', id: 1, method, params },
 ]
-
-/** Returns the requests that aim a route at a project. */
-function requestsFor(key: string, project: string): Request[] {
-  const [method, pattern] = key.split(' ') as [string, string]
-  const [service, host] = [`${project}-web`, `${project}.localhost`]
-  const deploy = { services: [{ service, request: { count: 2 } }] }
-  const bodies: Record<string, object> = {
-    'PUT /api/hosts': { host, service, pause: {} },
-    'POST /api/hosts/{host}/plan': { service },
-    'PUT /api/projects/{project}': deploy,
-    'POST /api/projects/{project}/plan': deploy,
-    'POST /api/projects/{project}/variables': { variables: [{ name: 'ABSENT', value: null }] },
-    'PUT /api/secrets': { secrets: [{ name: `${project}/${project}-key`, value: 'changed' }] },
-    'PUT /api/secrets/{name}': { value: 'changed' },
-    'POST /api/restores': { name: project, into: 'shop' },
-    'POST /api/restores/plan': { name: 'shop', into: project },
-    'POST /api/backups/{name}/restore': { id: 'a'.repeat(8), into: 'shop_volumes' },
-    'POST /api/repos': { url: 'https://127.0.0.1/a.git', project },
-    'POST /api/alerts/targets': { url: 'https://127.0.0.1/', project },
-    'POST /api/alerts/test': { target: `${project}/webhook` },
-    'POST /api/projects': { name: project },
-    'POST /api/users': { name: 'al', role: 'viewer', projects: [project] },
-    'PUT /api/users/{name}/role': { role: 'viewer', projects: ['shop'] },
-    'POST /api/backups': { action: 'run', names: [`${project}_volumes`] },
-    'POST /api/alerts/acknowledge': { id: `job/${project}-job/failed` },
-    'POST /api/alerts/silences': { service, until: '2999-01-01T00:00:00Z' },
-    'POST /api/dashboard/control-service': { worker_id: 'worker-1', service_name: service, action: 'stop' },
-  }
-  const values: Record<string, string[]> = {
-    service: [service],
-    project: [project],
-    host: [host],
-    name: pattern.includes('secrets')
-      ? [`${project}%2F${project}-key`]
-      : pattern.includes('users')
-        ? [`${project}-user`]
-        : pattern.includes('targets')
-          ? [`${project}%2Fwebhook`]
-          : [service, project, host, `${project}_volumes`, 'worker-1', 'cart'],
-    kind: ['service', 'host', 'node'],
-    node: ['worker-1'],
-    port: ['http'],
-    id: ['1', '2', '3', '4', '5', '6'],
-  }
-  let paths = [pattern]
-  for (const [field, name = ''] of pattern.matchAll(/\{(\w+)\}/g))
-    paths = paths.flatMap((path) => (values[name] ?? ['1']).map((value) => path.replace(field, value)))
-  const queries =
-    method === 'GET' && !pattern.includes('{')
-      ? ['', `?service=${service}`, `?project=${project}`, `?host=${host}`, `?search=${project}`, `?subject=${project}`]
-      : ['']
-  const body = method === 'GET' || method === 'DELETE' ? undefined : (bodies[key] ?? {})
-  return paths.flatMap((path) => queries.map((query): Request => [method, path + query, body]))
-}
-
-/** @returns the status and the body. Endless streams are checked separately. */
-async function answer(api: NodeApi, [method, path, body]: Request): Promise<string> {
-  const response = await ask(api, { method, path, agent, ...(body && { body }) })
-  const isEndless = /event-stream/.test(response.headers['content-type'] ?? '') && !path.includes('rollout')
-  if (isEndless) response.destroy()
-  return `${response.statusCode} ${isEndless ? '' : await text(response)}`
-}
 
 /** Opens the streams of logs and events, and the dashboard's socket, from the beginning. */
 async function listen(api: NodeApi) {

@@ -5,6 +5,7 @@ import { silentLogger } from '../../../src/base/logging/log.ts'
 import { delay, MINUTE_MS } from '../../../src/base/time.ts'
 import type { OperationStatus } from '../../../src/deploy/contract/operation.ts'
 import { previewNameOf, previewProjectOf, type PreviewStatus } from '../../../src/pushes/contract/previews.ts'
+import { repositoryIdOf } from '../../../src/pushes/contract/repository-id.ts'
 import type { ProjectPlan, ProjectStatus, RevisionStatus } from '../../../src/deploy/contract/project.ts'
 import { ClusterRepositories } from '../../../src/pushes/coordinator/repositories/cluster-repositories.ts'
 import { SimulatedClock, SimulatedRandom } from '../../../src/testing/index.ts'
@@ -88,7 +89,7 @@ async function simulate(previewsMax = 100) {
         settings: () => [],
         list: () =>
           [...previews.values()].map((each) => ({ ...each, state: revisions.has(each.runsAs) ? 'ready' : 'waiting' })),
-        async reserve(project, branch) {
+        async reserve(project, branch, _by, url) {
           const runsAs = projectOf(branch)
           if (!previews.has(runsAs) && previews.size >= previewsMax)
             throw new DeployError('P2P_DEPLOY_REFUSED', 'Too many')
@@ -98,6 +99,8 @@ async function simulate(previewsMax = 100) {
             runsAs,
             name: previewNameOf(branch),
             hosts: [],
+            repository: repositoryIdOf(url),
+            ...previews.get(runsAs),
           } as unknown as PreviewStatus
           previews.set(runsAs, preview)
           return preview
@@ -367,6 +370,43 @@ test('connecting a repository again removes the previews of branches that were d
   world.forge.branches.delete('try-a')
   await world.leader().add(SETTINGS, 'ada')
   assert.deepEqual([...world.previews.keys()], ['shop-preview-try-b'])
+})
+
+test('an environment replaces the preview of its branch only in the same repository, however its URL is written', async () => {
+  const world = await simulate()
+  await world.push('try-a', 'good-1')
+  const connect = async (environment: string, url: string): Promise<void> => {
+    await world.leader().add({ project: 'shop', branch: 'try-a', environment, url }, 'ada')
+    await world.clock.run(MINUTE_MS)
+  }
+  await connect('eu', 'https://forge.example/other')
+  assert.equal(world.previews.size, 1)
+  await connect('staging', 'https://forge.example/Shop.git/')
+  assert.equal(world.previews.size, 0)
+})
+
+test('another repository removes no preview of the one that it replaces', async () => {
+  const world = await simulate()
+  await world.push('try-a', 'good-1')
+  await world.push('try-b', 'good-2')
+  await world.leader().remove('shop')
+  world.forge.branches.delete('try-a')
+  await world.leader().add({ ...SETTINGS, url: 'https://forge.example/other' }, 'ada')
+  await world.clock.run(SETTLED_MS)
+  world.forge.branches.delete('try-b')
+  await world.clock.run(SETTLED_MS)
+  assert.equal(world.previews.size, 2)
+})
+
+test("deleting a branch removes the preview that 3.14 created for it, but not a user's", async () => {
+  const world = await simulate()
+  for (const [branch, repository] of Object.entries({ 'try-old': undefined, 'try-manual': null })) {
+    await world.push(branch, 'good-1')
+    Object.assign(world.previews.get(projectOf(branch)) ?? {}, { repository })
+    world.forge.branches.delete(branch)
+  }
+  await world.clock.run(SETTLED_MS)
+  assert.deepEqual([...world.previews.keys()], ['shop-preview-try-manual'])
 })
 
 test('a new token sends the statuses that the forge has refused', async () => {

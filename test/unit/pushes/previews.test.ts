@@ -314,3 +314,16 @@ test("only a preview's services count as such for the wildcard certificate", asy
   const services = ['shop-preview-new-cart-web', 'shop-preview-new-web', 'shop-web']
   assert.deepEqual(services.map(leader().isPreviewService), [true, false, false])
 })
+
+test('a preview keeps the record of its creator, whoever deploys it later', async (t) => {
+  const { leader, preview } = await start(t)
+  await leader().previews.reserve('shop', 'pushed', 'ada', 'git@forge.example:team/shop.git')
+  for (const name of ['pushed', 'manual']) {
+    await preview(name)
+    await leader().previews.reserve('shop', name, 'ada', 'https://forge.example/team/other')
+  }
+  const creators = leader()
+    .previews.list()
+    .map(({ name, repository }) => [name, repository])
+  assert.deepEqual(Object.fromEntries(creators), { pushed: 'forge.example/team/shop', manual: null })
+})

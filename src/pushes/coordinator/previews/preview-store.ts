@@ -7,7 +7,10 @@ const PREVIEWS = 'deploy/preview/'
 
 /** Only this record makes a project a preview. Its name does not. */
 export interface PreviewRecord
-  extends Pick<PreviewStatus, 'project' | 'name' | 'runsAs' | 'branch' | 'by' | 'deployedAtMs' | 'expiresAtMs'> {
+  extends Pick<
+    PreviewStatus,
+    'project' | 'name' | 'runsAs' | 'branch' | 'repository' | 'by' | 'deployedAtMs' | 'expiresAtMs'
+  > {
   /** Set while only agents have deployed it. It is then never seeded. */
   isOfAgent?: true
   /** Set until it has been seeded. `operation` is the restore. */

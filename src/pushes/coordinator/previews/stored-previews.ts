@@ -12,6 +12,7 @@ import {
   previewPrefixOf,
   previewProjectOf,
 } from '../../contract/previews.ts'
+import { repositoryIdOf } from '../../contract/repository-id.ts'
 import type { ProjectRequest, Projects } from '../../../deploy/contract/project.ts'
 import type { Restores } from '../../../backups/contract/restore-operations.ts'
 import { deploymentOf, outdatedText } from '../../../deploy/plan/index.ts'
@@ -99,8 +100,9 @@ export class StoredPreviews implements Previews {
     return this.#store.previews.all().map((record) => this.#statusOf(record))
   }
 
-  async reserve(project: string, branch: string, by: string): Promise<PreviewStatus> {
-    return this.#statusOf(await this.#renew(project, previewNameOf(branch), by, { branch }))
+  async reserve(project: string, branch: string, by: string, repositoryUrl: string): Promise<PreviewStatus> {
+    const repository = repositoryIdOf(repositoryUrl)
+    return this.#statusOf(await this.#renew(project, previewNameOf(branch), by, { branch, repository }))
   }
 
   /** Records a preview just before its deploy changes anything. @throws {DeployError} like {@link confine} */
@@ -221,7 +223,7 @@ export class StoredPreviews implements Previews {
     project: string,
     name: string,
     by: string,
-    { branch, isAgent }: { branch?: string; isAgent?: boolean | undefined },
+    { branch, repository, isAgent }: { branch?: string; repository?: string; isAgent?: boolean | undefined },
   ): Promise<PreviewRecord> {
     const runsAs = previewProjectOf(project, name)
     return this.#changes.run(async () => {
@@ -241,6 +243,7 @@ export class StoredPreviews implements Previews {
         deployedAtMs,
         expiresAtMs: deployedAtMs + expireMs,
         branch: branch ?? current?.branch,
+        repository: creatorOf(current, repository),
         ...(isAgent && { isOfAgent: true }),
         ...(keepsData ? { seed: current.seed, problem: current.problem } : from !== undefined && { seed: { from } }),
       }
@@ -346,6 +349,14 @@ export class StoredPreviews implements Previews {
     const reason = deploy.reason || deploy.steps.find((step) => step.state === 'failed')?.reason
     return { ...status, state: 'failed', problem: problem ?? reason }
   }
+}
+
+/** A preview keeps its creator, whoever deploys it later. @param repository is set if a push deploys it now */
+function creatorOf(current: PreviewRecord | undefined, repository: string | undefined): PreviewRecord['repository'] {
+  if (!current) return repository ?? null
+  if (current.repository !== undefined) return current.repository
+  // Releases before 3.15 recorded only the branch.
+  return current.branch === undefined ? null : repository
 }
 
 /** Any other preview may hold seeded data, or the secrets that a user deployed it with. */

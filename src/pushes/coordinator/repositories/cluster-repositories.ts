@@ -21,6 +21,7 @@ import type {
   Webhook,
 } from '../../contract/repository.ts'
 import { projectNameOf } from '../../contract/push-text.ts'
+import { repositoryIdOf } from '../../contract/repository-id.ts'
 import type { FileEdit, NewFile, StoredFile } from '../../contract/stored-file.ts'
 import { type FileRecord, withEdit, withoutDraft } from '../../plan/stored-file.ts'
 import type { Push } from '../../plan/pushes.ts'
@@ -258,12 +259,20 @@ export class ClusterRepositories implements Repositories, Component {
   }
 
   async #watch(record: RepositoryRecord, firstPollMs: number): Promise<RepositoryWatcher> {
-    const watcher = new RepositoryWatcher(this.#needs, this.#turns, record, ({ project }) =>
-      [...this.#watchers.values()].flatMap((other) => (other.record.project === project ? other.record.branch : [])),
+    const watcher = new RepositoryWatcher(this.#needs, this.#turns, record, (current) =>
+      this.#environmentBranches(current),
     )
     await watcher.start(firstPollMs)
     this.#watchers.set(record.name, watcher)
     return watcher
+  }
+
+  /** Returns the branches of a repository that deploy its project or an environment. A branch of another repository merely shares a name. */
+  #environmentBranches({ project, url }: RepositoryRecord): string[] {
+    const records = Array.from(this.#watchers.values(), ({ record }) => record)
+    return records
+      .filter((other) => other.project === project && repositoryIdOf(other.url) === repositoryIdOf(url))
+      .map(({ branch }) => branch)
   }
 
   /** Checks a request against the repository. The settings that it omits are kept. @throws {DeployError} */

@@ -16,7 +16,13 @@ import { type Clock, delay, type Timer } from '../../../base/time.ts'
 import { OutputTail } from '../../../deploy/output-tail.ts'
 import { APPROVERS } from '../../../deploy/contract/deployment-schemas.ts'
 import type { Operations } from '../../../deploy/contract/operation.ts'
-import { previewNameOf, previewProjectOf, type Previews } from '../../contract/previews.ts'
+import {
+  isCreatedBy,
+  previewNameOf,
+  previewProjectOf,
+  type Previews,
+  type PreviewStatus,
+} from '../../contract/previews.ts'
 import type { Projects } from '../../../deploy/contract/project.ts'
 import { APPROVER_TEXTS, forPush } from '../../contract/push-text.ts'
 import type {
@@ -313,7 +319,8 @@ export class RepositoryWatcher {
     const { previews, log } = this.#needs
     const { record, heads } = this
     if (!heads || record.previews === undefined) return
-    for (const { project, name, branch, state, runsAs } of previews.list()) {
+    const created = previews.list().filter((preview) => isCreatedBy(preview, record.url))
+    for (const { project, name, branch, state, runsAs } of created) {
       if (project !== record.project || branch === undefined || state === 'removing') continue
       if (branch !== record.branch && (heads.commits.has(branch) || this.#pushes.has(branch))) continue
       await previews.remove(project, name, actorOf({ project: runsAs })).catch((error: unknown) => {
@@ -377,10 +384,20 @@ export class RepositoryWatcher {
     if (action.kind === 'restore') return this.#save(branch, push.displaced, null)
     if (action.kind === 'resume')
       return this.#finish(branch, { state: 'interrupted', message: 'The leader stopped during the deploy' })
-    const preview = previews.list().find((each) => each.runsAs === push.project && each.branch === branch)
+    const preview = this.#ownPreview(push)
     if (preview && preview.state !== 'removing') await previews.remove(preview.project, preview.name, actorOf(push))
     this.#requested.delete(branch)
     await this.#save(branch, undefined, null)
+  }
+
+  /** Returns the preview of a push, unless a user or another repository has created it. Only such a preview may be removed. */
+  #ownPreview(push: Push): PreviewStatus | undefined {
+    const preview = this.#needs.previews.list().find(({ runsAs }) => runsAs === push.project)
+    if (preview?.branch !== push.branch) return undefined
+
+    // Releases before 3.15 did not record the repository, so the branch must do.
+    if (preview.repository === undefined) return preview
+    return isCreatedBy(preview, this.record.url) ? preview : undefined
   }
 
   async #deploy(waiting: Push): Promise<void> {
@@ -394,7 +411,7 @@ export class RepositoryWatcher {
       async () => {
         if (this.heads?.commits.get(branch) !== commit || isBusy()) return
         try {
-          if (isPreview) await previews.reserve(this.record.project, branch, actorOf(waiting))
+          if (isPreview) await previews.reserve(this.record.project, branch, actorOf(waiting), this.record.url)
         } catch (error) {
           if (!(error instanceof DeployError)) throw error
           return this.#block(waiting, codeOf(error) === 'P2P_DEPLOY_BUSY' ? 'waiting' : 'failed', error.message)
@@ -530,9 +547,9 @@ export class RepositoryWatcher {
       }
     }
     // A preview whose first deploy was refused or skipped must not count towards the limit.
-    const empty = previews.list().find(({ runsAs, state }) => runsAs === project && state === 'waiting')
-    if (empty && (result.state === 'failed' || result.skip))
-      await previews.remove(empty.project, empty.name, actorOf(push))
+    const own = this.#ownPreview(push)
+    if (own?.state === 'waiting' && (result.state === 'failed' || result.skip))
+      await previews.remove(own.project, own.name, actorOf(push))
     const message = result.message && cutText(forPush(result.message), 1_000)
     const next =
       result.skip && this.#requested.get(branch) === commit

@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { planHosts } from '../../../../src/api/deployments/project-hosts.ts'
 import { type HostContext, permittedChange } from '../../../../src/api/hosts/host-routes.ts'
 import { DASHBOARD } from '../../../../src/gateway/dashboard-host.ts'
+import { stubProjects } from '../support/stub-deployments.ts'
 import { StubGatewayAdmin } from '../support/stub-gateways.ts'
 import { Scope } from '../../../../src/api/auth/scope.ts'
 import { Rights, type RightsNeeds } from '../../../../src/api/server/rights.ts'
@@ -53,4 +54,36 @@ test('no host is routed to a database, but one that already is can still be chan
   }
   for (const service of ['shop-cache', 'shop-web'])
     assert.equal((await permittedChange(context, { host: 'old.example.com', service })).service, service)
+})
+
+test("an environment takes a preview's host only for a member of the original, or if it replaces that preview", async () => {
+  const host = { name: 'eu.example.com', path: '/', service: 'shop-preview-eu-web', by: 'ada', atMs: 0 }
+  const preview = { project: 'shop', runsAs: 'shop-preview-eu', branch: 'eu', repository: 'forge.example/shop' }
+
+  async function takesHost(projects: string[], url: string, branch: string): Promise<boolean> {
+    const needs = {
+      clock: { wallMs: () => 0 },
+      previews: { list: () => [preview], settings: () => [] },
+      repositories: { list: () => [{ name: 'shop-eu', project: 'shop', url, branch }] },
+      projects: { ...stubProjects, servicesOf: (project: string) => [`${project}-web`] },
+    } as unknown as RightsNeeds
+    const context = {
+      needs,
+      admin: Object.assign(new StubGatewayAdmin(), { hosts: () => [host] }),
+      rights: new Rights(needs, { kind: 'person', name: 'bo', role: 'operator', projects }),
+      scope: new Scope({ text: '', isMember: true, projects: ['shop-eu'], services: ['shop-eu-web'], previewsOf: [] }),
+    } as unknown as HostContext
+    const services = [{ service: 'shop-eu-web', request: {}, hosts: [{ host: host.name }] }]
+    const { steps } = await planHosts(
+      context,
+      { project: 'shop-eu', services, rights: 'operator' },
+      { project: 'shop-eu', services: [], unlisted: [], warnings: [], refusals: [] },
+    )
+    return [...steps.first, ...steps.last].length > 0
+  }
+
+  assert.equal(await takesHost(['shop-eu'], 'https://forge.example/shop', 'main'), false)
+  assert.equal(await takesHost(['shop-eu'], 'https://forge.example/other', 'eu'), false)
+  assert.equal(await takesHost(['shop-eu'], 'https://forge.example/shop', 'eu'), true)
+  assert.equal(await takesHost(['shop-eu', 'shop'], 'https://forge.example/shop', 'main'), true)
 })

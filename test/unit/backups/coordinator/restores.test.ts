@@ -350,7 +350,7 @@ test('a new preview is seeded once, also across a change of leader, and its rele
   shop.faults.unreadable = 'shop-preview-b-db'
   await deploy('b')
   assert.match((await until('ready', 'failed'))?.problem ?? '', /^Seeding from shop failed: .*truncated/)
-  await leader().previews.reserve('shop', 'b', 'ada')
+  await leader().previews.reserve('shop', 'b', 'ada', 'https://forge.example/shop')
   assert.equal(leader().previews.list().at(-1)?.state, 'failed')
   await deploy('b')
   assert.equal((await until('ready', 'failed'))?.state, 'failed')

@@ -1,5 +1,5 @@
 #!/bin/sh
-apt-get install php-cli php-mysql php-intl php-mbstring php-xml
+apt-get install php-cli php-mysql php-intl php-mbstring php-xml php-apcu
 cd /tmp || exit
 apt-get download mediawiki mediawiki-classes
 for package in *.deb; do dpkg-deb -x "$package" .; done

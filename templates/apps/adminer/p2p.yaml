@@ -2,7 +2,7 @@ name: PROJECT
 services:
   db: { database: "postgres:17" }
   web:
-    image: adminer:5
+    image: adminer:6
     port: 8080
     hosts: ["{{host}}"]
     login: operator # Keep it: Adminer connects to any server that a visitor names

@@ -2,11 +2,14 @@ name: PROJECT
 services:
   db: { database: "postgres:17" }
   web:
-    image: docker.gitea.com/gitea:1.25
+    image: docker.gitea.com/gitea:28
     port: 3000
     hosts: ["{{host}}"]
     login: operator # Change it to "none" once you have created the admin
     volumes: [data:/data]
+    secrets:
+      # Gitea encrypts second factors and other credentials with this key. Do not add or change it if Gitea already has data.
+      GITEA__security__SECRET_KEY: { generate: true }
     env:
       GITEA__server__ROOT_URL: "https://{{host}}"
       GITEA__server__DISABLE_SSH: true

@@ -8,7 +8,10 @@ services:
     volumes: [images:/var/www/html/images]
     release: sh /release.sh
     container:
-      mounts: { /var/www/html/LocalSettings.php: settings.php, /release.sh: release.sh }
+      mounts:
+        /var/www/html/LocalSettings.php: settings.php
+        /usr/local/etc/php/conf.d/uploads.ini: uploads.ini
+        /release.sh: release.sh
     secrets:
       ADMIN_PASSWORD: { generate: true, length: 32 }
       SECRET_KEY: { generate: true }

@@ -2,7 +2,7 @@ name: PROJECT
 services:
   db: { database: "postgres:17" }
   web:
-    image: miniflux/miniflux:2.2.19
+    image: miniflux/miniflux:2.3.6
     port: 8080
     hosts: ["{{host}}"]
     secrets: { ADMIN_PASSWORD: { generate: true, length: 32 } }

@@ -2,7 +2,7 @@ name: PROJECT
 services:
   db: { database: "postgres:17" }
   web:
-    image: redmine:6.0
+    image: redmine:7.0
     port: 3000
     hosts: ["{{host}}"]
     login: operator # Change it to "none" once you have changed the admin's password

@@ -7,6 +7,8 @@ import { GITEA, standInFile } from '../../../scripts/parts.ts'
 import { findCommand } from '../../../src/service/processes/system-tools.ts'
 import type { TestEngine } from './engine.ts'
 
+/** Makes Debian's PHP also read the folder that the official images use. */
+const PHP_SETTINGS = 'ENV PHP_INI_SCAN_DIR=:/usr/local/etc/php/conf.d'
 const PATH = '/usr/local/bin:/usr/sbin:/usr/bin'
 
 /** The official images that each stand-in replaces, and their settings. COMPOSER_HOME and GOPROXY lead to a stand-in's own packages. */
@@ -42,21 +44,27 @@ const IMAGES: Record<StandIn, { tags: string[]; settings?: string[] }> = {
     ],
   },
   miniflux: {
-    tags: ['miniflux/miniflux:2.2.19'],
+    tags: ['miniflux/miniflux:2.3.6'],
     settings: ['ENV LISTEN_ADDR=0.0.0.0:8080', 'EXPOSE 8080', 'USER 65534', 'CMD ["miniflux"]'],
   },
-  gitea: { tags: ['docker.gitea.com/gitea:1.25'], settings: ['EXPOSE 22 3000', 'VOLUME /data', 'CMD ["start"]'] },
+  gitea: { tags: ['docker.gitea.com/gitea:28'], settings: ['EXPOSE 22 3000', 'VOLUME /data', 'CMD ["start"]'] },
   wordpress: {
-    tags: ['wordpress:6-apache'],
-    settings: ['EXPOSE 80', 'VOLUME /var/www/html', 'CMD ["docker-entrypoint.sh"]'],
+    tags: ['wordpress:apache'],
+    settings: [PHP_SETTINGS, 'EXPOSE 80', 'VOLUME /var/www/html', 'CMD ["docker-entrypoint.sh"]'],
   },
   mediawiki: {
     tags: ['mediawiki:1.43'],
-    settings: ['EXPOSE 80', 'WORKDIR /var/www/html', 'STOPSIGNAL SIGINT', 'CMD ["php", "-S", "0.0.0.0:80"]'],
+    settings: [
+      PHP_SETTINGS,
+      'EXPOSE 80',
+      'WORKDIR /var/www/html',
+      'STOPSIGNAL SIGINT',
+      'CMD ["php", "-S", "0.0.0.0:80"]',
+    ],
   },
-  adminer: { tags: ['adminer:5'], settings: ['EXPOSE 8080', 'CMD ["start"]'] },
+  adminer: { tags: ['adminer:6'], settings: ['EXPOSE 8080', 'CMD ["start"]'] },
   redmine: {
-    tags: ['redmine:6.0'],
+    tags: ['redmine:7.0'],
     settings: ['ENV LANG=C.UTF-8', 'EXPOSE 3000', 'VOLUME /usr/src/redmine/files', 'CMD ["start"]'],
   },
   postgres: {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { Browser } from '../support/gallery/browser.ts'
 import { liveThrough } from '../support/gallery/life.ts'
-import { EMAIL, giteaVisit, WORDPRESS_VISIT } from '../support/gallery/visits.ts'
+import { EMAIL, giteaVisit, wordpressVisit } from '../support/gallery/visits.ts'
 import { scenario } from '../support/scenario.ts'
 
 scenario('gitea', 'a repository whose path the installer has stored', (cleanup) =>
@@ -10,7 +10,7 @@ scenario('gitea', 'a repository whose path the installer has stored', (cleanup) 
 )
 
 scenario('wordpress', 'an upload beside the code, and its record in MariaDB', (cleanup) =>
-  liveThrough(cleanup, 'wordpress', WORDPRESS_VISIT),
+  liveThrough(cleanup, 'wordpress', wordpressVisit()),
 )
 
 scenario('dokuwiki', 'settings and a page in folders that are not served', (cleanup) => {

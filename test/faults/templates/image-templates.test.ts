@@ -7,7 +7,10 @@ import { loadStandIn } from '../../e2e/support/stand-ins.ts'
 import { scenario } from '../support/define-scenario.ts'
 import type { Browser } from '../support/gallery/browser.ts'
 import { liveThroughTemplate, type Visit } from '../support/gallery/life.ts'
-import { giteaVisit, WORDPRESS_VISIT } from '../support/gallery/visits.ts'
+import { giteaVisit, wordpressVisit } from '../support/gallery/visits.ts'
+
+/** Above PHP's default limits for a file and for a request. */
+const PHOTO_BYTES = 10 * 1_024 ** 2
 
 let started: Promise<TestEngine> | undefined
 
@@ -21,11 +24,16 @@ const fillIn = async (browser: Browser, page: string, fields: Record<string, str
   browser.submit(action, { ...(await browser.fieldsOf(page)), ...fields })
 
 scenario('template-wordpress', 'an upload, and its record in MariaDB', (cleanup) =>
-  inContainers(cleanup, 'wordpress', WORDPRESS_VISIT),
+  inContainers(cleanup, 'wordpress', wordpressVisit(PHOTO_BYTES)),
 )
 
 scenario('template-gitea', 'a repository, and its owner in PostgreSQL', (cleanup) =>
-  inContainers(cleanup, 'gitea', giteaVisit('postgres')),
+  inContainers(cleanup, 'gitea', {
+    ...giteaVisit('postgres'),
+    async inspect(exec) {
+      assert.match(await exec('grep', '^SECRET_KEY', '/data/gitea/conf/app.ini'), /= ?[\da-f]{32}/)
+    },
+  }),
 )
 
 scenario('template-miniflux', 'a category', (cleanup) =>
@@ -44,8 +52,21 @@ scenario('template-mediawiki', 'a page that only the admin can write', (cleanup)
       const tokens = async () => (await call({ action: 'query', meta: 'tokens', type: 'login|csrf' })).query.tokens
       const edit = async () => call({ action: 'edit', title: 'Note', text, token: (await tokens()).csrftoken })
       assert.equal((await edit()).error?.code, 'permissiondenied')
+
+      const { query } = await call({ action: 'query', meta: 'userinfo' })
+      assert.equal(query.userinfo.name, '127.0.0.1', "an anonymous user is named after the visitor's own address")
+
+      let refusal = ''
+      for (let attempt = 0; attempt < 6; attempt++) {
+        const { logintoken } = await tokens()
+        const { login } = await call({ action: 'login', lgname: 'editor', lgpassword: 'typo', lgtoken: logintoken })
+        refusal = login.reason
+      }
+      assert.match(refusal, /too many recent login attempts/)
+
       await call({ action: 'login', lgname: 'admin', lgpassword: password, lgtoken: (await tokens()).logintoken })
       assert.equal((await edit()).error, undefined)
+      assert.match(await browser.open('/index.php?title=Special:Upload'), /Maximum file size: 100\D{1,6}MB/)
     },
     read: async (browser) => [await browser.open('/index.php?title=Note')],
   }),

@@ -14,6 +14,8 @@ import { Browser } from './browser.ts'
 
 /** What a user does in an application. */
 export interface Visit {
+  /** Checks the installed application from within. @param exec runs a command in its service, and returns the output */
+  inspect?(exec: (...command: string[]) => Promise<string>): Promise<void>
   /** Further secrets that are set to the password. */
   secrets?: string[]
   /** Completes the application's own installer. */
@@ -122,6 +124,7 @@ async function live(
     }
     await reach(site)
     await visit.install?.(browserFor(site), password)
+    await visit.inspect?.((...command) => run('exec', `${project}-web`, '--', ...command))
     await visit.save(browserFor(site), password, text, cwd)
     await find(site)
 

@@ -34,7 +34,8 @@ const signIn = async (browser: Browser, pwd: string): Promise<void> => {
   assert.match(await browser.submit('/wp-login.php', { ...fields, redirect_to: '/wp-admin/profile.php' }), /Log Out/)
 }
 
-export const WORDPRESS_VISIT: Visit = {
+/** @param uploadBytes the minimum size of the file that it uploads */
+export const wordpressVisit = (uploadBytes = 0): Visit => ({
   async install(browser, password) {
     const admin = { user_name: 'admin', admin_email: EMAIL, admin_password: password, admin_password2: password }
     assert.match(await browser.submit('/wp-admin/install.php?step=2', { weblog_title: 'Blog', ...admin }), /Success/)
@@ -42,7 +43,7 @@ export const WORDPRESS_VISIT: Visit = {
   async save(browser, password, text, directory) {
     await signIn(browser, password)
     const file = join(directory, `${text}.txt`)
-    writeFileSync(file, text)
+    writeFileSync(file, text.padEnd(uploadBytes, '\n'))
     const { _wpnonce: nonce } = await browser.fieldsOf('/wp-admin/media-new.php')
     const fields = [`_wpnonce=${nonce}`, 'html-upload=Upload', `async-upload=@${file}`]
     await browser.open('/wp-admin/media-new.php', ...fields.flatMap((field) => ['--form', field]))
@@ -53,4 +54,4 @@ export const WORDPRESS_VISIT: Visit = {
     assert.ok(upload.source_url.startsWith(`${browser.origin}/`), upload.source_url)
     return [upload.slug, await browser.open(upload.source_url)]
   },
-}
+})

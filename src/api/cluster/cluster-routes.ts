@@ -3,6 +3,7 @@ import { isoTime } from '../../base/time.ts'
 import { CLUSTER_NODES, LEADER_HEALTH, NODE_STATUS } from './schemas.ts'
 import type { App } from '../server/fastify-app.ts'
 import { healthOf } from './health.ts'
+import type { Problem } from '../../telemetry/contract/problem.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { clusterNodes, memberCounts } from './node-view.ts'
 import { addJitter, waitForChange } from '../server/long-poll.ts'
@@ -71,9 +72,7 @@ export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
       // Problems quote the output of services.
       const problems = rights.seesAll || rights.isMember ? sourcesFor(needs, rights).problems?.list() : undefined
       const attention = problems?.all.filter((each) => each.severity !== 'info' && !each.is_of_preview)
-      const notices =
-        problems?.all.filter((each) => (each.severity === 'info' ? each.cause === 'repository' : each.is_of_preview)) ??
-        []
+      const notices = problems?.all.filter(isNotice) ?? []
       const [unprotected = [], beside = []] = ['no-service-backup', 'backup-beside-data'].map((wanted) =>
         problems?.all.flatMap(({ cause, service = '' }) => (cause === wanted ? service : [])),
       )
@@ -124,4 +123,10 @@ export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
       }
     },
   })
+}
+
+/** Whether the status lists a problem without calling the cluster degraded. */
+function isNotice({ severity, cause, is_of_preview: isOfPreview = false }: Problem): boolean {
+  if (severity !== 'info') return isOfPreview
+  return cause === 'repository' || cause === 'image-advisory'
 }

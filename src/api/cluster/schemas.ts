@@ -182,7 +182,7 @@ export const NODE_STATUS = z
     }),
     notices: z.array(PROBLEM).optional().register(SCHEMA_DOCS, {
       description:
-        'Coordinator only: what pushes have left behind, and the problems of previews. They leave the cluster healthy',
+        'Coordinator only: security advisories for images, what pushes have left behind, and the problems of previews. They leave the cluster healthy',
     }),
     stale_installations: z.array(PROBLEM).optional().register(SCHEMA_DOCS, {
       description:

@@ -56,7 +56,8 @@ export async function readApplications(
     const running = own.filter(({ status }) => status !== 'job' && status !== 'stopped')
     const hosts = (routed?.hosts ?? []).flatMap(({ host, service = '' }) => (services.includes(service) ? host : []))
     const related = [...(leader.attention ?? []), ...(leader.notices ?? [])].filter(
-      ({ service = '', host = '' }) => services.includes(service) || hosts.includes(host),
+      ({ severity, service = '', host = '' }) =>
+        severity !== 'info' && (services.includes(service) || hosts.includes(host)),
     )
     return {
       name,

@@ -50,6 +50,7 @@ export const PROBLEM_CAUSE = z
     'no-service-backup',
     'backup-beside-data',
     'project-limit',
+    'image-advisory',
     'repository',
     'coordinator',
     'alert-delivery',

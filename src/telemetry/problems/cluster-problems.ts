@@ -13,6 +13,7 @@ import { copyProblems } from './copy-problems.ts'
 import { CrashLoops } from './crash-loops.ts'
 import { ErrorSpikes } from './error-spikes.ts'
 import { isExpectedAtFirst, type OperationList } from './first-deploy.ts'
+import { imageAdvisories } from './image-advisories.ts'
 import { MemoryShortages } from './memory-shortages.ts'
 import { ProblemTracker } from './problem-list.ts'
 import { deploymentProblems, withExplanation, withLeaseRemedy } from './service-problems.ts'
@@ -127,6 +128,7 @@ export class ClusterProblems implements ProblemSource {
     const ofDeployments = [...deployed.values()].flatMap((status) => [
       ...copyProblems(status),
       ...deploymentProblems(status, nowMs),
+      ...imageAdvisories(status.deployment.service, status.container?.image),
     ])
     // A node reports a job's failed run as a failing instance. That is the same problem, and the job is not a service that is down.
     const failedJobs = new Set(

@@ -15,6 +15,7 @@ export interface DeployedService
   extends Partial<
     Pick<
       DeploymentStatus,
+      | 'container'
       | 'move'
       | 'hold'
       | 'replication'

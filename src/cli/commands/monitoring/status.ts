@@ -68,6 +68,7 @@ function clusterFacts(cli: CliContext, all: Status): string {
     ['Cluster', all.cluster],
     ['Status', statusText(all)],
     ...attentionLines(all),
+    ...advisoryLines(all),
     ...noticeLines(all),
     ['Applications', applicationsText(all)],
     ['Service data', withoutBackupText(all)],
@@ -138,8 +139,18 @@ function attentionLines({ attention = [] }: ApiNodeStatus): [string, string][] {
   return [...lines, ...(more > 0 ? [`and ${more} more: p2p alerts`] : [])].map((line) => ['Attention', line])
 }
 
+/** Names every affected service, and prints each advisory once. */
+function advisoryLines({ notices = [] }: ApiNodeStatus): [string, string][] {
+  const advisories = notices.filter(({ cause }) => cause === 'image-advisory')
+  const byAdvice = Map.groupBy(advisories, ({ detail, remedy }) => `${detail} ${remedy}`)
+  const lines = [...byAdvice].flatMap(([advice, affected]) => [...affected.map(({ title }) => title), advice])
+
+  return lines.map((line) => ['Security', plain(line)])
+}
+
 function noticeLines({ notices = [] }: ApiNodeStatus): [string, string][] {
-  const groups = Map.groupBy(notices, ({ cause }) => (cause === 'repository' ? 'Push' : 'Preview'))
+  const others = notices.filter(({ cause }) => cause !== 'image-advisory')
+  const groups = Map.groupBy(others, ({ cause }) => (cause === 'repository' ? 'Push' : 'Preview'))
   return [...groups].flatMap(([label, all]) => {
     const lines = all
       .slice(0, PROBLEMS_SHOWN)

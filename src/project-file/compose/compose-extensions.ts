@@ -1,6 +1,7 @@
 import { parse } from 'yaml'
 import { z } from 'zod'
 import type { BackupSettings } from '../../backups/contract/service-backups.ts'
+import { USER_ROLES, type UserRole } from '../../base/cluster/identity.ts'
 import { PROJECT_BACKUP, resolveBackup, SERVICE_BACKUP_KEYS } from '../project/project-backups.ts'
 import { CHECK_KEY } from '../project/service-keys.ts'
 
@@ -14,6 +15,7 @@ const SERVICE_KEYS = {
   [BACKUP]: SERVICE_BACKUP_KEYS.optional(),
   'x-p2p-hosts': LIST,
   'x-p2p-preview-hosts': LIST,
+  'x-p2p-login': z.enum([...USER_ROLES, 'none']).optional(),
   // An interpolated value is a string.
   'x-p2p-sticky': z.union([z.boolean(), z.stringbool()]).optional(),
   'x-p2p-check': z.union([CHECK_KEY, z.stringbool()]).optional(),
@@ -29,6 +31,7 @@ export interface ComposeExtensions {
   /** The maps are keyed by Compose service. */
   backups: Map<string, BackupSettings | false>
   hosts: Map<string, string[]>
+  logins: Map<string, UserRole | 'none'>
   sticky: Map<string, boolean>
   checks: Map<string, boolean | string[]>
   oldKeys: Map<string, string>
@@ -51,6 +54,7 @@ export function composeExtensions(project: string, yaml = '{}', isPreview = fals
   const found: ComposeExtensions = {
     backups: new Map(),
     hosts: new Map(),
+    logins: new Map(),
     sticky: new Map(),
     checks: new Map(),
     oldKeys: new Map(),
@@ -63,6 +67,7 @@ export function composeExtensions(project: string, yaml = '{}', isPreview = fals
     else if (settings !== undefined) found.backups.set(key, settings)
     const hosts = service[isPreview ? 'x-p2p-preview-hosts' : 'x-p2p-hosts']
     if (hosts) found.hosts.set(key, hosts)
+    if (service['x-p2p-login']) found.logins.set(key, service['x-p2p-login'])
     if (service['x-p2p-sticky'] !== undefined) found.sticky.set(key, service['x-p2p-sticky'])
     const check = service['x-p2p-check']
     if (check !== undefined) found.checks.set(key, typeof check === 'string' ? [check] : check)

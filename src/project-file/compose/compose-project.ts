@@ -14,7 +14,7 @@ import { loginBody } from '../service/host-login.ts'
 import { previewNameFrom, withPreviewName } from '../project/preview.ts'
 import { type ProjectFlags, refuseServiceFlags } from '../project/project-flags.ts'
 import type { ProjectFileService, Project } from '../project/project.ts'
-import { composeExtensions } from './compose-extensions.ts'
+import { type ComposeExtensions, composeExtensions } from './compose-extensions.ts'
 import { type ComposeProject, placeInFiles, readComposeFile, refusal } from './compose-file.ts'
 import { type ProjectService, projectServices } from './compose-services.ts'
 import { deployedServices } from './deployed-services.ts'
@@ -43,6 +43,7 @@ export async function readComposeProject(
   const {
     backups,
     hosts: written,
+    logins,
     sticky,
     checks,
     oldKeys,
@@ -60,6 +61,7 @@ export async function readComposeProject(
   if (other) throw refusal(file, [`services.${other.key}.platform: it contradicts --platform; remove one of them`])
   const listed = [...hostsOf(file, services, written, flags.host ?? [])]
   const hosts = new Map(preview ? withPreviewName(listed, preview.name) : listed)
+  checkLogins(file, logins, hosts, flags)
   if (preview && hosts.size === 0)
     cli.stderr.write('warning: The file gives the preview no host. Add "x-p2p-preview-hosts" to a service\n')
   for (const key of preview ? [] : sticky.keys())
@@ -106,12 +108,32 @@ export async function readComposeProject(
           deployed,
           startEmpty,
           hosts: hosts.get(service.key) ?? [],
+          login: logins.get(service.key) ?? flags.login,
           sticky: sticky.get(service.key),
         }),
         backup: backups.get(service.key),
       }))
     },
   }
+}
+
+/** Refuses an `x-p2p-login` that would have no effect. A preview may lack the hosts that production has. */
+function checkLogins(
+  file: string,
+  logins: ComposeExtensions['logins'],
+  hosts: ReadonlyMap<string, readonly string[]>,
+  flags: ProjectFlags,
+): void {
+  const problems: string[] = []
+  for (const [key, login] of logins) {
+    const place = `services.${key}.x-p2p-login`
+    if (flags.login !== undefined && flags.login !== login)
+      problems.push(`${place}: it contradicts --login ${flags.login}; change the key, and omit the flag`)
+    if (flags.preview === undefined && !hosts.get(key)?.length)
+      problems.push(`${place}: the service has no host to protect; add "x-p2p-hosts", or remove the key`)
+  }
+
+  if (problems.length > 0) throw refusal(file, problems)
 }
 
 /** Production and other previews would want the same ports of the node, so a preview gets free ones on loopback. */
@@ -142,13 +164,14 @@ interface MemberContext {
   /** The project's current services. */
   deployed: readonly ApiDeployment[]
   hosts: readonly string[]
+  login: ProjectFlags['login']
   sticky: boolean | undefined
   startEmpty: ReadonlyMap<string, string[]>
 }
 
 function memberOf(
   service: ProjectService,
-  { placeOf, folder, flags, requested, deployed, hosts, sticky, startEmpty }: MemberContext,
+  { placeOf, folder, flags, requested, deployed, hosts, login, sticky, startEmpty }: MemberContext,
 ): ProjectFileService {
   const { name, manifest, texts, platform = flags.platform } = service
   const current = deployed.find((deployment) => deployment.service === name)
@@ -187,7 +210,7 @@ function memberOf(
         ...(bundle.build && { build: bundle.build }),
         start_empty: startEmpty.get(service.key),
         secret_values: Object.entries(service.secrets).map(([own, value]) => ({ name: `${name}/${own}`, value })),
-        hosts: hosts.map((host) => ({ host, ...loginBody(flags.login), ...(sticky !== undefined && { sticky }) })),
+        hosts: hosts.map((host) => ({ host, ...loginBody(login), ...(sticky !== undefined && { sticky }) })),
       }
     },
   }

@@ -54,3 +54,14 @@ test('reads the keys for renames', () => {
   const { oldKeys, startEmpty } = composeExtensions('shop', yaml)
   assert.deepEqual([oldKeys.get('main'), startEmpty.get('main')], ['db', ['media']])
 })
+
+test('reads a login, and lists the valid roles for a wrong one', () => {
+  const { logins } = composeExtensions(
+    'shop',
+    'services: { a: { x-p2p-login: admin }, b: { x-p2p-login: none }, c: {} }',
+  )
+  assert.deepEqual(Object.fromEntries(logins), { a: 'admin', b: 'none' })
+
+  const { problems } = composeExtensions('shop', 'services: { web: { x-p2p-login: true } }')
+  assert.match(problems.join(), /^services\.web\.x-p2p-login: .*operator.*none/)
+})

@@ -1,6 +1,6 @@
 import type { Deployment, DeploymentStatus, MoveRequest } from '../../contract/deployment.ts'
 import { placesOf } from '../../contract/move-progress.ts'
-import type { HostSteps } from '../../contract/host-steps.ts'
+import type { HostRoute, HostSteps } from '../../contract/host-steps.ts'
 import { deploymentOf, type ServicePlan, stopOrderOf } from '../../plan/index.ts'
 import { allOf, type PlannedStep, type Step, stepsOf, type StoredOperation } from '../operations/operation.ts'
 import type { LastStep } from './project-features.ts'
@@ -19,16 +19,32 @@ export interface DeployParts {
 /** Hosts change hands, and services are pruned, only once every rollout has succeeded. */
 export function deploySteps({ rollouts, last = [], hosts, owners, pruned }: DeployParts): PlannedStep[] {
   const steps = [...rollouts]
-  const routeOf = (route: HostSteps['first'][number]) =>
+  const routeOf = (route: HostRoute) =>
     ({ action: 'route', title: `Route ${route.host} to ${route.service}`, route, owners }) as const
-  steps.push(...hosts.first.map(routeOf))
-  for (const route of hosts.last) steps.push({ ...routeOf(route), needs: allOf(rollouts) })
+  for (const route of loginsFirst(hosts.first)) {
+    const needs = loginSteps(steps, route)
+    steps.push({ ...routeOf(route), ...(needs.length > 0 && { needs }) })
+  }
+  for (const route of loginsFirst(hosts.last))
+    steps.push({ ...routeOf(route), needs: [...allOf(rollouts), ...loginSteps(steps, route)] })
   for (const host of hosts.removed)
     steps.push({ action: 'unroute', title: `Remove ${host}`, host, owners, needs: allOf(steps) })
   for (const service of pruned.toReversed())
     steps.push({ action: 'remove', title: `Remove ${service}`, service, isPruned: true, needs: allOf(steps) })
   for (const { step, waitsFor } of last) steps.push({ ...step, after: indexesOf(rollouts, waitsFor) })
   return steps
+}
+
+function loginsFirst(routes: readonly HostRoute[]): HostRoute[] {
+  return [...routes.filter(({ login }) => login), ...routes.filter(({ login }) => !login)]
+}
+
+/** Returns the indexes of the steps that give a path's hostname its login. The path would be public if it were routed before them. */
+function loginSteps(steps: readonly PlannedStep[], { host }: HostRoute): number[] {
+  return steps.flatMap((step, index) => {
+    const isLogin = step.action === 'route' && step.route.login && host.startsWith(`${step.route.host}/`)
+    return isLogin ? index : []
+  })
 }
 
 export function isScheduled(deployment: Deployment | undefined): boolean {

@@ -14,6 +14,7 @@ import {
   type TemplateRequest,
   TOOL_MS_MAX,
 } from '../../templates/contract/templates.ts'
+import { withTemplateLogin } from '../older-coordinators/template-login.ts'
 
 /** Allows for one other request before it. */
 export const CATALOGUE_REQUEST_MS_MAX = 2 * TOOL_MS_MAX
@@ -77,5 +78,5 @@ async function renderInCluster(
     .call('POST /api/templates/render', { body, timeoutMs: CATALOGUE_REQUEST_MS_MAX })
     .catch(needsNewerCoordinator)
   // The schema keeps the paths inside the folder.
-  return RENDERED_TEMPLATE.loose().parse(response)
+  return withTemplateLogin(RENDERED_TEMPLATE.loose().parse(response))
 }

@@ -8,6 +8,10 @@ export const CATALOGUE_PREFIX = 'catalogue/'
 export const CATALOGUE_TEMPLATES_MAX = 2_000
 /** The time limit for fetching and reading a catalogue. */
 export const TOOL_MS_MAX = 120_000
+/** The role that the hosts of a converted template require, because many applications make their first visitor the admin. */
+export const TEMPLATE_LOGIN = 'operator'
+export const LOGIN_NOTE =
+  'Only operators of the cluster can open the site. Create its admin or change its default password. Then, to make it public, set "x-p2p-login: none" in compose.yaml and deploy again'
 
 const TEMPLATE = z.object({
   name: z.string().max(100),

@@ -8,6 +8,7 @@ import { BUILT_IN, renderBuiltIn, unknownTemplate } from '../built-in.ts'
 import {
   CATALOGUE,
   type Catalogue,
+  LOGIN_NOTE,
   RENDERED_TEMPLATE,
   type RenderedTemplate,
   type TemplateRequest,
@@ -100,10 +101,11 @@ export function createTemplates(needs: TemplateNeeds): Templates & Component {
             by,
           )
       })
+      const isBuiltIn = BUILT_IN.some(({ name }) => name === request.template)
       return {
         passwords: Object.fromEntries(added.filter(([name]) => passwords.includes(name))),
         reused,
-        notes: BUILT_IN.some(({ name }) => name === request.template) ? file.notes : [],
+        notes: file.notes?.filter((note) => isBuiltIn || note === LOGIN_NOTE),
       }
     },
   }

@@ -2,14 +2,15 @@
 import { stringify } from 'yaml'
 import { cutText } from '../../base/text/cut-text.ts'
 import { REMARK_CHARACTERS_MAX, REMARKS_MAX } from '../../pushes/contract/stored-file.ts'
-import { RENDERED_TEMPLATE, type RenderedTemplate, type TemplateRequest } from '../contract/templates.ts'
+import { LOGIN_NOTE, RENDERED_TEMPLATE, type RenderedTemplate, type TemplateRequest } from '../contract/templates.ts'
 import { templateHosts } from '../template-hosts.ts'
 import { replaceFixedPasswords } from './fixed-passwords.ts'
 import { parseDotEnv } from './interpolate.ts'
+import { addHosts, closePorts } from './template-access.ts'
 import { mapStrings, readCompose, type TemplateCompose } from './template-compose.ts'
 import { placeFiles } from './template-files.ts'
 import { TemplateSecrets } from './template-secrets.ts'
-import { parseFile, readSettings, type TomlSettings } from './template-settings.ts'
+import { parseFile, readSettings } from './template-settings.ts'
 
 /** Secrets that only programs use. */
 const INTERNAL = /_FILE_|DB|DATABASE|POSTGRES|_PG|SQL|MARIA|MONGO|REDIS|VALKEY|CLICKHOUSE|SMTP|SALT|JWT/
@@ -54,8 +55,10 @@ export function convertTemplate(
     ...socketWarnings(compose),
     ...[...secrets.inputs].map((name) => `The template needs a value from you. Set the secret ${name}`),
     ...fixed.warnings,
+    ...closePorts(compose),
     ...addHosts(compose, settings, project),
   ]
+  const hasLogin = Object.values(compose.services).some((service) => 'x-p2p-login' in service)
   const floating = Object.values(compose.services).flatMap(({ image }) =>
     image && !/:[^/]*\d[^/]*$/.test(image) ? image : [],
   )
@@ -69,7 +72,7 @@ export function convertTemplate(
     all.slice(0, REMARKS_MAX).map((each) => cutText(each, REMARK_CHARACTERS_MAX - 1))
   return parseFile('the result', RENDERED_TEMPLATE, () => ({
     files: [{ path: 'compose.yaml', text }, ...files],
-    notes: remarks([...fixed.notes, ...notes]),
+    notes: remarks([...(hasLogin ? [LOGIN_NOTE] : []), ...fixed.notes, ...notes]),
     warnings: remarks(warnings),
     secrets: secrets.values,
     passwords: Object.keys(secrets.values).filter(
@@ -85,34 +88,4 @@ function socketWarnings({ services }: TemplateCompose): string[] {
       ? `${key} mounts Docker's socket, which gives it root access to the machine and to every project there. Remove that line from its "volumes", or have an admin grant engineSocket`
       : [],
   )
-}
-
-/** @returns the steps for the routes that a Compose file cannot express */
-function addHosts({ services, networks }: TemplateCompose, { domains }: TomlSettings, project: string): string[] {
-  const taken = new Set<string>()
-  return [...Map.groupBy(domains, ({ serviceName }) => serviceName)].flatMap(([key, routes]) => {
-    const service = Object.hasOwn(services, key) ? services[key] : undefined
-    if (!service) throw new Error(`template.toml: a domain routes to ${key}, which docker-compose.yml lacks`)
-    // Gateways cannot reach a service that is only in internal networks.
-    if (networks && service.networks && Object.keys(service.networks).every((name) => networks[name]?.['internal']))
-      networks['p2p-hosts'] = service.networks['p2p-hosts'] = {}
-    const ports = routes.map(({ port }) => String(port))
-    const [web] = ports
-    // Hosts route to a service's first port, and those in `ports` precede those in `expose`.
-    if (service.ports?.length) service.ports = [web, ...service.ports.filter((port) => String(port) !== web)]
-    service.expose = [...new Set([...ports, ...(service.expose ?? [])])]
-    const hosts: string[] = (service['x-p2p-hosts'] = [])
-    return routes.flatMap(({ host: name, path = '', port, stripPath }) => {
-      const host = `${name}/${path}`.replace(/\/+/g, '/').replace(/\/$/, '')
-      if (!/^[\w./-]+$/.test(host + key)) throw new Error(`template.toml: the path or service of a domain is not valid`)
-      const isTaken = taken.has(host)
-      taken.add(host)
-      if (!isTaken && String(port) === web && !stripPath) {
-        hosts.push(host)
-        return []
-      }
-      const command = `p2p hosts set ${isTaken ? 'HOST' : host} --service ${project}-${key} --port tcp${port}${stripPath ? ' --strip-prefix' : ''}`
-      return `Port ${port} of ${key} has no host yet. After the deploy, run: ${command}`
-    })
-  })
 }

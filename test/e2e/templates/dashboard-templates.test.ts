@@ -1,8 +1,8 @@
 /* Starts projects from templates, in Chromium and with the CLI, with a real node, git server, registry and Docker. */
 import { busyboxImage, NO_ENGINE, startEngine } from '../support/engine.ts'
 import assert from 'node:assert/strict'
-import { execFileSync, spawn } from 'node:child_process'
-import { readFileSync, statSync } from 'node:fs'
+import { execFileSync, spawn, spawnSync } from 'node:child_process'
+import { readFileSync, statSync, writeFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { test } from 'node:test'
 import { chromium } from 'playwright-core'
@@ -59,6 +59,7 @@ test('a project starts from a template', {
   })
   const commit = commitFolder(catalogue)
   const [gitPort, port] = [await freePort(), await freePort()]
+  const httpsPort = await freePort()
   const daemon = spawn(
     'git',
     ['daemon', '--export-all', '--listen=127.0.0.1', `--port=${gitPort}`, `--base-path=${cwd}/git`],
@@ -75,7 +76,7 @@ test('a project starts from a template', {
   })
   const run = p2pRunner({ cwd, includesStderr: true, env: { DOCKER_HOST } })
   await run('login', '--credential-file', cluster.operatorFile)
-  await run('gateways', 'add', 'coordinator-1', '--http-port', String(port), '--https-port', String(await freePort()))
+  await run('gateways', 'add', 'coordinator-1', '--http-port', String(port), '--https-port', String(httpsPort))
   await run('backups', 'default', '--to', 'node:coordinator-1')
 
   const browser = await chromium.launch({ executablePath: chromiumPath(), args: BROWSER_FLAGS })
@@ -110,6 +111,15 @@ test('a project starts from a template', {
         ),
       (body) => body.includes(text),
     )
+
+  async function asksForLogin(project: string): Promise<void> {
+    const site = `https://${project}.apps.localhost:${httpsPort}/`
+    const args = ['--silent', '--insecure', '--noproxy', '*', '--write-out', '%{http_code}', site]
+    await eventually(
+      async () => spawnSync('curl', args, { encoding: 'utf8' }).stdout,
+      (output) => output.endsWith('401'),
+    )
+  }
 
   await t.test('the default domain is set in the dashboard', async () => {
     await open('hosts')
@@ -164,6 +174,10 @@ test('a project starts from a template', {
     assert.doesNotMatch(await run('services'), /notes-web/)
     await click('Deploy')
     await page.getByRole('region', { name: 'Address' }).waitFor()
+    await page.getByRole('region', { name: 'First sign-in' }).getByText('x-p2p-login: none').waitFor()
+    await asksForLogin('notes')
+
+    await run('hosts', 'set', 'notes.apps.localhost', '--login', 'none')
     await serves('notes', `It costs $5, and the password is ${password}`)
     assert.match(await run('backups'), /notes.*node:coordinator-1/)
     for (const output of [await run('repos', 'log', 'notes'), await run('audit'), cluster.coordinator.output()])
@@ -197,6 +211,19 @@ test('a project starts from a template', {
     const env = join(cwd, 'diary/.env')
     assert.equal(statSync(env).mode & 0o777, 0o600)
     await run('deploy', 'diary', '--grant', 'net', '--healthy-for', '0s')
+    await asksForLogin('diary')
+    await assert.rejects(
+      run('deploy', 'diary', '--host', 'diary.apps.localhost', '--login', 'none'),
+      /x-p2p-login: it contradicts --login/,
+    )
+
+    const file = join(cwd, 'diary/compose.yaml')
+    const text = readFileSync(file, 'utf8')
+    writeFileSync(file, text.replace('x-p2p-hosts', 'x-unused'))
+    await assert.rejects(run('deploy', 'diary'), /services\.web\.x-p2p-login: the service has no host/)
+
+    writeFileSync(file, text.replace('x-p2p-login: operator', 'x-p2p-login: none'))
+    await run('deploy', 'diary')
     await serves('diary', `the password is ${/PASSWORD="(\w+)"/.exec(readFileSync(env, 'utf8'))?.[1]}`)
     await run('templates', 'disconnect')
     assert.doesNotMatch(await run('templates'), /catalogue\//)

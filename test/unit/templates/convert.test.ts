@@ -54,15 +54,15 @@ test("replaces a database's fixed password only if all its users are evident", (
 test('a template chooses neither its name, its hosts nor its backups', () => {
   const domain = (host: string, port = 80) =>
     `[[config.domains]]\nserviceName = "web"\nport = ${port}\nhost = "${host}"\n`
-  const extensions = { 'x-p2p-backup': { to: '/mnt/other' }, 'x-p2p-hosts': ['other.example'] }
+  const extensions = { 'x-p2p-backup': { to: '/mnt/other' }, 'x-p2p-hosts': ['other.example'], 'x-p2p-login': 'none' }
   const { file, files, warned } = convert(domain('other.example') + domain('${domain}', 81), {
     name: 'other',
     ...extensions,
     services: { web: WEB, worker: { ...WEB, ...extensions } },
   })
-  assert.doesNotMatch(files[0]?.text ?? '', /other/)
+  assert.doesNotMatch(files[0]?.text ?? '', /other|none/)
   assert.deepEqual(file.services.web['x-p2p-hosts'], ['app.apps.example'])
-  assert.match(warned, /p2p hosts set app-web\.apps\.example --service app-web --port tcp81/)
+  assert.match(warned, /p2p hosts set app-web\.apps\.example --service app-web --port tcp81 --login operator/)
 })
 
 test("refuses a template that would read or write the user's other files, and names the place", () => {
@@ -100,4 +100,45 @@ test('variables that refer to each other neither loop nor grow without limit', (
   )
   const doubling = Array.from({ length: 40 }, (_, at) => `v${at} = "${`\${v${at + 1}}`.repeat(2)}"`)
   assert.throws(() => convert(`[variables]\n${doubling.join('\n')}${env}`, { services }), /more than 1 MB/)
+})
+
+function route(service: string, path = '/', port = 80): string {
+  return `[[config.domains]]\nserviceName = "${service}"\nport = ${port}\nhost = "\${main_domain}"\npath = "${path}"\n`
+}
+
+function convertRoutes(...routes: string[]): ReturnType<typeof convert> {
+  return convert(`[variables]\nmain_domain = "\${domain}"\n${routes.join('')}`, { services: { web: WEB, api: WEB } })
+}
+
+test('the root of a hostname gets the login, which covers its paths', () => {
+  const { file, notes } = convertRoutes(route('api', '/api'), route('web'))
+  assert.equal(file.services.web['x-p2p-login'], 'operator')
+  assert.deepEqual(file.services.api['x-p2p-hosts'], ['app.apps.example/api'])
+  assert.equal(file.services.api['x-p2p-login'], undefined)
+  assert.match(notes?.join() ?? '', /x-p2p-login: none/)
+})
+
+test('a template that routes only a path gets the whole hostname', () => {
+  const { file, warned } = convertRoutes(route('web', '/ui'))
+  assert.partialDeepStrictEqual(file.services.web, { 'x-p2p-hosts': ['app.apps.example'], 'x-p2p-login': 'operator' })
+  assert.match(warned, /routes only app\.apps\.example\/ui/)
+})
+
+test('a path stays out of the file if its login cannot be in it', () => {
+  const { file, warned } = convertRoutes(route('web', '/api'), route('web', '/', 81))
+  assert.equal(file.services.web['x-p2p-hosts'], undefined)
+  assert.match(warned, /tcp81 --login operator.*\n.*has its login, run: p2p hosts set app\.apps\.example\/api/)
+})
+
+test('no published port bypasses the login', () => {
+  const ports = ['0.0.0.0:80:80', '[::]:53:53/udp', '0.0.0.0::81', '82:82', { host_ip: '::', target: 83 }]
+  const { file, warned } = convert('', { services: { web: { ...WEB, ports }, vpn: { ...WEB, network_mode: 'host' } } })
+  assert.deepEqual(file.services.web.ports, [
+    '127.0.0.1:80:80',
+    '127.0.0.1:53:53/udp',
+    '127.0.0.1::81',
+    '82:82',
+    { host_ip: '127.0.0.1', target: 83 },
+  ])
+  assert.match(warned, /ports of web are published on 127\.0\.0\.1 only.*\nvpn uses the node's network/)
 })

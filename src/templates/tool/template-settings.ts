@@ -1,9 +1,9 @@
 /* Reads a template.toml: its variables with their helpers, and the settings that use them. */
 import { createHmac, randomBytes, randomInt, randomUUID } from 'node:crypto'
-import { parse } from 'smol-toml'
 import { z } from 'zod'
 import { messageOf } from '../../base/errors.ts'
 import type { TemplateHosts } from '../template-hosts.ts'
+import { parseLenientToml } from './lenient-toml.ts'
 import type { TemplateSecrets } from './template-secrets.ts'
 
 const LENGTH_MAX = 4_096
@@ -50,7 +50,7 @@ export function parseFile<Value>(name: string, schema: z.ZodType<Value>, read: (
 }
 
 export function readSettings(toml: string, hosts: TemplateHosts, secrets: TemplateSecrets): TomlSettings {
-  const { variables, config } = parseFile('template.toml', FILE, () => parse(toml))
+  const { variables, config } = parseFile('template.toml', FILE, () => parseLenientToml(toml))
   const values = new Expander(new Map(scalarsOf(variables)), hosts, secrets)
   // The first host that is asked for is the project's own.
   values.variable('main_domain')

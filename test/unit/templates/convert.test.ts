@@ -142,3 +142,23 @@ test('no published port bypasses the login', () => {
   ])
   assert.match(warned, /ports of web are published on 127\.0\.0\.1 only.*\nvpn uses the node's network/)
 })
+
+test("accepts the invalid TOML that a catalogue's own parser accepts", () => {
+  const toml = String.raw`[config]
+mounts = [] # It's "empty
+[[config.mounts]]
+filePath = "basic"
+content = """
+mounts = []
+echo "\$1\t\\$2" """
+[[config.mounts]]
+filePath = "literal"
+content = '"\$1"'
+`
+  const compose = { services: { web: WEB } }
+  assert.deepEqual(convert(toml, compose).files.slice(1), [
+    { path: 'files/basic', text: 'mounts = []\necho "\\$1\t\\$2" ' },
+    { path: 'files/literal', text: '"\\$1"' },
+  ])
+  assert.throws(() => convert(`${toml}port =`, compose), /template\.toml:11:/)
+})

@@ -68,6 +68,7 @@ export const NODE_FEATURES = {
   urlSecrets: 'percent-encoding a secret with {secret:NAME|url}',
   uses: 'uses',
   volumes: 'shared, read-only or seeded volumes',
+  writableMounts: 'writable copies of mounted files',
   zstdLayers: 'builds that are compressed with zstd',
 } as const
 export type NodeFeature = keyof typeof NODE_FEATURES

@@ -52,6 +52,7 @@ export function requiredFeatures(deployment: Deployment, manifest: Manifest = {}
       Object.entries(deployment.volumes ?? {}).some(
         ([name, { directory, folder }]) => directory !== deployment.service || folder !== name,
       ),
+    writableMounts: manifest.container?.writableMounts !== undefined,
     // The leader checks this for each build. As a requirement, it would stop every built service at a downgrade.
     zstdLayers: false,
   }

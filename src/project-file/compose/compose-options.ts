@@ -21,6 +21,7 @@ const SOURCE_KEYS: Readonly<Record<string, string>> = {
   memoryReservationMb: 'mem_reservation',
   memorySwapMb: 'memswap_limit',
   mounts: 'volumes',
+  writableMounts: 'volumes',
   network: 'networks',
   'permissions.read': 'volumes',
   'permissions.write': 'volumes',

@@ -1,5 +1,5 @@
 import { dirname, resolve } from 'node:path'
-import type { ApiDeployment, ApiDeployRequest } from '../../api/types.ts'
+import type { ApiDeployment, ApiDeploymentStatus, ApiDeployRequest } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
 import { ENGINE_LABEL } from '../../base/cluster/member.ts'
 import { missingGrants, NO_PERMISSIONS } from '../../bundles/index.ts'
@@ -18,7 +18,7 @@ import { type ComposeExtensions, composeExtensions } from './compose-extensions.
 import { type ComposeProject, placeInFiles, readComposeFile, refusal } from './compose-file.ts'
 import { type ProjectService, projectServices } from './compose-services.ts'
 import { deployedServices } from './deployed-services.ts'
-import { forOutdatedNodes, keysOfLaterReleases } from './outdated-nodes.ts'
+import { forOutdatedNodes, forReadOnlyNodes, keysOfLaterReleases } from './outdated-nodes.ts'
 import { asMountError, CREDENTIAL_FIX } from './mount-advice.ts'
 
 /** A database may initialise its volume at the first start, and Compose itself would wait indefinitely. */
@@ -80,11 +80,17 @@ export async function readComposeProject(
         session.call('GET /cluster/nodes'),
       ])
       const deployed = statuses.map(({ deployment }) => deployment)
-      const adapted = forOutdatedNodes(services, project.services, {
+      const current = statuses.flatMap(({ instances }) => instances.map((instance) => instance.node_id))
+
+      const readOnly = forReadOnlyNodes(services, { nodes, current })
+      if (readOnly) cli.stderr.write(`${plain(readOnly.note)}\n`)
+      const supported = readOnly?.services ?? services
+
+      const adapted = forOutdatedNodes(supported, project.services, {
         hasOldCoordinator,
         nodes,
         labels: labelsOf(requested, deployed[0]),
-        current: statuses.flatMap(({ instances }) => instances.map((instance) => instance.node_id)),
+        current,
       })
       if (adapted && hasOldCoordinator) {
         const hasBackups = [...backups.values()].some(Boolean)
@@ -99,13 +105,14 @@ export async function readComposeProject(
         if (needs.length > 0) throw refusal(file, needs)
       }
       if (adapted) cli.stderr.write(`${plain(adapted.note)}\n`)
-      return (adapted?.services ?? services).map((service) => ({
+      return (adapted?.services ?? supported).map((service) => ({
         ...memberOf(service, {
           placeOf,
           folder,
           flags,
           requested: { ...requested, ...(checks.has(service.key) && { check: checks.get(service.key) }) },
           deployed,
+          deployedDigest: workingDigest(statuses, service.name),
           startEmpty,
           hosts: hosts.get(service.key) ?? [],
           login: logins.get(service.key) ?? flags.login,
@@ -163,6 +170,7 @@ interface MemberContext {
   requested: ApiDeployRequest
   /** The project's current services. */
   deployed: readonly ApiDeployment[]
+  deployedDigest: string | undefined
   hosts: readonly string[]
   login: ProjectFlags['login']
   sticky: boolean | undefined
@@ -171,7 +179,7 @@ interface MemberContext {
 
 function memberOf(
   service: ProjectService,
-  { placeOf, folder, flags, requested, deployed, hosts, login, sticky, startEmpty }: MemberContext,
+  { placeOf, folder, flags, requested, deployed, deployedDigest, hosts, login, sticky, startEmpty }: MemberContext,
 ): ProjectFileService {
   const { name, manifest, texts, platform = flags.platform } = service
   const current = deployed.find((deployment) => deployment.service === name)
@@ -185,12 +193,15 @@ function memberOf(
     namesImage: manifest.container?.image !== undefined,
     async prepare(uploads) {
       const bundle = await uploads.upload({ ...flags, label, ...(platform && { platform }) }, (file, shared) =>
-        packContainer(folder, manifest, file, { ...shared, texts, credentialFix: CREDENTIAL_FIX }).catch(
-          (error: unknown) => {
-            if (!isImageError(error)) throw asMountError(service.key, error)
-            throw imageError(`${placeOf(['services', service.key, 'image'])}: ${error.message}`)
-          },
-        ),
+        packContainer(folder, manifest, file, {
+          ...shared,
+          texts,
+          deployedDigest,
+          credentialFix: CREDENTIAL_FIX,
+        }).catch((error: unknown) => {
+          if (!isImageError(error)) throw asMountError(service.key, error)
+          throw imageError(`${placeOf(['services', service.key, 'image'])}: ${error.message}`)
+        }),
       )
       if (!bundle) return undefined
       const request: ApiDeployRequest = {
@@ -214,6 +225,13 @@ function memberOf(
       }
     },
   }
+}
+
+/** Returns the digest of a service's bundle, unless the service has failed to start with it. */
+function workingDigest(statuses: readonly ApiDeploymentStatus[], service: string): string | undefined {
+  const status = statuses.find(({ deployment }) => deployment.service === service)
+  if (status?.rollout?.state === 'failed' && status.healthy === 0) return undefined
+  return status?.deployment.artifact
 }
 
 function labelsOf(requested: ApiDeployRequest, current: ApiDeployment | undefined): Record<string, string> {

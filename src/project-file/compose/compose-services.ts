@@ -126,6 +126,7 @@ function translate(context: ProjectContext, key: string, service: ComposeService
       volumes,
       ...(Object.keys(volumeOptions).length > 0 && { volumeOptions }),
       mounts,
+      writableMounts: storage.writableMounts,
     }),
     permissions: {
       net: connection.mode !== 'none',

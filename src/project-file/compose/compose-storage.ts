@@ -46,6 +46,7 @@ export class ComposeStorage {
   /** The project's name for each of `volumes` that other services may mount too. */
   readonly projectVolumes: Record<string, string> = {}
   readonly mounts: Record<string, string> = {}
+  readonly writableMounts: string[] = []
   readonly tmpfs: Record<string, string>
   /** `container.files` */
   readonly files: Record<string, string> = {}
@@ -125,7 +126,12 @@ export class ComposeStorage {
       if (isEmpty) return this.#refuse('volumes', sentence)
       note(sentence)
     }
-    if (isFile && !isReadOnly) note(`./${path} is mounted read-only in ${this.#service}`)
+    if (isFile && !isReadOnly) {
+      this.writableMounts.push(target)
+      note(
+        `Changes that ${this.#service} makes to ./${path} are lost when it restarts. To keep them, mount a folder. To forbid them, add ":ro"`,
+      )
+    }
     if (isEmpty) {
       note(`./${path} ${facts ? 'has no files' : 'does not exist'}, so an empty directory is mounted in its place`)
       this.tmpfs[target] = 'ro'

@@ -1,11 +1,13 @@
 import type { ApiClusterNode } from '../../api/types.ts'
 import { ENGINE_LABEL } from '../../base/cluster/member.ts'
+import { withReadOnlyMounts } from '../../builds/packing/pack-container.ts'
 import { CONTAINER_OPTIONS } from '../../service/index.ts'
 import type { ComposeService } from './compose-file.ts'
 import { sourceKeyOf } from './compose-options.ts'
 import type { ProjectService } from './compose-services.ts'
 
 const PROCESSES_MAX = 65_536
+const BEFORE_WRITABLE_MOUNTS = /^3\.(\d|1[0-4])\./
 
 interface Placement {
   nodes: readonly (Pick<ApiClusterNode, 'node_id' | 'role' | 'status'> & {
@@ -50,6 +52,34 @@ export function forOutdatedNodes(
       withoutDockerDefaults(service, written[service.key] as ComposeService, hasHostnames),
     ),
     note: `The release on ${names} lacks Docker's defaults: containers get at most 512 threads, no setuid programs, no swap beyond their memory limit, a new address at each start, and no second try after a crash during a deploy. The keys labels, tty and stdin_open have no effect${hasHostnames ? '' : ', and hostname only adds a name in the network'}. To change that, run p2p upgrade and deploy again`,
+  }
+}
+
+/**
+ * Keeps mounted files read-only if a coordinator, or a node that may run or build the project, would reject `writableMounts`.
+ * @returns undefined if nothing has to change
+ */
+export function forReadOnlyNodes(
+  services: readonly ProjectService[],
+  { nodes, current }: Pick<Placement, 'nodes' | 'current'>,
+): { services: ProjectService[]; note: string } | undefined {
+  const writable = services.filter(({ manifest }) => manifest.container?.writableMounts)
+  if (writable.length === 0) return undefined
+
+  const mayUseAnyEngine = current.length === 0 || writable.some(({ manifest }) => manifest.container?.build)
+  const involved = nodes.filter(({ node_id: node, role, metadata }) => {
+    if (role === 'coordinator' || current.includes(node)) return true
+    return mayUseAnyEngine && ENGINE_LABEL in metadata.labels
+  })
+  const outdated = involved.filter(
+    ({ status, metadata }) => status !== 'left' && BEFORE_WRITABLE_MOUNTS.test(metadata.version),
+  )
+  if (outdated.length === 0) return undefined
+
+  const names = outdated.map(({ node_id: node }) => node).join(', ')
+  return {
+    services: services.map((service) => ({ ...service, manifest: withReadOnlyMounts(service.manifest) })),
+    note: `Mounted files are read-only, because the release on ${names} cannot make them writable. To change that, run p2p upgrade`,
   }
 }
 

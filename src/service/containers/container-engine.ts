@@ -18,6 +18,7 @@ import { EngineFirewall } from './engine-firewall.ts'
 import { EngineHealth } from './engine-health.ts'
 import { EngineImages } from './engine-images.ts'
 import { EngineNetworks, INSTALLATION_LABEL } from './engine-networks.ts'
+import { MountCopies } from './mount-copies.ts'
 
 const PROCESS_LABEL = 'p2p.process'
 /** Label with the container's name, because engines match names only by regular expression. */
@@ -46,6 +47,7 @@ export class ContainerEngine implements Component {
   readonly client: EngineClient
   readonly health: EngineHealth
   readonly images: EngineImages
+  readonly mountCopies: MountCopies
   readonly networks: EngineNetworks
   readonly firewall: EngineFirewall
   readonly installation: string
@@ -83,6 +85,7 @@ export class ContainerEngine implements Component {
     this.images = new EngineImages(needs.clock, this.client, installation)
     const addresses = new AddressFile(this.#needs.log, join(stateDirectory, 'container-addresses.json'))
     this.networks = new EngineNetworks(this.client, installation, addresses)
+    this.mountCopies = new MountCopies(stateDirectory)
     this.firewall = new EngineFirewall(needs.clock, this)
     this.labels = { [INSTALLATION_LABEL]: installation, [PROCESS_LABEL]: toHex(needs.random.bytes(8)) }
     for (const { record } of survivorsOf(needs.shim)) {
@@ -195,6 +198,7 @@ export class ContainerEngine implements Component {
     this.#kept.delete(container)
     this.#processes.delete(container)
     this.networks.leave(container)
+    await this.mountCopies.remove(container)
   }
 
   /** Removes this node's unused networks, and its images except those of the wanted bundles. @throws {EngineError} */
@@ -260,6 +264,7 @@ export class ContainerEngine implements Component {
     // The engine refuses to delete the volumes of the containers that are kept.
     await Promise.allSettled((Volumes ?? []).map(({ Name }) => this.client.call('DELETE', `/volumes/${Name}`)))
     await ExecFiles.sweep(this.#filesKey, filesOf(survivors))
+    await this.mountCopies.sweep(kept)
     if (this.#stopFile === undefined) return
     await writeFile(this.#stopFile, stopScript(await this.guarded(INSTALLATION_LABEL, this.installation)), {
       mode: 0o600,

@@ -62,12 +62,14 @@ export async function mountBinds(
       ? resolveGrantedPath(join(folder, source), [folder], [])
       : resolveGrantedPath(source, isWritable ? granted.write : grants, writable)
     // The engine would create a missing path, as root.
-    await lstat(path).catch((error: unknown) => {
+    const facts = await lstat(path).catch((error: unknown) => {
       throw refusalError(
         `cannot be mounted on this node (${messageOf(error)}). Create it, and let the node's user reach it`,
       )
     })
     if (path.includes(':')) throw refusalError('contains ":", which engines cannot mount. Rename it')
+    if (manifest.container?.writableMounts?.includes(target) && !facts.isFile())
+      throw refusalError('is not a file. Remove it from "writableMounts", or use a volume')
     if (isOwn) return `${path}:${target}:ro,z`
     const overlaps = (each: string): boolean => isWithin(each, path) || isWithin(path, each)
     const exposed = [engine.client.socketPath, engine.stateDirectory, ...memoryDirectories()].map(realOf).find(overlaps)

@@ -75,6 +75,8 @@ export const CONTAINER = z.strictObject({
    * `{ "/etc/nginx/nginx.conf": "nginx.conf" }`. An absolute source is a path on the node, and needs `permissions.read` or `write`.
    */
   mounts: z.record(PATH_INSIDE, PATH).optional(),
+  /** Paths of `mounts` at which each container gets its own writable copy of a file from the service's folder. Changes are lost when it restarts. */
+  writableMounts: z.array(PATH_INSIDE).optional(),
   /** The container's [network](docs/reference/manifest.md#container-networks). Default: a network for this service alone, or none without `net`. */
   network: NETWORK.optional(),
   /** The container's [hostname](docs/reference/containers.md#hostnames). Default: the service's name. */
@@ -188,6 +190,14 @@ export function checkContainer(manifest: ContainerFields, issue: (path: string, 
   for (const { aliases = [] } of Object.values(container.network?.segments ?? {})) {
     if (aliases.some((alias) => !container.network?.aliases?.includes(alias)))
       issue('container.network.segments', 'each alias must also be listed in "aliases" of "network"')
+  }
+  for (const target of container.writableMounts ?? []) {
+    const source = container.mounts?.[target]
+    if (source === undefined || source.startsWith('/'))
+      issue(
+        'container.writableMounts',
+        `${target} must also be listed in "mounts", with a file in the service's folder`,
+      )
   }
   const allowed = [...(permissions?.read ?? []), ...(permissions?.write ?? [])]
   for (const [target, source] of Object.entries(container.mounts ?? {})) {

@@ -141,6 +141,7 @@ export class Container {
     const isNamed = !owner && !hostNamespaces.includes('uts') && (!usesHost || this.#program.hostname !== undefined)
     const stopSeconds = Math.ceil(stopTimeoutMs / 1_000)
     this.#mounts = await mountBinds(this.#needs, spec)
+    const mounts = await this.#engine.mountCopies.create(this.name, this.#mounts, this.#program.writableMounts)
     const body = {
       Image: image,
       // Podman ignores a separate domain name.
@@ -166,7 +167,7 @@ export class Container {
         ...hostConfigOf(spec.manifest, isPodman, nodeAddress),
         Binds: [
           ...engineSocket.map((target) => `${this.#engine.client.socketPath}:${target}`),
-          ...this.#mounts,
+          ...mounts,
           ...(await this.#fileBinds()),
           ...(await this.#volumeBinds()),
         ],

@@ -53,8 +53,8 @@ const DELIBERATE: Record<string, (difference: Difference) => boolean> = {
     !service['ulimits'] &&
     limits.includes(`${openFilesLimit().Soft} ${openFilesLimit().Hard}`),
   'Files outside volumes': ({ fact, p2p: files }) => fact === 'files /scratch' && files === '',
-  'Secrets, configs and mounted files': ({ fact, p2p: mode = 'ro' }) =>
-    /^mount \/(run\/secrets|etc\/app\/)/.test(fact) && mode.startsWith('ro'),
+  'Secrets and configs': ({ fact, p2p: mode = 'ro' }) =>
+    /^mount \/(run\/secrets|etc\/app\/(file|inline))/.test(fact) && mode.startsWith('ro'),
   'An alias in `links`': ({ key, fact, compose }) => fact === 'name linked' && key !== 'worker' && compose === '',
   'After a reboot': ({ service, fact, compose }) =>
     fact === 'running' && compose === undefined && !/always|unless-stopped/.test(String(service['restart'])),

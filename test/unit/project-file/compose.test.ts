@@ -81,6 +81,7 @@ test('turns volumes, files and secrets into volumes, mounts and grants', (t) => 
   assert.equal(container?.volumes?.['/a'], 'data')
   assert.match(container.volumes['/b'] ?? '', /^data-/)
   assert.deepEqual(container.mounts, { '/c': 'app.conf', '/d': 'www', '/e': '/srv/prices' })
+  assert.deepEqual(container.writableMounts, ['/c'])
   assert.deepEqual(permissions?.read, ['/srv/prices'])
   assert.deepEqual(
     [container.files, services[0]?.secrets],
@@ -88,7 +89,7 @@ test('turns volumes, files and secrets into volumes, mounts and grants', (t) => 
   )
   assert.deepEqual(notes, [
     './data does not exist, so /b in web is a volume on the node',
-    './app.conf is mounted read-only in web',
+    'Changes that web makes to ./app.conf are lost when it restarts. To keep them, mount a folder. To forbid them, add ":ro"',
   ])
 })
 

@@ -274,7 +274,7 @@ test('after any deploys, removals and faults, exactly the remaining previews are
 const CONFINED_KEYS =
   `image build command args cwd env files envSecret ports portVariables volumes volumeOptions hostname domainname init shmMb
   fileMounts readOnly tty openStdin labels groups capDrop sysctls extraHosts dns dnsSearch dnsOptions cpuShares cpuset memorySwapMb
-  memoryReservationMb tmpfs ulimits healthTiming startRetries compose`.split(/\s+/)
+  memoryReservationMb tmpfs ulimits healthTiming startRetries compose writableMounts`.split(/\s+/)
 
 /** Values with which the other keys of a container would reach the node or production. */
 const REACHING: Record<string, unknown[]> = {

@@ -1,0 +1,47 @@
+import { chmod, constants, copyFile, mkdir, readdir, rm, stat } from 'node:fs/promises'
+import { join } from 'node:path'
+
+/** The private copies of `container.writableMounts`. They are on disk, because a container could otherwise fill the memory that holds secrets. */
+export class MountCopies {
+  readonly #root: string
+
+  constructor(stateDirectory: string) {
+    this.#root = join(stateDirectory, 'container-mounts')
+  }
+
+  /**
+   * Copies the files that a container may write.
+   * @param binds in the engine's `source:target:options` form
+   * @returns the binds, with a copy as the source of each writable target
+   */
+  async create(container: string, binds: readonly string[], writable: readonly string[] = []): Promise<string[]> {
+    const directory = join(this.#root, container)
+    const result = [...binds]
+    for (const [index, bind] of binds.entries()) {
+      const [source = '', target = ''] = bind.split(':')
+      if (!writable.includes(target)) continue
+
+      // The container controls a copy's owner and mode, so the machine's other users must not reach it.
+      await mkdir(directory, { recursive: true, mode: 0o700 })
+      const copy = join(directory, String(index))
+      await copyFile(source, copy, constants.COPYFILE_FICLONE)
+
+      // Programs such as MySQL and cron ignore a file that everyone may write.
+      const { mode } = await stat(copy)
+      await chmod(copy, mode | constants.S_IWUSR)
+      result[index] = `${copy}:${target}:rw,z`
+    }
+    return result
+  }
+
+  /** Never fails: the next {@link sweep} removes what is left. */
+  async remove(container: string): Promise<void> {
+    await rm(join(this.#root, container), { recursive: true, force: true }).catch(() => {})
+  }
+
+  /** Removes the copies that an earlier node process left behind, except those of the containers in `kept`. */
+  async sweep(kept: ReadonlySet<string>): Promise<void> {
+    const containers = await readdir(this.#root).catch(() => [])
+    for (const container of containers.filter((name) => !kept.has(name))) await this.remove(container)
+  }
+}

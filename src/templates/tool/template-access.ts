@@ -39,7 +39,7 @@ export function closePorts({ services }: TemplateCompose): string[] {
 /** A port without an address is on loopback already. */
 function onLoopback(port: unknown): unknown {
   if (typeof port === 'string') return port.replace(PORT_ADDRESS, LOOPBACK)
-  if (port instanceof Object && 'host_ip' in port) return { ...port, host_ip: LOOPBACK }
+  if (typeof port === 'object' && port !== null && 'host_ip' in port) return { ...port, host_ip: LOOPBACK }
   return port
 }
 

@@ -3,9 +3,9 @@ import { z } from 'zod'
 import type { Internal } from '../../base/json/field-names.ts'
 import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 
-const FILES_MAX = 32
+const FILES_MAX = 64
 /** The approved files and a draft must fit into one value of the store. */
-export const STORED_BYTES_MAX = 256 * 1_024
+export const STORED_BYTES_MAX = 320 * 1_024
 export const REMARKS_MAX = 32
 export const REMARK_CHARACTERS_MAX = 500
 

@@ -4,8 +4,14 @@ import { DeployError } from '../../../src/base/errors.ts'
 import { silentLogger } from '../../../src/base/logging/log.ts'
 import { delay, MINUTE_MS } from '../../../src/base/time.ts'
 import type { ProjectPlan } from '../../../src/deploy/contract/project.ts'
-import { NEW_FILE } from '../../../src/pushes/contract/stored-file.ts'
+import {
+  NEW_FILE,
+  REMARK_CHARACTERS_MAX,
+  REMARKS_MAX,
+  STORED_BYTES_MAX,
+} from '../../../src/pushes/contract/stored-file.ts'
 import { ClusterRepositories } from '../../../src/pushes/coordinator/repositories/cluster-repositories.ts'
+import { VALUE_BYTES_MAX } from '../../../src/storage/vault/limits.ts'
 import { SimulatedClock, SimulatedRandom } from '../../../src/testing/index.ts'
 import { fc } from '../../support/fast-check.ts'
 import { MemoryStore } from '../../support/memory-store.ts'
@@ -195,5 +201,10 @@ test('stored files stay inside the project, and within one value of the store', 
     'p2p.yaml/a',
   ])
     assert.ok(!accepts(path), path)
-  assert.ok(!accepts('a', '\0'.repeat(50_000)))
+  // JSON needs six bytes for each of these characters.
+  assert.ok(!accepts('a', '\0'.repeat(STORED_BYTES_MAX / 6)))
+
+  const remarks = Array.from({ length: REMARKS_MAX }, () => '\0'.repeat(REMARK_CHARACTERS_MAX))
+  const largest = { files: 'a'.repeat(STORED_BYTES_MAX), notes: remarks, warnings: remarks, by: 'ada' }
+  assert.ok(JSON.stringify({ version: 1, approved: largest, draft: largest }).length <= VALUE_BYTES_MAX)
 })

@@ -1,4 +1,5 @@
 import { getRouteApi, Link } from '@tanstack/react-router'
+import { SecurityNotices } from '../components/alerts/security-notices.tsx'
 import { WorstProblem } from '../components/alerts/worst-problem.tsx'
 import { Empty } from '../components/empty.tsx'
 import { PageLoading } from '../components/loading.tsx'
@@ -63,6 +64,7 @@ export function ProjectsPage() {
         </PageHeader>
       </IsSubheader>
       <div className="page">
+        <SecurityNotices />
         {projects.length > 0 ? (
           <ProjectCards projects={projects} search={search} />
         ) : (

@@ -8,6 +8,7 @@ import { AxeBuilder } from '@axe-core/playwright'
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
 import { packBundle } from '../../../src/builds/packing/pack-bundle.ts'
 import { readBundleManifest } from '../../../src/bundles/archive/read-bundle.ts'
+import { imageAdvisories } from '../../../src/telemetry/problems/image-advisories.ts'
 import { BROWSER_FLAGS, chromiumPath, openTab } from '../support/browser.ts'
 import {
   CONNECTED,
@@ -998,6 +999,21 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     await page.getByRole('alert').filter({ hasText: 'tickets-web belongs to the project tickets' }).waitFor()
     assert.deepEqual(own.acts, [])
     assert.deepEqual(complaints, [])
+  })
+
+  await t.test('names the services with a vulnerable image, and gives the advice once', async (t) => {
+    const { page } = await enter(t, browser, stub)
+    await heading(page, HEADLINE).waitFor()
+    const notices = ['blog-web', 'news-web'].flatMap((service) => imageAdvisories(service, 'wordpress:6-apache'))
+    await page.route('**/api/status', async (route) => {
+      const response = await route.fetch()
+      await route.fulfill({ json: { ...(await response.json()), notices } })
+    })
+
+    await page.reload()
+    const notice = page.getByRole('note', { name: 'Security notice' })
+    assert.match(await notice.innerText(), /^blog-web .*\nnews-web .*\n.*Dashboard > Updates/)
+    assert.deepEqual(await violationsOf(page), [])
   })
 
   await t.test('leads with projects, and shows the logs, rollback and restore of one', async (t) => {

@@ -4,7 +4,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { AddressInfo } from 'node:net'
 import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
-import { test } from 'node:test'
+import { test, type TestContext } from 'node:test'
 import { findForge, isAuthentic, sendCommitStatus, siteOf } from '../../../src/pushes/coordinator/repositories/forge.ts'
 import { listBranches } from '../../../src/pushes/coordinator/repositories/git-remote.ts'
 import { parseRepositoryUrl } from '../../../src/pushes/coordinator/repositories/repository-url.ts'
@@ -59,6 +59,46 @@ for (const [kind, api, failure] of [
     await assert.rejects(send(), /502/)
   })
 }
+
+/** Sends a status to a forge that gives this response. @returns the description that the forge got, and the reported refusal */
+async function sendTo(
+  t: TestContext,
+  reply: { status: number; headers?: Record<string, string>; body?: string },
+  description = 'Failed',
+): Promise<{ received: string; refusal: string }> {
+  const server = createServer().listen(0, '127.0.0.1')
+  t.after(() => server.close())
+  await once(server, 'listening')
+
+  const api = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const status = { commit: 'abc', branch: 'main', state: 'failure', name: 'p2p/shop', link: 'https://a' } as const
+  const sent = sendCommitStatus({ kind: 'github', api }, 'token', { ...status, description }, signal)
+
+  const [request, response] = (await once(server, 'request')) as [IncomingMessage, ServerResponse]
+  const received: string = JSON.parse(await text(request)).description
+  response.writeHead(reply.status, reply.headers).end(reply.body)
+  return { received, refusal: (await sent) ?? '' }
+}
+
+test('a description has no character that GitHub refuses', async (t) => {
+  const { received } = await sendTo(t, { status: 201 }, 'Failed: 💥 Error: 👩‍💻 no café ✖ \uD83D')
+  assert.equal(received, 'Failed: Error: no café ✖')
+})
+
+test('a conflict and a rate limit are temporary', async (t) => {
+  await assert.rejects(sendTo(t, { status: 409 }), /409/)
+  await assert.rejects(sendTo(t, { status: 403, headers: { 'x-ratelimit-remaining': '0' } }), /rate limit/)
+  await assert.rejects(sendTo(t, { status: 403, headers: { 'retry-after': '60' } }), /rate limit/)
+  await assert.rejects(sendTo(t, { status: 403, body: '{"message":"secondary rate limit"}' }), /rate limit/)
+})
+
+test('the token is blamed only for a denial', async (t) => {
+  for (const status of [301, 400, 401, 403, 404, 422]) {
+    const { refusal } = await sendTo(t, { status, headers: { 'x-ratelimit-remaining': '10' } })
+    assert.match(refusal, new RegExp(`responded with ${status}`))
+    assert.equal(refusal.includes('--token'), [401, 403, 404].includes(status), refusal)
+  }
+})
 
 test('Bitbucket gets a build status for the branch', async (t) => {
   const server = createServer().listen(0, '127.0.0.1')

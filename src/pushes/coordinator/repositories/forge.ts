@@ -11,6 +11,13 @@ const TIMEOUT_MS = 10_000
 const WEBHOOK_MEBIBYTES_MAX = 5
 /** GitHub's limit. */
 const DESCRIPTION_CHARACTERS_MAX = 140
+/** GitHub refuses a description with a character above U+FFFF, as most emoji are. The joiners and selectors of an emoji go with it. */
+const REFUSED_CHARACTERS = /[\u{10000}-\u{10FFFF}\p{Surrogate}](?:\u200D|\uFE0F)*/gu
+/** A timeout, GitLab's conflict with a concurrent update, and a rate limit. */
+const TEMPORARY_STATUSES: ReadonlySet<number> = new Set([408, 409, 429])
+/** A forge responds with 404 if the token may not see the repository. */
+const TOKEN_STATUSES: ReadonlySet<number> = new Set([401, 403, 404])
+const REFUSAL_CHARACTERS_MAX = 4_096
 
 export interface Forge {
   kind: (typeof FORGES)[number]
@@ -27,6 +34,13 @@ export interface CommitStatus {
   name: string
   description: string
   link: string
+}
+
+interface ForgeResponse {
+  ok: boolean
+  status: number
+  isJson: boolean
+  isRateLimited: boolean
 }
 
 const GITHUB_STATES = { pending: 'pending', held: 'pending', success: 'success', failure: 'failure' }
@@ -92,7 +106,8 @@ export async function sendCommitStatus(
   external?: ExternalHosts,
 ): Promise<string | undefined> {
   const state = STATES[kind][shown.state]
-  const description = cutText(shown.description, DESCRIPTION_CHARACTERS_MAX - 1)
+  const accepted = shown.description.replaceAll(REFUSED_CHARACTERS, '').replaceAll(/ {2,}/g, ' ').trim()
+  const description = cutText(accepted, DESCRIPTION_CHARACTERS_MAX - 1)
   // Without the branch, GitLab picks one that has the commit. Bitbucket's key has at most 40 characters.
   const [path, fields] =
     kind === 'bitbucket'
@@ -101,11 +116,22 @@ export async function sendCommitStatus(
           { key: hash('sha256', name).slice(0, 40), name, url: link, refname: branch },
         ]
       : [`statuses/${commit}`, { context: name, target_url: link, ...(kind === 'gitlab' && { ref: branch }) }]
-  const { ok, status } = await request(`${api}/${path}`, { token, signal, external }, { state, description, ...fields })
+  const { ok, status, isRateLimited } = await request(
+    `${api}/${path}`,
+    { token, signal, external },
+    { state, description, ...fields },
+  )
   // GitLab refuses to repeat the state that a commit has.
   if (ok || (status === 400 && state === 'running')) return undefined
-  if (status === 429 || status >= 500) throw new Error(`the forge responded with ${status}`)
-  return `the forge responded with ${status}. Run p2p repos add with --token and a token that may write commit statuses`
+
+  const cause = `the forge responded with ${status}`
+  if (isRateLimited) throw new Error(`${cause}, because its rate limit is exhausted`)
+  if (TEMPORARY_STATUSES.has(status) || status >= 500) throw new Error(cause)
+
+  if (TOKEN_STATUSES.has(status))
+    return `${cause}. Run p2p repos add with --token and a token that may write commit statuses`
+  if (status < 400) return `${cause}, a redirect. If the repository has moved, run p2p repos add with its new URL`
+  return `${cause} to the status of commit ${commit.slice(0, 7)}. Check that the commit still exists on ${branch}`
 }
 
 /** Follows no redirect, so that the token reaches no other server. */
@@ -113,7 +139,7 @@ async function request(
   text: string,
   { token, signal, external }: { token: string; signal: AbortSignal; external: ExternalHosts | undefined },
   body?: object,
-): Promise<{ ok: boolean; status: number; isJson: boolean }> {
+): Promise<ForgeResponse> {
   const url = new URL(text)
   const sent = (url.protocol === 'https:' ? https : http).request(url, {
     method: body ? 'POST' : 'GET',
@@ -130,8 +156,30 @@ async function request(
   })
   sent.on('error', () => {}).end(body && JSON.stringify(body))
   const [response] = (await once(sent, 'response')) as [IncomingMessage]
-  const { statusCode: status = 0, headers } = response.destroy()
-  return { ok: status >= 200 && status < 300, status, isJson: headers['content-type']?.includes('json') === true }
+  const { statusCode: status = 0, headers } = response
+  try {
+    return {
+      ok: status >= 200 && status < 300,
+      status,
+      isJson: headers['content-type']?.includes('json') === true,
+      isRateLimited: status === 403 && (await reportsRateLimit(response)),
+    }
+  } finally {
+    response.destroy()
+  }
+}
+
+/** GitHub may mention a secondary rate limit only in the body. */
+async function reportsRateLimit(response: IncomingMessage): Promise<boolean> {
+  const { headers } = response
+  if (headers['x-ratelimit-remaining'] === '0' || headers['retry-after'] !== undefined) return true
+
+  let body = ''
+  for await (const chunk of response.setEncoding('utf8')) {
+    body += chunk as string
+    if (body.length >= REFUSAL_CHARACTERS_MAX) break
+  }
+  return /rate limit/i.test(body)
 }
 
 /**

@@ -3,9 +3,10 @@ import { installNewestNodes } from './newest-nodes.ts'
 import { LINKED_NODE, OLDEST_NODE } from './parts.ts'
 import { filesOf, withSandbox } from './test-tiers.ts'
 
-/** Tests that start or sandbox services, or use `node:sqlite` or V8 flags. These features differ between Node.js versions. */
+/** Tests that start or sandbox services, or use `node:sqlite`, zstd or V8 flags. These features differ between Node.js versions. */
 const ON_OLDEST_NODE = [
   'test/e2e/*/{deploy,logs,package,service-*,sites,transport-peers}.test.ts',
+  'test/unit/bundles/image/layers.test.ts',
   'test/unit/transport/keep-reading.test.ts',
   'test/unit/platform/{file-lock,while-loading}.test.ts',
   'test/unit/telemetry/{logs/log-store,timeline/event-store}.test.ts',

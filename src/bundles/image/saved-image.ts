@@ -1,13 +1,15 @@
 import { createHash } from 'node:crypto'
 import { createReadStream, createWriteStream } from 'node:fs'
 import { readFile, stat } from 'node:fs/promises'
+import { hostname } from 'node:os'
 import { join, posix } from 'node:path'
-import { PassThrough, Readable } from 'node:stream'
+import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { pipeline } from 'node:stream/promises'
 import { promisify } from 'node:util'
 import { createZstdDecompress, gzip } from 'node:zlib'
 import { z } from 'zod'
+import { CliError } from '../../base/errors.ts'
 import { type ImageConfig, parseImageConfig } from './bundle-image.ts'
 
 /** `manifest.json`, which Docker also writes next to the OCI layout that it has used since version 25. */
@@ -104,11 +106,27 @@ export async function gzippedLayer(
         yield member
       }
     }
-    const decoder = magic === ZSTD_MAGIC ? createZstdDecompress() : new PassThrough()
-    const source = createReadStream(saved, { highWaterMark: BLOCK_BYTES })
-    await pipeline(source, decoder, compress, createWriteStream(file, { mode: 0o600 }), { signal })
+    const source = magic === ZSTD_MAGIC ? zstdContent(saved) : createReadStream(saved, { highWaterMark: BLOCK_BYTES })
+    await pipeline(source, compress, createWriteStream(file, { mode: 0o600 }), { signal })
   }
   return { file, digest: hash.digest('hex'), sizeBytes: (await stat(file)).size }
+}
+
+/** Decompresses a layer. Early releases of Node.js 24 stop after its first frame, without an error. */
+async function* zstdContent(file: string): AsyncGenerator<Buffer> {
+  const { size } = await stat(file)
+  const decoder = createZstdDecompress()
+  // An error of either stream also ends the iteration below.
+  pipeline(createReadStream(file, { highWaterMark: BLOCK_BYTES }), decoder).catch(() => {})
+  yield* decoder
+
+  if (decoder.bytesWritten < size) {
+    const cause = `Node.js ${process.versions.node} on ${hostname()} cannot read an image layer that has several zstd frames`
+    throw new CliError(
+      'P2P_CLI_TOOL_FAILED',
+      `${cause}. Upgrade it to the latest release of Node.js 24 or 26, or compress the image with gzip`,
+    )
+  }
 }
 
 /** Cuts at fixed offsets, so that a layer always gets the same digest and an interrupted upload can resume. */

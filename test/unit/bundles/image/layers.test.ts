@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
 import { createReadStream, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
@@ -220,4 +221,18 @@ test('compresses a layer of many blocks to the same bytes, however it was export
     digests.add(digest)
   }
   assert.equal(digests.size, 1)
+})
+
+test('reads every zstd frame of a layer, or else advises a newer Node.js', async (t) => {
+  const saved = join(temporaryDirectory(t), 'layer')
+  for (const sizeBytes of [10, 300_000, 3_000_000]) {
+    const content = createHash('shake128', { outputLength: sizeBytes }).digest()
+    const frame = zstdCompressSync(content)
+    writeFileSync(saved, Buffer.concat([frame, frame]))
+
+    await gzippedLayer(saved, never).then(
+      ({ file }) => assert.equal(gunzipSync(readFileSync(file)).length, 2 * sizeBytes),
+      (error: Error) => assert.match(error.message, /^Node\.js 2[45]\..*several zstd frames\. Upgrade/),
+    )
+  }
 })

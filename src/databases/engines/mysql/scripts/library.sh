@@ -76,6 +76,15 @@ apply() {
 
 # Completes or undoes the switch of an import, if its journal meets a condition. See staging.ts.
 settle() { as_admin sql --raw -e "SELECT script FROM p2p_switch.pending WHERE $1" 2>/dev/null | as_admin sql --binary-mode --comments --force 2>&1; }
+
+# MySQL keeps 30 days of binary logs, which neither backups nor copies use. An argument that turns the log off would restart every server at
+# its next deploy, and leave the existing files on the disk. Files expire only when the log rotates, so they are also made smaller.
+limit_binary_log() {
+  [ "$(binary_log_state 2>/dev/null)" = default ] || return 0
+  change 'SET GLOBAL binlog_expire_logs_seconds = 3600, GLOBAL max_binlog_size = 64 * 1024 * 1024' 'FLUSH BINARY LOGS'
+}
+binary_log_state() { as_admin sql <./binary-log.sql; }
+
 sign_in() { as_app sql --connect-timeout=10 --database="$database" -e 'SELECT version()'; }
 check() {
   if ! said=$(sign_in 2>&1); then
@@ -87,5 +96,6 @@ check() {
   case $due in p2p_switch*) settle "is_free_lock('p2p_switch') AND (NOT @@read_only OR created < now() - INTERVAL 1 MINUTE)" ;; esac
   # The images load the named time zones themselves.
   case $form$due in program*zones=0) "$zone_reader" /usr/share/zoneinfo 2>/dev/null | as_admin sql --init-command="SET sql_mode = ''" mysql ;; esac
+  [ "$kind" = mariadb ] || limit_binary_log
   return 0
 }

@@ -22,7 +22,7 @@ fail() {
   exit 1
 }
 
-# A minimal container may lack this command.
+# A minimal container may lack this command. Always pass -f: without it, Ubuntu's uutils waits for every mount, even a stalled one.
 command -v sync >/dev/null || sync() { :; }
 
 has_systemd() {
@@ -43,9 +43,9 @@ stage_file() {
 
 # Replaces $2 with $1. After a power failure, $2 is either of them, whole.
 commit_file() {
-  sync "$1"
+  sync -f "$1"
   mv "$1" "$2"
-  sync "${2%/*}"
+  sync -f "${2%/*}"
 }
 
 write_file() {
@@ -157,7 +157,7 @@ install_packages() {
   # dpkg does not sync what the packages' own scripts write.
   sync -f /etc /var/lib
   rm "$unfinished"
-  sync /var/lib
+  sync -f /var/lib
   return $outcome
 }
 

@@ -145,7 +145,7 @@ open_firewall() {
   printf '%s\n' "$rules" | while read -r rule; do
     said=$(ufw $rule comment 'P2P Core' 2>&1) || fail "\"ufw $rule\" failed: $said"
     # ufw rewrites its files in place, and an empty one would lock out SSH at the next boot.
-    sync /etc/ufw/user*.rules
+    sync -f /etc/ufw/user*.rules
   done
 }
 

@@ -12,6 +12,7 @@ import { otherLanguageOf } from '../../builds/detect/other-languages.ts'
 import { RUNTIMES } from '../../builds/detect/runtime-pins.ts'
 import { names, text as sourceText } from '../../builds/detect/project.ts'
 import { HOME_PATH } from '../../service/index.ts'
+import { addBuildSecrets } from './build-secrets.ts'
 import { addToBuild, addVariables, addVolume, type Draft, isContainer, isSet, type Proposal } from './proposal.ts'
 import { proposeCount } from './propose-count.ts'
 import { connectDatabases } from './propose-databases.ts'
@@ -247,7 +248,7 @@ function completeBuild(proposal: Proposal, draft: Draft, app: AppFacts): void {
     )
   const generated = Object.keys(secrets).filter((name) => typeof secrets[name] === 'object')
   if (framework?.loadsInBuild && generated.length > 0)
-    addToBuild(draft, { secrets: generated.slice(0, BUILD_SECRETS_MAX) })
+    addBuildSecrets(draft, generated.slice(0, Math.max(0, BUILD_SECRETS_MAX - proposal.buildSecrets.size)))
 }
 
 /** Returns a command for a build that detection would leave incomplete. It replaces all detected steps. */

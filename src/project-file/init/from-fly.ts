@@ -1,9 +1,10 @@
 import { parse } from 'smol-toml'
 import { z } from 'zod'
-import { looksLikeSecret } from '../../base/text/variables.ts'
+import { VARIABLE_NAME } from '../../base/text/variables.ts'
 import { dockerfileOf } from '../../builds/detect/detect-service.ts'
 import { text as sourceText } from '../../builds/detect/project.ts'
 import { volumeName } from '../../builds/packing/image-defaults.ts'
+import { isBuildSecret, requireBuildSecret } from './build-secrets.ts'
 import { addFromFolder } from './from-folder.ts'
 import { INTEGER, readPlatformFile, replaceDisk, SCALAR } from './platform-file.ts'
 import { isContainer, OLD_ADDRESS, type Proposal } from './proposal.ts'
@@ -46,7 +47,11 @@ function parseAsWritten(text: string): unknown {
 export async function addFromFly(proposal: Proposal): Promise<void> {
   const { folder, warnings } = proposal
   const fly = readPlatformFile(proposal, 'fly.toml', parseAsWritten, FLY) ?? {}
-  const { image, args, 'build-target': target } = fly.build ?? {}
+  const { image, args: allArgs = {}, 'build-target': target } = fly.build ?? {}
+  const { secret = [], plain } = Object.groupBy(Object.entries(allArgs), ([name, value]) =>
+    isBuildSecret(name, value) ? 'secret' : 'plain',
+  )
+  const args = plain && Object.fromEntries(plain)
   const named = fly.build?.dockerfile?.replace(/^\.?\//, '')
   const dockerfile = image === undefined ? (named ?? dockerfileOf(folder)) : undefined
   const source =
@@ -89,16 +94,35 @@ export async function addFromFly(proposal: Proposal): Promise<void> {
   }
   const main = proposal.drafts.find(({ hosts }) => hosts) ?? proposal.drafts[0]
   if (main) main.keys.release = fly.deploy?.release_command ?? main.keys.release
-  for (const [name, value] of Object.entries(args ?? {}))
-    if (looksLikeSecret(name, value))
-      warnings.add(
-        `the build argument ${name} looks like a secret, and can be read from the image. Use "build.secrets"`,
-      )
-    else if (OLD_ADDRESS.test(value))
+  for (const [name] of secret) replaceSecretArgument(proposal, name)
+  for (const [name, value] of plain ?? [])
+    if (OLD_ADDRESS.test(value))
       warnings.add(`the build argument ${name} has an address on the previous platform. Replace it`)
   proposal.summary.add('fly.toml lists no secrets. Add those from "fly secrets list" to "secrets"')
   if (/\blitefs\b/.test(sourceText(folder, dockerfile ?? '')))
     warnings.add(
       "the image uses LiteFS, which needs Fly's Consul. Start the app directly, with its database in the volume",
     )
+}
+
+/** An argument can be read from the image, so the builds get a secret instead. */
+function replaceSecretArgument(proposal: Proposal, name: string): void {
+  const cause = `the build argument ${name} looks like a secret, so it was not copied`
+  if (!VARIABLE_NAME.test(name)) {
+    proposal.warnings.add(`${cause}. Rename it with only letters, digits and "_", and list it in "build.secrets"`)
+    return
+  }
+
+  for (const draft of proposal.drafts) {
+    const { dockerfile, keys } = draft
+    if (dockerfile === undefined) proposal.guesses.add(cause)
+    else {
+      const step = `RUN --mount=type=secret,id=${name} export ${name}="$(cat /run/secrets/${name})" &&`
+      proposal.warnings.add(
+        `${cause}. If it is public, move it from "build.secrets" to "build.env". Otherwise remove its ARG from ${dockerfile}, and begin each step that needs it with: ${step}`,
+      )
+    }
+
+    if (dockerfile !== undefined || keys.build) requireBuildSecret(proposal, draft, name)
+  }
 }

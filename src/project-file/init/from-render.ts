@@ -7,6 +7,7 @@ import { needsBuild } from '../../builds/tool/buildable.ts'
 import { text as sourceText } from '../../builds/detect/project.ts'
 import { volumeName } from '../../builds/packing/image-defaults.ts'
 import { withPython3 } from '../../builds/detect/procfile.ts'
+import { extractSecrets, hasEmbeddedSecret, requireBuildSecret } from './build-secrets.ts'
 import { INTEGER, readPlatformFile, replaceDisk, SCALAR } from './platform-file.ts'
 import { addToBuild, addVariables, type Draft, isContainer, type Proposal } from './proposal.ts'
 
@@ -226,10 +227,25 @@ function addBuildCommand(proposal: Proposal, draft: Draft, folder: string, line:
   const { release = [], build = [] } = Object.groupBy(steps, (step, index) =>
     !isInFolder(index) ? 'build' : INSTALLS.test(step) ? 'install' : MIGRATES.test(step) ? 'release' : 'build',
   )
-  if (release.length > 0) draft.keys.release = [...release, draft.keys.release].filter(Boolean).join(' && ')
+
+  if ([...release, ...build].some(hasEmbeddedSecret)) {
+    proposal.warnings.add(
+      `the buildCommand of ${draft.key} seems to contain a secret, so it was replaced with the detected build. Put any further steps in "build.command" or "release", with $NAME in place of the secret. List NAME in "build.secrets" or "secrets", and run: p2p secrets set ${proposal.name}/NAME`,
+    )
+    return
+  }
+
+  if (release.length > 0) {
+    const { command, names } = extractSecrets(release.join(' && '))
+    draft.keys.release = [command, draft.keys.release].filter(Boolean).join(' && ')
+    for (const name of names) proposal.importVariable(draft, name, undefined)
+  }
   if (build.every((step) => DETECTED.test(step))) return
+
+  const { command, names } = extractSecrets(build.join(' && '))
   draft.keys.build = true
-  addToBuild(draft, { command: build.join(' && ') })
+  addToBuild(draft, { command })
+  for (const name of names) requireBuildSecret(proposal, draft, name)
 }
 
 function addDisk(proposal: Proposal, draft: Draft, { name = 'data', mountPath }: NonNullable<Service['disk']>): void {

@@ -55,6 +55,8 @@ export class Proposal {
   readonly checks = new Set<string>()
   /** What is printed below the services, although it may need no action. */
   readonly summary = new Set<string>()
+  /** The secrets that the user has to set for a build. */
+  readonly buildSecrets = new Set<string>()
   readonly missingVariables = new Set<string>()
   /** What the user has to do first, or else the app fails, loses data or exposes a key. */
   readonly warnings = new Set<string>()
@@ -98,12 +100,16 @@ export class Proposal {
     else if (name === 'PORT' || name === 'HOST') this.guesses.add(`Skipped the variable ${name}, which the node sets`)
     else if (value === undefined || looksLikeSecret(name, value)) {
       draft.keys.secrets = { ...draft.keys.secrets, [name]: name }
-      this.warnings.add(`${name} needs a value. Run: p2p secrets set ${this.name}/${name}`)
+      this.askForSecret(name)
     } else if (OLD_ADDRESS.test(value)) draft.oldAddresses = [...(draft.oldAddresses ?? []), name]
     else {
       addVariables(draft, { [name]: escapePlaceholders(value) })
       if (PLACEHOLDER.test(value)) this.warnings.add(`the value of ${name} looks like a placeholder. Replace it`)
     }
+  }
+
+  askForSecret(name: string): void {
+    this.warnings.add(`${name} needs a value. Run: p2p secrets set ${this.name}/${name}`)
   }
 
   generate(draft: Draft, variable: string, length?: number): void {

@@ -99,7 +99,7 @@ export async function proposeProject(
       ...proposal.summary,
     ],
     steps: [...warnings],
-    missingSecrets: [...new Set(secrets.filter((each) => typeof each === 'string'))],
+    missingSecrets: [...new Set([...secrets.filter((each) => typeof each === 'string'), ...proposal.buildSecrets])],
     missingVariables: [...proposal.missingVariables],
     needsHosts: options.domain === undefined && drafts.some(({ hosts }) => hosts),
     files,

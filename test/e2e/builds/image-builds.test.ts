@@ -175,6 +175,21 @@ FROM ${registry}/unused
     }
   })
 
+  await t.test("a secret build argument of fly.toml reaches its step after p2p init's advice", async () => {
+    const app = join(cwd, 'fly')
+    await writeFolder(app, { Dockerfile: `FROM ${base}`, 'fly.toml': '[build.args]\nNPM_TOKEN = "old"\nMODE = "slim"' })
+    const run = p2pRunner({ cwd: app, includesStderr: true })
+    await run('login', '--credential-file', cluster.operatorFile)
+    const advice = await run('init', 'fly', '--from', '.')
+
+    const [step] = /RUN --mount.*&&/.exec(advice) ?? assert.fail(advice)
+    await writeFolder(app, {
+      Dockerfile: `FROM ${base}\nARG MODE\n${step} echo "$MODE \${#NPM_TOKEN}" && false\nCMD ["true"]`,
+    })
+    await p2p(['secrets', 'set', 'fly/NPM_TOKEN'], { cwd: app, input: TOKEN })
+    await assert.rejects(run('deploy'), new RegExp(`slim ${TOKEN.length}`))
+  })
+
   await t.test("another project's equal steps get neither the secret nor a layer that was made with it", async () => {
     const steps = withStep('RUN --mount=type=secret,id=TOKEN cat /run/secrets/* >/TOKEN; true\nRUN wc -c /TOKEN; false')
     const settings = { build: { label: { node: 'builder' }, secrets: ['TOKEN'] } }

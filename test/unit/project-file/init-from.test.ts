@@ -752,15 +752,51 @@ test('moves Phoenix to the default domain without its old addresses, and lists w
   assert.equal(existsSync(join(folder, 'p2p.yaml')), false)
 })
 
-test('warns of a build argument in fly.toml that looks like a secret, without quoting its value', async (t) => {
+test('turns the secret build arguments of fly.toml into build secrets', async (t) => {
   const { folder } = fakeUser(t)
+  const secrets = ['NPM_TOKEN', 'COMPOSER_AUTH', 'BUNDLE_GEMS__EXAMPLE__COM']
+  const lines = secrets.map((name) => `${name} = "hunter2"\n`).join('')
   await writeFolder(folder, {
     Dockerfile: 'FROM a',
-    'fly.toml': '[build.args]\nNPM_TOKEN = "hunter2"\nFLAVOUR = "slim"',
+    'fly.toml': `[processes]\nweb = "a"\nworker = "b"\n[build.args]\n${lines}FLAVOUR = "slim"`,
   })
-  const steps = (await proposeProject(folder, { name: 'shop' })).steps.join('\n')
-  assert.match(steps, /build argument NPM_TOKEN looks like a secret/)
-  assert.doesNotMatch(steps, /hunter2|FLAVOUR/)
+
+  const proposed = await proposeProject(folder, { name: 'shop' })
+  assert.doesNotMatch(JSON.stringify(proposed), /hunter2/)
+  assert.deepEqual(proposed.missingSecrets, secrets)
+  assert.match(proposed.steps.join('\n'), /--mount=type=secret,id=NPM_TOKEN.*p2p secrets set shop\/NPM_TOKEN/s)
+
+  const keys = { ...APP, build: { secrets }, container: { build: { args: { FLAVOUR: 'slim' } } } }
+  const services = { web: { ...keys, command: 'a' }, worker: { ...keys, command: 'b' } }
+  assert.deepEqual(parse(proposed.text), { name: 'shop', services })
+})
+
+test("copies no secret from Render's build command", async (t) => {
+  const { folder } = fakeUser(t)
+  const cases: [command: string, expected: RegExp][] = [
+    [
+      'MODE=a NPM_TOKEN=hunter2 make',
+      /MODE=a NPM_TOKEN="\$NPM_TOKEN" make.*secrets: \[ ?NPM_TOKEN.*secrets set shop\/NPM_TOKEN/s,
+    ],
+    ["export API_KEY='hunter2'; make", /export API_KEY="\$API_KEY" && make/],
+    [
+      'DB_PASSWORD=hunter2 npx prisma migrate deploy',
+      /release: DB_PASSWORD="\$DB_PASSWORD".*secrets set shop\/DB_PASSWORD/s,
+    ],
+    ['git clone https://ada:hunter2@a.example/b', /seems to contain a secret/],
+    ['npm config set //a.example/:_authToken hunter2', /seems to contain a secret/],
+    ['upload --auth-token=hunter2', /seems to contain a secret/],
+    ['upload --auth-token $TOKEN', /command: upload --auth-token \$TOKEN/],
+  ]
+
+  for (const [buildCommand, expected] of cases) {
+    const service = { type: 'web', name: 'web', runtime: 'node', startCommand: 'node a.js', buildCommand }
+    await writeFolder(folder, { 'render.yaml': JSON.stringify({ services: [service] }) })
+
+    const { text } = await proposeProject(folder, { name: 'shop' })
+    assert.doesNotMatch(text, /hunter2/)
+    assert.match(text, expected)
+  }
 })
 
 test('accounts for every part of a workspace', async (t) => {

@@ -30,6 +30,8 @@ export interface CliContext {
   readonly environment: Readonly<Record<string, string | undefined>>
   /** Replaces `P2P_TOKEN` for a caller that must keep its token out of the environment. */
   readonly token?: string
+  /** Set by `p2p mcp`: the variable that an error about the token names, and the fix that replaces the advice for scripts. */
+  readonly tokenSource?: { variable: string; fix: string }
   /** Set for the deploy of a push. */
   readonly pushVariables?: PushVariables
   readonly workingDirectory: string

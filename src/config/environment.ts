@@ -25,6 +25,8 @@ export const NODE_SECRETS = [
 /** Every environment variable that users can set for P2P Core. */
 export const ENVIRONMENT_VARIABLES: readonly string[] = [
   ...NODE_SECRETS,
+  /** A [coding agent's](docs/guides/agents.md) token. Only `p2p mcp` reads it, and only if `P2P_TOKEN` is not set. */
+  'P2P_AGENT_TOKEN',
   /** A Slack, Discord, ntfy or other webhook URL, which `p2p setup` adds as an alert target. */
   'P2P_ALERT_URL',
   /** The archive's password, for `p2p storage import`. */

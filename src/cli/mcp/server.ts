@@ -18,12 +18,10 @@ const PENDING = 3
 const PROGRESS_EVERY_MS = 2_000
 const PROGRESS_LENGTH_MAX = 200
 
-/** Serves one client on standard input and output, until it closes the input. */
+/** Serves one client on standard input and output, until it closes the input. @param cli from `withAgentToken` */
 export async function serve(cli: CliContext): Promise<void> {
   const root = realpathSync.native(cli.workingDirectory)
-  // The programs that a command starts do not need the token.
-  const { P2P_TOKEN: token = '', ...environment } = cli.environment
-  const base = { ...cli, root, workingDirectory: root, token: token.trim(), environment }
+  const base = { ...cli, root, workingDirectory: root }
   const ended = new Promise((resolve) => cli.input.once('end', resolve).once('close', resolve))
   const handle = serveStdio(
     () => {

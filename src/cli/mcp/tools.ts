@@ -8,6 +8,7 @@ import { isFolder } from '../../project-file/service/service-folder.ts'
 import { listProposals } from '../commands/pushes/proposals.ts'
 import { proposalLine } from '../output/proposal-text.ts'
 import { runCli } from '../run-cli.ts'
+import { CREATE_AGENT_TOKEN } from './agent-token.ts'
 import { searchDocs } from './search-docs.ts'
 
 export interface Tool<Input extends z.ZodObject = z.ZodObject> {
@@ -59,7 +60,7 @@ function projectFile(cli: CliContext, folder: string): string {
 async function requireAgent(cli: CliContext): Promise<void> {
   if ((await connect(cli, {})).login.program === 'agent') return
   throw usageError(
-    "P2P_TOKEN is not an agent's token, so this would not wait for approval. Ask an admin to run: p2p users add NAME --program agent --project PROJECT",
+    `${cli.tokenSource?.variable} is not an agent's token, so this would not wait for approval. Ask an admin to run: ${CREATE_AGENT_TOKEN}`,
   )
 }
 

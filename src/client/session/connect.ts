@@ -52,7 +52,7 @@ export async function connect(
   if (flags.profile === undefined && hasEnvironmentLogin(cli)) {
     const { environmentLogin, tokenRejected } = await import('./sign-in/environment-login.ts')
     const found = await environmentLogin(cli, requested, flags.url !== undefined)
-    const renew = ({ url }: Login): Promise<Login> => Promise.reject(tokenRejected(url))
+    const renew = ({ url }: Login): Promise<Login> => Promise.reject(tokenRejected(cli, url))
     if (found) return new NodeSession(found.finder, found.login, { renew, cli, onAnswer })
   }
   const stored = readLogin(cli, profile)

@@ -1,9 +1,8 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
+import { blankJsonComments } from '../../base/text/json-comments.ts'
 
 const CONFIG = 'tsconfig.json'
-/** Matches a string, a comment or a trailing comma. Unlike plain JSON, tsconfig.json allows comments and trailing commas. */
-const JSONC_SYNTAX = /("(?:[^"\\]|\\.)*")|\/\/.*|\/\*[^]*?\*\/|,(?=\s*(?:(?:\/\/.*|\/\*[^]*?\*\/)\s*)*[}\]])/g
 
 interface Config {
   extends?: string | string[]
@@ -103,7 +102,7 @@ function firstIn<Setting>(
 /** Treats an unreadable config file as empty, because the user's editor already reports that error. */
 function readConfig(path: string): Config {
   try {
-    return JSON.parse(readFileSync(path, 'utf8').replace(JSONC_SYNTAX, '$1')) as Config
+    return JSON.parse(blankJsonComments(readFileSync(path, 'utf8'))) as Config
   } catch {
     return {}
   }

@@ -75,13 +75,19 @@ test('an agent ships through previews and proposals', async (t) => {
   says('one')
 
   const problems: Error[] = []
-  const open = async (mode: 'legacy' | { pin: string }) => {
+  const open = async (
+    mode: 'legacy' | { pin: string },
+    variables: Record<string, string> = env,
+    launch: { args: string[]; cwd: string } = { args: [P2P, 'mcp'], cwd: folder },
+  ) => {
     const client = new Client({ name: 'test', version: '1' }, { versionNegotiation: { mode } })
     // Anything but the protocol on standard output ends up here.
     // oxlint-disable-next-line unicorn/prefer-add-event-listener -- the client has no addEventListener
     client.onerror = (error) => problems.push(error)
-    const options = { command: process.execPath, args: [P2P, 'mcp'], cwd: folder }
-    await client.connect(new StdioClientTransport({ ...options, env: { ...env, XDG_CONFIG_HOME: join(cwd, 'xdg') } }))
+    const options = { command: process.execPath, ...launch }
+    await client.connect(
+      new StdioClientTransport({ ...options, env: { ...variables, XDG_CONFIG_HOME: join(cwd, 'xdg') } }),
+    )
     t.after(() => client.close())
     return client
   }
@@ -107,6 +113,20 @@ test('an agent ships through previews and proposals', async (t) => {
       assert.match(await call('docs', { query: 'preview seed' }, {}, each), /^ok \[guides\/previews\.md#/)
     }
     assert.match(await refused('mcp'), /never uses your own login/)
+  })
+
+  await t.test("Cursor's setup works from any folder, and a rejected token gets safe advice", async () => {
+    await run('mcp', '--setup', 'cursor')
+    const written = readFileSync(join(cwd, '.cursor/mcp.json'), 'utf8')
+    const entry = JSON.parse(written.replace('${workspaceFolder}', folder)).mcpServers.p2p
+    const launch = { args: [P2P, ...entry.args], cwd }
+
+    const cursor = await open('legacy', { ...entry.env, P2P_AGENT_TOKEN: env.P2P_TOKEN }, launch)
+    assert.match(await call('status', {}, {}, cursor), /^ok /)
+    assert.match(await call('plan', { folder: cwd }, {}, cursor), /^failed .*is outside/s)
+
+    const rejected = await open('legacy', { ...entry.env, P2P_AGENT_TOKEN: 'P2PP1-wrong' }, launch)
+    assert.match(await call('status', {}, {}, rejected), /^failed .*rejected P2P_AGENT_TOKEN.*--program agent/s)
   })
 
   await t.test('it writes a file, reads the error of a preview, and fixes it', async () => {

@@ -24,15 +24,19 @@ export async function environmentLogin(
 ): Promise<{ login: Login; finder: LeaderFinder } | undefined> {
   const token = cli.token ?? cli.environment.P2P_TOKEN?.trim()
   const fingerprint = cli.environment.P2P_FINGERPRINT?.trim()
+  const fix = cli.tokenSource?.fix
   if (!url || !token || !fingerprint) {
     if (agreesWithStoredLogin(cli, token, fingerprint)) return undefined
     const values = { P2P_URL: url, P2P_TOKEN: token, P2P_FINGERPRINT: fingerprint }
     const missing = Object.entries(SOURCES).filter(([name]) => !values[name as keyof typeof values])
-    const lines = missing.map(([name, source]) => `\n  ${name} is empty or not set. Set it to ${source}`)
+    const lines = missing.map(([name, source]) => `\n  ${name} is empty or not set. ${fix ?? `Set it to ${source}`}`)
     throw new CliError('P2P_CLI_NOT_LOGGED_IN', `Cannot sign in from the environment:${lines.join('')}`)
   }
   if (!isServiceAccountToken(token)) {
-    throw new CliError('P2P_CLI_USAGE', `P2P_TOKEN is not a service account token. Set it to ${SOURCES.P2P_TOKEN}`)
+    throw new CliError(
+      'P2P_CLI_USAGE',
+      `P2P_TOKEN is not a service account token. ${fix ?? `Set it to ${SOURCES.P2P_TOKEN}`}`,
+    )
   }
   const caCertificate = await rootOf(url, fingerprint, 'P2P_FINGERPRINT').catch((error: unknown) => {
     if (!(error instanceof PkiError)) throw error
@@ -43,13 +47,15 @@ export async function environmentLogin(
   const login = await tokenLogin(finder, { url, caCertificate, accessToken: token }).catch((error: unknown) => {
     const isRejected =
       codeOf(error)?.startsWith('P2P_AUTH_TOKEN_') || codeOf(error) === 'P2P_RPC_AUTHENTICATION_REQUIRED'
-    throw isRejected ? tokenRejected(url, messageOf(error)) : error
+    throw isRejected ? tokenRejected(cli, url, messageOf(error)) : error
   })
   return { login, finder }
 }
 
-export function tokenRejected(url: string, reason = 'it has been revoked'): CliError {
-  const message = `${url} rejected P2P_TOKEN: ${reason}. An admin can issue a new token with: p2p users reset NAME`
+export function tokenRejected({ tokenSource }: CliContext, url: string, reason = 'it has been revoked'): CliError {
+  const variable = tokenSource?.variable ?? 'P2P_TOKEN'
+  const fix = tokenSource?.fix ?? 'An admin can issue a new token with: p2p users reset NAME'
+  const message = `${url} rejected ${variable}: ${reason}. ${fix}`
   return new CliError('P2P_CLI_NOT_LOGGED_IN', message)
 }
 

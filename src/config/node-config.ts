@@ -34,6 +34,7 @@ export interface NodeConfig {
   readonly nodeId: NodeId
   readonly role: NodeRole
   readonly bindAddress: string
+  readonly isGatewayLoopbackOnly: boolean
   /** 0 lets the operating system choose a port. */
   readonly port: number
   /** IP address or hostname, without a port. If undefined, it is detected from the interfaces. */

@@ -106,6 +106,10 @@ export const CONFIG_SCHEMA = z.strictObject({
       description: 'Address the node listens on.',
     },
   ),
+  gateway_loopback_only: flag(
+    false,
+    'Makes a gateway on this node listen only on 127.0.0.1 and ::1. Otherwise it listens on all addresses, whatever `bind_address` is. Such a gateway restarts with its node. `p2p local` sets it.',
+  ),
   advertise_address: key(z.string().max(253).refine(isHost).optional(), {
     expects: 'an IP address or hostname, without a port',
     fallback: 'detected from the network interfaces',

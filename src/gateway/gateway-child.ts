@@ -1,14 +1,26 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:net'
+import { networkInterfaces } from 'node:os'
 import { messageOf, TransportError } from '../base/errors.ts'
-import type { GatewayCommand, GatewayProcessMessage, GatewaySettings } from './contract/gateway-settings.ts'
+import {
+  type GatewayCommand,
+  type GatewayProcessMessage,
+  type GatewaySettings,
+  SECOND_ADDRESS_FLAG,
+} from './contract/gateway-settings.ts'
 import { portHolder } from './port-holder.ts'
 
 /** The command that starts the gateway process, including its permission flags. */
 export interface GatewayLaunchCommand {
   command: string
   args: readonly string[]
+}
+
+/** Where a gateway listens. */
+export interface ListenOptions {
+  /** Listens on 127.0.0.1 and ::1 instead of all addresses. */
+  isLoopbackOnly?: boolean
 }
 
 /** A gateway process, as a child of the node or of its shim. */
@@ -45,8 +57,10 @@ export interface GatewayStarter {
 }
 
 /** Starts gateway processes that exit with the node process. */
-export function ownStarter({ command, args }: GatewayLaunchCommand): GatewayStarter {
+export function ownStarter({ command, args }: GatewayLaunchCommand, { isLoopbackOnly }: ListenOptions): GatewayStarter {
   const servers: Server[] = []
+  const hosts = isLoopbackOnly ? loopbackAddresses() : [undefined]
+  const flags = hosts.length > 1 ? [SECOND_ADDRESS_FLAG] : []
   const closePorts = (): void => {
     for (const server of servers.splice(0)) server.close()
   }
@@ -63,14 +77,16 @@ export function ownStarter({ command, args }: GatewayLaunchCommand): GatewayStar
         )
       }
       try {
-        for (const port of ports) servers.push(await openPort(port))
+        for (const host of hosts) {
+          for (const port of ports) servers.push(await openPort(port, host))
+        }
       } catch (error) {
         closePorts()
         throw error
       }
     },
     spawn() {
-      const child = spawn(command, args, {
+      const child = spawn(command, [...args, ...flags], {
         // Do not inherit the node's environment, which may contain passwords.
         env: {},
         stdio: ['ignore', 'ignore', 'inherit', 'ipc', ...servers.map(descriptorOf)],
@@ -91,13 +107,20 @@ export function ownStarter({ command, args }: GatewayLaunchCommand): GatewayStar
   }
 }
 
+/** A name under `localhost` may resolve to either address, and no single socket accepts both. */
+function loopbackAddresses(): string[] {
+  const interfaces = Object.values(networkInterfaces()).flat()
+  const hasIpv6 = interfaces.some((each) => each?.address === '::1')
+  return hasIpv6 ? ['127.0.0.1', '::1'] : ['127.0.0.1']
+}
+
 function descriptorOf(server: Server): number {
   return (server as unknown as { _handle: { fd: number } })._handle.fd
 }
 
-async function openPort(port: number): Promise<Server> {
-  // Listens on both IPv4 and IPv6 if the machine has IPv6.
-  const server = createServer({ pauseOnConnect: true }).listen(port)
+async function openPort(port: number, host: string | undefined): Promise<Server> {
+  // Without a host, it listens on both IPv4 and IPv6 if the machine has IPv6.
+  const server = createServer({ pauseOnConnect: true }).listen(port, host)
   try {
     await once(server, 'listening')
     return server

@@ -16,7 +16,13 @@ import type {
   GatewayStart,
   SignInFacts,
 } from './contract/gateway-settings.ts'
-import { type GatewayChild, type GatewayLaunchCommand, type GatewayStarter, ownStarter } from './gateway-child.ts'
+import {
+  type GatewayChild,
+  type GatewayLaunchCommand,
+  type GatewayStarter,
+  type ListenOptions,
+  ownStarter,
+} from './gateway-child.ts'
 import { RouteHistory } from './route-history.ts'
 import { shimStarter } from './shim-starter.ts'
 import { SHUTDOWN_MS_MAX } from './shutdown.ts'
@@ -82,10 +88,10 @@ export class GatewayProcess {
   /** Resolves once the process is accepting requests or has failed. */
   #settled = Promise.withResolvers<void>()
 
-  constructor(needs: GatewayProcessNeeds, program: GatewayLaunchCommand) {
+  constructor(needs: GatewayProcessNeeds, program: GatewayLaunchCommand, options: ListenOptions = {}) {
     this.#needs = needs
     this.routes = new RouteHistory(needs.clock)
-    this.#starter = needs.shim ? shimStarter(needs.shim, program) : ownStarter(program)
+    this.#starter = chooseStarter(needs.shim, program, options)
   }
 
   /** Maximum time that {@link stop} may take. */
@@ -331,4 +337,27 @@ function withFormerNodes(settings: GatewaySettings, former: GatewaySettings['ser
 
 function hasPorts({ ports }: { ports: readonly number[] }, settings: GatewaySettings | undefined): boolean {
   return settings !== undefined && ports.join() === portsOf(settings.plan.gateway).join()
+}
+
+/** A shim binds ports only on all addresses, so the node itself starts a gateway that stays on loopback. */
+function chooseStarter(
+  shim: ShimClient | undefined,
+  program: GatewayLaunchCommand,
+  options: ListenOptions,
+): GatewayStarter {
+  const own = ownStarter(program, options)
+  if (!shim) return own
+
+  const ofShim = shimStarter(shim, program)
+  if (!options.isLoopbackOnly) return ofShim
+
+  return {
+    ...own,
+    // A process from before the setting changed has none of the right sockets, so it is stopped.
+    survivors: ofShim.survivors.map((survivor) => ({ ...survivor, ports: [] })),
+    closePorts() {
+      ofShim.closePorts()
+      own.closePorts()
+    },
+  }
 }

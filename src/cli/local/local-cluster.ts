@@ -22,6 +22,8 @@ export interface LocalClusterOptions {
   workers: number
   /** Whether to deploy the example app. */
   hasExample: boolean
+  /** Whether gateways listen on all network interfaces instead of loopback. */
+  isExposed: boolean
 }
 
 /**
@@ -41,8 +43,10 @@ export async function runLocalCluster(options: LocalClusterOptions): Promise<num
   const screen = createScreen()
   try {
     await mkdir(options.directory, { recursive: true, mode: 0o700 })
-    const specs = await planNodes(resolve(options.directory), options.workers)
+    const specs = await planNodes(resolve(options.directory), options)
     screen.title(`P2P Core: a cluster of ${specs.length} nodes on this machine`)
+    if (options.isExposed)
+      screen.say('Gateways listen on all network interfaces, so other machines can open your sites.')
     const [coordinator, ...workers] = specs as [NodeSpec, ...NodeSpec[]]
     await start(coordinator)
     await Promise.all(workers.map(start))
@@ -76,7 +80,7 @@ export async function runLocalCluster(options: LocalClusterOptions): Promise<num
   async function exampleOn(coordinator: ReadyEvent | undefined): Promise<string | undefined> {
     const operatorFile = coordinator?.operatorFile
     if (operatorFile === undefined) return undefined
-    screen.say('\nStarting the example app, behind a gateway that listens on all network interfaces …')
+    screen.say('\nStarting the example app …')
     try {
       return await startExample({ nodeId: COORDINATOR, address: HOST, operatorFile }, stop.signal)
     } catch (error) {
@@ -111,7 +115,7 @@ async function linkOf(coordinator: ReadyEvent | undefined): Promise<string | und
 }
 
 /** Allocates ports, writes the config files and returns the nodes to start, coordinator first. */
-async function planNodes(directory: string, workers: number): Promise<NodeSpec[]> {
+async function planNodes(directory: string, { workers, isExposed }: LocalClusterOptions): Promise<NodeSpec[]> {
   const taken = new Set<number>()
   const specs: NodeSpec[] = []
   let coordinatorPort = 0
@@ -130,6 +134,7 @@ async function planNodes(directory: string, workers: number): Promise<NodeSpec[]
         `node_id: ${JSON.stringify(nodeId)}`,
         `port: ${port}`,
         `bind_address: "${HOST}"`,
+        ...(isExposed ? [] : ['gateway_loopback_only: true']),
         `coordinator_mode: ${isCoordinator}`,
         'challenge_port: 0',
         ...(isCoordinator ? [] : [`coordinator_addresses: ["${HOST}:${coordinatorPort}"]`]),

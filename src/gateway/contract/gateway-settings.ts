@@ -85,3 +85,6 @@ export type GatewayProcessMessage =
       hosts: [host: string, traffic: CurrentTraffic][]
       routes?: [host: string, routes: RouteCounts][]
     }
+
+/** Tells a gateway process that it inherits a second pair of listening sockets. */
+export const SECOND_ADDRESS_FLAG = '--second-address'

@@ -2,6 +2,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createSecureServer, type Http2SecureServer, type ServerHttp2Session } from 'node:http2'
 import { Server as NetServer, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
+import { Server as TlsServer } from 'node:tls'
 import { messageOf } from '../../base/errors.ts'
 import type { TlsMaterial } from '../../base/secrets/credentials.ts'
 import type { Logger } from '../../base/logging/log.ts'
@@ -71,6 +72,8 @@ interface ListenerNeeds {
 export class GatewayServers {
   readonly #http: Server
   readonly #https: Http2SecureServer
+  /** They accept connections on a second address, and pass them to the two servers above. */
+  readonly #acceptors: NetServer[] = []
   readonly #clock: Clock
   readonly #log: Logger
   readonly #responses: OpenResponses
@@ -170,9 +173,14 @@ export class GatewayServers {
     this.#https.listen({ fd: https })
   }
 
+  /** Like {@link listen}, for a second address. A server has only one listening socket of its own. */
+  alsoListen({ http, https }: { http: number; https: number }): void {
+    this.#acceptors.push(acceptFor(this.#http, http), acceptFor(this.#https, https))
+  }
+
   /** Returns the number of open client connections. */
   async connections(): Promise<number> {
-    const counts = [this.#http, this.#https].map(
+    const counts = [this.#http, this.#https, ...this.#acceptors].map(
       (server) => new Promise<number>((resolve) => server.getConnections((_error, count) => resolve(count))),
     )
     return (await Promise.all(counts)).reduce((sum, count) => sum + count)
@@ -205,7 +213,7 @@ export class GatewayServers {
     // Wait until the event loop has accepted the pending connections. Closing the port resets any connection that is still in the kernel's
     // backlog.
     await new Promise((resolve) => setImmediate(resolve))
-    this.#closed = [this.#http, this.#https].map(
+    this.#closed = [this.#http, this.#https, ...this.#acceptors].map(
       // The HTTP servers' own `close` would also drop connections whose first request is still in transit.
       (server) => new Promise((resolve) => NetServer.prototype.close.call(server, resolve)),
     )
@@ -238,6 +246,14 @@ export class GatewayServers {
     })
     if (count > CONNECTIONS_PER_ADDRESS_MAX) socket.destroy()
   }
+}
+
+/** Passes the connections of a listening socket to a server, with the socket options that the server would set. */
+function acceptFor(server: NetServer, fd: number): NetServer {
+  const options = { noDelay: true, allowHalfOpen: !(server instanceof TlsServer) }
+  const acceptor = new NetServer(options, (socket) => server.emit('connection', socket))
+  acceptor.maxConnections = CONNECTIONS_MAX
+  return acceptor.listen({ fd })
 }
 
 /** Only WebSocket and tunnel upgrades are supported. Any other upgrade, such as h2c, is ignored and the request is handled normally. */

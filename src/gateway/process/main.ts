@@ -18,6 +18,7 @@ import { Tunnels } from './tunnels.ts'
 
 /** File descriptors of the listening sockets inherited from the node. */
 const PORT_FDS = { http: 4, https: 5 } as const
+const SECOND_ADDRESS_FDS = { http: 6, https: 7 } as const
 
 /** Interval between traffic reports. */
 const REPORT_MS = 2_000
@@ -28,6 +29,8 @@ const UNCAUGHT_LOG_MS = 1_000
 
 /** The IPC link between the gateway process and its node. */
 export interface NodeLink {
+  /** Whether the node has bound the ports on a second address too. */
+  hasSecondAddress?: boolean
   send(report: GatewayProcessMessage): void
   onCommand(listener: (command: GatewayCommand) => void): void
   /** Routes uncaught errors to the listener instead of letting them crash the process. */
@@ -121,6 +124,7 @@ export function runGateway(
     if (isListening) return
     isListening = true
     listeners.listen(PORT_FDS)
+    if (link.hasSecondAddress) listeners.alsoListen(SECOND_ADDRESS_FDS)
     needs.clock.every(REPORT_MS, () => void report())
     link.onUncaught(logUncaught)
     link.send({ type: 'ready' })

@@ -1,5 +1,9 @@
 import type { LogEntry } from '../../base/logging/log.ts'
-import type { GatewayCommand, GatewayProcessMessage } from '../../gateway/contract/gateway-settings.ts'
+import {
+  type GatewayCommand,
+  type GatewayProcessMessage,
+  SECOND_ADDRESS_FLAG,
+} from '../../gateway/contract/gateway-settings.ts'
 import { runGateway } from '../../gateway/process/index.ts'
 import { createLogger, systemClock as clock, systemRandom as random } from '../../platform/index.ts'
 
@@ -17,5 +21,8 @@ export function runGatewayProcess(): void {
   process.on('SIGINT', () => {})
   const onCommand = (listener: (command: GatewayCommand) => void): void => void process.on('message', listener)
   const onUncaught = (listener: (error: unknown) => void): void => void process.on('uncaughtException', listener)
-  runGateway({ clock, random, log: log.child('Gateway') }, { send, onCommand, onUncaught }, () => process.exit(0))
+  const hasSecondAddress = process.argv.includes(SECOND_ADDRESS_FLAG)
+  runGateway({ clock, random, log: log.child('Gateway') }, { send, onCommand, onUncaught, hasSecondAddress }, () =>
+    process.exit(0),
+  )
 }

@@ -43,11 +43,13 @@ export function createGatewayParts(
     log,
     shim,
   }: { services: ServiceManager; tunnels: OpenTunnels } & Pick<NodeOptions, 'log' | 'shim'>,
-  { stateDirectory, otlp }: NodeOptions['config'],
+  { stateDirectory, otlp, isGatewayLoopbackOnly }: NodeOptions['config'],
 ): GatewayParts {
   const { identity, vault, gossip, transport, verifier, trust, control } = access
   const common = { clock, random, log, store: vault.store, membership: gossip }
-  const gatewayProcess = new GatewayProcess({ clock, random, log, shim }, gatewayLaunchCommand())
+  const gatewayProcess = new GatewayProcess({ clock, random, log, shim }, gatewayLaunchCommand(), {
+    isLoopbackOnly: isGatewayLoopbackOnly,
+  })
   const tunnelServer = createTunnelServer(
     { transport, services: services.host, verifier, open: tunnels, trust, clock, log },
     identity,

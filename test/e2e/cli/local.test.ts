@@ -1,3 +1,4 @@
+import '../support/own-network.ts'
 import assert from 'node:assert/strict'
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -5,6 +6,8 @@ import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { promisify } from 'node:util'
+import { isLeftOut } from '../support/left-out.ts'
+import { exposedSockets } from '../support/listening.ts'
 import { makeHome, P2P, p2p } from '../support/node-process.ts'
 
 interface Running {
@@ -105,6 +108,34 @@ test("npm start serves the example, which the README's commands update for good"
   await once(first.child, 'close')
 
   assert.equal(await shell(`curl -sS ${(await start()).url}`), greeting)
+})
+
+test('p2p local listens beyond loopback only with --expose', { skip: isLeftOut('network namespaces') }, async (t) => {
+  const { directory: cwd } = makeHome(t)
+  const args = ['local', '--example', '--workers', '1']
+
+  const exposed = startLocal(t, cwd, [...args, '--expose'])
+  await exposed.wrote(/Press Ctrl-C to stop the cluster/)
+  assert.deepEqual(exposedSockets(), ['*:8080', '*:8443'])
+  exposed.child.kill('SIGINT')
+  await once(exposed.child, 'close')
+
+  await startLocal(t, cwd, args).wrote(/Press Ctrl-C to stop the cluster/)
+  assert.deepEqual(exposedSockets(), [])
+
+  for (const address of ['127.0.0.1', '[::1]']) {
+    for (const url of ['http://hello.localhost:8080', 'https://hello.localhost:8443']) {
+      const { stdout } = await promisify(execFile)('curl', [
+        '-sSk',
+        '--noproxy',
+        '*',
+        '--connect-to',
+        `::${address}:`,
+        url,
+      ])
+      assert.equal(stdout, 'Hello from P2P Core\n', `${url} at ${address}`)
+    }
+  }
 })
 
 test('p2p local restarts a killed node, but not one that was stopped or lost its identity', async (t) => {

@@ -14,12 +14,21 @@ const localCommand = (command: Command) =>
     .option('--directory <path>', "directory for the nodes' state", LOCAL_DIRECTORY)
     .option('--workers <count>', 'number of workers, 1 to 8', '2')
     .option('--example', 'also add a gateway and deploy an example app, as npm start does')
+    .option('--expose', 'let other machines open the sites: gateways listen on all network interfaces')
     .addHelpText(
       'after',
-      '\nThe nodes listen only on 127.0.0.1, on the first free ports from 8001.\nA gateway, such as that of --example, listens on all network interfaces.\nCtrl-C stops all nodes. They keep their identities for the next start.\n',
+      '\nThe nodes listen only on 127.0.0.1, on the first free ports from 8001.\nA gateway, such as that of --example, listens only on 127.0.0.1 and ::1, unless you add --expose.\nCtrl-C stops all nodes. They keep their identities for the next start.\n',
     )
 
 /** `p2p local`: runs a test cluster on this machine. Also used by `npm start`. */
-function local(_cli: CliContext, { directory, workers, example }: FlagsOf<typeof localCommand>): Promise<number> {
-  return runLocalCluster({ directory, workers: Number(workers), hasExample: example === true })
+function local(
+  _cli: CliContext,
+  { directory, workers, example, expose }: FlagsOf<typeof localCommand>,
+): Promise<number> {
+  return runLocalCluster({
+    directory,
+    workers: Number(workers),
+    hasExample: example === true,
+    isExposed: expose === true,
+  })
 }

@@ -134,7 +134,7 @@ function resolveValues(
     nodeId: values.node_id ?? defaultNodeId(role),
     role,
     bindAddress: values.bind_address ?? allAddresses(),
-    isGatewayLoopbackOnly: values.gateway_loopback_only,
+    gatewayInterfaces: values.gateway_interfaces,
     port: values.port ?? (role === 'coordinator' ? COORDINATOR_PORT : WORKER_PORT),
     advertiseAddress: values.advertise_address,
     publicAddress: values.public_address,

@@ -1,5 +1,6 @@
 import type { S3Address } from './backup.ts'
 import type { LogLevel } from '../base/logging/log.ts'
+import type { GatewayInterfaces } from '../base/net/gateway-interfaces.ts'
 import type { Grant, NodeId, NodeRole, UserRole } from '../base/cluster/identity.ts'
 import type { InterfaceKind } from '../base/net/interface-fact.ts'
 
@@ -34,7 +35,7 @@ export interface NodeConfig {
   readonly nodeId: NodeId
   readonly role: NodeRole
   readonly bindAddress: string
-  readonly isGatewayLoopbackOnly: boolean
+  readonly gatewayInterfaces: GatewayInterfaces
   /** 0 lets the operating system choose a port. */
   readonly port: number
   /** IP address or hostname, without a port. If undefined, it is detected from the interfaces. */

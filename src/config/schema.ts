@@ -1,6 +1,7 @@
 import { isIP } from 'node:net'
 import { z } from 'zod'
 import { isNodeId, type NodeRole } from '../base/cluster/identity.ts'
+import { GATEWAY_INTERFACES } from '../base/net/gateway-interfaces.ts'
 import { INTERFACE_KINDS } from '../base/net/interface-fact.ts'
 import { redisUrlProblem } from '../base/net/redis-url.ts'
 import { isHost, normalAddress } from './address.ts'
@@ -106,10 +107,11 @@ export const CONFIG_SCHEMA = z.strictObject({
       description: 'Address the node listens on.',
     },
   ),
-  gateway_loopback_only: flag(
-    false,
-    'Makes a gateway on this node listen only on 127.0.0.1 and ::1. Otherwise it listens on all addresses, whatever `bind_address` is. Such a gateway restarts with its node. `p2p local` sets it.',
-  ),
+  gateway_interfaces: key(z.enum(GATEWAY_INTERFACES).default('all'), {
+    expects: 'all, loopback or auto',
+    description:
+      'Where a gateway on this node listens, whatever `bind_address` is. `loopback` is 127.0.0.1 and ::1. `auto`, which `p2p local` sets, is `all` for ports 80 and 443, and otherwise `loopback`. With either, the gateway restarts with its node.',
+  }),
   advertise_address: key(z.string().max(253).refine(isHost).optional(), {
     expects: 'an IP address or hostname, without a port',
     fallback: 'detected from the network interfaces',

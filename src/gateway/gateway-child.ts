@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { createServer, type Server } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { messageOf, TransportError } from '../base/errors.ts'
+import { type GatewayInterfaces, staysOnLoopback } from '../base/net/gateway-interfaces.ts'
 import {
   type GatewayCommand,
   type GatewayProcessMessage,
@@ -15,12 +16,6 @@ import { portHolder } from './port-holder.ts'
 export interface GatewayLaunchCommand {
   command: string
   args: readonly string[]
-}
-
-/** Where a gateway listens. */
-export interface ListenOptions {
-  /** Listens on 127.0.0.1 and ::1 instead of all addresses. */
-  isLoopbackOnly?: boolean
 }
 
 /** A gateway process, as a child of the node or of its shim. */
@@ -57,10 +52,9 @@ export interface GatewayStarter {
 }
 
 /** Starts gateway processes that exit with the node process. */
-export function ownStarter({ command, args }: GatewayLaunchCommand, { isLoopbackOnly }: ListenOptions): GatewayStarter {
+export function ownStarter({ command, args }: GatewayLaunchCommand, interfaces: GatewayInterfaces): GatewayStarter {
   const servers: Server[] = []
-  const hosts = isLoopbackOnly ? loopbackAddresses() : [undefined]
-  const flags = hosts.length > 1 ? [SECOND_ADDRESS_FLAG] : []
+  let hosts: (string | undefined)[] = []
   const closePorts = (): void => {
     for (const server of servers.splice(0)) server.close()
   }
@@ -76,6 +70,7 @@ export function ownStarter({ command, args }: GatewayLaunchCommand, { isLoopback
           'A node on Windows cannot be a gateway. Choose a Linux or macOS node',
         )
       }
+      hosts = staysOnLoopback(interfaces, ports) ? loopbackAddresses() : [undefined]
       try {
         for (const host of hosts) {
           for (const port of ports) servers.push(await openPort(port, host))
@@ -86,6 +81,7 @@ export function ownStarter({ command, args }: GatewayLaunchCommand, { isLoopback
       }
     },
     spawn() {
+      const flags = hosts.length > 1 ? [SECOND_ADDRESS_FLAG] : []
       const child = spawn(command, [...args, ...flags], {
         // Do not inherit the node's environment, which may contain passwords.
         env: {},

@@ -1,4 +1,5 @@
 import { backoffMs } from '../base/async/backoff.ts'
+import type { GatewayInterfaces } from '../base/net/gateway-interfaces.ts'
 import { codeOf, messageOf } from '../base/errors.ts'
 import type { NodeId } from '../base/cluster/identity.ts'
 import type { Logger } from '../base/logging/log.ts'
@@ -16,13 +17,7 @@ import type {
   GatewayStart,
   SignInFacts,
 } from './contract/gateway-settings.ts'
-import {
-  type GatewayChild,
-  type GatewayLaunchCommand,
-  type GatewayStarter,
-  type ListenOptions,
-  ownStarter,
-} from './gateway-child.ts'
+import { type GatewayChild, type GatewayLaunchCommand, type GatewayStarter, ownStarter } from './gateway-child.ts'
 import { RouteHistory } from './route-history.ts'
 import { shimStarter } from './shim-starter.ts'
 import { SHUTDOWN_MS_MAX } from './shutdown.ts'
@@ -88,10 +83,10 @@ export class GatewayProcess {
   /** Resolves once the process is accepting requests or has failed. */
   #settled = Promise.withResolvers<void>()
 
-  constructor(needs: GatewayProcessNeeds, program: GatewayLaunchCommand, options: ListenOptions = {}) {
+  constructor(needs: GatewayProcessNeeds, program: GatewayLaunchCommand, interfaces: GatewayInterfaces = 'all') {
     this.#needs = needs
     this.routes = new RouteHistory(needs.clock)
-    this.#starter = chooseStarter(needs.shim, program, options)
+    this.#starter = chooseStarter(needs.shim, program, interfaces)
   }
 
   /** Maximum time that {@link stop} may take. */
@@ -339,17 +334,17 @@ function hasPorts({ ports }: { ports: readonly number[] }, settings: GatewaySett
   return settings !== undefined && ports.join() === portsOf(settings.plan.gateway).join()
 }
 
-/** A shim binds ports only on all addresses, so the node itself starts a gateway that stays on loopback. */
+/** A shim binds ports only on all addresses, so the node itself starts a gateway that may stay on loopback. */
 function chooseStarter(
   shim: ShimClient | undefined,
   program: GatewayLaunchCommand,
-  options: ListenOptions,
+  interfaces: GatewayInterfaces,
 ): GatewayStarter {
-  const own = ownStarter(program, options)
+  const own = ownStarter(program, interfaces)
   if (!shim) return own
 
   const ofShim = shimStarter(shim, program)
-  if (!options.isLoopbackOnly) return ofShim
+  if (interfaces === 'all') return ofShim
 
   return {
     ...own,

@@ -3,6 +3,7 @@ import { mkdir, writeFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { CliError, messageOf } from '../../base/errors.ts'
+import type { GatewayInterfaces } from '../../base/net/gateway-interfaces.ts'
 import { startExample } from './example-app.ts'
 import { nextFreePort } from './free-port.ts'
 import { loginLink } from '../../client/session/sign-in/login-link.ts'
@@ -22,8 +23,13 @@ export interface LocalClusterOptions {
   workers: number
   /** Whether to deploy the example app. */
   hasExample: boolean
-  /** Whether gateways listen on all network interfaces instead of loopback. */
-  isExposed: boolean
+  gatewayInterfaces: GatewayInterfaces
+}
+
+const SITE_ACCESS: Record<GatewayInterfaces, string> = {
+  all: 'Gateways listen on all network interfaces, so other machines can open your sites.',
+  loopback: 'Only this machine can open your sites.',
+  auto: 'Only this machine can open your sites, except through a gateway that you add on ports 80 and 443.',
 }
 
 /**
@@ -45,8 +51,7 @@ export async function runLocalCluster(options: LocalClusterOptions): Promise<num
     await mkdir(options.directory, { recursive: true, mode: 0o700 })
     const specs = await planNodes(resolve(options.directory), options)
     screen.title(`P2P Core: a cluster of ${specs.length} nodes on this machine`)
-    if (options.isExposed)
-      screen.say('Gateways listen on all network interfaces, so other machines can open your sites.')
+    screen.say(SITE_ACCESS[options.gatewayInterfaces])
     const [coordinator, ...workers] = specs as [NodeSpec, ...NodeSpec[]]
     await start(coordinator)
     await Promise.all(workers.map(start))
@@ -115,7 +120,7 @@ async function linkOf(coordinator: ReadyEvent | undefined): Promise<string | und
 }
 
 /** Allocates ports, writes the config files and returns the nodes to start, coordinator first. */
-async function planNodes(directory: string, { workers, isExposed }: LocalClusterOptions): Promise<NodeSpec[]> {
+async function planNodes(directory: string, { workers, gatewayInterfaces }: LocalClusterOptions): Promise<NodeSpec[]> {
   const taken = new Set<number>()
   const specs: NodeSpec[] = []
   let coordinatorPort = 0
@@ -134,7 +139,7 @@ async function planNodes(directory: string, { workers, isExposed }: LocalCluster
         `node_id: ${JSON.stringify(nodeId)}`,
         `port: ${port}`,
         `bind_address: "${HOST}"`,
-        ...(isExposed ? [] : ['gateway_loopback_only: true']),
+        `gateway_interfaces: ${gatewayInterfaces}`,
         `coordinator_mode: ${isCoordinator}`,
         'challenge_port: 0',
         ...(isCoordinator ? [] : [`coordinator_addresses: ["${HOST}:${coordinatorPort}"]`]),

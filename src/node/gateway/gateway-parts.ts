@@ -43,13 +43,11 @@ export function createGatewayParts(
     log,
     shim,
   }: { services: ServiceManager; tunnels: OpenTunnels } & Pick<NodeOptions, 'log' | 'shim'>,
-  { stateDirectory, otlp, isGatewayLoopbackOnly }: NodeOptions['config'],
+  { stateDirectory, otlp, gatewayInterfaces }: NodeOptions['config'],
 ): GatewayParts {
   const { identity, vault, gossip, transport, verifier, trust, control } = access
   const common = { clock, random, log, store: vault.store, membership: gossip }
-  const gatewayProcess = new GatewayProcess({ clock, random, log, shim }, gatewayLaunchCommand(), {
-    isLoopbackOnly: isGatewayLoopbackOnly,
-  })
+  const gatewayProcess = new GatewayProcess({ clock, random, log, shim }, gatewayLaunchCommand(), gatewayInterfaces)
   const tunnelServer = createTunnelServer(
     { transport, services: services.host, verifier, open: tunnels, trust, clock, log },
     identity,

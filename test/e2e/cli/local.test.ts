@@ -8,7 +8,7 @@ import { type TestContext, test } from 'node:test'
 import { promisify } from 'node:util'
 import { isLeftOut } from '../support/left-out.ts'
 import { exposedSockets } from '../support/listening.ts'
-import { makeHome, P2P, p2p } from '../support/node-process.ts'
+import { eventually, makeHome, P2P, p2p, p2pRunner } from '../support/node-process.ts'
 
 interface Running {
   child: ChildProcess
@@ -110,7 +110,9 @@ test("npm start serves the example, which the README's commands update for good"
   assert.equal(await shell(`curl -sS ${(await start()).url}`), greeting)
 })
 
-test('p2p local listens beyond loopback only with --expose', { skip: isLeftOut('network namespaces') }, async (t) => {
+test('p2p local serves its example beyond loopback only with --expose', {
+  skip: isLeftOut('network namespaces'),
+}, async (t) => {
   const { directory: cwd } = makeHome(t)
   const args = ['local', '--example', '--workers', '1']
 
@@ -136,6 +138,31 @@ test('p2p local listens beyond loopback only with --expose', { skip: isLeftOut('
       assert.equal(stdout, 'Hello from P2P Core\n', `${url} at ${address}`)
     }
   }
+})
+
+test('a gateway on ports 80 and 443 is public, except with --no-expose', {
+  skip: isLeftOut('network namespaces'),
+}, async (t) => {
+  async function exposedWith(...flags: string[]): Promise<string[]> {
+    const { directory: cwd } = makeHome(t)
+    const run = p2pRunner({ cwd })
+    const running = startLocal(t, cwd, ['local', '--workers', '1', ...flags])
+    await running.wrote(/Press Ctrl-C to stop the cluster/)
+    await run('login')
+    await run('gateways', 'add', 'coordinator-1')
+    await eventually(
+      () => run('gateways', '-o', 'json'),
+      (json) => JSON.parse(json)[0].state === 'running',
+    )
+
+    const sockets = exposedSockets()
+    running.child.kill('SIGINT')
+    await once(running.child, 'close')
+    return sockets
+  }
+
+  assert.deepEqual(await exposedWith(), ['*:443', '*:80'])
+  assert.deepEqual(await exposedWith('--no-expose'), [])
 })
 
 test('p2p local restarts a killed node, but not one that was stopped or lost its identity', async (t) => {

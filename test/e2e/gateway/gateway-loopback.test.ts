@@ -18,7 +18,7 @@ async function accepts(host: string, port: number): Promise<boolean> {
   return isConnected
 }
 
-test('gateway_loopback_only replaces a gateway that outlives its node', {
+test('a change of gateway_interfaces replaces a gateway that outlives its node', {
   skip: isLeftOut('network namespaces'),
 }, async (t) => {
   const home = makeHome(t)
@@ -35,7 +35,7 @@ test('gateway_loopback_only replaces a gateway that outlives its node', {
     (count) => count === 2,
   )
 
-  home.config('one', { ...config, gateway_loopback_only: true })
+  home.config('one', { ...config, gateway_interfaces: 'loopback' })
   // The shim starts the node process again, which reads the new configuration.
   const [, pid] = /"?pid"?[ =:]+(\d+)/.exec(node.output()) ?? assert.fail(node.output())
   process.kill(Number(pid), 'SIGKILL')

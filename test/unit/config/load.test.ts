@@ -48,7 +48,7 @@ test('loads the README coordinator file with the documented values and units', (
     nodeId: 'coordinator-1',
     role: 'coordinator',
     bindAddress: '0.0.0.0',
-    isGatewayLoopbackOnly: false,
+    gatewayInterfaces: 'all',
     port: 8001,
     advertiseAddress: undefined,
     publicAddress: undefined,

@@ -1,4 +1,5 @@
 import type { Command } from '@commander-js/extra-typings'
+import type { GatewayInterfaces } from '../../../base/net/gateway-interfaces.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { runLocalCluster } from '../../local/local-cluster.ts'
 import { LOCAL_DIRECTORY } from '../../local/screen.ts'
@@ -15,9 +16,10 @@ const localCommand = (command: Command) =>
     .option('--workers <count>', 'number of workers, 1 to 8', '2')
     .option('--example', 'also add a gateway and deploy an example app, as npm start does')
     .option('--expose', 'let other machines open the sites: gateways listen on all network interfaces')
+    .option('--no-expose', 'keep even a gateway on ports 80 and 443 on loopback')
     .addHelpText(
       'after',
-      '\nThe nodes listen only on 127.0.0.1, on the first free ports from 8001.\nA gateway, such as that of --example, listens only on 127.0.0.1 and ::1, unless you add --expose.\nCtrl-C stops all nodes. They keep their identities for the next start.\n',
+      '\nThe nodes listen only on 127.0.0.1, on the first free ports from 8001.\nA gateway, such as that of --example, listens only on 127.0.0.1 and ::1,\nunless you pass --expose or add it on ports 80 and 443.\nCtrl-C stops all nodes. They keep their identities for the next start.\n',
     )
 
 /** `p2p local`: runs a test cluster on this machine. Also used by `npm start`. */
@@ -29,6 +31,11 @@ function local(
     directory,
     workers: Number(workers),
     hasExample: example === true,
-    isExposed: expose === true,
+    gatewayInterfaces: interfacesFor(expose),
   })
+}
+
+function interfacesFor(expose: boolean | undefined): GatewayInterfaces {
+  if (expose === undefined) return 'auto'
+  return expose ? 'all' : 'loopback'
 }

@@ -45,7 +45,7 @@ export async function finishFirstStart(stateDirectory: string, spec: ServiceSpec
   // The images do not sync what their scripts add, such as the line of pg_hba.conf that admits apps. The node may not open those files.
   await promisify(execFile)('sync', ['-f', place.data])
   await rm(place.mark, { force: true })
-  await promisify(execFile)('sync', ['-d', dirname(place.mark)])
+  await promisify(execFile)('sync', [dirname(place.mark)])
 }
 
 function placeOf(

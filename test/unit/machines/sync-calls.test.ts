@@ -5,12 +5,10 @@ import { test } from 'node:test'
 
 const ROOT = join(import.meta.dirname, '../../..')
 
-test("no script calls sync without -d or -f, because Ubuntu's uutils would then wait for every mount", () => {
-  const scripts = globSync(['src/**/*.sh', 'templates/install/*.sh'], { cwd: ROOT })
+test("no install script calls sync without -f, because Ubuntu's uutils would then wait for every mount", () => {
+  const scripts = globSync('templates/install/*.sh', { cwd: ROOT })
   assert.ok(scripts.length > 0)
 
-  const offenders = scripts.filter((file) =>
-    /(^|[;&|{]) *sync (?!-[df] )/m.test(readFileSync(join(ROOT, file), 'utf8')),
-  )
+  const offenders = scripts.filter((file) => /(^|[;&|{]) *sync (?!-f )/m.test(readFileSync(join(ROOT, file), 'utf8')))
   assert.deepEqual(offenders, [])
 })

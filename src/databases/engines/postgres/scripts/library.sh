@@ -39,7 +39,7 @@ start() {
       postgres --single "$@" -c exit_on_error=on -c log_statement=none -c log_min_duration_statement=-1 -c log_min_error_statement=panic postgres >/dev/null
     echo "$sum" >"$PGDATA/p2p-password"
   fi
-  [ "$PGDATA" = "$data" ] || { mv "$PGDATA" "$data" && sync -d "$(dirname "$data")" && PGDATA=$data; } || exit
+  [ "$PGDATA" = "$data" ] || { mv "$PGDATA" "$data" && sync "$(dirname "$data")" && PGDATA=$data; } || exit
   [ -z "$P2P_PRIMARY_PORT" ] || start_copy postgres -h 127.0.0.1 -p "$port" -k '' "$@"
   exec postgres -h 127.0.0.1 -p "$port" -k '' "$@"
 }

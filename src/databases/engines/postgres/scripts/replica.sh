@@ -9,7 +9,7 @@ control() { LC_ALL=C pg_controldata | sed -n "s/^$1: *//p"; }
 # Before its first start, a container may not have the directory yet.
 free_mb() { df -Pk "$PGDATA/" 2>/dev/null | { read -r _ && read -r _ _ _ kilobytes _ || kilobytes=8388608; echo $((kilobytes / 1024)); }; }
 is_standby() { grep -qsx p2p "$PGDATA/standby.signal"; }
-make_standby() { echo p2p >"$PGDATA/standby.signal" && sync -d "$PGDATA/standby.signal" "$PGDATA"; }
+make_standby() { echo p2p >"$PGDATA/standby.signal" && sync "$PGDATA/standby.signal" "$PGDATA"; }
 
 # write_settings on|off: whether commits wait for a standby. The user's own settings override those before the include.
 write_settings() {

@@ -27,7 +27,7 @@ rule() { echo "#$(sha256sum | cut -c 1-64)"; }
 rules() { rule <"$files/password"; grep -s "^$(rule <"$files/password") #.\{64\}$" "$rotation"; }
 change() { said=$(echo "ACL SETUSER default $*" | as_admin cli 2>&1); [ "$said" = OK ] || { echo "$said" >&2; false; }; }
 apply() { rules >/dev/null || rm -f "$rotation"; change on resetpass "$(rules | tr '\n' ' ')"; }
-add() { echo "$(rule <"$files/password") $(printf %s "$P2P_NEW_PASSWORD" | rule)" >>"$rotation" && sync -d "$rotation" "${rotation%/*}" && apply; }
+add() { echo "$(rule <"$files/password") $(printf %s "$P2P_NEW_PASSWORD" | rule)" >>"$rotation" && sync "$rotation" "${rotation%/*}" && apply; }
 check() {
   said=$(as_app cli ping 2>&1)
   case $said in PONG | *BUSY* | *MISCONF* | *'max number of clients'*) return 0 ;; *WRONGPASS* | *NOAUTH*) apply && return ;; esac

@@ -7,7 +7,7 @@ upstream_settings() {
 # Every copy starts as a replica, and the node promotes one after it has checked its identity. So an emptied primary cannot overwrite the others.
 replica_settings() {
   [ -e appendonly.aof ] || [ -e appendonlydir ] || rm -f p2p-identity
-  [ -s p2p-identity ] || { od -An -N16 -tx1 /dev/urandom | tr -d ' \n' >p2p-identity && sync -d p2p-identity .; } || return
+  [ -s p2p-identity ] || { od -An -N16 -tx1 /dev/urandom | tr -d ' \n' >p2p-identity && sync p2p-identity .; } || return
   printf '%s\n' "syslog-ident $(cat p2p-identity)" "$(upstream_settings)" "replica-announce-ip $P2P_STANDBY_NAME" \
     'min-replicas-to-write 1' 'repl-diskless-sync-delay 0' 'repl-backlog-size 16mb'
 }
@@ -31,7 +31,7 @@ clone() {
     kill -0 $server 2>/dev/null || [ -e dump.rdb ] || fail "the download has failed: $(tail -n 1 clone.log)"
     sleep 0.1
   done
-  sync -d dump.rdb .
+  sync dump.rdb .
   set +e
 }
 # The files do not say where the log ends, so only the node can know that.

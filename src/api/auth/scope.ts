@@ -88,7 +88,10 @@ export class Scope {
 
   requirePreviews(project: string): void {
     if (this.hasPreviewsOf(project)) return
-    const fix = `Ask an admin for a token: p2p users add NAME --program previews --project ${project}`
+    // An agent counts as a member, and must not be pointed to a token with fewer limits.
+    const fix = this.limits?.isMember
+      ? 'Ask an admin for access to that project'
+      : `Ask an admin for a token: p2p users add NAME --program previews --project ${project}`
     throw this.denial(`cannot change the previews of ${project}. ${fix}`)
   }
 

@@ -310,7 +310,8 @@ function withGrant(user: StoredUser, grant: Grant): StoredUser {
   requireValid(grant)
   if (!program) return { ...unlimited, ...grant }
   if (grant.projects) {
-    const message = `${name} is a service account, whose projects cannot change. Create another: p2p users add NAME --program deploy --project PROJECT`
+    const kind = program.rights === 'agent' || program.rights === 'previews' ? program.rights : 'deploy'
+    const message = `${name} is a service account, whose projects cannot change. Create another: p2p users add NAME --program ${kind} --project PROJECT`
     throw new RpcError('P2P_RPC_INVALID_PARAMS', message, { name })
   }
   if (role !== 'admin') return { ...unlimited, role, program: { ...program, rights: role } }

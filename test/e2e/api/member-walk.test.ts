@@ -232,6 +232,7 @@ test('a member works in their projects, and neither sees nor changes another', a
       for (const request of ['shop', NEAR, MARKER].flatMap((project) => requestsFor(key, project)))
         for (const node of [helper, ofWorker]) {
           const received = await answer(node, request)
+          assert.doesNotMatch(received, /--program (deploy|previews)/, request[1])
           // A refusal may repeat the name that was asked for.
           const isEcho = !received.startsWith('2') && JSON.stringify(request).includes(MARKER)
           assert.equal(hidden.exec(isEcho ? received.replaceAll(MARKER, '') : received)?.[0], undefined, request[1])

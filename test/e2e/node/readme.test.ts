@@ -1,6 +1,8 @@
 /* Follows the README's section on nodes and services word for word, on the default ports, and then opens the dashboard. */
 import '../support/own-network.ts'
 import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { cpSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -8,7 +10,7 @@ import { chromium } from 'playwright-core'
 import { writeFolder } from '../../unit/bundles/archive/support.ts'
 import { BROWSER_FLAGS, chromiumPath } from '../support/browser.ts'
 import { isLeftOut } from '../support/left-out.ts'
-import { eventually, makeHome, p2pRunner, startNode } from '../support/node-process.ts'
+import { eventually, makeHome, P2P, p2p, p2pRunner, startNode } from '../support/node-process.ts'
 import { PASSWORD } from '../support/two-projects.ts'
 
 const ROOT = join(import.meta.dirname, '../../..')
@@ -30,6 +32,16 @@ test("the README's two nodes run its service and answer its call", { skip }, asy
   const run = p2pRunner({ cwd, env: { P2P_USER_PASSWORD: PASSWORD } })
   for (const config of ['config/coordinator.yaml', 'config/worker.yaml']) cpSync(join(ROOT, config), join(cwd, config))
   await writeFolder(cwd, { [file]: source })
+
+  // The quick start has left another cluster in the same directory, with the same port.
+  const quickStart = spawn(process.execPath, [P2P, 'local', '--workers', '1'], { cwd })
+  t.after(() => quickStart.kill('SIGINT'))
+  await eventually(
+    () => p2p(['login'], { cwd }),
+    ({ code }) => code === 0,
+  )
+  quickStart.kill('SIGINT')
+  await once(quickStart, 'exit')
 
   for (const [flag, config = '', ...args] of commandsOf(starts)) {
     assert.equal(flag, '--config')

@@ -101,12 +101,22 @@ suite('p2p login', () => {
     assert.ok(stderr.includes(`Using ${credentialFile}.`), stderr)
   })
 
+  test('uses the only cluster that is running, and says so', async (t) => {
+    const { user, credentialFile } = await cluster(t)
+    writeOperatorFile(user, 'data/a', { url: 'https://127.0.0.1:1', ca_certificate: 'another' })
+    const { code, stderr } = await user.run('login')
+    assert.equal(code, 0, stderr)
+    assert.ok(stderr.includes(`Using ${credentialFile}, because`), stderr)
+  })
+
   test('reports a missing or ambiguous credential', async (t) => {
     const { user, credentialFile } = await cluster(t)
-    writeOperatorFile(user, 'data/local/coordinator-1', { url: 'https://127.0.0.1:1', ca_certificate: '' })
+    const other = await testAuthority()
+    const { url } = await stubNode(t, other)
+    writeOperatorFile(user, 'data/local/coordinator-1', { url, ca_certificate: other.ca })
     const several = await user.run('login')
     assert.equal(several.code, 2)
-    assert.match(several.stderr, /several coordinators.*coordinator\/operator\.json \| .*coordinator-1\/operator\.json/)
+    assert.match(several.stderr, /several coordinators.*coordinator\/operator\.json\n.*coordinator-1\/operator\.json/s)
     assert.equal((await user.run('login', '--credential-file', credentialFile)).code, 0)
 
     rmSync(join(user.folder, 'data'), { recursive: true })

@@ -4,6 +4,7 @@ import { CliError, messageOf } from '../../../base/errors.ts'
 import { systemCode } from '../../../base/system/system-errors.ts'
 import type { CliContext } from '../../context.ts'
 import { commandLine } from '../../run-tool.ts'
+import { type CoordinatorState, probeCoordinator } from './probe-coordinator.ts'
 
 /** Contents of `operator.json` in a coordinator's state directory. The operating system user who runs the coordinator signs in with this file. */
 export interface OperatorCredential {
@@ -28,7 +29,7 @@ function findCredentialFiles(cli: CliContext): string[] {
 /**
  * Returns the credential file to sign in with. In order of preference: the file that the user named, the first one found in this directory, or
  * the file of the coordinator installed on this machine.
- * @throws {CliError} P2P_CLI_NOT_LOGGED_IN if none is found; P2P_CLI_USAGE if those that are found belong to different clusters
+ * @throws {CliError} P2P_CLI_NOT_LOGGED_IN if none is found; P2P_CLI_USAGE if those that are found belong to different clusters, unless exactly one is running
  */
 export async function chooseCredentialFile(cli: CliContext, named: string | undefined): Promise<string> {
   if (named !== undefined) return resolve(cli.workingDirectory, named)
@@ -42,16 +43,34 @@ export async function chooseCredentialFile(cli: CliContext, named: string | unde
     )
   }
   if (others.length === 0) return first
-  if (!isOneCluster([first, ...others])) {
-    throw new CliError(
-      'P2P_CLI_USAGE',
-      `Found several coordinators in this directory. Choose one: p2p login --credential-file ${[first, ...others].join(' | ')}`,
-    )
-  }
+  if (!isOneCluster([first, ...others])) return chooseRunning(cli, [first, ...others])
   cli.stderr.write(
     `Using ${first}. To use another coordinator of this cluster, run: p2p login --credential-file FILE\n`,
   )
   return first
+}
+
+/** A directory keeps the files of a cluster that has stopped, such as that of `npm start`. @throws {CliError} P2P_CLI_USAGE */
+async function chooseRunning(cli: CliContext, paths: readonly string[]): Promise<string> {
+  const states = await Promise.all(paths.map(stateOf))
+  const candidates = paths.filter((_, index) => states[index] !== 'stopped')
+  const running = paths[states.indexOf('running')]
+  if (running !== undefined && isOneCluster(candidates)) {
+    cli.stderr.write(`Using ${running}, because no other cluster of this directory is running\n`)
+    return running
+  }
+
+  const commands = paths.map((path) => `\n  ${commandLine(['p2p', 'login', '--credential-file', path])}`)
+  throw new CliError('P2P_CLI_USAGE', `Found several coordinators in this directory. Choose one:${commands.join('')}`)
+}
+
+async function stateOf(path: string): Promise<CoordinatorState> {
+  try {
+    const { url, ca_certificate: root } = readCredential(path)
+    return await probeCoordinator(url, root)
+  } catch {
+    return 'unknown'
+  }
 }
 
 function isOneCluster(paths: readonly string[]): boolean {

@@ -15,6 +15,7 @@ import { reportOperation } from '../../client/session/follow/follow-operation.ts
 import { followPreview, requirePreviews } from '../../client/session/follow/follow-preview.ts'
 import { INTERRUPTED } from '../../client/session/follow/follow-rollout.ts'
 import { addressLines, checkedPages, hostAdvice } from '../../client/session/host-advice.ts'
+import { loginWarnings } from '../../client/session/host-coverage.ts'
 import { askGrants } from './ask-grants.ts'
 import { checkProjectSource } from './check-source.ts'
 import { deployOneByOne, planOneByOne } from '../older-coordinators/compose-deploy.ts'
@@ -108,11 +109,15 @@ export async function deployProject(
   const routed = plan.services.flatMap(({ service, changes }) =>
     changes.some(({ path, to }) => path === 'host' && to) ? service : [],
   )
+  const withNewAccess = plan.services.flatMap(({ service, changes }) =>
+    changes.some(({ path, to }) => /^(host|login)\b/.test(path) && to) ? service : [],
+  )
   if (exitCode !== 0) return exitCode
-  if (routed.length > 0) {
+  if (withNewAccess.length > 0) {
     const { hosts } = await session.call('GET /api/hosts')
     const added = hosts.filter(({ service = '' }) => routed.includes(service))
-    cli.stderr.write(await hostAdvice(cli, session, added))
+    if (routed.length > 0) cli.stderr.write(await hostAdvice(cli, session, added))
+    cli.stderr.write(loginWarnings(hosts, withNewAccess))
   }
   const services = body.services.map(({ service }) => service)
   cli.stderr.write(

@@ -11,12 +11,10 @@ import type { ForeignPaths } from '../processes/sandbox-view.ts'
 import { servicesStateOf, volumesFileOf } from '../processes/service-directories.ts'
 import { ensureVolumeFolder, seedVolume, volumePathOf } from '../processes/volume-folders.ts'
 import type { ContainerEngine } from './container-engine.ts'
+import { writableByAnyone } from './mount-copies.ts'
 
-/** The container's user is unknown, so anyone may write to a seeded volume. MySQL and MariaDB would ignore such an option file. */
-const SEED_MODES = {
-  directory: 0o777,
-  file: (mode: number, name: string): number => mode | (name.endsWith('.cnf') ? 0o644 : 0o666),
-}
+/** The container's user is unknown, so anyone may write to a seeded volume. */
+const SEED_MODES = { directory: 0o777, file: writableByAnyone }
 
 export interface MountNeeds {
   engine: ContainerEngine

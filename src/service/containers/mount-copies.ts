@@ -1,6 +1,18 @@
 import { chmod, constants, copyFile, mkdir, readdir, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 
+interface CopyOptions {
+  /** The paths in the container that get a copy. */
+  writable: readonly string[] | undefined
+  /** The manifest's `user`. */
+  user: string | undefined
+}
+
+/** Returns a mode with which any user of a container may write a file. MySQL and MariaDB would ignore such an option file. */
+export function writableByAnyone(mode: number, name: string): number {
+  return mode | (name.endsWith('.cnf') ? 0o644 : 0o666)
+}
+
 /** The private copies of `container.writableMounts`. They are on disk, because a container could otherwise fill the memory that holds secrets. */
 export class MountCopies {
   readonly #root: string
@@ -14,7 +26,12 @@ export class MountCopies {
    * @param binds in the engine's `source:target:options` form
    * @returns the binds, with a copy as the source of each writable target
    */
-  async create(container: string, binds: readonly string[], writable: readonly string[] = []): Promise<string[]> {
+  async create(
+    container: string,
+    binds: readonly string[],
+    { writable = [], user = 'root' }: CopyOptions,
+  ): Promise<string[]> {
+    const isRoot = /^(root|0)(:|$)/.test(user)
     const directory = join(this.#root, container)
     const result = [...binds]
     for (const [index, bind] of binds.entries()) {
@@ -26,9 +43,9 @@ export class MountCopies {
       const copy = join(directory, String(index))
       await copyFile(source, copy, constants.COPYFILE_FICLONE)
 
-      // Programs such as MySQL and cron ignore a file that everyone may write.
+      // Programs such as MySQL and cron ignore a file that everyone may write, so only another user's copy gets that mode.
       const { mode } = await stat(copy)
-      await chmod(copy, mode | constants.S_IWUSR)
+      await chmod(copy, isRoot ? mode | constants.S_IWUSR : writableByAnyone(mode, target))
       result[index] = `${copy}:${target}:rw,z`
     }
     return result

@@ -141,7 +141,10 @@ export class Container {
     const isNamed = !owner && !hostNamespaces.includes('uts') && (!usesHost || this.#program.hostname !== undefined)
     const stopSeconds = Math.ceil(stopTimeoutMs / 1_000)
     this.#mounts = await mountBinds(this.#needs, spec)
-    const mounts = await this.#engine.mountCopies.create(this.name, this.#mounts, this.#program.writableMounts)
+    const mounts = await this.#engine.mountCopies.create(this.name, this.#mounts, {
+      writable: this.#program.writableMounts,
+      user,
+    })
     const body = {
       Image: image,
       // Podman ignores a separate domain name.

@@ -439,7 +439,8 @@ test('adding a repository again keeps what the request omits, and changes its br
   const staging = { ...request, environment: 'staging', previews: '*' }
   await assert.rejects(world.leader().add(staging, 'ada'), /shop already has the previews/)
   await world.push('try-a', 'good-1')
-  await world.leader().add({ ...request, previews: null }, 'ada')
+  const { notes } = await world.leader().add({ ...request, previews: null }, 'ada')
+  assert.match(notes.join('\n'), /deleted with their data.*: try-a$/m)
   await world.clock.run(1)
   assert.equal(world.previews.size, 0)
 })

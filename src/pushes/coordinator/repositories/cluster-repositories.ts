@@ -118,6 +118,7 @@ export class ClusterRepositories implements Repositories, Component {
       return saved
     })
     const { name, project, branch, previews, token, forge, webhookSecret } = watcher.record
+    const dropped = watcher.unwantedPreviews().map((preview) => preview.name)
     // The new settings may fix a push that has failed. The status shows a failure to read the branch.
     await (watcher.pushes.get(branch)?.state === 'failed' ? watcher.redeploy(branch).catch(() => {}) : watcher.poll())
     const allowsPreviews = this.#needs.previews.settings().some((settings) => settings.project === project)
@@ -128,6 +129,8 @@ export class ClusterRepositories implements Repositories, Component {
         (allowsPreviews
           ? `Each branch that matches ${previews} gets a preview`
           : `warning: branches get no preview until ${isOwner ? 'an admin runs' : 'you run'}: p2p previews allow ${project} --hosts PATTERN`),
+      dropped.length > 0 &&
+        `warning: these previews are deleted with their data, because their branches no longer match: ${dropped.join(', ')}`,
       token !== undefined &&
         !forge &&
         'warning: no commit statuses are sent, because no API of GitHub, GitLab, Gitea or Bitbucket Cloud accepted the token. That is normal for a deploy token. If the forge has another address, add --forge-url',

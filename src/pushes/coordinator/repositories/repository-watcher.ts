@@ -37,6 +37,7 @@ import {
   afterAttempt,
   type AttemptResult,
   type Heads,
+  matchesBranch,
   planPushes,
   type Push,
   type PushAction,
@@ -152,6 +153,14 @@ export class RepositoryWatcher {
       for (const [branch, push] of this.#pushes) this.#pushes.set(branch, { ...push, isReported: false })
     this.record = record
     this.heads = undefined
+  }
+
+  /** Returns the previews that the next poll removes, because the pattern no longer matches their branches. */
+  unwantedPreviews(): PreviewStatus[] {
+    const { previews: pattern } = this.record
+    const pushes = [...this.#pushes.values()]
+    const unmatched = pushes.filter(({ branch }) => pattern === undefined || !matchesBranch(pattern, branch))
+    return unmatched.flatMap((push) => this.#ownPreview(push) ?? [])
   }
 
   /** Kills the jobs. An operation that one of them has begun continues. */

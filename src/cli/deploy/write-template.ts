@@ -50,10 +50,12 @@ export async function writeTemplate(
     ...notes,
     ...warnings.map((text) => `warning: ${text}`),
   ]
+  // A Compose file cannot grant its containers the network itself.
+  const target = builtIn ? shown : `${shown} --grant net`
   cli.stderr.write(`${lines.map(plain).join('\n')}
 Next:
-  p2p plan ${shown}      see its services, grants and backups
-  p2p deploy ${shown}    deploy it
+  p2p plan ${target}      see its services, grants and backups
+  p2p deploy ${target}    deploy it
 `)
 }
 

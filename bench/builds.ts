@@ -15,7 +15,7 @@ import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { fetchedApp } from '../scripts/parts.ts'
-import { childEnvironment } from '../src/service/processes/child-environment.ts'
+import { childEnvironment } from '../src/runtime/processes/child-environment.ts'
 import { freePort } from '../test/e2e/support/node-process.ts'
 import {
   type BuildCluster,

@@ -13,7 +13,7 @@ import { tmpdir } from 'node:os'
 import { basename, join, resolve } from 'node:path'
 import { setTimeout as after } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { familyOf, residentOf } from '../src/service/processes/linux-processes.ts'
+import { familyOf, residentOf } from '../src/runtime/processes/linux-processes.ts'
 
 const ROUNDS = 5
 const CLUSTERS = 3

@@ -1,3 +1,3 @@
-import { runShim } from '../src/service/shim/process/main.ts'
+import { runShim } from '../src/runtime/shim/process/main.ts'
 
 await runShim()

@@ -22,11 +22,11 @@ const ON_LINKED_NODE = ['test/e2e/*/{install-machine,service-process,service-exe
 const IN_SANDBOX = [
   'test/e2e/*/{builds,programs,sandbox-markers,service-exec,service-permissions,service-process}.test.ts',
   'test/unit/machines/sandbox-check.test.ts',
-  'test/unit/service/processes/process-group.test.ts',
+  'test/unit/runtime/processes/process-group.test.ts',
 ]
 
 /** Tests of the container driver, which otherwise run on a current Docker. */
-const ON_OTHER_ENGINES = ['test/e2e/service/containers.test.ts', 'test/e2e/service/container-options.test.ts']
+const ON_OTHER_ENGINES = ['test/e2e/runtime/containers.test.ts', 'test/e2e/runtime/container-options.test.ts']
 
 /** Tests of a gateway's connections to instances, which are otherwise on the gateway's machine. */
 const THROUGH_TUNNELS = ['test/e2e/gateway/gateway-{differential,drain,failures,grpc,http2,responses}.test.ts']

@@ -7,7 +7,7 @@ const root = resolve(import.meta.dirname, '..')
 
 const FOUNDATION = ['platform', 'config', 'storage', 'cache', 'audit', 'transport', 'pki', 'network', 'rpc']
 /** What the features build on. */
-const CORE = ['service', 'bundles', 'data', 'deploy']
+const CORE = ['service', 'runtime', 'bundles', 'data', 'deploy']
 const FEATURES = ['builds', 'databases', 'backups', 'pushes', 'templates', 'upgrades', 'machines']
 const IN_NODE = [...FOUNDATION, ...CORE, ...FEATURES, 'gateway', 'tasks', 'telemetry', 'api']
 const IN_CLIENT = ['config', ...CORE, 'builds', 'databases', 'upgrades', 'api', 'node']
@@ -28,9 +28,10 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   network: ['transport'],
   rpc: [],
   service: ['transport', 'network', 'cache', 'rpc'],
-  bundles: ['service'],
-  data: ['service', 'bundles'],
-  deploy: ['service', 'bundles', 'data'],
+  runtime: ['transport', 'network', 'cache', 'rpc', 'service'],
+  bundles: ['service', 'runtime'],
+  data: ['service', 'runtime', 'bundles'],
+  deploy: ['service', 'runtime', 'bundles', 'data'],
   builds: CORE,
   databases: CORE,
   backups: [...CORE, 'builds', 'databases'],
@@ -38,10 +39,10 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   templates: [...CORE, 'builds', 'pushes'],
   upgrades: ['config', ...CORE, 'builds'],
   machines: [...CORE, 'databases', 'backups'],
-  gateway: ['transport', 'service', 'deploy'],
+  gateway: ['transport', 'service', 'runtime', 'deploy'],
   tasks: ['rpc', 'service'],
-  telemetry: ['rpc', 'service', 'tasks'],
-  api: ['transport', 'pki', 'network', 'rpc', 'service', 'deploy', 'gateway', 'telemetry'],
+  telemetry: ['rpc', 'service', 'runtime', 'tasks'],
+  api: ['transport', 'pki', 'network', 'rpc', 'service', 'runtime', 'deploy', 'gateway', 'telemetry'],
   node: IN_NODE,
   client: IN_CLIENT,
   'project-file': [...IN_CLIENT, 'client'],
@@ -89,7 +90,8 @@ const CONTRACT = /^src\/[^/]+\/contract\//
 
 /** Import order within a folder: each part imports only earlier parts. `*` matches all unlisted parts. Type imports are exempt. */
 const ORDER: Record<string, string> = {
-  service: 'sdk definition calls events web service-lifecycle.ts child drivers host service-manager.ts',
+  service: 'sdk definition calls events web service-lifecycle.ts child',
+  runtime: 'drivers host service-manager.ts',
   api: 'auth server cluster * all-routes.ts openapi.ts http-app.ts http-api.ts',
   node: 'open-storage.ts join-cluster.ts build-services.ts start-services.ts open-api.ts node.ts',
 }
@@ -103,7 +105,7 @@ const PURE = [
   'network/swim',
   'pki/acme',
   'rpc/jsonrpc',
-  'service/supervision',
+  'runtime/supervision',
   'storage/vault',
 ]
 /** Built-in modules without side effects. `node:zlib` is allowed for `crc32` only; its other functions are asynchronous. */
@@ -153,9 +155,11 @@ test('a layer imports only the layers below it, and only through their index.ts'
         return `${layer} is a lower layer`
       if (other === layer || CONTRACT.test(target) || (INSTALLATION.has(target) && layer !== 'base')) return undefined
       if (!allowed.includes(other)) return `${layer} may not use ${other}`
+      // The runtime is the other end of a service's process, so it shares the internals of service/.
+      if (layer === 'runtime' && other === 'service') return undefined
       // Features extend these folders from inside, and node/coordinator/ puts them together.
       const isExtending = FEATURES.includes(layer) || file.startsWith('src/node/coordinator/')
-      if (OPEN.has(other) || (isExtending && other !== 'service' && CORE.includes(other))) return undefined
+      if (OPEN.has(other) || (isExtending && ['bundles', 'data', 'deploy'].includes(other))) return undefined
       return BORDERS.has(path) || BORDERS.has(`${other}/${path}`) ? undefined : `use src/${other}/index.ts`
     }
     for (const target of targetsOf(file)) {
@@ -243,7 +247,7 @@ test('each process loads only the modules it needs', () => {
     for (const loaded of loadedWith(file)) if (what.test(loaded)) wrong.push(`${file} loads ${loaded}`)
   }
   // Anything the CLI entry point loads delays every command.
-  mayNotLoad('bin/p2p.ts', /^(zod|yaml)$|^src\/(node|service|api)\//)
+  mayNotLoad('bin/p2p.ts', /^(zod|yaml)$|^src\/(node|service|runtime|api)\//)
   // Anything the node entry point loads stays in the memory of every worker.
   mayNotLoad(
     'src/node/index.ts',

@@ -135,7 +135,7 @@ test('the core has each kind of data test, and those that start processes run in
 })
 
 test('a file runs with its repeats, and a repeat that cannot run is reported', () => {
-  const containers = byId('test/e2e/service/containers.test.ts')
+  const containers = byId('test/e2e/runtime/containers.test.ts')
   const engines = jobsOf(containers, {}, assert.fail).map(({ env }) => env?.['P2P_TEST_ENGINE'])
   assert.deepEqual(engines, [undefined, 'podman', 'docker-20'])
   const skipped: string[] = []
@@ -157,7 +157,7 @@ test('a test gets the programs that only it needs', () => {
 
 test('--record stores the durations of the tests that passed at once, and keeps the others', (t) => {
   const path = join(temporaryDirectory(t), 'durations.json')
-  const containers = 'test/e2e/service/containers.test.ts'
+  const containers = 'test/e2e/runtime/containers.test.ts'
   const jobs = new Map(
     [containers, 'restore', 'recover'].map(byId).map((each) => [each, jobsOf(each, {}, assert.fail)]),
   )

@@ -2,7 +2,7 @@ import { existsSync, realpathSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { canReplaceProcess, replaceProcess } from '../platform/os/index.ts'
-import { hasShim } from '../service/index.ts'
+import { hasShim } from '../runtime/index.ts'
 import { packageRoot } from '../client/package-root.ts'
 
 /** They keep the shim's memory small: it has few threads, and frees the buffers of its connections early. */

@@ -6,7 +6,7 @@ import type { Logger } from '../base/logging/log.ts'
 import { ownValue } from '../base/json/own-value.ts'
 import type { Random } from '../base/random.ts'
 import { type Clock, delay, type Timer } from '../base/time.ts'
-import type { ShimClient } from '../service/index.ts'
+import type { ShimClient } from '../runtime/index.ts'
 import type { Gateway } from './contract/gateway-admin.ts'
 import type { GatewayTraffic } from './contract/host-traffic.ts'
 import type {

@@ -1,5 +1,5 @@
 import { VERSION } from '../base/version.ts'
-import { type ShimClient, type ShimRun, signalTo } from '../service/index.ts'
+import { type ShimClient, type ShimRun, signalTo } from '../runtime/index.ts'
 import type { GatewayProcessMessage, GatewaySettings } from './contract/gateway-settings.ts'
 import { type GatewayChild, type GatewayLaunchCommand, type GatewayStarter, listenError } from './gateway-child.ts'
 

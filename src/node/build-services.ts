@@ -3,14 +3,8 @@ import type { Component } from '../base/component.ts'
 import { type ControlStore, getJson, jsonValue, put } from '../base/store/control-store.ts'
 import { VERSION } from '../base/version.ts'
 import { nodePaths } from '../config/index.ts'
-import {
-  requireService,
-  createServiceManager,
-  method,
-  type ServiceDefinition,
-  type ServiceManager,
-  ShimListeners,
-} from '../service/index.ts'
+import { createServiceManager, type ServiceManager, ShimListeners } from '../runtime/index.ts'
+import { requireService, method, type ServiceDefinition } from '../service/index.ts'
 import {
   createMachineFacts,
   systemClock as clock,

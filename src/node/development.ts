@@ -1,7 +1,7 @@
 import { RpcError } from '../base/errors.ts'
 import { DAY_MS } from '../base/time.ts'
 import type { Secrets } from '../deploy/contract/secrets.ts'
-import type { ServiceSpec } from '../service/index.ts'
+import type { ServiceSpec } from '../runtime/index.ts'
 
 /** Hooks that `p2p dev` adds to its node. */
 export interface Development {

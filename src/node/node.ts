@@ -1,6 +1,6 @@
 import { HTTP2_DEADLOCK, hasHttp2Deadlock } from '../base/system/node-version.ts'
 import { HAND_OVER_MS } from '../databases/agent/node-replicas.ts'
-import type { ServiceHost } from '../service/index.ts'
+import type { ServiceHost } from '../runtime/index.ts'
 import { protectFromOomKiller } from '../platform/os/index.ts'
 import { buildServices } from './build-services.ts'
 import { joinCluster } from './join-cluster.ts'

@@ -17,7 +17,8 @@ import {
   systemRandom,
   trustSystemAuthorities,
 } from '../platform/index.ts'
-import { currentTraceId, hasShim, type ServiceHost, ShimClient } from '../service/index.ts'
+import { hasShim, type ServiceHost, ShimClient } from '../runtime/index.ts'
+import { currentTraceId } from '../service/index.ts'
 import type { Development } from './development.ts'
 import { type RunningNode, startNode } from './node.ts'
 import type { NodeEvent } from './node-event.ts'

@@ -4,7 +4,8 @@ import { isoTime } from '../../base/time.ts'
 import type { DrainState, Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { DashboardSource } from '../../telemetry/contract/dashboard-source.ts'
 import { parseHostPort } from '../../transport/index.ts'
-import type { InstanceFacts, ServiceDescription, ServiceState } from '../../service/index.ts'
+import type { InstanceFacts, ServiceState } from '../../runtime/index.ts'
+import type { ServiceDescription } from '../../service/index.ts'
 
 /** The names that the API uses for member states (from the SWIM gossip protocol). `suspected` is kept for compatibility with P2P Core 2. */
 export const STATUS_NAMES = {

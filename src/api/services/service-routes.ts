@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { SERVICE_DETAILS, SERVICES } from './schemas.ts'
 import { RpcError } from '../../base/errors.ts'
-import type { ServiceState } from '../../service/index.ts'
+import type { ServiceState } from '../../runtime/index.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { serviceDetails, serviceView } from '../cluster/node-view.ts'

@@ -1,7 +1,7 @@
 import { createReadStream } from 'node:fs'
 import { mkdir, open, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { dataDirectoryOf, type ServiceSpec } from '../../service/index.ts'
+import { dataDirectoryOf, type ServiceSpec } from '../../runtime/index.ts'
 import { engineOf } from '../../databases/engines/recognition.ts'
 import { type BackupRestorer, type BackupRestorerNeeds, temporaryNameOf, restoreOfFile } from './backup-restorer.ts'
 import type { TaskProgress, TaskResult } from '../contract/backup-task.ts'

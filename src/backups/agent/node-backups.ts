@@ -13,7 +13,7 @@ import {
   type ServiceHost,
   type ServiceSpec,
   servicesStateOf,
-} from '../../service/index.ts'
+} from '../../runtime/index.ts'
 import {
   type BackupPhase,
   destinationOf,

@@ -1,7 +1,8 @@
 import { errorLines } from '../../base/services/error-lines.ts'
 import { parseUse } from '../../base/services/uses.ts'
 import { ARGUMENT_CHARACTERS_MAX } from '../../bundles/contract/build.ts'
-import { escapePlaceholders, type Manifest } from '../../service/index.ts'
+import { escapePlaceholders } from '../../runtime/index.ts'
+import type { Manifest } from '../../service/index.ts'
 import { type Build, NO_NEW_BUILD } from '../contract/build.ts'
 import type { DeployRequest } from '../../deploy/contract/deployment.ts'
 

@@ -1,9 +1,9 @@
 import { basename } from 'node:path'
+import { MAIN_FILES } from '../../runtime/index.ts'
 import {
   findServerCode,
   isBrowserScript,
   isPlainSite,
-  MAIN_FILES,
   type Manifest,
   SITE_OR_PROGRAM,
   SITE_PAGE,

@@ -1,5 +1,5 @@
 import { shellCommand } from '../../platform/os/index.ts'
-import { escapePlaceholders } from '../../service/index.ts'
+import { escapePlaceholders } from '../../runtime/index.ts'
 import { readPackageJson } from '../packing/installed-packages.ts'
 import { isPackageCommand, NODE_ENV, SCRIPT_DEPTH_MAX, withoutNodemon } from './node-apps.ts'
 import { phpServer } from './php-site.ts'

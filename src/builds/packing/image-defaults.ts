@@ -2,7 +2,8 @@ import { hash } from 'node:crypto'
 import { posix } from 'node:path'
 import { DeployError } from '../../base/errors.ts'
 import { DAY_MS } from '../../base/time.ts'
-import { escapePlaceholders, type Manifest } from '../../service/index.ts'
+import { escapePlaceholders } from '../../runtime/index.ts'
+import type { Manifest } from '../../service/index.ts'
 import type { ImageConfig } from '../../bundles/image/bundle-image.ts'
 
 /** Docker's defaults for a HEALTHCHECK. */

@@ -6,10 +6,10 @@ import { messageOf } from '../../base/errors.ts'
 import { findJsonError, parseJsonText } from '../../base/json/json-text.ts'
 import { decodeText } from '../../base/text/text-encoding.ts'
 import { nearServiceName } from '../../base/services/service-name.ts'
+import { MAIN_FILES } from '../../runtime/index.ts'
 import {
   isWebAppManifest,
   isWholeSite,
-  MAIN_FILES,
   type Manifest,
   manifestNotes,
   parseManifest,

@@ -1,5 +1,6 @@
 import type { Permissions } from '../../service/contract/permissions.ts'
-import { escapePlaceholders, type Manifest } from '../../service/index.ts'
+import { escapePlaceholders } from '../../runtime/index.ts'
+import type { Manifest } from '../../service/index.ts'
 import { bundleError } from '../../bundles/archive/bundle-error.ts'
 import { type ListedVolume, placeVolumes } from './program-folders.ts'
 import { type Detection, DOCKERFILES } from '../detect/detect-service.ts'

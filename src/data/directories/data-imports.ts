@@ -1,7 +1,7 @@
 import { lstat, readFile, stat, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { DeployError } from '../../base/errors.ts'
-import { volumesFileOf } from '../../service/index.ts'
+import { volumesFileOf } from '../../runtime/index.ts'
 import { attachedVolumes, type DataDirectories, notEnoughSpace } from './data-directories.ts'
 import { disksOf, freeBytesOf } from './data-disks.ts'
 import { namesIn, quote } from './data-entries.ts'

@@ -2,7 +2,7 @@ import { createReadStream } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { DeployError } from '../../base/errors.ts'
-import { volumesFileOf } from '../../service/index.ts'
+import { volumesFileOf } from '../../runtime/index.ts'
 import { readPreamble } from './copy-ahead.ts'
 import {
   attachedVolumes,

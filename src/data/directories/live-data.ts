@@ -1,7 +1,7 @@
 import { mkdir } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { messageOf } from '../../base/errors.ts'
-import type { EngineFiles } from '../../service/index.ts'
+import type { EngineFiles } from '../../runtime/index.ts'
 import { aheadArchive, aheadItems, isCopiedAhead, type MoveItem } from './copy-ahead.ts'
 import { disksOf, openTemporaryFile, removeData, skipsIn, temporaryPathIn } from './data-disks.ts'
 import { type BytePath, namesIn } from './data-entries.ts'

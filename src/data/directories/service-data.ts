@@ -1,7 +1,7 @@
 import { dirname } from 'node:path'
 import type { Files } from '../../base/files.ts'
 import { isServiceName } from '../../base/services/service-name.ts'
-import type { EngineFiles } from '../../service/index.ts'
+import type { EngineFiles } from '../../runtime/index.ts'
 import { createDataDirectories } from './data-directories.ts'
 import { disksOf, freeBytesOf, skipsIn } from './data-disks.ts'
 import { type BytePath, dataEntries } from './data-entries.ts'

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process'
 import { readdir } from 'node:fs/promises'
 import { delimiter } from 'node:path'
 import { promisify } from 'node:util'
-import { findCommand, servicePath } from '../../service/index.ts'
+import { findCommand, servicePath } from '../../runtime/index.ts'
 import type { ManagedServer } from '../engines/engine.ts'
 import { SERVERS } from '../engines/engines.ts'
 

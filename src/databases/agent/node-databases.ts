@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts'
 import { messageOf, UnknownOutcome } from '../../base/errors.ts'
 import { abortAfter, HOUR_MS, isoTime } from '../../base/time.ts'
-import { type ServiceSpec, systemTools } from '../../service/index.ts'
+import { type ServiceSpec, systemTools } from '../../runtime/index.ts'
 import type { BackupFormat, RestoreEffect } from '../../backups/contract/service-backups.ts'
 import type { DatabaseDumps, DumpImport } from '../../deploy/agent/agent-features.ts'
 import { outputOf, runScript, type ScriptRunner } from '../engines/service-script.ts'

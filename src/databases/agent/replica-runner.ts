@@ -9,7 +9,7 @@ import type { DataSurvey, ReplicaServer, ServerConnection } from '../engines/rep
 import { replicaSpec } from './replica-spec.ts'
 import { serverOf } from '../engines/engines.ts'
 import type { ServiceData } from '../../data/index.ts'
-import type { InstanceFacts, ServiceHost, ServiceSpec } from '../../service/index.ts'
+import type { InstanceFacts, ServiceHost, ServiceSpec } from '../../runtime/index.ts'
 import type { ReplicaReport } from '../contract/replication.ts'
 import { ReplicaDisk } from './replica-disk.ts'
 import { Replica, type ReplicaFiles, type ReplicaNeeds } from './replica.ts'

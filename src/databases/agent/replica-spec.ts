@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { upstreamTarget } from '../../base/services/uses.ts'
-import type { ServiceSpec } from '../../service/index.ts'
+import type { ServiceSpec } from '../../runtime/index.ts'
 import { calling } from '../engines/library.ts'
 import { standbyName } from '../engines/replication.ts'
 

@@ -1,6 +1,7 @@
 import type { DatabaseForm, DatabaseKind } from '../../base/services/databases.ts'
 import type { WriteChunk } from '../../base/binary/bytes.ts'
-import type { ImageProgram, Manifest, ServiceSpec } from '../../service/index.ts'
+import type { ServiceSpec } from '../../runtime/index.ts'
+import type { ImageProgram, Manifest } from '../../service/index.ts'
 import type { LogDamage, TaskOf, TaskResult } from '../../backups/contract/backup-task.ts'
 import type { ScriptFacts, ScriptRunner } from './service-script.ts'
 import type { TemporaryServer } from './temporary-server.ts'

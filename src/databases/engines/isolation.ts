@@ -1,4 +1,5 @@
-import { type Manifest, privilegesOf, type ServiceSpec } from '../../service/index.ts'
+import type { ServiceSpec } from '../../runtime/index.ts'
+import { type Manifest, privilegesOf } from '../../service/index.ts'
 
 type Container = NonNullable<Manifest['container']>
 

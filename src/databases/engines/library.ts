@@ -1,5 +1,6 @@
 import type { DatabaseVersion } from '../../base/services/databases.ts'
-import { escapePlaceholders, type Manifest, programOf } from '../../service/index.ts'
+import { escapePlaceholders } from '../../runtime/index.ts'
+import { type Manifest, programOf } from '../../service/index.ts'
 import { serverOf } from './engines.ts'
 
 /*

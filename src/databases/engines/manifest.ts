@@ -5,7 +5,8 @@ import {
   type DatabaseVersion,
 } from '../../base/services/databases.ts'
 import { MINUTE_MS } from '../../base/time.ts'
-import { escapePlaceholders, type Manifest, programOf } from '../../service/index.ts'
+import { escapePlaceholders } from '../../runtime/index.ts'
+import { type Manifest, programOf } from '../../service/index.ts'
 import type { SettingValue } from './engine.ts'
 import { serverOf } from './engines.ts'
 import { calling, libraryOf, TOOLS_VARIABLE } from './library.ts'

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { dirname, join } from 'node:path'
-import { systemTools } from '../../service/index.ts'
+import { systemTools } from '../../runtime/index.ts'
 
 /** The namespace lasts until this script's input closes, so it also ends with the node. */
 const HOLD = 'PATH=$PATH:/usr/sbin:/sbin; ip link set lo up && echo ready && read -r _'

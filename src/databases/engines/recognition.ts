@@ -1,5 +1,6 @@
 import { posix } from 'node:path'
-import { type Manifest, programOf, type ServiceSpec } from '../../service/index.ts'
+import type { ServiceSpec } from '../../runtime/index.ts'
+import { type Manifest, programOf } from '../../service/index.ts'
 import type { DatabaseEngine, PackedService } from './engine.ts'
 import { ENGINES, engineOfKind } from './engines.ts'
 

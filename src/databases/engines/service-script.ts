@@ -4,7 +4,7 @@ import { cutText } from '../../base/text/cut-text.ts'
 import { SecretMask } from '../../base/secrets/secret-mask.ts'
 import type { WriteChunk } from '../../base/binary/bytes.ts'
 import { shellCommand } from '../../platform/os/index.ts'
-import { CHILDREN_FIRST, type HostCommand, type ServiceHost, type ServiceSpec } from '../../service/index.ts'
+import { CHILDREN_FIRST, type HostCommand, type ServiceHost, type ServiceSpec } from '../../runtime/index.ts'
 import { UNLOGGED_CHARACTERS_MAX } from '../../backups/contract/service-backups.ts'
 
 const ERROR_CHARACTERS_MAX = 64 * 1_024

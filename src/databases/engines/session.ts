@@ -1,6 +1,6 @@
 import { DATABASE_SECRETS, type DatabaseKind } from '../../base/services/databases.ts'
 import { quoteForShell } from '../../base/text/shell-words.ts'
-import type { ServiceSpec } from '../../service/index.ts'
+import type { ServiceSpec } from '../../runtime/index.ts'
 import { type ScriptFacts, factsOf, outputOf, type ScriptRunner, type ServiceScript } from './service-script.ts'
 
 /** Calls the library of a running service with the key `database`. */

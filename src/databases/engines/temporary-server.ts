@@ -1,14 +1,8 @@
 import { randomInt } from 'node:crypto'
 import { messageOf } from '../../base/errors.ts'
 import { type Clock, delay, MINUTE_MS } from '../../base/time.ts'
-import {
-  hostnameOf,
-  listenersInside,
-  type Manifest,
-  RESTART_DEFAULT,
-  type ServiceHost,
-  type ServiceSpec,
-} from '../../service/index.ts'
+import { listenersInside, type ServiceHost, type ServiceSpec } from '../../runtime/index.ts'
+import { hostnameOf, type Manifest, RESTART_DEFAULT } from '../../service/index.ts'
 import { toolVariables } from './tool-variables.ts'
 import type { PrivateNetwork } from './private-network.ts'
 import { runScript, type ScriptRunner } from './service-script.ts'

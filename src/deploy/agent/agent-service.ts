@@ -3,11 +3,11 @@ import { RpcError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Membership } from '../../base/cluster/member.ts'
 import { isServiceName } from '../../base/services/service-name.ts'
+import type { ServiceHost } from '../../runtime/index.ts'
 import {
   defineService,
   method,
   type ServiceDefinition,
-  type ServiceHost,
   requireLeader,
   requireService,
   requireUser,

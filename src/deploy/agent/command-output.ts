@@ -1,7 +1,7 @@
 import { constants } from 'node:os'
 import type { Readable } from 'node:stream'
 import type { Clock } from '../../base/time.ts'
-import type { ServiceHost } from '../../service/index.ts'
+import type { ServiceHost } from '../../runtime/index.ts'
 import type { Random } from '../../base/random.ts'
 import type { CommandEvent, ServiceCommand } from '../contract/service-command.ts'
 import type { RunningCommands } from './running-command.ts'

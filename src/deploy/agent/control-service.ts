@@ -1,7 +1,7 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { RpcError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
-import type { ServiceHost } from '../../service/index.ts'
+import type { ServiceHost } from '../../runtime/index.ts'
 import { lostData } from '../plan/data-problem.ts'
 import type { ControlAction } from './agent-service.ts'
 import type { ServiceReconciler } from './service-reconciler.ts'

@@ -1,6 +1,6 @@
 import { DeployError } from '../../base/errors.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
-import type { ServiceHost } from '../../service/index.ts'
+import type { ServiceHost } from '../../runtime/index.ts'
 import { directoriesOf } from '../contract/volumes.ts'
 import type { ServiceData } from '../../data/index.ts'
 import { type Assignment, deploymentsIn } from '../model.ts'

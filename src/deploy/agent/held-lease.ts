@@ -1,6 +1,6 @@
 import { Listeners } from '../../base/async/listeners.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
-import type { RunLease } from '../../service/index.ts'
+import type { RunLease } from '../../runtime/index.ts'
 import type { Lease } from '../model.ts'
 import { quorumOf } from '../plan/lease.ts'
 

@@ -1,6 +1,6 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Logger } from '../../base/logging/log.ts'
-import type { ServiceExitFields } from '../../service/index.ts'
+import type { ServiceExitFields } from '../../runtime/index.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import type { Lease, LeaseReport, PlanReport } from '../model.ts'
 import { HeldLease, LEASE_MS } from './held-lease.ts'

@@ -1,5 +1,5 @@
 import { HOUR_MS } from '../../base/time.ts'
-import type { MethodCallers } from '../../service/index.ts'
+import type { MethodCallers } from '../../runtime/index.ts'
 
 /** Calls are tracked by the hour. A report lists the callers seen in the current and the previous hour. */
 /** Maximum number of callers reported per method. `REMEMBERED_MAX` limits the total number tracked. */

@@ -1,6 +1,6 @@
 import { DeployError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
-import type { HostCommand, ServiceHost, ServiceSpec } from '../../service/index.ts'
+import type { HostCommand, ServiceHost, ServiceSpec } from '../../runtime/index.ts'
 import { directoriesOf } from '../contract/volumes.ts'
 import type { AgentState } from './agent-state.ts'
 import type { CurrentPlan } from './current-plan.ts'

@@ -1,4 +1,4 @@
-import type { ServiceHost } from '../../service/index.ts'
+import type { ServiceHost } from '../../runtime/index.ts'
 
 export interface ServicePausesNeeds {
   host: Pick<ServiceHost, 'pause'>

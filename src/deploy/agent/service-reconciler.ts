@@ -7,7 +7,7 @@ import { isOnline, type Member, type Membership } from '../../base/cluster/membe
 import { causeOfOutput, type FailureCause } from '../../base/services/failure-cause.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock, Timer } from '../../base/time.ts'
-import type { MethodCallers, RunLease, ServiceHost, ServiceSpec, ServiceState } from '../../service/index.ts'
+import type { MethodCallers, RunLease, ServiceHost, ServiceSpec, ServiceState } from '../../runtime/index.ts'
 import type { Assignment, AssignmentReport } from '../model.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { Deployment } from '../contract/deployment.ts'

@@ -1,6 +1,7 @@
 import type { NodeFeature } from '../../base/cluster/member.ts'
 import { DeployError } from '../../base/errors.ts'
-import { CONTAINER_OPTIONS, encodesSecrets, type Manifest, programOf } from '../../service/index.ts'
+import { encodesSecrets } from '../../runtime/index.ts'
+import { CONTAINER_OPTIONS, type Manifest, programOf } from '../../service/index.ts'
 import type { Deployment, DeployPlan } from '../contract/deployment.ts'
 import { outdatedText, type PlanNode, type ServicePlan, isEligible } from '../plan/index.ts'
 

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import { parseUse } from '../../base/services/uses.ts'
-import type { InstanceFacts, ServiceHost } from '../../service/index.ts'
+import type { InstanceFacts, ServiceHost } from '../../runtime/index.ts'
 
 export type LocalTargetHost = Pick<ServiceHost, 'states' | 'openWeb'>
 

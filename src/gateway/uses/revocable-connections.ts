@@ -1,6 +1,6 @@
 import type { Http2Stream } from 'node:http2'
 import type { Socket } from 'node:net'
-import { reset } from '../../service/index.ts'
+import { reset } from '../../runtime/index.ts'
 
 /** Connections to and between the copies of a database, which end as soon as their route does. */
 export class RevocableConnections {

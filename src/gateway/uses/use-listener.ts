@@ -14,7 +14,7 @@ import {
   type WaitingConnection,
   reset,
   spliceTcp,
-} from '../../service/index.ts'
+} from '../../runtime/index.ts'
 import { plainAddress } from '../../transport/index.ts'
 
 const BIND_ATTEMPTS_MAX = 64

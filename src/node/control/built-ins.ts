@@ -1,5 +1,6 @@
 import type { Component } from '../../base/component.ts'
-import type { ServiceDefinition, ServiceManager } from '../../service/index.ts'
+import type { ServiceManager } from '../../runtime/index.ts'
+import type { ServiceDefinition } from '../../service/index.ts'
 
 /** Returns a component that offers the built-in services for as long as it runs. */
 export function builtInServices(services: ServiceManager, definitions: readonly ServiceDefinition[]): Component {

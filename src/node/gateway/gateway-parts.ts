@@ -11,7 +11,8 @@ import {
   type SignInRelayNeeds,
 } from '../../gateway/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
-import type { ServiceDefinition, ServiceManager } from '../../service/index.ts'
+import type { ServiceManager } from '../../runtime/index.ts'
+import type { ServiceDefinition } from '../../service/index.ts'
 import type { ClusterAccess } from '../join-cluster.ts'
 import type { NodeOptions } from '../options.ts'
 import { gatewayLaunchCommand } from '../../platform/release-files.ts'

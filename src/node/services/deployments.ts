@@ -35,17 +35,15 @@ import {
 } from '../../platform/index.ts'
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/index.ts'
 import {
-  type Caller,
   type ContainerEngine,
   dataDirectoryOf,
   engineFiles,
-  type ServiceDefinition,
-  type ServiceDirectory,
   installationFileOf,
   type ServiceHost,
   recordSharedHomes,
   servicesStateOf,
-} from '../../service/index.ts'
+} from '../../runtime/index.ts'
+import type { Caller, ServiceDefinition, ServiceDirectory } from '../../service/index.ts'
 import { createRecovery, type Vault } from '../../storage/index.ts'
 import type { Control } from '../control/control.ts'
 import type { ComponentStack } from '../lifecycle.ts'

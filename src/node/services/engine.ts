@@ -8,7 +8,7 @@ import { ENGINE_LABEL } from '../../base/cluster/member.ts'
 import type { NodeConfig } from '../../config/index.ts'
 import { installationId } from '../../data/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
-import { ContainerEngine, EngineClient, installationFileOf } from '../../service/index.ts'
+import { ContainerEngine, EngineClient, installationFileOf } from '../../runtime/index.ts'
 import type { ComponentStack } from '../lifecycle.ts'
 import type { NodeOptions } from '../options.ts'
 

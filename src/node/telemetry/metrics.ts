@@ -13,7 +13,8 @@ import {
   needsReboot,
 } from '../../platform/index.ts'
 import type { GatewayTraffic } from '../../gateway/contract/host-traffic.ts'
-import { type ServiceDefinition, type ServiceManager, type SandboxFailure, systemTools } from '../../service/index.ts'
+import { type ServiceManager, type SandboxFailure, systemTools } from '../../runtime/index.ts'
+import type { ServiceDefinition } from '../../service/index.ts'
 import type { TaskQueue } from '../../tasks/index.ts'
 import type { MachineReading } from '../../telemetry/contract/dashboard-source.ts'
 import {

@@ -5,7 +5,7 @@ import { nearServiceName } from '../../base/services/service-name.ts'
 import { looksLikeSecret, VARIABLE_NAME } from '../../base/text/variables.ts'
 import type { AppFacts } from '../../builds/detect/app-facts.ts'
 import { volumeName } from '../../builds/packing/image-defaults.ts'
-import { escapePlaceholders } from '../../service/index.ts'
+import { escapePlaceholders } from '../../runtime/index.ts'
 import { usualDatabaseKey } from '../project/database-keys.ts'
 import type { ServiceKeys } from '../project/service-keys.ts'
 

@@ -2,7 +2,7 @@ import type { LogLine } from '../contract/log-line.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import { type FailureCause, knownCause } from '../../base/services/failure-cause.ts'
 import { EVENT_CAUSES, type NewTimelineEvent } from '../contract/timeline.ts'
-import type { ServiceExitFields } from '../../service/index.ts'
+import type { ServiceExitFields } from '../../runtime/index.ts'
 import type { EventRecorder } from './event-store.ts'
 import { causeOfOldReason, SERVICE_EXIT_MESSAGES } from '../problems/older-releases.ts'
 

@@ -4,7 +4,7 @@ import { abortAfter, type Clock } from '../../base/time.ts'
 import { removeCache } from '../../builds/build-caches.ts'
 import { templateTool } from '../../platform/release-files.ts'
 import { withGitAccess } from '../../pushes/coordinator/repositories/git-remote.ts'
-import type { ServiceHost } from '../../service/index.ts'
+import type { ServiceHost } from '../../runtime/index.ts'
 import { TOOL_MS_MAX, type ToolInput } from '../contract/templates.ts'
 
 const MEMORY_MB = 1_024

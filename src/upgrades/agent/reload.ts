@@ -6,7 +6,7 @@ import { CliError, messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import { tryParseJson } from '../../base/json/parse-json.ts'
 import type { NodeConfig } from '../../config/index.ts'
-import { isRestartPaused, statOf } from '../../service/index.ts'
+import { isRestartPaused, statOf } from '../../runtime/index.ts'
 
 /*
  * A reload restarts the node process while its services continue. A signal requests it, and a file in the state directory names the process

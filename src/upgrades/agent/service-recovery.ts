@@ -1,4 +1,4 @@
-import type { InstanceFacts, ServiceState } from '../../service/index.ts'
+import type { InstanceFacts, ServiceState } from '../../runtime/index.ts'
 import type { Assignment } from '../../deploy/model.ts'
 
 /** Time for services to recover after an upgrade, unless a deployment has a longer deadline. All of them start at once, and some wait for others. */

@@ -9,7 +9,8 @@ import { createDeployAgent } from '../../../src/deploy/index.ts'
 import { agentFeatures } from '../../../src/node/services/agent-features.ts'
 import { createServiceData } from '../../../src/data/index.ts'
 import { systemFiles } from '../../../src/platform/index.ts'
-import type { Caller, Manifest, ServiceDefinition, ServiceSpec } from '../../../src/service/index.ts'
+import type { ServiceSpec } from '../../../src/runtime/index.ts'
+import type { Caller, Manifest, ServiceDefinition } from '../../../src/service/index.ts'
 import { createRecovery } from '../../../src/storage/index.ts'
 import {
   createSimulatedCluster,

@@ -7,7 +7,7 @@ import { createInterface } from 'node:readline'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { packBundle } from '../../../src/builds/packing/pack-bundle.ts'
-import { findCommand } from '../../../src/service/processes/system-tools.ts'
+import { findCommand } from '../../../src/runtime/processes/system-tools.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { writeFolder } from '../../unit/bundles/archive/support.ts'
 

@@ -7,8 +7,8 @@ import { createInterface } from 'node:readline'
 import { describe, test } from 'node:test'
 import { Listeners } from '../../../src/base/async/listeners.ts'
 import { parseManifest } from '../../../src/service/definition/manifest.ts'
-import type { ServiceSpec } from '../../../src/service/index.ts'
-import { isGroupAlive } from '../../../src/service/processes/linux-processes.ts'
+import type { ServiceSpec } from '../../../src/runtime/index.ts'
+import { isGroupAlive } from '../../../src/runtime/processes/linux-processes.ts'
 import { eventually } from '../support/node-process.ts'
 import { type ServiceNode, service, startServices } from '../support/service-node.ts'
 
@@ -79,7 +79,7 @@ describe("a singleton's process", { skip: process.platform !== 'linux' }, () => 
   })
 
   test('is killed while its node is frozen', async (t) => {
-    const watchdog = new URL('../../../src/service/processes/lease-watchdog.ts', import.meta.url).href
+    const watchdog = new URL('../../../src/runtime/processes/lease-watchdog.ts', import.meta.url).href
     const script = `
       import { spawn } from 'node:child_process'
       import { writeSync } from 'node:fs'

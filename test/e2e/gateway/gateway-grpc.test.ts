@@ -15,8 +15,8 @@ import {
   type ServerDuplexStream,
   status,
 } from '@grpc/grpc-js'
-import { checkGrpcHealth } from '../../../src/service/host/grpc-probe.ts'
-import { findCommand } from '../../../src/service/processes/system-tools.ts'
+import { checkGrpcHealth } from '../../../src/runtime/host/grpc-probe.ts'
+import { findCommand } from '../../../src/runtime/processes/system-tools.ts'
 import { startTestGateway } from '../support/gateway.ts'
 import { eventually, freePort } from '../support/node-process.ts'
 

@@ -9,7 +9,7 @@ import { checkConfinement } from '../../../src/machines/client/doctor/machine-ch
 import { nodeTools } from '../../../src/machines/client/doctor/node-tools.ts'
 import { APPARMOR_PROFILE } from '../../../src/machines/client/system-service/apparmor-profile.ts'
 import { systemdUnit } from '../../../src/machines/client/system-service/systemd-unit.ts'
-import { isBlockedByAppArmor, trySandbox } from '../../../src/service/index.ts'
+import { isBlockedByAppArmor, trySandbox } from '../../../src/runtime/index.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { isLeftOut } from '../support/left-out.ts'
 

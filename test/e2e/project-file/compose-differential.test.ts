@@ -25,7 +25,7 @@ import {
   writeProject,
 } from '../support/compose-projects.ts'
 import { type Cleanup, eventually, makeHome, p2p, p2pRunner } from '../support/node-process.ts'
-import { openFilesLimit } from '../../../src/service/index.ts'
+import { openFilesLimit } from '../../../src/runtime/index.ts'
 import { SEED } from '../../support/seed.ts'
 
 const SIDES = ['compose', 'p2p'] as const

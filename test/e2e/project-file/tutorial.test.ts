@@ -23,7 +23,7 @@ import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { exampleOf } from '../../../scripts/gallery.ts'
 import { RESTIC } from '../../../scripts/parts.ts'
-import { findCommand } from '../../../src/service/processes/system-tools.ts'
+import { findCommand } from '../../../src/runtime/processes/system-tools.ts'
 import { P2P } from '../support/node-process.ts'
 import { POSTGRES_PROGRAM } from '../support/server-programs.ts'
 

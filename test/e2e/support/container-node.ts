@@ -3,14 +3,8 @@ import type { Writable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { silentLogger } from '../../../src/base/logging/log.ts'
 import { systemClock as clock, systemRandom as random } from '../../../src/platform/index.ts'
-import {
-  ContainerEngine,
-  type ContainerImage,
-  parseManifest,
-  type HostCommand,
-  type ServiceSpec,
-  type UseListeners,
-} from '../../../src/service/index.ts'
+import { ContainerEngine, type HostCommand, type ServiceSpec, type UseListeners } from '../../../src/runtime/index.ts'
+import { type ContainerImage, parseManifest } from '../../../src/service/index.ts'
 import type { Cleanup } from './node-process.ts'
 import { startServices } from './service-node.ts'
 

@@ -3,7 +3,7 @@
  * the state directory, and optionally the length of a singleton lease in milliseconds, which is renewed while the process runs.
  */
 import { uptime } from 'node:os'
-import type { RunLease } from '../../../src/service/index.ts'
+import type { RunLease } from '../../../src/runtime/index.ts'
 import { startContainerNode } from './container-node.ts'
 import { busyboxImage } from './engine.ts'
 

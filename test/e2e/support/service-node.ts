@@ -11,9 +11,9 @@ import {
   type ServiceManager,
   type ServiceManagerOptions,
   type ServiceSpec,
-  type SpanListener,
   type UseListeners,
-} from '../../../src/service/index.ts'
+} from '../../../src/runtime/index.ts'
+import type { SpanListener } from '../../../src/service/index.ts'
 import { parseManifest } from '../../../src/service/definition/manifest.ts'
 import { MemoryNetwork } from '../../unit/service/support/memory-peers.ts'
 import { StubMembership } from '../../unit/service/support/node.ts'

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import type { StandIn } from '../../../scripts/gallery.ts'
 import { GITEA, standInFile } from '../../../scripts/parts.ts'
-import { findCommand } from '../../../src/service/processes/system-tools.ts'
+import { findCommand } from '../../../src/runtime/processes/system-tools.ts'
 import type { TestEngine } from './engine.ts'
 
 /** Makes Debian's PHP also read the folder that the official images use. */

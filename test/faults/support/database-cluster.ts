@@ -8,7 +8,7 @@ import { startCluster } from '../../e2e/support/cluster.ts'
 import { makeMachines, type TestMachine } from '../../e2e/support/namespaces.ts'
 import { type Cleanup, makeHome, type NodeProcess, p2p, p2pRunner } from '../../e2e/support/node-process.ts'
 import { getJson, signIn } from '../../e2e/support/node-api.ts'
-import { dataDirectoryOf } from '../../../src/service/index.ts'
+import { dataDirectoryOf } from '../../../src/runtime/index.ts'
 import { mount } from './scenario.ts'
 
 export const WORKERS = ['w1', 'w2']

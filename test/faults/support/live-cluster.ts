@@ -1,8 +1,8 @@
 import { join } from 'node:path'
 import { type DeploymentStatus, ended, send, statusOf, upload } from '../../e2e/support/deployments.ts'
 import { getJson, type NodeApi, signIn } from '../../e2e/support/node-api.ts'
-import { MARK_VARIABLE } from '../../../src/service/processes/orphan-reaper.ts'
-import { processesWith } from '../../../src/service/processes/linux-processes.ts'
+import { MARK_VARIABLE } from '../../../src/runtime/processes/orphan-reaper.ts'
+import { processesWith } from '../../../src/runtime/processes/linux-processes.ts'
 import {
   type Cleanup,
   eventually,

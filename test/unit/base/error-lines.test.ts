@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { inspect } from 'node:util'
 import { errorLines, withError } from '../../../src/base/services/error-lines.ts'
-import { exitText } from '../../../src/service/processes/exit-text.ts'
+import { exitText } from '../../../src/runtime/processes/exit-text.ts'
 
 test('access logs, warnings and names that contain "error" are not errors', () => {
   const lines = [

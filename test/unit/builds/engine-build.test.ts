@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { BuildFailure, requestBuild } from '../../../src/builds/agent/engine/engine-build.ts'
 import { systemClock } from '../../../src/platform/index.ts'
-import { EngineClient } from '../../../src/service/index.ts'
+import { EngineClient } from '../../../src/runtime/index.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 test('a failed build throws nothing more if it is ended before the engine finishes its response', {

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import type { CliContext } from '../../../src/client/context.ts'
 import { checkCompose, checkEngine } from '../../../src/machines/client/doctor/engine-check.ts'
-import { socketAccessFix } from '../../../src/service/index.ts'
+import { socketAccessFix } from '../../../src/runtime/index.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const NOT_LINUX = process.platform !== 'linux' && 'containers need Linux'

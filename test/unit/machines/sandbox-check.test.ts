@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { checkSandboxes } from '../../../src/machines/client/doctor/sandbox-check.ts'
 import { loadConfig } from '../../../src/config/index.ts'
 import { BUNDLE_MANIFEST_NAME } from '../../../src/bundles/archive/exclusions.ts'
-import { systemTools } from '../../../src/service/index.ts'
+import { systemTools } from '../../../src/runtime/index.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const skip = (await systemTools()).bwrap === undefined && 'needs bubblewrap'

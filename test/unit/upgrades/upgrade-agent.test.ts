@@ -4,7 +4,7 @@ import { DeployError } from '../../../src/base/errors.ts'
 import type { ReleasePointer } from '../../../src/upgrades/agent/release-pointer.ts'
 import type { Assignment } from '../../../src/deploy/model.ts'
 import type { NodeServices } from '../../../src/upgrades/agent/service-recovery.ts'
-import type { InstanceFacts, ServiceState } from '../../../src/service/index.ts'
+import type { InstanceFacts, ServiceState } from '../../../src/runtime/index.ts'
 import { NEW, UpgradingNode } from './upgrading-node.ts'
 
 const MINUTE_MS = 60_000

@@ -7,7 +7,7 @@ import { createReadStream } from 'node:fs'
 import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
-import type { EngineClient } from '../../../service/index.ts'
+import type { EngineClient } from '../../../runtime/index.ts'
 import { contextEntries } from './engine-build.ts'
 import { DecodedMessage, encodeMessage } from './protobuf.ts'
 

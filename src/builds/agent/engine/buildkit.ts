@@ -6,7 +6,6 @@ import { text } from 'node:stream/consumers'
 import { type Clock, delay } from '../../../base/time.ts'
 import {
   attachedStreams,
-  type ContainerImage,
   EngineClient,
   EngineError,
   EngineImages,
@@ -16,7 +15,8 @@ import {
   type NodeContainerNeeds,
   openFilesLimit,
   STOP_LABEL,
-} from '../../../service/index.ts'
+} from '../../../runtime/index.ts'
+import type { ContainerImage } from '../../../service/index.ts'
 import { progressPrinter } from './buildkit-progress.ts'
 import { openSession, type SessionContent } from './buildkit-session.ts'
 import { BUILD_CPU_SHARES, BUILD_NETWORK, type EngineBuild, requestBuild } from './engine-build.ts'

@@ -4,14 +4,14 @@ import type { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import type { Clock } from '../../../base/time.ts'
 import {
-  type ContainerImage,
   type EngineClient,
   EngineError,
   EngineImages,
   type EngineNetworks,
   ignoreStatuses,
   openFilesLimit,
-} from '../../../service/index.ts'
+} from '../../../runtime/index.ts'
+import type { ContainerImage } from '../../../service/index.ts'
 import { BUILD_CPU_SHARES, BUILD_NETWORK, contextEntries, type EngineBuild, requestBuild } from './engine-build.ts'
 
 interface ListedImage {

@@ -1,7 +1,7 @@
 import { lstat, readdir, readlink } from 'node:fs/promises'
 import { join, posix } from 'node:path'
 import { createInterface } from 'node:readline'
-import { type EngineClient, EngineError, type EngineRequest } from '../../../service/index.ts'
+import { type EngineClient, EngineError, type EngineRequest } from '../../../runtime/index.ts'
 
 /** Well below a service's 1024, but enough for a build to finish on a busy node. */
 export const BUILD_CPU_SHARES = 256

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Clock } from '../../../base/time.ts'
-import { EngineError, ignoreStatuses } from '../../../service/index.ts'
+import { EngineError, ignoreStatuses } from '../../../runtime/index.ts'
 import { type BuilderEngine, BuildKit } from './buildkit.ts'
 import { ClassicBuilder } from './classic-builder.ts'
 

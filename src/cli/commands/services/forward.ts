@@ -6,7 +6,7 @@ import { connectForward, PORT_FORWARD_PROTOCOL, forwardConnection } from '../../
 import { CliError, codeOf, messageOf, P2PError } from '../../../base/errors.ts'
 import { systemCode } from '../../../base/system/system-errors.ts'
 import { systemClock } from '../../../node/index.ts'
-import { reset } from '../../../service/index.ts'
+import { reset } from '../../../runtime/index.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, countOption, type FlagsOf, withConnection } from '../../../client/options.ts'
 import { plain } from '../../../client/terminal/style.ts'

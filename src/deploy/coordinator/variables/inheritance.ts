@@ -1,6 +1,7 @@
 import { ownValue } from '../../../base/json/own-value.ts'
 import type { ArtifactFacts } from '../../../bundles/index.ts'
-import { escapePlaceholders, isWholeSite, type Manifest } from '../../../service/index.ts'
+import { escapePlaceholders } from '../../../runtime/index.ts'
+import { isWholeSite, type Manifest } from '../../../service/index.ts'
 import { type Deployment, type DeployRequest, secretNamesOf, type VariableSet } from '../../contract/deployment.ts'
 import { whyReserved } from '../check-variables.ts'
 import type { DeploymentFeature } from '../deployment-features.ts'

@@ -1,5 +1,6 @@
 import { ownValue } from '../../../base/json/own-value.ts'
-import { escapePlaceholders, type Manifest } from '../../../service/index.ts'
+import { escapePlaceholders } from '../../../runtime/index.ts'
+import type { Manifest } from '../../../service/index.ts'
 import type { Deployment } from '../../contract/deployment.ts'
 import type { ListedVariable, ProjectVariables } from '../../contract/project-variables.ts'
 import { deploymentOf } from '../../plan/index.ts'

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { statSync } from 'node:fs'
 import { messageOf } from '../../../base/errors.ts'
-import { socketAccessFix, type SystemTools } from '../../../service/index.ts'
+import { socketAccessFix, type SystemTools } from '../../../runtime/index.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { EngineCommand } from '../../../project-file/images/engine-command.ts'
 import { type DoctorFinding, ok, problem, warning } from './finding.ts'

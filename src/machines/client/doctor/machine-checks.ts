@@ -1,5 +1,5 @@
 import { HTTP2_DEADLOCK, hasHttp2Deadlock } from '../../../base/system/node-version.ts'
-import { APPARMOR_REMEDY, confinementGap } from '../../../service/index.ts'
+import { APPARMOR_REMEDY, confinementGap } from '../../../runtime/index.ts'
 import { type DoctorFinding, ok, problem, warning } from './finding.ts'
 import type { NodeTools } from './node-tools.ts'
 

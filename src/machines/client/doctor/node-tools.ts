@@ -5,7 +5,7 @@ import {
   type SystemTools,
   systemTools,
   trySandbox,
-} from '../../../service/index.ts'
+} from '../../../runtime/index.ts'
 import { lacksProfile } from '../system-service/apparmor-profile.ts'
 import type { SystemServiceState } from '../system-service/service-manager.ts'
 

@@ -1,5 +1,5 @@
 import { existsSync, readFileSync, rmSync } from 'node:fs'
-import { isBlockedByAppArmor, restrictsUserNamespaces } from '../../../service/index.ts'
+import { isBlockedByAppArmor, restrictsUserNamespaces } from '../../../runtime/index.ts'
 import { tryTool } from '../../../client/run-tool.ts'
 import { PROFILE_NAME } from './systemd-unit.ts'
 

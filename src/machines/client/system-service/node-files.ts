@@ -1,6 +1,6 @@
 import { existsSync, lstatSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { dataDirectoryOf, servicesStateOf, volumesFileOf } from '../../../service/index.ts'
+import { dataDirectoryOf, servicesStateOf, volumesFileOf } from '../../../runtime/index.ts'
 
 /**
  * Returns the arguments with which `find` selects the files of a state directory that `uid` should own and does not. Containers choose the

@@ -1,5 +1,7 @@
 import type { Principal } from '../../../base/cluster/identity.ts'
-import type { MethodCallers } from '../../definition/service-spec.ts'
+
+/** Callers by method. */
+export type MethodCallers = Readonly<Record<string, readonly string[]>>
 
 /** Maximum number of callers recorded per method. This is enough to show that the method is in use. */
 const CALLERS_MAX = 32

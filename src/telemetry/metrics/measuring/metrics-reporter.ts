@@ -9,13 +9,8 @@ import type { Random } from '../../../base/random.ts'
 import type { Clock, Timer } from '../../../base/time.ts'
 import type { StalePart } from '../../../base/system/stale-part.ts'
 import type { GatewayTraffic } from '../../../gateway/contract/host-traffic.ts'
-import {
-  type Caller,
-  defineService,
-  method,
-  type SandboxFailure,
-  type ServiceDefinition,
-} from '../../../service/index.ts'
+import type { SandboxFailure } from '../../../runtime/index.ts'
+import { type Caller, defineService, method, type ServiceDefinition } from '../../../service/index.ts'
 import type { QueueStats } from '../../../tasks/index.ts'
 import type { MetricsReport } from '../../contract/dashboard-schemas.ts'
 import { HISTORY_POINT, HISTORY_POINTS_MAX, HISTORY_RANGES, MACHINE_METRICS } from '../../contract/machine-metrics.ts'

@@ -1,12 +1,11 @@
 import { cutText } from '../../../base/text/cut-text.ts'
 import { causeOfOutput } from '../../../base/services/failure-cause.ts'
+import type { ServiceHost, ServiceState } from '../../../runtime/index.ts'
 import type {
   MethodMetrics,
   ServiceDescription,
   ServiceDirectory,
-  ServiceHost,
   ServiceMetricsSource,
-  ServiceState,
 } from '../../../service/index.ts'
 import type { ServiceReport } from '../../contract/dashboard-schemas.ts'
 

@@ -10,7 +10,8 @@ import {
 } from '../../../../src/backups/agent/backup-restorer.ts'
 import { createServiceData } from '../../../../src/data/directories/service-data.ts'
 import { systemFiles } from '../../../../src/platform/index.ts'
-import { dataDirectoryOf, type HostCommand, parseManifest, type ServiceSpec } from '../../../../src/service/index.ts'
+import { dataDirectoryOf, type HostCommand, type ServiceSpec } from '../../../../src/runtime/index.ts'
+import { parseManifest } from '../../../../src/service/index.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 

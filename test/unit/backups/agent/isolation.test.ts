@@ -2,10 +2,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isolated, isolationGap } from '../../../../src/databases/engines/isolation.ts'
 import { TemporaryServer, type TemporaryServerNeeds } from '../../../../src/databases/engines/temporary-server.ts'
-import { requirePrivileges } from '../../../../src/service/containers/host-config.ts'
-import { RunUses } from '../../../../src/service/drivers/use-addresses.ts'
-import { checkSpec } from '../../../../src/service/host/check-spec.ts'
-import { parseManifest, privilegesOf, type ServiceSpec } from '../../../../src/service/index.ts'
+import { requirePrivileges } from '../../../../src/runtime/containers/host-config.ts'
+import { RunUses } from '../../../../src/runtime/drivers/use-addresses.ts'
+import { checkSpec } from '../../../../src/runtime/host/check-spec.ts'
+import type { ServiceSpec } from '../../../../src/runtime/index.ts'
+import { parseManifest, privilegesOf } from '../../../../src/service/index.ts'
 
 function specOf(kind: 'exec' | 'container', written: object): ServiceSpec {
   const manifest = parseManifest(written)

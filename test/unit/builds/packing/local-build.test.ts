@@ -6,7 +6,7 @@ import { packBundle } from '../../../../src/builds/packing/pack-bundle.ts'
 import type { CliContext } from '../../../../src/client/context.ts'
 import { checkLocalBuild, type LocalBuildSettings } from '../../../../src/project-file/service/check-local-build.ts'
 import type { Session } from '../../../../src/client/session/connect.ts'
-import { installedRuntimes } from '../../../../src/service/index.ts'
+import { installedRuntimes } from '../../../../src/runtime/index.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 import { writeFolder } from '../../bundles/archive/support.ts'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
 import { test } from 'node:test'
-import type { HostCommand } from '../../../../src/service/index.ts'
+import type { HostCommand } from '../../../../src/runtime/index.ts'
 import { commandOutput } from '../../../../src/deploy/agent/command-output.ts'
 import { RunningCommands } from '../../../../src/deploy/agent/running-command.ts'
 import type { ServiceCommand } from '../../../../src/deploy/contract/service-command.ts'

@@ -6,7 +6,7 @@ import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { ReleaseRunner } from '../../../../src/deploy/agent/release-runner.ts'
 import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'
 import { RELEASE_OUTPUT } from '../../../../src/base/services/bounds.ts'
-import type { ServiceSpec } from '../../../../src/service/index.ts'
+import type { ServiceSpec } from '../../../../src/runtime/index.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 
 test('masks secrets in the reported output, even across chunks and where a line is truncated', async () => {

@@ -6,11 +6,11 @@ import type {
   InstanceFacts,
   InstanceState,
   MethodCallers,
-  ServiceContract,
   ServiceHost,
   ServiceSpec,
   ServiceState,
-} from '../../../../src/service/index.ts'
+} from '../../../../src/runtime/index.ts'
+import type { ServiceContract } from '../../../../src/service/index.ts'
 
 /** A stub service runner. Services start immediately unless a test overrides that. */
 export class StubHost implements ServiceHost {

@@ -3,7 +3,7 @@ import { type TestContext, test } from 'node:test'
 import type { VariablesChange } from '../../../../src/deploy/contract/project-variables.ts'
 import type { ProjectRequest } from '../../../../src/deploy/contract/project.ts'
 import { parseManifest } from '../../../../src/service/index.ts'
-import { serviceVariables } from '../../../../src/service/drivers/service-variables.ts'
+import { serviceVariables } from '../../../../src/runtime/drivers/service-variables.ts'
 import { fc } from '../../../support/fast-check.ts'
 import { Shop } from './shop-file.ts'
 

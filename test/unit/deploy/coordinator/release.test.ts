@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
 import { test, type TestContext } from 'node:test'
 import type { DeployRequest } from '../../../../src/deploy/contract/deployment.ts'
-import type { ServiceSpec } from '../../../../src/service/index.ts'
+import type { ServiceSpec } from '../../../../src/runtime/index.ts'
 import { Cluster } from './cluster.ts'
 
 const service = 'shop'

@@ -4,7 +4,7 @@ import { setImmediate } from 'node:timers/promises'
 import { handleFor } from '../../../../src/service/events/event-scope.ts'
 import type { ChildReport } from '../../../../src/service/child/child-message.ts'
 import { createChildLogger } from '../../../../src/service/child/child-logger.ts'
-import { parseReport } from '../../../../src/service/drivers/parse-report.ts'
+import { parseReport } from '../../../../src/runtime/drivers/parse-report.ts'
 import { callScope, type Invocation } from '../../../../src/service/calls/invocation.ts'
 
 const TRACE = '0af7651916cd43dd8448eb211c80319c'

@@ -6,13 +6,8 @@ import type { Member, MemberEvent, MemberStatus, ServiceRecord } from '../../../
 import type { Random } from '../../../../src/base/random.ts'
 import type { PeerTarget } from '../../../../src/base/cluster/peer.ts'
 import { systemFiles } from '../../../../src/platform/index.ts'
-import {
-  createServiceManager,
-  type ResultCache,
-  type ServiceDefinition,
-  type ServiceManager,
-  type SpanListener,
-} from '../../../../src/service/index.ts'
+import { createServiceManager, type ServiceManager } from '../../../../src/runtime/index.ts'
+import type { ResultCache, ServiceDefinition, SpanListener } from '../../../../src/service/index.ts'
 import type { DiallableMembership } from '../../../../src/service/calls/routing/router.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 import { MemoryNetwork, type MemoryPeers } from './memory-peers.ts'

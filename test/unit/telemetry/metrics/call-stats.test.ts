@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { MethodMetrics, ServiceDescription, ServiceState } from '../../../../src/service/index.ts'
+import type { ServiceState } from '../../../../src/runtime/index.ts'
+import type { MethodMetrics, ServiceDescription } from '../../../../src/service/index.ts'
 import {
   addCalls,
   callStats,

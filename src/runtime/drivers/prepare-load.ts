@@ -1,0 +1,70 @@
+import { existsSync, realpathSync } from 'node:fs'
+import { RpcError } from '../../base/errors.ts'
+import type { DriverNeeds, DriverOptions } from './driver-needs.ts'
+import type { LoadRequest } from '../../service/child/child-message.ts'
+import type { ServiceSpec } from '../service-spec.ts'
+import { isWholeSite, siteOf } from '../../service/definition/site.ts'
+import { findMain } from './main-file.ts'
+import { type RunSpec, usesNeighbours } from './instance-run.ts'
+import { dataDirectoryOf } from '../processes/service-directories.ts'
+import { StablePaths } from '../processes/stable-paths.ts'
+import { programVolumes } from '../processes/volume-folders.ts'
+import { serviceVariables } from './service-variables.ts'
+import type { TranspileCache } from './transpile-cache.ts'
+
+/** @returns undefined if the directory has since been removed */
+function earlierFolderOf({ earlierFolder }: ServiceSpec): string | undefined {
+  return earlierFolder !== undefined && existsSync(earlierFolder) ? realpathSync(earlierFolder) : undefined
+}
+
+/**
+ * Transpiles a service's code, creates its data directory, and builds the command that loads it.
+ * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if the main file is missing or cannot be parsed
+ */
+export async function prepareLoad(
+  { files, identity }: DriverNeeds,
+  { sdkUrl, stateDirectory, callTimeoutMs }: DriverOptions,
+  translations: TranspileCache,
+  runSpec: RunSpec,
+  hasSandbox = false,
+): Promise<LoadRequest> {
+  const { spec, startTimeoutMs, stopTimeoutMs } = runSpec
+  const folder = realpathSync(spec.folder)
+  const site = siteOf(spec.manifest, folder, earlierFolderOf(spec))
+  const main = isWholeSite(spec.manifest) ? undefined : await findMain(files, spec.folder)
+  if (main === undefined && !site) {
+    throw new RpcError('P2P_SERVICE_LOAD_FAILED', `No main.ts or main.js found in ${spec.folder}`)
+  }
+  const dataDirectory = dataDirectoryOf(stateDirectory, spec.name)
+  await files.makeDirectory(dataDirectory)
+  const { name, renamedFrom, version, description, web, ports = {} } = spec.manifest
+  const { config, secrets } = spec
+  const data = realpathSync(dataDirectory)
+  const volumes = new StablePaths(stateDirectory, spec, hasSandbox).volumes(await programVolumes(stateDirectory, spec))
+  const uses = (runSpec.isOnlyDescribed ? undefined : await runSpec.uses?.open()) ?? {}
+  const instance = runSpec.id.slice(runSpec.id.indexOf('#') + 1)
+  return {
+    type: 'load',
+    nodeId: identity.nodeId,
+    role: identity.role,
+    folder,
+    main: main && realpathSync(main),
+    manifest: { name, renamedFrom, version, description, web },
+    site,
+    sdkUrl,
+    ...(main === undefined
+      ? { translated: {}, shared: [] }
+      : await translations.of(spec.folder, main, usesNeighbours(runSpec))),
+    config,
+    secrets,
+    // Code that is loaded only to list its methods has no secrets, so the placeholders could not be expanded.
+    env: runSpec.isOnlyDescribed
+      ? { ...spec.manifest.env, ...spec.env }
+      : serviceVariables(spec, { ports, folder, data, volumes, instance, config, secrets, files: {}, uses }),
+    dataDirectory: data,
+    callTimeoutMs,
+    startTimeoutMs,
+    stopTimeoutMs,
+    ...(runSpec.isOnlyDescribed && { isOnlyDescribed: true }),
+  }
+}

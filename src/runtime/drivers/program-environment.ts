@@ -1,0 +1,280 @@
+import { execFile } from 'node:child_process'
+import { existsSync, realpathSync } from 'node:fs'
+import { delimiter, isAbsolute, join } from 'node:path'
+import { promisify } from 'node:util'
+import { RpcError } from '../../base/errors.ts'
+import type { Files } from '../../base/files.ts'
+import type { Settings } from '../../service/child/child-message.ts'
+import { builtPath } from '../../service/definition/built-folder.ts'
+import { PROCESSES_MAX } from '../../service/definition/manifest.ts'
+import { scratchOf } from '../../service/definition/program-folders.ts'
+import { ExecFiles } from '../processes/exec-files.ts'
+import { homeVariables } from '../processes/program-home.ts'
+import { openLayout, type ProgramLayout } from '../processes/program-layout.ts'
+import { chownTree, makeWorldReadable, type ProgramUser, programUser } from '../processes/program-user.ts'
+import { startProblem } from '../processes/start-problem.ts'
+import { dataDirectoryOf } from '../processes/service-directories.ts'
+import { ownNodeFiles, packageManagerAdvice, servicePath } from '../processes/service-path.ts'
+import type { SpawnRequest } from '../processes/spawn-process.ts'
+import { findCommand, systemTools } from '../processes/system-tools.ts'
+import { expandPlaceholders, expandUses, expandVolumes, type Placeholders, portOf } from './placeholders.ts'
+import type { RunSpec } from './instance-run.ts'
+import { serviceVariables } from './service-variables.ts'
+
+/** The part of a {@link SpawnRequest} that the service determines. */
+type ServicePart = Pick<SpawnRequest, 'instance' | 'command' | 'cwd' | 'env' | 'confinement' | 'limits'>
+
+/**
+ * The environment shared by a service's main program, its health check scripts and user commands. All get the same directory, variables,
+ * files, user and permissions.
+ */
+export class ProgramEnvironment {
+  readonly #runSpec: RunSpec
+  readonly #stateDirectory: string
+  readonly #user: ProgramUser | undefined
+  readonly #files: ExecFiles | undefined
+  readonly #layout: ProgramLayout
+  /** A file that the program wrote to its own directory at a time when the directory was writable; undefined if there is no such file. */
+  readonly ownFile: string | undefined
+  #values: Required<Placeholders>
+
+  private constructor(
+    runSpec: RunSpec,
+    values: Required<Placeholders>,
+    own: {
+      stateDirectory: string
+      user: ProgramUser | undefined
+      files: ExecFiles | undefined
+      layout: ProgramLayout
+      ownFile: string | undefined
+    },
+  ) {
+    this.#runSpec = runSpec
+    this.#values = values
+    this.#stateDirectory = own.stateDirectory
+    this.#user = own.user
+    this.#files = own.files
+    this.#layout = own.layout
+    this.ownFile = own.ownFile
+  }
+
+  /**
+   * Creates the writable folders and the files of `exec.files`.
+   * @param ports ports of the running instance
+   * @param command the ID of a command other than the main program
+   * @param adopted set for a program that is already running, with its directory of `exec.files`
+   * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if a placeholder has no value; P2P_SERVICE_START_FAILED if the user does not exist
+   */
+  static async prepare(
+    files: Files,
+    stateDirectory: string,
+    runSpec: RunSpec,
+    ports: Readonly<Record<string, number>>,
+    { command, adopted }: { command?: string; adopted?: { files?: string | undefined } } = {},
+  ): Promise<ProgramEnvironment> {
+    const { spec, id } = runSpec
+    const state = realpathSync(stateDirectory)
+    const folder = realpathSync(spec.folder)
+    const data = dataDirectoryOf(state, spec.name)
+    await files.makeDirectory(data)
+    const user = await programUser(spec.manifest.user)
+    const tools = await systemTools()
+    const layout = await openLayout({ stateDirectory: state, folder, spec, user, tools, instance: id, command })
+    const writable = [data, ...layout.kept]
+    if (user && !adopted)
+      await Promise.all([...writable.map((path) => chownTree(user, path)), makeWorldReadable(spec.root ?? folder)])
+    const uses = (await runSpec.uses?.open()) ?? {}
+    const names = Object.keys(spec.manifest.exec?.files ?? {})
+    const existing = adopted?.files === undefined ? undefined : new ExecFiles(adopted.files, user)
+    const created = existing ?? (names.length > 0 ? await ExecFiles.create(state, user) : undefined)
+    const values: Required<Placeholders> = {
+      ports,
+      folder,
+      data: layout.shown.data,
+      volumes: layout.shown.volumes,
+      instance: id.slice(id.indexOf('#') + 1),
+      config: spec.config,
+      secrets: spec.secrets,
+      uses,
+      files: Object.fromEntries(names.map((name) => [name, created?.pathOf(name) ?? ''])),
+    }
+    const ownFile =
+      spec.generation === undefined || spec.isIsolated || spec.root !== undefined
+        ? undefined
+        : await ownFileIn(folder, scratchOf(spec.manifest))
+    const setting = new ProgramEnvironment(runSpec, values, {
+      stateDirectory: state,
+      user,
+      files: created,
+      layout,
+      ownFile,
+    })
+    try {
+      await setting.#write(values)
+    } catch (error) {
+      await setting.remove()
+      throw error
+    }
+    return setting
+  }
+
+  /**
+   * Returns the spawn options for the `exec` program.
+   * @throws {RpcError} P2P_SERVICE_START_FAILED if the program is not installed; P2P_SERVICE_LOAD_FAILED if it is missing from the service's
+   * directory
+   */
+  program(): ServicePart {
+    const { exec } = this.#runSpec.spec.manifest
+    if (!exec) throw new RpcError('P2P_SERVICE_LOAD_FAILED', 'manifest.json is missing "exec": { "command": … }')
+    // Every user of the machine can read a process's arguments, but not its environment.
+    const open = { ...this.#values, secrets: {} }
+    const args = exec.args.map((arg, i) => expandPlaceholders(arg, open, `exec.args.${i}`))
+    return this.#part(this.#find(exec.command, 'exec.command'), args, this.#variables())
+  }
+
+  /**
+   * Returns the spawn options for a command other than the main program. The command also receives the configuration, secrets and data
+   * directory as environment variables.
+   * @throws the same errors as {@link program}
+   */
+  beside(command: string, args: readonly string[]): ServicePart {
+    const { config, secrets, data } = this.#values
+    const variables = { P2P_CONFIG: JSON.stringify(config), P2P_SECRETS: JSON.stringify(secrets), P2P_DATA: data }
+    return this.#part(this.#find(command, 'command'), args, { ...variables, ...this.#variables() })
+  }
+
+  /** Expands `{uses:…}` and `{volume:…}` in the arguments of a release command. @throws {RpcError} P2P_SERVICE_LOAD_FAILED */
+  releaseArguments(args: readonly string[]): string[] {
+    return args.map((arg) => expandUses(expandVolumes(arg, this.#values), this.#values.uses, 'release'))
+  }
+
+  /**
+   * Rewrites the files of `exec.files`.
+   * @throws {Error} if the manifest defines none
+   */
+  async update(settings: Settings): Promise<void> {
+    if (!this.#files) throw new Error('the new settings cannot be written because the manifest has no exec.files')
+    const values = { ...this.#values, ...settings }
+    await this.#write(values)
+    this.#values = values
+  }
+
+  /** Resets the scratch folders. Call it before starting a process. */
+  fillScratch(): Promise<void> {
+    return this.#layout.fillScratch()
+  }
+
+  get folder(): string {
+    return this.#values.folder
+  }
+
+  get filesDirectory(): string | undefined {
+    return this.#files?.directory
+  }
+
+  async remove(): Promise<void> {
+    await Promise.all([this.#files?.remove(), this.#layout.remove()])
+  }
+
+  async #write(values: Placeholders): Promise<void> {
+    const texts = Object.entries(this.#runSpec.spec.manifest.exec?.files ?? {}).map(
+      ([name, text]) => [name, expandPlaceholders(text, values, `exec.files.${name}`)] as const,
+    )
+    await this.#files?.write(Object.fromEntries(texts))
+  }
+
+  #variables(): Record<string, string> {
+    const { name, home } = this.#user ?? {}
+    const ofUser: Record<string, string> =
+      name === undefined || home === undefined ? {} : { USER: name, LOGNAME: name, HOME: home }
+    const { home: own } = this.#layout.shown
+    const ofHome = own === undefined ? {} : homeVariables(own, this.#user)
+    const ofBuild = this.#root !== undefined && { PATH: this.#searchPath() }
+    return {
+      ...ofUser,
+      ...ofHome,
+      ...ofBuild,
+      ...this.#webVariables(),
+      ...serviceVariables(this.#runSpec.spec, this.#values),
+    }
+  }
+
+  /** Returns the variables that most web frameworks read to choose their listen address. */
+  #webVariables(): Record<string, string> {
+    const { web } = this.#runSpec.spec.manifest
+    const port = web && portOf(this.#values.ports, web.port)
+    return port === undefined ? {} : { PORT: port, HOST: '127.0.0.1' }
+  }
+
+  get #root(): string | undefined {
+    const { root } = this.#runSpec.spec
+    return root && realpathSync(root)
+  }
+
+  #searchPath(): string {
+    const root = this.#root
+    return [...(root === undefined ? [] : builtPath(this.#values.folder, root)), servicePath()].join(delimiter)
+  }
+
+  #find(command: string, where: string): string {
+    const { folder } = this.#values
+    const found = findCommand(command, folder, this.#searchPath())
+    const isOwn = command.includes('/') && !isAbsolute(command)
+    const problem = found !== undefined && isOwn ? startProblem(found) : undefined
+    if (problem !== undefined) throw new RpcError('P2P_SERVICE_START_FAILED', `${where}: ${problem}`)
+    if (found !== undefined) return found
+    const advice = /\s/.test(command) ? 'put its arguments in exec.args' : packageManagerAdvice(command)
+    const why =
+      isOwn && existsSync(join(folder, command))
+        ? notExecutable(command)
+        : `program ${command} was not found on this machine or is not executable${advice ? `; ${advice}` : ''}`
+    // A missing system program may be installed later, but the service's own directory never changes.
+    throw new RpcError(isOwn ? 'P2P_SERVICE_LOAD_FAILED' : 'P2P_SERVICE_START_FAILED', `${where}: ${why}`)
+  }
+
+  #part(program: string, args: readonly string[], env: Record<string, string>): ServicePart {
+    const { id, spec } = this.#runSpec
+    const { limits, exec } = spec.manifest
+    const { folder } = this.#values
+    return {
+      instance: id,
+      command: [program, ...args],
+      cwd: exec?.cwd === undefined ? folder : join(folder, exec.cwd),
+      env,
+      confinement: {
+        permissions: spec.permissions,
+        granted: spec.granted,
+        folder,
+        dataDirectory: dataDirectoryOf(this.#stateDirectory, spec.name),
+        volumes: [...this.#layout.kept, ...this.#layout.scratch],
+        binds: this.#layout.binds,
+        stateDirectory: this.#stateDirectory,
+        executable: program,
+        mainExecutable: exec && findCommand(exec.command, folder, this.#searchPath()),
+        program: [this.#files?.directory, this.#root].filter((path) => path !== undefined),
+        libraries: ownNodeFiles(),
+        // A local service folder belongs to the node's operator, so it keeps the default access. The directory of a deployed service is
+        // replaced by the next version, so it is made read-only, unless the program already stores files there.
+        isFolderLocked: spec.generation === undefined ? undefined : this.ownFile === undefined,
+        user: this.#user,
+        networkEntry: spec.networkEntry,
+      },
+      limits: { memoryMb: limits?.memoryMb, cpus: limits?.cpus, processes: limits?.processes ?? PROCESSES_MAX },
+    }
+  }
+}
+
+function notExecutable(command: string): string {
+  return process.platform === 'win32'
+    ? `${command} cannot run on Windows, which starts only .exe, .com, .cmd and .bat files. Use its interpreter as the command, or deploy to other nodes`
+    : `${command} is not executable. Run chmod +x ${command} and deploy again`
+}
+
+/** Finds a file that was created after the bundle was unpacked. Such a file is writable, whereas bundle files are read-only. Ignores caches and scratch folders. */
+async function ownFileIn(folder: string, scratch: readonly string[]): Promise<string | undefined> {
+  if (process.platform === 'win32') return undefined
+  const ignored = ['*cache*', ...scratch.map((path) => `${folder}/${path}/*`)].flatMap((path) => ['!', '-path', path])
+  const tests = ['-type', 'f', '-perm', '-200', ...ignored, '-print', '-quit']
+  const { stdout } = await promisify(execFile)('find', [folder, ...tests]).catch(() => ({ stdout: '' }))
+  return stdout.trim() || undefined
+}

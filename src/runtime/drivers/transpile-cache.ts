@@ -1,0 +1,158 @@
+import { createHash } from 'node:crypto'
+import { realpathSync } from 'node:fs'
+import { readdir } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
+import { utf8 } from '../../base/binary/bytes.ts'
+import { RpcError } from '../../base/errors.ts'
+import type { Files } from '../../base/files.ts'
+import type { Logger } from '../../base/logging/log.ts'
+import { VERSION } from '../../base/version.ts'
+import { messageWithLocation } from '../../service/definition/module-loader.ts'
+import { isModule, readSource, sharedImports, typeScriptPackages } from '../../service/definition/source-imports.ts'
+import { configFor, stopEsbuild, needsTranspiling, transpile } from '../../service/definition/transpile.ts'
+
+/** Maximum number of files to transpile. A larger service needs a build step. */
+const MODULES_MAX = 2_000
+
+export interface SourceFiles {
+  /** Maps each source file to its transpiled file. */
+  translated: Readonly<Record<string, string>>
+  /** Imported files that are outside the service's directory. */
+  shared: readonly string[]
+}
+
+/**
+ * Maximum search depth. The limit exceeds the depth of any realistic source tree, but stops the recursion if a directory is mounted inside
+ * itself.
+ */
+const DEPTH_MAX = 32
+
+/**
+ * Transpiles the files of services and caches the result on disk. Transpiling happens in the node, because esbuild runs as a child process and
+ * a service may lack the permission to spawn processes.
+ */
+export class TranspileCache {
+  readonly #files: Files
+  readonly #log: Logger
+  readonly #directory: string
+  #work: Promise<unknown> = Promise.resolve()
+  #waiting = 0
+
+  /** @param directory output directory; created on demand */
+  constructor(needs: { files: Files; log: Logger }, directory: string) {
+    this.#files = needs.files
+    this.#log = needs.log
+    this.#directory = directory
+  }
+
+  /**
+   * Transpiles the files in a directory. Directories are processed one at a time, so instances that start together share the result.
+   * @param withShared whether to include imported files outside the directory
+   * @throws {RpcError} P2P_SERVICE_LOAD_FAILED with line and column if `main` cannot be parsed
+   */
+  of(folder: string, main: string, withShared: boolean): Promise<SourceFiles> {
+    this.#waiting++
+    const work = async (): Promise<SourceFiles> => {
+      try {
+        return await this.#transpileAll(realpathSync(folder), realpathSync(main), withShared)
+      } finally {
+        this.#waiting--
+        if (this.#waiting === 0) await stopEsbuild()
+      }
+    }
+    const sources = this.#work.then(work, work)
+    this.#work = sources.catch(() => {})
+    return sources
+  }
+
+  async #transpileAll(root: string, realMain: string, withShared: boolean): Promise<SourceFiles> {
+    const directory = join(this.#directory, hash(root).slice(0, 16))
+    const translated: Record<string, string> = {}
+    const shared = new Set<string>()
+    const packages = new Set<string>()
+    const paths = await filesBelow(root, { isWanted: isModule, max: MODULES_MAX })
+    for (const path of paths) {
+      const source = readSource(path)
+      for (const other of withShared ? sharedImports(root, path, source) : []) {
+        if (shared.has(other) || paths.length >= MODULES_MAX) continue
+        shared.add(other)
+        paths.push(other)
+      }
+      for (const folder of typeScriptPackages(path, source)) {
+        if (packages.has(folder)) continue
+        packages.add(folder)
+        paths.push(...(await filesBelow(folder, { isWanted: isTypeScript, max: MODULES_MAX - paths.length })))
+      }
+      if (!needsTranspiling(path, source)) continue
+      const result = join(directory, `${hash(`${VERSION}\n${path}\n${configFor(path)}\n${source}`)}.mjs`)
+      if ((await this.#files.facts(result)) || (await this.#transpile(path, source, { root, realMain, result }))) {
+        translated[path] = result
+      }
+    }
+    await this.#removeStale(directory, new Set(Object.values(translated).map((path) => basename(path))))
+    return { translated, shared: [...shared] }
+  }
+
+  /** @returns false if the file cannot be parsed, which is harmless if nothing imports it */
+  async #transpile(
+    path: string,
+    source: string,
+    { root, realMain, result }: { root: string; realMain: string; result: string },
+  ): Promise<boolean> {
+    let code: string
+    try {
+      code = await transpile(path, source)
+    } catch (error) {
+      const reason = messageWithLocation(error, root)
+      if (path === realMain) throw new RpcError('P2P_SERVICE_LOAD_FAILED', reason, {}, { cause: error })
+      this.#log.warning('Failed to parse service source file', { file: path, reason })
+      return false
+    }
+    await this.#files.makeDirectory(dirname(result))
+    const temporary = `${result}.new`
+    await this.#files.remove(temporary).catch(() => {})
+    const file = await this.#files.open(temporary, 'wx')
+    try {
+      await file.write(0, utf8(code))
+    } finally {
+      await file.close()
+    }
+    await this.#files.rename(temporary, result)
+    return true
+  }
+
+  async #removeStale(directory: string, retained: ReadonlySet<string>): Promise<void> {
+    const existing = await this.#files.list(directory).catch(() => [])
+    const others = existing.filter((name) => !retained.has(name))
+    await Promise.all(others.map((name) => this.#files.remove(join(directory, name)).catch(() => {})))
+  }
+}
+
+/** JavaScript in packages runs without transpiling. */
+function isTypeScript(name: string): boolean {
+  return /(?<!\.d)\.(m?ts|tsx)$/.test(name)
+}
+
+function hash(text: string): string {
+  return createHash('sha256').update(text).digest('hex')
+}
+
+/** Lists up to `max` matching files under a directory. Skips `node_modules` and hidden directories, and does not follow links. */
+async function filesBelow(
+  directory: string,
+  { isWanted, max }: { isWanted: (name: string) => boolean; max: number },
+): Promise<string[]> {
+  const found: string[] = []
+  const look = async (path: string, depth: number): Promise<void> => {
+    if (depth > DEPTH_MAX) return
+    for (const entry of await readdir(path, { withFileTypes: true })) {
+      if (found.length >= max) return
+      if (entry.isFile() && isWanted(entry.name)) found.push(join(path, entry.name))
+      else if (entry.isDirectory() && entry.name !== 'node_modules' && !entry.name.startsWith('.')) {
+        await look(join(path, entry.name), depth + 1)
+      }
+    }
+  }
+  await look(directory, 0)
+  return found
+}

@@ -1,0 +1,67 @@
+import { RpcError } from '../../base/errors.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import type { Uses } from '../../base/services/uses.ts'
+import type { ServiceSpec } from '../service-spec.ts'
+
+/** The local address of each use, by name. */
+export type UseAddresses = Readonly<Record<string, { host: string; port: number }>>
+
+/** The discard port, on which nothing listens in a private network. */
+const NOWHERE = { host: '127.0.0.1', port: 9 }
+
+/** Where a driver wants the listeners. A driver whose runs have their own network, such as containers, cannot use the node's loopback. */
+export interface ListenerOptions {
+  /** Address to listen on. Default: 127.0.0.1. */
+  host?: string
+  /** Decides whether to accept a connection from an IP address. It is called for each connection, and may wait until the run's address is known. */
+  accepts?: (remoteAddress: string) => boolean | Promise<boolean>
+}
+
+/** Listens for a service's connections to the ports that it uses, and forwards them. */
+export interface UseListeners {
+  /**
+   * Opens the listeners, which all runs of the service share. They close once every run has released them.
+   * @throws {RpcError} P2P_SERVICE_START_FAILED if no port can be bound
+   */
+  open(service: string, uses: Uses, options?: ListenerOptions): Promise<{ addresses: UseAddresses; release(): void }>
+  /** Describes each of the service's uses whose target is currently unreachable. */
+  problems(service: string): string[]
+  /** Lists the nodes whose services use this service, according to this node's permits. */
+  clientNodes(service: string): NodeId[]
+  /** Calls the listener when `problems` changes. @returns a function that unsubscribes */
+  onChange(listener: () => void): () => void
+}
+
+/** Holds the listeners for one run. The driver opens them before it starts the program. */
+export class RunUses {
+  readonly #listeners: UseListeners | undefined
+  readonly #spec: ServiceSpec
+  #opened: ReturnType<UseListeners['open']> | undefined
+  #isReleased = false
+
+  constructor(listeners: UseListeners | undefined, spec: ServiceSpec) {
+    this.#listeners = listeners
+    this.#spec = spec
+  }
+
+  /** @throws {RpcError} P2P_SERVICE_START_FAILED */
+  async open(options?: ListenerOptions): Promise<UseAddresses> {
+    const { name, manifest, permissions, uses = manifest.uses ?? {} } = this.#spec
+    if (Object.keys(uses).length === 0) return {}
+    if (this.#spec.isIsolated) return Object.fromEntries(Object.keys(uses).map((use) => [use, NOWHERE]))
+    if (!permissions.net) throw new RpcError('P2P_SERVICE_LOAD_FAILED', 'uses: requires "permissions": { "net": true }')
+    if (!this.#listeners || this.#isReleased)
+      throw new RpcError('P2P_SERVICE_START_FAILED', 'uses: no node is available to forward connections')
+    this.#opened ??= this.#listeners.open(name, uses, options)
+    return (await this.#opened).addresses
+  }
+
+  release(): void {
+    this.#isReleased = true
+    this.#opened?.then(
+      (opened) => opened.release(),
+      () => {},
+    )
+    this.#opened = undefined
+  }
+}

@@ -1,0 +1,617 @@
+import type { Duplex, Writable } from 'node:stream'
+import { cutReason } from '../../base/text/cut-text.ts'
+import { runsProgram } from '../../base/services/service-name.ts'
+import { messageOf, RpcError } from '../../base/errors.ts'
+import { causeOfOutput, type FailureCause } from '../../base/services/failure-cause.ts'
+import type { Logger } from '../../base/logging/log.ts'
+import type { Random } from '../../base/random.ts'
+import { type Clock, DAY_MS, type Timer } from '../../base/time.ts'
+import { formatBytes } from '../../base/binary/bytes.ts'
+import { SecretMask } from '../../base/secrets/secret-mask.ts'
+import {
+  HEARTBEAT_DEFAULT,
+  type HealthCheck,
+  PROCESSES_MAX,
+  RESTART_DEFAULT,
+  TCP_DEFAULT,
+} from '../../service/definition/manifest.ts'
+import type { InstanceFacts, ServiceSpec } from '../service-spec.ts'
+import { withLastOutput } from '../processes/exit-text.ts'
+import type { RunUsage } from '../processes/spawn-process.ts'
+import {
+  type InstanceAction,
+  type InstanceEvent,
+  InstanceMachine,
+  type InstanceTimes,
+} from '../supervision/instance-machine.ts'
+import type { RestartRule } from '../supervision/restart-policy.ts'
+import type { ServiceExitFields, ServiceExitOutcome } from '../supervision/service-exit-report.ts'
+import { type KeptRun, outlivesNode, type RunRecord } from '../shim/run-record.ts'
+import type { ShimClient } from '../shim/shim-client.ts'
+import { HealthLoop } from './health-loop.ts'
+import type { HealthProbe } from './health-probe.ts'
+import { connectLocally } from '../../platform/os/index.ts'
+import { hasLostChosenPort, withPortHint } from './port-hint.ts'
+import type { WebClients } from '../drivers/driver-needs.ts'
+import type { Driver, ReadyInfo, RunSpec, InstanceRun } from '../drivers/instance-run.ts'
+
+/** Extra time before a service's process is killed, so that the process can report that `cleanup` took too long. */
+const EXIT_MARGIN_MS = 1_000
+/** Time limit for in-flight HTTP requests when an instance stops, unless its manifest sets `stopTimeoutMs`. */
+const WEB_DRAIN_MS_MAX = 30_000
+/** Interval for sampling memory and CPU usage. */
+const SAMPLE_MS = 5_000
+/** Longest delay between the script checks of a starting container. In Podman, each command leaves two processes behind for minutes. */
+const CONTAINER_SCRIPT_MS = 1_000
+/** How often an instance gets new ports without counting a crash. A program may also report a conflict that new ports do not solve. */
+const PORT_RETRIES_MAX = 3
+const MIB = 1024 * 1024
+
+export interface SupervisedNeeds {
+  clock: Clock
+  random: Random
+  log: Logger
+  driver: Driver
+  /** Creates the probe for a health check. A run's settings may change without a restart, so each check asks for them. */
+  probe(check: HealthCheck, run: InstanceRun, runSpec: () => RunSpec): HealthProbe
+  /** Absent if no HTTP requests are routed to services. */
+  visitors?: WebClients | undefined
+  /** Absent if all services stop with the node process. */
+  shim?: Pick<ShimClient, 'createRun'> | undefined
+}
+
+/** The pool that an instance belongs to. */
+export interface InstanceOwner {
+  /**
+   * Claims the service name that the instance's code declares.
+   * @throws {RpcError} if the name is taken
+   */
+  claim(name: string): void
+  /** Called when `facts`, `isReady` or `runFacts` may have changed. */
+  changed(): void
+  /** Called when the service's cached results are stale. */
+  forgetResults(): void
+}
+
+/** A program that exits successfully within this time was probably meant to be a job rather than a service. */
+const WORK_MS_MAX = 10_000
+
+/** Keeps one instance of a service running until it is stopped. Restarts the instance if it exits or fails its health check. */
+export class InstanceSupervisor {
+  readonly id: string
+  /** While set, the instance is reported as starting, so that it gets no visitors or connections. */
+  isWithheld = false
+  readonly #needs: SupervisedNeeds
+  #order: RunSpec
+  /** The error that was logged while the health check did not pass. It is remembered, because a program may then hang in silence. */
+  #loggedError: string | undefined
+  readonly #owner: InstanceOwner
+  readonly #times: InstanceTimes
+  readonly #machine: InstanceMachine
+  #spec: ServiceSpec
+  /** Number of restarts before the current generation of the deployment. */
+  #restartsBefore = 0
+  #run: InstanceRun | undefined
+  /** Covers the secrets that the current run has received, including replaced ones. */
+  #mask = new SecretMask([])
+  #runFacts: ReadyInfo | undefined
+  #wake: Timer | undefined
+  #loops: HealthLoop[] = []
+  #sampling: Timer | undefined
+  #usage: (RunUsage & { atMs: number; cpuPercent: number | undefined }) | undefined
+  #reported: string | undefined
+  #lastNotified: string | undefined
+  #startedAtMs: number | undefined
+  /** Whether the process has stopped accepting calls and is about to exit. */
+  #isCutOff = false
+  /** Why the node is terminating the current run; undefined if the node is not terminating it. */
+  #fault: FailureCause | undefined
+  #exitCause: FailureCause = 'exit'
+  #exitCode: number | undefined
+  #isComplete = false
+  #portRetries = 0
+  /** The current or last run, if the shim holds it. A run that has exited stays there, so that the next node process knows its result. */
+  #kept: KeptRun | undefined
+  readonly #stateWaiters = new Set<() => void>()
+
+  /** @param runSpec if it has a `kept` run, the first start adopts that */
+  constructor(needs: SupervisedNeeds, runSpec: RunSpec, owner: InstanceOwner) {
+    this.id = runSpec.id
+    this.#needs = needs
+    this.#order = runSpec
+    this.#owner = owner
+    this.#spec = runSpec.spec
+    const { processStartMs, startTimeoutMs, stopTimeoutMs } = runSpec
+    this.#times = {
+      // The service's process enforces the timeouts for loading and `initialize` itself, and reports which step timed out.
+      // Compose never kills a slow container, which may be importing a database. Only a deployment's deadline does.
+      startTimeoutMs: runSpec.spec.manifest.container?.compose ? DAY_MS : processStartMs + startTimeoutMs * 2,
+      drainTimeoutMs: stopTimeoutMs,
+      visitorsTimeoutMs: runSpec.spec.manifest.stopTimeoutMs ?? Math.max(stopTimeoutMs, WEB_DRAIN_MS_MAX),
+      // The process also enforces the timeout for `cleanup` itself.
+      endTimeoutMs: runsProgram(runSpec.spec.kind) ? stopTimeoutMs : stopTimeoutMs + EXIT_MARGIN_MS,
+    }
+    this.#machine = new InstanceMachine(ruleOf(runSpec.spec), this.#times)
+  }
+
+  get slot(): number {
+    return this.#order.slot ?? 0
+  }
+
+  /** Whether the instance accepts calls. */
+  get isReady(): boolean {
+    return this.#machine.state === 'running' && !this.#isCutOff
+  }
+
+  /** Whether the instance is restarting and should accept calls again shortly. */
+  get isSoonBack(): boolean {
+    return (this.#isCutOff && this.#machine.state === 'running') || this.#machine.isSoonBack
+  }
+
+  /** Whether the instance is a set-up container that has done its work. */
+  get isComplete(): boolean {
+    return this.#isComplete
+  }
+
+  get isHealthy(): boolean {
+    return this.#failing() === undefined
+  }
+
+  /** Maximum time that stopping the instance would take now. */
+  get stopMsMax(): number {
+    const { drainTimeoutMs, visitorsTimeoutMs, endTimeoutMs } = this.#times
+    return (this.#hasWebClients ? visitorsTimeoutMs : drainTimeoutMs) + endTimeoutMs
+  }
+
+  get #hasWebClients(): boolean {
+    return (this.#needs.visitors?.count(this.id) ?? 0) > 0
+  }
+
+  /** The information that the current run reported when it became ready; undefined until then. */
+  get runFacts(): ReadyInfo | undefined {
+    return this.isReady ? this.#runFacts : undefined
+  }
+
+  get run(): InstanceRun | undefined {
+    return this.#run
+  }
+
+  get mask(): SecretMask {
+    return this.#mask
+  }
+
+  /** Whether the instance is starting, or waits for another attempt that `container.startRetries` allows. */
+  get isStarting(): boolean {
+    const { state } = this.#machine
+    return state === 'starting' || (state === 'backoff' && this.#mayRetry)
+  }
+
+  get #mayRetry(): boolean {
+    const { startRetries = 0 } = this.#spec.manifest.container ?? {}
+    const { state, restarts } = this.#machine
+    const crashes = restarts - this.#restartsBefore + (state === 'backoff' ? 1 : 0)
+    return startRetries > 0 && crashes <= startRetries
+  }
+
+  facts(): InstanceFacts {
+    const { state, restarts, reason, wakeAtMs } = this.#machine
+    const isAlive = state === 'starting' || state === 'running' || state === 'stopping'
+    const failing = this.#failing()
+    const why =
+      (failing && this.#withLoggedError(failing)) ??
+      this.#waitsBecause() ??
+      (reason && this.#fault === 'health-check' ? this.#withLoggedError(reason) : reason)
+    const { ports } = this.#run ?? {}
+    return {
+      id: this.id,
+      state,
+      ...(this.isWithheld && state === 'running' && { state: 'starting', isBeingChecked: true }),
+      version: this.#runFacts?.version || this.#spec.version,
+      generation: this.#spec.generation,
+      kind: this.#spec.kind,
+      pid: isAlive ? this.#run?.pid : undefined,
+      restarts: Math.max(0, restarts - this.#restartsBefore),
+      health: failing === undefined ? 'healthy' : 'failing',
+      reason: why && cutReason(why),
+      ...(why !== undefined && { cause: this.#cause() }),
+      ...(!isAlive && this.#exitCode !== undefined && { exitCode: this.#exitCode }),
+      ...(this.#isComplete && { isComplete: true as const }),
+      ...(this.#mayRetry && { mayRetry: true as const }),
+      startedAtMs: isAlive ? this.#startedAtMs : undefined,
+      memoryBytes: isAlive ? this.#usage?.memoryBytes : undefined,
+      cpuPercent: isAlive ? this.#usage?.cpuPercent : undefined,
+      ...(state === 'backoff' &&
+        wakeAtMs !== undefined && { startsInMs: Math.max(0, wakeAtMs - this.#needs.clock.nowMs()) }),
+      ...(isAlive && ports && Object.keys(ports).length > 0 && { ports }),
+      ...(isAlive && (this.#runFacts?.isWeb || this.#webPort !== undefined) && { isWeb: true as const }),
+    }
+  }
+
+  /** @see ServiceHost.reclaimMemory */
+  reclaimMemory(reason: string): void {
+    const { state } = this.#machine
+    if (state === 'starting' || state === 'running') this.#terminateRun('out-of-memory', reason)
+  }
+
+  /** @see ServiceHost.webPortOf */
+  webPortOf(portName?: string): number | undefined {
+    return portName === undefined ? this.#webPort : this.#run?.ports?.[portName]
+  }
+
+  /** @see ServiceHost.openWeb */
+  async openWeb(output?: Writable, portName?: string): Promise<Duplex> {
+    const port = this.webPortOf(portName)
+    if (port !== undefined) return connectLocally(port, output)
+    if (portName === undefined && this.#run && this.#runFacts?.isWeb) {
+      const connection = this.#run.openWeb()
+      if (output) connection.pipe(output)
+      return connection
+    }
+    throw new RpcError('P2P_RPC_NO_INSTANCE', `${this.id} does not serve HTTP requests`)
+  }
+
+  /** The port for HTTP requests. This is the port named in the manifest or, by default, the program's only port. */
+  get #webPort(): number | undefined {
+    const { ports = {} } = this.#run ?? {}
+    const { port } = this.#spec.manifest.web ?? {}
+    if (port !== undefined) return ports[port]
+    const all = this.#runFacts?.isWeb ? [] : Object.values(ports)
+    return all.length === 1 ? all[0] : undefined
+  }
+
+  /** Updates the generation or settings of the running instance. */
+  relabel(spec: ServiceSpec): void {
+    if (spec.generation !== this.#spec.generation) this.#restartsBefore = this.#machine.restarts
+    this.#spec = spec
+    this.#order = { ...this.#order, spec }
+    this.#kept?.note({ spec })
+  }
+
+  /**
+   * Applies new settings to the current run, if any, and to all later runs.
+   * @throws {Error} if the service rejects them, in which case it keeps the previous ones
+   */
+  async reconfigure(spec: ServiceSpec): Promise<void> {
+    if (this.#machine.state === 'starting') await this.settled()
+    const mask = this.#mask
+    mask.add(Object.values(spec.secrets))
+    this.#kept?.note({ secrets: [...new Set([...this.#kept.record.secrets, ...Object.values(spec.secrets)])] })
+    if (this.isReady) {
+      await this.#run?.reconfigure({ config: spec.config, secrets: spec.secrets }).catch((error: unknown) => {
+        throw mask.error(error)
+      })
+    }
+    this.relabel(spec)
+  }
+
+  start(): void {
+    this.#step({ type: 'start' })
+  }
+
+  /** Drains in-flight calls, then stops the instance. Resolves when all its processes have exited. */
+  async stop(): Promise<void> {
+    const kept = this.#kept
+    kept?.note({ isStopping: true })
+    this.#step({ type: 'stop', hasVisitors: this.#hasWebClients })
+    await this.#until(() => this.#machine.state === 'stopped')
+    kept?.release()
+  }
+
+  /**
+   * Waits until the instance accepts calls or fails to start.
+   * @returns the reason for the failure; undefined on success
+   */
+  async settled(signal?: AbortSignal): Promise<string | undefined> {
+    await this.#until(() => !this.isStarting, signal)
+    const { state, reason } = this.#machine
+    return state === 'running' || this.#isComplete ? undefined : (reason ?? `instance state is ${state}`)
+  }
+
+  #until(isReached: () => boolean, signal?: AbortSignal): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const look = (): void => {
+        if (!isReached()) return
+        this.#stateWaiters.delete(look)
+        signal?.removeEventListener('abort', giveUp)
+        resolve()
+      }
+      const giveUp = (): void => {
+        this.#stateWaiters.delete(look)
+        reject(signal?.reason)
+      }
+      if (signal?.aborted) {
+        reject(signal.reason)
+        return
+      }
+      signal?.addEventListener('abort', giveUp, { once: true })
+      this.#stateWaiters.add(look)
+      look()
+    })
+  }
+
+  #step(event: InstanceEvent): void {
+    const { clock } = this.#needs
+    const before = this.#machine.state
+    const actions = this.#machine.step(clock.nowMs(), event)
+    const { state } = this.#machine
+    if (before !== state) this.#entered(state)
+    for (const action of actions) this.#perform(action)
+    this.#wake?.cancel()
+    const { wakeAtMs } = this.#machine
+    this.#wake =
+      wakeAtMs === undefined
+        ? undefined
+        : clock.after(Math.max(0, wakeAtMs - clock.nowMs()), () => this.#step({ type: 'tick' }))
+    if (before === state) return
+    for (const look of this.#stateWaiters) look()
+    this.#owner.changed()
+  }
+
+  #perform(action: InstanceAction): void {
+    const run = this.#run
+    switch (action) {
+      case 'spawn':
+        this.#spawn()
+        break
+      case 'drain':
+        run?.idle().then(
+          () => this.#step({ type: 'drained' }),
+          (error: unknown) => this.#needs.log.error('Failed to drain service', { instance: this.id, error }),
+        )
+        break
+      case 'end':
+        run?.end()
+        break
+      case 'kill':
+        run?.kill()
+        break
+    }
+  }
+
+  noteAwaited(awaited: readonly string[]): void {
+    if ((this.#kept?.record.awaited ?? []).join() !== awaited.join()) this.#kept?.note({ awaited })
+  }
+
+  #spawn(): void {
+    const { driver, clock, random } = this.#needs
+    this.#reported = undefined
+    this.#lastNotified = undefined
+    this.#usage = undefined
+    this.#runFacts = undefined
+    this.#fault = undefined
+    this.#isCutOff = false
+    this.#isComplete = false
+    const kept = this.#nextKeptRun()
+    this.#startedAtMs = kept?.record.startedAtMs ?? clock.wallMs()
+    const beganMs = clock.nowMs() - (kept?.isAdopted ? clock.wallMs() - this.#startedAtMs : 0)
+    const mask = new SecretMask(kept?.record.secrets ?? Object.values(this.#spec.secrets))
+    this.#mask = mask
+    this.#order = { ...this.#order, mask, kept: undefined }
+    const run = driver.start(
+      { ...this.#order, kept },
+      {
+        loaded: (name) => this.#owner.claim(name),
+        ready: (facts) => this.#onReady(run, facts),
+        health: (health, reason) => {
+          this.#reported = health === 'failing' ? mask.text(reason ?? 'reported by the service') : undefined
+          this.#owner.changed()
+        },
+        forgetResults: () => this.#owner.forgetResults(),
+        isStoppingForGood: () => this.#machine.isStoppingForGood,
+        cutOff: () => {
+          this.#isCutOff = true
+          this.#owner.changed()
+        },
+        ended: (exit) => {
+          const { cause, reason, isOutOfMemory, exitCode } = exit
+          kept?.note({ exit })
+          if (cause === 'fault' && this.#retryWithOtherPorts(reason, clock.nowMs() - beganMs)) return
+          this.#exitCode = exitCode
+          this.#isComplete = cause === 'done' && this.#machine.state !== 'stopping' && mayComplete(this.#spec)
+          this.#isCutOff = false
+          this.#exitCause = this.#fault ?? (isOutOfMemory ? 'out-of-memory' : (causeOfOutput(reason) ?? 'exit'))
+          const isDoneAtOnce = cause === 'done' && clock.nowMs() - beganMs < WORK_MS_MAX
+          const hinted = isDoneAtOnce ? withJobHint(reason, this.#spec) : withPortHint(reason, this.#spec.manifest)
+          const log = cause === 'fault' || hinted !== reason ? this.#run?.log : undefined
+          // An earlier node process may have read all of an adopted program's output.
+          const message = log && (log.lastText || !kept?.isAdopted) ? withLastOutput(hinted, log.lastText) : hinted
+          this.#step({ type: 'ended', cause, reason: mask.text(message), jitter: random.float() })
+          kept?.note({ isReported: true })
+        },
+      },
+    )
+    this.#run = run
+    if (run.log) run.log.onHint = () => this.#owner.changed()
+  }
+
+  #nextKeptRun(): KeptRun | undefined {
+    const spec = this.#spec
+    this.#kept?.note({ isStopping: true })
+    this.#kept?.release()
+    const record: RunRecord = {
+      kind: 'service',
+      instance: this.id,
+      slot: this.slot,
+      spec,
+      secrets: Object.values(spec.secrets),
+      startedAtMs: this.#needs.clock.wallMs(),
+      ports: {},
+    }
+    this.#kept = this.#order.kept ?? (outlivesNode(spec) ? this.#needs.shim?.createRun(record) : undefined)
+    return this.#kept
+  }
+
+  /** A chosen port is free until the program binds it, so another process may be faster. That must not fail a rollout. */
+  #retryWithOtherPorts(reason: string, ranMs: number): boolean {
+    const { state } = this.#machine
+    if ((state !== 'starting' && state !== 'running') || this.#portRetries >= PORT_RETRIES_MAX) return false
+    const ports = this.#run?.ports ?? {}
+    // The other process may have passed the health check.
+    if (!hasLostChosenPort(reason, this.#spec.manifest, ports, state === 'starting' || ranMs < WORK_MS_MAX))
+      return false
+    this.#portRetries++
+    this.#needs.log.warning('A port of the service is in use. Starting it again with other ports', {
+      instance: this.id,
+      ports,
+    })
+    for (const loop of this.#loops.splice(0)) loop.stop()
+    this.#step({ type: 'retry' })
+    return true
+  }
+
+  /** A program is ready when its health check first passes. Other kinds report readiness themselves. */
+  #onReady(run: InstanceRun, facts: ReadyInfo): void {
+    if (this.#machine.state !== 'starting') return
+    this.#runFacts = facts
+    const checks = checksOf(this.#spec)
+    const isProgram = runsProgram(this.#spec.kind)
+    this.#loops = checks.map((check) => {
+      const unmasked = this.#needs.probe(check, run, () => this.#order)
+      const probe: HealthProbe = (signal) =>
+        unmasked(signal).catch((error: unknown) => {
+          throw this.#mask.error(error)
+        })
+      const onAnswer = (loop: HealthLoop): void => this.#onCheckResult(check, loop)
+      const isSilenceExplained = (): boolean => run.isComputing
+      const options = { probe, isTolerant: isProgram, isSilenceExplained, onAnswer }
+      const firstIntervalMs = run.container && check.kind === 'script' ? CONTAINER_SCRIPT_MS : undefined
+      return new HealthLoop(this.#needs.clock, { ...scheduleOf(check), firstIntervalMs }, options)
+    })
+    for (const loop of this.#loops) loop.start()
+    if (!isProgram || checks.length === 0) this.#step({ type: 'ready' })
+  }
+
+  #onCheckResult(check: HealthCheck, loop: HealthLoop): void {
+    if (this.#machine.state === 'running')
+      this.#loggedError = this.isHealthy ? undefined : (this.#loggedError ?? this.#run?.log?.recentError())
+    if (this.#machine.state === 'starting' && loop.hasSucceeded) this.#step({ type: 'ready' })
+    else if (loop.needsRestart) {
+      const reason = `health check (${check.kind}) failed: ${loop.reason}`
+      this.#terminateRun('health-check', reason, check.kind === 'heartbeat')
+    } else this.#notifyHealth()
+  }
+
+  /** Notifies the owner only if the health has changed, because checks run often and usually have the same result. */
+  #notifyHealth(): void {
+    const message = this.#failing() ?? this.#waitsBecause()
+    if (message === this.#lastNotified) return
+    this.#lastNotified = message
+    this.#owner.changed()
+  }
+
+  #entered(state: InstanceFacts['state']): void {
+    const { log, clock } = this.#needs
+    const { reason } = this.#machine
+    const end = (outcome: ServiceExitOutcome): ServiceExitFields => {
+      const cause = outcome === 'stopping' ? (this.#fault ?? 'exit') : this.#exitCause
+      return { event: 'service-ended', outcome, cause, instance: this.id, reason }
+    }
+    if (state === 'stopping') this.#kept?.note({ isStopping: true })
+    if (state === 'running') {
+      this.#kept?.note({ wasReady: true })
+      this.#loggedError = undefined
+      this.#sampling = clock.every(SAMPLE_MS, () => void this.#sample(), { coalesce: true })
+      void this.#sample()
+      return
+    }
+    // A program that is terminated before its health check has passed has timed out.
+    if (state === 'stopping' && reason !== undefined && this.#waitsBecause()) this.#fault ??= 'health-check'
+    for (const loop of this.#loops.splice(0)) loop.stop()
+    this.#sampling?.cancel()
+    if (this.#kept?.record.isReported && state !== 'starting') return
+    if (this.#machine.isKnownLoop) log.debug('Service is still in a crash loop', { instance: this.id, state, reason })
+    else if (state === 'backoff') log.warning('Service exited and is restarting', { ...end('restarting') })
+    else if (state === 'failed') log.error('Service failed and will not be restarted', { ...end('given-up') })
+    else if (state === 'stopping' && reason !== undefined) log.warning('Terminating service', { ...end('stopping') })
+  }
+
+  /** @param isUnresponsive whether the instance is too unresponsive to handle a stop request */
+  #terminateRun(cause: FailureCause, reason: string, isUnresponsive = false): void {
+    this.#fault = cause
+    this.#step({ type: 'unusable', reason, isUnresponsive })
+  }
+
+  /** Never rejects. */
+  async #sample(): Promise<void> {
+    const run = this.#run
+    try {
+      const usage = await run?.usage()
+      if (!usage || this.#run !== run || !this.isReady) return
+      const atMs = this.#needs.clock.nowMs()
+      const last = this.#usage
+      // Self-reported CPU time may be lower than the previous sample.
+      const cpuPercent = last && (Math.max(0, usage.cpuMs - last.cpuMs) / Math.max(1, atMs - last.atMs)) * 100
+      this.#usage = { ...usage, atMs, cpuPercent }
+      const { memoryMb, processes = PROCESSES_MAX } = this.#spec.manifest.limits ?? {}
+      if (usage.processes !== undefined && usage.processes > processes) {
+        const reason = `too many processes (${usage.processes}): limits.processes is ${processes}`
+        this.#terminateRun('limit', reason)
+        return
+      }
+      if (memoryMb === undefined || usage.isMemoryLimited || usage.memoryBytes <= memoryMb * MIB) return
+      const { memoryLimitName = 'limits.memoryMb' } = this.#spec
+      const reason = `memory limit exceeded (${formatBytes(usage.memoryBytes)} used): ${memoryLimitName} is ${memoryMb}`
+      this.#terminateRun('out-of-memory', reason)
+    } catch (error) {
+      this.#needs.log.debug('Failed to read resource usage of service', { instance: this.id, reason: messageOf(error) })
+    }
+  }
+
+  /** Why a starting program is not ready yet. */
+  #waitsBecause(): string | undefined {
+    const reason = this.#loops.find(({ waitsBecause }) => waitsBecause !== undefined)?.waitsBecause
+    if (reason === undefined) return undefined
+    this.#loggedError = this.#run?.log?.recentError() ?? this.#loggedError
+    return this.#withLoggedError(`health check has not passed: ${reason}`)
+  }
+
+  #withLoggedError(reason: string): string {
+    return this.#loggedError === undefined ? reason : `${reason}, and the app logged: ${this.#loggedError}`
+  }
+
+  #cause(): FailureCause {
+    if (this.#reported !== undefined) return causeOfOutput(this.#reported) ?? 'health-check'
+    return (this.#failing() ?? this.#waitsBecause()) === undefined ? (this.#fault ?? this.#exitCause) : 'health-check'
+  }
+
+  #failing(): string | undefined {
+    return this.#reported ?? this.#loops.find(({ reason }) => reason !== undefined)?.reason
+  }
+}
+
+function ruleOf({ manifest }: ServiceSpec): RestartRule {
+  const { policy, backoffMs, backoffMsMax, attempts, windowMs, healthyMs } = manifest.restart ?? RESTART_DEFAULT
+  return { policy, backoffMsMin: backoffMs, backoffMsMax, endsMax: attempts, windowMs, healthyMs }
+}
+
+/** Whether a successful exit means that the service's work is done, as for a Compose service that only creates a bucket. */
+function mayComplete({ manifest: { container, web, restart } }: ServiceSpec): boolean {
+  return container?.compose === true && !web && (restart?.policy ?? 'always') !== 'always'
+}
+
+/** Returns a service's health checks: the heartbeat for a process or thread, plus the check in its manifest. */
+function checksOf({ kind, manifest }: ServiceSpec): Exclude<HealthCheck, { kind: 'none' }>[] {
+  const { health } = manifest
+  const own = health && health.kind !== 'none' && health.kind !== 'heartbeat' ? [health] : []
+  if (kind === 'process' || kind === 'thread') {
+    return [health?.kind === 'heartbeat' ? health : HEARTBEAT_DEFAULT, ...own]
+  }
+  if (manifest.container?.compose) return own
+  if (kind === 'container' && health === undefined && manifest.web) return [{ ...TCP_DEFAULT, port: manifest.web.port }]
+  if (runsProgram(kind) && health === undefined && Object.keys(manifest.ports ?? {}).length === 1) return [TCP_DEFAULT]
+  return own
+}
+
+function scheduleOf(check: Exclude<HealthCheck, { kind: 'none' }>) {
+  const { restartAfter = check.failures * 2 } = check
+  return { ...check, restartAfter }
+}
+
+/** Appends advice to the exit reason if a program exited successfully right after starting. Such a program was probably meant to run as a job. */
+function withJobHint(reason: string, { kind, manifest }: ServiceSpec): string {
+  // With another restart policy, a successful exit is expected.
+  if (!runsProgram(kind) || (manifest.restart?.policy ?? 'always') !== 'always') return reason
+  if (manifest.container?.compose)
+    return `${reason} (a service with ports or "restart: always" must keep running. For a set-up container, remove those keys)`
+  return `${reason} (a service must keep running. If this is a one-off or scheduled job, deploy it with --once or --cron, or set "once" or "cron" in p2p.yaml. If the program daemonises, use its option to stay in the foreground)`
+}

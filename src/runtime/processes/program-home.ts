@@ -1,0 +1,101 @@
+import { existsSync, globSync } from 'node:fs'
+import { lstat, mkdir, readdir, readFile, realpath, rename, rm, symlink, writeFile } from 'node:fs/promises'
+import { homedir } from 'node:os'
+import { delimiter, dirname, join, relative } from 'node:path'
+import { messageOf, RpcError } from '../../base/errors.ts'
+import { isWithin } from '../../base/system/is-within.ts'
+import { isServiceName } from '../../base/services/service-name.ts'
+import type { ServiceSpec } from '../service-spec.ts'
+import type { ProgramUser } from './program-user.ts'
+import { homeDirectoryOf, servicesStateOf, sharedHomeFileOf } from './service-directories.ts'
+
+/** Where installers put a user's own tools and packages, by the variable that leads there from another home. */
+const TOOL_DIRECTORIES = {
+  PYTHONUSERBASE: '.local',
+  ASDF_DATA_DIR: '.asdf',
+  MISE_DATA_DIR: '.local/share/mise',
+  RUSTUP_HOME: '.rustup',
+  VOLTA_HOME: '.volta',
+}
+const USER_GEMS = '{.gem,.local/share/gem}/ruby/*'
+
+/**
+ * Records, once, the services that this node ran before each had its own home. Without a sandbox, they may have files in their user's home.
+ * Call it before any service starts.
+ */
+export async function recordSharedHomes(stateDirectory: string): Promise<void> {
+  const [directory, file] = [servicesStateOf(stateDirectory), sharedHomeFileOf(stateDirectory)]
+  if (existsSync(file)) return
+  await mkdir(directory, { recursive: true, mode: 0o700 })
+  await writeFile(`${file}.new`, (await readdir(directory)).filter(isServiceName).join('\n'), { flush: true })
+  await rename(`${file}.new`, file)
+}
+
+function userHome(user: ProgramUser | undefined): string {
+  return user?.home ?? homedir()
+}
+
+/** Whether a program keeps the home of its Unix user, because it is granted settings there or may have stored files there. */
+export async function keepsUserHome(
+  stateDirectory: string,
+  { name, generation, permissions }: ServiceSpec,
+  { user, hasSandbox }: { user: ProgramUser | undefined; hasSandbox: boolean },
+): Promise<boolean> {
+  const home = userHome(user)
+  const isOfHome = (path: string): boolean =>
+    isWithin(home, path) ||
+    (isWithin(path, home) &&
+      !isWithin(path, stateDirectory) &&
+      relative(home, path).startsWith('.') &&
+      !existsSync(join(path, 'bin')))
+  if ([...permissions.read, ...permissions.write].some(isOfHome)) return true
+  if (hasSandbox) return false
+  // A local service folder belongs to the node's operator.
+  if (generation === undefined) return true
+  const earlier = await readFile(sharedHomeFileOf(stateDirectory), 'utf8').catch(() => '')
+  return earlier.split('\n').includes(name)
+}
+
+/** Creates a service's home unless it exists. @returns its real path */
+export async function openHome(stateDirectory: string, service: string): Promise<string> {
+  const path = homeDirectoryOf(stateDirectory, service)
+  // The link of {@link turnHomeIntoVolume} outlives a volume that has moved to another node.
+  if (!existsSync(path) && (await lstat(path).catch(() => undefined))?.isSymbolicLink()) await rm(path, { force: true })
+  await mkdir(path, { recursive: true, mode: 0o700 })
+  return realpath(path)
+}
+
+/**
+ * Creates a volume from the service's home. A link stays behind, so the running version and a rollback keep seeing the same files.
+ * @throws {RpcError} P2P_SERVICE_LOAD_FAILED
+ */
+export async function turnHomeIntoVolume(stateDirectory: string, service: string, volume: string): Promise<void> {
+  const path = homeDirectoryOf(stateDirectory, service)
+  const found = await lstat(path).catch(() => undefined)
+  if (!found?.isDirectory()) return void (await mkdir(volume, { recursive: true, mode: 0o700 }))
+  try {
+    await rename(path, volume)
+    await symlink(relative(dirname(path), volume), path, 'junction')
+  } catch (error) {
+    // Another instance may have been faster.
+    if (existsSync(volume)) return
+    const message = `Cannot move the home folder into its volume (${messageOf(error)}). Stop the service, and move ${path} to ${volume}`
+    throw new RpcError('P2P_SERVICE_LOAD_FAILED', message)
+  }
+}
+
+/** Returns the variables that give a program its own home, in which it still finds the tools that are installed in its user's home. */
+export function homeVariables(home: string, user: ProgramUser | undefined): Record<string, string> {
+  const original = userHome(user)
+  const tools = Object.entries(TOOL_DIRECTORIES)
+    .map(([name, path]) => [name, join(original, path)] as const)
+    .filter(([name, path]) => existsSync(name === 'PYTHONUSERBASE' ? join(path, 'lib') : path))
+  const gems = globSync(USER_GEMS, { cwd: original }).map((path) => join(original, path))
+  return {
+    ...Object.fromEntries(tools),
+    // The empty entry stands for the default directories.
+    ...(gems.length > 0 && { GEM_PATH: [...gems, ''].join(delimiter) }),
+    HOME: home,
+    ...(process.platform === 'win32' && { USERPROFILE: home }),
+  }
+}

@@ -1,0 +1,140 @@
+import { execFile } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { lstat, mkdir, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { RpcError } from '../../base/errors.ts'
+import { ownValue } from '../../base/json/own-value.ts'
+import { HOME_PATH, isInside, scratchOf } from '../../service/definition/program-folders.ts'
+import type { ServiceSpec } from '../service-spec.ts'
+import { keepsUserHome, openHome, turnHomeIntoVolume } from './program-home.ts'
+import { chownTree, type ProgramUser } from './program-user.ts'
+import type { Bind } from './sandbox-view.ts'
+import { dataDirectoryOf, scratchDirectoryOf } from './service-directories.ts'
+import { StablePaths } from './stable-paths.ts'
+import type { SystemTools } from './system-tools.ts'
+import { copyFolder, ensureVolumeFolder, programVolumes, seedVolume, volumePathOf } from './volume-folders.ts'
+
+/** The writable folders of one process of a program. */
+export interface ProgramLayout {
+  /** The paths as the program sees them. `home` is absent if the program uses its Unix user's home directory. */
+  shown: { data: string; volumes: Record<string, string>; home: string | undefined }
+  /** The real paths of its volumes and home. */
+  kept: string[]
+  /** The real paths of its scratch folders. */
+  scratch: string[]
+  binds: Bind[]
+  /** Call it before the process starts. Does nothing if the scratch folders belong to another process. */
+  fillScratch: () => Promise<void>
+  /** Deletes the scratch folders, unless they belong to another process. */
+  remove: () => Promise<void>
+}
+
+export interface LayoutRequest {
+  /** This and `folder` are real paths. */
+  stateDirectory: string
+  folder: string
+  spec: ServiceSpec
+  user: ProgramUser | undefined
+  tools: SystemTools
+  instance: string
+  /** The ID of a command, which shares the scratch folders of its instance if that is running. */
+  command?: string | undefined
+}
+
+/** The files of a bundle are read-only and private. */
+const WRITABLE_COPY = { directory: 0o755, file: (mode: number): number => (mode & 0o100 ? 0o755 : 0o644) }
+
+/**
+ * Creates a program's home, volumes and scratch folders, and decides where it sees them.
+ * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if a volume cannot be mounted in the program's folder
+ */
+export async function openLayout(request: LayoutRequest): Promise<ProgramLayout> {
+  const { stateDirectory, folder, spec, user, tools } = request
+  const hasSandbox = tools.bwrap !== undefined
+  const canMount = hasSandbox || (tools.unshareMounts !== undefined && tools.setpriv !== undefined)
+  const { [HOME_PATH]: homeVolume, ...inside } = spec.manifest.exec?.volumes ?? {}
+  const scratch = scratchOf(spec.manifest)
+  const [first] = Object.entries(inside)
+  if (first && !canMount) {
+    const fix = process.platform === 'linux' ? 'Install bubblewrap' : 'Run the service on a Linux node'
+    const message = `volumes: this node has no sandbox, so it cannot mount a volume at ${first[0]}. ${fix}, or list only "${first[1]}" and give {volume:${first[1]}} to the program`
+    throw new RpcError('P2P_SERVICE_LOAD_FAILED', message)
+  }
+  for (const path of [...Object.keys(inside), ...scratch]) await makeMountPoint(folder, path)
+  const pathOf = (name: string): string => {
+    if (ownValue(spec.volumes ?? {}, name)) return volumePathOf(stateDirectory, spec, name)
+    throw new RpcError('P2P_SERVICE_LOAD_FAILED', `exec.volumes: ${name} is not a volume of the service`)
+  }
+  for (const [path, name] of Object.entries(inside))
+    await ensureVolumeFolder(pathOf(name), () => seedVolume(join(folder, path), pathOf(name), WRITABLE_COPY))
+  if (homeVolume !== undefined)
+    await ensureVolumeFolder(pathOf(homeVolume), () =>
+      turnHomeIntoVolume(stateDirectory, spec.name, pathOf(homeVolume)),
+    )
+  const volumes = await programVolumes(stateDirectory, spec)
+  const hasOwnHome = homeVolume === undefined && !(await keepsUserHome(stateDirectory, spec, { user, hasSandbox }))
+  const home = hasOwnHome ? await openHome(stateDirectory, spec.name) : homeVolume && volumes[homeVolume]
+  // Without mounts, the program's folder is writable anyway.
+  const isNested = (path: string): boolean => [...scratch, ...Object.keys(inside)].some((each) => isInside(path, each))
+  const temporary = scratchFolders(request, canMount ? [...new Set(scratch)].filter((path) => !isNested(path)) : [])
+  const stable = new StablePaths(stateDirectory, spec, hasSandbox)
+  const shown = {
+    data: stable.data(dataDirectoryOf(stateDirectory, spec.name)),
+    volumes: stable.volumes(volumes),
+    home: home && stable.home(home),
+  }
+  const mounted = Object.entries(inside).map(([path, name]) => ({
+    source: volumes[name] as string,
+    target: join(folder, path),
+  }))
+  return {
+    shown,
+    kept: [...Object.values(volumes), ...(home ? [home] : [])],
+    scratch: temporary.binds.map(({ source }) => source),
+    binds: [...stable.binds, ...mounted, ...temporary.binds],
+    fillScratch: temporary.fillScratch,
+    remove: temporary.remove,
+  }
+}
+
+/** A bundle has no empty directories. A program whose folder is writable may have put a link there, which must not be followed. */
+async function makeMountPoint(folder: string, path: string): Promise<void> {
+  let place = folder
+  for (const name of path.split('/')) {
+    place = join(place, name)
+    await mkdir(place).catch((error: NodeJS.ErrnoException) => {
+      if (error.code !== 'EEXIST') throw error
+    })
+    if ((await lstat(place)).isDirectory()) continue
+    const message = `${path} cannot be a volume or scratch folder, because ${place} is a file or a symbolic link. Remove it, or choose another path`
+    throw new RpcError('P2P_SERVICE_LOAD_FAILED', message)
+  }
+}
+
+/** Each start gets a fresh copy of the bundle's files, so a PID file that a killed process has left behind cannot block the next one. */
+function scratchFolders(
+  { stateDirectory, folder, spec, user, instance, command }: LayoutRequest,
+  paths: readonly string[],
+): Pick<ProgramLayout, 'binds' | 'fillScratch' | 'remove'> {
+  const directoryOf = (id: string): string => scratchDirectoryOf(stateDirectory, spec.name, id.replace(/.*#/, ''))
+  const isShared = paths.length === 0 || (command !== undefined && existsSync(directoryOf(instance)))
+  const directory = directoryOf(isShared ? instance : (command ?? instance))
+  const binds = paths.map((path, index) => ({ source: join(directory, String(index)), target: join(folder, path) }))
+  if (isShared) return { binds, fillScratch: async () => {}, remove: async () => {} }
+  const fillScratch = async (): Promise<void> => {
+    await removeTree(directory)
+    for (const { source, target } of binds) {
+      await mkdir(source, { recursive: true, mode: 0o700 })
+      await copyFolder(target, source, WRITABLE_COPY)
+      if (user) await chownTree(user, source)
+    }
+  }
+  return { binds, fillScratch, remove: () => removeTree(directory) }
+}
+
+async function removeTree(directory: string): Promise<void> {
+  const remove = (): Promise<void> => rm(directory, { recursive: true, force: true })
+  // The program may have made a directory read-only.
+  await remove().catch(() => promisify(execFile)('chmod', ['-R', 'u+rwX', directory]).then(remove))
+}

@@ -1,0 +1,143 @@
+import assert from 'node:assert/strict'
+import { PassThrough } from 'node:stream'
+import { test } from 'node:test'
+import { type OutputLine, readLines } from '../../../../../src/runtime/processes/output/output-lines.ts'
+import { ManualClock } from '../../../../support/manual-clock.ts'
+import { turn } from '../../../service/support/node.ts'
+
+async function recordsOf(text: string): Promise<OutputLine[]> {
+  const lines: OutputLine[] = []
+  const stream = new PassThrough()
+  readLines(stream, { clock: new ManualClock(), level: 'WARNING', onLine: (line) => lines.push(line) })
+  // Write line by line, as Java and Go do.
+  for (const line of text.split(/(?<=\n)/)) stream.write(line)
+  await turn()
+  stream.destroy()
+  await turn()
+  return lines
+}
+
+const TRACES: Record<string, { text: string; message: string; level?: string; name?: string; cause?: string }> = {
+  'an uncaught error of Node.js': {
+    text: `node:events:486
+      throw er; // Unhandled 'error' event
+      ^
+
+Error: connect ECONNREFUSED 10.0.0.5:6379
+    at TCPConnectWrap.afterConnect [as oncomplete] (node:net:1637:16)
+Emitted 'error' event on Socket instance at:
+    at emitErrorNT (node:internal/streams/destroy:170:8) {
+  errno: -111,
+  code: 'ECONNREFUSED'
+}
+
+Node.js v22.1.0`,
+    message: 'Error: connect ECONNREFUSED 10.0.0.5:6379',
+    name: 'Error',
+  },
+  'a module that Node.js does not find': {
+    text: `node:internal/modules/cjs/loader:1228
+  throw err;
+  ^
+
+Error: Cannot find module 'express'
+Require stack:
+- /srv/app/server.js
+    at Module._resolveFilename (node:internal/modules/cjs/loader:1225:15) {
+  code: 'MODULE_NOT_FOUND',
+  requireStack: [ '/srv/app/server.js' ]
+}
+
+Node.js v20.20.2`,
+    message: "Error: Cannot find module 'express'",
+    name: 'Error',
+  },
+  'a Java exception with its cause': {
+    text: `Exception in thread "main" org.shop.StartException: no orders
+\tat org.shop.Shop.start(Shop.java:12)
+\tat org.shop.Main.main(Main.java:3)
+Caused by: java.net.ConnectException: Connection refused
+\tat java.base/sun.nio.ch.Net.connect0(Native Method)
+\t... 2 more`,
+    message: 'Exception in thread "main" org.shop.StartException: no orders',
+    name: 'org.shop.StartException',
+    cause: 'Connection refused',
+  },
+  'a Go panic': {
+    text: `panic: runtime error: invalid memory address or nil pointer dereference
+[signal SIGSEGV: segmentation violation code=0x1 addr=0x0 pc=0x45e1c9]
+
+goroutine 1 [running]:
+main.(*Shop).open(...)
+\t/src/shop/main.go:8
+main.main()
+\t/src/shop/main.go:13 +0x19
+exit status 2`,
+    message: 'panic: runtime error: invalid memory address or nil pointer dereference',
+    level: 'CRITICAL',
+  },
+  'a Python traceback with another one before it': {
+    text: `Traceback (most recent call last):
+  File "/srv/main.py", line 4, in <module>
+    int('x')
+ValueError: invalid literal for int() with base 10: 'x'
+
+During handling of the above exception, another exception occurred:
+
+Traceback (most recent call last):
+  File "/srv/main.py", line 6, in <module>
+    raise SystemError('no configuration')
+SystemError: no configuration`,
+    message: 'SystemError: no configuration',
+    name: 'SystemError',
+  },
+  'a panic of Rust': {
+    text: `thread 'main' panicked at src/main.rs:3:5:
+index out of bounds: the len is 0 but the index is 1
+note: run with \`RUST_BACKTRACE=1\` environment variable to display a backtrace`,
+    message: 'index out of bounds: the len is 0 but the index is 1',
+  },
+}
+
+for (const [title, { text, message, level = 'ERROR', name, cause }] of Object.entries(TRACES)) {
+  test(`${title} is one record, named by its error`, async () => {
+    const [before, trace, ...after] = await recordsOf(`starting\n${text}\nfarewell\n`)
+    assert.equal(before?.message, 'starting')
+    assert.deepEqual([trace?.level, trace?.message], [level, message])
+    const error = trace?.fields['error'] as { name: string; stack: string[]; cause?: { message: string } }
+    if (name !== undefined) assert.equal(error.name, name)
+    assert.equal(error.cause?.message, cause)
+    assert.ok(error.stack.length > 0)
+    assert.deepEqual(
+      after.map((line) => line.message),
+      ['farewell'],
+    )
+  })
+}
+
+test('keeps the level and message of a logged exception', async () => {
+  const [record, next] = await recordsOf(`CRITICAL:shop.db:no backup
+Traceback (most recent call last):
+  File "x.py", line 1, in <module>
+OSError: disk full
+INFO:shop:going on
+`)
+  assert.deepEqual([record?.level, record?.message], ['CRITICAL', 'CRITICAL:shop.db:no backup'])
+  assert.equal((record?.fields['error'] as Error | undefined)?.message, 'disk full')
+  assert.deepEqual([next?.level, next?.message], ['INFO', 'INFO:shop:going on'])
+})
+
+test('does not treat indented text or file locations as a trace', async () => {
+  const text = ['orders:', '  1 apple', '  2 pears', '/srv/list.txt:12', 'next', '{', '  "a": 1', '}']
+  assert.deepEqual(
+    (await recordsOf(text.join('\n'))).map(({ message }) => message),
+    text,
+  )
+})
+
+test('splits an endless trace into records without losing lines', async () => {
+  const frames = Array.from({ length: 250 }, (_, i) => `    at f${i} (x.js:1:1)`)
+  const records = await recordsOf(`Error: deep\n${frames.join('\n')}\n`)
+  const text = JSON.stringify(records)
+  assert.ok(records.length > 1 && frames.every((frame) => text.includes(frame.trim())))
+})

@@ -80,7 +80,8 @@ await withCleanup(async (cleanup) => {
   const timed = async <T>(work: () => Promise<T>) => {
     // Otherwise a step would pay for the writes of the one before it.
     execFileSync('sync', ['-f', cwd])
-    const [startMs, cpu] = [performance.now(), cpuSeconds(pids)]
+    const startMs = performance.now()
+    const cpu = cpuSeconds(pids)
     const result = await work()
     return { result, seconds: (performance.now() - startMs) / 1_000, cpu: cpuSeconds(pids) - cpu }
   }

@@ -103,7 +103,8 @@ await withCleanup(async (t) => {
       50,
     )
     for (const edition of [1, 2]) {
-      const [before, startedMs] = [loopbackBytes(), performance.now()]
+      const before = loopbackBytes()
+      const startedMs = performance.now()
       await deploy('large', `${SERVER}COPY libraries /\n`, edition)
       const what = edition === 1 ? `Image of ${size} MiB` : 'One changed line'
       report(

@@ -113,7 +113,8 @@ async function withDatabase(cleanup: Cleanup): Promise<void> {
 
   if (isChosen('loss')) {
     const LAST = 'SELECT extract(epoch FROM max(mtime)) FROM pgbench_history'
-    const [lost, lags]: [number[], number[]] = [[], []]
+    const lost: number[] = []
+    const lags: number[] = []
     await begin()
     for (const _ of rounds) {
       const seconds = Number(values.seconds) + randomInt(15)
@@ -157,7 +158,8 @@ async function withLongLog(cleanup: Cleanup): Promise<void> {
   const long = 16 * SEGMENT_BYTES
   const end = Number(values.pieces) * long
   for (let start = 0; start < end; start += long) await store(start, start + long)
-  const [listing, pruning]: [number[], number[]] = [[], []]
+  const listing: number[] = []
+  const pruning: number[] = []
   for (const round of rounds) {
     for (let i = 1; i <= 40; i++) await store(end, end + 40 * round + i)
     listing.push(await timed())

@@ -165,7 +165,8 @@ async function throughput(machines: Machines, ledger: Ledger): Promise<void> {
   await on(primary, 'sysctl', '-qw', 'net.ipv4.conf.eth0.route_localnet=1')
   await on(primary, 'nft', '-f', join(folder, 'rules'))
   for (const nodeId of others(primary)) {
-    const [data, source] = [join(folder, nodeId), `host=${machines.hostOf(primary).address} sslmode=require`]
+    const data = join(folder, nodeId)
+    const source = `host=${machines.hostOf(primary).address} sslmode=require`
     await on(
       nodeId,
       ...AS_POSTGRES,

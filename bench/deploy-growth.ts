@@ -23,7 +23,8 @@ const { values } = parseArgs({
     command: { type: 'string', default: P2P },
   },
 })
-const [services, batch] = [Number(values.services), Number(values.batch)]
+const services = Number(values.services)
+const batch = Number(values.batch)
 
 await withCleanup(async (cleanup) => {
   const { command } = values

@@ -85,7 +85,8 @@ async function measure(cleanup: Cleanup): Promise<void> {
       const [totalMs, output] = await timed(() =>
         run('deploy', app, '--count', '1', '--label', 'node=worker', '--healthy-for', '1s'),
       )
-      const [ms, down] = [totalMs - HEALTHY_MS, downloadedBytes(nodes['worker']?.output() ?? '')]
+      const ms = totalMs - HEALTHY_MS
+      const down = downloadedBytes(nodes['worker']?.output() ?? '')
       results.push({ row, ms, ratio: ms / baselineMs, up: uploadedBytes(output), down })
     }
     await setTimeout(REST_MS)

@@ -83,7 +83,8 @@ await withCleanup(async (t) => {
   await runRounds(Number(flags.rounds), async (cleanup, round) => {
     for (const engine of [ofNodes, ofUser]) cleanup.after(() => empty(engine))
     const cluster = await startBuildCluster(cleanup, { container_engine: `unix://${ofNodes.socketPath}` })
-    const [own, deployed] = [join(cluster.cwd, 'by-hand'), join(cluster.cwd, 'app')]
+    const own = join(cluster.cwd, 'by-hand')
+    const deployed = join(cluster.cwd, 'app')
     for (const row of ['First build', 'One-line change']) {
       for (const folder of [own, deployed]) {
         mkdirSync(folder, { recursive: true })

@@ -39,7 +39,8 @@ export async function benchEtcd(options: {
     })
   const rounds = []
   for (let round = 0; round < options.rounds; round++) {
-    const [ofStore, bare]: [number[], number[]] = [[], []]
+    const ofStore: number[] = []
+    const bare: number[] = []
     for (let i = 0; i < options.commits; i++) {
       ofStore.push(await timed(() => put(store, `bench/${i}`, VALUE)))
       bare.push(await timed(() => barePut(`/bench/${i}`)))

@@ -39,7 +39,9 @@ await withCleanup(async (cleanup) => {
 
   for (const [role, times] of Object.entries(outages)) {
     const sorted = times.toSorted((a, b) => a - b)
-    const [min = 0, median = 0, max = 0] = [sorted[0], sorted[sorted.length >> 1], sorted.at(-1)]
+    const min = sorted[0] ?? 0
+    const median = sorted[sorted.length >> 1] ?? 0
+    const max = sorted.at(-1) ?? 0
     console.log(`${times.length} kills of a ${role}: ${seconds(median)} s (${seconds(min)}–${seconds(max)})`)
   }
   const isSameProcess = !(await cluster.hasShopRestarted())

@@ -33,10 +33,12 @@ const { values } = parseArgs({
 const requests = Number(values.requests)
 
 await withCleanup(async (t) => {
-  const [counter, history] = [new RouteCounter(), new RouteHistory({ nowMs: () => performance.now() })]
+  const counter = new RouteCounter()
+  const history = new RouteHistory({ nowMs: () => performance.now() })
   history.setHosts(new Set(['shop.example']))
   const body = Buffer.alloc(1_024, 'a')
-  let [sent, countingMs] = [0, 0]
+  let sent = 0
+  let countingMs = 0
   const app = createServer(({ url = '/' }, response) => {
     const beganMs = performance.now()
     counter.of('shop.example', 'GET', url, 200).requests++
@@ -47,7 +49,10 @@ await withCleanup(async (t) => {
   t.after(() => app.close())
   const { port, gatewayId } = await startGatewayNode(t, (app.address() as AddressInfo).port)
   for (const [title, pathOf] of Object.entries(PATHS)) {
-    const [gateway, added, shares, reports] = [[], [], [], []] as [number[], number[], number[], number[]]
+    const gateway = []
+    const added = []
+    const shares = []
+    const reports = []
     // The first two rounds warm up.
     for (let round = -2; round < Number(values.rounds); round++) {
       const beforeMs = cpuMs(gatewayId)

@@ -36,7 +36,8 @@ interface Setup {
 
 async function cluster(cleanup: Cleanup, variant: Omit<ShopOptions, 'megabytes'>): Promise<Setup> {
   const shop = await openShop(cleanup, { ...variant, megabytes })
-  const [nodes, services] = [nodeOperations(shop), serviceOperations(shop)]
+  const nodes = nodeOperations(shop)
+  const services = serviceOperations(shop)
   const events = {
     reload: nodes["reload the site's node"],
     "crash of the gateway's node": () => shop.nodes.c1.kill(),

@@ -108,7 +108,8 @@ async function measure(nodes: number, lossRatio: number, options: MembershipBenc
     tell(`watched: ${row.bytesPerSecond.toFixed(0)} B/s, ${row.falseDeaths} false deaths`)
     row.changedMs.push(await change(cluster, 'n0'))
     for (let death = 0; death < deaths && 2 * death + 3 <= nodes; death++) {
-      const [killed, vanished] = [`n${2 * death + 1}`, `n${2 * death + 2}`] as const
+      const killed = `n${2 * death + 1}`
+      const vanished = `n${2 * death + 2}`
       row.killedMs.push(...(await detect(cluster, killed, () => cluster.kill(killed))))
       row.killedAllMs.push(row.killedMs.at(-1) as number)
       row.vanishedMs.push(...(await detect(cluster, vanished, () => cluster.crash(vanished))))

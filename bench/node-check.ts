@@ -65,7 +65,9 @@ export async function benchNodeCheck(options: { nodes: number; projects: number;
     router: () => ({ list: () => [], gateways: () => ['n0', 'n1'] }),
     neededForControl: () => [],
   })
-  const [checkMs, plannerMs, turnsMs]: [number[], number[], number[]] = [[], [], []]
+  const checkMs: number[] = []
+  const plannerMs: number[] = []
+  const turnsMs: number[] = []
   let down = 0
   for (let round = 0; round < options.rounds; round++) {
     const startedMs = clock.nowMs()

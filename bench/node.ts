@@ -141,7 +141,8 @@ async function idleCluster(
   const first = await startWithShim(file, port)
   const second = await startWithShim(workerFile, port + 1)
   await after(IDLE_MS)
-  const [coordinator, worker] = [await nodeMemory(first.child), await nodeMemory(second.child)]
+  const coordinator = await nodeMemory(first.child)
+  const worker = await nodeMemory(second.child)
   return {
     coordinator: coordinator.node,
     worker: worker.node,

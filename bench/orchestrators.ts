@@ -177,7 +177,8 @@ await withCleanup(async (t) => {
 
   /** Each round has a new project and a new database image, which the cluster has to receive. */
   async function compose(round: number): Promise<void> {
-    const [project, database] = [`shop${round}`, `localhost/database:${round}`]
+    const project = `shop${round}`
+    const database = `localhost/database:${round}`
     const content = readFileSync(process.execPath).subarray(round, round + DATABASE_BYTES)
     await user.load(await busyboxImage(SERVER, [PAGE, { name: 'etc/database', content }]), database)
     mkdirSync(join(cwd, project))
@@ -215,14 +216,14 @@ await withCleanup(async (t) => {
       return `${repository}:${round}`
     }
     const content = readFileSync(process.execPath).subarray(0, DATABASE_BYTES)
-    const [database, web] = [
-      await push('database', [PAGE, { name: 'etc/database', content }]),
-      await push('web', [PAGE]),
-    ]
-    const [project, file] = [`pulled${round}`, join(cwd, `pulled${round}`, 'compose.yaml')]
+    const database = await push('database', [PAGE, { name: 'etc/database', content }])
+    const web = await push('web', [PAGE])
+    const project = `pulled${round}`
+    const file = join(cwd, `pulled${round}`, 'compose.yaml')
     mkdirSync(join(cwd, project))
     writeFileSync(file, composeFile(database, 1, web))
-    const [healthy, returns] = ['From a registry: eight containers are healthy', 'From a registry: the command returns']
+    const healthy = 'From a registry: eight containers are healthy'
+    const returns = 'From a registry: the command returns'
     await until(() => running.size === 0)
     // The six containers without a health check start only when the other two are healthy. The rest of the command is our watch.
     await measure('P2P Core', {

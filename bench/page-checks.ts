@@ -53,7 +53,8 @@ await withCleanup(async (cleanup) => {
   await deploy('first', true)
   await runRounds(Number(flags.rounds), async (_, round) => {
     const isCheckedFirst = round % 2 === 0
-    const [a, b] = [await deploy(`a${round}`, isCheckedFirst), await deploy(`b${round}`, !isCheckedFirst)]
+    const a = await deploy(`a${round}`, isCheckedFirst)
+    const b = await deploy(`b${round}`, !isCheckedFirst)
     const [checked, unchecked] = isCheckedFirst ? [a, b] : [b, a]
     const own = await startByHand()
     record({

@@ -43,7 +43,8 @@ async function main(t: Cleanup, rounds: number, count: number, isSsh: boolean): 
         reject,
       )
     })
-  const [folder, url] = [join(home.directory, 'shop'), `${forge.url}/team/shop.git`]
+  const folder = join(home.directory, 'shop')
+  const url = `${forge.url}/team/shop.git`
   await forge.api('user/repos', { name: 'shop', private: true })
   await writeFolder(folder, { 'p2p.yaml': FILE, page: '' })
   commitFolder(folder)

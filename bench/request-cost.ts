@@ -75,7 +75,8 @@ function cpuMsByRole(): Map<string, number> {
       return []
     }
   })
-  const [times, own] = [new Map<string, number>(), new Set([String(process.pid)])]
+  const times = new Map<string, number>()
+  const own = new Set([String(process.pid)])
   for (const parent of own) {
     for (const { pid, line, ms } of processes.filter((each) => each.parent === parent)) {
       own.add(pid)
@@ -100,7 +101,8 @@ async function load(machine: TestMachine, url: string, connections: number, seco
 }
 
 async function compare(machine: TestMachine, path: string): Promise<void> {
-  const [ours, theirs] = [`https://localhost:${PORTS.ours}${path}`, `https://localhost:${PORTS.traefik}${path}`]
+  const ours = `https://localhost:${PORTS.ours}${path}`
+  const theirs = `https://localhost:${PORTS.traefik}${path}`
   for (const url of [ours, theirs]) {
     await eventually(
       () =>
@@ -142,7 +144,9 @@ await withCleanup(async (cleanup) => {
   const shared = mkdtempSync(join(tmpdir(), 'p2p-bench-'))
   cleanup.after(() => rmSync(shared, { recursive: true, force: true, maxRetries: 5 }))
   chmodSync(shared, 0o777)
-  const [cert, key, server] = [join(shared, 'cert.pem'), join(shared, 'key.pem'), join(cwd, 'app/server.js')]
+  const cert = join(shared, 'cert.pem')
+  const key = join(shared, 'key.pem')
+  const server = join(cwd, 'app/server.js')
   const selfSigned = 'openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost'.split(
     ' ',
   )

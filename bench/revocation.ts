@@ -24,7 +24,8 @@ interface Round {
 
 async function main(nodes: number, rounds: number, t: Cleanup): Promise<void> {
   const home = makeHome(t, SHIPPED_SERVICES)
-  const [cwd, port] = [home.directory, await freePort()]
+  const cwd = home.directory
+  const port = await freePort()
   const common = { bind_address: '127.0.0.1', rate_limit_enabled: false }
   await startNode(t, home.config('coordinator-1', { ...common, port, coordinator_mode: true })).ready()
   const addresses = [`127.0.0.1:${port}`]

@@ -148,7 +148,8 @@ async function withSides<T>(work: (sides: Sides) => Promise<T>): Promise<T> {
     }
     const b = await node('b', ['echo'])
     const a = await node('a', ['driver', 'echo'], { nodeId: 'b', ...b.facts })
-    const [port, callerPort] = [await freePort(), await freePort()]
+    const port = await freePort()
+    const callerPort = await freePort()
     const moleculerCallee = await start('moleculer-side.ts', { nodeID: 'callee', port, callee: undefined })
     const callee = `tcp://127.0.0.1:${port}/callee`
     const moleculer = await start('moleculer-side.ts', { nodeID: 'caller', port: callerPort, callee })
@@ -242,7 +243,8 @@ function print({ calls, streams, crashes, resident }: ServicesBenchResult): void
       if (ratios) console.log(`${way} / Moleculer at ${inFlight} in flight, per round: ${spread(ratios, 2)}`)
     }
   }
-  const [direct, local] = [ratesOf('direct', 1), ratesOf('(a)', 1)]
+  const direct = ratesOf('direct', 1)
+  const local = ratesOf('(a)', 1)
   if (direct && local) {
     const extra = local.map((rate, round) => 1e6 / rate - 1e6 / (direct[round] as number))
     console.log(`Overhead of a local inline call compared with a direct call: ${spread(extra, 2)} µs`)

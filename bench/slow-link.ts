@@ -32,7 +32,8 @@ const LINKS: Record<string, Link> = {
   lossy: { downKbit: 512, upKbit: 512, roundTripMs: 150, lossRatio: 0.02 },
   asymmetric: { downKbit: 8_000, upKbit: 256, roundTripMs: 30, lossRatio: 0 },
 }
-const [NEAR, FAR] = ['192.0.2.1', '192.0.2.2']
+const NEAR = '192.0.2.1'
+const FAR = '192.0.2.2'
 const BARE_PORT = 9_000
 const CALL_EVERY_MS = 100
 const CHUNK = Buffer.alloc(64 * 1024, 7)
@@ -144,7 +145,8 @@ async function measure(link: Link, seconds: number, congestion: string): Promise
     for await (const _ of (await call('chunks', { bytes: down })) as AsyncIterable<unknown>);
   }
   console.log(`  idle: ${(await beside(() => sleep(seconds * 1_000))).calls}`)
-  const [bareDownMs, bareUpMs] = [await timeBare(material, 1, down), await timeBare(material, up, 1)]
+  const bareDownMs = await timeBare(material, 1, down)
+  const bareUpMs = await timeBare(material, up, 1)
   console.log(
     `  bare TLS socket: ${Math.round((down * 8) / bareDownMs)} kbit/s down, ${Math.round((up * 8) / bareUpMs)} up`,
   )

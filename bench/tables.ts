@@ -111,7 +111,8 @@ async function main(entries: number, rounds: number): Promise<void> {
   const median = (values: number[] = []): number => values.sort((a, b) => a - b)[values.length >> 1] ?? NaN
   console.log(`Milliseconds with ${ENTRIES_FEW} and with ${entries} entries per table, and their ratio`)
   for (const [what, times] of many) {
-    const [short, long] = [median(few.get(what)), median(times)]
+    const short = median(few.get(what))
+    const long = median(times)
     console.log(
       `${what.padEnd(34)} ${short.toFixed(0).padStart(6)} ${long.toFixed(0).padStart(6)} ${(long / short).toFixed(1).padStart(5)}`,
     )

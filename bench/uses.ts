@@ -113,7 +113,8 @@ async function measure(directory: string, children: ChildProcess[]): Promise<voi
     await setTimeout(300)
     const after = await cpuMicros()
     const count = Number(/actually processed: (\d+)/.exec(output)?.[1])
-    const [tunnel, others] = [(after.tunnel - before.tunnel) / count, (after.others - before.others) / count]
+    const tunnel = (after.tunnel - before.tunnel) / count
+    const others = (after.others - before.others) / count
     return { tps: Number(/tps = ([\d.]+)/.exec(output)?.[1]), tunnel, cpu: tunnel + others }
   }
   await round(app.port, ['-S'])

@@ -81,7 +81,8 @@ export const TRAEFIK = join(condaFolder('traefik'), 'bin/traefik')
 export const GITEA = join(condaFolder('gitea'), 'bin')
 
 /** Directories of `go` and `uv`. */
-export const [GO, UV] = [join(condaFolder('go-nocgo'), 'bin'), join(condaFolder('uv'), 'bin')]
+export const GO = join(condaFolder('go-nocgo'), 'bin')
+export const UV = join(condaFolder('uv'), 'bin')
 
 /** Directory of `git-lfs`. */
 export const GIT_LFS = join(condaFolder('git-lfs'), 'bin')

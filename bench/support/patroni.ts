@@ -43,7 +43,8 @@ export async function patroniFailovers(cleanup: Cleanup, timeouts: object, cuts:
     mkdirSync(own, { recursive: true })
     writeFileSync(join(own, 'patroni.yml'), JSON.stringify(config))
     execFileSync('chown', ['postgres', own])
-    const [peer, client] = [`http://${address}:2380`, `http://${address}:2379`]
+    const peer = `http://${address}:2380`
+    const client = `http://${address}:2379`
     const members = hosts.map((host) => `${host.name}=http://${host.address}:2380`).join()
     const etcd = `etcd --name ${name} --listen-peer-urls ${peer} --initial-advertise-peer-urls ${peer} --listen-client-urls ${client} --advertise-client-urls ${client} --initial-cluster ${members}`
     for (const words of [etcd.split(' '), [...AS_POSTGRES, 'patroni', 'patroni.yml']])

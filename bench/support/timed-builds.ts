@@ -85,7 +85,8 @@ export async function startBuildCluster(cleanup: Cleanup, config: Record<string,
     start: { env: { PATH: [process.env['PATH'], SANDBOX].join(delimiter) } },
   })
   const env = { DOCKER_HOST: `unix://${join(cwd, 'no-engine.sock')}` }
-  const [run, port] = [p2pRunner({ cwd, env, includesStderr: true }), await freePort()]
+  const run = p2pRunner({ cwd, env, includesStderr: true })
+  const port = await freePort()
   await run('login', '--credential-file', cluster.operatorFile, cluster.url)
   await run('gateways', 'add', 'coordinator-1', '--http-port', String(port), '--https-port', String(await freePort()))
   const deploy = (name: string, web: object): Promise<string> => {
@@ -118,7 +119,8 @@ export async function compare(
   }: { row: string; round: number; byHand: () => Promise<number>; isApart?: boolean },
 ): Promise<void> {
   const bytesBefore = fetchedBytes(logOf('second'))
-  let [seconds, baseline] = [0, 0]
+  let seconds = 0
+  let baseline = 0
   const sides = Object.entries({
     'building by hand': async (): Promise<void> => void (baseline = await byHand()),
     async deploying() {

@@ -69,7 +69,9 @@ export function parseStat(stat: string): ProcessSample | undefined {
   const [, pid, name = '', rest = ''] = match
   // Index 0 is field 4 in the man page, where utime is field 14, stime 15 and starttime 22.
   const fields = rest.split(' ').map(Number)
-  const [utime = 0, stime = 0, startTicks = 0] = [fields[10], fields[11], fields[18]]
+  const utime = fields[10] ?? 0
+  const stime = fields[11] ?? 0
+  const startTicks = fields[18] ?? 0
   return { pid: Number(pid), name, startTicks, cpuTicks: utime + stime }
 }
 

@@ -88,7 +88,9 @@ function running(): Watcher {
 
 function summaryOf(checks: CheckStatus[]) {
   const count = (state: State): number => checks.filter((check) => check.state === state).length
-  const [up, down, pending] = [count('up'), count('down'), count('pending')]
+  const up = count('up')
+  const down = count('down')
+  const pending = count('pending')
   const problems = checks
     .filter((check) => check.state === 'down')
     .map(({ name, target, since, last_result: last }) => ({ name, target, since, detail: last?.detail ?? '' }))

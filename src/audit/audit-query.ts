@@ -37,7 +37,8 @@ async function* recordsOf({ files }: AuditDirectory, path: string, decode: Decod
 }
 
 function matcher({ sinceMs, untilMs, who, act, before }: AuditQuery): (record: AuditRecord) => boolean {
-  const [whoPart, actionPart] = [who?.toLowerCase(), act?.toLowerCase()]
+  const whoPart = who?.toLowerCase()
+  const actionPart = act?.toLowerCase()
   return (record) => {
     if (before !== undefined && record.seq >= before) return false
     const timeMs = Date.parse(record.time)

@@ -39,7 +39,9 @@ export async function hashPassword(password: string, random: Random): Promise<Pa
 /** Whether the password matches the hash. Compares in constant time. */
 export async function matchesPassword(password: string, stored: PasswordHash): Promise<boolean> {
   const [, first, second, third, salt = '', hash = ''] = ARGON2_FORM.exec(stored) ?? SCRYPT_FORM.exec(stored) ?? []
-  const [a, b, c] = [Number(first), Number(second), Number(third)] as [number, number, number]
+  const a = Number(first)
+  const b = Number(second)
+  const c = Number(third)
   const expected = Buffer.from(hash, 'base64')
   const saltBytes = Buffer.from(salt, 'base64')
   const isArgon2 = stored.startsWith('$argon2id$')

@@ -181,10 +181,10 @@ function apiNeeds(
         createAuthenticator(
           {
             clock,
-            tokenKeys: () =>
-              [leaderRecord()?.tokenKeys ?? node.coordination.loaded?.lastTokenKeys].filter(
-                (keys) => keys !== undefined,
-              ),
+            tokenKeys: () => {
+              const keys = leaderRecord()?.tokenKeys ?? node.coordination.loaded?.lastTokenKeys
+              return keys === undefined ? [] : [keys]
+            },
             isLeadershipDisputed: () => !control.isLeading && isLeadershipDisputed(gossip),
             programs: () => [
               ...(leaderRecord()?.programs ?? []),

@@ -48,7 +48,8 @@ export function rootFingerprints(trustPem: string): string[] {
 
 function read({ root, link }: RootSuccession): { from: string; to: string } | undefined {
   try {
-    const [older, certified] = [new X509Certificate(root), new X509Certificate(link)]
+    const older = new X509Certificate(root)
+    const certified = new X509Certificate(link)
     if (!older.ca || !certified.ca || !isIssuedBy(certified, older)) return undefined
     return { from: keyFingerprint(older.publicKey), to: keyFingerprint(certified.publicKey) }
   } catch {

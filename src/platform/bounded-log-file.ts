@@ -23,7 +23,8 @@ export function boundLogFile(clock: Clock, file: string): Timer {
 }
 
 function isStandardOutput(file: string): boolean {
-  const [own, named] = [fstatSync(STANDARD_OUTPUT), statSync(file, { throwIfNoEntry: false })]
+  const own = fstatSync(STANDARD_OUTPUT)
+  const named = statSync(file, { throwIfNoEntry: false })
   return named !== undefined && own.isFile() && own.ino === named.ino && own.dev === named.dev
 }
 

@@ -40,7 +40,8 @@ function createMemoryMeter(): () => { totalBytes: number; availableBytes: number
   return () => {
     if (readings % READINGS_PER_LIMIT === 0) {
       // If there is no limit, the kernel returns 0 or a number that exceeds any real memory size.
-      const [limitBytes, machineBytes] = [constrainedMemory(), totalmem()]
+      const limitBytes = constrainedMemory()
+      const machineBytes = totalmem()
       isLimited = limitBytes > 0 && limitBytes < machineBytes
       totalBytes = isLimited ? limitBytes : machineBytes
     }

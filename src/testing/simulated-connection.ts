@@ -159,7 +159,8 @@ class SimulatedChannel implements ReleasableChannel {
   }
 
   answers(): boolean {
-    const [here, there] = [this.#owner, this.peerNode]
+    const here = this.#owner
+    const there = this.peerNode
     const isSameRun = !isOtherRun(runOf(there), this.peerDial) && there.host.state === 'running'
     return isSameRun && this.#link.carries(here.name, there.name) && this.#link.carries(there.name, here.name)
   }
@@ -224,7 +225,8 @@ class SimulatedChannel implements ReleasableChannel {
   /** Retransmits an unacknowledged segment with exponential backoff, as TCP does, until the transport closes the connection. */
   #transmit(segment: Segment, retransmitMs: number): void {
     const { clock } = this.#link
-    const [from, to] = [this.#owner.name, this.peerNode.name]
+    const from = this.#owner.name
+    const to = this.peerNode.name
     const exists = segment.hasArrived || (this.#link.carries(from, to) && !this.#link.isLost())
     if (exists && !segment.hasArrived) {
       clock.after(this.#link.delayMs(), () => {

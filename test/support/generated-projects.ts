@@ -28,7 +28,8 @@ export function pick<Item>(random: Random, items: readonly Item[]): Item {
 
 export function generateProject(random: Random, name: string): GeneratedProject {
   const chance = (percent: number): boolean => randomInt(random, 100) < percent
-  const [hasDatabase, hasVolume] = [chance(70), chance(50)]
+  const hasDatabase = chance(70)
+  const hasVolume = chance(50)
   const app = (key: string): GeneratedService => ({
     key,
     count: 1,

@@ -14,7 +14,9 @@ const TTL_MS = 900_000
 /** Removes the pending host sign-in from the URL and returns it. Falls back to the copy saved in this tab. */
 export function takeHostSignIn(): HostSignIn | undefined {
   const params = new URLSearchParams(window.location.hash.slice(1))
-  const [host, browser, path] = [params.get('host'), params.get('browser'), params.get('path')]
+  const host = params.get('host')
+  const browser = params.get('browser')
+  const path = params.get('path')
   if (host !== null && browser !== null && path !== null) {
     window.history.replaceState(null, '', window.location.pathname)
     const visit = { host, browser, path }

@@ -110,7 +110,8 @@ function sorted<T>(rows: readonly T[], column: Column<T> | undefined, isDown: bo
   if (!by) return [...rows]
   const sign = isDown ? -1 : 1
   return [...rows].sort((a, b) => {
-    const [x, y] = [by(a), by(b)]
+    const x = by(a)
+    const y = by(b)
     if (typeof x === 'number' && typeof y === 'number') return sign * (x - y)
     return sign * String(x).localeCompare(String(y), 'en', { numeric: true })
   })

@@ -26,7 +26,8 @@ export function ProjectFields({ grant, onChange }: Props) {
   const names = [...new Set([...known, ...(projects ?? []), ...views])].sort()
   if (role === 'admin' || (names.length === 0 && role === 'viewer')) return null
   const choose = (name: string, chosen: string): void => {
-    const [own, viewed] = [(projects ?? []).filter((each) => each !== name), views.filter((each) => each !== name)]
+    const own = (projects ?? []).filter((each) => each !== name)
+    const viewed = views.filter((each) => each !== name)
     if (chosen !== '') ((chosen === role || chosen === 'owner') && name !== '*' ? own : viewed).push(name)
     const owned = [...owns.filter((each) => each !== name), ...(chosen === 'owner' ? [name] : [])]
     onChange(grantOf({ role, projects: own, owns: owned, creates, ...(viewed.length > 0 && { views: viewed }) }))

@@ -17,7 +17,8 @@ export function useMayOperate(of: Target = {}): boolean {
 /** Whether the user may change a host. A member needs to be an owner for a redirect, which they see only if it is in one of their projects. */
 export function useMayChangeHost(host: Target & { redirect?: string | undefined } = {}): boolean {
   const { me } = useLive().session
-  const [mayOperate, owns] = [useMayOperate(host), useOwns(host)]
+  const mayOperate = useMayOperate(host)
+  const owns = useOwns(host)
   if (host.redirect === undefined || me.projects === undefined) return mayOperate
   return host.project === undefined ? me.owns !== undefined : owns
 }

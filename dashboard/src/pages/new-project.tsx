@@ -27,7 +27,8 @@ export function NewProjectPage() {
   const { project: name, template } = useSearch({ from: '/new' })
   const { me } = useLive().session
   const isAdmin = hasRole(me, 'admin')
-  const [navigate, queries] = [useNavigate(), useQueryClient()]
+  const navigate = useNavigate()
+  const queries = useQueryClient()
   const { projects, ...query } = useShownProjects()
   const [connected, setConnected] = useState<Connected>()
   const [created, setCreated] = useState<CreatedProject>()

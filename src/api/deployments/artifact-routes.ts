@@ -104,7 +104,8 @@ export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: DEPLOYED_IMAGES }),
     },
     handler: async ({ query, rights }) => {
-      const [store, { hasService }] = [uploads(), rights.own()]
+      const store = uploads()
+      const { hasService } = rights.own()
       const ofProject = query.project === undefined ? [] : (needs.projects?.get(query.project)?.services ?? [])
       const services = [...ofProject, ...(query.service === undefined ? [] : [query.service])]
       const sources = query.project === undefined ? [] : (needs.projects?.sources(query.project) ?? [])

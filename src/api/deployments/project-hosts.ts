@@ -22,7 +22,9 @@ export async function planHosts(
   const table = new HostTable(existing)
   const own = [...request.services.map(({ service }) => service), ...found.unlisted]
   const remarks: ({ service: string } & Partial<Pick<DeployPlan, 'changes' | 'refusals' | 'warnings'>>)[] = []
-  const [first, last, listed] = [[] as HostRoute[], [] as HostRoute[], [] as HostRoute[]]
+  const first = [] as HostRoute[]
+  const last = [] as HostRoute[]
+  const listed = [] as HostRoute[]
   const stickyHosts = context.needs.projects?.stickyHosts(request.project) ?? []
   for (const { service, hosts = [] } of request.services) {
     for (const { host: written, login, sticky: wanted } of hosts) {
@@ -66,7 +68,9 @@ export async function planHosts(
     }
   }
   const recorded = context.needs.projects?.get(request.project)?.hosts ?? []
-  const [removed, kept, warnings] = [[] as string[], [] as HostRoute[], [...found.warnings]]
+  const removed = [] as string[]
+  const kept = [] as HostRoute[]
+  const warnings = [...found.warnings]
   for (const { service = '', ...place } of existing) {
     const host = formatHost(place)
     if (!own.includes(service) || listed.some((route) => route.host === host)) continue
@@ -130,7 +134,8 @@ export async function planServiceHosts(
   isFirstDeploy: boolean,
 ): Promise<Pick<HostSteps, 'first' | 'last'>> {
   const table = new HostTable(context.admin.hosts())
-  const [first, last] = [[] as HostRoute[], [] as HostRoute[]]
+  const first = [] as HostRoute[]
+  const last = [] as HostRoute[]
   for (const { login, ...route } of routes) {
     const change = await permittedChange(context, { ...route, ...(login !== undefined && { login }) })
     await context.admin.setHost(change, { dryRun: true })

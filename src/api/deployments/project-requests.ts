@@ -29,7 +29,8 @@ export function projectRequests(needs: RouteNeeds) {
 
   /** @throws {RpcError} P2P_DEPLOY_UNKNOWN_SERVICE */
   function known(project: string, rights: Rights): ProjectStatus {
-    const [found, { hasProject }] = [projects().get(project), rights.visible()]
+    const found = projects().get(project)
+    const { hasProject } = rights.visible()
     if (found && hasProject(project)) return found
     const names = projects()
       .list()

@@ -40,7 +40,8 @@ export function registerProposalRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: PROPOSALS }),
     },
     handler: async ({ rights }) => {
-      const [visible, own] = [rights.visible(), rights.own()]
+      const visible = rights.visible()
+      const own = rights.own()
       const mayDecide = rights.may('DELETE /api/proposals/{project}/{id}')
       const shown = proposals()
         .list()

@@ -7,7 +7,8 @@ import type { RouteNeeds } from '../http-needs.ts'
 /** A member sees the secrets that their services use, and those that are named after their projects. */
 export function visibleSecrets(needs: RouteNeeds, rights: Rights, all: SecretFacts[]): SecretFacts[] {
   if (!rights.isMember) return all
-  const [isOwn, { hasService }] = [ownNames(needs, rights), rights.own()]
+  const isOwn = ownNames(needs, rights)
+  const { hasService } = rights.own()
   return all
     .map((secret) => ({ ...secret, usedBy: secret.usedBy.filter(hasService) }))
     .filter(({ name, usedBy }) => usedBy.length > 0 || isOwn(name))
@@ -19,7 +20,8 @@ export function visibleSecrets(needs: RouteNeeds, rights: Rights, all: SecretFac
  */
 export function requireSettable(needs: RouteNeeds, rights: Rights, all: SecretFacts[], names: readonly string[]): void {
   if (rights.isAdmin) return
-  const [isOwn, scope] = [ownNames(needs, rights), rights.own()]
+  const isOwn = ownNames(needs, rights)
+  const scope = rights.own()
   for (const secret of names) {
     const users = all.find(({ name }) => name === secret)?.usedBy ?? []
     const isOfCluster = needs.isClusterSecret?.(secret)

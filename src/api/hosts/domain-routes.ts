@@ -36,7 +36,8 @@ export function registerDomainRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: DOMAIN_GRANTS }),
     },
     handler: async ({ rights }) => {
-      const [{ hasProject }, known] = [rights.visible(), knownProjects(needs)]
+      const { hasProject } = rights.visible()
+      const known = knownProjects(needs)
       const visible = admin()
         .domainGrants.list()
         .filter(({ project }) => hasProject(project))

@@ -52,7 +52,8 @@ export function requireSameProtection(caller: Principal, hosts: readonly Host[],
   const { name, path, by, atMs, settings } = change
   const added: Host = { ...current, name, path, service, by, atMs, ...(settings?.login && { login: settings.login }) }
   const others = hosts.filter((host) => host !== current)
-  const [before, after] = [new HostTable(hosts), new HostTable([...others, added])]
+  const before = new HostTable(hosts)
+  const after = new HostTable([...others, added])
   const guardsOf = (host: Host): Host[] => [
     ...before.covering(host),
     ...before.guardsOf(host.name).filter((guard) => guard.service === host.service),

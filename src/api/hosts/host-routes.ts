@@ -109,7 +109,8 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: HOST_ROUTES }),
     },
     handler: async ({ params, query }) => {
-      const [admin, host] = [gatewayAdmin(), formatHost(parseHost(params.host))]
+      const admin = gatewayAdmin()
+      const host = formatHost(parseHost(params.host))
       if (!admin.hosts().some((each) => formatHost(each) === host)) throw unknown(`Host ${host} not found`, host, [])
       const { routes, spanMs, missing } = await admin.routes(host, ROUTE_RANGES_MS[query.range])
       const rows = routes.map(([route, { requests, failures, durations }]) => ({

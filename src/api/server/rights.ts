@@ -184,7 +184,8 @@ export class Rights {
     if (this.seesAll || !this.isMember) return value
     const scope = this.visible()
     const { hasService, hasProject } = scope
-    const [own, foreign] = [new Set<string>(), new Set<string>()]
+    const own = new Set<string>()
+    const foreign = new Set<string>()
     for (const [service, project] of this.#needs.projects?.owners() ?? []) {
       ;(hasService(service) ? own : foreign).add(service)
       if (project !== undefined) (hasProject(project) ? own : foreign).add(project)

@@ -148,7 +148,8 @@ async function* filtered<Item>(
 function scopedProblems(source: ProblemSource, rights: Rights): ProblemSource {
   return {
     list() {
-      const [listed, audience] = [source.list(), rights.audience()]
+      const listed = source.list()
+      const audience = rights.audience()
       const seen = listed.all.flatMap((problem) => seenBy(audience, problem, listed.effects?.get(problem.id)) ?? [])
       const shown = new Set(seen.map(({ id }) => id))
       const all = seen.map((problem) =>

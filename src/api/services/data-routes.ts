@@ -134,7 +134,8 @@ function registerUnusedDataRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: VOLUMES }),
     },
     handler: async ({ rights }) => {
-      const [listed, scope] = [await api().copies.listAll(), rights.own()]
+      const listed = await api().copies.listAll()
+      const scope = rights.own()
       const directories = listed.directories.filter((each) => scope.hasDirectory({ ...each, name: each.directory }))
       return { ...listed, directories }
     },

@@ -22,7 +22,8 @@ export function registerServiceRoutes(app: App, { services, serviceHost }: Route
       response: responses({ 200: SERVICES }),
     },
     handler: async ({ rights }) => {
-      const [known, { hasService }] = [states(), rights.visible()]
+      const known = states()
+      const { hasService } = rights.visible()
       return Object.fromEntries(
         services
           .list()

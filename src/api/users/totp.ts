@@ -13,7 +13,9 @@ const ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ234567'
 
 /** Encodes as Base32 without padding (RFC 4648 section 6), the format that authenticator apps expect. */
 export function toBase32(bytes: Uint8Array): string {
-  let [text, held, bits] = ['', 0, 0]
+  let text = ''
+  let held = 0
+  let bits = 0
   for (const byte of bytes) {
     held = ((held << 8) | byte) & 0xfff
     for (bits += 8; bits >= 5; bits -= 5) text += ALPHABET[(held >> (bits - 5)) & 31]

@@ -57,7 +57,8 @@ export function registerUserRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: USERS }),
     },
     handler: async ({ rights }) => {
-      const [users, signedIn] = [admin().list(), admin().signedInByProvider()]
+      const users = admin().list()
+      const signedIn = admin().signedInByProvider()
       const members = OwnedMembers.of(rights)
       return {
         users: toSnakeCase(members?.among(users) ?? users),

@@ -195,7 +195,8 @@ export class BackupRestorer {
 
   async #load(restore: Restore, { server, directory, hasOwnNetwork }: Workspace): Promise<void> {
     const { task, spec, signal, isSelfContained } = restore
-    const [dumps, physical] = [engineOfFormat(task.format)?.dumps, physicalBackupsOf(task.format)]
+    const dumps = engineOfFormat(task.format)?.dumps
+    const physical = physicalBackupsOf(task.format)
     const isDatabase = engineOf(spec) !== undefined
     const hasPorts = Object.keys(spec.manifest.ports ?? {}).length > 0
     // The user's command may talk to the service's own server.

@@ -80,7 +80,8 @@ export class DatabaseBackups {
 
   async prepare(task: TaskOf<'backup'>, signal: AbortSignal): Promise<PreparedDump> {
     const { format, dump = '', directory } = task
-    const [engine, physical] = [engineOfFormat(format), physicalBackupsOf(format)]
+    const engine = engineOfFormat(format)
+    const physical = physicalBackupsOf(format)
     const reading = (line: string) => (output: WriteChunk, gone: AbortSignal) => this.#dump(line, format, output, gone)
     if (!engine) return { format, notes: [], produce: reading(dump) }
     // The dump has the better message if the server is down, and needs fewer tools.

@@ -37,7 +37,8 @@ export class MajorUpgrades {
 
   /** Dumps the data to a file, loads that into the new version, and compares the tables. @returns the key of the directory with the new data */
   async convert(spec: ServiceSpec, progress: TaskProgress, signal: AbortSignal): Promise<TaskResult> {
-    const [old, engine] = [this.#oldVersions.get(spec.name), engineOf(spec)]
+    const old = this.#oldVersions.get(spec.name)
+    const engine = engineOf(spec)
     if (!old) throw new Error('The node has restarted during the upgrade')
     if (!engine?.upgrade) throw new Error(`${spec.name} is not a database whose data can be converted`)
     const { upgrade } = engine
@@ -84,7 +85,8 @@ export class MajorUpgrades {
     signal: AbortSignal,
     work: (server: TemporaryServer, tools?: TemporaryServer) => Promise<T>,
   ): Promise<T> {
-    const [name, toolsName] = [`${temporaryNameOf(next.name)}-old`, temporaryNameOf(next.name)]
+    const name = `${temporaryNameOf(next.name)}-old`
+    const toolsName = temporaryNameOf(next.name)
     const { container } = old.manifest
     const network = container ? undefined : await openPrivateNetwork(process.getuid?.() === 0)
     const server = new TemporaryServer(this.#needs, name, onRealData(old, next), network, { name })

@@ -55,7 +55,8 @@ export class RepositoryFiles {
 
   /** Adds a file durably. An existing file is never replaced. */
   async write(path: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
-    const [target, incoming] = [this.#pathOf(path), join(this.#root, INCOMING, randomUUID())]
+    const target = this.#pathOf(path)
+    const incoming = join(this.#root, INCOMING, randomUUID())
     // Pruning, which frees space, needs a lock.
     if (!path.startsWith('locks/')) await requireFreeSpace(this.#root)
     for (const file of [target, incoming]) await mkdir(dirname(file), { recursive: true, mode: 0o700 })

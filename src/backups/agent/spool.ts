@@ -43,7 +43,10 @@ export class Spool {
     const until = async (holds: () => boolean): Promise<void> => {
       while (!holds()) await once(changes, 'change', { signal: failed.signal })
     }
-    let [written, read, capacity, isEnded] = [0, 0, Infinity, false]
+    let written = 0
+    let read = 0
+    let capacity = Infinity
+    let isEnded = false
     const hasRoom = (): boolean => written - read < capacity
     const canRead = (): boolean => read < written || isEnded
     const write: WriteChunk = async (chunk) => {

@@ -21,7 +21,8 @@ export function hasKnownTotal({ phase, bytes, total_bytes: totalBytes = 0 }: Bac
 export function periodsText(periods: readonly { from: string; to: string }[]): string {
   const second = (ms: number): string => `${new Date(ms).toISOString().slice(0, 19)}Z`
   const texts = periods.map(({ from, to }) => {
-    const [first, last] = [second(Date.parse(from) + 999), second(Date.parse(to))]
+    const first = second(Date.parse(from) + 999)
+    const last = second(Date.parse(to))
     return first <= last ? `${first} to ${last}` : `${from} to ${to}`
   })
   return texts.join(', and ')

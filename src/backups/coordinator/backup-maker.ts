@@ -216,7 +216,8 @@ export class BackupMaker {
     const all = [...(location ? [{ location, installation, backups }] : []), ...former]
     const known = all.flatMap((each) => each.backups)
     const settings = { ...before.settings, to: `node:${store}` }
-    const [nodeId, access] = [this.#needs.reachableNode(directory), tasks.access(name, settings, before.password)]
+    const nodeId = this.#needs.reachableNode(directory)
+    const access = tasks.access(name, settings, before.password)
     const opened = await this.#open(nodeId, access, 'create', { ...before, backups: known }, operation)
     if (hasChains(opened))
       await tasks.run(nodeId, { action: 'open', repository: logRepository(access), if_missing: 'create' }, operation)

@@ -89,7 +89,8 @@ export function backupStep(
 
   /** Keeps the schedule from beginning the same work again, and the next leader from reporting an interruption. */
   async function recordCancellation({ directory: name, request }: Step<'backup'>, by: string): Promise<void> {
-    const [nowMs, id] = [clock.wallMs(), facts.record(name)?.backups[0]?.id]
+    const nowMs = clock.wallMs()
+    const id = facts.record(name)?.backups[0]?.id
     if (request.type === 'backup')
       await records.update(name, {
         begunMs: undefined,

@@ -38,7 +38,8 @@ export function createClusterBackups(needs: ClusterBackupsNeeds) {
     majorVersionOf: facts.majorVersionOf.bind(facts),
   }
   const defaults = new DefaultBackups(shared)
-  const [maker, restores] = [new BackupMaker(shared), new BackupRestores(shared)]
+  const maker = new BackupMaker(shared)
+  const restores = new BackupRestores(shared)
   const continuous = new ContinuousBackups({
     ...shared,
     serverNode: (directory) => facts.serverNode(directory),

@@ -10,7 +10,8 @@ import { restorePoints } from './restore-points.ts'
 export function createRestores(backups: ClusterBackups, replacements: DataReplacements): Restores {
   /** Checks the plan rather than the request, because a restore may take further directories along. */
   function requireOwn({ name, backup, target }: RestorePart, { directories }: RestoreFacts, limit: RestoreLimit): void {
-    const [source, record] = [directories.get(name), backups.record(name)]
+    const source = directories.get(name)
+    const record = backups.record(name)
     if (!source || ![...source.services, ...target.services].every(limit.hasService))
       throw limit.denial('cannot restore data that another project uses. Ask an admin')
     if (record && mayBeForeign(record, backup.id, source.deployment.project))

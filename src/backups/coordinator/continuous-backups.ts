@@ -113,7 +113,8 @@ export class ContinuousBackups {
     const concerned = [...records.all].filter(([, record]) => isContinuous(record) || record.log?.hasSlot)
     const deployed = concerned.length > 0 ? directories() : undefined
     for (const [name] of concerned) {
-      const [directory, progress] = [deployed?.get(name), this.#progressOf(name)]
+      const directory = deployed?.get(name)
+      const progress = this.#progressOf(name)
       const nodeId = directory && this.#needs.serverNode(directory)
       if (!directory || nodeId === undefined) progress.goodMs = clock.nowMs()
       if (directory && nodeId === undefined && progress.listedMs === -Infinity) this.#catchUp(directory)
@@ -236,7 +237,8 @@ export class ContinuousBackups {
     const { chain: current } = this.#needs.records.all.get(name)?.log ?? {}
     // The ends come first, because they decide which backups still have a log.
     for (const { chain } of this.#chains(name)) {
-      const [known, time] = [this.#ends(name)[chain], found[chain]]
+      const known = this.#ends(name)[chain]
+      const time = found[chain]
       if (time !== undefined)
         progress.ends[chain] = {
           ...known,
@@ -244,9 +246,11 @@ export class ContinuousBackups {
           checked: latest(time, known?.checked),
         }
     }
-    let [hasNewHole, isCurrentCut] = [false, false]
+    let hasNewHole = false
+    let isCurrentCut = false
     for (const { chain, bases } of this.#chains(name)) {
-      const [known, time] = [this.#ends(name)[chain], found[chain]]
+      const known = this.#ends(name)[chain]
+      const time = found[chain]
       const expected = time === undefined ? before[chain]?.changed : latest(time, before[chain]?.changed)
       if (!spans || !known || expected === undefined) continue
       const own = spans.filter((span) => span.chain === chain)
@@ -282,7 +286,8 @@ export class ContinuousBackups {
   }
 
   async #cut(name: string, chain: string, { after, until }: LogDamage): Promise<void> {
-    const [progress, known] = [this.#progressOf(name), this.#ends(name)[chain]]
+    const progress = this.#progressOf(name)
+    const known = this.#ends(name)[chain]
     const { bases = [] } = this.#chains(name).find((each) => each.chain === chain) ?? {}
     const affected = bases.filter(({ time }) => isAfter(until, time))
     if (!known) return
@@ -323,7 +328,8 @@ export class ContinuousBackups {
   async #advance(directory: DataDirectory, nodeId: NodeId, operation: BackupWork): Promise<void> {
     const { clock, records, isBusy } = this.#needs
     const { name } = directory
-    const [record, progress] = [records.all.get(name) as ConfiguredRecord, this.#progressOf(name)]
+    const record = records.all.get(name) as ConfiguredRecord
+    const progress = this.#progressOf(name)
     if (!isContinuous(record)) return isBusy(name) ? undefined : this.#end(directory, nodeId, operation)
     if (record.log?.chain === undefined) {
       if (

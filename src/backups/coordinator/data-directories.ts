@@ -67,7 +67,8 @@ export function formatOf(
 /** Lists the variables with a database's accounts whose values differ between two services. */
 export function differingAccounts(source: DataDirectory, target: DataDirectory, needs: AccountNeeds): string[] {
   const { variables } = engineIn(target, needs.artifacts)?.dumps.accounts ?? {}
-  const [own, other] = [variablesOf(source, needs), variablesOf(target, needs)]
+  const own = variablesOf(source, needs)
+  const other = variablesOf(target, needs)
   return Object.keys({ ...own, ...other }).filter((name) => variables?.test(name) && own[name] !== other[name])
 }
 

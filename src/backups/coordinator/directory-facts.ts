@@ -101,7 +101,8 @@ export class DirectoryFacts {
   /** Suggests a node to restore on. The node that stores the backups comes last, because they would then be beside the data. */
   restoreNode({ name, nodes: [from = ''], deployment: { service } }: DataDirectory): string {
     if (this.isOnline(from)) return from
-    const [plans, nodes] = [this.#needs.state.plans(), this.#needs.reconciler.planNodes()]
+    const plans = this.#needs.state.plans()
+    const nodes = this.#needs.reconciler.planNodes()
     const store = this.#needs.records.all.get(name)?.location?.node
     const rank = ({ nodeId, role }: (typeof nodes)[number]): number =>
       nodeId === store ? 2 : Number(role !== 'worker')
@@ -135,7 +136,8 @@ export class DirectoryFacts {
   majorVersionOf(directory: DataDirectory): number | undefined {
     const { artifacts } = this.#needs
     const { artifact } = directory.deployment
-    const [{ server } = {}, packed] = [this.record(directory.name), artifacts.get(artifact)]
+    const { server } = this.record(directory.name) ?? {}
+    const packed = artifacts.get(artifact)
     if (!packed || !engineIn(directory, artifacts)?.upgrade) return undefined
     return server?.artifact === artifact ? server.majorVersion : majorVersionOf(packed)
   }
@@ -164,7 +166,8 @@ export class DirectoryFacts {
   }
 
   newest(name: string): BackupToRead {
-    const [target, record] = [this.directory(name), this.configured(name)]
+    const target = this.directory(name)
+    const record = this.configured(name)
     const choice = this.recoverable(name, target)
     const backup = latestOf(name, choice)
     const period = periodOf(choice, backup)

@@ -20,7 +20,8 @@ export function majorVersionProblem(
   before: PackedService | undefined,
   next: PackedService | undefined,
 ): string | undefined {
-  const [from, to] = [before, next].map(majorVersionOf)
+  const from = majorVersionOf(before)
+  const to = majorVersionOf(next)
   if (!plan?.data?.length || from === undefined || to === undefined || from === to) return undefined
   return `its data is of ${before && engineOf(before)?.upgrade?.title} ${from}, which version ${to} cannot read. To convert it and keep the old data, run: p2p data upgrade ${service} ${artifact}`
 }
@@ -32,7 +33,8 @@ export function planUpgrade(
   artifact: string,
   serviceIn: (artifact: string) => PackedService | undefined,
 ): PlannedUpgrade {
-  const [before, next] = [serviceIn(deployment.artifact), serviceIn(artifact)]
+  const before = serviceIn(deployment.artifact)
+  const next = serviceIn(artifact)
   if (!next)
     throw refusal(
       name,

@@ -150,7 +150,8 @@ export function planRestore(
     warn(`These have no known backup, so any data of theirs stays as it is: ${skipped.join(', ')}`)
   for (const nodeId of new Set(parts.flatMap(({ target }) => target.nodes.filter((each) => !facts.isOnline(each)))))
     warn(switchOffText(nodeId))
-  const [replaced, age] = [parts.map(({ target }) => target.name).join(', '), ageText(facts, parts)]
+  const replaced = parts.map(({ target }) => target.name).join(', ')
+  const age = ageText(facts, parts)
   const summary = parts.every((part) => part.name === part.target.name)
     ? `The changes of the last ${age} are lost in ${replaced}`
     : `All data in ${replaced} is replaced with data of ${name} that is ${age} old`

@@ -24,7 +24,8 @@ export function planSchedules(
   before: readonly ServicePlan[],
   recordOf: (directory: string) => BackupRecord | undefined,
 ): ProjectPart {
-  const [changes, denied] = [[] as ScheduleChange[], [] as string[]]
+  const changes = [] as ScheduleChange[]
+  const denied = [] as string[]
   const isAllowed = rights === 'admin' || push?.setsBackups
   const existing = dataDirectories(before)
   for (const { name: directory, services: users } of dataDirectories(plans).values()) {

@@ -129,7 +129,8 @@ async function withBackups(
     const failure = settings && (await backups.rediscover(name, settings, nodeId, context))
     // Only a node can have been lost with the cluster. Any other destination may just be unreachable.
     if (settings && failure && destinationOf(settings.to).kind !== 'node') throw refusal(name, failure)
-    const [directory, record] = [directoryOf(needs, name), backups.record(name)]
+    const directory = directoryOf(needs, name)
+    const record = backups.record(name)
     if (!failure && record?.backups[0]) found.push(part)
     else if (holdsData(directory, record) && !mayStartEmpty) problems.push(failure ?? `${name} has no backup`)
     else if (directory.hasData) notes.push(`Warning: ${name} has no backup, so it starts empty`)

@@ -60,7 +60,8 @@ export function recoverable({ record, ends, receiver, nowMs, openUntil }: Recove
   })
   periods.sort((a, b) => Date.parse(b.to) - Date.parse(a.to))
   const backups = record.backups.filter(isUsable)
-  const [[newest], [last]] = [backups, periods]
+  const [newest] = backups
+  const [last] = periods
   const isLogNewer = last && newest && !isAfter(newest.time, last.to)
   const isBeginning = (chain: string): boolean => chain === current && ends[chain] === undefined
   return {

@@ -62,7 +62,8 @@ export function readDer(bytes: Uint8Array, lengthBytesMax = 2): DerElement[] {
 }
 
 function readElement(bytes: Uint8Array, start: number, lengthBytesMax: number): DerElement {
-  const [tag, first] = [bytes[start], bytes[start + 1]]
+  const tag = bytes[start]
+  const first = bytes[start + 1]
   if (tag === undefined || first === undefined || (tag & 0x1f) === 0x1f) throw new RangeError('it is not valid DER')
   const lengthBytes = first < 0x80 ? 0 : first & 0x7f
   if (first === 0x80 || lengthBytes > lengthBytesMax)

@@ -124,7 +124,8 @@ export function rolesOf({ role, projects = [], views = [], owns = [] }: Readonly
 export function memberGrant(roles: ReadonlyMap<string, MemberRole>, creates?: true): Grant {
   const named = (...wanted: MemberRole[]): string[] =>
     [...roles].flatMap(([project, role]) => (wanted.includes(role) ? project : []))
-  const [projects, views] = [named('operator', 'owner'), named('viewer')]
+  const projects = named('operator', 'owner')
+  const views = named('viewer')
   if (projects.length === 0 && !creates)
     return views.includes('*') ? { role: 'viewer' } : { role: 'viewer', projects: views }
   return grantOf({ role: 'operator', projects, ...(views.length > 0 && { views }), owns: named('owner'), creates })

@@ -121,7 +121,8 @@ class ImageBuilder {
 
   async build(): Promise<void> {
     const { name, isCurrent } = await this.#engine.version()
-    const [preparing, starting] = [this.#prepare(isCurrent), isCurrent ? this.#startBuildKit() : undefined]
+    const preparing = this.#prepare(isCurrent)
+    const starting = isCurrent ? this.#startBuildKit() : undefined
     await Promise.allSettled([preparing, starting])
     const { buildKit, classic, target } = await preparing
     // An earlier BuildKit lacks features that the classic builder imitates.
@@ -143,7 +144,8 @@ class ImageBuilder {
 
   async #prepare(isCurrent: boolean): Promise<PreparedDockerfiles> {
     const { cache, work, source, read, runTool, signal } = this.#run
-    const [label, tags] = [this.#engine.classic.labelOf(cache), this.#bases.map(({ tag }) => tag)]
+    const label = this.#engine.classic.labelOf(cache)
+    const tags = this.#bases.map(({ tag }) => tag)
     const request: ContextRequest = { args: this.#image.args, label, tags, isCurrent }
     await runTool(['context', work, source.digest, String(source.sizeBytes)], () => read(source.digest, signal), {
       env: { P2P_CONTEXT: JSON.stringify(request) },
@@ -218,7 +220,8 @@ class ImageBuilder {
       this.#bases
         .reduce((result, { tag, name }) => result.replaceAll(new RegExp(`${tag}(@sha256:\\w+)?`, 'g'), name), text)
         .replaceAll('p2p-stage-', 'stage-')
-    const [text, mask] = [new PassThrough(), new SecretMask(Object.values(secrets))]
+    const text = new PassThrough()
+    const mask = new SecretMask(Object.values(secrets))
     log.follow(text, mask)
     const onOutput = (part: string): void => void (NOISE.test(part) || text.write(readable(part)))
     const build = { context: join(work, CONTEXT_DIRECTORY), dockerfile, args, labels, usesCache, onOutput, signal }

@@ -151,7 +151,8 @@ export class NodeBuilds {
       throw new DeployError('P2P_DEPLOY_BUSY', 'The node cannot accept a build now')
     const cache = job.cache.slice(0, 16)
     const directory = join(this.#root, cache)
-    const [log, ended] = [new OutputTail(clock, BUILD_OUTPUT, () => {}), new AbortController()]
+    const log = new OutputTail(clock, BUILD_OUTPUT, () => {})
+    const ended = new AbortController()
     const build: RunningBuild = { project: job.project, directory, log, ended, progress: { state: 'waiting' } }
     this.#builds.set(job.id, build)
     const released = new Promise((resolve) => ended.signal.addEventListener('abort', resolve))

@@ -96,8 +96,11 @@ async function build(
   job: BuildJob,
   { directory, log, signal }: { directory: string; log: OutputTail; signal: AbortSignal },
 ): Promise<BuiltFile[]> {
-  const [work, output, keyFile] = [join(directory, 'work'), outputDirectoryOf(directory), join(directory, 'key')]
-  const [root, home] = [join(work, 'app'), join(work, 'home')]
+  const work = join(directory, 'work')
+  const output = outputDirectoryOf(directory)
+  const keyFile = join(directory, 'key')
+  const root = join(work, 'app')
+  const home = join(work, 'home')
   const folder = join(root, job.folder)
   await recordOwner(directory, job.project)
   for (const path of [work, output]) await mkdir(path, { recursive: true, mode: 0o700 })

@@ -255,8 +255,10 @@ class BuildFollower {
       }
       await uploads.commit(digest, authorise)
     }
-    const [layers, bundle] = [files.slice(0, -1), files.at(-1) as BuiltFile]
-    const [slots, failed] = [new Semaphore(COPIES_MAX), new AbortController()]
+    const layers = files.slice(0, -1)
+    const bundle = files.at(-1) as BuiltFile
+    const slots = new Semaphore(COPIES_MAX)
+    const failed = new AbortController()
     const copyLayer = (layer: BuiltFile): Promise<void> => copy(layer).catch((error: unknown) => failed.abort(error))
     // A retry would find an upload busy unless all have ended.
     await Promise.allSettled(layers.map((layer) => slots.run(() => copyLayer(layer), failed.signal)))

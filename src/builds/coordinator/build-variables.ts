@@ -85,7 +85,8 @@ export function unreadNotes(before: Readonly<Record<string, string>>, now: Reado
 export function variableAdvice(reason: string, log: readonly string[], withheld: readonly string[]): string[] {
   // The output of commands that succeeded is no evidence.
   const output = log.slice(log.findLastIndex((line) => /^(?:\S*\$|#\d+ \[.*?\] RUN|Step \S+ : RUN) /.test(line)) + 1)
-  const [errors, closing] = [errorLines(output).join('\n'), output.slice(-CLOSING_LINES).join('\n')]
+  const errors = errorLines(output).join('\n')
+  const closing = output.slice(-CLOSING_LINES).join('\n')
   if (!reason.includes('exited with code') || /SyntaxError|Parse error|error TS\d|Type error/.test(errors)) return []
   if (`${errors}\n${closing}`.includes(STAND_IN_HOST)) {
     const fix = /prerender|collect page data|getStatic/i.test(output.join('\n'))

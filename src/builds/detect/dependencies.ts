@@ -70,7 +70,8 @@ function gradleDependencies(folder: string, modules: readonly string[]): string[
 /** Lists the packages that the app in a folder needs in production, in any language and in lower case. */
 export function dependencyNames(folder: string): string[] {
   const keysIn = (file: string, path: string): string[] => Object.keys(settingOf(folder, file, path) ?? {})
-  const [npm, development] = [keysIn('package.json', 'dependencies'), keysIn('package.json', 'devDependencies')]
+  const npm = keysIn('package.json', 'dependencies')
+  const development = keysIn('package.json', 'devDependencies')
   const python = [requirementsOf(folder), settingOf(folder, 'pyproject.toml', 'project.dependencies')].flat().join('\n')
   const modules = javaModules(folder)
   const gems = text(folder, 'Gemfile').replaceAll(/^group(?: +:(?:development|test),?)+ do$.*?^end/gms, '')

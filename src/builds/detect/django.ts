@@ -6,7 +6,8 @@ import { djangoRoot, settingsModule } from './python-apps.ts'
 
 /** Describes a Django project by reading its settings for production. */
 export function describeDjango(folder: string): Framework | false {
-  const [root, dependencies] = [djangoRoot(folder), dependencyNames(folder)]
+  const root = djangoRoot(folder)
+  const dependencies = dependencyNames(folder)
   if (root === undefined || dependencies.includes('flask')) return false
   const manage = `python3 ${posix.join(root, 'manage.py')}`
   const { project, production, source } = settingsOf(posix.join(folder, root))

@@ -30,7 +30,8 @@ const WATCHER = /^(nodemon|ts-node-dev|tsnd|--watch|watch)$/
 export function nodeStart(folder: string): NodeStart {
   const json = readPackageJson(folder)
   const packages = Object.keys({ ...json.dependencies, ...json.devDependencies })
-  const [name, words] = [startScriptName(folder), startWords(folder)]
+  const name = startScriptName(folder)
+  const words = startWords(folder)
   const script = name === undefined ? '' : expandScript(folder, `npm run ${name}`)
   const isServer = dependenciesOf(json).some((each) => SERVERS.test(each))
   if (packages.some((each) => SERVER_BUILDERS.test(each))) return { expectation: 'the server that its build writes' }

@@ -56,7 +56,8 @@ export async function prepareContext(
   const { dockerfile, links } = JSON.parse(settings) as ContextSettings
   const baseOf = async (name: string): Promise<{ tag: string; config: ImageConfig }> => {
     const index = source.bases?.findIndex((base) => base.name === name) ?? -1
-    const [base, tag] = [source.bases?.[index], tags[index]]
+    const base = source.bases?.[index]
+    const tag = tags[index]
     if (!base || !tag) throw new Error(`The source lacks the base image ${name}. Deploy again`)
     return { tag, config: parseImageConfig(base.config) }
   }

@@ -73,7 +73,8 @@ function outputOf({ folder, manifest: { exec }, files: packed }: LocalBuild): Ou
 }
 
 function pathsIn(root: string, skipped: readonly string[]): string[] {
-  const [folders, paths] = [['.'], [] as string[]]
+  const folders = ['.']
+  const paths = [] as string[]
   for (const folder of folders) {
     if (folders.length + paths.length > ENTRIES_MAX) break
     try {
@@ -124,7 +125,8 @@ async function variableFindings({ variables, environment }: LocalBuild, output: 
     for (const name of names) if (source.includes(name)) inSource.add(name)
   }
   const differing = names.filter((name) => {
-    const [wanted, used] = [variables[name], local.get(name)?.value]
+    const wanted = variables[name]
+    const used = local.get(name)?.value
     // Servers read variables such as PUBLIC_URL when they start.
     if (!inSource.has(name) || (name.startsWith('PUBLIC_') && inOutput.has(name))) return false
     if (wanted === undefined) return inOutput.has(used ?? '')

@@ -81,11 +81,13 @@ function divide(entries: readonly LayerFileEntry[]): LayerFileEntry[][] {
 
 /** Yields a layer's uncompressed bytes. */
 function* contentOf(root: string, entries: readonly LayerFileEntry[], onNative?: () => void): Generator<Buffer> {
-  let [chunk, filled] = [Buffer.allocUnsafe(CHUNK_BYTES), 0]
+  let chunk = Buffer.allocUnsafe(CHUNK_BYTES)
+  let filled = 0
   function* makeRoom(): Generator<Buffer> {
     if (filled + 2 * HEADER_BYTES_MAX <= CHUNK_BYTES) return
     yield chunk.subarray(0, filled)
-    ;[chunk, filled] = [Buffer.allocUnsafe(CHUNK_BYTES), 0]
+    chunk = Buffer.allocUnsafe(CHUNK_BYTES)
+    filled = 0
   }
   for (const entry of entries) {
     yield* makeRoom()
@@ -167,7 +169,8 @@ export async function packLayers(
 
 /** @param diffId the content's hash for a gzipped layer, and undefined for a zstd layer */
 async function compress(content: Iterable<Buffer>, unfinished: string, diffId: string | undefined): Promise<Layer> {
-  const [compressed, file] = [createHash('sha256'), createWriteStream(unfinished)]
+  const compressed = createHash('sha256')
+  const file = createWriteStream(unfinished)
   const compressor =
     diffId === undefined
       ? createZstdCompress({ chunkSize: CHUNK_BYTES, params: { [constants.ZSTD_c_compressionLevel]: 1 } })
@@ -194,7 +197,8 @@ export async function unpackLayers(layers: readonly LayerSource[], directory: st
   const root = join(directory, OUTPUT_FOLDER)
   const folders = new Set<string>()
   const links: { path: string; target: string }[] = []
-  let [count, bytes] = [0, 0]
+  let count = 0
+  let bytes = 0
   const admit = (entry: LayerFileEntry): void => {
     if (!isSafe(entry)) throw forbidden(entry.path)
     checkLimits(++count, (bytes += sizeOf(entry)))

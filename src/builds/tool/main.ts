@@ -44,13 +44,15 @@ try {
     const input = new ByteStreamReader(process.stdin)
     // Each layer comes from the earlier directory, or else as that many bytes of the input.
     const [earlier = '', ...listed] = rest
-    let [flushing, unflushedBytes] = [Promise.resolve(), 0]
+    let flushing = Promise.resolve()
+    let unflushedBytes = 0
     const layers = listed.map((each) => {
       const [digest = '', size, compression] = each.split(':')
       const decompress = compression === 'zstd' ? createZstdDecompress : createGunzip
       const content = (): AsyncIterable<Uint8Array> => {
         if (unflushedBytes > UNFLUSHED_BYTES_MAX) {
-          ;[flushing, unflushedBytes] = [flushing.then(flush), 0]
+          flushing = flushing.then(flush)
+          unflushedBytes = 0
           // Its error is thrown at the end.
           flushing.catch(() => {})
         }

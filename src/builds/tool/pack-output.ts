@@ -152,7 +152,8 @@ async function packProgram(
   if (exec && (hasRouter(exec) || manifest.web?.files !== undefined)) {
     const files = new Map<string, PackedFile>()
     for (const { path: inRoot, type } of entries) {
-      const [path, absolute] = [posix.relative(settings.folder, inRoot), join(root, inRoot)]
+      const path = posix.relative(settings.folder, inRoot)
+      const absolute = join(root, inRoot)
       if (type === 'file') files.set(path, fileOnDisk(path, absolute, lstatSync(absolute)))
     }
     const selection = { files, leftOut: new Set<string>(), packages: [] }

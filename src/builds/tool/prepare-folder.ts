@@ -38,7 +38,8 @@ export async function prepareFolder(
   mayKeep: boolean,
   isStrict: boolean,
 ): Promise<boolean> {
-  const [root, previous] = [join(work, 'app'), join(work, 'previous')]
+  const root = join(work, 'app')
+  const previous = join(work, 'previous')
   for (const path of [previous, join(work, 'tmp')]) removeTree(path)
   if (has(work, 'app')) renameSync(root, previous)
   for (const name of ['app', 'tmp', 'home']) mkdirSync(join(work, name), { recursive: true })

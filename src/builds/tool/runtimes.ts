@@ -22,7 +22,8 @@ export function checkRuntimes(folder: string, versionOf = installedVersion): voi
 }
 
 function installedVersion(runtime: Runtime, folder: string): string | undefined {
-  const [command, option] = [runtime === 'python' ? 'python3' : runtime, runtime === 'go' ? 'version' : '--version']
+  const command = runtime === 'python' ? 'python3' : runtime
+  const option = runtime === 'go' ? 'version' : '--version'
   // A version manager such as pyenv chooses by the folder, and fails there if it lacks that version.
   for (const cwd of [folder, '/']) {
     const version = /\d+\.\d+\.\d+/.exec(String(spawnSync(command, [option], { cwd }).stdout))?.[0]

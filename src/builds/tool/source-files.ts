@@ -107,7 +107,8 @@ export function workspaceNeeds({ root, folder, paths }: BuildSourceFiles): strin
     .map((path) => posix.dirname(path))
     .filter((each) => isPackageOf(root, each))
   const byName = new Map(packages.map((each) => [readPackageJson(join(root, each)).name, each]))
-  const [seen, order] = [new Set<string>(), [] as string[]]
+  const seen = new Set<string>()
+  const order = [] as string[]
   const visit = (each: string | undefined): void => {
     if (each === undefined || seen.has(each)) return
     seen.add(each)

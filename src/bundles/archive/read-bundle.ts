@@ -79,7 +79,8 @@ async function readSegments(source: AsyncIterable<Uint8Array>, options: ReadBund
   const { signal, onFile = readThrough } = options
   const measured = new MeasuredSource(source)
   const input = new ByteStreamReader(measured)
-  let [count, offset] = [0, 0]
+  let count = 0
+  let offset = 0
   const peek = async (): Promise<BundleSegment | undefined> => {
     signal.throwIfAborted()
     const header = await peekHeader(input)

@@ -43,8 +43,10 @@ export function encodeHeader(part: BundleSegment | Reference): Buffer {
 export async function peekHeader(reader: ByteStreamReader): Promise<BundleSegment | Reference | undefined> {
   const header = Buffer.from(await reader.peek(SEGMENT_HEADER_BYTES))
   if (header.byteLength < SEGMENT_HEADER_BYTES) return undefined
-  const [start, digest] = [header.subarray(0, 16), header.toString('hex', 24)]
-  const [sizeBytes, number] = [header.readUInt32LE(16), header.readUInt32LE(20)]
+  const start = header.subarray(0, 16)
+  const digest = header.toString('hex', 24)
+  const sizeBytes = header.readUInt32LE(16)
+  const number = header.readUInt32LE(20)
   if (start.equals(REFERENCE)) return { bundle: digest, offset: number, sizeBytes }
   const isSegment = start.equals(SEGMENT) && sizeBytes > SEGMENT_HEADER_BYTES
   return isSegment ? { id: digest, fileCount: number, sizeBytes } : undefined

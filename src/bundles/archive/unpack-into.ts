@@ -35,7 +35,8 @@ export async function unpackInto(
   let writer: FolderWriter = new DirectFolderWriter(files, folder)
   let existing = new Set<BundleFile>()
   let head: Uint8Array = new Uint8Array(0)
-  let [fileCount, writtenCount] = [0, 0]
+  let fileCount = 0
+  let writtenCount = 0
   const onManifest = async (manifest: BundleManifest, bytes: Uint8Array): Promise<void> => {
     checkStatement(manifest, statement)
     head = bytes

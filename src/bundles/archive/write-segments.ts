@@ -100,7 +100,9 @@ export async function writeSegments(
       compressing.push(compress(segment, signal))
     return compressing.shift() as Readable
   }
-  let [position, sizeBytes, reusedBytes] = [0, 0, 0]
+  let position = 0
+  let sizeBytes = 0
+  let reusedBytes = 0
   let previous: Reference | undefined
   let previousPosition = 0
   try {

@@ -265,7 +265,8 @@ export class ArtifactStore implements Component {
   requireShare(project: string, unlisted: ArtifactUse = { bytes: 0, count: 0 }): void {
     const uses = usesByProject([...this.#artifacts.values()], this.#projects())
     const { bytes = 0, count = 0 } = uses.get(project) ?? {}
-    const [own, all] = [{ bytes: bytes + unlisted.bytes, count: count + unlisted.count }, this.#use()]
+    const own = { bytes: bytes + unlisted.bytes, count: count + unlisted.count }
+    const all = this.#use()
     const isOver = (of: keyof ArtifactUse, max: number): boolean => own[of] > 0 && own[of] >= shareLimit(all[of], max)
     const isAlone = uses.keys().every((each) => each === project)
     if (isAlone || !(isOver('bytes', this.#bytesMax) || isOver('count', ARTIFACTS_MAX))) return

@@ -64,7 +64,8 @@ function rangesOf(segments: z.infer<typeof SEGMENTS>, base: readonly ListedSegme
   const ranges: Range[] = []
   let offset = 0
   for (const { digest, sizeBytes } of segments) {
-    const [last, baseOffset] = [ranges.at(-1), offsets.get(digest)]
+    const last = ranges.at(-1)
+    const baseOffset = offsets.get(digest)
     const next = last?.baseOffset === undefined ? undefined : last.baseOffset + last.sizeBytes
     if (last && next === baseOffset) last.sizeBytes += sizeBytes
     else ranges.push({ offset, sizeBytes, baseOffset })

@@ -42,7 +42,8 @@ export async function serve(cli: CliContext): Promise<void> {
 }
 
 async function call(base: CliContext, tool: Tool, input: Record<string, unknown>, request: ServerContext['mcpReq']) {
-  let [progress, message] = [0, 'Working']
+  let progress = 0
+  let message = 'Working'
   const { signal, _meta: { progressToken } = {} } = request
   const notify = (): void => {
     if (progressToken === undefined || signal.aborted) return

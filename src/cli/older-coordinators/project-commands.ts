@@ -165,7 +165,8 @@ export async function drainByHand(
     const left = now.deployments.filter(isLeft).map(({ deployment }) => deployment.service)
     const message = `Not empty: ${left.join(', ')} ${left.length === 1 ? 'remains' : 'remain'} on ${node}`
     if (!next || keepsData) return { state: left.length > 0 ? 'failed' : 'succeeded', message }
-    const [{ service }, to] = [next.deployment, next.data?.problem?.move_to as string]
+    const { service } = next.deployment
+    const to = next.data?.problem?.move_to as string
     for (const member of next.group ?? [service]) tried.add(member)
     cli.stderr.write(`Moving ${plain((next.group ?? [service]).join(', '))} to ${plain(to)}, with the data\n`)
     const moved = await moveService(cli, session, { service, node: to }, {}).catch((error: unknown) => {

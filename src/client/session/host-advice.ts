@@ -124,7 +124,8 @@ function dnsAdvice(
 ): string[] {
   if (isBehindProxy) return [`Point ${records} at the proxy or load balancer in front of your gateways`]
   const list = (some: readonly string[]): string => some.map(plain).join(', ')
-  const [hidden, open] = [addresses.filter(isPrivateAddress), addresses.filter((each) => !isPrivateAddress(each))]
+  const hidden = addresses.filter(isPrivateAddress)
+  const open = addresses.filter((each) => !isPrivateAddress(each))
   const advice = `Point ${records} at your gateways: ${list(open.length > 0 ? open : hidden)}`
   if (hidden.length === 0) return [advice]
   return [

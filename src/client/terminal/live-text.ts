@@ -2,7 +2,8 @@ import type { CliContext, Output } from '../context.ts'
 
 const CLEAR_BELOW = '\u001B[J'
 /** Escape sequences that turn line wrapping off and on. With wrapping off, a line wider than the terminal still takes only one row. */
-const [WRAP_OFF, WRAP_ON] = ['\u001B[?7l', '\u001B[?7h']
+const WRAP_OFF = '\u001B[?7l'
+const WRAP_ON = '\u001B[?7h'
 const ROWS_DEFAULT = 24
 /** Matches an ANSI colour sequence, which has zero width. */
 const COLOUR = /(\p{Cc}\[[\d;]*m)/u

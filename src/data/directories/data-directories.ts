@@ -121,7 +121,8 @@ async function moveEntries(from: string, to: string): Promise<void> {
   for (const name of (await namesIn(from)).filter((each) => !isOfDisk(each))) {
     let free = name
     while (taken.has(free)) free += '~'
-    const [source, target] = [pathIn(from, name), pathIn(to, free)]
+    const source = pathIn(from, name)
+    const target = pathIn(to, free)
     const stats = await lstat(source)
     // Moving a directory to another parent requires write permission on the directory.
     const wasReadOnly = stats.isDirectory() && (await makeWritable(source, stats.mode))

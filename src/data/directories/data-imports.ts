@@ -66,11 +66,9 @@ export function createDataImports(
     const marker = siblingPath(directoryName, IMPORTING)
     if (!(await exists(marker))) return
     const name = (await readFile(marker, 'utf8')) || UNPACKED
-    const [outer, inner, complete] = [
-      siblingPath(directoryName, name),
-      inside(directoryName, name),
-      inside(directoryName, UNPACKED_COMPLETE),
-    ]
+    const outer = siblingPath(directoryName, name)
+    const inner = inside(directoryName, name)
+    const complete = inside(directoryName, UNPACKED_COMPLETE)
     if (await exists(outer)) await putInPlace(directoryName, outer)
     else if ((await exists(inner)) || (await exists(complete))) await install(directoryName, inner, complete)
     await remove(marker)
@@ -84,7 +82,8 @@ export function createDataImports(
   }
 
   const beginImport = async (directoryName: string, copy?: StoredDirectory): Promise<DataImport> => {
-    const [directory, marker] = [directoryOf(directoryName), siblingPath(directoryName, IMPORTING)]
+    const directory = directoryOf(directoryName)
+    const marker = siblingPath(directoryName, IMPORTING)
     await files.makeDirectory(directory)
     const { isAttached, mounts } = await disksOf(directory)
     if (mounts[0] !== undefined) {
@@ -96,7 +95,8 @@ export function createDataImports(
       : undefined
     if (volumeNames && isAttached) throw attachedVolumes(directory)
     const at = isAttached ? inside : siblingPath
-    const [unpacked, replaced] = [at(directoryName, UNPACKED), at(directoryName, REPLACED)]
+    const unpacked = at(directoryName, UNPACKED)
+    const replaced = at(directoryName, REPLACED)
     if (await exists(marker)) {
       const message = `An earlier import of the data of ${directoryName} was interrupted. Restart the node to complete it`
       throw new DeployError('P2P_DEPLOY_INVALID', message)

@@ -131,7 +131,8 @@ export function createIncomingMoves(
   const receive: IncomingMoves['receive'] = async (directoryName, move, open, onProgress) => {
     const isAttached = await prepareArrival(directoryName, move)
     const at = isAttached ? inside : siblingPath
-    const [incoming, ahead] = [at(directoryName, `${ARRIVING}-${move.id}`), at(directoryName, aheadName(move))]
+    const incoming = at(directoryName, `${ARRIVING}-${move.id}`)
+    const ahead = at(directoryName, aheadName(move))
     let removed: BytePath[] | undefined
     const complete = inside(directoryName, `${ARRIVING}-complete-${move.id}`)
     if (!(await exists(complete))) {

@@ -59,7 +59,8 @@ export function createOutgoingMoves(directories: DataDirectories, live: LiveData
 
   return {
     async setAside(directoryName, move, onProgress = () => {}, isAhead = false) {
-      const [aside, directory] = [asidePath(directoryName, move), directoryOf(directoryName)]
+      const aside = asidePath(directoryName, move)
+      const directory = directoryOf(directoryName)
       if (await exists(aside)) return
       // The data that an unfinished move has staged is kept. Its marker file and its packed volumes are not needed.
       for (const name of (await namesIfAny(dirname(aside))).filter((each) => each.startsWith(ASIDE))) {

@@ -230,7 +230,8 @@ export async function treeProgram(): Promise<void> {
     const visit = (path: BytePath): void => {
       current = path
       const [from, to] = path === '' ? [changes, copy] : [child(changes, path), child(copy, path)]
-      const [source, target] = [absolute(from), absolute(to)]
+      const source = absolute(from)
+      const target = absolute(to)
       const stats = fs.lstatSync(source, { bigint: true })
       if (!stats.isDirectory() || !statsOf(to)?.isDirectory()) remove(to)
       if (stats.isSymbolicLink()) fs.symlinkSync(fs.readlinkSync(source, 'buffer'), target)

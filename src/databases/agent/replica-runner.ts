@@ -199,7 +199,8 @@ export class ReplicaRunner {
 
   async #ask<T>(limitMs: number, question: (server: ServerConnection) => Promise<T>): Promise<T> {
     const { clock } = this.#needs
-    const [runId, atMs] = [this.#runId(), clock.nowMs()]
+    const runId = this.#runId()
+    const atMs = clock.nowMs()
     if (!this.#open || this.#open.runId !== runId || atMs - this.#open.atMs > RECONNECT_MS) {
       this.#disconnect()
       const closing = new AbortController()

@@ -131,7 +131,9 @@ export class Replica implements ReplicaRoutes {
 
   /** Asks the running server for its state, and promotes it if it is to be the primary. Never rejects. */
   async observe(server: ReplicaServer): Promise<void> {
-    const [replication, mark, runId] = [this.#accepted(), this.#needs.mark(), this.#needs.runId()]
+    const replication = this.#accepted()
+    const mark = this.#needs.mark()
+    const runId = this.#needs.runId()
     if (!replication || !mark || runId === undefined || this.#dataState(replication) !== 'complete') return
     const { revision, primary, change } = replication
     const isPrimary = primary.nodeId === this.#needs.nodeId
@@ -156,7 +158,8 @@ export class Replica implements ReplicaRoutes {
     const history = this.#history
     if (!history || history.runId !== this.#needs.runId()) return
     this.#history = undefined
-    const [offset, mark] = [await files.endLog(), this.#needs.mark()]
+    const offset = await files.endLog()
+    const mark = this.#needs.mark()
     if (mark && offset !== undefined && history.runId === this.#needs.runId())
       await this.#amend(mark, { end: { history: history.number, timeline: 1, offset } })
   }

@@ -79,7 +79,8 @@ export class ClusterDatabases implements Databases {
   suggestedVersions(): DatabaseVersions {
     const labels = this.#needs.reconciler.planNodes().flatMap((node) => Object.keys(node.labels))
     const entries = DATABASE_KINDS.map((kind) => {
-      const [usual, prefix] = [serverOf(kind).image.usualVersion, `${SERVER_LABEL_PREFIX}${kind}:`]
+      const usual = serverOf(kind).image.usualVersion
+      const prefix = `${SERVER_LABEL_PREFIX}${kind}:`
       const installed = labels
         .flatMap((label) => (label.startsWith(prefix) ? label.slice(prefix.length) : []))
         .filter((version) => version.split('.').length === usual.split('.').length)
@@ -149,10 +150,8 @@ export class ClusterDatabases implements Databases {
       const value = this.#needs.secrets.value(secret, deployment.secretVersions?.[secret] ?? 0)
       return value && encodeURIComponent(value)
     }
-    const [user = serverOf(kind).fixedUser ?? '', password = ''] = [
-      valueOf(DATABASE_SECRETS.user),
-      valueOf(DATABASE_SECRETS.password),
-    ]
+    const user = valueOf(DATABASE_SECRETS.user) ?? serverOf(kind).fixedUser ?? ''
+    const password = valueOf(DATABASE_SECRETS.password) ?? ''
     return {
       url: databaseUrl(kind, { user, password, address: `127.0.0.1:${port}`, name }),
       target: `${service}:${portName}`,

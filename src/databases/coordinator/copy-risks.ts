@@ -70,7 +70,8 @@ export function roomRisk(service: string, copy: Copy, copies: readonly Copy[], r
   const size = reports.report(copies[0]?.nodeId ?? '')?.disk?.dataBytes
   if (!report?.disk || size === undefined || isDiskFull(report) || (state !== 'serving' && state !== 'streaming'))
     return undefined
-  const [needed, available] = [cloneBytes(size), report.disk.freeBytes + report.disk.expendableBytes]
+  const needed = cloneBytes(size)
+  const available = report.disk.freeBytes + report.disk.expendableBytes
   if (available >= needed) return undefined
   return {
     kind: 'unprotected',

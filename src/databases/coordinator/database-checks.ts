@@ -92,7 +92,8 @@ export function collationWarnings(
 ): string[] {
   if (!before?.manifest.container || !next?.manifest.container || !hasData(service, history)) return []
   if (!engineOf(next)?.servers.some(({ collations }) => collations) || engineOf(before) !== engineOf(next)) return []
-  const [major, nextMajor] = [before, next].map(majorVersionOf)
+  const major = majorVersionOf(before)
+  const nextMajor = majorVersionOf(next)
   if (major && nextMajor && major !== nextMajor) return []
   const [from, to] = [before, next].map(({ manifest, image }) => ({
     content: [manifest.container?.image, image?.layers.map(({ digest }) => digest)].join(),

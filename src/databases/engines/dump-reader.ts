@@ -1,7 +1,8 @@
 import { setImmediate } from 'node:timers/promises'
 
 /** Patterns may match this many characters, and look this far behind. */
-const [AHEAD, BEHIND] = [256, 4]
+const AHEAD = 256
+const BEHIND = 4
 /** This much is scanned before the event loop gets a turn. */
 const SLICE_BYTES = 32 * 1_024
 const STATEMENT_MB_MAX = 400

@@ -40,7 +40,8 @@ export function withLibrary(manifest: Manifest, line: string): string {
 /** Returns the manifest with which a node runs a service. */
 export function withCurrentLibrary(manifest: Manifest): Manifest {
   const program = programOf(manifest)
-  const [tools, current] = [program?.files?.['tools'] ?? '', escapePlaceholders(libraryOf(manifest))]
+  const tools = program?.files?.['tools'] ?? ''
+  const current = escapePlaceholders(libraryOf(manifest))
   if (tools.endsWith(current)) return manifest
   const files = { ...program?.files, tools: `${tools}\n${current}` }
   return { ...manifest, [manifest.container ? 'container' : 'exec']: { ...program, files } }

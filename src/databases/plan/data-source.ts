@@ -75,7 +75,8 @@ export function standbyAdvice(service: string, source: DataSource): string | und
   if (source.kind === 'standby')
     return `${service} has a standby on ${source.online.join(' and ')} with newer data than any backup. To continue with it: ${failover}`
   if (source.kind !== 'undecided') return undefined
-  const [online, offline] = [source.online.join(' and '), source.offline.join(' and ')]
+  const online = source.online.join(' and ')
+  const offline = source.offline.join(' and ')
   if (offline === '')
     return `${service} has a standby on ${online}, but the age of its data is unknown. To continue with it: ${failover}`
   const instead = online === '' ? '' : `. To continue with the standby on ${online} instead: ${failover}`

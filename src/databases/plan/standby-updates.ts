@@ -68,7 +68,8 @@ function isPrimaryOutdated(plan: ServicePlan): boolean {
 
 /** A new password for the apps needs no restart. One for the admin has to reach all copies at once, because they sign in to each other. */
 function takesTurns(plan: ServicePlan, generation: number): boolean {
-  const [from, to] = [deploymentOf(plan, generation), deploymentOf(plan)]
+  const from = deploymentOf(plan, generation)
+  const to = deploymentOf(plan)
   const differs = (part: (deployment: Deployment) => unknown): boolean =>
     JSON.stringify(part(from)) !== JSON.stringify(part(to))
   if (from.processGeneration === to.processGeneration || !to.database?.copies) return false

@@ -85,11 +85,9 @@ export class DataTransfers {
     }
     if (dump) this.#needs.requireSettled(service)
     else this.#needs.requireIdle(service, directory)
-    const [stdin, stdout, stderr] = [
-      new PassThrough(),
-      new PassThrough({ highWaterMark: OUTPUT_BYTES }),
-      new PassThrough(),
-    ]
+    const stdin = new PassThrough()
+    const stdout = new PassThrough({ highWaterMark: OUTPUT_BYTES })
+    const stderr = new PassThrough()
     command.takeOutput(stdout, stderr)
     command.takeInput?.(stdin)
     const signal = AbortSignal.any([command.signal, cancel.signal])

@@ -64,7 +64,8 @@ export class PlanRecovery implements ClusterRecovery {
     return {
       services: changes.flatMap(({ service, after }) => {
         const before = state.plan(service)
-        const [inBackup, onNodes] = [before && facts(deploymentOf(before)), facts(deploymentOf(after))]
+        const inBackup = before && facts(deploymentOf(before))
+        const onNodes = facts(deploymentOf(after))
         const isSame = inBackup?.generation === onNodes?.generation
         return isSame ? [] : { service, in_backup: inBackup ?? null, on_nodes: onNodes ?? null }
       }),

@@ -43,7 +43,8 @@ export function hostnameWarnings(before: ArtifactFacts | undefined, next: Artifa
   const { container, permissions } = before?.manifest ?? {}
   if (!container || !next?.manifest.container) return []
   if (Object.keys(container.volumes ?? {}).length === 0 && !permissions?.write.length) return []
-  const [from, to] = [hostnameOf(next.service, container), hostnameOf(next.service, next.manifest.container)]
+  const from = hostnameOf(next.service, container)
+  const to = hostnameOf(next.service, next.manifest.container)
   if (from === to) return []
   return [
     `The hostname changes from ${from} to ${to}. A program that files its data under that name, as RabbitMQ does, will not find it. To keep the name, set hostname to ${from}`,

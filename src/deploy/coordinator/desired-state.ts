@@ -126,7 +126,8 @@ export class DesiredState {
     const inTurn = async (shared: readonly ServicePlan[]): Promise<void> => {
       for (const plan of shared) await this.setPlan(plan)
     }
-    const [shared, others] = [plans.filter(isShared), plans.filter((plan) => !isShared(plan))]
+    const shared = plans.filter(isShared)
+    const others = plans.filter((plan) => !isShared(plan))
     const outcomes = await Promise.allSettled([inTurn(shared), ...others.map((plan) => this.setPlan(plan))])
     const failed = outcomes.find((outcome) => outcome.status === 'rejected')
     if (failed) throw failed.reason
@@ -194,7 +195,8 @@ export class DesiredState {
   /** Records that a removed service's data has been deleted, on one node or on all. */
   async forgetDataLeft(service: string, nodeId?: NodeId): Promise<void> {
     if (!this.#left.has(service)) return
-    const [key, rest] = [LEFT + service, this.dataLeftOn(service).filter((each) => each !== (nodeId ?? each))]
+    const key = LEFT + service
+    const rest = this.dataLeftOn(service).filter((each) => each !== (nodeId ?? each))
     await this.#commit([rest.length > 0 ? { type: 'put', key, value: jsonValue(rest) } : { type: 'delete', key }])
     if (rest.length > 0) this.#left.set(service, rest)
     else this.#left.delete(service)

@@ -383,7 +383,8 @@ export class Reconciler {
   }
 
   #announce(): void {
-    const [before, plans] = [this.#announced, this.#needs.state.plans()]
+    const before = this.#announced
+    const plans = this.#needs.state.plans()
     this.#announced = plans
     // A plan keeps its position unless a service was added or removed.
     const changed = plans.filter((plan, i) => plan !== before[i] && !before.includes(plan))

@@ -70,7 +70,8 @@ export function prepareRollback(
     const summary = `${service} cannot be rolled back`
     return { preview: previewOf(needs, plan, {}, { summary, target, result: current, refusals }) }
   }
-  const [running, restored] = [artifacts.get(current.artifact), artifacts.get(target.artifact)]
+  const running = artifacts.get(current.artifact)
+  const restored = artifacts.get(target.artifact)
   const next = state.lastGeneration(service) + 1
   const returned = rolledBackTo(target, current, {
     version: (name, wanted) => secrets.version(name, loginVersion(state, service, name) ?? wanted),
@@ -128,7 +129,8 @@ function previewOf(
     ...limitRefusals(result, { rights, plan, manifestOf }),
     ...checkClusterSecrets(result, plan, needs.secrets.clusterUseOf).refusals,
   ].map(({ code, message }) => ({ code, message }))
-  const [from, to] = [current, result].map(manifestOf)
+  const from = manifestOf(current)
+  const to = manifestOf(result)
   const changes = [...diffDeployments(current, result), ...(from && to ? diffManifests(from, to) : [])]
   return {
     service: plan.service,
@@ -183,7 +185,8 @@ export function restoredAccess(
 ): string[] {
   const { service } = result
   const ofSecrets = secretsOf(result).flatMap((name) => {
-    const [version, latest] = [versionIn(result, name), secrets.version(name)]
+    const version = versionIn(result, name)
+    const latest = secrets.version(name)
     const isWithdrawn = !secretsOf(current).includes(name)
     const isReplaced = version !== latest && latest !== undefined && version !== versionIn(current, name)
     if (!isReplaced) return isWithdrawn ? [`${service} gets the secret ${name} again`] : []

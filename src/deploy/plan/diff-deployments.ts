@@ -31,7 +31,8 @@ const DEPTH_MAX = 6
  * for a new service.
  */
 export function diffDeployments(before: Deployment | undefined, after: Deployment): Change[] {
-  const [from, to] = [before ? fieldsOf(before) : new Map<string, string>(), fieldsOf(after)]
+  const from = before ? fieldsOf(before) : new Map<string, string>()
+  const to = fieldsOf(after)
   if (!before) {
     for (const [path, text] of fieldsOf({ ...after, ...DEPLOYMENT_DEFAULTS, ...UNSET })) {
       if (!ALWAYS_SHOWN.has(path) && to.get(path) === text) to.delete(path)

@@ -19,7 +19,8 @@ const CONTEXT = 30
 
 /** Lists the settings that differ between the manifests of two bundles. Plans end up in build logs, so possible secrets are hidden. */
 export function diffManifests(before: Manifest, after: Manifest): Change[] {
-  const [from, to] = [settingsOf(before), settingsOf(after)]
+  const from = settingsOf(before)
+  const to = settingsOf(after)
   return [...new Set([...to.keys(), ...from.keys()])]
     .filter((path) => from.get(path) !== to.get(path))
     .sort()

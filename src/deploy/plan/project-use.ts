@@ -66,7 +66,8 @@ export function judgeChange(
   after: UseByService,
 ): LimitJudgement {
   const verdict: LimitJudgement = { refused: [], growing: [], shrinking: [] }
-  const [from, to] = [totalOf(before), totalOf(after)]
+  const from = totalOf(before)
+  const to = totalOf(after)
   const services = [...new Set([...before.keys(), ...after.keys()])]
   for (const resource of CLAIMED) {
     const growthOf = (service: string): number =>

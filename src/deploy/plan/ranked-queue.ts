@@ -35,7 +35,8 @@ export class RankedQueue {
   }
 
   insert(ranked: RankedNode): void {
-    let [low, high] = [0, this.#sorted.length]
+    let low = 0
+    let high = this.#sorted.length
     while (low < high) {
       const middle = (low + high) >> 1
       if (compareRank(this.#sorted[middle] as RankedNode, ranked) < 0) low = middle + 1

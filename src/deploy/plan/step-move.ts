@@ -102,7 +102,8 @@ function isIdle(plan: ServicePlan, target: AssignmentReport | undefined): boolea
 
 /** Whether both nodes have cleaned up after a move that is over or cancelled. */
 function hasEnded({ move, service }: MovingPlan, facts: MoveFacts): boolean {
-  const [source, target] = [facts.report(move.from, service), facts.report(move.to, service)]
+  const source = facts.report(move.from, service)
+  const target = facts.report(move.to, service)
   const isTargetDone = progressOf(move, target)?.state === 'dropped' || facts.isGone(move.to) || !!target?.failure
   const sourceState = progressOf(move, source)?.state
   // If the target is lost before the source has deleted its copy, that copy may be the last one. Ending the move leaves it on the source.
@@ -123,7 +124,8 @@ function stepCopying(plan: MovingPlan, facts: MoveFacts, elapsedMs: number): Cop
   const { movedForMs, moveWatch, ...rest } = plan
   const { move } = plan
   const { from, to } = move
-  const [source, target] = [facts.report(from, plan.service), facts.report(to, plan.service)]
+  const source = facts.report(from, plan.service)
+  const target = facts.report(to, plan.service)
   const { healthyMs, deadlineMs } = deploymentOf(plan)
   const phase = movePhase(move, source, target)
   if (phase === 'starting' && isIdle(plan, target)) return { plan: rest, isReady: true }

@@ -4,7 +4,8 @@ import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 /** Whether `to` is older than `from` according to Semantic Versioning 2.0.0. False if either is not a valid version. */
 export function versionGoesBackwards(from: string, to: string): boolean {
   if (to === UNVERSIONED) return false
-  const [before, after] = [semver.parse(from), semver.parse(to)]
+  const before = semver.parse(from)
+  const after = semver.parse(to)
   return before !== null && after !== null && semver.lt(after, before)
 }
 
@@ -14,7 +15,8 @@ export function versionGoesBackwards(from: string, to: string): boolean {
  */
 export function promisesCompatibility(from: string, to: string): boolean {
   if (to === UNVERSIONED) return false
-  const [before, after] = [semver.parse(from), semver.parse(to)]
+  const before = semver.parse(from)
+  const after = semver.parse(to)
   if (!before || !after || before.major !== after.major) return false
   return before.major > 0 || before.minor === after.minor
 }

@@ -140,7 +140,8 @@ export class SecretStore {
   /** Like {@link set}, in one transaction. The names must differ. */
   async setAll(values: readonly SecretValue[], by: string): Promise<void> {
     const changed = new Map<string, StoredSecret>()
-    let [count, sum] = [this.facts().length, this.#bytes()]
+    let count = this.facts().length
+    let sum = this.#bytes()
     for (const { name, value } of values) {
       const problem = secretProblem(name, value)
       if (problem !== undefined) throw invalid(problem, name)

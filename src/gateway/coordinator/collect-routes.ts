@@ -17,7 +17,8 @@ export async function collectRoutes(
   gateways: readonly NodeId[],
   ask: (nodeId: NodeId) => Promise<unknown>,
 ): ReturnType<GatewayAdmin['routes']> {
-  const [table, missing] = [new RouteTable(), [] as NodeId[]]
+  const table = new RouteTable()
+  const missing = [] as NodeId[]
   let spanMs = 0
   const collect = async (nodeId: NodeId): Promise<void> => {
     const counted = RESPONSE.parse(await ask(nodeId))

@@ -113,7 +113,8 @@ function hostDifferences(inBackup: readonly Host[], onNodes: readonly Host[]): H
   const before = new Map(inBackup.map((host) => [formatHost(host), host]))
   const after = new Map(onNodes.map((host) => [formatHost(host), host]))
   return [...new Set([...before.keys(), ...after.keys()])].sort().flatMap((host) => {
-    const [old, current] = [before.get(host), after.get(host)]
+    const old = before.get(host)
+    const current = after.get(host)
     const keys = Object.keys({ ...old, ...current }) as (keyof Host)[]
     const changed = keys.filter((key) => !NOT_SETTINGS.has(key) && !isDeepStrictEqual(old?.[key], current?.[key]))
     if (targetOf(old) === targetOf(current) && changed.length === 0) return []

@@ -28,7 +28,8 @@ export function readCustomCertificate(certificateText: string, keyText: string, 
     throw invalid('The key does not match the certificate. Use the key that the certificate was requested with')
   const names = namesOf(leaf)
   if (names.length === 0) throw invalid('The certificate has no DNS names, so browsers would reject it')
-  const [fromMs, endsMs] = [leaf.validFromDate.getTime(), leaf.validToDate.getTime()]
+  const fromMs = leaf.validFromDate.getTime()
+  const endsMs = leaf.validToDate.getTime()
   if (endsMs <= nowMs) throw invalid(`The certificate expired on ${leaf.validTo}. Obtain a new certificate`)
   if (fromMs > nowMs) throw invalid(`The certificate is not valid until ${leaf.validFrom}. Check this machine's clock`)
   const chain = chainOf(leaf, certificates)

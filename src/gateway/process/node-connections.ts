@@ -95,7 +95,8 @@ export class NodeConnections {
         ...(isOwn && { [DIRECT_HEADER]: '1' }),
         ...(affinity && { [CLIENT_TAG_HEADER]: affinity.client, [PINNED_HEADER]: affinity.instance }),
       })
-      const [instance, port] = [String(headers[INSTANCE_HEADER]), headers[PORT_HEADER]?.toString()]
+      const instance = String(headers[INSTANCE_HEADER])
+      const port = headers[PORT_HEADER]?.toString()
       if (status === 200) {
         // Another node must not make this gateway connect to a port on its own machine.
         const isDirect = isOwn && DIRECT_HEADER in headers

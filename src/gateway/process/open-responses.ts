@@ -62,9 +62,13 @@ export class OpenResponses {
   async untilNoneIsSlow(waitMsMax: number): Promise<void> {
     const clock = this.#clock
     const untilMs = clock.nowMs() + waitMsMax
-    let [watched, sinceMs] = [[...this.#open.keys()], clock.nowMs()]
+    let watched = [...this.#open.keys()]
+    let sinceMs = clock.nowMs()
     while (watched.some((response) => this.#open.has(response)) && clock.nowMs() < untilMs) {
-      if (clock.nowMs() - sinceMs >= SLOW_MS) [watched, sinceMs] = [[...this.#open.keys()], clock.nowMs()]
+      if (clock.nowMs() - sinceMs >= SLOW_MS) {
+        watched = [...this.#open.keys()]
+        sinceMs = clock.nowMs()
+      }
       await delay(clock, SLOW_CHECK_MS)
     }
   }

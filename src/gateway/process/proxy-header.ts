@@ -57,7 +57,8 @@ function parseText(bytes: Buffer): ProxyHeader | undefined {
 
 function parseBinary(bytes: Buffer): ProxyHeader | undefined {
   if (bytes.length < V2_FIXED_BYTES) return undefined
-  const [command, protocol] = [bytes.readUInt8(12), bytes.readUInt8(13)]
+  const command = bytes.readUInt8(12)
+  const protocol = bytes.readUInt8(13)
   const sizeBytes = V2_FIXED_BYTES + bytes.readUInt16BE(14)
   if (command !== V2_COMMANDS.local && command !== V2_COMMANDS.proxy)
     throw new Error('the binary header has an unknown version or command')

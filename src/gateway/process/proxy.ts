@@ -112,10 +112,8 @@ export class Proxy {
       ranges: new AddressRanges(plan.cloudflare?.ranges ?? []),
       names: new Set(plan.cloudflare?.names),
     }
-    const [proxies, balancers] = [
-      new AddressRanges(gateway.trustedProxies),
-      new AddressRanges(gateway.proxyProtocol ?? []),
-    ]
+    const proxies = new AddressRanges(gateway.trustedProxies)
+    const balancers = new AddressRanges(gateway.proxyProtocol ?? [])
     // A TCP load balancer passes on whatever headers the client wrote.
     this.#trusted = { check: (address) => proxies.check(address) && !balancers.check(address) }
   }

@@ -124,7 +124,9 @@ export class ResponseRelay {
   #flush(): void {
     clearImmediate(this.#scheduled)
     this.#scheduled = undefined
-    const [head, chunks, bytes] = [this.#head, this.#chunks, this.#chunkBytes]
+    const head = this.#head
+    const chunks = this.#chunks
+    const bytes = this.#chunkBytes
     this.#head = undefined
     this.#chunks = []
     this.#chunkBytes = 0

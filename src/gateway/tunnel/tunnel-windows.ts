@@ -87,7 +87,8 @@ export class TunnelWindows {
    * @param frameBytes the frame that has just arrived. If it has used up the window, nothing can follow it before the reply
    */
   #measure(frameBytes = 0): void {
-    const [atMs, atBytes] = [this.#clock.nowMs(), this.#receivedBytes]
+    const atMs = this.#clock.nowMs()
+    const atBytes = this.#receivedBytes
     this.#measured = { atMs, atBytes }
     this.#isMeasuring = true
     this.#pings.ping((error) => {
@@ -95,7 +96,8 @@ export class TunnelWindows {
       if (error) return
       const path = this.#path
       const nowMs = this.#clock.nowMs()
-      const [roundTripMs, deliveredBytes] = [nowMs - atMs, Math.max(this.#receivedBytes - atBytes, frameBytes)]
+      const roundTripMs = nowMs - atMs
+      const deliveredBytes = Math.max(this.#receivedBytes - atBytes, frameBytes)
       if (deliveredBytes <= WINDOW_BYTES_MIN) path.remeasure(nowMs)
       // Each tunnel has a window of its own, so several can deliver more than one window together.
       const inFlightBytes = Math.min(deliveredBytes, path.bytes)

@@ -55,7 +55,8 @@ export class ClusterCheck implements NodeCheck {
         'P2P_CLUSTER_NO_LEADER',
         'The leader has just started, and has not heard from all nodes yet. Try again in 30 s',
       )
-    const [input, backups] = [this.#input(), this.#needs.backups()]
+    const input = this.#input()
+    const backups = this.#needs.backups()
     const deployments = new Map(input.plans.map((plan) => [plan.service, deploymentOf(plan)]))
     const reports = reconciler.reports()
     const reportOf = (service: string, nodeId: NodeId): AssignmentReport | undefined =>
@@ -106,7 +107,8 @@ export class ClusterCheck implements NodeCheck {
     if (!last || online.length < 2 || previews.some(({ refusals }) => refusals.length > 0)) return [...previews]
     const predictorOf = (all: readonly ServicePlan[]): LossPredictor =>
       new LossPredictor({ ...input, plans: all.filter((plan) => !isPreview(deploymentOf(plan))).map(withExpectedData) })
-    const [before, after] = [predictorOf(input.plans), predictorOf(plans)]
+    const before = predictorOf(input.plans)
+    const after = predictorOf(plans)
     const losses = await this.#inSlices(online, ({ nodeId }) => {
       const down = [...after.predict(nodeId).down.keys()]
       const known = down.length > 0 ? before.predict(nodeId).down : undefined
@@ -114,10 +116,8 @@ export class ClusterCheck implements NodeCheck {
     })
     const worse = losses.flat()
     if (worse.length === 0) return [...previews]
-    const [nodeIds, services] = [
-      new Set(worse.map(({ nodeId }) => nodeId)),
-      new Set(worse.map(({ service }) => service)),
-    ]
+    const nodeIds = new Set(worse.map(({ nodeId }) => nodeId))
+    const services = new Set(worse.map(({ service }) => service))
     const lost = `${nodeIds.size > 1 ? 'one of ' : ''}${nodeList([...nodeIds])}`
     const lossNote = `Losing ${lost} would now leave ${nodeIds.size > 1 && services.size > 1 ? 'some of ' : ''}${nodeList([...services].sort())} down until you act. See: p2p nodes check`
     return previews.map((each) => (each.service === last.service ? { ...each, lossNote } : each))
@@ -125,7 +125,8 @@ export class ClusterCheck implements NodeCheck {
 
   #input(): LossInput {
     const { state, reconciler, artifacts, router, neededForControl } = this.#needs
-    const [plans, nodes] = [state.plans(), reconciler.planNodes()]
+    const plans = state.plans()
+    const nodes = reconciler.planNodes()
     const withoutCode = plans.map((plan) => deploymentOf(plan)).filter(({ artifact }) => !artifacts.get(artifact))
     return {
       plans,

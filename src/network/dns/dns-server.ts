@@ -115,7 +115,8 @@ export class DnsServer implements Component {
   }
 
   async stop(): Promise<void> {
-    const [udp, tcp] = [this.#udp, this.#tcp]
+    const udp = this.#udp
+    const tcp = this.#tcp
     this.#udp = undefined
     this.#tcp = undefined
     for (const socket of this.#connections.keys()) socket.destroy()

@@ -51,7 +51,8 @@ export async function openBackup(
   let damage: string | undefined
   try {
     for (const name of names) {
-      const [file, bytes] = [join(folder, 'vault'), await place.read(name)]
+      const file = join(folder, 'vault')
+      const bytes = await place.read(name)
       await writeFile(file, bytes, { mode: 0o600 })
       try {
         return { name, bytes, ...(await describe(file, recoveryKey)) }

@@ -22,7 +22,8 @@ export async function loadStoredRole(store: ControlStore, entries: IdentityEntri
   if (!stored) return undefined
   const operations: StoreWrite[] = []
   for (const part of ['certificate', 'key', 'trust'] as const) {
-    const [from, to] = [stored.entries[part], entries[part]]
+    const from = stored.entries[part]
+    const to = entries[part]
     const value = from === to ? undefined : (await store.get(from))?.value
     if (value) operations.push({ type: 'put', key: to, value }, { type: 'delete', key: from })
   }

@@ -139,7 +139,8 @@ export class AcmeClient {
     if (!renewalInfo || !id) return undefined
     const { body, retryAfterMs } = await this.#account.get(`${renewalInfo.replace(/\/$/, '')}/${id}`, signal)
     const { start = '', end = '' } = (body.suggestedWindow ?? {}) as { start?: string; end?: string }
-    const [startMs, endMs] = [Date.parse(start), Date.parse(end)]
+    const startMs = Date.parse(start)
+    const endMs = Date.parse(end)
     if (startMs < endMs) return { startMs, endMs, retryAfterMs }
     throw invalidResponse('the suggested renewal window must end after it starts')
   }

@@ -262,7 +262,8 @@ export class AuthorityStore {
       return
     }
     const newRoot = await signing.createRoot('P2P Core root CA', serial(), caValidity(nowMs), crlUrl)
-    const [oldSigner, newSigner] = [await signing.loadSigner(rootMaterial), await signing.loadSigner(newRoot)]
+    const oldSigner = await signing.loadSigner(rootMaterial)
+    const newSigner = await signing.loadSigner(newRoot)
     const linkValidity = { ...caValidity(nowMs), notAfterMs: this.notAfterMs }
     const link = await signing.signLink(oldSigner, newSigner, serial(), linkValidity, crlUrl)
     const next = await signing.createIssuing(newSigner, 'P2P Core issuing CA', serial(), caValidity(nowMs), crlUrl)

@@ -199,7 +199,8 @@ function addressBytes(address: string): Uint8Array {
   if (isIPv4(address)) return Uint8Array.from(address.split('.'), Number)
   const [head = '', tail] = address.split('::')
   const groups = (text: string): string[] => (text === '' ? [] : text.split(':'))
-  const [front, back] = [groups(head), groups(tail ?? '')]
+  const front = groups(head)
+  const back = groups(tail ?? '')
   const zeros = Array.from({ length: tail === undefined ? 0 : 8 - front.length - back.length }, () => '0')
   const all = [...front, ...zeros, ...back]
   assert(all.length === 8, `${address} must be a canonical IP address`)

@@ -6,7 +6,8 @@ import type { Socket } from 'node:net'
  */
 export function ignoreWriteErrors(socket: Socket): void {
   /* oxlint-disable no-underscore-dangle -- the names are Node's */
-  const [write, writev] = [socket._write.bind(socket), socket._writev?.bind(socket)]
+  const write = socket._write.bind(socket)
+  const writev = socket._writev?.bind(socket)
   socket._write = (chunk, encoding, done) => write(chunk, encoding, () => done())
   socket._writev = (chunks, done) => writev?.(chunks, () => done())
   /* oxlint-enable no-underscore-dangle */

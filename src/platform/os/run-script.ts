@@ -38,7 +38,8 @@ export function runScript(
     windowsHide: true,
     windowsVerbatimArguments,
   })
-  let [output, errors] = ['', '']
+  let output = ''
+  let errors = ''
   const kill = (): void => {
     if (child.pid !== undefined) killGroup(child.pid)
     // Windows has no process groups.

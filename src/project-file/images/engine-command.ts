@@ -106,7 +106,8 @@ export class EngineCommand {
   /** Returns why the `compose` subcommand cannot resolve a Compose file, or undefined if it can. */
   async composeProblem(): Promise<{ cause: string; fix: string; isInstalled: boolean } | undefined> {
     const { isOk, output } = await this.run(['compose', 'version'])
-    const [command, fix] = [`"${this.name} compose"`, 'Install Docker Compose 2 or later']
+    const command = `"${this.name} compose"`
+    const fix = 'Install Docker Compose 2 or later'
     if (!isOk) return { cause: `${command} does not work on this machine`, fix, isInstalled: false }
     if (!/podman-compose version/.test(output)) return undefined
     const cause = `${command} runs podman-compose, which lacks "config --format"`

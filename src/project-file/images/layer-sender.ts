@@ -18,7 +18,8 @@ export function layerSender(
   image: ObtainedImage,
 ): (diffId: string) => Promise<StoredLayer> {
   const { diffIds } = image.facts
-  const [ahead, turns] = [new Semaphore(LAYERS_AHEAD_MAX), new Semaphore(1)]
+  const ahead = new Semaphore(LAYERS_AHEAD_MAX)
+  const turns = new Semaphore(1)
   const send = async (diffId: string): Promise<StoredLayer> => {
     const index = diffIds.indexOf(diffId)
     const title = `layer ${index + 1} of ${diffIds.length}`

@@ -129,7 +129,8 @@ export class RegistryClient {
       if (offset === size) return
       const response = await this.#get(`blobs/${digest}`, offset > 0 ? { range: `bytes=${offset}-` } : {}, signal)
       if (response.statusCode !== 206) {
-        ;[hash, offset] = [createHash('sha256'), 0]
+        hash = createHash('sha256')
+        offset = 0
         await file.truncate()
       }
       for await (const chunk of this.#chunks(response)) {
@@ -165,7 +166,8 @@ export class RegistryClient {
       const url = new URL(`/v2/${this.#reference.repository}/${path}`, this.#origin)
       return this.#follow(url, { headers: { ...headers, ...(authorization && { authorization }) } }, signal)
     }
-    const [used, isFirst] = [this.#authorization, !this.#hasResponded]
+    const used = this.#authorization
+    const isFirst = !this.#hasResponded
     let { response, url } = await send(await used?.catch(() => undefined)).catch((error: unknown) => {
       if (!this.#isLocal || !isFirst || !(error instanceof TransientError)) throw error
       this.#origin = `http://${this.#reference.host}`

@@ -136,10 +136,8 @@ export function addFromRender(proposal: Proposal): void {
           : undefined
       const { value, generateValue, fromDatabase, fromService } = original ?? written
       const reference = fromDatabase ?? fromService
-      const [database, part] = [
-        (fromDatabase ? databases : caches).get(reference?.name ?? ''),
-        URL_PARTS.get(reference?.property ?? ''),
-      ]
+      const database = (fromDatabase ? databases : caches).get(reference?.name ?? '')
+      const part = URL_PARTS.get(reference?.property ?? '')
       if (database !== undefined && part !== undefined) {
         addVariables(draft, { [name]: `{url:${database}${part}}` })
         if (fromService && part !== '')

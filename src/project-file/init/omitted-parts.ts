@@ -38,7 +38,8 @@ export async function nameOmittedParts({ folder, drafts, guesses, checks, warnin
     ...drafts.map(({ keys }) => JSON.stringify(keys.build ?? '')),
     ...dockerfiles.map((file) => sourceText(folder, file)),
   ]
-  const [parts, libraries] = [partsBelow(folder), [] as string[]]
+  const parts = partsBelow(folder)
+  const libraries = [] as string[]
   for (const part of new Set([...parts, ...packages])) {
     if (drafts.some(({ keys }) => keys.path === part)) continue
     const path = join(folder, part)

@@ -146,7 +146,8 @@ function nameOldAddresses({ guesses, checks, warnings, missingVariables, domain 
 function nodeVersionFiles({ folder, unpinned, guesses }: Proposal): Record<string, string> {
   const files: Record<string, string> = {}
   for (const [path, dated] of unpinned) {
-    const [file, version] = [join(path, '.node-version'), dated?.version ?? major(PINNED_NODE.version)]
+    const file = join(path, '.node-version')
+    const version = dated?.version ?? major(PINNED_NODE.version)
     if (existsSync(join(folder, file))) continue
     files[file] = `${version}\n`
     guesses.add(
@@ -174,7 +175,8 @@ function commentOf(sentence: string): string {
 
 function linesOf(proposal: Proposal, draft: Draft): string[] {
   const { key, keys, hosts, comment, countComment, rootDockerfile: dockerfile } = draft
-  const [isRouted, host] = [proposal.domain !== undefined, proposal.hostOf(draft)]
+  const isRouted = proposal.domain !== undefined
+  const host = proposal.hostOf(draft)
   const all = {
     ...Object.fromEntries(FIRST_KEYS.map((name) => [name, undefined])),
     // Without hosts, a service with a command needs "web" in order to get a port.

@@ -44,7 +44,9 @@ export function fileDatabase(key: string, keys: ResolvedKeys & { database: strin
   const given = adoptedWith === undefined ? undefined : keys.secrets?.[adoptedWith]
   const [named] = database.variables.flatMap((variable) => keys.env?.[variable] ?? [])
   const usual = (given && database.adopted) ?? database.usual
-  const [admin, user, password] = [`${key}.admin-password`, `${key}.user`, `${key}.password`]
+  const admin = `${key}.admin-password`
+  const user = `${key}.user`
+  const password = `${key}.password`
   return {
     kind,
     version,

@@ -164,7 +164,8 @@ function merged(base: Mapping, over: Mapping): Mapping {
   return Object.fromEntries(
     keys.map((key) => {
       if (!Object.hasOwn(over, key)) return [key, base[key]]
-      const [before, after] = [base[key], over[key]]
+      const before = base[key]
+      const after = over[key]
       return [key, isMapping(after) ? merged(isMapping(before) ? before : {}, after) : after]
     }),
   )

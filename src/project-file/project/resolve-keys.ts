@@ -52,10 +52,12 @@ function withUrls(
   databases: ReadonlyMap<string, FileDatabase | undefined>,
 ): Omit<ResolvedService, 'database'> {
   const problems: ResolvedService['problems'] = []
-  const [secrets, uses] = [{ ...keys.secrets }, { ...keys.uses }]
+  const secrets = { ...keys.secrets }
+  const uses = { ...keys.uses }
   const known = [...databases].flatMap(([key, database]) => (database ? key : []))
   const partsOf = (key: string, database: FileDatabase): Record<string, () => string> => {
-    const [local, target] = [localName(key), `${key}:${database.portName}`]
+    const local = localName(key)
+    const target = `${key}:${database.portName}`
     const use = (suffix: string): string => {
       const name = (keys.uses?.[local] ?? target) === target ? local : `url-${local}`
       uses[name] = target

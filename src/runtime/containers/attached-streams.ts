@@ -26,7 +26,8 @@ export interface AttachedStreams {
  * @param isTerminal whether the process has a terminal, whose output is a single stream without frames
  */
 export function attachedStreams(socket: Socket, isTerminal = false): AttachedStreams {
-  const [stdout, stderr] = [new PassThrough(), new PassThrough()]
+  const stdout = new PassThrough()
+  const stderr = new PassThrough()
   const closing = new AbortController()
   const discarding = new AbortController()
   let first = ''

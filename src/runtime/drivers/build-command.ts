@@ -48,7 +48,8 @@ export async function runBuildProcess(
     takeInput,
     takeOutput,
   })
-  let [isOverLimit, isMeasuring] = [false, false]
+  let isOverLimit = false
+  let isMeasuring = false
   const measure = async (): Promise<void> => {
     if (isMeasuring) return
     isMeasuring = true

@@ -48,7 +48,8 @@ export class PoolTable {
     if (this.#isBuiltin(name)) throw nameTaken(name, 'a built-in service')
     if (holder && holder !== pool) {
       if (holder.origin === 'deployed') throw this.#renameOnConflict(pool, name, 'a deployed service')
-      const [ownFolder, other] = [basename(pool.folder ?? ''), basename(holder.folder ?? '')]
+      const ownFolder = basename(pool.folder ?? '')
+      const other = basename(holder.folder ?? '')
       if (other < ownFolder) throw this.#renameOnConflict(pool, name, `the service in folder ${other}`)
       holder.refuse(nameTaken(name, `the service in folder ${ownFolder}`).message)
       this.#rename(holder, `${name}@${other}`)

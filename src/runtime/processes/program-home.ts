@@ -24,7 +24,8 @@ const USER_GEMS = '{.gem,.local/share/gem}/ruby/*'
  * Call it before any service starts.
  */
 export async function recordSharedHomes(stateDirectory: string): Promise<void> {
-  const [directory, file] = [servicesStateOf(stateDirectory), sharedHomeFileOf(stateDirectory)]
+  const directory = servicesStateOf(stateDirectory)
+  const file = sharedHomeFileOf(stateDirectory)
   if (existsSync(file)) return
   await mkdir(directory, { recursive: true, mode: 0o700 })
   await writeFile(`${file}.new`, (await readdir(directory)).filter(isServiceName).join('\n'), { flush: true })

@@ -75,7 +75,8 @@ export async function seedVolume(seed: string, path: string, modes: CopyModes): 
 /** Copies a folder's content into an empty directory. */
 export async function copyFolder(from: string, to: string, modes: CopyModes): Promise<void> {
   for (const entry of await readdir(from, { withFileTypes: true })) {
-    const [source, target] = [join(from, entry.name), join(to, entry.name)]
+    const source = join(from, entry.name)
+    const target = join(to, entry.name)
     if (entry.isSymbolicLink()) await symlink(await readlink(source), target)
     else if (entry.isDirectory()) await mkdir(target).then(() => copyFolder(source, target, modes))
     else if (entry.isFile() && entry.name !== EMPTY_FOLDER_MARK) {

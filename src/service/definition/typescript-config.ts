@@ -51,7 +51,8 @@ export function legacyDecorators(path: string): DecoratorOptions | undefined {
   const optionOf = <Name extends keyof DecoratorOptions>(name: Name): DecoratorOptions[Name] =>
     firstIn(config, ({ compilerOptions }) => compilerOptions?.[name])
   if (optionOf('experimentalDecorators') !== true) return undefined
-  const [useDefineForClassFields, target] = [optionOf('useDefineForClassFields'), optionOf('target')]
+  const useDefineForClassFields = optionOf('useDefineForClassFields')
+  const target = optionOf('target')
   return {
     experimentalDecorators: true,
     ...(useDefineForClassFields !== undefined && { useDefineForClassFields }),

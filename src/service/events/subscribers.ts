@@ -86,7 +86,8 @@ export class Subscribers {
    */
   patternsOf(service: string, isExpected = false): string[] {
     const own = [...this.#all].filter(({ subscription }) => subscription.service === service)
-    const [current, absent] = [own.filter(({ absence }) => !absence), own.filter(({ absence }) => absence)]
+    const current = own.filter(({ absence }) => !absence)
+    const absent = own.filter(({ absence }) => absence)
     const recipients = isExpected ? [...current, ...absent] : current
     const forms = new Set(recipients.map(({ subscription }) => recordForm(subscription)))
     return [...forms].slice(0, PATTERNS_MAX).sort()

@@ -55,7 +55,8 @@ export class ChangeCounter {
 
   /** Raises the count, unless the term has ended. Safe to repeat. @throws {EtcdError} */
   async increment(client: EtcdClient, fence: { key: string; createRevision: number }): Promise<void> {
-    const [expected, lost] = [this.#seen, this.#lost]
+    const expected = this.#seen
+    const lost = this.#lost
     const { succeeded, responses } = await client.call<TxnResponse>('kv/txn', {
       compare: [createdAt(fence.key, fence.createRevision)],
       success: [{ request_put: { key: encode(this.#keys.changes), prev_kv: true } }],

@@ -130,7 +130,8 @@ class ClusterAlerts implements AlertsApi, Component {
       .flatMap((alert) => (audience ? (seenBy(audience, alert, alert.effects) ?? []) : alert))
       .sort(firingFirst)
       .map((alert) => alertWire(alert, active, nowMs))
-    const [silences, targets] = [this.#silences.held(nowMs).map(silenceWire), this.#outbox.targets()]
+    const silences = this.#silences.held(nowMs).map(silenceWire)
+    const targets = this.#outbox.targets()
     if (!audience) return { alerts, silences, targets }
     return audience.hide({
       alerts,

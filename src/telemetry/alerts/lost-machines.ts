@@ -128,7 +128,8 @@ function lossOf(
   const missing = ran.filter(
     (name) => isMissing(name) && (nowMs - sinceMs < AFTERMATH_MS || (deployed.has(name) && cannotMove(name))),
   )
-  const [affected, blocked] = [withClients(ran, deployed), withClients(missing, deployed)]
+  const affected = withClients(ran, deployed)
+  const blocked = withClients(missing, deployed)
   const follows = (problem: Problem | undefined): boolean => {
     if (!problem) return false
     const { cause, service = '', caused_by: explanation = '' } = problem

@@ -10,7 +10,8 @@ export function noticesFor(
   silences: readonly ActiveSilence[],
 ): AlertNotice[] {
   const changed = changes.flatMap(({ alert, before }): AlertNotice[] => {
-    const [was, is] = [seenBy(audience, alert, before), seenBy(audience, alert, alert.effects)]
+    const was = seenBy(audience, alert, before)
+    const is = seenBy(audience, alert, alert.effects)
     if (was && !is) return [{ type: 'resolved', alert: was }]
     return is && !was && silencesOf(alert, silences).length === 0 ? [{ type: 'fired', alert: is }] : []
   })

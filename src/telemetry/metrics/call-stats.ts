@@ -41,7 +41,8 @@ export function addCalls(sums: CallSums, { calls, errors, durations }: CompactCa
   sums.callsPerS += calls / seconds
   sums.errorsPerS += errors / seconds
   for (let at = 0; at < durations.length; at += 2) {
-    const [bound, count] = [durations[at] as number, durations[at + 1] as number]
+    const bound = durations[at] as number
+    const count = durations[at + 1] as number
     sums.durations.set(bound, (sums.durations.get(bound) ?? 0) + count)
   }
 }

@@ -24,7 +24,8 @@ interface Point {
 
 /** Returns a node's machine and service metrics, named according to the OpenTelemetry semantic conventions where they apply. */
 export function nodeMetrics({ machine, services, traffic }: NodeMetricsSource, startMs: number): OtlpMetric[] {
-  const [measured, taken] = [machine(), traffic()]
+  const measured = machine()
+  const taken = traffic()
   const metrics = [
     ...(measured ? machineMetrics(measured) : []),
     ...methodMetrics(services.methodMetrics(), startMs),

@@ -71,9 +71,11 @@ function regressionOf(
   nowMs: number,
 ): RouteVerdict | undefined {
   const earlier = slots.filter(({ toMs }) => toMs <= startedAtMs)
-  const [before, since] = [totalOf(earlier), totalOf(after)]
+  const before = totalOf(earlier)
+  const since = totalOf(after)
   if (before.requests === 0 || since.failures < FAILURES_MIN || hasRecovered(after)) return undefined
-  const [shareBefore, share] = [shareOf(before), shareOf(since)]
+  const shareBefore = shareOf(before)
+  const share = shareOf(since)
   if (share < SHARE_MIN.regressed || share < 2 * shareBefore) return undefined
   if (!differSignificantly(before, since) || hasWorkedBeforeFailing(after)) return undefined
   const first = after.findIndex(({ failures }) => failures > 0)

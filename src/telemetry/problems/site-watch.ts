@@ -135,7 +135,8 @@ export class SiteWatch implements Component {
     const own = behind.filter((name) => statuses.get(name)?.deployment.project === project)
     const [change] = own.flatMap((name) => this.#seen.get(name)?.change ?? []).sort((a, b) => b.endedAtMs - a.endedAtMs)
     const outageMs = Math.max(...behind.map((name) => this.#seen.get(name)?.outageMs ?? 0))
-    const known = [this.#failing.get(host)].find((each) => each?.changedMs === change?.endedAtMs)
+    const earlier = this.#failing.get(host)
+    const known = earlier?.changedMs === change?.endedAtMs ? earlier : undefined
     const isFresh = change !== undefined && nowMs - change.endedAtMs < HOUR_MS
     const verdicts = [...routes].flatMap(([route, slots]): [string, RouteVerdict][] => {
       const verdict = judgeRoute(route, slots, { nowMs, change: isFresh ? change : undefined, outageMs })

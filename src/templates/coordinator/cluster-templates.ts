@@ -33,7 +33,8 @@ interface TemplateNeeds extends ToolNeeds {
 /** Turns templates into stored files, which are planned, approved and deployed like a push. Leader only. */
 export function createTemplates(needs: TemplateNeeds): Templates & Component {
   const { store, secrets } = needs
-  const [queue, stopped] = [new SerialQueue(), new AbortController()]
+  const queue = new SerialQueue()
+  const stopped = new AbortController()
   const stored = async () => (await getJson<Catalogue | null>(store, CATALOGUE_KEY)) ?? undefined
   let waiting = 0
 

@@ -32,7 +32,8 @@ export async function runTool(
     throw refused('A catalogue is read in a sandbox. Install bubblewrap and git on every coordinator, and restart them')
   if (!input.request) await removeCache(directory)
   await mkdir(directory, { recursive: true, mode: 0o700 })
-  const [cwd, { command, readable }] = [await realpath(directory), templateTool()]
+  const cwd = await realpath(directory)
+  const { command, readable } = templateTool()
   const chunks: Buffer[] = []
   let bytes = 0
   let code: number | null = null
@@ -64,7 +65,8 @@ export async function runTool(
     // A killed git leaves its locks behind.
     if (code !== 0 && code !== REFUSED) await removeCache(directory)
   }
-  const [output, subject] = [Buffer.concat(chunks).toString(), input.request?.template ?? input.url]
+  const output = Buffer.concat(chunks).toString()
+  const subject = input.request?.template ?? input.url
   if (bytes > OUTPUT_BYTES_MAX)
     throw refused(`${subject} is too large: the result exceeds ${OUTPUT_BYTES_MAX / 1_024} KB. Choose another`)
   if (code === 0) return JSON.parse(output)

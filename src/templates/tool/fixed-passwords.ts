@@ -41,7 +41,8 @@ export function replaceFixedPasswords(
     // Its arguments are names, which often equal the password.
     elsewhere.push(words.join(' ').replace(/pg_isready[^;&|\n]*/g, ''))
   }
-  const [notes, warnings]: [string[], string[]] = [[], []]
+  const notes: string[] = []
+  const warnings: string[] = []
   for (const [value, named] of Map.groupBy(fixed, valueAt)) {
     const inUrls = places.filter((place) => valueAt(place).includes(`:${value}@`))
     const all = [...named, ...inUrls]

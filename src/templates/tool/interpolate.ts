@@ -9,7 +9,8 @@ export interface Variables {
 /** Expands `$NAME`, `${NAME}`, `${NAME:-default}` and its relatives, and `$$`. */
 export function interpolate(text: string, variables: Variables): string {
   const pattern = /\$(?:\$|([A-Za-z_]\w*)|\{([A-Za-z_]\w*)(?:\}|(:?)([-+?])))/g
-  let [result, end] = ['', 0]
+  let result = ''
+  let end = 0
   for (let match = pattern.exec(text); match; match = pattern.exec(text)) {
     const [, bare, name = bare, colon, operator] = match
     result += text.slice(end, match.index)
@@ -30,7 +31,8 @@ export function interpolate(text: string, variables: Variables): string {
 }
 
 function closingBrace(text: string, start: number, name: string): number {
-  for (let [index, depth] = [start, 1]; index < text.length; index++) {
+  let depth = 1
+  for (let index = start; index < text.length; index++) {
     if (text[index] === '{') depth++
     else if (text[index] === '}' && --depth === 0) return index
   }

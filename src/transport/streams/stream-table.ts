@@ -94,7 +94,9 @@ export class StreamTable implements StreamLink {
   receive(payload: Uint8Array): void {
     if (payload.length < HEADER_BYTES) return
     const frame = Buffer.from(payload.buffer, payload.byteOffset, payload.length)
-    const [type, id, body] = [frame[0] as number, frame.readUInt32BE(1), frame.subarray(HEADER_BYTES)]
+    const type = frame[0] as number
+    const id = frame.readUInt32BE(1)
+    const body = frame.subarray(HEADER_BYTES)
     if (type !== STREAM_FRAMES.open) {
       this.#streams.get(id)?.receive(type, body)
       return

@@ -67,7 +67,8 @@ export class ServiceWatch {
     const record = this.#record
     if (!record || this.#timer) return
     const beganMs = clock.nowMs()
-    let [laggingMs, reportedMs] = [beganMs, beganMs]
+    let laggingMs = beganMs
+    let reportedMs = beganMs
     const check = (): void => {
       const nowMs = clock.nowMs()
       const recovery = recoveryOf(services(), record.before, nowMs - beganMs)

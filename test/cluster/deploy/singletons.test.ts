@@ -46,7 +46,8 @@ async function torment(cluster: SingletonCluster): Promise<void> {
     () => isolate(cluster, victim()),
     () => isolate(cluster, victim(), anyNode()),
     () => {
-      const [nodeId, isInbound] = [victim(), sim.random.float() < 0.5]
+      const nodeId = victim()
+      const isInbound = sim.random.float() < 0.5
       for (const peer of shuffle(sim.random, [...sim.nodeIds]).slice(randomInt(sim.random, 2))) {
         if (peer !== nodeId) sim.block(isInbound ? peer : nodeId, isInbound ? nodeId : peer)
       }

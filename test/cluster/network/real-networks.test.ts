@@ -63,7 +63,8 @@ test('relays around a one-way cut, and returns to the direct path when it heals'
 test('sends a large response at the rate of a slow link, while small calls overtake it and no node is suspected', async () => {
   const cluster = await started(3)
   cluster.limit('n1', 512_000)
-  const [startMs, changes] = [cluster.clock.nowMs(), cluster.changes.length]
+  const startMs = cluster.clock.nowMs()
+  const changes = cluster.changes.length
   const large = read(cluster, 'n0', 'n1', 640_000)
   await cluster.run(1_000)
   await cluster.settled(read(cluster, 'n0', 'n1', 1), 500)

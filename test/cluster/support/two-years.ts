@@ -172,7 +172,8 @@ class Story {
       this.#cluster.move(machine)
     },
     takeAddress: async () => {
-      const [machine, other] = [this.#pick(), this.#pick()]
+      const machine = this.#pick()
+      const other = this.#pick()
       if (!machine || !other || machine === other) return
       this.#tell(`${machine.nodeId} gets another address, and ${other.nodeId} the one it had`)
       const { address } = machine

@@ -86,7 +86,8 @@ test('lost packets are retransmitted and delay later data, preserving order', as
     refusalRatio: 0,
   })
   for (const nodeId of ['a', 'b']) network.add({ cluster: 'sim', role: 'worker', nodeId }, [`${nodeId}:1`])
-  const [a, b] = [network.boot('a'), network.boot('b')]
+  const a = network.boot('a')
+  const b = network.boot('b')
   const received: number[] = []
   b.handle('rpc', (_, payload) => received.push(payload[0] as number))
   let isOpen = false

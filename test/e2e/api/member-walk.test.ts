@@ -73,7 +73,8 @@ test('a member works in their projects, and neither sees nor changes another', a
   await send(admin, 'POST', '/api/users', { name: 'cy', role: 'operator', projects: ['shop', MARKER] })
   await send(admin, 'POST', '/api/alerts/targets', { url: `http://127.0.0.1:${ports.http_port}/`, project: MARKER })
   const nodes = [member, { ...member, url: `https://127.0.0.1:${cluster.ports['worker-1']}` }, await signIn('dee')]
-  const [streams, adminStreams] = [await listen(member), await listen(admin)]
+  const streams = await listen(member)
+  const adminStreams = await listen(admin)
 
   // The other project also gets a preview, a failed job, a silence and requests, while the streams are open.
   await run('deploy', MARKER, '--preview', 'cart')
@@ -140,7 +141,8 @@ test('a member works in their projects, and neither sees nor changes another', a
     for (const { key, rule } of ROUTES) {
       for (const [index, request] of requestsFor(key, MARKER).entries()) {
         for (const node of nodes) {
-          const [received, label] = [await answer(node, request), `${request[0]} ${node.url}${request[1]}`]
+          const received = await answer(node, request)
+          const label = `${request[0]} ${node.url}${request[1]}`
           if (!rule.scope) assert.match(received, /^403 .*P2P_RPC_ACCESS_DENIED/, label)
           if (received.startsWith('2')) {
             assert.equal(MARKED.exec(received)?.[0], undefined, label)

@@ -42,7 +42,8 @@ test('an owner needs no admin, and reaches neither another project nor the clust
   }
   const signIn = async (name: string) =>
     assert.match(await as(name)(`login ${admin.url} --name ${name} --fingerprint ${fingerprint}`), /^0 /)
-  const [owner, operator] = [as('dee'), as('bo')]
+  const owner = as('dee')
+  const operator = as('bo')
   const users = async () => (await getJson<ApiResult<'GET /api/users'>>(admin, '/api/users')).users
   await p2p('users add dee --role owner --project shop --create-projects --password'.split(' '), { cwd, env })
   await signIn('dee')
@@ -61,7 +62,8 @@ test('an owner needs no admin, and reaches neither another project nor the clust
   t.after(() => void [internal, outside].map((server) => server.close()))
   await Promise.all([once(internal, 'listening'), once(outside, 'listening')])
   const { port } = internal.address() as AddressInfo
-  const [inside, chat] = [`https://127.0.0.1:${port}`, `https://${OUTSIDE}:${(outside.address() as AddressInfo).port}`]
+  const inside = `https://127.0.0.1:${port}`
+  const chat = `https://${OUTSIDE}:${(outside.address() as AddressInfo).port}`
 
   await t.test('invites and removes members, and leaves the rest of their accounts alone', async () => {
     assert.match(await owner('users add bo --role operator --project shop --password'), /^0 /)

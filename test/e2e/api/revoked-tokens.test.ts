@@ -35,11 +35,9 @@ test('a worker rejects a revoked token however many others were revoked while it
   }
   const isRefused = (code: string | undefined): boolean => code === 'P2P_AUTH_TOKEN_REVOKED'
 
-  const [first, second, good] = [
-    await signIn(url, operatorFile),
-    await signIn(url, operatorFile),
-    await signIn(url, operatorFile),
-  ]
+  const first = await signIn(url, operatorFile)
+  const second = await signIn(url, operatorFile)
+  const good = await signIn(url, operatorFile)
   await eventually(
     () => refusal(first),
     (code) => code === 'none',

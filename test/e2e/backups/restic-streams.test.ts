@@ -87,7 +87,8 @@ for (const [part, directory] of [
     assert.equal(existsSync(path), false)
     await repository.list('create')
     const store = (time: string) => repository.store({ ...BACKUP, time }, (write) => write(randomBytes(1_000)))
-    const [older, newer] = [await store(BACKUP.time), await store('2026-03-02T03:00:00.000Z')]
+    const older = await store(BACKUP.time)
+    const newer = await store('2026-03-02T03:00:00.000Z')
     restic('backup', '--stdin', '--stdin-filename', 'foreign')
 
     const { backups, expired } = await repository.listExpired(1)

@@ -40,7 +40,8 @@ require('http').createServer((_, response) => response.writeHead(size === 2e7 ? 
 
   let served = 200
   for (const [at, [nodeId, line]] of STEPS.entries()) {
-    const [runner, watched] = [cluster.nodes['runner'], cluster.nodes[nodeId]]
+    const runner = cluster.nodes['runner']
+    const watched = cluster.nodes[nodeId]
     assert.ok(runner && watched)
     const seen = watched.output().split(line).length
     watched.whenWritten(new RegExp(`^(?:[^]*?${line}){${seen}}`), () => runner.kill('SIGKILL'))

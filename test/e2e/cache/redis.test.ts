@@ -326,7 +326,8 @@ testWithRedis('killed and started again in full use, no call fails and Redis is 
     }
     over.abort()
     await users
-    const [inUse, away] = ['INFO Using Redis as the shared cache', 'WARNING Redis is unavailable']
+    const inUse = 'INFO Using Redis as the shared cache'
+    const away = 'WARNING Redis is unavailable'
     for (const { recorder } of [a, b]) assert.deepEqual(recorder.messages(), [inUse, away, inUse, away, inUse])
   })
 })

@@ -44,7 +44,8 @@ test('the launcher works through symlinks and from any directory', { skip }, (t)
 
 test('refuses to start a build for another CPU architecture and names the right build', { skip }, (t) => {
   const program = readFileSync('/bin/true')
-  const [x64, arm64] = [0x3e, 0xb7]
+  const x64 = 0x3e
+  const arm64 = 0xb7
   const other = program[18] === x64 ? arm64 : x64
   program[18] = other
   const { status, stdout, stderr } = run(layOut(t, program).launcher)

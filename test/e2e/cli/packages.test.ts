@@ -155,7 +155,8 @@ test('under systemd, upgrades of the Debian package keep a node and its programs
   const started = await program()
 
   await t.test('an invalid config file aborts the upgrade, and the node process stays', async () => {
-    const [valid, before] = [readFileSync(at(config), 'utf8'), nodeProcess()]
+    const valid = readFileSync(at(config), 'utf8')
+    const before = nodeProcess()
     writeFileSync(at(config), `${valid}prot: 1\n`)
     const { code, stderr } = await machine.run(unpack.split(' '))
     writeFileSync(at(config), valid)

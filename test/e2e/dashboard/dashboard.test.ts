@@ -942,7 +942,8 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
       .waitFor()
     const others = page.getByRole('group', { name: 'Services', exact: true })
     const name = others.getByRole('link', { name: /^order-fulfilment-tracking-webhook-relay/ }).first()
-    const [whole, cell] = [await name.boundingBox(), await name.locator('..').boundingBox()]
+    const whole = await name.boundingBox()
+    const cell = await name.locator('..').boundingBox()
     assert.ok(whole && cell && whole.x + whole.width <= cell.x + cell.width, 'a long name is not truncated')
     await page.keyboard.press('/')
     await page.keyboard.type('relay 2.7')
@@ -961,7 +962,8 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     const group = page.getByRole('rowgroup').filter({ hasText: 'tickets-confirmation-mailer' })
     const members = ['tickets', 'tickets-confirmation-mailer', 'tickets-db', 'tickets-web']
     const name = group.getByRole('link', { name: 'tickets-confirmation-mailer' })
-    const [whole, cell] = [await name.boundingBox(), await name.locator('..').boundingBox()]
+    const whole = await name.boundingBox()
+    const cell = await name.locator('..').boundingBox()
     assert.ok(whole && cell && whole.x + whole.width <= cell.x + cell.width, 'a long name is not truncated')
     assert.deepEqual(await group.getByRole('link').allInnerTexts(), members)
     await navLink(page, 'Services').click()

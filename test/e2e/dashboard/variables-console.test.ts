@@ -33,7 +33,8 @@ test('a member edits variables and opens consoles', { skip }, async (t) => {
   await run('deploy', 'shop')
   const browser = await chromium.launch({ executablePath: chromiumPath(), args: BROWSER_FLAGS })
   t.after(() => browser.close())
-  const [errors, requests] = [[] as string[], [] as string[]]
+  const errors = [] as string[]
+  const requests = [] as string[]
   const openAs = async (name: string, role: string) => {
     await p2p(['users', 'add', name, '--role', role, '--project', 'shop', '--password'], {
       cwd,

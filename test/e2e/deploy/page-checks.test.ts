@@ -21,7 +21,8 @@ test('a version whose pages fail reaches no visitor', async (t) => {
   })
   const run = p2pRunner({ cwd, includesStderr: true })
   const attempt = (...args: string[]) => p2p(args, { cwd }).then(({ stdout, stderr }) => stdout + stderr)
-  const [port, backendPort] = [await freePort(), await freePort()]
+  const port = await freePort()
+  const backendPort = await freePort()
   await run('login', '--credential-file', cluster.operatorFile)
   await run('gateways', 'add', 'c1', '--http-port', String(port), '--https-port', String(await freePort()))
   const backend = { status: 200, paths: [] as unknown[] }

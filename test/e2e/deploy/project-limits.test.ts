@@ -60,7 +60,8 @@ test('a project that reserves no memory is held to its limit, while another depl
 
   await write('shop', { web: 'coordinator-1', api: 'worker-1' })
   await run('deploy', 'shop')
-  const [web, api] = [await served('web.shop'), await served('api.shop')]
+  const web = await served('web.shop')
+  const api = await served('api.shop')
   await visit('api.shop', 100)
   assert.match(
     await run('projects', 'limit', 'shop', '--memory', '64'),

@@ -54,7 +54,8 @@ async function startStranger(t: TestContext): Promise<number> {
 }
 
 test('a host check follows the same path as a browser and gives a fix for each finding', async (t) => {
-  const [closed, stranger] = [await freePort(), await startStranger(t)]
+  const closed = await freePort()
+  const stranger = await startStranger(t)
   let resolve = async (): Promise<string[]> => ['127.0.0.1']
   let domain: string | undefined = 'example'
   let port: number | undefined

@@ -163,7 +163,8 @@ async function startNginx(
   backend: number,
 ): Promise<{ http: number; https: number }> {
   const folder = mkdtempSync(join(tmpdir(), 'p2p-differential-'))
-  const [http, https] = [await freePort(), await freePort()]
+  const http = await freePort()
+  const https = await freePort()
   const { chainPem = '', keyPem = '' } = door.plan().certificates[0] ?? {}
   writeFileSync(join(folder, 'site.pem'), `${chainPem}\n${keyPem}`, { mode: 0o600 })
   const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`)

@@ -107,7 +107,8 @@ test('etcdctl writes, reads and watches through a gateway, and etcd passes the g
 }, async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'p2p-gateway-etcd-'))
   const port = await freePort()
-  const [url, peerUrl] = [`http://127.0.0.1:${port}`, `http://127.0.0.1:${await freePort()}`]
+  const url = `http://127.0.0.1:${port}`
+  const peerUrl = `http://127.0.0.1:${await freePort()}`
   const urls = [`--listen-client-urls=${url}`, `--advertise-client-urls=${url}`, `--listen-peer-urls=${peerUrl}`]
   const etcd = spawn('etcd', [`--data-dir=${folder}`, ...urls], { stdio: 'ignore' })
   const exited = once(etcd, 'exit')

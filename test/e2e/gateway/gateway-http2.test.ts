@@ -40,7 +40,9 @@ test('large responses and uploads arrive intact over HTTP/2, and a cancelled req
   assert.deepEqual([answered[':status'], answered['set-cookie']], [200, ['a=1', 'b=2']])
   assert.equal(await text(small), 'shop.example:443')
 
-  const [one, other, upload] = [ask('/large'), ask('/large'), ask('/', { ':method': 'POST' })]
+  const one = ask('/large')
+  const other = ask('/large')
+  const upload = ask('/', { ':method': 'POST' })
   upload.end(large)
   const digests = await Promise.all([buffer(one), buffer(other), buffer(upload)])
   assert.deepEqual([digestOf(digests[0]), digestOf(digests[1]), String(digests[2])], Array(3).fill(digestOf(large)))

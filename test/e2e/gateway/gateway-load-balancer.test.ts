@@ -15,7 +15,10 @@ import { startTestGateway } from '../support/gateway.ts'
 import { eventually, freePort } from '../support/node-process.ts'
 
 const PROGRAM = join(HAPROXY, 'usr/sbin/haproxy')
-const [BALANCER, OFFICE, STRANGER, CDN] = ['127.0.0.2', '127.0.0.3', '127.0.0.4', '127.0.0.5']
+const BALANCER = '127.0.0.2'
+const OFFICE = '127.0.0.3'
+const STRANGER = '127.0.0.4'
+const CDN = '127.0.0.5'
 const SENDERS = { v1: 'send-proxy', v2: 'send-proxy-v2 proxy-v2-options crc32c', none: '' }
 
 const dial = (port: number, localAddress: string): Socket => connect({ host: '127.0.0.1', port, localAddress })
@@ -144,7 +147,8 @@ test('a gateway behind HAProxy in TCP mode', { skip: !existsSync(PROGRAM) && 'th
   })
 
   await t.test('probes idle clients on both ports with TCP keepalive', async (t) => {
-    const [plain, encrypted] = [dial(httpPort, STRANGER), dial(httpsPort, STRANGER)]
+    const plain = dial(httpPort, STRANGER)
+    const encrypted = dial(httpsPort, STRANGER)
     const session = connectHttp2('https://shop.example', { createConnection: () => secure(encrypted, 'h2') })
     t.after(() => [session, plain].map((each) => each.destroy()))
     await Promise.all([once(plain, 'connect'), once(session, 'connect')])

@@ -71,7 +71,8 @@ async function startShops(t: TestContext) {
   await run('deploy', './shop', '--grant', 'net', '--healthy-for', '1s', '--count', '2', '--host', 'shop.example')
   const ports: number[] = []
   for (const node of ['node-a', 'node-b']) {
-    const [http, https] = [await freePort(), await freePort()]
+    const http = await freePort()
+    const https = await freePort()
     await run('gateways', 'add', node, '--http-port', String(http), '--https-port', String(https))
     ports.push(http)
   }

@@ -30,7 +30,9 @@ const TRACE = '4bf92f3577b34da6a3ce929d0e0e4736'
 test('requests to a host are counted, logged and explained', async (t) => {
   const home = makeHome(t)
   const cwd = home.directory
-  const [port, httpPort, httpsPort] = [await freePort(), await freePort(), await freePort()]
+  const port = await freePort()
+  const httpPort = await freePort()
+  const httpsPort = await freePort()
   const config = home.config('edge-1', { port, bind_address: '127.0.0.1', coordinator_mode: true })
   await startNode(t, config, { cwd }).ready()
   const run = p2pRunner({ cwd })

@@ -35,7 +35,8 @@ process.on('SIGTERM', () => process.exit(0))
 async function setUp(t: TestContext) {
   const home = makeHome(t)
   const cwd = home.directory
-  const [httpPort, httpsPort] = [await freePort(), await freePort()]
+  const httpPort = await freePort()
+  const httpsPort = await freePort()
   const { coordinator, url } = await startCluster(t, home, { workers: { 'edge-1': {} }, start: { cwd } })
   const run = p2pRunner({ cwd, includesStderr: true })
   await run('login')

@@ -37,7 +37,9 @@ const WEBSOCKET = { connection: 'Upgrade', upgrade: 'websocket' }
 test('host options set on the command line apply to two instances on one node', async (t) => {
   const home = makeHome(t)
   const cwd = home.directory
-  const [port, httpPort, httpsPort] = [await freePort(), await freePort(), await freePort()]
+  const port = await freePort()
+  const httpPort = await freePort()
+  const httpsPort = await freePort()
   const config = home.config('coordinator-1', { port, bind_address: '127.0.0.1', coordinator_mode: true })
   await startNode(t, config, { cwd }).ready()
   const run = p2pRunner({ cwd, includesStderr: true })

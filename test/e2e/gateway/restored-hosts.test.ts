@@ -35,7 +35,8 @@ test('gateways keep their hosts until a restored backup is confirmed', async (t)
   const joining = { ...common, port: await freePort(), coordinator_addresses: [`127.0.0.1:${port}`] }
   await startNode(t, home.config('edge', joining)).ready()
   await run('login')
-  const [edge, own] = [await freePort(), await freePort()]
+  const edge = await freePort()
+  const own = await freePort()
   const addGateway = async (node: string, httpPort: number): Promise<string> =>
     run('gateways', 'add', node, '--http-port', String(httpPort), '--https-port', String(await freePort()))
   const statuses = (gateway: number): Promise<number[]> =>
@@ -59,10 +60,8 @@ test('gateways keep their hosts until a restored backup is confirmed', async (t)
     await coordinator.ready()
     await run('login')
   }
-  const [AS_IN_BACKUP, AS_CHANGED] = [
-    [308, 404, 308],
-    [401, 308, 404],
-  ]
+  const AS_IN_BACKUP = [308, 404, 308]
+  const AS_CHANGED = [401, 308, 404]
   const changeHosts = async (): Promise<void> => {
     const input = 'a password for the staff'
     assert.equal((await p2p(['hosts', 'set', 'staff.example', '--password'], { cwd, input })).code, 0)

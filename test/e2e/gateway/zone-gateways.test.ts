@@ -77,7 +77,8 @@ suite('gateways in a connected zone', { concurrency: true }, () => {
   test("behind Cloudflare's proxy, apps see the visitor, and a secure visitor is not redirected", async (t) => {
     const mock = await new CloudflareMock(clock).start(t)
     mock.proxyRanges = ['127.0.0.0/8', '::1']
-    const [proxied, direct] = [`www.${ZONE}`, `direct.${ZONE}`]
+    const proxied = `www.${ZONE}`
+    const direct = `direct.${ZONE}`
     mock.rows.push({ id: '1', name: proxied, type: 'A', content: '203.0.113.1', ttl: 1, proxied: true })
     const started = await startTestGateway(
       t,

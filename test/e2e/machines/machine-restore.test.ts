@@ -20,7 +20,8 @@ import { bootServers, type Laptop, reinstall, type Server, writeOn } from '../su
 async function startBucket(t: Cleanup, servers: readonly Server[], laptop: Laptop): Promise<string> {
   const host = '10.250.0.1'
   const { port } = new URL(await startS3(t, { accessKey: 'id', secretKey: 'right-4711' }))
-  const [keyFile, certFile] = [join(laptop.cwd, 's3.key'), join(laptop.cwd, 's3.pem')]
+  const keyFile = join(laptop.cwd, 's3.key')
+  const certFile = join(laptop.cwd, 's3.pem')
   const request = `req -x509 -newkey rsa:2048 -nodes -subj /CN=s3 -addext subjectAltName=IP:${host}`.split(' ')
   execFileSync('openssl', [...request, '-keyout', keyFile, '-out', certFile], { stdio: 'ignore' })
   const cert = readFileSync(certFile, 'utf8')

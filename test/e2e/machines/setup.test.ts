@@ -86,7 +86,9 @@ test('two commands turn empty servers into an app with a database, HTTPS and bac
   const { servers, laptop } = await bootServers(t, ['a', 'b', 'c'], { hasPackages: false })
   const [a, b, c] = servers as [Server, Server, Server]
   const pebble = await startAuthority(t, servers)
-  const [first, second, third] = [`root@${a.host.address}`, `ann@${b.host.address}`, `root@${c.host.address}`]
+  const first = `root@${a.host.address}`
+  const second = `ann@${b.host.address}`
+  const third = `root@${c.host.address}`
   // The address must reach the config files as text, through two shells and YAML.
   const email = "o'$PWD&id@shop.example"
   const flags = ['--without', 'docker', '--without', 'git', '--yes']

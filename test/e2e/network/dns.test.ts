@@ -169,7 +169,8 @@ test('a node with dns_port serves its cluster zone and counts queries', {
   skip: isLeftOut('dig') && 'dig is not available',
 }, async (t) => {
   const home = makeHome(t)
-  const [port, dnsPort] = [await freePort(), await freePort()]
+  const port = await freePort()
+  const dnsPort = await freePort()
   const config = { port, bind_address: HOST, coordinator_mode: true, dns_port: dnsPort }
   const { cluster } = await startNode(t, home.config('coordinator-1', config)).ready()
   const { answer, additional } = await dig(dnsPort, `system.service.${cluster}`, 'SRV')

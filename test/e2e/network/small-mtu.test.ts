@@ -41,7 +41,8 @@ suite('a path to the coordinator that loses only large packets', { concurrency: 
   })
 
   test("is named in a member's log", async (t) => {
-    const [address, log] = [await stalling(t, true), new TestLog()]
+    const address = await stalling(t, true)
+    const log = new TestLog()
     const peers = { open: () => Promise.reject(new Error('the connection timed out')) } as unknown as Peers
     const view = { isNeeded: () => true, isAnnounced: () => false, member: () => undefined, onChange: () => {} }
     const dialler = new SeedDialler({ peers, clock, random, log, losesLargePackets, ...view }, () => [address])

@@ -226,7 +226,8 @@ async function serialOf(home: Home, nodeId: string): Promise<string> {
 
 test('a coordinator shuts down cleanly while another machine in its cluster hangs', async (t) => {
   const { nodes } = await setUp(t)
-  const [coordinator, hung] = [nodes['coordinator-1'], nodes['worker-1']] as [NodeProcess, NodeProcess]
+  const coordinator = nodes['coordinator-1'] as NodeProcess
+  const hung = nodes['worker-1'] as NodeProcess
   hung.kill('SIGSTOP')
   coordinator.kill('SIGTERM')
   assert.equal(await coordinator.exited, 0)

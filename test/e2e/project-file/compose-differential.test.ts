@@ -184,7 +184,8 @@ test('p2p deploy with a current Docker', { skip: NO_ENGINE }, async (t) => {
       run('deploy', 'p2p/compose.yaml', '--grant', GRANTS, '--healthy-for', '1s', '--deadline', '10m'),
     ])
   }
-  const [first, second] = [generateServices(SEED, 1), generateServices(SEED, 2)]
+  const first = generateServices(SEED, 1)
+  const second = generateServices(SEED, 2)
 
   await t.test(
     'a container sees the same as under Compose after a start, an update, a restart and a reboot',

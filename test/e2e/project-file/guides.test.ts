@@ -100,7 +100,8 @@ function reasonToSkip(): string | false {
 
 test('the guides deploy and operate a Django project', { skip: reasonToSkip() }, async (t) => {
   const home = makeHome(t)
-  const [cwd, bin] = [join(home.directory, 'shop'), join(home.directory, 'bin')]
+  const cwd = join(home.directory, 'shop')
+  const bin = join(home.directory, 'bin')
   // PostgreSQL runs as its own user, which must be able to reach its data directory.
   chmodSync(home.directory, 0o755)
   for (const folder of [cwd, bin]) mkdirSync(folder)

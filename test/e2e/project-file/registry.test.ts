@@ -119,7 +119,9 @@ async function startRegistries(t: TestContext) {
 
 /** A user without an engine, and a coordinator that stores what is uploaded and then refuses to plan. */
 async function startUser(t: TestContext, platform = 'linux/amd64') {
-  const [user, authority, machine] = [fakeUser(t), await testAuthority(), world(1)]
+  const user = fakeUser(t)
+  const authority = await testAuthority()
+  const machine = world(1)
   const node = await stubNode(t, authority)
   const store = await machine.open()
   const repository = new ArtifactRepository(

@@ -21,7 +21,9 @@ require('fs').appendFileSync(process.env.SCHEMA, 'm')`,
 test('runs one folder as production and staging, each with its own variables and migrations', async (t) => {
   const home = makeHome(t)
   const cwd = home.directory
-  const [port, httpPort, httpsPort] = [await freePort(), await freePort(), await freePort()]
+  const port = await freePort()
+  const httpPort = await freePort()
+  const httpsPort = await freePort()
   const config = home.config('coordinator-1', { port, bind_address: '127.0.0.1', coordinator_mode: true })
   await startNode(t, config, { cwd }).ready()
   mkdirSync(join(cwd, 'shop'))

@@ -193,7 +193,8 @@ test('the tutorial takes a Django project through a migration, a staging environ
       maxBuffer: 2 ** 30,
       stdio: 'pipe',
     })
-  const [betweenNodes, local] = [packets(NODE_PORTS), packets(`not ${NODE_PORTS}`)]
+  const betweenNodes = packets(NODE_PORTS)
+  const local = packets(`not ${NODE_PORTS}`)
   assert.ok(betweenNodes.length > 1_000_000, 'the capture includes the traffic between nodes')
   for (const plain of ['Margaret', 'guestbook_entry']) {
     assert.ok(local.includes(plain), `${plain} is readable between a program and its own node`)

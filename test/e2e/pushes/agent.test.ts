@@ -91,7 +91,8 @@ test('an agent ships through previews and proposals', async (t) => {
     t.after(() => client.close())
     return client
   }
-  const [client, older] = [await open({ pin: NEWEST }), await open('legacy')]
+  const client = await open({ pin: NEWEST })
+  const older = await open('legacy')
   const call = async (name: string, input = {}, options: Parameters<McpClient['callTool']>[1] = {}, via = client) => {
     const { content, isError } = await via.callTool({ name, arguments: input }, { timeout: 300_000, ...options })
     return `${isError ? 'failed' : 'ok'} ${content.map((part) => (part.type === 'text' ? part.text : '')).join('')}`

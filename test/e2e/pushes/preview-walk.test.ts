@@ -124,7 +124,8 @@ test('a branch gets a preview that reaches nothing of production, and leaves not
     P2P_FINGERPRINT: ca.ca_fingerprint as string,
     P2P_TOKEN: (await json('users', 'add', name, '--program', rights, '--project', 'shop')).token as string,
   })
-  const [ofBranches, ofMain] = [await variablesFor('branches', 'previews'), await variablesFor('main', 'deploy')]
+  const ofBranches = await variablesFor('branches', 'previews')
+  const ofMain = await variablesFor('main', 'deploy')
   const asBranch = p2pRunner({ cwd, env: ofBranches, includesStderr: true })
   const state = dirname(dirname(globSync(join(cwd, '**/services/shop_volumes'))[0] as string))
 

@@ -265,7 +265,9 @@ test('after any history of a monorepo, a project runs its file, or its status sa
   skip: NO_FORGE,
 }, async (t) => {
   const [history = []] = fc.sample(MONOREPO_HISTORY, 1)
-  const [forge, home, port] = [await startGitea(t), makeHome(t), await freePort()]
+  const forge = await startGitea(t)
+  const home = makeHome(t)
+  const port = await freePort()
   const cwd = home.directory
   const start = { cwd, env: variablesFor(forge) }
   const cluster = await startCluster(t, home, { workers: {}, config: { rate_limit_enabled: false }, start })
@@ -283,7 +285,8 @@ test('after any history of a monorepo, a project runs its file, or its status sa
   const { create, push } = await gitClient(forge, cwd)
   const versions: Shop[] = [{ page: 'page 0', job: 'job0', volume: 'files0' }]
   const file = (): Shop => versions.at(-1) as Shop
-  let [head, post] = ['', 'post 0']
+  let head = ''
+  let post = 'post 0'
   const blog = { name: 'blog', services: { web: { path: 'site', hosts: ['blog.example'], 'healthy-for': '0s' } } }
   const commit = async (subject: string): Promise<void> => {
     const files = { ...shopFiles(file()), 'apps/blog/p2p.yaml': stringify(blog), 'apps/blog/site/index.html': post }
@@ -325,7 +328,8 @@ test('after any history of a monorepo, a project runs its file, or its status sa
   }
 
   let before = await observe()
-  let [isSkipping, isRolledBack] = [false, false]
+  let isSkipping = false
+  let isRolledBack = false
   const reasons = new Set<string | undefined>()
   const rollBack = async (name: string): Promise<void> => {
     if ((await asOperator('rollback', name, '--yes')).code === 0) isRolledBack = true

@@ -112,7 +112,8 @@ test('after any history, the app sees what the list shows, and has lost nothing'
   let before = await visit('/note')
   for (const [index, kind] of kinds.entries()) {
     const name = names.next().value as string
-    const [version, value] = [`step ${index}`, `${texts.next().value}${index}`]
+    const version = `step ${index}`
+    const value = `${texts.next().value}${index}`
     let said = ''
     if (kind === 'push' || kind === 'own file') {
       if (kind === 'own file') pushed = { [name]: 'from the repository' }

@@ -328,7 +328,9 @@ describe('containers', { skip: NO_ENGINE }, () => {
 
   test('mounts nothing outside its grants through a link that it has created or deployed', async (t) => {
     const node = await start(t)
-    const [uploads, prices, foreign] = [temporaryDirectory(t), temporaryDirectory(t), temporaryDirectory(t)]
+    const uploads = temporaryDirectory(t)
+    const prices = temporaryDirectory(t)
+    const foreign = temporaryDirectory(t)
     const granted = { read: [prices], write: [uploads] }
     const mounting = (source: string, write = [source], changes = {}) =>
       node.specOf(image, { permissions: { write }, container: { mounts: { '/m': source } } }, { granted, ...changes })
@@ -388,7 +390,8 @@ describe('containers', { skip: NO_ENGINE }, () => {
   })
 
   test('removes only its own unwanted images, and reloads an image that the engine has lost', async (t) => {
-    const [node, other] = [await start(t), await start(t)]
+    const node = await start(t)
+    const other = await start(t)
     const old = await busyboxImage({}, [{ name: 'old' }])
     const names = [
       await node.engine.images.ensure(old),
@@ -423,7 +426,8 @@ describe('containers', { skip: NO_ENGINE }, () => {
   })
 
   test('moves, exports and imports a volume that the node cannot read', async (t) => {
-    const [from, to] = [await start(t), await start(t)]
+    const from = await start(t)
+    const to = await start(t)
     const own = await busyboxImage({ User: '999' }, [
       { name: 'db/', uid: 999, mode: 0o700 },
       { name: 'db/seed', content: 'seed ', uid: 999, mode: 0o600 },
@@ -448,7 +452,8 @@ describe('containers', { skip: NO_ENGINE }, () => {
         0,
       )
       assert.throws(() => readdirSync(join(dataDirectoryOf(from.state, 'app'), 'rows')), /EACCES/)
-      const [source, target] = [dataOf(from), dataOf(to)]
+      const source = dataOf(from)
+      const target = dataOf(to)
       const { sizeBytes } = await source.measure('app')
       const move = { id: 'm1', sizeBytes, from: 'a', to: 'b', state: 'copying' } as DataMove
       await run(from, 'mkdir /db/old; touch /db/old/row /db/sub/old')

@@ -58,7 +58,10 @@ async function restartInEveryWay(t: TestContext, cleanup: Cleanup): Promise<void
   cleanup.after(() => engine?.stop())
   const home = makeHome(cleanup)
   const cwd = home.directory
-  const [port, httpPort, httpsPort, lock] = [await freePort(), await freePort(), await freePort(), await freePort()]
+  const port = await freePort()
+  const httpPort = await freePort()
+  const httpsPort = await freePort()
+  const lock = await freePort()
   const config = home.config('c1', {
     port,
     bind_address: '127.0.0.1',
@@ -152,7 +155,8 @@ async function restartInEveryWay(t: TestContext, cleanup: Cleanup): Promise<void
   const served = new RegExp(`^200 ${webPid} \\d+$`)
 
   await t.test('a reload with an invalid configuration names the line and changes nothing', async () => {
-    const [valid, pid] = [readFileSync(config, 'utf8'), nodePid()]
+    const valid = readFileSync(config, 'utf8')
+    const pid = nodePid()
     appendFileSync(config, 'log_levle: DEBUG\n')
     const refused = await p2p(['service', 'reload', '--config', config], { cwd })
     assert.equal(refused.code, 2)

@@ -103,7 +103,8 @@ for (const [who, [uid, group]] of Object.entries(USERS)) {
     })
     await node.ready()
     const foundBy = async (name: string): Promise<string[]> => {
-      const [line, failure] = [new RegExp(`${name} found:((?: /[\\w./]+)*)[^\\n]*\\n`), /event=service-ended/]
+      const line = new RegExp(`${name} found:((?: /[\\w./]+)*)[^\\n]*\\n`)
+      const failure = /event=service-ended/
       await new Promise<void>((resolve) => node.whenWritten(new RegExp(`${line.source}|${failure.source}`), resolve))
       return (line.exec(node.output())?.[1] ?? assert.fail(node.output())).split(' ').slice(1)
     }

@@ -59,7 +59,8 @@ test('programs, release commands and TypeScript services reach a port on another
     t.after(stop)
     return node
   }
-  const [a, b] = [await start('a'), await start('b')]
+  const a = await start('a')
+  const b = await start('b')
   const logged = (text: string): Promise<void> => a.until(() => a.log.some(({ message }) => message === text))
   const app = a.spec('later/app', {
     name: 'app',

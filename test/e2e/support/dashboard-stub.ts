@@ -1381,7 +1381,8 @@ function logPage(written: readonly StubLine[], query: URLSearchParams): object {
   const least = LEVELS.indexOf(query.get('level') ?? 'DEBUG')
   const words = (query.get('search') ?? '').toLowerCase().split(' ').filter(Boolean)
   const limit = Number(query.get('limit') ?? 100)
-  const [since, until] = [query.get('since') ?? '', query.get('until') ?? '9']
+  const since = query.get('since') ?? ''
+  const until = query.get('until') ?? '9'
   const logs: StubLine[] = []
   let at = Math.min(written.length, Number(query.get('cursor') ?? written.length)) - 1
   for (; at >= 0 && logs.length < limit; at--) {

@@ -46,7 +46,8 @@ async function talk(route: Route, count: number): Promise<Record<string, Promise
   const upload = send(route, 'POST', '/')
   const uploaded = responseTo(upload).then(text).catch(String)
   Readable.from(blocks(count)).pipe(upload)
-  const [busy, idle] = [await upgrade(route), await upgrade(route)]
+  const busy = await upgrade(route)
+  const idle = await upgrade(route)
   const download = await responseTo(send(route, 'GET', `/download/${count}`).end())
   Readable.from(blocks(count)).pipe(busy)
   const echoed = digestOf(busy).catch(String)
@@ -76,7 +77,8 @@ async function rateOf(route: Route, direction: string, seconds: number): Promise
     createInterface({ input: await responseTo(upload) }).on('line', (line) => (bytes = Number(line)))
   }
   await setTimeout(WARM_UP_MS)
-  const [bytesBefore, startMs] = [bytes, performance.now()]
+  const bytesBefore = bytes
+  const startMs = performance.now()
   await setTimeout(seconds * 1_000)
   return ((bytes - bytesBefore) * 1_000) / (performance.now() - startMs)
 }

@@ -21,7 +21,8 @@ export async function startGitea(t: Cleanup, address = '127.0.0.1') {
   }
   t.after(stop)
   const directory = temporaryDirectory(t, 'p2p-gitea-')
-  const [port, sshPort] = [await freePort(), await freePort()]
+  const port = await freePort()
+  const sshPort = await freePort()
   const url = `https://${address}:${port}`
   const [config, certificateFile, keyFile] = ['app.ini', 'cert.pem', 'key.pem'].map((name) =>
     join(directory, name),

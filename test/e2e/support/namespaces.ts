@@ -167,7 +167,8 @@ function addDefaultRoute(namespace: string, cidr: string): void {
 /** Uses addresses from the RFC 2544 benchmarking range, in this process's private network. */
 function addControlInterface(namespace: string): string {
   const index = hostsMade++
-  const [near, far] = [`198.18.0.${index * 4 + 1}`, `198.18.0.${index * 4 + 2}`]
+  const near = `198.18.0.${index * 4 + 1}`
+  const far = `198.18.0.${index * 4 + 2}`
   const outside = `control${index}`
   ip('link', 'add', outside, 'type', 'veth', 'peer', 'name', CONTROL, 'netns', namespace)
   ip('addr', 'add', `${near}/30`, 'dev', outside)

@@ -123,7 +123,8 @@ export class PostgresPair {
   }
 
   async copy(): Promise<void> {
-    const [run, signal] = [this.#runner(this.primary), this.#signal]
+    const run = this.#runner(this.primary)
+    const signal = this.#signal
     const facts = {
       major_version: this.shell('a', 'cat "$PGDATA/PG_VERSION"'),
       platform: this.shell('a', `${script('postgres/scripts/platform.sh')}platform`),

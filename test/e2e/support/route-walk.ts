@@ -15,7 +15,8 @@ export type Request = [method: string, path: string, body?: object | undefined]
 /** Returns the requests that aim a route at a project. */
 export function requestsFor(key: string, project: string): Request[] {
   const [method, pattern] = key.split(' ') as [string, string]
-  const [service, host] = [`${project}-web`, `${project}.localhost`]
+  const service = `${project}-web`
+  const host = `${project}.localhost`
   const deploy = { services: [{ service, request: { count: 2 } }] }
   const bodies: Record<string, object> = {
     'PUT /api/hosts': { host, service, pause: {} },

@@ -11,7 +11,8 @@ export async function startVisitedNode(t: Cleanup, options: Pick<ClusterOptions,
   const cwd = home.directory
   const config = { rate_limit_enabled: false, ...options.config }
   const cluster = await startCluster(t, home, { ...options, coordinatorId: 'c1', workers: {}, config })
-  const [run, port] = [p2pRunner({ cwd, includesStderr: true }), await freePort()]
+  const run = p2pRunner({ cwd, includesStderr: true })
+  const port = await freePort()
   await run('login', '--credential-file', cluster.operatorFile)
   await run('gateways', 'add', 'c1', '--http-port', String(port), '--https-port', String(await freePort()))
   /** @returns the status, or 0 if there is no response */

@@ -187,7 +187,9 @@ if (!isLeftOut('current Docker')) {
   const catalogue = process.env['P2P_TEST_CATALOGUE']
   if (catalogue) {
     test('each template of a catalogue means the same, or is refused with a cause', { timeout: 1_800_000 }, (t) => {
-      const [root, counts, wrong] = [temporaryDirectory(t), new Map<string, number>(), [] as string[]]
+      const root = temporaryDirectory(t)
+      const counts = new Map<string, number>()
+      const wrong = [] as string[]
       const count = (stage: string): void => void counts.set(stage, (counts.get(stage) ?? 0) + 1)
       for (const id of readdirSync(join(catalogue, 'blueprints'))) {
         const read = (file: string): string => readFileSync(join(catalogue, 'blueprints', id, file), 'utf8')

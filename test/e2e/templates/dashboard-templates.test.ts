@@ -58,7 +58,8 @@ test('a project starts from a template', {
     'blueprints/broken/docker-compose.yml': composeFile(image),
   })
   const commit = commitFolder(catalogue)
-  const [gitPort, port] = [await freePort(), await freePort()]
+  const gitPort = await freePort()
+  const port = await freePort()
   const httpsPort = await freePort()
   const daemon = spawn(
     'git',
@@ -89,7 +90,8 @@ test('a project starts from a template', {
   await page.getByRole('navigation').first().waitFor()
   const open = (path: string) => page.goto(new URL(`/dashboard/${path}`, page.url()).href)
   const click = (name: string) => page.getByRole('button', { name, exact: true }).click()
-  const [dialog, plan] = [page.getByRole('dialog'), page.getByRole('group', { name: 'Plan' })]
+  const dialog = page.getByRole('dialog')
+  const plan = page.getByRole('group', { name: 'Plan' })
   const choose = async (title: string): Promise<void> => {
     await open('new')
     await page.getByRole('button', { name: title }).click()

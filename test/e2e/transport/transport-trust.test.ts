@@ -85,7 +85,9 @@ function settle(node: Node, others: Node[]): Promise<void> {
 
 test('a node that applied a root rotation keeps its calls, and one that did not is disconnected and refused in both directions', async (t) => {
   const ca = await startAuthority()
-  const [a, b, late] = [await startNode(t, ca, 'a'), await startNode(t, ca, 'b'), await startNode(t, ca, 'late')]
+  const a = await startNode(t, ca, 'a')
+  const b = await startNode(t, ca, 'b')
+  const late = await startNode(t, ca, 'late')
   const old = await a.peers.open(target(b))
   const stale = await a.peers.open(target(late))
 
@@ -117,7 +119,9 @@ test('a node that applied a root rotation keeps its calls, and one that did not 
 
 test('rejects certificates from a retired issuing CA under the same root', async (t) => {
   const ca = await startAuthority()
-  const [a, b, late] = [await startNode(t, ca, 'a'), await startNode(t, ca, 'b'), await startNode(t, ca, 'late')]
+  const a = await startNode(t, ca, 'a')
+  const b = await startNode(t, ca, 'b')
+  const late = await startNode(t, ca, 'late')
   await a.peers.open(target(b))
   await a.peers.open(target(late))
   await ca.beginRotation('issuing')
@@ -132,7 +136,8 @@ test('rejects certificates from a retired issuing CA under the same root', async
 })
 
 test('rejects an uncertified root with the same name', async (t) => {
-  const [ca, foreign] = [await startAuthority(), await startAuthority()]
+  const ca = await startAuthority()
+  const foreign = await startAuthority()
   const a = await startNode(t, ca, 'a')
   const stranger = await startNode(t, foreign, 'b')
   await assert.rejects(a.peers.open(target(stranger)), { code: 'P2P_TRANSPORT_IDENTITY_MISMATCH' })
@@ -147,7 +152,8 @@ test('a channel closes when its certificate expires, unless the peer is known to
   const clock: Clock = { ...systemClock, wallMs: () => systemClock.wallMs() + aheadMs }
   const certifiedUntil = (nodeId: string): number => certified.get(nodeId) ?? 0
   const a = await startNode(t, ca, 'a', { clock, certifiedUntil })
-  const [renewed, silent] = [await startNode(t, ca, 'renewed'), await startNode(t, ca, 'silent')]
+  const renewed = await startNode(t, ca, 'renewed')
+  const silent = await startNode(t, ca, 'silent')
   const kept = await a.peers.open(target(renewed))
   // One outbound and one inbound channel.
   await silent.peers.open(target(a))
@@ -170,7 +176,8 @@ test('a certificate that expires during a connection no longer identifies a node
   const ca = await startAuthority()
   let aheadMs = 0
   const clock: Clock = { ...systemClock, wallMs: () => systemClock.wallMs() + aheadMs }
-  const [a, b] = [await startNode(t, ca, 'a', { clock }), await startNode(t, ca, 'b')]
+  const a = await startNode(t, ca, 'a', { clock })
+  const b = await startNode(t, ca, 'b')
   const { certificateChainPem: cert, keyPem: key, trustPem } = b.material()
   const session = connect(`https://${a.address}`, { cert, key, ca: trustPem, checkServerIdentity: () => undefined })
   t.after(() => session.destroy())

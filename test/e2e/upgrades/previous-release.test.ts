@@ -26,7 +26,8 @@ const WRITER = `trap 'echo stop >> "$JOURNAL"; exit' TERM; echo start >> "$JOURN
 test(`upgrades a cluster of release ${PREVIOUS_RELEASE.version} with services, data, a gateway and users`, {
   skip: typeof process.execve !== 'function' && 'this Node cannot replace a running program',
 }, async (t) => {
-  const [previous, current] = [PREVIOUS_RELEASE.version, about.version]
+  const previous = PREVIOUS_RELEASE.version
+  const current = about.version
   assert.notEqual(current, previous, 'package.json needs a higher version than the previous release')
   const command = previousRelease()
   const home = makeHome(t)

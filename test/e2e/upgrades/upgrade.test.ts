@@ -26,7 +26,8 @@ test('upgrades a worker and then the coordinator in place, and rolls back a brok
     version: string
   }
   const [major = '0', minor = '0'] = installed.split('.')
-  const [next, broken] = [`${major}.${minor}.901`, `${major}.${minor}.902`]
+  const next = `${major}.${minor}.901`
+  const broken = `${major}.${minor}.902`
   const goodTarball = packReleaseAs(next, join(cwd, 'next'))
   const brokenTarball = packReleaseAs(broken, join(cwd, 'broken'), (folder) =>
     writeFileSync(join(folder, 'dist/p2p.js'), "throw new Error('broken on purpose')\n"),

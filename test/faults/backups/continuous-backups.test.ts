@@ -305,7 +305,8 @@ echo "${ROWS}" | runuser -u postgres -- postgres --single ${APP.database}`
   await t.test('recovers what a lost machine had stored, and unset leaves no slot', async () => {
     await write(2)
     await untilCovered()
-    const [lost, spare] = [await place(), await other()]
+    const lost = await place()
+    const spare = await other()
     const expected = await readRows()
     const back = Promise.withResolvers<void>()
     const outage = cluster.whilePartitioned(lost, back.promise)

@@ -58,7 +58,8 @@ async function runRounds(cluster: DatabaseCluster, report: string[]): Promise<vo
       random,
       Array.from({ length: ROUNDS }, (_, i) => kinds[i % kinds.length] as T),
     )
-  const [operations, faults] = [evenly(Object.keys(OPERATIONS) as OperationName[]), evenly(FAULTS)]
+  const operations = evenly(Object.keys(OPERATIONS) as OperationName[])
+  const faults = evenly(FAULTS)
   const create = 'CREATE TABLE rows (n int PRIMARY KEY, value int); INSERT INTO rows VALUES (1, 0)'
   await eventually(
     () => Promise.all(WORKERS.map((each) => cluster.sql(each, create))),
@@ -76,7 +77,8 @@ async function runRounds(cluster: DatabaseCluster, report: string[]): Promise<vo
   for (const [round, operation] of operations.entries()) {
     const fault = faults[round] as (typeof FAULTS)[number]
     const victim = ['c1', nodeId, otherThan(nodeId)][randomInt(random, 3)] as string
-    const [afterMs, forMs] = [randomInt(random, OPERATIONS[operation].ms), randomInt(random, FAULT_MS_MAX)]
+    const afterMs = randomInt(random, OPERATIONS[operation].ms)
+    const forMs = randomInt(random, FAULT_MS_MAX)
     report.push(`${operation} on ${nodeId}, ${fault} of ${victim} after ${afterMs} ms for ${forMs} ms`)
     const isBackup = operation === 'physical backup' || operation === 'dump'
     if (isBackup) await setMethod(operation === 'dump')

@@ -48,7 +48,8 @@ async function storeNote(cleanup: Cleanup, name: AppName, app: App): Promise<str
   for (const path of ['python3', 'ruby', 'php', 'go', 'java'].map((program) => `/usr/bin/${program}`))
     if (existsSync(path)) execFileSync('mount', ['--bind', '/dev/null', path])
   const home = makeHome(cleanup)
-  const [cwd, host] = [join(home.directory, 'notes'), `unix://${engine.socketPath}`]
+  const cwd = join(home.directory, 'notes')
+  const host = `unix://${engine.socketPath}`
   cpSync(exampleOf(name), cwd, { recursive: true })
   app.prepare?.(cwd, engine)
   const inImage: Site['inImage'] = (script) =>
@@ -74,7 +75,9 @@ async function storeNote(cleanup: Cleanup, name: AppName, app: App): Promise<str
     includesStderr: true,
     env: { DOCKER_HOST: host, XDG_CONFIG_HOME: join(home.directory, 'xdg') },
   })
-  const [port, caFile, text] = [await freePort(), join(home.directory, 'ca.pem'), randomUUID()]
+  const port = await freePort()
+  const caFile = join(home.directory, 'ca.pem')
+  const text = randomUUID()
   writeFileSync(caFile, JSON.parse(readFileSync(cluster.operatorFile, 'utf8')).ca_certificate)
   await run('login', '--credential-file', cluster.operatorFile)
   await run('gateways', 'add', 'coordinator-1', '--http-port', String(await freePort()), '--https-port', String(port))

@@ -237,7 +237,8 @@ async function importOnce(
     const at = Math.floor((text.length * pick(1, 2, 3, 4, 5, 6, 7, 8)) / 10)
     text = text.slice(0, isPlain && pick(false, true) ? text.indexOf(';\n', at) + 2 : at)
   }
-  const [before, inventory] = [await subject.describe('app'), await subject.admin(subject.inventory)]
+  const before = await subject.describe('app')
+  const inventory = await subject.admin(subject.inventory)
 
   await subject.app('DELETE FROM written; DELETE FROM echoed; INSERT INTO written VALUES (0)')
   const confirmed = ['0']

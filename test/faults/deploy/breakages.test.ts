@@ -50,11 +50,13 @@ scenario('breakages', 'a broken version reaches no visitor, and shows its own er
   const start = { env: { PATH: [process.env['PATH'], SANDBOX].join(delimiter) } }
   const { cwd, cluster, visit, visitDuring } = await startVisitedNode(cleanup, { start })
   const api = { url: cluster.url, ...(await signIn(cluster.url, cluster.operatorFile)) }
-  const [pairs, faults] = [[] as string[], [] as string[]]
+  const pairs = [] as string[]
+  const faults = [] as string[]
 
   async function breakApp(name: string, subject: Subject, chosen: Breakage[]): Promise<void> {
     if (chosen.length === 0) return
-    const [folder, host] = [join(cwd, name), `${name}.example`]
+    const folder = join(cwd, name)
+    const host = `${name}.example`
     const web = { path: '.', hosts: [host], 'healthy-for': '0s', deadline: '3m', ...subject.keys }
     subject.create(folder)
     writeFileSync(join(folder, 'p2p.yaml'), JSON.stringify({ name, services: { web } }))

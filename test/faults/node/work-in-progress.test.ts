@@ -52,7 +52,8 @@ scenario('repeated-kills', 'no write is lost when leaders and a standby are kill
 
 scenario('acme-order', "the next leader finishes a certificate's order", async (cleanup) => {
   // The leader checks port 80 of the name before it orders.
-  const [httpPort, httpsPort] = [80, await freePort()]
+  const httpPort = 80
+  const httpsPort = await freePort()
   const hosts = join(temporaryDirectory(cleanup), 'hosts')
   writeFileSync(hosts, '127.0.0.1 localhost shop.example\n')
   const prefix = ['unshare', '--mount', 'sh', '-c', 'mount --bind "$0" /etc/hosts && exec "$@"', hosts]

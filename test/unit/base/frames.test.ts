@@ -108,7 +108,8 @@ test('reuses blocks for large frames, except a block whose write failed', () => 
         done(error)
       },
     })
-  const [working, payload] = [writerThatEnds(), Buffer.alloc(65_536)]
+  const working = writerThatEnds()
+  const payload = Buffer.alloc(65_536)
   for (let i = 0; i < 100; i++) working.write(1, payload)
   assert.equal(blocks.size, 1)
   writerThatEnds(new Error('reset')).write(1, payload)

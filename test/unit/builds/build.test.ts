@@ -229,7 +229,8 @@ test('layers restore files, links and empty folders, and a change rewrites one l
     { length: 40 },
     (_, index) => [`lib/${index}`, String(index % 10).repeat(400_000)] as const,
   )
-  const [root, directory] = [await folderOf(t, Object.fromEntries(contents)), await folderOf(t)]
+  const root = await folderOf(t, Object.fromEntries(contents))
+  const directory = await folderOf(t)
   const entries: LayerFileEntry[] = [
     { type: 'link', path: 'bin/tool', target: '../lib/7' },
     { type: 'folder', path: 'empty' },
@@ -242,7 +243,8 @@ test('layers restore files, links and empty folders, and a change rewrites one l
   const { layers, hasNativeCode } = await packLayers(root, entries, directory, before.layers)
   assert.deepEqual([layers.filter((layer) => !before.layers.includes(layer)).length, hasNativeCode], [1, false])
   assert.ok(layers.length > 2)
-  const [earlier, later] = [await folderOf(t), await folderOf(t)]
+  const earlier = await folderOf(t)
+  const later = await folderOf(t)
   const stored = ({ digest }: { digest: string }) => ({
     digest,
     from: () => Readable.from([gunzipSync(readFileSync(join(directory, digest)))]),
@@ -260,7 +262,8 @@ test('layers restore files, links and empty folders, and a change rewrites one l
 
 test('a later build keeps the facts of unchanged files, and notices a change that keeps size and time', async (t) => {
   const root = await folderOf(t, { 'node_modules/addon': '\x7fELF', page: 'one' })
-  const [directory, page] = [await folderOf(t), join(root, 'page')]
+  const directory = await folderOf(t)
+  const page = join(root, 'page')
   const entries: LayerFileEntry[] = [
     { type: 'file', path: 'node_modules/addon', sizeBytes: 4, isExecutable: false },
     { type: 'file', path: 'page', sizeBytes: 3, isExecutable: false },

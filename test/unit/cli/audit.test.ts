@@ -12,7 +12,8 @@ async function trail(t: TestContext, count: number) {
   node.answers['POST /auth/token'] = { body: { access_token: 't', expires_in: 43_200, role: 'admin' } }
   node.answers['GET /api/audit'] = ({ path }) => {
     const query = new URL(path, node.url).searchParams
-    const [before, limit] = [Number(query.get('before') ?? count + 1), Number(query.get('limit'))]
+    const before = Number(query.get('before') ?? count + 1)
+    const limit = Number(query.get('limit'))
     const seqs = Array.from({ length: Math.min(limit, before - 1) }, (_, index) => before - 1 - index)
     const record = { time: '2026-01-02T03:04:05.000Z', phase: 'outcome', act: 'POST /api/tokens', who: 'person:ada' }
     return { body: { records: seqs.map((seq) => ({ seq, ...record, outcome: 'succeeded' })) } }
@@ -35,7 +36,8 @@ suite('p2p audit', () => {
     const { user, node } = await trail(t, 0)
     node.answers['GET /api/audit'] = ({ path }) => {
       const query = new URL(path, node.url).searchParams
-      const [copy, before] = [query.get('copy'), Number(query.get('before') ?? 1_201)]
+      const copy = query.get('copy')
+      const before = Number(query.get('before') ?? 1_201)
       const records = Array.from({ length: Math.min(Number(query.get('limit')), before - 1) }, (_, index) => {
         const seq = before - 1 - index
         const time = new Date(2 * seq + (copy ? 1 : 0)).toISOString()

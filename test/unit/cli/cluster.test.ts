@@ -176,7 +176,8 @@ suite('a connection', () => {
 
   test('prefers --url, then P2P_URL, then the stored login', async (t) => {
     const { user, node } = await cluster(t)
-    const [second, third] = [await stubNode(t, authority), await stubNode(t, authority)]
+    const second = await stubNode(t, authority)
+    const third = await stubNode(t, authority)
     second.answers = node.answers
     third.answers = node.answers
     await user.run('login')

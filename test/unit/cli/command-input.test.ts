@@ -59,7 +59,9 @@ test('does not fail if the command exits before its input or a signal arrives', 
 })
 
 test('detects whether a pipe has input', async () => {
-  const [silent, ended, full] = [new PassThrough(), new PassThrough(), new PassThrough()]
+  const silent = new PassThrough()
+  const ended = new PassThrough()
+  const full = new PassThrough()
   ended.end()
   full.write('x')
   assert.deepEqual(

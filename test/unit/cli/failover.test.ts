@@ -42,7 +42,8 @@ async function listening(t: TestContext, server: ReturnType<typeof createServer>
 }
 
 test('passes over a frozen coordinator, and sends later commands straight to the leader', async (t) => {
-  const [old, next] = [await stubNode(t, authority), await stubNode(t, authority)]
+  const old = await stubNode(t, authority)
+  const next = await stubNode(t, authority)
   const frozen = await listening(t, createServer())
   const user = await signedIn(t, old, frozen, next)
   old.answers[REVOKE] = standbyOf(frozen)
@@ -53,7 +54,8 @@ test('passes over a frozen coordinator, and sends later commands straight to the
 })
 
 test('prefers the leader to a coordinator that knows none, but accepts its answer if nobody leads', async (t) => {
-  const [isolated, other] = [await stubNode(t, authority), await stubNode(t, authority)]
+  const isolated = await stubNode(t, authority)
+  const other = await stubNode(t, authority)
   const user = await signedIn(t, isolated, other)
   const view = (leader: string | null) => ({ store: 'etcd', leader, term: 2, failures_tolerated: 0, coordinators: [] })
   isolated.answers['GET /api/coordinators'] = { body: view(null), headers: { 'p2p-no-leader': 'true' } }
@@ -69,7 +71,8 @@ test('prefers the leader to a coordinator that knows none, but accepts its answe
 })
 
 test('waits for an election, and gives up after 15 s with the reason of each coordinator', async (t) => {
-  const [a, b] = [await stubNode(t, authority), await stubNode(t, authority)]
+  const a = await stubNode(t, authority)
+  const b = await stubNode(t, authority)
   const user = await signedIn(t, a, b)
   a.answers[REVOKE] = problem('P2P_CLUSTER_NO_LEADER', 503)
   b.answers[REVOKE] = () => (count(b, REVOKE) === 3 ? { status: 204 } : problem('P2P_CLUSTER_NO_LEADER', 503))
@@ -101,7 +104,8 @@ test('does not wait for a dead leader again while the standbys elect its success
 })
 
 test('finds the leader behind many unreachable addresses, which it dials together', async (t) => {
-  const [old, next] = [await stubNode(t, authority), await stubNode(t, authority)]
+  const old = await stubNode(t, authority)
+  const next = await stubNode(t, authority)
   const held: Socket[] = []
   const closed = await listening(
     t,
@@ -122,7 +126,8 @@ test('finds the leader behind many unreachable addresses, which it dials togethe
 })
 
 test('repeats a read whose connection breaks, but never a change', async (t) => {
-  const [a, b] = [await stubNode(t, authority), await stubNode(t, authority)]
+  const a = await stubNode(t, authority)
+  const b = await stubNode(t, authority)
   const breaking = await listening(
     t,
     createTlsServer(authority, (socket) => socket.on('error', () => {}).once('data', () => socket.destroy())),
@@ -139,7 +144,8 @@ test('repeats a read whose connection breaks, but never a change', async (t) => 
 })
 
 test('does not repeat a change whose outcome is unknown', async (t) => {
-  const [a, b] = [await stubNode(t, authority), await stubNode(t, authority)]
+  const a = await stubNode(t, authority)
+  const b = await stubNode(t, authority)
   const user = await signedIn(t, a, b)
   a.answers[REVOKE] = problem('P2P_STORAGE_OUTCOME_UNKNOWN', 503)
   assert.equal((await user.run('token', 'revoke', 't1')).code, 75)
@@ -147,7 +153,8 @@ test('does not repeat a change whose outcome is unknown', async (t) => {
 })
 
 test('--url uses another node only if the chosen one names the leader', async (t) => {
-  const [a, b] = [await stubNode(t, authority), await stubNode(t, authority)]
+  const a = await stubNode(t, authority)
+  const b = await stubNode(t, authority)
   const user = await signedIn(t, a, b)
   b.answers[REVOKE] = { status: 204 }
   a.answers[REVOKE] = problem('P2P_HTTP_STOPPING', 503)
@@ -159,7 +166,8 @@ test('--url uses another node only if the chosen one names the leader', async (t
 })
 
 test('logs --follow resumes on another coordinator by time, and prints each line once', async (t) => {
-  const [a, b] = [await stubNode(t, authority), await stubNode(t, authority)]
+  const a = await stubNode(t, authority)
+  const b = await stubNode(t, authority)
   const user = await signedIn(t, a, b)
   const line = (seq: number) => ({
     timestamp: `2026-01-02T03:04:0${seq}.000Z`,

@@ -12,7 +12,8 @@ function gateway(id: string, state: string, plan?: 'pending' | 'unsaved') {
 }
 
 async function cluster(t: TestContext, gateways: () => object[], nodes: object[] = []) {
-  const [user, node] = [fakeUser(t), await stubNode(t, authority)]
+  const user = fakeUser(t)
+  const node = await stubNode(t, authority)
   writeOperatorFile(user, node.url, authority)
   Object.assign(node.answers, {
     'POST /auth/token': { body: { access_token: 't', token_type: 'bearer', expires_in: 43_200, role: 'admin' } },

@@ -7,7 +7,8 @@ import { fakeUser } from './fake-context.ts'
 import { stubNode, testAuthority } from './stub-node.ts'
 
 test('sends no token to a server that returns the right root certificate followed by its own', async (t) => {
-  const [cluster, other] = [await testAuthority(), await testAuthority()]
+  const cluster = await testAuthority()
+  const other = await testAuthority()
   const user = fakeUser(t)
   const node = await stubNode(t, other)
   node.answers['GET /internal/ca-cert'] = { body: { ca_certificate: `${cluster.ca}\n${other.ca}` } }

@@ -28,7 +28,8 @@ async function start(): Promise<{ child: ChildProcess; output: () => string; end
   let said = ''
   child.stdout?.on('data', (chunk: Buffer) => (said += chunk.toString()))
   // Do not wait for 'close', which never fires after this side has disconnected.
-  const [exited, drained] = [once(child, 'exit'), once(child.stdout as NodeJS.EventEmitter, 'end')]
+  const exited = once(child, 'exit')
+  const drained = once(child.stdout as NodeJS.EventEmitter, 'end')
   const ended = Promise.all([exited, drained]).then(([exit]) => exit)
   assert.deepEqual((await once(child, 'message'))[0], { type: 'ready' })
   return { child, output: () => said, ended }

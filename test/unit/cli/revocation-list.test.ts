@@ -28,7 +28,8 @@ async function start(t: TestContext) {
     return { ca: issued.trustPem, cert: issued.certificateChainPem, key: keyPem }
   }
   const authority = await certify('leader')
-  const [leader, banned] = [await stubNode(t, authority), await stubNode(t, await certify('banned'))]
+  const leader = await stubNode(t, authority)
+  const banned = await stubNode(t, await certify('banned'))
   const user = fakeUser(t)
   const coordinators = { 'p2p-coordinators': [banned, leader].map(addressOf).join(', ') }
   leader.answers['POST /auth/token'] = { body: TOKEN, headers: coordinators }

@@ -97,7 +97,8 @@ function refusing(status: number, code: string): Connection {
 suite('p2p nodes --watch', () => {
   test('prints a line per node and then per change when piped, until interrupted', async (t) => {
     const begin = snapshot(5, clusterNode('w1', 'alive'), clusterNode('w2', 'dead'))
-    const [head, tail] = [begin.slice(0, 100), begin.slice(100)]
+    const head = begin.slice(0, 100)
+    const tail = begin.slice(100)
     const { user } = await watched(t, [
       sending(
         'retry: 2000\n\n',

@@ -22,7 +22,8 @@ test('a new domain is offered no database or job, and a target is suggested only
     service('shop-db', {}, 'docker.io/library/postgres:17'),
     service('shop-digest', { job: {} }),
   ]
-  const [api, web] = [service('shop-api', {}, 'postgrest/postgrest'), service('shop-web')]
+  const api = service('shop-api', {}, 'postgrest/postgrest')
+  const web = service('shop-web')
   const suggested = (services: ShownService[], hosts: ApiHost[] = []) =>
     hostTargets([...never, ...services], hosts).suggested
   assert.deepEqual(hostTargets([...never, api, web], []), { names: ['shop-api', 'shop-web'], suggested: 'shop-web' })

@@ -17,7 +17,8 @@ const host = (text: string, settings: HostSettings = {}): Host => {
 function rulesOf(...hosts: Host[]): (address: string) => AccessRules {
   const table = new HostTable(hosts)
   return (address) => {
-    const [name, path] = [address.slice(0, address.indexOf('/')), address.slice(address.indexOf('/'))]
+    const name = address.slice(0, address.indexOf('/'))
+    const path = address.slice(address.indexOf('/'))
     return table.rulesFor(name, table.find(name, path) as Host, path)
   }
 }

@@ -156,7 +156,8 @@ test("hides only the gateway's own password from the service when a host has bot
 
 test('accepts a code only once, within a minute, from one browser and for one host', async (t) => {
   const { clock, signIn, newVisitor } = await start(t)
-  const [first, second] = [newVisitor(), newVisitor()]
+  const first = newVisitor()
+  const second = newVisitor()
   await second.open('/')
   const stolen = await signIn(first)
   assert.equal((await second.open(stolen)).status, 403)

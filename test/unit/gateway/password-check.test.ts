@@ -5,7 +5,8 @@ import { PasswordCheck, type PasswordResult, THROTTLE_WINDOW_MS } from '../../..
 import { systemRandom as random } from '../../../src/platform/index.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 
-const [SHOP, BLOG] = [await hashPassword('right', random), await hashPassword('right', random)]
+const SHOP = await hashPassword('right', random)
+const BLOG = await hashPassword('right', random)
 
 function start() {
   const clock = new ManualClock()

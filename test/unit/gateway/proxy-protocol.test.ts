@@ -13,7 +13,8 @@ import { testAuthority } from '../cli/stub-node.ts'
 import { TestLog } from '../transport/nodes.ts'
 
 async function start(t: TestContext) {
-  const [clock, log] = [new ManualClock(), new TestLog()]
+  const clock = new ManualClock()
+  const log = new TestLog()
   const server = createServer((request, response) => response.end(request.socket.remoteAddress))
   const protocol = new ProxyProtocol({ clock, log })
   protocol.setSenders(['127.0.0.1'])
@@ -54,7 +55,8 @@ test('closes a connection whose header is late, and warns at most once a minute'
 
 test('does not warn about connections that send nothing', async (t) => {
   const { clock, open, reasons } = await start(t)
-  const [checked, idle] = [await open(), await open()]
+  const checked = await open()
+  const idle = await open()
   checked.client.end()
   assert.equal(await checked.received, '')
   clock.advance(10_000)
@@ -63,7 +65,8 @@ test('does not warn about connections that send nothing', async (t) => {
 })
 
 test('on the TLS port, warns once a minute about unexpected headers, and serves other clients', async (t) => {
-  const [clock, log] = [new ManualClock(), new TestLog()]
+  const clock = new ManualClock()
+  const log = new TestLog()
   const { ca, cert, key } = await testAuthority()
   const server = createSecureServer(
     { cert, key, allowHTTP1: true },

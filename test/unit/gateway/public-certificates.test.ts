@@ -126,7 +126,8 @@ test("one project cannot use up Let's Encrypt's limits on a shared domain or on 
         return { chainPem: LATER, keyPem: '' }
       },
     })
-    const [certificates, noisy] = [scene.certificates(), namesOf('bakery', count, domain)]
+    const certificates = scene.certificates()
+    const noisy = namesOf('bakery', count, domain)
     certificates.setNames([...noisy, 'shop-0.apps.example'], projectOf)
     await scene.clock.run(MINUTE_MS)
     assert.ok(Math.abs(orders - share) <= 1, `${orders} orders`)

@@ -7,7 +7,8 @@ import { systemRandom as random } from '../../../src/platform/index.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 
 const host = (service: string): Host => ({ name: `${service}.example`, path: '/', service, by: 'test', atMs: 0 })
-const [SHOP, BLOG] = [host('shop'), host('blog')]
+const SHOP = host('shop')
+const BLOG = host('blog')
 const REDIRECT: Host = { name: 'old.example', path: '/', redirect: 'https://shop.example', by: 'test', atMs: 0 }
 
 /** The nodes `up` and `refusing` answer probes as their names say. Any other node never answers. */

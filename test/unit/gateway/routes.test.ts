@@ -14,7 +14,8 @@ const requestsIn = (routes: RouteCounts): number => routes.reduce((sum, [, { req
 
 function gateway(hosts = ['shop']) {
   let nowMs = 0
-  const [counter, history] = [new RouteCounter(), new RouteHistory({ nowMs: () => nowMs })]
+  const counter = new RouteCounter()
+  const history = new RouteHistory({ nowMs: () => nowMs })
   history.setHosts(new Set(hosts))
   return {
     history,

@@ -32,7 +32,8 @@ class Trial {
   }
 
   async build(generate: typeof generateProject): Promise<void> {
-    const [world, random] = [this.world, this.#random]
+    const world = this.world
+    const random = this.#random
     await world.start()
     const to = pick(random, ['/nas', 'node:c1', 'node:w1', 'node:w2', 'node:w3', undefined])
     if (to !== undefined) await world.cluster.awaited(world.leader.serviceBackups.setDefault({ to }, 'ada'))
@@ -60,8 +61,10 @@ class Trial {
   }
 
   async #step(step: (typeof HISTORY_STEPS)[number]): Promise<void> {
-    const [world, random] = [this.world, this.#random]
-    const [nodeId, service] = [pick(random, world.workers), pick(random, world.services())]
+    const world = this.world
+    const random = this.#random
+    const nodeId = pick(random, world.workers)
+    const service = pick(random, world.services())
     if (step === 'move')
       return world.run(['move', service, nodeId]).then(
         () => void this.events.push(`history: move ${service} ${nodeId}`),
@@ -90,7 +93,8 @@ class Trial {
     const { world } = this
     const nodeId = randomInt(this.#random, 8) === 0 ? 'c1' : pick(this.#random, world.workers)
     const loss = (await world.leader.nodeCheck.run()).find((row) => row.node_id === nodeId) as NodeLoss
-    const [before, directories] = [world.serving(), world.directories()]
+    const before = world.serving()
+    const directories = world.directories()
     const dormant = world.services().filter((service) => !before.includes(service))
     this.events.push(
       JSON.stringify(world.services().map((service) => [service, world.cluster.running(service)])),

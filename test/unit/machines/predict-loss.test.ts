@@ -134,7 +134,8 @@ test('the prediction tells services that stay down from those that pause or lack
 })
 
 test('the prediction includes the leader, gateways, relays, code and leases', () => {
-  const [onA, onB] = [[plan('web', 'a')], [plan('web', 'b')]]
+  const onA = [plan('web', 'a')]
+  const onB = [plan('web', 'b')]
   const lease = (holder: string, ...witnesses: string[]) => [
     { id: '1', service: 'web', holder, witnesses, recovery: 0 },
   ]

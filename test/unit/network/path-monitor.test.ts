@@ -45,7 +45,9 @@ async function monitor(t: TestContext, { nodeId, peers, log }: TestNode) {
 }
 
 test('reports an unreachable peer, then its relay, and moves the channel once an address works', async (t) => {
-  const [a, b, relay] = [await start(t, 'a'), await start(t, 'b'), await start(t, 'relay')]
+  const a = await start(t, 'a')
+  const b = await start(t, 'b')
+  const relay = await start(t, 'relay')
   const watched = await monitor(t, a)
   await assert.rejects(a.peers.open({ nodeId: 'b', addresses: [] }))
   await watched.reports([{ nodeId: 'b', state: 'unreachable' }])
@@ -57,7 +59,8 @@ test('reports an unreachable peer, then its relay, and moves the channel once an
 })
 
 test('reports a peer that can only be reached over its own connection, until it is dead or can be dialled', async (t) => {
-  const [a, b] = [await start(t, 'a'), await start(t, 'b')]
+  const a = await start(t, 'a')
+  const b = await start(t, 'b')
   const watched = await monitor(t, a)
   const channel = await b.peers.open({ addresses: [a.address] })
   await watched.reports([{ nodeId: 'b', state: 'inbound' }])
@@ -71,7 +74,9 @@ test('reports a peer that can only be reached over its own connection, until it 
 })
 
 test('does not reopen a relayed channel that was released, and keeps reporting its relay', async (t) => {
-  const [a, b, relay] = [await start(t, 'a'), await start(t, 'b'), await start(t, 'relay')]
+  const a = await start(t, 'a')
+  const b = await start(t, 'b')
+  const relay = await start(t, 'relay')
   const watched = await monitor(t, a)
   for (const { peers } of [b, a]) await peers.open({ addresses: [relay.address] })
   const channel = await a.peers.open({ nodeId: 'b', addresses: [] })

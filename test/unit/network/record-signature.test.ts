@@ -133,7 +133,8 @@ test('applies new trust anchors immediately', async () => {
 })
 
 test('signs with the renewed certificate', async () => {
-  const [first, second] = [await createCredentials(ca, 'a'), await createCredentials(ca, 'a')]
+  const first = await createCredentials(ca, 'a')
+  const second = await createCredentials(ca, 'a')
   let current = first
   const signer = createRecordSigner({ current: () => current.current(), onChange: () => () => {} })
   signer.sign(bytes)

@@ -6,7 +6,8 @@ import { bundleWith, store as write, world } from '../bundles/store/support.ts'
 
 test('a leader fetches the bundles that its state names, and retries until a node has them', async () => {
   const w = world(1)
-  const [store, bundle] = [await w.open(), bundleWith(1_000)]
+  const store = await w.open()
+  const bundle = bundleWith(1_000)
   let isAvailable = false
   const mirror = new BundleMirror({
     clock: w.clock,

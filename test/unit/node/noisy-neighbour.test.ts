@@ -249,7 +249,8 @@ eachFlood('a full table of metrics keeps the quiet project’s idle history, and
 })
 
 eachFlood('a gateway lists the quiet project’s routes', ({ owners }) => {
-  const [counter, history] = [new RouteCounter(), new RouteHistory({ nowMs: () => 0 })]
+  const counter = new RouteCounter()
+  const history = new RouteHistory({ nowMs: () => 0 })
   // A gateway knows no projects, and goes by the first word of a service's name.
   const services = new Map([
     ...owners.map(([service]) => [`${service}.example`, service] as const),

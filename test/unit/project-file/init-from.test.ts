@@ -906,7 +906,8 @@ test('pg without settings gets the variables that it reads by itself', async (t)
 test('the migration of Knex or Sequelize uses a section that its settings have', async (t) => {
   const section = '{ connection: process.env.DATABASE_URL }'
   const onlyDevelopment = `module.exports = {\n development: ${section},\n // production: {}\n}`
-  const [knex, sequelize] = [nodeApp(LISTENS, ['pg']), nodeApp(LISTENS, ['pg', 'sequelize-cli'])]
+  const knex = nodeApp(LISTENS, ['pg'])
+  const sequelize = nodeApp(LISTENS, ['pg', 'sequelize-cli'])
   const cases: [files: Files, release: string, warning?: RegExp][] = [
     [{ ...knex, 'knexfile.js': onlyDevelopment }, 'knex migrate:latest --env development'],
     [{ ...knex, 'knexfile.js': `module.exports = ${section}` }, 'knex migrate:latest'],

@@ -22,7 +22,8 @@ const filesOf = (commit: string): string => commit.replace(/@.*/, '')
 
 /** A forge, and a cluster in which a checkout takes 2 s and a rollout 10 s. A commit's name says how it fails. */
 async function simulate(previewsMax = 100) {
-  const [clock, store] = [new SimulatedClock(), new MemoryStore()]
+  const clock = new SimulatedClock()
+  const store = new MemoryStore()
   const forge = {
     isUp: true,
     mayReport: true,
@@ -31,10 +32,12 @@ async function simulate(previewsMax = 100) {
     descriptions: [] as string[],
   }
   const siteFailures = new Map<string, string>()
-  const [live, previews] = [new Map<string, string>(), new Map<string, PreviewStatus>()]
+  const live = new Map<string, string>()
+  const previews = new Map<string, PreviewStatus>()
   const revisions = new Map<string, RevisionStatus[]>()
   const operations: OperationStatus[] = []
-  const [jobs, tokens] = [[] as string[], new Set<string>()]
+  const jobs = [] as string[]
+  const tokens = new Set<string>()
   const isBusy = (project: string) =>
     operations.some(({ subject, state }) => subject === project && state === 'running')
   const requireForge = (): void => {
@@ -195,7 +198,8 @@ test('after any history, production and the previews run the heads of their bran
   const property = fc.asyncProperty(fc.array(step, { maxLength: 25, size: 'max' }), async (steps) => {
     const world = await simulate()
     const { clock, forge, live, previews } = world
-    let [failovers, main] = [0, 'main']
+    let failovers = 0
+    let main = 'main'
     for (const [index, { kind, branch, pauseMs }] of steps.entries()) {
       if (kind === 'push') forge.branches.set(branch, `good-${index + 1}`)
       if (kind === 'bad') forge.branches.set(branch, `${index % 2 ? 'invalid' : 'crashing'}-${index}`)
@@ -219,7 +223,8 @@ test('after any history, production and the previews run the heads of their bran
     )
     assert.deepEqual([...previews.keys()].sort(), deployed.map(projectOf).sort())
     for (const branch of [main, ...wanted]) {
-      const [project, head = ''] = [branch === main ? 'shop' : projectOf(branch), forge.branches.get(branch)]
+      const project = branch === main ? 'shop' : projectOf(branch)
+      const head = forge.branches.get(branch) ?? ''
       if (head.startsWith('good')) assert.equal(live.get(project), head)
       assert.equal(forge.statuses.get(`p2p/${project} ${head}`), head.startsWith('good') ? 'success' : 'failure')
     }
@@ -246,10 +251,13 @@ test('after any history of a monorepo, the project runs its files, or its status
     const world = await simulate()
     const { clock, forge, live } = world
     const history = ['good-0']
-    let [failovers, isSettled] = [0, true]
+    let failovers = 0
+    let isSettled = true
     await clock.run(SETTLED_MS)
     for (const [index, { kind, pauseMs }] of [...steps, { kind: 'webhook', pauseMs: SETTLED_MS }].entries()) {
-      const [before, earlier = before, ran] = [history.at(-1) as string, history.at(-2), live.get('shop')]
+      const before = history.at(-1) as string
+      const earlier = history.at(-2) ?? before
+      const ran = live.get('shop')
       const alertedBefore = world.leader().conditions()[0]?.push?.state === 'failed'
       const id = index + 1
       if (commits.some((each) => each === kind)) history.push(`${kind}-${id}`)

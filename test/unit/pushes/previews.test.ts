@@ -298,7 +298,8 @@ test('no key of a container lets a preview reach its node or production, even if
   const shop = await start(t)
   const denialsOf = async (keys: object): Promise<string[]> => {
     const container = { image: 'app', ...keys } as NonNullable<Manifest['container']>
-    const [privileges, read] = [privilegesOf(container), Object.values(container.mounts ?? {})]
+    const privileges = privilegesOf(container)
+    const read = Object.values(container.mounts ?? {})
     const granted = { net: true, childProcess: false, read, write: [], privileges }
     return (await shop.plan({ manifest: { kind: 'container', container, permissions: granted }, request: { granted } }))
       .denials

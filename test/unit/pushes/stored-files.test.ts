@@ -23,7 +23,8 @@ const filesOf = (text: string) => [{ path: 'p2p.yaml', text }]
 
 /** A file's text is the name of its only variable. The commit `7:X` has its own file X. */
 function simulate() {
-  const [clock, store] = [new SimulatedClock(), new MemoryStore()]
+  const clock = new SimulatedClock()
+  const store = new MemoryStore()
   const deploys: { commit: string; text: string }[] = []
   const create = (): ClusterRepositories =>
     new ClusterRepositories({
@@ -92,11 +93,14 @@ test('in any history, only approved files run, no edit is lost, and a draft dela
         return { push, file, draft: file?.draft?.files[0]?.text, approved: file?.approved?.files[0]?.text }
       }
       const approved = new Set<string | undefined>()
-      let [view, failovers] = [read(), 0]
+      let view = read()
+      let failovers = 0
       let edited: string | undefined
       for (const [index, { kind, readsFirst, pauseMs }] of steps.entries()) {
         if (readsFirst || kind === 'read') view = read()
-        const [{ leader }, { push, file, draft }, now] = [world, view, read()]
+        const { leader } = world
+        const { push, file, draft } = view
+        const now = read()
         const hasOwn = world.head.includes(':')
         const succeeds = async (request: Promise<unknown>): Promise<boolean> => {
           const isAccepted = await request.then(
@@ -142,7 +146,8 @@ test('in any history, only approved files run, no edit is lost, and a draft dela
       }
       await clock.run(SETTLED_MS)
       for (const { text } of deploys) assert.ok(approved.has(text), `${text} ran without approval`)
-      const [end, live] = [read(), deploys.at(-1)]
+      const end = read()
+      const live = deploys.at(-1)
       assert.match(end.push?.state ?? '', /succeeded|failed/)
       assert.ok(!world.leader.list()[0]?.storedFile?.isPending)
       if (world.head.includes(':')) {

@@ -28,7 +28,8 @@ async function talk(socket: Socket, { writes, idleTurns, waitsForEnd }: Side): P
     for (const size of writes) await nextTurn(socket.write(BYTES.subarray(-size)))
     socket.end()
   }
-  const [digest, closed] = [createHash('sha256'), once(socket, 'close')]
+  const digest = createHash('sha256')
+  const closed = once(socket, 'close')
   if (waitsForEnd) socket.once('end', () => void send())
   else await send()
   await idle(idleTurns)

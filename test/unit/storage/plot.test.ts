@@ -119,7 +119,8 @@ test("the password does not depend on the key file's name, location or modificat
   const text = generatePlot(w.random)
   await writePlot(w.disk, '/a/plot', text)
   await writePlot(w.disk, '/b/other-name', text)
-  const [a, b] = [await openPlot(w.disk, '/a/plot'), await openPlot(w.disk, '/b/other-name')]
+  const a = await openPlot(w.disk, '/a/plot')
+  const b = await openPlot(w.disk, '/b/other-name')
   assert.equal(a.password, b.password)
 })
 

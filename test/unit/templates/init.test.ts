@@ -46,7 +46,8 @@ test('bad input writes nothing', async (t) => {
 
 test("p2p init uses the cluster's default domain, and goes on if the cluster does not respond", async (t) => {
   const authority = await testAuthority()
-  const [user, node] = [fakeUser(t), await stubNode(t, authority)]
+  const user = fakeUser(t)
+  const node = await stubNode(t, authority)
   writeOperatorFile(user, node.url, authority)
   Object.assign(node.answers, {
     'POST /auth/token': { body: { access_token: 't', token_type: 'bearer', expires_in: 43_200, role: 'admin' } },
@@ -65,7 +66,8 @@ test("p2p init uses the cluster's default domain, and goes on if the cluster doe
 
 test('p2p init writes the versions of databases that the cluster can run, or the usual ones for an older cluster', async (t) => {
   const authority = await testAuthority()
-  const [user, node] = [fakeUser(t), await stubNode(t, authority)]
+  const user = fakeUser(t)
+  const node = await stubNode(t, authority)
   writeOperatorFile(user, node.url, authority)
   Object.assign(node.answers, {
     'POST /auth/token': { body: { access_token: 't', token_type: 'bearer', expires_in: 43_200, role: 'admin' } },

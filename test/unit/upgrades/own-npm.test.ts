@@ -16,7 +16,8 @@ test('finds an npm that has its dependencies with it', { skip: process.platform 
     return folder
   }
   install('debian', 'node_modules')
-  const [beside, onPath] = [install('beside', 'node_modules/semver'), install('path', 'node_modules/semver')]
+  const beside = install('beside', 'node_modules/semver')
+  const onPath = install('path', 'node_modules/semver')
   const path = ['debian', 'path'].map((name) => join(root, name)).join(delimiter)
   assert.equal(ownNpm(join(root, 'beside/node'), path), beside)
   assert.equal(ownNpm(join(root, 'node'), path), onPath)

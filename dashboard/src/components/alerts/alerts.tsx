@@ -59,7 +59,8 @@ export function AlertsPanel() {
   const alerts = useAlerts()
   const { session } = useLive()
   const mayChange = hasRole(session.me, 'operator')
-  const [seesCluster, mayTest] = [useSeesCluster(), useMayOperate()]
+  const seesCluster = useSeesCluster()
+  const mayTest = useMayOperate()
   if (!alerts) return null
   const firing = alerts.alerts.filter(({ state }) => state === 'firing')
   const resolved = alerts.alerts.filter(({ state }) => state === 'resolved')

@@ -157,7 +157,8 @@ export function VersionTable(props: {
   const { history, generation, preview } = props
   const find = (desired?: number) => history.find(({ deployment }) => deployment.generation === desired)?.deployment
   const target = preview?.target
-  const [current, earlier] = [find(generation), find(target?.generation)]
+  const current = find(generation)
+  const earlier = find(target?.generation)
   if (!current) return null
   const changes = preview?.changes.filter(({ path }) => path !== 'version') ?? []
   const rows: ChangeRow[] = [

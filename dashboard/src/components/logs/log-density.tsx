@@ -9,7 +9,8 @@ const DOWN = 12
 /** Histogram of log lines and errors over time. Clicking a bar shows the logs at that bar's time. */
 export function LogDensity(props: { lines: readonly ApiLogLine[]; at: string; onChoose: (at: string) => void }) {
   const { lines, at, onChoose } = props
-  const [first, last] = [lines[0], lines.at(-1)]
+  const first = lines[0]
+  const last = lines.at(-1)
   const fromMs = first ? toUnixMs(first.timestamp) : 0
   const spanMs = last ? Math.max(1, toUnixMs(last.timestamp) - fromMs) : 1
   const { all, errors } = useMemo(() => pathsOf(lines, fromMs, spanMs), [lines, fromMs, spanMs])

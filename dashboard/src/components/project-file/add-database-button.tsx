@@ -49,7 +49,8 @@ function DatabaseForm({ project, onClose }: { project: ShownProject; onClose: ()
   const [isSubmitted, setSubmitted] = useState(false)
   const fields = { ...suggestedNames(project, kind), version: versions?.[kind] ?? '', ...typed }
   const { key, variable } = fields
-  const [database, clients] = [`${kind}:${fields.version}`, apps.filter((service) => !excluded.includes(service))]
+  const database = `${kind}:${fields.version}`
+  const clients = apps.filter((service) => !excluded.includes(service))
   if (isSubmitted)
     return (
       <FileAddition

@@ -187,8 +187,10 @@ function Edges({ edges }: { edges: Edge[] }) {
 const TITLE_PX = 23
 
 function arrow(from: HTMLElement, to: HTMLElement): string {
-  const [right, start] = [from.offsetLeft + from.offsetWidth, from.offsetTop + TITLE_PX]
-  const [x, y] = [to.offsetLeft - 1, to.offsetTop + TITLE_PX]
+  const right = from.offsetLeft + from.offsetWidth
+  const start = from.offsetTop + TITLE_PX
+  const x = to.offsetLeft - 1
+  const y = to.offsetTop + TITLE_PX
   const middle = (right + x) / 2
   const head = `H${x}m-5 -4l5 4l-5 4`
   if (x > right) return `M${right} ${start}C${middle} ${start} ${middle} ${y} ${x - 8} ${y}${head}`

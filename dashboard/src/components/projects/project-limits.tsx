@@ -27,7 +27,8 @@ export function ProjectLimits({ project }: { project: string }) {
   if (!status) return null
   const { use, limits, notes } = status
   const facts = RESOURCES.flatMap(({ resource, field, title }): [string, ReactNode][] => {
-    const [used, limit] = [use[field], limits[field]]
+    const used = use[field]
+    const limit = limits[field]
     if (used === undefined) return []
     const text = (amount: number): string => (resource === 'instances' ? String(amount) : amountText(resource, amount))
     if (limit === undefined) return [[title, text(used)]]

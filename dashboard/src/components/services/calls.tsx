@@ -61,7 +61,8 @@ function Arcs({ calls, nodes, most }: { calls: readonly CallEdge[]; nodes: reado
         {calls
           .filter(({ from, to }) => nodes.includes(from) && nodes.includes(to))
           .map(({ from, to, calls_per_s: rate }) => {
-            const [a, b] = [xOf(from), xOf(to)]
+            const a = xOf(from)
+            const b = xOf(to)
             const radius = Math.abs(b - a) / 2
             const height = Math.min(BASE - 8, 14 + radius * 0.5)
             return (

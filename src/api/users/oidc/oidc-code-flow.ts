@@ -58,7 +58,9 @@ export class CodeFlow implements Omit<Oidc, 'projects'> {
 
   async begin(redirectUri: string) {
     const config = this.#configuration(await this.#provider())
-    const [state, nonce, verifier] = [this.#secret(), this.#secret(), this.#secret()]
+    const state = this.#secret()
+    const nonce = this.#secret()
+    const verifier = this.#secret()
     this.#pending.set(state, {
       nonce,
       verifier,
@@ -146,7 +148,8 @@ export class CodeFlow implements Omit<Oidc, 'projects'> {
     if (code !== 'OAUTH_JWT_TIMESTAMP_CHECK_FAILED') return refusalError(`the response failed verification (${reason})`)
     // A new token that has already expired or is not yet valid indicates clock skew.
     const { iat = 0 } = (cause as { cause: { claims: Partial<client.IDToken> } }).cause.claims
-    const [there, here] = [iat * 1_000, this.#needs.clock.wallMs()].map(isoSecond)
+    const there = isoSecond(iat * 1_000)
+    const here = isoSecond(this.#needs.clock.wallMs())
     return unavailable(`its clock reads ${there}, but this node's clock reads ${here}`)
   }
 

@@ -43,7 +43,8 @@ export function registerPasskeyRoutes(app: App, { people: known, membership, tra
       response: responses({ 200: PASSKEY_OPTIONS }),
     },
     handler: async ({ caller, body, headers, raw }) => {
-      const [party, from] = [relyingPartyOf(headers), transport.facts(raw).remoteAddress]
+      const party = relyingPartyOf(headers)
+      const from = transport.facts(raw).remoteAddress
       const { accounts } = people()
       const options = await accounts.beginPasskey(userNameOf(accounts, caller), body.password, { from, party })
       return { options: options as Record<string, unknown> }

@@ -25,7 +25,8 @@ export function progressPrinter(onOutput: (text: string) => void): (message: Buf
     const status = new DecodedMessage(message)
     const listed = (field: number): DecodedMessage[] => status.all(field).map((each) => new DecodedMessage(each))
     for (const each of listed(STATUS.steps)) {
-      const [id, name] = [each.text(STEP.id), each.text(STEP.name)]
+      const id = each.text(STEP.id)
+      const name = each.text(STEP.name)
       if (each.all(STEP.started).length === 0 || name.includes('internal] ')) continue
       if (!steps.has(id)) {
         steps.set(id, { number: steps.size + 1, partial: Buffer.alloc(0) })

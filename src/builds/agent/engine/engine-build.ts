@@ -40,7 +40,8 @@ export async function* contextEntries(root: string, folder = ''): AsyncGenerator
     const stats = await lstat(join(root, name))
     const type = stats.isFile() ? 'file' : stats.isDirectory() ? 'directory' : 'symlink'
     const linkname = type === 'symlink' ? await readlink(join(root, name)) : ''
-    const [mode, size] = [stats.mode & 0o100 ? 0o755 : 0o644, type === 'file' ? stats.size : 0]
+    const mode = stats.mode & 0o100 ? 0o755 : 0o644
+    const size = type === 'file' ? stats.size : 0
     yield { name, type, mode, size, linkname, mtime: stats.mtime }
     if (type === 'directory') yield* contextEntries(root, name)
   }

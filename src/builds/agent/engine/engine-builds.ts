@@ -47,7 +47,8 @@ export class EngineBuilds {
 
   /** @throws {EngineError}; the abort reason */
   async buildKit(cache: string, memoryMb: number, signal: AbortSignal): Promise<BuildKit> {
-    const [volume, repository] = [this.#volumeOf(cache), this.classic.repositoryOf(cache)]
+    const volume = this.#volumeOf(cache)
+    const repository = this.classic.repositoryOf(cache)
     const options = { volume, repository, memoryMb, isCurrent: (await this.version()).isCurrent }
     if (isDeepStrictEqual(this.#running?.options, options) && (await this.#running?.responds()))
       return this.#running as BuildKit

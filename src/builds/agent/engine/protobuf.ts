@@ -1,6 +1,7 @@
 /* The two wire types of Protocol Buffers that BuildKit's messages use: https://protobuf.dev/programming-guides/encoding/ */
 
-const [VARINT, BYTES] = [0, 2]
+const VARINT = 0
+const BYTES = 2
 
 /** @param fields values by field number */
 export function encodeMessage(fields: Readonly<Record<number, number | bigint | string | Uint8Array>>): Buffer {
@@ -36,7 +37,8 @@ export class DecodedMessage {
       }
     }
     while (at < message.length) {
-      const [key, value] = [next(), next()]
+      const key = next()
+      const value = next()
       if (key % 8 === VARINT) this.#numbers.set(key >> 3, value)
       else if (key % 8 === BYTES) this.#bytes.push([key >> 3, message.subarray(at, (at += value))])
       else throw new Error(`BuildKit sent a field of the unknown type ${key % 8}`)

@@ -27,7 +27,8 @@ async function grantDomain(cli: CliContext, typed: string, flags: FlagsOf<typeof
   const session = await connect(cli, flags)
   const params = { domain: typed, project: flags.project }
   const grant = await session.call('PUT /api/domain-grants/{domain}/{project}', { params })
-  const [domain, project] = [plain(grant.domain), plain(grant.project)]
+  const domain = plain(grant.domain)
+  const project = plain(grant.project)
   cli.stderr.write(`The project ${project} may now add hosts at and below ${domain}\n`)
   if (!grant.is_project_known)
     cli.stderr.write(

@@ -24,7 +24,8 @@ const KEYS: Readonly<Record<string, SortKey>> = {
   n: 'name',
 }
 const HELP = 'Keys: [c]pu [m]emory [d]isk [l]oad [t]raffic [r] calls [e]rrors [n]ame [q]uit'
-const [CURSOR_OFF, CURSOR_ON] = ['\u001B[?25l', '\u001B[?25h']
+const CURSOR_OFF = '\u001B[?25l'
+const CURSOR_ON = '\u001B[?25h'
 const CTRL_C = '\u0003'
 
 export function register(command: Command, wrap: ActionWrapper): void {

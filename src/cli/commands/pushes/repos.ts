@@ -383,7 +383,8 @@ async function printLog(
 ): Promise<number> {
   const interruption = cli.interruption()
   const { signal } = interruption
-  let [printed, shown] = [0, '']
+  let printed = 0
+  let shown = ''
   try {
     for (;;) {
       const { push, log } = await session.call('GET /api/repos/{name}/log', {

@@ -29,7 +29,9 @@ export async function* mysqlPieces(bytes: AsyncIterable<Uint8Array>): AsyncGener
   const tokensFor = (end: string): RegExp => new RegExp(`${end.replace(/\W/g, '\\$&')}|['"\`]|${COMMENT}`, 'g')
   const pastComment = async (opener: string): Promise<boolean> =>
     (await reader.past(opener === '/*' ? /\*\//g : /\n/g)) !== undefined || opener !== '/*'
-  let [delimiter, tokens, quotes] = [';', tokensFor(';'), ESCAPING_QUOTES]
+  let delimiter = ';'
+  let tokens = tokensFor(';')
+  let quotes = ESCAPING_QUOTES
   try {
     for (let next = await reader.peek(); next !== ''; next = await reader.peek()) {
       const [opener] = BEGINS_COMMENT.exec(next) ?? /^\s+/.exec(next) ?? []

@@ -40,7 +40,8 @@ export class ImportConnection {
 
   /** Runs a statement, and discards its rows. @param hasRows resolves as soon as the server waits for {@link sendRows} */
   async run(statement: string, hasRows = false): Promise<void> {
-    const [done, copying] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+    const done = Promise.withResolvers<void>()
+    const copying = Promise.withResolvers<void>()
     const ignore = (): void => {}
     this.#done = done.promise
     this.#failure = undefined

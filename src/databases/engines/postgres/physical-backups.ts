@@ -47,7 +47,8 @@ export const POSTGRES_BACKUPS: PhysicalBackups = {
     }
     await run({ title: 'Unpacking the backup', line: file('recover-unpack.sh'), input: source.read(), signal })
     if (log) {
-      const [title, target] = ['Unpacking the log', recoveryTarget(log.target)]
+      const title = 'Unpacking the log'
+      const target = recoveryTarget(log.target)
       await run({ title, line: file('recover-log.sh'), input: log.segments, output: target.read, signal })
       await run({
         title,
@@ -72,7 +73,9 @@ function recoveryTarget(isoTime: string): { read: WriteChunk; settings(): string
   const [seconds = '', fraction = ''] = isoTime.replace('T', ' ').replace('Z', '').split('.')
   const time = `${seconds}.${fraction.padEnd(6, '0').slice(0, 6)}`
   const hex = (digits = ''): bigint => BigInt(`0x${digits}`)
-  let [rest, end, timeline] = ['', 0n, 'current']
+  let rest = ''
+  let end = 0n
+  let timeline = 'current'
   let firstLater: bigint | undefined
   const readLine = (line: string): void => {
     const [, file, segment, size] = /^segment \w{8}(\w{8})(\w{8}) +(\d+)/.exec(line) ?? []

@@ -149,7 +149,8 @@ async function loadStatements(session: DatabaseSession, connection: ImportConnec
 
 /** Converts an archive of pg_dump, for which pg_restore connects to nothing. Only `--create` includes the database's settings. */
 async function* asSql(session: DatabaseSession, dump: DumpFile): AsyncGenerator<Uint8Array> {
-  const [sql, left] = [new PassThrough(), new AbortController()]
+  const sql = new PassThrough()
+  const left = new AbortController()
   const signal = AbortSignal.any([session.signal, left.signal])
   const output = (chunk: Uint8Array): Promise<void> =>
     untilAborted(new Promise((resolve) => sql.write(chunk, () => resolve())), signal)

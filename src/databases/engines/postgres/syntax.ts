@@ -66,7 +66,8 @@ async function* rowsOf(reader: DumpReader, { line }: DumpPiece): AsyncGenerator<
 
 /** A semicolon within parentheses or BEGIN ATOMIC does not end a statement. @returns false if the input ends first */
 async function pastStatement(reader: DumpReader, hasEscapes: boolean): Promise<boolean> {
-  let [parentheses, blocks] = [0, 0]
+  let parentheses = 0
+  let blocks = 0
   for (let token = await reader.past(TOKEN); token !== undefined; token = await reader.past(TOKEN)) {
     if (token === ';' && parentheses <= 0 && blocks === 0) return true
     if (token === '(' || token === ')') parentheses += token === '(' ? 1 : -1

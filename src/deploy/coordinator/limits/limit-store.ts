@@ -30,7 +30,8 @@ export class LimitStore {
   }
 
   async set(project: string, record: LimitRecord): Promise<void> {
-    const [key, isEmpty] = [LIMITS + project, Object.keys(record.limits).length === 0]
+    const key = LIMITS + project
+    const isEmpty = Object.keys(record.limits).length === 0
     await this.#store.transact({
       operations: [isEmpty ? { type: 'delete', key } : { type: 'put', key, value: jsonValue(record) }],
     })

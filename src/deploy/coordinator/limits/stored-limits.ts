@@ -86,7 +86,8 @@ export class StoredLimits implements ProjectLimits {
       const use: Amounts = totalOf(this.#needs.checks.claimsOf(project))
       const record: LimitRecord = structuredClone(store.all().get(project)) ?? { limits: {}, tolerated: {} }
       for (const { resource } of RESOURCES) {
-        const [limit, used = 0] = [change[resource], use[resource]]
+        const limit = change[resource]
+        const used = use[resource] ?? 0
         if (limit === undefined) continue
         if (limit === null) delete record.limits[resource]
         else record.limits[resource] = limit
@@ -112,7 +113,8 @@ export class StoredLimits implements ProjectLimits {
       const { use, services } = this.#useOf(project)
       const own = services.filter((each) => each.project === project)
       return RESOURCES.flatMap(({ resource, noun }): Excess[] => {
-        const [limit, used = 0] = [limits[resource], use[resource]]
+        const limit = limits[resource]
+        const used = use[resource] ?? 0
         const restart = resource === 'memoryMb' ? this.#restarts.get(project) : undefined
         if (limit === undefined || (used <= limit && !restart)) return []
         const largest = (all: typeof services) =>
@@ -152,7 +154,8 @@ export class StoredLimits implements ProjectLimits {
     const { limits = {} } = store.all().get(project) ?? {}
     const { use, services } = this.#useOf(project)
     const over = RESOURCES.flatMap(({ resource, title }) => {
-      const [limit = Infinity, used = 0] = [limits[resource], use[resource]]
+      const limit = limits[resource] ?? Infinity
+      const used = use[resource] ?? 0
       return used > limit
         ? `${title}: ${amountText(resource, used)} is over the limit of ${amountText(resource, limit)}`
         : []
@@ -197,7 +200,8 @@ export class StoredLimits implements ProjectLimits {
 
   async #enforce(project: string): Promise<void> {
     const { clock, store, checks, meter, log } = this.#needs
-    const [record, usage] = [store.all().get(project), checks.usage.get(project)]
+    const record = store.all().get(project)
+    const usage = checks.usage.get(project)
     if (!record || !usage) return
     const use = totalOf(checks.claimsOf(project))
     const { limits, tolerated } = record

@@ -77,7 +77,8 @@ export class UsageMeter {
       }
     })
     await Promise.all(asking)
-    const [atMs, nodes] = [clock.nowMs(), reconciler.planNodes()]
+    const atMs = clock.nowMs()
+    const nodes = reconciler.planNodes()
     const weight = Math.min(1, (atMs - (last?.atMs ?? -Infinity)) / CPU_WINDOW_MS)
     const instances: MeasuredInstance[] = []
     const means = new Map<string, MeanUse>()

@@ -24,7 +24,8 @@ export function hostSteps(router: () => HostRouter, records: ProjectStore): Pick
       async run({ host, owners }, context) {
         const { subject } = context.operation()
         // The host may have passed to another service in the meantime.
-        const found = [router().find(host)].find((each) => each && owners.includes(each.service))
+        const routed = router().find(host)
+        const found = routed && owners.includes(routed.service) ? routed : undefined
         await records.update(subject, ({ hosts, removedHosts = [] }) => ({
           hosts: hosts.filter((other) => other !== host),
           removedHosts: found

@@ -262,7 +262,8 @@ async function watchRollout(
   return context.until((): StepResult | undefined => {
     const { job, rollout } = state.plan(service) ?? {}
     if (!job || rollout?.to !== generation) return { state: 'failed', message: 'another change replaced its run' }
-    const [progress, unmet] = [jobProgress(job), failing()]
+    const progress = jobProgress(job)
+    const unmet = failing()
     if (progress === 'due' && unmet && unmet.state !== 'running')
       return { state: 'failed', message: `it needs ${unmet.service}, which was not deployed` }
     if (progress === 'failed') return { state: 'failed', message: 'its run failed' }

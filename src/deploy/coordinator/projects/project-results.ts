@@ -118,7 +118,8 @@ async function finishDeploy(needs: RuleNeeds, operation: StoredOperation): Promi
     }))
   }
   if (operation.state === 'succeeded') return runningText(needs, subject)
-  const [left, again] = [servicesLeft(rollouts), kind === 'deploy' ? 'deploy' : 'roll back']
+  const left = servicesLeft(rollouts)
+  const again = kind === 'deploy' ? 'deploy' : 'roll back'
   const problem = left === '' ? firstFailure(steps) : `Not ${kind === 'deploy' ? 'deployed' : 'rolled back'}: ${left}`
   const result = `${runningText(needs, subject)}${undoReleaseText(needs, operation)}`
   if (!cancellation) return `${problem}. Fix the cause and ${again} again to continue. ${result}`

@@ -27,7 +27,8 @@ export function runningRevision(
   for (const revision of revisions.toSorted((a, b) => Number(isGood(b)) - Number(isGood(a)))) {
     const wanted = new Map(revision.deployments.map((deployment) => [deployment.service, deployment]))
     const differs = (service: string): boolean => {
-      const [actual, expected] = [running.get(service), wanted.get(service)]
+      const actual = running.get(service)
+      const expected = wanted.get(service)
       if ((expected ?? actual)?.job?.kind === 'once' || (!actual && revision.unlisted.includes(service))) return false
       return actual && expected ? !isSameApartFromSecretValues(actual, expected) : actual !== expected
     }

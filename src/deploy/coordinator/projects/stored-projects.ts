@@ -296,7 +296,8 @@ export class StoredProjects implements Projects {
       })
     }
     const plan = (): PlannedStep[] => {
-      const [services, { hosts, knownServices }] = [check(), records.get(project)]
+      const services = check()
+      const { hosts, knownServices } = records.get(project)
       return removalSteps(
         services,
         hosts,

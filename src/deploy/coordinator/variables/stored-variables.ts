@@ -67,7 +67,8 @@ export function editVariables(
   author: Pick<StoredVariable, 'by' | 'changedAtMs'>,
 ): EditedVariables {
   const stored = new Map(storedVariables(needs, project, forPreviews).map((each) => [each.name, each]))
-  const [changed, secretValues] = [[] as string[], [] as SecretValue[]]
+  const changed = [] as string[]
+  const secretValues = [] as SecretValue[]
   const invalid = (problem: string): DeployError =>
     new DeployError('P2P_DEPLOY_INVALID', `${problem}. Nothing was changed`, { project })
   for (const [index, { name, value, isSecret, ifChangedAtMs }] of edits.entries()) {

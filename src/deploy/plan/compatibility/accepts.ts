@@ -105,9 +105,11 @@ export function isMultiple(value: number, step: number): boolean {
 /** Whether the two schemas provably have no value in common. */
 export function areDisjoint(a: LocatedSchema, b: LocatedSchema, budget: Budget, depth = 0): boolean {
   if (!budget.spend(depth)) return false
-  const [first, second] = [resolve(a), resolve(b)]
+  const first = resolve(a)
+  const second = resolve(b)
   if (!first || !second) return false
-  const [x, y] = [first.schema, second.schema]
+  const x = first.schema
+  const y = second.schema
   if (acceptsNothing(x) || acceptsNothing(y)) return true
   if (typeof x === 'boolean' || typeof y === 'boolean' || acceptsAll(x) || acceptsAll(y)) return false
   for (const [one, other, isSwapped] of [
@@ -122,17 +124,20 @@ export function areDisjoint(a: LocatedSchema, b: LocatedSchema, budget: Budget, 
     }
     if (branches.length > 0) return branches.every(isDisjoint)
   }
-  const [listedX, listedY] = [valuesOf(x), valuesOf(y)]
+  const listedX = valuesOf(x)
+  const listedY = valuesOf(y)
   if (listedX) return listedX.every((value) => accepts(second, value, budget) === false)
   if (listedY) return listedY.every((value) => accepts(first, value, budget) === false)
   const types = typesOf(y)
   if (!typesOf(x).some((type) => isTypeWithin(type, types) || (type === 'number' && types.includes('integer'))))
     return true
   if (!isOnly(x, 'object') || !isOnly(y, 'object')) return false
-  const [propertiesX, propertiesY] = [schemaMap(x.properties), schemaMap(y.properties)]
+  const propertiesX = schemaMap(x.properties)
+  const propertiesY = schemaMap(y.properties)
   const required = new Set([...names(x.required), ...names(y.required)])
   return [...required].some((name) => {
-    const [p, q] = [ownValue(propertiesX, name), ownValue(propertiesY, name)]
+    const p = ownValue(propertiesX, name)
+    const q = ownValue(propertiesY, name)
     if (p === undefined || q === undefined) return false
     return areDisjoint({ schema: p, root: first.root }, { schema: q, root: second.root }, budget, depth + 1)
   })

@@ -69,7 +69,8 @@ function methodFindings(
   else if (now.params) findings.push({ what: 'params are now validated against a schema', isCertain: false })
   if (old.result && now.result) findings.push(...schemaFindings(old.result, now.result, 'result'))
   else if (old.result) findings.push({ what: 'the result no longer has a schema', isCertain: false })
-  const [streamed, streams] = [old.isStream ?? false, now.isStream ?? false]
+  const streamed = old.isStream ?? false
+  const streams = now.isStream ?? false
   if (streamed !== streams) {
     findings.push({
       what: streams ? 'it now returns a stream' : 'it no longer returns a stream',

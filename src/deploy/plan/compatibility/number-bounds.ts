@@ -10,7 +10,8 @@ export interface Bound {
 
 /** Returns the lower bound, which is always inclusive for integers. */
 export function lowerBound(schema: JsonSchema, type: 'integer' | 'number'): Bound {
-  const [inclusive, exclusive] = [number(schema.minimum) ?? -Infinity, number(schema.exclusiveMinimum) ?? -Infinity]
+  const inclusive = number(schema.minimum) ?? -Infinity
+  const exclusive = number(schema.exclusiveMinimum) ?? -Infinity
   if (type === 'integer') {
     return { value: Math.max(Math.ceil(inclusive), Math.floor(exclusive) + 1, Number.MIN_SAFE_INTEGER), isOpen: false }
   }
@@ -21,7 +22,8 @@ export function lowerBound(schema: JsonSchema, type: 'integer' | 'number'): Boun
 
 /** Returns the upper bound, which is always inclusive for integers. */
 export function upperBound(schema: JsonSchema, type: 'integer' | 'number'): Bound {
-  const [inclusive, exclusive] = [number(schema.maximum) ?? Infinity, number(schema.exclusiveMaximum) ?? Infinity]
+  const inclusive = number(schema.maximum) ?? Infinity
+  const exclusive = number(schema.exclusiveMaximum) ?? Infinity
   if (type === 'integer') {
     return { value: Math.min(Math.floor(inclusive), Math.ceil(exclusive) - 1, Number.MAX_SAFE_INTEGER), isOpen: false }
   }

@@ -223,11 +223,13 @@ class Comparison {
 
   #numbersWithin(sub: JsonSchema, type: 'integer' | 'number', sup: JsonSchema, path: string): SchemaFinding[] {
     const findings: SchemaFinding[] = []
-    const [low, supLow] = [lowerBound(sub, type), lowerBound(sup, type)]
+    const low = lowerBound(sub, type)
+    const supLow = lowerBound(sup, type)
     if (supLow.value > low.value || (supLow.value === low.value && supLow.isOpen && !low.isOpen)) {
       findings.push(this.#breaks(path, `a number ${supLow.isOpen ? 'up to' : 'below'} ${supLow.value}`))
     }
-    const [high, supHigh] = [upperBound(sub, type), upperBound(sup, type)]
+    const high = upperBound(sub, type)
+    const supHigh = upperBound(sup, type)
     if (supHigh.value < high.value || (supHigh.value === high.value && supHigh.isOpen && !high.isOpen)) {
       findings.push(this.#breaks(path, `a number ${supHigh.isOpen ? 'of at least' : 'above'} ${supHigh.value}`))
     }
@@ -241,7 +243,8 @@ class Comparison {
 
   #stringsWithin(sub: JsonSchema, sup: JsonSchema, path: string): SchemaFinding[] {
     const findings: SchemaFinding[] = []
-    const [min, max] = [number(sup.minLength) ?? 0, number(sup.maxLength) ?? Infinity]
+    const min = number(sup.minLength) ?? 0
+    const max = number(sup.maxLength) ?? Infinity
     if (min > (number(sub.minLength) ?? 0)) findings.push(this.#breaks(path, `a string shorter than ${min}`))
     if (max < (number(sub.maxLength) ?? Infinity)) findings.push(this.#breaks(path, `a string longer than ${max}`))
     if (sup.format !== undefined && sup.format !== sub.format) {
@@ -260,11 +263,14 @@ class Comparison {
   #arraysWithin(sub: JsonSchema, sup: JsonSchema, path: string, depth: number): SchemaFinding[] {
     const findings: SchemaFinding[] = []
     const subMax = number(sub.maxItems) ?? Infinity
-    const [min, max] = [number(sup.minItems) ?? 0, number(sup.maxItems) ?? Infinity]
+    const min = number(sup.minItems) ?? 0
+    const max = number(sup.maxItems) ?? Infinity
     if (min > (number(sub.minItems) ?? 0)) findings.push(this.#breaks(path, `an array of fewer than ${min} items`))
     if (max < subMax) findings.push(this.#breaks(path, `an array of more than ${max} items`))
-    const [subPrefix, supPrefix] = [schemas(sub.prefixItems), schemas(sup.prefixItems)]
-    const [subItems, supItems] = [schemaOr(sub.items, true), schemaOr(sup.items, true)]
+    const subPrefix = schemas(sub.prefixItems)
+    const supPrefix = schemas(sup.prefixItems)
+    const subItems = schemaOr(sub.items, true)
+    const supItems = schemaOr(sup.items, true)
     const fixed = Math.max(subPrefix.length, supPrefix.length)
     for (let i = 0; i < fixed && i < Math.min(subMax, max); i++) {
       findings.push(...this.within(subPrefix[i] ?? subItems, supPrefix[i] ?? supItems, `${path}[${i}]`, depth))
@@ -274,7 +280,8 @@ class Comparison {
   }
 
   #objectsWithin(sub: JsonSchema, sup: JsonSchema, path: string, depth: number): SchemaFinding[] {
-    const [subProperties, supProperties] = [schemaMap(sub.properties), schemaMap(sup.properties)]
+    const subProperties = schemaMap(sub.properties)
+    const supProperties = schemaMap(sup.properties)
     const findings: SchemaFinding[] = []
     const alwaysRequired = new Set(names(sub.required))
     for (const name of names(sup.required)) {
@@ -311,7 +318,8 @@ class Comparison {
 
   /** Compares the properties that neither schema declares. */
   #othersWithin(sub: JsonSchema, sup: JsonSchema, path: string, depth: number): SchemaFinding[] {
-    const [before, after] = [schemaOr(sub.additionalProperties, true), schemaOr(sup.additionalProperties, true)]
+    const before = schemaOr(sub.additionalProperties, true)
+    const after = schemaOr(sup.additionalProperties, true)
     if (before === false || acceptsAll(after)) return []
     if (isTyped(before) && isTyped(after)) return this.within(before, after, `${path}.*`, depth)
     if (this.#side === 'result' && after === false) return []

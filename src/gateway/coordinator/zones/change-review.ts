@@ -120,7 +120,8 @@ export class ChangeReview {
   /** Compares every name whose resolution passes through a name that the change creates, deletes or edits. */
   #effectsOf(change: Change): SideEffect[] {
     const { zone, records, otherZones } = this.#facts
-    const [before, after] = [this.#draft, this.#draft.with(change.name, change.records)]
+    const before = this.#draft
+    const after = this.#draft.with(change.name, change.records)
     const references = [records, ...otherZones].map((each) => References.of(each))
     const referrersOf = (name: string): DnsRecord[] => references.flatMap((each) => each.to(name))
     const names = new Set<string>()
@@ -141,7 +142,8 @@ export class ChangeReview {
     }
     // The set grows during the loop.
     for (const name of names) {
-      const [was, will] = [this.#answer(before, name), this.#answer(after, name)]
+      const was = this.#answer(before, name)
+      const will = this.#answer(after, name)
       if (was.destination === will.destination && valuesOf(was.others) === valuesOf(will.others)) continue
       report(name, this.#effectOn(name, change, was, will))
       for (const { name: owner, type } of referrersOf(name)) {

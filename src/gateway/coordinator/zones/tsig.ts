@@ -55,7 +55,8 @@ export class TsigExchange {
       return false
     }
     const fields = message.subarray(decodeName(message, last.dataAt).end)
-    const [timers, mac] = [fields.subarray(0, 8), fields.subarray(10, 10 + fields.readUInt16BE(8))]
+    const timers = fields.subarray(0, 8)
+    const mac = fields.subarray(10, 10 + fields.readUInt16BE(8))
     const error = fields.readUInt16BE(12 + mac.length)
     if (error !== 0) throw new Error(ERRORS[error] ?? `TSIG error ${error}`)
     const unsigned = Buffer.from(message.subarray(0, last.at))

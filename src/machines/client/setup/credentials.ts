@@ -82,7 +82,8 @@ export class SetupCredentials {
     }
     if (password === undefined) {
       password = randomBytes(18).toString('base64url')
-      const [title, file] = [`Password of ${name}`, this.#passwordFile(cluster)]
+      const title = `Password of ${name}`
+      const file = this.#passwordFile(cluster)
       if (!this.#show(title, password, file)) this.#save(title, password, file)
     }
     if (exists) {

@@ -241,7 +241,8 @@ export class ClusterRepositories implements Repositories, Component {
   async #save(record: RepositoryRecord): Promise<RepositoryWatcher> {
     const { store } = this.#needs
     const { name } = record
-    const [key, value] = [(record.isExternal ? EXTERNAL_PREFIX : REPOSITORIES_PREFIX) + name, jsonValue(record)]
+    const key = (record.isExternal ? EXTERNAL_PREFIX : REPOSITORIES_PREFIX) + name
+    const value = jsonValue(record)
     const known = this.#watchers.get(name)
     if (!known || known.record.branch === record.branch) {
       await put(store, key, value)

@@ -4,7 +4,11 @@ import { createServer, type Socket } from 'node:net'
 
 const KEY_TYPE = 'ssh-ed25519'
 /** Message numbers of the SSH agent protocol (draft-ietf-sshm-ssh-agent). */
-const [FAILURE, REQUEST_IDENTITIES, IDENTITIES_ANSWER, SIGN_REQUEST, SIGN_RESPONSE] = [5, 11, 12, 13, 14]
+const FAILURE = 5
+const REQUEST_IDENTITIES = 11
+const IDENTITIES_ANSWER = 12
+const SIGN_REQUEST = 13
+const SIGN_RESPONSE = 14
 const MESSAGE_BYTES_MAX = 64 * 1_024
 
 /** @returns the private key as PEM */

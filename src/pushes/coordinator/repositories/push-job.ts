@@ -98,7 +98,8 @@ async function checkOutAndDeploy(
   work: string,
 ): Promise<AttemptResult> {
   // Compose names a project after its folder.
-  const [checkout, home] = [join(work, 'source', input.project), join(work, 'home')]
+  const checkout = join(work, 'source', input.project)
+  const home = join(work, 'home')
   for (const path of [checkout, home]) await mkdir(path, { recursive: true })
   const mask = new SecretMask([
     input.token,

@@ -233,7 +233,8 @@ export class RepositoryWatcher {
     const { branch } = this.record
     await this.#writes.run(async () => {
       this.#stopped.signal.throwIfAborted()
-      const [push, file] = [this.#pushes.get(branch), change(this.requireFile())]
+      const push = this.#pushes.get(branch)
+      const file = change(this.requireFile())
       if (file.draft && push?.hasOwnFile)
         throw new DeployError('P2P_DEPLOY_REFUSED', 'The repository has its own project file now. Change that one')
       await this.#write(branch, push, undefined, file)
@@ -373,7 +374,8 @@ export class RepositoryWatcher {
     const { branch } = action
     if (action.kind === 'queue') {
       const target = branch === main ? name : previewProjectOf(project, previewNameOf(branch))
-      const [{ commit }, earlier] = [action, this.#pushes.get(branch)]
+      const { commit } = action
+      const earlier = this.#pushes.get(branch)
       // Connecting a repository asks for its first deploy.
       const isRequested = this.#requested.get(branch) === commit || (branch === main && !earlier)
       const next = { ...queued({ branch, commit, project: target, atMs: clock.wallMs() }, earlier), isRequested }
@@ -514,7 +516,8 @@ export class RepositoryWatcher {
 
   /** Records which file the main branch's job deploys. */
   async #takeReport(branch: string, report: FileReport): Promise<PushReview['fileChange']> {
-    const [{ file }, push] = [this, this.#pushes.get(branch) as Push]
+    const { file } = this
+    const push = this.#pushes.get(branch) as Push
     if (report === 'stored') return push.isDraft ? 'draft' : undefined
     if (report !== 'own') {
       await this.#write(branch, { ...push, isDraft: true }, undefined, withProposal(file, report))
@@ -574,7 +577,8 @@ export class RepositoryWatcher {
 
   /** The check costs no job, so it is repeated after every poll. */
   async #block(push: Push, state: PushStatus['state'], message: string): Promise<void> {
-    const [blockedAtMs, atMs] = [this.heads?.atMs ?? 0, this.#needs.clock.wallMs()]
+    const blockedAtMs = this.heads?.atMs ?? 0
+    const atMs = this.#needs.clock.wallMs()
     if (push.message === message) this.#pushes.set(push.branch, { ...push, blockedAtMs })
     else await this.#save(push.branch, { ...push, state, message, blockedAtMs, atMs, isReported: false })
   }

@@ -29,26 +29,38 @@ export interface PageOutcome {
 /** Requests a page until it works, its time is up, or it turns out to fail in the previous version too. @throws the abort reason */
 export async function checkPage(clock: Clock, check: PageCheck): Promise<PageOutcome> {
   const { previous, limits, signal } = check
-  const beganMs = clock.nowMs()
+  const deadlineMs = clock.nowMs() + limits.startMs
   let sharedFailures = 0
   let firstErrorMs: number | undefined
+
   for (let attempt = 1; ; attempt++) {
-    const response = await check.request(Math.max(REQUEST_MS_MIN, beganMs + limits.startMs - clock.nowMs()))
-    const { status, isNotHttp } = response
+    const timeoutMs = Math.max(REQUEST_MS_MIN, deadlineMs - clock.nowMs())
+    const response = await check.request(timeoutMs)
+    const { status } = response
     if (isWorking(status) && status < 400) return { response }
-    const before = [await previous?.()].find(isWorking)
-    // Only the app's log tells a blocked host from a new login, and it may arrive late.
-    const isNewlyForbidden = status === 403 && before !== undefined && before !== status
+
+    const previousStatus = await previous?.()
+    const before = isWorking(previousStatus) ? previousStatus : undefined
+    // A new 403 is retried: only the app's log tells a blocked host from a new login, and that line may arrive late.
+    const isNewlyForbidden = status === 403 && before !== undefined && before !== 403
     if (isWorking(status) && !isNewlyForbidden) return { response, before }
-    const isShared = previous !== undefined && before === undefined
-    if (isShared && ++sharedFailures >= SHARED_FAILURES) return { response }
+
+    const failsInBothVersions = previous !== undefined && before === undefined
+    if (failsInBothVersions) sharedFailures++
+    if (sharedFailures >= SHARED_FAILURES) return { response }
+
     const nowMs = clock.nowMs()
-    const isError = isNotHttp === true || !STARTING.has(status)
-    if (isError) firstErrorMs ??= nowMs
-    const isOver =
-      nowMs - beganMs >= limits.startMs ||
-      (isError && attempt >= ATTEMPTS_MIN && nowMs - (firstErrorMs as number) >= limits.errorMs)
-    if (isOver && !isShared) return { response, before }
+    let isOutOfTime = nowMs >= deadlineMs
+    if (!seemsToBeStarting(response)) {
+      firstErrorMs ??= nowMs
+      if (attempt >= ATTEMPTS_MIN && nowMs - firstErrorMs >= limits.errorMs) isOutOfTime = true
+    }
+    if (isOutOfTime && !failsInBothVersions) return { response, before }
+
     await delay(clock, backoffMs(RETRY, attempt), signal)
   }
+}
+
+function seemsToBeStarting({ status, isNotHttp }: PageResponse): boolean {
+  return !isNotHttp && STARTING.has(status)
 }

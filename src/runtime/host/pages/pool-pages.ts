@@ -89,7 +89,11 @@ export class PoolPages {
     let pages = all
     if (isReplacedFirst && this.#needs.serving(proxy ?? spec.name)) {
       const statuses = await Promise.all(
-        all.map(async (page) => [await previous(page)].find(isWorking) ?? previous(page)),
+        all.map(async (page) => {
+          const status = await previous(page)
+          // One failure may be chance, so ask again.
+          return isWorking(status) ? status : previous(page)
+        }),
       )
       pages = all.filter((_, index) => isWorking(statuses[index]))
       previous = async (page) => statuses[all.indexOf(page)]

@@ -53,7 +53,10 @@ export class FairQueue<Item> {
     let largest = owner
     let max = (this.#counts.get(owner) ?? 0) + 1
     for (const [other, count] of this.#counts) {
-      if (count > max) [largest, max] = [other, count]
+      if (count > max) {
+        largest = other
+        max = count
+      }
     }
     return largest === owner ? -1 : this.#items.findLastIndex((item) => this.#ownerOf(item) === largest)
   }

@@ -185,7 +185,8 @@ export class LineWriter {
    * the next batch is not delayed.
    */
   #removeExcess(added: number): CommitResult {
-    const [removed, evictions] = [[] as [NodeId, number][], [] as Eviction[]]
+    const removed = [] as [NodeId, number][]
+    const evictions = [] as Eviction[]
     for (let lines = 0; lines <= added && this.#usedBytes() > this.#bytesMax; ) {
       const share = this.#shares.largest(this.projects)
       if (!share) break

@@ -197,7 +197,8 @@ class TickingSampler implements MachineSampler, Component {
 
   #flow(before: Flow | undefined, firstRead: number, secondRead: number): Flow {
     // Replace NaN with 0, because a coordinator rejects the entire report if any value is NaN.
-    const [first, second] = [firstRead || 0, secondRead || 0]
+    const first = firstRead || 0
+    const second = secondRead || 0
     const readMs = this.#needs.clock.nowMs()
     const seconds = before ? (readMs - before.readMs) / 1_000 : 0
     // A counter that decreased has been reset.

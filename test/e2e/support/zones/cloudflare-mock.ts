@@ -131,7 +131,8 @@ export class CloudflareMock implements TestZone {
   }
 
   #page(all: readonly object[], query: URLSearchParams): Reply {
-    const [page, size] = [Number(query.get('page') ?? 1), Math.min(Number(query.get('per_page') ?? 20), this.pageMax)]
+    const page = Number(query.get('page') ?? 1)
+    const size = Math.min(Number(query.get('per_page') ?? 20), this.pageMax)
     const rows = all.slice((page - 1) * size, page * size)
     const totals = { total_count: all.length, total_pages: Math.ceil(all.length / size) }
     return success(rows, { result_info: { page, per_page: size, count: rows.length, ...totals } })

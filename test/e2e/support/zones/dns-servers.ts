@@ -37,7 +37,9 @@ export async function startDnsServer(
   { address = '127.0.0.1', prefix = [], lines = [] }: ServerOptions = {},
 ): Promise<TestZone> {
   const folder = temporaryDirectory(t, 'p2p-dns-')
-  const [port, key, config] = [await freePort(), randomBytes(32).toString('base64'), join(folder, 'config')]
+  const port = await freePort()
+  const key = randomBytes(32).toString('base64')
+  const config = join(folder, 'config')
   const start = ['$TTL 300', '@ SOA ns ops 1 60 60 600 60', '@ NS ns', `ns A ${address}`]
   writeFileSync(join(folder, `${ZONE}.zone`), [...start, ...lines, ''].join('\n'))
   writeFileSync(config, CONFIGS[kind]({ folder, address, port, key }))

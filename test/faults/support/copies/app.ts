@@ -11,7 +11,8 @@ const url = process.env['DATABASE_URL'] ?? ''
 function connect(): (number: string, isSlow: boolean) => Promise<string> {
   if (url.startsWith('redis')) {
     const open = () => createClient({ url, RESP: 2 }).on('error', () => {})
-    const [client, waiting] = [open(), open()]
+    const client = open()
+    const waiting = open()
     for (const each of [client, waiting]) void each.connect()
     return async (number) => {
       // WAIT blocks its connection, and would hide a loss in a switchover, so only every other write uses it.

@@ -150,7 +150,8 @@ export class Ledger {
   }
 
   async append(nodeId: string, timeoutMs?: number, isSlow = false): Promise<Append> {
-    const [number, sentMs] = [++this.#last, performance.now()]
+    const number = ++this.#last
+    const sentMs = performance.now()
     const body = await this.request(nodeId, 'POST', `/${number}${isSlow ? '?slow' : ''}`, timeoutMs)
     const isOnStandby = body === 'on a standby'
     const response = isOnStandby ? 'confirmed' : body

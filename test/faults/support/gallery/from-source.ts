@@ -40,7 +40,8 @@ export async function startBuilder(cleanup: Cleanup) {
     config: { rate_limit_enabled: false },
     start: { env: { PATH }, cwd },
   })
-  const [run, port] = [p2pRunner({ cwd, includesStderr: true }), await freePort()]
+  const run = p2pRunner({ cwd, includesStderr: true })
+  const port = await freePort()
   await run('login', '--credential-file', cluster.operatorFile)
   await run('gateways', 'add', 'c1', '--http-port', String(port), '--https-port', String(await freePort()))
   return {
@@ -85,7 +86,9 @@ interface ByHand {
 /** Checks that a generated project's page, and the files that it links to, are the same when it is deployed as when it is started by hand. */
 export async function compareWithByHand(cleanup: Cleanup, name: AppName, byHand: ByHand): Promise<string> {
   const cluster = await startBuilder(cleanup)
-  const [folder, host, port] = [join(cluster.cwd, 'app'), 'web.example', await freePort()]
+  const folder = join(cluster.cwd, 'app')
+  const host = 'web.example'
+  const port = await freePort()
   await execute('cp', ['-a', join(fetchedApp(name), 'app'), folder])
   await cluster.deploy(folder, host)
   await cluster.removeBuilder()

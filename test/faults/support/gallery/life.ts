@@ -77,10 +77,13 @@ async function live(
     start: { env: { PATH } },
   })
   const run = p2pRunner({ cwd, includesStderr: true, env: engine ? { DOCKER_HOST: engine } : {} })
-  const [port, password, text] = [await freePort(), randomUUID(), `saved-${randomUUID()}`]
+  const port = await freePort()
+  const password = randomUUID()
+  const text = `saved-${randomUUID()}`
   const caFile = join(cwd, 'ca.pem')
   const browserFor = (host: string) => new Browser(host, { port, caFile, cookieFile: join(cwd, randomUUID()) })
-  const [site, staging] = [`${project}.example`, `staging.${project}.example`]
+  const site = `${project}.example`
+  const staging = `staging.${project}.example`
   const deploy = (...flags: string[]) => run('deploy', name, '--healthy-for', '1s', '--deadline', '5m', ...flags)
   /** The gateway learns of hosts and instances a moment after a command has ended. */
   const reach = (host: string) =>

@@ -79,7 +79,8 @@ async function travel({ engine, cli }: Place, { image, vary }: Database, form: F
     const [length = 0, last, otherLength = 0, otherLast] = await answer(() => numbers(variant, project))
     assert.ok(Math.min(length, otherLength) >= written, `${length} and ${otherLength} of ${written} numbers`)
     assert.deepEqual([last, otherLast], [length, variant.isTransactional ? length : otherLength])
-    const [before, after] = [new Set(original), new Set(await variant.describe(project))]
+    const before = new Set(original)
+    const after = new Set(await variant.describe(project))
     const listed = settings + backup + said
     const isUnlisted = (line: string): boolean =>
       !EXCUSES.some(([kind, excuse]) => kind.test(line) && excuse.test(listed))

@@ -51,7 +51,8 @@ export class Project {
       secrets: { KEY: 'key' },
       grant: isGranted ? [...grant, `read=${this.#private}`] : grant,
     })
-    const [uses, address] = [{ db: 'db:sql' }, { DB_HOST: '{uses:db.host}', DB_PORT: '{uses:db.port}' }]
+    const uses = { db: 'db:sql' }
+    const address = { DB_HOST: '{uses:db.host}', DB_PORT: '{uses:db.port}' }
     const services = {
       db: { ...keeper('db', { SQL_PORT: '{port:sql}' }), ports: { sql: 0 } },
       web: { ...keeper('web', address), uses, hosts: ['shop.example'] },

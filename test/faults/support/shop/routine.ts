@@ -58,7 +58,8 @@ export function runWithKills(cleanup: Cleanup, variant: Variant): Promise<string
       const [name, operation] = sequence[round % sequence.length] as (typeof sequence)[number]
       const victims: NodeName[] = name === 'move' ? ['c1', 'w1', 'w2'] : ['c1', shop.places.web, shop.places.db]
       const victim = victims[randomInt(random, victims.length)] as NodeName
-      const [firstMs, secondMs] = [randomInt(random, KILL_MS_MAX.first), randomInt(random, KILL_MS_MAX.second)]
+      const firstMs = randomInt(random, KILL_MS_MAX.first)
+      const secondMs = randomInt(random, KILL_MS_MAX.second)
       const kill = async (): Promise<void> => {
         const node = shop.nodes[victim]
         const { length } = shop.nodes.c1.log()

@@ -31,7 +31,8 @@ export async function openShop(cleanup: Cleanup, { engine, isDatabaseRemote = fa
   const cwd = home.directory
   const project = new Project(cwd)
   const journal = new Journal(join(project.notes, 'journal'))
-  const [port, httpPort] = [await freePort(), await freePort()]
+  const port = await freePort()
+  const httpPort = await freePort()
   const PATH = [RESTIC.oldest, process.env['PATH'], SANDBOX].join(delimiter)
   const start = (name: NodeName, values: object): ShimNode => {
     const config = home.config(name, { bind_address: '127.0.0.1', rate_limit_enabled: false, ...values })

@@ -84,7 +84,8 @@ async function isRefused(worker: Awaited<ReturnType<typeof startWorker>>, token:
 
 test('still rejects a revoked token after hundreds of later revocations and a restart', async () => {
   const blue = await cluster()
-  const [leaked, good] = [await tokenOf(blue.issuer), await tokenOf(blue.issuer)]
+  const leaked = await tokenOf(blue.issuer)
+  const good = await tokenOf(blue.issuer)
   const worker = await startWorker(blue)
   assert.equal(await isRefused(worker, leaked), false)
   await blue.issuer.revoke(leaked)
@@ -129,7 +130,8 @@ test('retries fetching revocations that outpaced the node record until the coord
 
 test('rejects a revoked token even when the disk is full', async () => {
   const blue = await cluster()
-  const [first, second] = [await tokenOf(blue.issuer), await tokenOf(blue.issuer)]
+  const first = await tokenOf(blue.issuer)
+  const second = await tokenOf(blue.issuer)
   const worker = await startWorker(blue)
   worker.store.failure = new Error('no space left')
   await blue.issuer.revoke(first)

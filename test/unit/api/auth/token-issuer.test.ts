@@ -165,7 +165,8 @@ test('revoking any token of a session revokes the session and publishes it in th
   let changes = 0
   issuer.onKeysChange(() => changes++)
   const sign = () => issuer.sign({ name: 'ada', role: 'viewer', sid: 'session-1' }, 600)
-  const [first, second] = [await sign(), await sign()]
+  const first = await sign()
+  const second = await sign()
   const elsewhere = new TokenVerifier({ clock, tokenKeys: () => [issuer.publicKeys()] }, { cluster: () => 'blue' })
   assert.equal((await elsewhere.verify(second.access_token)).sid, 'session-1')
   await issuer.revoke(first.access_token)

@@ -86,7 +86,8 @@ test('a refresh token works once, and reusing it revokes the session and all its
   clock.advance(HOUR_MS)
   const second = await signIns.refresh(first.refreshToken as string, UNRECORDED)
   assert.notEqual(second.refreshToken, first.refreshToken)
-  const [before, after] = [decodeJwt(first.token.access_token), decodeJwt(second.token.access_token)]
+  const before = decodeJwt(first.token.access_token)
+  const after = decodeJwt(second.token.access_token)
   assert.deepEqual([after.sub, after['sid'], after['role']], [before.sub, before['sid'], before['role']])
   assert.equal(after['auth_time'], before['auth_time'])
   const third = await signIns.refresh(second.refreshToken as string, UNRECORDED)

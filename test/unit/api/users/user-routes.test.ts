@@ -203,11 +203,9 @@ test('users can change their own password and revoke only their own sessions', a
   await using node = await startWithAda()
   const admin = await node.tokenFor('admin')
   await node.ask('/api/users', { ...jsonBody({ name: 'bob', role: 'viewer', password: PASSWORD }), token: admin })
-  const [mine, other, ofBob] = [
-    await signedIn(node),
-    await signedIn(node),
-    await signedIn(node, { ...CREDENTIAL, name: 'bob' }),
-  ]
+  const mine = await signedIn(node)
+  const other = await signedIn(node)
+  const ofBob = await signedIn(node, { ...CREDENTIAL, name: 'bob' })
   const { sessions } = (await node.ask('/auth/account', { token: ofBob.access_token })).json()
   const end = (id: string, token: string) => node.ask(`/auth/sessions/${id}`, { method: 'DELETE', token })
   assert.deepEqual(codeOf(await end(sessions[0].id, mine.access_token)), [404, 'P2P_AUTH_SESSION_UNKNOWN'])

@@ -62,7 +62,8 @@ test('a node that adds backups can remove locks, but cannot replace or delete an
   const { ask, write, grant } = store(t)
   await grant('append')
   await ask({ op: 'create' })
-  const [pack, lock] = [pathOf('data', 'rows'), pathOf('locks', 'mine')]
+  const pack = pathOf('data', 'rows')
+  const lock = pathOf('locks', 'mine')
   await write('config', 'first')
   await write(pack, 'rows')
   await write(lock, 'mine')

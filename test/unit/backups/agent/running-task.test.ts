@@ -37,7 +37,8 @@ test('a resumable task is cancelled only after 90 s without any stream', async (
   const { clock, state, follow } = start({ isResumable: true })
   ;(await follow())()
   clock.advance(80_000)
-  const [endStale, endCurrent] = [await follow(), await follow()]
+  const endStale = await follow()
+  const endCurrent = await follow()
   endStale()
   clock.advance(200_000)
   endCurrent()

@@ -14,7 +14,9 @@ test('the producer finishes while the consumer is blocked, and no file is left',
   const parent = temporaryDirectory(t)
   mkdirSync(join(parent, 'data'))
   const spool = (await Spool.open(join(parent, 'data'))) as Spool
-  const [content, produced, received] = [randomBytes(3_000_000), Promise.withResolvers<void>(), [] as Buffer[]]
+  const content = randomBytes(3_000_000)
+  const produced = Promise.withResolvers<void>()
+  const received = [] as Buffer[]
   await spool.pass(
     (write) => write(content).then(produced.resolve),
     (chunk) => produced.promise.then(() => void received.push(Buffer.from(chunk))),
@@ -26,7 +28,8 @@ test('the producer finishes while the consumer is blocked, and no file is left',
 
 test('passes on more data than the disk has room for', async (t) => {
   const spool = await smallSpool(t)
-  const [chunks, received] = [[700, 700, 1, 5_000, 0, 1_400, 333].map((size) => randomBytes(size)), [] as Buffer[]]
+  const chunks = [700, 700, 1, 5_000, 0, 1_400, 333].map((size) => randomBytes(size))
+  const received = [] as Buffer[]
   await spool.pass(
     async (write) => {
       for (const chunk of chunks) await write(chunk)

@@ -59,7 +59,8 @@ test('a damaged piece ends the period of the backups before it, although it is l
 })
 
 test('offers the files of another major version only to a service that runs it', () => {
-  const [backups, ends] = [[copy(40, 'b', 18), files(35), copy(10)], { a: until(30), b: until(50) }]
+  const backups = [copy(40, 'b', 18), files(35), copy(10)]
+  const ends = { a: until(30), b: until(50) }
   const upgraded = ask(backups, ends, { receiver: { name: 'db', majorVersion: 18 } })
   assert.deepEqual(upgraded.shown, [{ from: at(40), to: at(50) }])
   assert.deepEqual([...upgraded.unusable.keys()], ['files 35', 'copy 10'])

@@ -265,7 +265,8 @@ test('a restore replaces all data or none, whatever fails, and whenever it is ca
       paused.resolve()
       await Promise.all([killed, cluster.pass(500)])
       if (victim !== 'cancel') await (victim === 'c1' ? cluster.startCoordinator() : cluster.startWorker(victim))
-      ;[paused, calls] = [undefined, 0]
+      paused = undefined
+      calls = 0
     }
     due.length = 0
     paused?.resolve()

@@ -103,7 +103,8 @@ test('rejects mounts that are missing, outside the folder or not permitted', asy
 test("requires the image's engine, and reports a volume that a new image no longer uses", async (t) => {
   const stored = { digest: '', sizeBytes: 1, storedAtMs: 0, signed: { statement: '', signature: '', chain: '' } }
   const withVolume = async (path: string) => factsOf(await packed(t, DOCKERFILE, { Volumes: { [path]: {} } }), stored)
-  const [before, next] = [await withVolume('/db/data'), await withVolume('/db')]
+  const before = await withVolume('/db/data')
+  const next = await withVolume('/db')
   const described = ({ manifest }: typeof before) => ({ deployment: fixtureDeployment(), manifest })
   assert.match(
     abandonedVolumes(described(before), described(next), []).join(),

@@ -36,7 +36,8 @@ const scribble: Mutation = (bytes, random) => {
 }
 const swapBlocks: Mutation = (bytes, random) => {
   const changed = Buffer.from(bytes)
-  const [a, b] = [randomInt(random, bytes.byteLength >> 9) << 9, randomInt(random, bytes.byteLength >> 9) << 9]
+  const a = randomInt(random, bytes.byteLength >> 9) << 9
+  const b = randomInt(random, bytes.byteLength >> 9) << 9
   changed.set(bytes.subarray(a, a + 512), b)
   changed.set(bytes.subarray(b, b + 512), a)
   return changed

@@ -23,7 +23,8 @@ export async function packApp(
   const sorted = Object.keys(files)
     .sort()
     .map((path) => generatedFile(path, utf8(files[path] as string), files[path]?.startsWith('#!x')))
-  const [version, kind] = ['1.2.3', 'process'] as const
+  const version = '1.2.3'
+  const kind = 'process' as const
   const about = { service, version, kind, manifest: { name: service, version, kind } }
   const packed = await packFiles(sorted, about, output, undefined, { baseOf: async () => base })
   return { ...packed, bytes: await readFile(output) }

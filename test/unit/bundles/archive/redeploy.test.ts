@@ -105,7 +105,8 @@ test(`after random edits, a patch and a spare copy give the same files as a comp
   const deployed = new Map<string, Record<string, string>>()
   try {
     for (let version = 0; version < VERSIONS; version++, app.edit()) {
-      const [sent, whole] = [join(top, `sent-${version}`), join(top, `whole-${version}`)]
+      const sent = join(top, `sent-${version}`)
+      const whole = join(top, `whole-${version}`)
       const packed = await packBundle(source, sent, { baseOf: (service) => repository.findBase(service) })
       assert.equal(packed.patch !== undefined, version > 0)
       await repository.begin(packed)
@@ -136,7 +137,8 @@ test(`after random edits, a patch and a spare copy give the same files as a comp
 
 test('fails, and leaves no bundle, if a file changes after it was hashed', async (t) => {
   const top = temporaryDirectory(t)
-  const [source, output] = [join(top, 'app'), join(top, 'bundle')]
+  const source = join(top, 'app')
+  const output = join(top, 'bundle')
   randomApp(source, SEED)
   const path = join(source, 'folder-2.txt')
   writeFileSync(path, 'one')

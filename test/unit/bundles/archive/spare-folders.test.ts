@@ -53,7 +53,8 @@ function nodeIn(home: string) {
 function assertHolds(folder: string, files: AppFiles): void {
   const found: AppFiles = {}
   for (const path of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
-    const [absolute, facts] = [join(folder, path), statSync(join(folder, path))]
+    const absolute = join(folder, path)
+    const facts = statSync(join(folder, path))
     if (facts.isDirectory()) assert.notDeepEqual(readdirSync(absolute), [], path)
     if (facts.isDirectory() || path === 'p2p-bundle.json') continue
     const text = readFileSync(absolute, 'utf8')
@@ -78,7 +79,8 @@ test('builds the next version from the spare copy, even after a restart, and sha
   const home = temporaryDirectory(t)
   const before = { ...APP, 'a/b/c.js': 'gone', d: 'a file', 'e/f': 'in a folder', 'Case.js': 'same' }
   const after = { ...APP, 'main.js': '#!x', 'd/g': 'in a folder', e: 'a file', 'case.js': 'same' }
-  let [first, inode] = ['', 0n]
+  let first = ''
+  let inode = 0n
   await withNode(home, async (node) => {
     first = (await node.unpack(before)).folder
     assertHolds(first, before)

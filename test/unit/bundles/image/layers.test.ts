@@ -35,11 +35,14 @@ function layerOf(seed: number): { content: Buffer; bytes: Buffer; layer: StoredL
   return { content, bytes, layer: { diffId: sha256(content), digest: sha256(bytes), sizeBytes: bytes.length } }
 }
 
-const [BASE, ONE, TWO] = [layerOf(1), layerOf(2), layerOf(3)]
+const BASE = layerOf(1)
+const ONE = layerOf(2)
+const TWO = layerOf(3)
 
 /** Sets up a coordinator's repository and a worker that fetches from it. */
 async function stage(t: TestContext) {
-  const [here, there] = [world(1), world(2)]
+  const here = world(1)
+  const there = world(2)
   const store = await here.open()
   const space = { freeBytes: Number.POSITIVE_INFINITY }
   const workerStore = new ArtifactStore(

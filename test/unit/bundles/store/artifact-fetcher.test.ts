@@ -264,7 +264,8 @@ test('shares one fetch between callers and cancels it when the last caller abort
     yield* good(bundle, offset, never)
   }
   const only = source('coordinator-1', gated)
-  const [a, b] = [new AbortController(), new AbortController()]
+  const a = new AbortController()
+  const b = new AbortController()
   const first = fetcher.fetch(BUNDLE.signed, [only], { signal: a.signal })
   const second = fetcher.fetch(BUNDLE.signed, [only], { signal: b.signal })
   a.abort(new Error('no longer'))

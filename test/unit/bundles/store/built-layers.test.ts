@@ -26,7 +26,9 @@ import { CLUSTER as cluster, COORDINATOR, writeFolder } from '../archive/support
 import { never, world } from './support.ts'
 
 test('a build is installed early only if its files match their digests and the signed bundle', async (t) => {
-  const [root, packed, directory] = [temporaryDirectory(t), temporaryDirectory(t), temporaryDirectory(t)]
+  const root = temporaryDirectory(t)
+  const packed = temporaryDirectory(t)
+  const directory = temporaryDirectory(t)
   await writeFolder(root, { page: 'one' })
   const entries: LayerFileEntry[] = [{ type: 'file', path: 'page', sizeBytes: 3, isExecutable: false }]
   const { layers } = await packLayers(root, entries, packed, [], true)
@@ -52,14 +54,17 @@ test('a build is installed early only if its files match their digests and the s
 })
 
 test("a build's layer is unpacked before the next has arrived, and a failed download leaves no files", async (t) => {
-  const [root, packed, directory] = [temporaryDirectory(t), temporaryDirectory(t), temporaryDirectory(t)]
+  const root = temporaryDirectory(t)
+  const packed = temporaryDirectory(t)
+  const directory = temporaryDirectory(t)
   const files = { 'node_modules/package': 'one', page: 'two' }
   await writeFolder(root, files)
   const entries = Object.keys(files).map(
     (path): LayerFileEntry => ({ type: 'file', path, sizeBytes: 3, isExecutable: false }),
   )
   const { layers } = await packLayers(root, entries, packed, [])
-  const [service, version] = ['shop', '1.0.0']
+  const service = 'shop'
+  const version = '1.0.0'
   const manifest = {
     name: service,
     version,

@@ -56,7 +56,8 @@ test('a patch yields the same bundle as a complete upload, whatever has changed'
   const { store, upload, pack, base, first, w } = await coordinator(t)
   const { 'lib/p7/file-7.js': moved = '', ...without } = APP
   for (const files of [CHANGED, without, { ...without, 'lib/p7/other.js': moved }, { ...APP, 'main.js': '#!x' }]) {
-    const [patch, whole] = [await pack(files, { base }), await pack(files)]
+    const patch = await pack(files, { base })
+    const whole = await pack(files)
     assert.ok(patch.sizeBytes < whole.sizeBytes)
     assert.equal(patch.patch?.bundleBytes, whole.sizeBytes)
     assert.equal(await upload(patch.bytes), whole.digest)
@@ -122,7 +123,8 @@ test('rejects segments that do not hold what their headers say', async (t) => {
 
 test('a node downloads only the segments it lacks, and everything if it cannot reuse any', async (t) => {
   const pack = packer(t)
-  const [first, second] = [await pack(APP), await pack(CHANGED)]
+  const first = await pack(APP)
+  const second = await pack(CHANGED)
   const segments = await listParts(chunksOf(second.bytes))
   const lacking = segments.filter(isSegment).filter(({ offset, sizeBytes }) => {
     return !first.bytes.includes(second.bytes.subarray(offset, offset + sizeBytes))

@@ -39,7 +39,8 @@ test('chunks of any size pass through blocks in order, although they are freed',
 })
 
 test('a chunk is freed only after its use, and only if it has its memory to itself', async () => {
-  const [own, shared] = [new Uint8Array(8), new Uint8Array(8)]
+  const own = new Uint8Array(8)
+  const shared = new Uint8Array(8)
   for await (const chunk of freeAfterUse(Readable.from([own, shared.subarray(4)]))) assert.ok(chunk.length > 0)
   assert.deepEqual([own.length, shared.length], [0, 8])
 })
@@ -74,7 +75,8 @@ test('an archive whose chunks are freed unpacks completely', async (t) => {
   await incoming.unpack(Readable.from(split(archive, [1, 700, 65_536, BLOCK_BYTES])), 0, { freesChunks: true })
   await incoming.commit()
   for (const size of sizes) {
-    const [from, to] = [join(directoryOf('from'), `${size}`), join(directoryOf('to'), `${size}`)]
+    const from = join(directoryOf('from'), `${size}`)
+    const to = join(directoryOf('to'), `${size}`)
     assert.ok(readFileSync(to).equals(CONTENT.subarray(0, size)), to)
     assert.equal(statSync(to).mode, statSync(from).mode)
   }

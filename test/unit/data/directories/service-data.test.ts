@@ -144,7 +144,8 @@ test('never writes outside the directory, and refetches files corrupted in trans
 })
 
 test('does not resume from the leftovers of another move', async (t) => {
-  const [from, to] = [node(t), node(t)]
+  const from = node(t)
+  const to = node(t)
   for (const path of ['a', 'b']) from.write(path)
   for (const path of ['a', 'b']) to.write(`../data-arriving-6/${path}`, 'x')
   await from.data.setAside('wiki', MOVE)

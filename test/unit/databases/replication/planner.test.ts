@@ -248,7 +248,8 @@ test('commits stop waiting for the standbys before those are removed, and their 
 
 test('a restored coordinator takes the roles from the nodes, and promotes nothing on their word', () => {
   const cluster = new Cluster()
-  const [backup, [a, b]] = [cluster.plan, cluster.copies]
+  const backup = cluster.plan
+  const [a, b] = cluster.copies
   cluster.set(a, { status: 'dead' }).run().set(a, { status: 'alive' }).run().set(b, { status: 'dead' })
   const known = [...indexPlans([cluster.plan]).assignments].flatMap(([nodeId, assignments]) =>
     nodeId === b ? [] : { nodeId, isNewer: true, assignments },

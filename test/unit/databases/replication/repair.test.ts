@@ -18,7 +18,9 @@ import { deployment } from '../../deploy/plan/fixture.ts'
 /** `lost` and `empty` machines are being replaced, and an `empty` one has joined already. */
 type Fate = 'alive' | 'offline' | 'lost' | 'empty'
 
-const [EARLY_MS, BACKUP_MS, LATE_MS] = [100_000, 200_000, 300_000]
+const EARLY_MS = 100_000
+const BACKUP_MS = 200_000
+const LATE_MS = 300_000
 const BACKUP: BackupCover = { state: 'elsewhere', to: 'node:d', latest: isoTime(BACKUP_MS) }
 
 function standby(nodeId: string, state: Standby['state'] = 'following', ticket = 1): Standby {
@@ -91,7 +93,8 @@ test('whichever machines are lost, no backup or empty start replaces better data
     const ageOf = ({ state, ticket }: Standby): number => ({ following: Infinity, detached: ticket, cloning: 0 })[state]
     const newest = (wanted: Fate): number =>
       Math.max(0, ...standbys.filter(({ nodeId }) => fates[nodeId as 'b'] === wanted).map(ageOf))
-    const [alive, offline] = [newest('alive'), newest('offline')]
+    const alive = newest('alive')
+    const offline = newest('offline')
     if (Math.max(alive, offline) <= backupMs) assert.equal(source, backupMs > 0 ? 'backup' : 'none')
     else if (offline > alive || offline === Infinity) assert.equal(source, 'undecided')
     else if (offline <= backupMs) assert.match(source ?? '', /standby|failover/)

@@ -20,7 +20,9 @@ async function diskWithOldData(t: TestContext, roomFor: number) {
   const real = createServiceData({ files: systemFiles }, { directoryOf: () => directory })
   const keys = async () => (await real.copies('db')).map(({ key }) => key).sort()
   const freeBytes = async () => (roomFor - (await keys()).length) * cloneBytes(1_000)
-  const [clock, replication, redundant] = [new ManualClock(), beginReplication('a', false, 0), [] as RedundantData[]]
+  const clock = new ManualClock()
+  const replication = beginReplication('a', false, 0)
+  const redundant = [] as RedundantData[]
   const disk = new ReplicaDisk('db', {
     clock,
     log: silentLogger,

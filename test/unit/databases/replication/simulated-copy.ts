@@ -125,7 +125,8 @@ export class SimulatedCopy {
       if (this.world.reaches(this.nodeId, stream.from.nodeId)) stream.acknowledged = disk.log.length
       return
     }
-    const [source, length] = [this.source(), completeLength(disk.log)]
+    const source = this.source()
+    const length = completeLength(disk.log)
     const other = source?.from.disk
     if (
       !source ||

@@ -40,7 +40,8 @@ export class SimulatedRedis extends SimulatedCopy {
   #connect(own: readonly LogByte[]): void {
     const source = this.source()
     if (!source?.from.disk) return
-    const [{ log }, base] = [source.from.disk, (source.from as SimulatedRedis).#base]
+    const { log } = source.from.disk
+    const base = (source.from as SimulatedRedis).#base
     const canContinue = this.#hasSynchronised && base === this.#base && log[own.length - 1] === own.at(-1)
     this.#transfer = canContinue ? undefined : { log: [...log], base, leftBytes: 20 }
     this.stream = { ...source, acknowledged: 0 }

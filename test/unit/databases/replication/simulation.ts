@@ -75,7 +75,8 @@ export class Simulation implements World {
 
   /** @throws if a confirmed commit is lost, or the database does not become whole after the faults */
   async run(): Promise<void> {
-    const [faultRate, emptiesDisks] = [pick(this.#random, [0.005, 0.02, 0.05]), this.#chance(0.4)]
+    const faultRate = pick(this.#random, [0.005, 0.02, 0.05])
+    const emptiesDisks = this.#chance(0.4)
     for (let step = 0; step < FAULTY_STEPS; step++) {
       if (this.#chance(faultRate)) this.#fault(emptiesDisks)
       if (this.#step(true)) await Promise.resolve()
@@ -224,7 +225,8 @@ export class Simulation implements World {
   }
 
   #notePromotion({ primary }: Replication, next: Replication): void {
-    const [former, kind] = [this.nodeOf(primary.nodeId), next.lastChange?.kind ?? '']
+    const former = this.nodeOf(primary.nodeId)
+    const kind = next.lastChange?.kind ?? ''
     this.events.add(kind)
     // A winner whose disk has just been emptied has no data to compare.
     const log = this.nodeOf(next.primary.nodeId).disk?.log
@@ -246,7 +248,8 @@ export class Simulation implements World {
     const { disk, server, mark } = node
     if (!this.#wasProtected || !server || disk?.isStandby !== false || mark?.identity !== String(disk.identity)) return
     if (node instanceof SimulatedRedis) return node.write(this.nextId())
-    const [{ timeline = 0 } = {}, commit] = [disk.log.at(-1), this.nextId()]
+    const { timeline = 0 } = disk.log.at(-1) ?? {}
+    const commit = this.nextId()
     disk.log.push(
       ...Array.from(
         { length: pick(this.#random, [0, 0, 1, 2, 5]) + (this.#hasLongRecords && timeline === 1 ? 300 : 0) },

@@ -131,7 +131,8 @@ describe('a plan', () => {
 })
 
 test('a client starts after a service that it uses on the same node, but does not wait for ever', async () => {
-  const [db, cache] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+  const db = Promise.withResolvers<void>()
+  const cache = Promise.withResolvers<void>()
   node.host.gates.set('db', db.promise).set('cache', cache.promise)
   const clients = [deployment('api', { uses: { db: 'db:sql' } }), deployment('web', { uses: { cache: 'cache:tcp' } })]
   const assignments = [...clients, deployment('db'), deployment('cache')].map((each) => assignment(each))

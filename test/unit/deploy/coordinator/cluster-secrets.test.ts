@@ -3,7 +3,8 @@ import { type TestContext, test } from 'node:test'
 import type { ProjectRequest } from '../../../../src/deploy/contract/project.ts'
 import { Shop } from './shop-file.ts'
 
-const [SECRET, CANARY] = ['shop/KEY', 'canary-51f3']
+const SECRET = 'shop/KEY'
+const CANARY = 'canary-51f3'
 const RIGHTS: ProjectRequest['rights'][] = ['admin', 'operator', { project: 'shop', services: ['shop-web'] }]
 
 /** Each way in which a secret becomes the cluster's own, with the words that name it. */

@@ -137,7 +137,8 @@ test('no accepted change of a limited project increases an excess', async (t) =>
           shop.limits.excesses().map(({ resource }) => resource),
           over,
         )
-        ;[before, isQuiet] = [after, true]
+        before = after
+        isQuiet = true
       }
       for (const event of events) {
         const { command } = event

@@ -60,7 +60,8 @@ test('after any history, the services have exactly the accepted variables, and t
     const expected: Record<string, string> = {}
     let version = 'c'
     for (const [index, kind] of kinds.entries()) {
-      const [name, value] = [names.next().value as string, `value-${index}`]
+      const name = names.next().value as string
+      const value = `value-${index}`
       const edit = { name, value, isSecret: name === 'KEY' }
       if (kind === 'set' || kind === 'failover') {
         const { operation } = await begin([edit])

@@ -156,7 +156,8 @@ const EVENT = fc.oneof(
 
 test('after any edits, manual changes and interrupted deploys, one deploy gives the state of a fresh one', async () => {
   const property = fc.asyncProperty(fc.array(EVENT, { minLength: 2, maxLength: 6 }), FILE, async (events, file) => {
-    const [used, fresh] = [await started(), await started()]
+    const used = await started()
+    const fresh = await started()
     try {
       for (const event of events) {
         const service = `shop-${event.key}`
@@ -476,7 +477,8 @@ test('a node fetches the bundle of a service that still waits for its dependency
   await deploy(cluster, file(1))
   const workerOf = (service: string) =>
     cluster.workers.get(cluster.orchestrator.get(service).instances[0]?.nodeId ?? '')
-  const [db, web] = [workerOf('shop-db'), workerOf('shop-web')]
+  const db = workerOf('shop-db')
+  const web = workerOf('shop-web')
   assert.ok(db && web && db !== web)
   const download = Promise.withResolvers<void>()
   db.artifacts.gate = download.promise

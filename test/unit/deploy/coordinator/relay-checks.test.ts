@@ -42,7 +42,8 @@ test('warns about a singleton only if it needs witnesses that one relay connects
 })
 
 test('warns about a used service that only one relay leads to, whichever end is deployed', () => {
-  const [app, db] = [deployed('app', { uses: { db: 'db:sql' } }), deployed('db')]
+  const app = deployed('app', { uses: { db: 'db:sql' } })
+  const db = deployed('db')
   const warnings = (deployment: Deployment, nodeId: string, other: ServicePlan, nodes = BEHIND_NAT): string[] =>
     relayWarnings({ deployment, placed: [nodeId], plans: [other], nodes })
   const expected = /^app on home cannot reach db while cloud is down/

@@ -3,7 +3,9 @@ import { test } from 'node:test'
 import { fromStoredRequest, toStoredRequest } from '../../../../src/deploy/coordinator/operations/stored-rights.ts'
 
 test('the rights of a waiting deploy are stored in the fields that 3.10 reads and writes', () => {
-  const [service, services, projectLimit] = ['shop-web', ['shop-web'], { project: 'shop', secrets: ['shop-web/env'] }]
+  const service = 'shop-web'
+  const services = ['shop-web']
+  const projectLimit = { project: 'shop', secrets: ['shop-web/env'] }
   for (const [rights, fields] of [
     ['admin', { isAdmin: true }],
     ['operator', {}],

@@ -395,7 +395,8 @@ test('no sequence of deploys, removals, moves and restarts splits a group or los
     // A node that is killed takes its connections with it.
     let connection = Promise.withResolvers<undefined>()
     cluster.onStream = async function* (items) {
-      const [iterator, broken] = [items[Symbol.asyncIterator](), connection.promise]
+      const iterator = items[Symbol.asyncIterator]()
+      const broken = connection.promise
       for (;;) {
         const item = await Promise.race([iterator.next(), broken])
         if (!item) throw new RpcError('P2P_RPC_NO_INSTANCE', 'the connection broke')

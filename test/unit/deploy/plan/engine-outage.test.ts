@@ -39,7 +39,9 @@ test('a container that may still serve stays until its replacement is healthy', 
 })
 
 test('programs, containers with data, and containers with nowhere to go stay', () => {
-  const [program, database, alone] = [onFirstNode(deployment()), onFirstNode(container()), onFirstNode(container())]
+  const program = onFirstNode(deployment())
+  const database = onFirstNode(container())
+  const alone = onFirstNode(container())
   database.data.add('n1')
   alone.set('n2', STOPPED)
   for (const cluster of [program, database, alone]) {
@@ -100,7 +102,9 @@ test('the containers of a network move together or not at all', () => {
         { service: 'shop', nodeId: 'n1', instances: 1, ...(data && { data }) },
       ],
     }).services.flatMap((service) => [...service.nodes.keys()])
-  const [stopped, hanging, free] = [node('n1', lost(true)), node('n1', lost(false)), node('n2', FEATURES)]
+  const stopped = node('n1', lost(true))
+  const hanging = node('n1', lost(false))
+  const free = node('n2', FEATURES)
   assert.deepEqual(homes([stopped, free]), ['n2', 'n2'])
   assert.deepEqual(homes([stopped, free], {}, 'there'), ['n1', 'n1'])
   assert.deepEqual(homes([hanging, free], { isSingleton: true }), ['n1', 'n1'])

@@ -233,7 +233,8 @@ const DEPLOYMENTS = fc
   .map((list) => list.map((fields, i) => deployment({ ...fields, service: `s${i}` })))
 
 function reserved(placement: Placement, deployments: Deployment[], nodeId: string): { cpus: number; memoryMb: number } {
-  let [cpus, memoryMb] = [0, 0]
+  let cpus = 0
+  let memoryMb = 0
   for (const [i, { nodes: at }] of placement.services.entries()) {
     const { reserve } = deployments[i] as Deployment
     cpus += reserve.cpus * (at.get(nodeId) ?? 0)

@@ -47,7 +47,9 @@ async function cluster(t: TestContext, clockOwner = 'a') {
     t.after(node.stop)
     return node
   }
-  const [a, b, c] = [await start('a'), await start('b'), await start('c')]
+  const a = await start('a')
+  const b = await start('b')
+  const c = await start('c')
   for (const id of ['b', 'c']) a.membership.set(id, 'worker')
   const run = async (node: UseNode, onSocket: (socket: Socket) => void, health: 'healthy' | 'failing' = 'healthy') => {
     const port = await listen(t, onSocket)
@@ -345,10 +347,8 @@ test('shows no row on the wire between nodes', async (t) => {
 
 test("shares one address between a service's runs, and returns to it later", async (t) => {
   const { a, lease } = await cluster(t)
-  const [first, second] = [
-    await a.tunnels.open('shop', { db: 'db:sql' }),
-    await a.tunnels.open('shop', { db: 'db:sql' }),
-  ]
+  const first = await a.tunnels.open('shop', { db: 'db:sql' })
+  const second = await a.tunnels.open('shop', { db: 'db:sql' })
   assert.deepEqual(second.addresses, first.addresses)
   assert.notDeepEqual(first.addresses, lease.addresses)
   first.release()

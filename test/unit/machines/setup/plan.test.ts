@@ -180,7 +180,9 @@ test("adds a setting to every coordinator, keeps the file's comments, and names 
 
 test("sends the coordinator's backups to other machines, unless they have a destination", () => {
   const to = (...args: Parameters<typeof plan>) => plan(...args).shared.backup.to
-  const [a, b, c] = [empty('a'), empty('b'), empty('c')]
+  const a = empty('a')
+  const b = empty('b')
+  const c = empty('c')
   assert.equal(to([a]), LOCAL)
   assert.deepEqual(to([a, b]), [LOCAL, 'node:b'])
   assert.deepEqual(to([a, b, c]), [LOCAL, 'node:b', 'node:c'])

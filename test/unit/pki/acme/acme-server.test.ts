@@ -499,7 +499,8 @@ test('lets an account that validated all names revoke a certificate and lists th
   skip: skipWithoutOpenssl,
 }, async (t) => {
   const { client, ca, clock } = await start(t)
-  const [owner, other] = [await client(), await client()]
+  const owner = await client()
+  const other = await client()
   const { chainPem } = await issue(owner, 'a.test')
   const revocation = { certificate: base64UrlDer(splitCertificates(chainPem)[0] as string), reason: 1 }
   const names = ['a.test', 'b.test'].map((value) => ({ type: 'dns', value }))

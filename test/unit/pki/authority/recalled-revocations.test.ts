@@ -174,7 +174,8 @@ test('restores only the revoked ACME and gateway certificates from after the bac
     const { record } = await ca.issueServer({ csr, holder, dnsNames: ['printer.test'], ipAddresses: [] })
     return record.serial
   }
-  const [leaked, used] = [await issue('acme:1'), await issue('acme:1')]
+  const leaked = await issue('acme:1')
+  const used = await issue('acme:1')
   const gateway = await issue('gateway:w')
   await ca.revokeSerial(leaked, 1)
   await ca.revokeGateway('w')

@@ -166,7 +166,8 @@ test('closes the challenge port after joining', async (t) => {
 })
 
 test('never sends a token to another cluster', async (t) => {
-  const [coordinator, other] = [await setUp(t), await setUp(t)]
+  const coordinator = await setUp(t)
+  const other = await setUp(t)
   const worker = createWorker(t, coordinator, { join: { token: await token(other) } })
   await assert.rejects(worker.start(), {
     code: 'P2P_PKI_UNTRUSTED_COORDINATOR',
@@ -176,7 +177,8 @@ test('never sends a token to another cluster', async (t) => {
 })
 
 test('sends no proof to a man in the middle with its own CA', async (t) => {
-  const [coordinator, attacker] = [await setUp(t, { enrolment: { plotJoinKey } }), await setUp(t)]
+  const coordinator = await setUp(t, { enrolment: { plotJoinKey } })
+  const attacker = await setUp(t)
   // It presents its own chain and forwards every request to the real coordinator.
   const dial: EnrolmentDial = async (address, options) => {
     const real = await coordinator.dial(address, options)
@@ -464,7 +466,8 @@ test('keeps 60-second certificates valid for 15 minutes of intermittent coordina
 })
 
 test('renews and refreshes trust at the new address of a coordinator that moved', async (t) => {
-  const [coordinator, stranger] = [await setUp(t, { enrolment: { plotJoinKey } }), await setUp(t)]
+  const coordinator = await setUp(t, { enrolment: { plotJoinKey } })
+  const stranger = await setUp(t)
   const known: string[] = []
   const dialled: string[] = []
   /** The first old address is unreachable, and the second belongs to another cluster's coordinator. */
@@ -496,7 +499,8 @@ test('renews and refreshes trust at the new address of a coordinator that moved'
 })
 
 test('waits for known coordinators when the old address belongs to another cluster', async (t) => {
-  const [coordinator, stranger] = [await setUp(t, { enrolment: { plotJoinKey } }), await setUp(t)]
+  const coordinator = await setUp(t, { enrolment: { plotJoinKey } })
+  const stranger = await setUp(t)
   const known: string[] = []
   const dial: EnrolmentDial = (address, options) =>
     known.length === 0 || address === 'new:8001' ? coordinator.dial(address, options) : stranger.dial(address, options)
@@ -777,7 +781,8 @@ test('rejoins only its own cluster, even if another cluster has the same key fil
 })
 
 test('moves to another cluster when given a token for that cluster', async (t) => {
-  const [before, after] = [await setUp(t), await setUp(t)]
+  const before = await setUp(t)
+  const after = await setUp(t)
   const worker = createWorker(t, before, { join: { token: await token(before) } })
   await worker.start()
   await worker.identity.stop()

@@ -161,7 +161,9 @@ function code(code: string): { code: string } {
 
 test('admits a worker by key file, by the machine join secret, or by token', async () => {
   const { coordinator, create, createToken } = await setUp()
-  const [plot, host, token] = [await create(), await create(), await create()]
+  const plot = await create()
+  const host = await create()
+  const token = await create()
   const viaPlot = await plot.send(coordinator, plot.request(coordinator, { node_id: 'a', key: plotJoinKey }))
   const viaHost = await host.send(
     coordinator,
@@ -208,7 +210,8 @@ test('rejects a replayed request', async () => {
 
 test('rejects an expired nonce and a nonce from another connection', async () => {
   const { coordinator, create } = await setUp()
-  const [a, b] = [await create(), await create()]
+  const a = await create()
+  const b = await create()
   const borrowed = a.request(coordinator, { nonce: b.nonce(coordinator), key: plotJoinKey })
   await assert.rejects(a.send(coordinator, borrowed), code('P2P_PKI_NONCE_INVALID'))
   const old = a.request(coordinator, { key: plotJoinKey })
@@ -515,7 +518,8 @@ test('ignores names in the CSR', async () => {
 
 test('binds a node ID to the first key that uses it', async () => {
   const { coordinator, create, createToken } = await setUp()
-  const [first, second] = [await create(), await create()]
+  const first = await create()
+  const second = await create()
   leafOf(await first.send(coordinator, first.request(coordinator, { key: plotJoinKey })))
   const taken = code('P2P_PKI_NODE_ID_TAKEN')
   await assert.rejects(second.send(coordinator, second.request(coordinator, { key: plotJoinKey })), taken)
@@ -718,7 +722,8 @@ test('renews a presented certificate only under its own name', async () => {
 })
 
 test('treats the holder of a certificate from another cluster as unauthenticated', async () => {
-  const [here, there] = [await setUp(), await setUp()]
+  const here = await setUp()
+  const there = await setUp()
   const requester = await there.create()
   const foreign = await requester.send(there.coordinator, requester.request(there.coordinator, { key: plotJoinKey }))
   const stranger = await here.create()
@@ -819,7 +824,8 @@ test('keeps pending requests and unfetched decisions across a coordinator restar
 
 test('revokes the previous key when another key is approved for a node ID', async () => {
   const { coordinator, create } = await setUp()
-  const [old, replacement] = [await create(), await create()]
+  const old = await create()
+  const replacement = await create()
   const before = leafOf(await old.send(coordinator, old.request(coordinator, { key: plotJoinKey })))
   const { answer } = await askAgain(coordinator, replacement)
   assert.equal(coordinator.enrolment.pending()[0]?.replaces, old.fingerprint)

@@ -28,7 +28,8 @@ test('binds a nonce to its connection and consumes it on an attempt from another
 
 test('expires a nonce after 60 s', () => {
   const { nonces, clock } = create()
-  const [early, late] = [nonces.issue(exporter), nonces.issue(exporter)]
+  const early = nonces.issue(exporter)
+  const late = nonces.issue(exporter)
   clock.advance(59_999)
   nonces.use(early, exporter)
   clock.advance(1)

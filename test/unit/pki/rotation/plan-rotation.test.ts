@@ -27,7 +27,8 @@ test('waits for every node in each phase and lists the nodes that are behind', (
   ]
   for (const [phase, followed, missing, next] of cases) {
     const rotation = { ...ROTATION, phase }
-    const [done, late] = [node('a', followed), node('b', { status: 'dead' })]
+    const done = node('a', followed)
+    const late = node('b', { status: 'dead' })
     assert.deepEqual(planRotation(rotation, [done, late]), {
       next: undefined,
       waitingFor: [{ node_id: 'b', status: 'dead', missing }],

@@ -121,7 +121,8 @@ test('accepts a token from before a rotation, but not one from another cluster',
 })
 
 test('does not adopt a root that no trusted root has certified', async (t) => {
-  const [here, there] = [await setUp(t), await setUp(t)]
+  const here = await setUp(t)
+  const there = await setUp(t)
   const node = await startWorker(t, here)
   const before = node.trust().roots
   await rotateRoot(there)
@@ -141,7 +142,8 @@ test('does not adopt a root that no trusted root has certified', async (t) => {
 })
 
 test('follows a link only from the root that signed it', async (t) => {
-  const [here, there] = [await setUp(t), await setUp(t)]
+  const here = await setUp(t)
+  const there = await setUp(t)
   const [own] = rootFingerprints(here.ca.trust.ca_certificate)
   await rotateRoot(here)
   await rotateRoot(there)

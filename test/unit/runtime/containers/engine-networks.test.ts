@@ -30,7 +30,8 @@ function nodeProcess(path: string, Subnet = '10.0.0.0/24') {
 test('the next node process gives each instance its address, unless the network has another subnet', async (t) => {
   const path = addressPath(t)
   const first = nodeProcess(path)
-  const [db, web] = [await first.start('db'), await first.start('web')]
+  const db = await first.start('db')
+  const web = await first.start('web')
   const second = nodeProcess(path)
   assert.deepEqual([await second.start('web'), await second.start('db')], [web, db])
   assert.equal(await nodeProcess(path, '10.9.0.0/24').start('web'), '10.9.0.128')

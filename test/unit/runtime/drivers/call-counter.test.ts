@@ -22,7 +22,8 @@ function track(counter: CallCounter, work: Promise<unknown>): Promise<unknown> {
 
 test('counts calls until they succeed or fail', async () => {
   const counter = new CallCounter()
-  const [good, bad] = [Promise.withResolvers<number>(), Promise.withResolvers<number>()]
+  const good = Promise.withResolvers<number>()
+  const bad = Promise.withResolvers<number>()
   const tracked = [track(counter, good.promise), track(counter, bad.promise)]
   let isIdle = false
   const idle = counter.idle().then(() => (isIdle = true))

@@ -12,7 +12,8 @@ test('transpiles files outside the folder only for a service that may use them',
   const top = realpathSync(mkdtempSync(join(tmpdir(), 'p2p-transpile-')))
   t.after(() => rmSync(top, { recursive: true }))
   mkdirSync(join(top, 'shop'))
-  const [main, other] = [join(top, 'shop/main.ts'), join(top, 'keys.ts')]
+  const main = join(top, 'shop/main.ts')
+  const other = join(top, 'keys.ts')
   writeFileSync(main, "import { key } from '../keys'\nexport const own: string = key\n")
   writeFileSync(other, "export const key: string = 'secret'\n")
   const cache = new TranspileCache({ files: systemFiles, log: silentLogger }, join(top, 'results'))

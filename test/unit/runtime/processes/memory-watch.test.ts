@@ -19,7 +19,8 @@ const KILLED = { code: null, signal: 'SIGKILL' } as const
 
 /** Returns a watch for a machine of 100 MB. Each of its workloads has a directory with the kill counter of a cgroup. */
 function machine(t: TestContext) {
-  const [clock, log] = [new ManualClock(), new RecordingLogger()]
+  const clock = new ManualClock()
+  const log = new RecordingLogger()
   const watch = new MemoryWatch({ clock, log }, () => 100e6)
   const start = async (instance: string, workers: number, isLimited = false) => {
     const script = `${'(data=$(head -c 4000000 /dev/zero | tr "\\0" x); echo; read -r _ <&3) & '.repeat(workers)}echo; wait; read -r _`
@@ -43,7 +44,8 @@ function machine(t: TestContext) {
 
 test('the processes of a service count together, and a higher score of its own stays', { skip }, async (t) => {
   const { start, checkUntil } = machine(t)
-  const [shop, images] = [await start('shop#1', 0), await start('images#1', 4)]
+  const shop = await start('shop#1', 0)
+  const images = await start('images#1', 4)
   const [own = 0, ...workers] = childrenOf(images.pid)
   setOomScore(own, 1_000)
   // Three workers of 4 MB are 12 % of the memory.
@@ -64,7 +66,9 @@ test('reports a killed worker, although its service keeps running', { skip }, as
 
 test("tells a shortage from a service's own limit, and from another kill", { skip }, async (t) => {
   const { log, start } = machine(t)
-  const [short, limited, killed] = [await start('a#1', 0, true), await start('b#1', 0, true), await start('c#1', 0)]
+  const short = await start('a#1', 0, true)
+  const limited = await start('b#1', 0, true)
+  const killed = await start('c#1', 0)
   short.count(1)
   limited.count(1, 1)
   const exit = { ...KILLED, ranOutOfMemory: true }

@@ -24,7 +24,8 @@ const skip = tools.unshareMounts === undefined && 'this machine allows no mount 
 /** Creates a service's folder and data inside a directory that only its owner can enter. */
 function state(t: { after(fn: () => void): void }) {
   const stateDirectory = temporaryDirectory(t, 'p2p-mounts-')
-  const [folder, dataDirectory] = [join(stateDirectory, 'a/folder'), join(stateDirectory, 'b/data')]
+  const folder = join(stateDirectory, 'a/folder')
+  const dataDirectory = join(stateDirectory, 'b/data')
   for (const directory of [folder, dataDirectory]) mkdirSync(directory, { recursive: true, mode: 0o700 })
   writeFileSync(join(folder, 'page'), 'hello', { mode: 0o400 })
   writeFileSync(join(stateDirectory, 'key'), 'secret')

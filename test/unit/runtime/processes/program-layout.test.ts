@@ -18,7 +18,8 @@ const skip = process.platform === 'win32'
 
 async function node(t: TestContext) {
   const top = realpathSync(temporaryDirectory(t))
-  const [stateDirectory, folder] = [join(top, 'state'), join(top, 'bundle')]
+  const stateDirectory = join(top, 'state')
+  const folder = join(top, 'bundle')
   await writeFolder(folder, { 'media/logo': 'logo', 'tmp/built': 'built' })
   const open = (manifest: object, more: Partial<LayoutRequest> = {}, own: object = {}) => {
     const permissions = { read: [], write: [] }

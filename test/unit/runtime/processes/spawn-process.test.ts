@@ -20,7 +20,8 @@ async function run(
   command = ['/usr/bin/env', '-0'],
 ) {
   const stateDirectory = temporaryDirectory(t, 'p2p-spawn-')
-  const [folder, dataDirectory] = [join(stateDirectory, 'folder'), join(stateDirectory, 'data')]
+  const folder = join(stateDirectory, 'folder')
+  const dataDirectory = join(stateDirectory, 'data')
   for (const directory of [folder, dataDirectory]) mkdirSync(directory)
   for (const name of ['mount', 'chmod'])
     writeFileSync(join(folder, name), `#!/bin/sh\necho "own ${name} ran"\n`, { mode: 0o755 })

@@ -71,7 +71,8 @@ describe('rate', () => {
     })
     const node = await startNode({ services: [definition] })
     const get = (caller: Principal): Promise<unknown> => call(node, 'rated/get', {}, { caller })
-    const [a, b] = [service('n1', 'a'), service('n1', 'b')]
+    const a = service('n1', 'a')
+    const b = service('n1', 'b')
     assert.deepEqual([await get(a), await get(a), await get(b)], ['done', 'done', 'done'])
     await assert.rejects(get(a), {
       code: 'P2P_RPC_RATE_LIMITED',

@@ -233,7 +233,8 @@ test('notifies listeners when an alert fires, is acknowledged, is silenced or is
 })
 
 test('retries a failing target in order and without duplicates, and does not delay other targets', async (t) => {
-  const [failing, good] = [new Target('failing'), new Target('good')]
+  const failing = new Target('failing')
+  const good = new Target('good')
   failing.answer = 'fails'
   const w = await world(t, failing, good)
   w.present = [DEAD]
@@ -362,7 +363,9 @@ test('sends alerts without delay when the disk fails', async (t) => {
 })
 
 test('sends a test message immediately, bypassing the queue, and returns the result', async (t) => {
-  const [good, bad, hanging] = [new Target('good'), new Target('bad'), new Target('hanging')]
+  const good = new Target('good')
+  const bad = new Target('bad')
+  const hanging = new Target('hanging')
   bad.answer = 'fails'
   hanging.answer = 'hangs'
   const w = await world(t, good, bad, hanging)
@@ -509,7 +512,8 @@ test('does not resend a message that was rejected for one recipient, and reports
 })
 
 test('skips a permanently rejected message, and notifies other targets about a failing target', async (t) => {
-  const [strict, other] = [new Target('strict'), new Target('other')]
+  const strict = new Target('strict')
+  const other = new Target('other')
   strict.answer = 'refuses'
   const w = await world(t, strict, other)
   w.present = [DEAD, { ...DEAD, id: 'node/w2', title: 'w2 is dead' }]
@@ -562,7 +566,8 @@ const errorTarget = (): Target => Object.assign(new Target('phone'), { settings:
 const received = ({ got }: Target): string[] => got.map(({ type, alert }) => `${type} ${alert.severity} ${alert.id}`)
 
 test('a lost machine whose services recover is one warning, also across a change of leader', async (t) => {
-  const [all, errors] = [new Target(), errorTarget()]
+  const all = new Target()
+  const errors = errorTarget()
   const w = await world(t, all, errors)
   loseMachine(w, {})
   await w.clock.run(45_000)
@@ -652,9 +657,12 @@ test('stores targets beside those of the config file, and never lists their URLs
 })
 
 test('a corrected target gets the queued messages immediately, and a removed one leaves none', async (t) => {
-  const [clock, store] = [new SimulatedClock(), new MemoryStore()]
+  const clock = new SimulatedClock()
+  const store = new MemoryStore()
   const outbox = new Outbox({ clock, store, random: new SimulatedRandom(1), log: silentLogger, onChange() {} })
-  const [wrong, removed, corrected] = [new Target('a'), new Target('b'), new Target('a')]
+  const wrong = new Target('a')
+  const removed = new Target('b')
+  const corrected = new Target('a')
   wrong.answer = 'hangs'
   removed.answer = 'fails'
   await outbox.start([wrong, removed])

@@ -110,7 +110,8 @@ describe('the in-memory log', () => {
   })
 
   test("filters by the trace ID of the current call or from the line's fields", () => {
-    const [current, named] = ['a'.repeat(32), 'b'.repeat(32)]
+    const current = 'a'.repeat(32)
+    const named = 'b'.repeat(32)
     const scope: { traceId?: string } = {}
     const memory = new LogMemory({ max: 10, traceId: () => scope.traceId })
     memory.sink(entry('no call'))

@@ -104,7 +104,8 @@ test("counts a host's requests and failures for its service", () => {
   const { hosts } = start()
   hosts.report('edge-1', told(8, 8), 4)
   hosts.report('edge-2', told(4, 1), 4)
-  const [shop, other] = [{ calls: emptySums() }, { calls: emptySums() }]
+  const shop = { calls: emptySums() }
+  const other = { calls: emptySums() }
   hosts.addRequests(new Map(Object.entries({ shop, other })))
   assert.deepEqual([shop.calls.callsPerS, shop.calls.errors, other.calls.calls], [3, 9, 0])
 })

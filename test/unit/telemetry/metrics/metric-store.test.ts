@@ -136,7 +136,8 @@ test('loses only the last minute when killed, and rebuilds the current hour from
   await report(first.metrics, 2 * HOUR_MS + 30 * MINUTE_MS, 4_000)
   const second = await open()
   const minutes = async (metrics: ClusterMetrics) => cpu(await metrics.history('w2', '6h', 1_000))
-  const [before, after] = [await minutes(first.metrics), await minutes(second.metrics)]
+  const before = await minutes(first.metrics)
+  const after = await minutes(second.metrics)
   assert.ok(before.length - after.length <= 2, `${after.length} of ${before.length} minutes`)
   assert.deepEqual(after, before.slice(0, after.length))
   const hours = cpu(await second.metrics.history('w2', '7d', 100))

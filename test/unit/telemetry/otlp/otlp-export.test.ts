@@ -305,7 +305,8 @@ suite('export by OTLP/HTTP', () => {
 
     // oxlint-disable-next-line typescript/no-explicit-any -- as above
     const spans: any[] = collector.asked.flatMap(({ body }) => body.resourceSpans[0].scopeSpans[0].spans)
-    const [server, client] = [2, 3]
+    const server = 2
+    const client = 3
     const span = (name: string, kind: number) => {
       const found = spans.filter((one) => one.name === name && one.kind === kind)
       assert.equal(found.length, 1, `${name} of kind ${kind}`)

@@ -32,13 +32,18 @@ async function simulate(seed: number, brokenShare: number) {
     usual: chance(0.3) ? between(0.001, 0.05) : 0,
     isBursting: period(0.2, 2, 30),
   }))
-  const [isBursting, isScanning] = [period(0.5, 2, 30), period(0.5, 10, 300)]
+  const isBursting = period(0.5, 2, 30)
+  const isScanning = period(0.5, 10, 300)
   // The leader sees the outage of a database in the cluster, but not that of one elsewhere.
-  const [isOwnDown, isOtherDown] = [period(brokenShare > 0 ? 0 : 0.2, 10, 400), period(0.02, 10, 400)]
+  const isOwnDown = period(brokenShare > 0 ? 0 : 0.2, 10, 400)
+  const isOtherDown = period(0.02, 10, 400)
   const zeroMs = 1e12 + random.float() * 3.6e6
   const change = { startedAtMs: zeroMs - between(1, 20) * 1_000, endedAtMs: zeroMs + 5_000 }
-  let [nowMs, outageMs, failedMs] = [0, 0, 0]
-  const [counter, history] = [new RouteCounter(), new RouteHistory({ nowMs: () => nowMs })]
+  let nowMs = 0
+  let outageMs = 0
+  let failedMs = 0
+  const counter = new RouteCounter()
+  const history = new RouteHistory({ nowMs: () => nowMs })
   history.setHosts(new Set([HOST]))
   const count = (path: string, status: number) => {
     const route = counter.of(HOST, 'GET', path, status)

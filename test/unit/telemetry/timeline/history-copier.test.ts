@@ -69,7 +69,8 @@ const pair = (self: string): MemberTable =>
   new MemberTable(self).coordinator('a', { term: 1 }).coordinator('b', { term: 0 })
 
 test("a standby stores the leader's events and audit records once, and not as log lines", async (t) => {
-  const [leader, standby] = [await coordinator(t, pair('a')), await coordinator(t, pair('b'))]
+  const leader = await coordinator(t, pair('a'))
+  const standby = await coordinator(t, pair('b'))
   leader.timeline.record(event('shop deployed'))
   await leader.audit.begin({ act: 'PUT /api/secrets/{name}', who: 'person:ada', target: 'db' })
   leader.spool.sink(entry('a line', { fields: { copy: { event: event('forged') } } }))
@@ -85,7 +86,8 @@ test("a standby stores the leader's events and audit records once, and not as lo
 })
 
 test('marked lines from a worker are ignored', async (t) => {
-  const [sender, standby] = [await coordinator(t, pair('a')), await coordinator(t, pair('b').set('w'))]
+  const sender = await coordinator(t, pair('a'))
+  const standby = await coordinator(t, pair('b').set('w'))
   sender.timeline.record(event('forged'))
   await sender.audit.begin({ act: 'forged', who: 'person:ada' })
   await standby.logs.add('w', await sender.batch())
@@ -94,7 +96,8 @@ test('marked lines from a worker are ignored', async (t) => {
 
 test('a single coordinator copies nothing, and a later leader reports only what has changed since', async (t) => {
   const members = new MemberTable('a').coordinator('a')
-  const [leader, standby] = [await coordinator(t, members), await coordinator(t, pair('b'))]
+  const leader = await coordinator(t, members)
+  const standby = await coordinator(t, pair('b'))
   leader.timeline.observe('member/w', 'alive', () => event('w joined'))
   await leader.audit.begin({ act: 'a', who: 'person:ada' })
   assert.equal(leader.spool.stats().waiting, 0)

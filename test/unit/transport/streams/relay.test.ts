@@ -37,7 +37,8 @@ async function join(relay: TestNode, ...nodes: TestNode[]): Promise<void> {
 }
 
 async function startTriangle(t: TestContext, ofRelay: TestNodeOptions = {}, ofA: TestNodeOptions = {}) {
-  const [a, b] = [await start(t, 'a', ofA), await start(t, 'b')]
+  const a = await start(t, 'a', ofA)
+  const b = await start(t, 'b')
   const relay = await start(t, 'relay', { role: 'coordinator', ...ofRelay })
   await join(relay, a, b)
   return { a, b, relay }
@@ -108,10 +109,12 @@ test('replaces a relayed channel before the channel that carries it is closed', 
 
 test('keeps a tunnel open after the channel that carries it is replaced, but accepts no more calls there', async (t) => {
   const { a, b, relay } = await startTriangle(t, { peerLimits: { moveGraceMs: 20 } })
-  const [sockets, frames] = [accepted(b), receivedBy(relay)]
+  const sockets = accepted(b)
+  const frames = receivedBy(relay)
   const { socket } = await a.peers.connect(hidden('b'), ['test'], NEVER)
   await until(() => sockets.length === 1)
-  const [ofB, ofRelay] = [b.peers.get('relay') as PeerChannel, relay.peers.get('b') as PeerChannel]
+  const ofB = b.peers.get('relay') as PeerChannel
+  const ofRelay = relay.peers.get('b') as PeerChannel
   await b.peers.move(ofB, [relay.address])
   await until(() => ofRelay.closed.aborted)
   assert.throws(() => ofRelay.send('rpc', Buffer.from('too late')), { code: 'P2P_TRANSPORT_CHANNEL_CLOSED' })
@@ -129,7 +132,8 @@ test('keeps a tunnel open after the channel that carries it is replaced, but acc
 async function silenceTunnel(t: TestContext) {
   const clock = new ManualClock(Date.now())
   const a = await start(t, 'a', { clock, peerLimits: { probeThresholds: { idleChecks: 1, responseChecks: 2 } } })
-  const [b, relay] = [await start(t, 'b'), await start(t, 'relay')]
+  const b = await start(t, 'b')
+  const relay = await start(t, 'relay')
   const ends: Socket[] = []
   const line = createServer((near) => {
     const far = connectTcp(relay.port, HOST)
@@ -230,7 +234,8 @@ test('limits the streams per peer and in total, and frees them when they close',
   for (const peerLimits of [{ streamsPerChannelMax: 2 }, { streamsMax: 4 }]) {
     const { a } = await startTriangle(t, { peerLimits })
     const open = () => a.peers.paths.stream('b', NEVER)
-    const [first] = [await open(), await open()]
+    const first = await open()
+    await open()
     await assert.rejects(open(), /relay: too many streams/)
     first.destroy()
     await until(() => open().then(Boolean, () => false))
@@ -252,7 +257,8 @@ test('slows down a writer to the pace of its reader, and delivers every byte', a
   const sockets = accepted(b)
   const { socket } = await a.peers.connect(hidden('b'), ['test'], NEVER)
   const block = randomBytes(64 * 1024)
-  const [sent, received] = [createHash('sha256'), createHash('sha256')]
+  const sent = createHash('sha256')
+  const received = createHash('sha256')
   let written = 0
   const writing = (async () => {
     for (; written < 4 * CHANNEL_WINDOW_BYTES; written += block.length) {

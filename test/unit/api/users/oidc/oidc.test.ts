@@ -199,7 +199,8 @@ test('a state works once within ten minutes, and an invented one is rejected', a
 test('rejects a code from another sign-in and a response from another provider', async () => {
   await using flow = await started()
   const begin = async () => answerOf(flow.provider.visit((await flow.oidc.begin(REDIRECT)).address))
-  const [mine, theirs] = [await begin(), await begin()]
+  const mine = await begin()
+  const theirs = await begin()
   await assert.rejects(flow.oidc.finish({ ...mine, code: theirs.code }), isRefused, 'PKCE and nonce')
   await assert.rejects(flow.oidc.finish({ ...(await begin()), issuer: 'https://evil.example' }), isRefused)
   await assert.rejects(flow.oidc.finish({ ...(await begin()), code: 'guess' }), isRefused)

@@ -22,7 +22,8 @@ const messages = async (...chunks: (string | Buffer)[]): Promise<string[]> =>
 
 test('splits lines across chunks, and accepts a final line without a newline', async () => {
   assert.deepEqual(await messages('one\ntw', 'o\r\n\n', 'three'), ['one', 'two', 'three'])
-  const [head, tail] = [Buffer.from('ä').subarray(0, 1), Buffer.from('ä\n').subarray(1)]
+  const head = Buffer.from('ä').subarray(0, 1)
+  const tail = Buffer.from('ä\n').subarray(1)
   assert.deepEqual(await messages(head, tail), ['ä'])
 })
 

@@ -1,9 +1,11 @@
 /* Runs test processes a few at a time, retries those that fail, and reports failures, flaky and skipped tests and the slowest files. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
+import { appendFileSync, closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
 import { cpus, tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
+import { CRASH_FILE_VARIABLE } from '../src/platform/os/report-crash.ts'
+import { createCrashFile, takeUnexpectedCrashes } from './crash-file.ts'
 
 const root = resolve(import.meta.dirname, '..')
 
@@ -39,6 +41,8 @@ export interface JobResult {
   hasPassed: boolean
   /** It failed at first, and passed when it ran alone. */
   isFlaky?: boolean
+  /** A process of P2P Core crashed. That is never the test's fault, so it is not retried. */
+  hasCrashed?: boolean
   seconds: number
   output: string
 }
@@ -90,7 +94,7 @@ export async function retryFailed(
   results: readonly JobResult[],
   secondsMax = RETRY_SECONDS_MAX,
 ): Promise<readonly JobResult[]> {
-  const failed = results.filter(({ job, hasPassed }) => !hasPassed && !job.isDeterministic)
+  const failed = results.filter(({ job, hasPassed, hasCrashed }) => !hasPassed && !hasCrashed && !job.isDeterministic)
   if (failed.length > RETRIES_MAX) {
     console.log(`\nNot retrying: ${failed.length} processes failed, and the limit is ${RETRIES_MAX}.`)
     return results
@@ -112,7 +116,10 @@ export async function retryFailed(
 }
 
 export async function runJob(job: Job): Promise<JobResult> {
-  const { args, env, node = process.execPath } = job
+  const { args, node = process.execPath } = job
+  const crashFile = createCrashFile()
+  const env = { ...(job.env ?? process.env), [CRASH_FILE_VARIABLE]: crashFile }
+
   const startedMs = performance.now()
   const directory = mkdtempSync(join(tmpdir(), 'p2p-test-output-'))
   // A pipe would stay open as long as any process that the test has left behind.
@@ -122,9 +129,16 @@ export async function runJob(job: Job): Promise<JobResult> {
   const child = spawn(node, args, { cwd: root, env, stdio: ['ignore', fd, fd], ...limit })
   const [code, signal] = await once(child, 'exit')
   closeSync(fd)
-  const output = readFileSync(file, 'utf8') + (signal ? `\nThe process was killed by ${signal}.` : '')
+  const seconds = (performance.now() - startedMs) / 1_000
+
+  const crashes = takeUnexpectedCrashes(crashFile)
+  for (const crash of crashes) appendFileSync(file, `\nCRASH in ${crash}\n`)
+  if (signal) appendFileSync(file, `\nThe process was killed by ${signal}.\n`)
+
+  const output = readFileSync(file, 'utf8')
   rmSync(directory, { recursive: true })
-  return { job, hasPassed: code === 0, seconds: (performance.now() - startedMs) / 1_000, output }
+  const hasCrashed = crashes.length > 0
+  return { job, hasPassed: code === 0 && !hasCrashed, hasCrashed, seconds, output }
 }
 
 /** Returns the tests that were skipped and passed in no other job, such as a repeat in a sandbox. */

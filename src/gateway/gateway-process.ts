@@ -1,4 +1,5 @@
 import { backoffMs } from '../base/async/backoff.ts'
+import { isCrashMessage } from '../base/logging/crash-messages.ts'
 import type { GatewayInterfaces } from '../base/net/gateway-interfaces.ts'
 import { codeOf, messageOf } from '../base/errors.ts'
 import type { NodeId } from '../base/cluster/identity.ts'
@@ -6,6 +7,7 @@ import type { Logger } from '../base/logging/log.ts'
 import { ownValue } from '../base/json/own-value.ts'
 import type { Random } from '../base/random.ts'
 import { type Clock, delay, type Timer } from '../base/time.ts'
+import { reportCrash } from '../platform/os/index.ts'
 import type { ShimClient } from '../runtime/index.ts'
 import type { Gateway } from './contract/gateway-admin.ts'
 import type { GatewayTraffic } from './contract/host-traffic.ts'
@@ -220,8 +222,11 @@ export class GatewayProcess {
       if (hasFailed) this.#scheduleRestart(reason)
     }
     const ended = child.exited.then(
-      ({ code, signal }) =>
-        onExit(signal ? `killed by ${signal}` : `exited with code ${code}`, signal ?? `exit code ${code}`),
+      ({ code, signal }) => {
+        // Until it is ready, the process does not catch errors, so it exits instead of logging them.
+        if (code === 1) reportCrash('gateway', 'exited with code 1')
+        onExit(signal ? `killed by ${signal}` : `exited with code ${code}`, signal ?? `exit code ${code}`)
+      },
       (error: unknown) => onExit(messageOf(error)),
     )
     const running: RunningProcess = { child, ended, ports, isEnding: false }
@@ -237,7 +242,10 @@ export class GatewayProcess {
       else if (report.type === 'traffic') {
         this.#traffic.add(report, this.#running === running)
         this.routes.add(report.routes ?? [])
-      } else log.child(report.logger)[LEVELS[report.level]](report.message, report.fields)
+      } else {
+        if (isCrashMessage(report.message)) reportCrash('gateway', report.fields)
+        log.child(report.logger)[LEVELS[report.level]](report.message, report.fields)
+      }
     })
     return running
   }

@@ -1,10 +1,12 @@
 import { join } from 'node:path'
 import { setFlagsFromString } from 'node:v8'
 import { messageOf, P2PError } from '../base/errors.ts'
+import { CRASH_MESSAGES } from '../base/logging/crash-messages.ts'
 import type { LogEntry, Logger } from '../base/logging/log.ts'
 import type { StalePart } from '../base/system/stale-part.ts'
 import { explainSystemError } from '../base/system/system-errors.ts'
 import { VERSION } from '../base/version.ts'
+import { reportCrash } from '../platform/os/index.ts'
 import { createLogSpool, LogMemory, type LogSpool } from '../telemetry/index.ts'
 import type { ConfigSources, NodeConfig } from '../config/index.ts'
 import {
@@ -224,9 +226,12 @@ async function runUntilStopped(
  */
 function catchUnhandledErrors(log: Logger): { signal: AbortSignal; dispose(): void } {
   const crashed = new AbortController()
-  const onRejection = (error: unknown): void => log.error('Unhandled promise rejection', { error })
+  const onRejection = (error: unknown): void => {
+    reportCrash('node', error)
+    log.error(CRASH_MESSAGES.rejection, { error })
+  }
   const onException = (error: unknown): void => {
-    log.critical('Uncaught exception; stopping node', { error })
+    log.critical(CRASH_MESSAGES.nodeException, { error })
     crashed.abort(new Error(`uncaught exception: ${messageOf(error)}`))
   }
   process.on('unhandledRejection', onRejection)

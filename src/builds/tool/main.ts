@@ -11,10 +11,14 @@ import { createGunzip, createZstdDecompress } from 'node:zlib'
 import { messageOf } from '../../base/errors.ts'
 import { ByteStreamReader } from '../../bundles/archive/byte-reader.ts'
 import { BUILD_NOTE_PREFIX, type BuiltImage, type ContextRequest, KEPT_PACKAGES } from '../../bundles/contract/build.ts'
+import { reportOwnCrashes, useCrashExitCode } from '../../platform/os/index.ts'
 import type { SourceSettings } from './pack-source.ts'
 
 /** The disk is flushed in the background after this much of compressed layers, so that little is left for the last flush. */
 const UNFLUSHED_BYTES_MAX = 16 * 1_024 * 1_024
+
+useCrashExitCode()
+reportOwnCrashes('build tool')
 
 const [task, directory = '', ...rest] = process.argv.slice(2)
 

@@ -1,4 +1,5 @@
 import { Worker } from 'node:worker_threads'
+import { reportCrash } from '../../platform/os/index.ts'
 import type { FolderWriter } from './folder-writer.ts'
 import type { FileContent } from './read-bundle.ts'
 import type { BatchResult, FolderBatch, FolderChange } from './thread/messages.ts'
@@ -25,7 +26,10 @@ export class FolderThread implements FolderWriter {
       this.#inFlight--
       this.#onEvent(failure && Object.assign(new Error(failure.message), { code: failure.code }))
     })
-    this.#worker.on('error', (error: Error) => this.#onEvent(error))
+    this.#worker.on('error', (error: Error) => {
+      reportCrash('folder thread', error)
+      this.#onEvent(error)
+    })
     this.#worker.on('exit', () => this.#onEvent(new Error(`The thread that writes ${folder} has stopped`)))
   }
 

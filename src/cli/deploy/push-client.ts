@@ -7,6 +7,7 @@ import { statSync } from 'node:fs'
 import { basename, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { P2PError } from '../../base/errors.ts'
+import { useCrashExitCode } from '../../platform/os/index.ts'
 import type { FileReport } from '../../pushes/contract/stored-file.ts'
 import { forPush } from '../../pushes/contract/push-text.ts'
 import type { PushClientInput } from '../../pushes/contract/repository.ts'
@@ -14,6 +15,8 @@ import { processContext } from '../process-context.ts'
 import { provideFile } from './push-file.ts'
 import { runCli } from '../run-cli.ts'
 import { projectFileOf, readProject } from '../../project-file/project/read-project.ts'
+
+useCrashExitCode()
 
 const lines = createInterface({ input: process.stdin })[Symbol.asyncIterator]()
 const input = JSON.parse(Buffer.from(String((await lines.next()).value), 'base64').toString()) as PushClientInput

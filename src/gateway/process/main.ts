@@ -1,4 +1,5 @@
 import { messageOf } from '../../base/errors.ts'
+import { CRASH_MESSAGES } from '../../base/logging/crash-messages.ts'
 import type { LogFields, Logger, LogLevel } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
 import { type Clock, delay } from '../../base/time.ts'
@@ -71,7 +72,7 @@ export function runGateway(
     if (needs.clock.nowMs() - uncaughtLoggedMs < UNCAUGHT_LOG_MS) return
     uncaughtLoggedMs = needs.clock.nowMs()
     const stack = error instanceof Error ? error.stack : undefined
-    needs.log.error('Uncaught error in gateway; continuing', { reason: stack ?? messageOf(error) })
+    needs.log.error(CRASH_MESSAGES.gatewayError, { reason: stack ?? messageOf(error) })
   }
 
   async function report(): Promise<void> {

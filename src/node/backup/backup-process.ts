@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process'
 import { messageOf } from '../../base/errors.ts'
 import { type Clock, idleTimer } from '../../base/time.ts'
-import { asWorkload } from '../../platform/os/index.ts'
+import { asWorkload, CRASH_FILE_VARIABLE } from '../../platform/os/index.ts'
 import { backupProcessEntry } from '../../platform/release-files.ts'
 import type { BackupJob, DestinationResult, NodeAnswer, NodeQuestion } from './backup-job.ts'
 import type { AskNode } from './open-place.ts'
@@ -31,6 +31,7 @@ export function backupRunner(clock: Clock, asker: (signal: AbortSignal) => AskNo
         SSL_CERT_FILE: process.env['SSL_CERT_FILE'],
         SSL_CERT_DIR: process.env['SSL_CERT_DIR'],
         NODE_USE_SYSTEM_CA: '1',
+        [CRASH_FILE_VARIABLE]: process.env[CRASH_FILE_VARIABLE],
       }
       const [command, ...args] = asWorkload([process.execPath, ...nodeArgs, entry])
       const child = spawn(command, args, {

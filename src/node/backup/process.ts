@@ -1,3 +1,4 @@
+import { reportOwnCrashes } from '../../platform/os/index.ts'
 import {
   type BackupJob,
   type DestinationResult,
@@ -13,6 +14,8 @@ import type { AskNode } from './open-place.ts'
  */
 
 const PROGRESS_INTERVAL_MS = 10_000
+
+reportOwnCrashes('backup process')
 
 process.once('message', (job: BackupJob) => {
   const report = (result: DestinationResult): void => void process.send?.(result)

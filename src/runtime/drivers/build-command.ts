@@ -1,5 +1,6 @@
 import { delimiter } from 'node:path'
 import { silentLogger } from '../../base/logging/log.ts'
+import { EXIT_CRASHED, reportCrash } from '../../platform/os/index.ts'
 import type { BuildProcess } from '../service-spec.ts'
 import type { ProcessExit } from '../processes/exit-text.ts'
 import { ServiceLog } from '../processes/output/service-log.ts'
@@ -65,6 +66,9 @@ export async function runBuildProcess(
   if (signal.aborted) kill()
   try {
     const exit = await child.exited
+    const isOwnTool = command[0] === process.execPath
+    if (isOwnTool && exit.code === EXIT_CRASHED) reportCrash('tool', command.join(' '))
+
     signal.throwIfAborted()
     return isOverLimit ? { ...exit, ranOutOfMemory: true } : exit
   } finally {

@@ -1,6 +1,8 @@
 import type { Duplex } from 'node:stream'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import type { Principal, Subject } from '../../base/cluster/identity.ts'
+import { isCrashMessage } from '../../base/logging/crash-messages.ts'
+import { reportCrash } from '../../platform/os/index.ts'
 import type { ServiceMetricsSnapshot } from '../../service/definition/descriptor.ts'
 import { EventRelay } from '../../service/events/event-relay.ts'
 import { ActiveSubjects } from '../../service/calls/dispatch/active-subjects.ts'
@@ -276,10 +278,13 @@ export class ChildRun implements InstanceRun {
   }
 
   #log({ level, message, traceId, fields = {} }: Extract<ChildReport, { type: 'log' }>): void {
-    const { mask } = this.#runSpec
+    const { id, mask } = this.#runSpec
+    const maskedFields = mask?.fields(fields) ?? fields
+    if (isCrashMessage(message)) reportCrash(`service ${id}`, maskedFields)
+
     this.log.write(level, mask?.text(message) ?? message, {
       ...(traceId !== undefined && { traceId }),
-      ...(mask?.fields(fields) ?? fields),
+      ...maskedFields,
     })
   }
 

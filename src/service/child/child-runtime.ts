@@ -3,6 +3,7 @@ import { basename } from 'node:path'
 import type { Duplex } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { codeOf } from '../../base/errors.ts'
+import { CRASH_MESSAGES } from '../../base/logging/crash-messages.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import type { Principal } from '../../base/cluster/identity.ts'
 import type { Random } from '../../base/random.ts'
@@ -80,14 +81,14 @@ export class ChildRuntime {
   crashed(error: unknown): void {
     if (this.#isExiting) return
     const folder = this.#request?.folder
-    this.#log.critical('Uncaught exception; service is exiting', { error })
+    this.#log.critical(CRASH_MESSAGES.serviceException, { error })
     this.#report({ type: 'crashed', reason: reasonOf(error, folder) })
     this.#exit(1)
   }
 
   /** Logs an unhandled rejection. Like a node, the process keeps running after such a rejection, so in-flight calls are not affected. */
   rejected(error: unknown): void {
-    this.#log.error('Unhandled promise rejection', { error })
+    this.#log.error(CRASH_MESSAGES.rejection, { error })
   }
 
   /** Executes a command from the node. Errors are reported, never thrown. */

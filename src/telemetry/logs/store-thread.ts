@@ -1,5 +1,6 @@
 import { Worker } from 'node:worker_threads'
 import { StorageError } from '../../base/errors.ts'
+import { reportCrash } from '../../platform/os/index.ts'
 import type { ThreadDatabaseKind, ThreadResponse, ThreadFailure, ThreadRequest } from './thread/messages.ts'
 
 type AnyCalls = Record<string, { request: unknown; answer: unknown }>
@@ -100,7 +101,10 @@ class WorkerThread {
       execArgv: ['--disable-warning=ExperimentalWarning'],
     })
     this.#worker.on('message', (message: ThreadResponse) => this.#onResponse(message))
-    this.#worker.on('error', (error: Error) => this.#onEnd(`it failed: ${error.message}`, error))
+    this.#worker.on('error', (error: Error) => {
+      reportCrash('database thread', error)
+      this.#onEnd(`it failed: ${error.message}`, error)
+    })
     this.#worker.on('exit', () => this.#onEnd('it has stopped'))
     this.#worker.unref()
   }

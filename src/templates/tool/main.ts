@@ -1,9 +1,12 @@
 /* Runs in the sandbox, because a catalogue is a stranger's repository. It reads a ToolInput, and prints the result or one line of error. */
 import { json } from 'node:stream/consumers'
 import { messageOf } from '../../base/errors.ts'
+import { useCrashExitCode } from '../../platform/os/index.ts'
 import type { ToolInput } from '../contract/templates.ts'
 import { fetchCatalogue, listCatalogue, readTemplateFile } from './catalogue.ts'
 import { convertTemplate } from './convert.ts'
+
+useCrashExitCode()
 
 const input = (await json(process.stdin)) as ToolInput
 const { url, request, existing } = input

@@ -24,7 +24,7 @@ const C_LIBRARY = ['libm.so.6', 'libdl.so.2', 'libpthread.so.0', 'librt.so.1', '
 const ENTER = `
 root=$1; shift
 mount --rbind /dev "$root/dev" && mount --rbind /proc "$root/proc" || exit
-exec chroot "$root" /usr/bin/env -i PATH=/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin HOME=/root "$@"`
+exec chroot "$root" /usr/bin/env -i PATH=/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin HOME=/root P2P_TEST_CRASH_FILE="$P2P_TEST_CRASH_FILE" "$@"`
 
 /** Gives a test machine a disk without Node.js. Requires root on Linux. */
 export function makeBareMachine(t: Cleanup, host: TestMachine): BareMachine {

@@ -15,6 +15,7 @@ import {
 import { randomBytes } from 'node:crypto'
 import { tmpdir } from 'node:os'
 import { basename, dirname, join, resolve } from 'node:path'
+import { reportCrashesIn } from '../../support/crashes.ts'
 import type { TestMachine } from './namespaces.ts'
 import { type Cleanup, eventually } from './node-process.ts'
 
@@ -67,7 +68,9 @@ export async function bootMachine(t: Cleanup, options: MachineOptions = {}): Pro
   let isRemoved = false
   t.after(async () => {
     isRemoved = true
-    await (await running?.catch(() => undefined))?.end()
+    const last = await running?.catch(() => undefined)
+    if (last) await checkJournal(last)
+    await last?.end()
     await groups.remove()
     rmSync(directory, { recursive: true, force: true })
   })
@@ -89,7 +92,9 @@ export async function bootMachine(t: Cleanup, options: MachineOptions = {}): Pro
     const { init, hasEnded } = await current()
     // Another process may have its PID by now.
     if (hasEnded()) return { code: -1, stdout: '', stderr: 'The machine is off' }
-    return runOn(init, command, environment)
+    const outcome = await runOn(init, command, environment)
+    reportCrashesIn(outcome.stderr)
+    return outcome
   }
   return {
     root: machineRoot,
@@ -101,6 +106,7 @@ export async function bootMachine(t: Cleanup, options: MachineOptions = {}): Pro
     },
     p2p: (args, environment) => run([...PROGRAM, ...args], environment),
     async reboot() {
+      await checkJournal(await current())
       const { ended } = await current()
       await run(['systemctl', 'reboot'])
       const code = await ended
@@ -108,6 +114,7 @@ export async function bootMachine(t: Cleanup, options: MachineOptions = {}): Pro
       await current()
     },
     async powerOff() {
+      await checkJournal(await current())
       const { init, ended, hasEnded } = await current()
       if (!hasEnded()) process.kill(init, 'SIGKILL')
       await ended
@@ -137,6 +144,13 @@ interface Running {
   ended: Promise<number | null>
   hasEnded: () => boolean
   end(): Promise<void>
+}
+
+/** Reports the crashes of this boot. The journal is in memory, so call this before the machine goes down. */
+async function checkJournal({ init, hasEnded }: Running): Promise<void> {
+  if (hasEnded()) return
+  const { stdout } = await runOn(init, ['journalctl', '--output=cat'], {})
+  reportCrashesIn(stdout)
 }
 
 async function boot(

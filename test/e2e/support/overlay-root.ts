@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { mkdtempSync, rmdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { CRASH_REPORTING } from '../../support/crashes.ts'
 import type { Cleanup } from './node-process.ts'
 
 /** An overlay of this machine's file system. Changes are kept in memory and discarded after the test. The only network is loopback. */
@@ -43,7 +44,13 @@ export async function makeOverlayRoot(t: Cleanup, room: string): Promise<Overlay
 
   const start = (command: readonly string[]): ChildProcess => {
     const inside = ['--target', String(holder.pid), '--mount', '--net', 'chroot', join(directory, 'root')]
-    const env = { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', HOME: '/root', LC_ALL: 'C.UTF-8', NO_COLOR: '1' }
+    const env = {
+      PATH: '/usr/sbin:/usr/bin:/sbin:/bin',
+      HOME: '/root',
+      LC_ALL: 'C.UTF-8',
+      NO_COLOR: '1',
+      ...CRASH_REPORTING,
+    }
     return spawn('nsenter', [...inside, ...command], { stdio: ['ignore', 'pipe', 'pipe'], env })
   }
   return {

@@ -10,6 +10,7 @@ import { SERVER_IMAGE } from '../../../../scripts/parts.ts'
 import { pinnedNpmDirectory } from '../../../../src/upgrades/releases/own-npm.ts'
 import type { Outcome } from '../../../e2e/support/machine.ts'
 import type { Cleanup } from '../../../e2e/support/node-process.ts'
+import { reportCrashesIn } from '../../../support/crashes.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 
 /** As in most clouds, it is translated to the address of the server's interface. */
@@ -58,7 +59,10 @@ export class VirtualServer {
 
   constructor(cleanup: Cleanup) {
     const cwd = temporaryDirectory(cleanup, 'p2p-server-')
-    cleanup.after(() => this.cutPower())
+    cleanup.after(async () => {
+      await this.#checkJournal()
+      await this.cutPower()
+    })
     execFileSync('sh', ['-ec', NETWORK])
     execFileSync('cp', ['--sparse=always', join(SERVER_IMAGE, 'disk'), cwd])
     writeFileSync(
@@ -99,6 +103,13 @@ export class VirtualServer {
     await this.#kernel?.closed
   }
 
+  /** Reports the crashes of every boot. */
+  async #checkJournal(): Promise<void> {
+    if (!this.#kernel || this.#kernel.child.killed) return
+    const { stdout } = await this.run('journalctl --unit=p2p --output=cat')
+    reportCrashesIn(stdout)
+  }
+
   /** Runs a shell script as root. */
   run(script: string): Promise<Outcome> {
     const options = ['BatchMode=yes', 'ConnectTimeout=30', 'ServerAliveInterval=30'].flatMap((option) => ['-o', option])
@@ -106,6 +117,7 @@ export class VirtualServer {
       const child = execFile(
         join(this.laptop.cwd, 'bin/ssh'),
         ['-n', ...options, `root@${PUBLIC_ADDRESS}`, `set -e; ${script}`],
+        { maxBuffer: 2 ** 26 },
         (_, stdout, stderr) => resolve({ code: child.exitCode ?? -1, stdout, stderr }),
       )
     })

@@ -1,13 +1,8 @@
-/*
- * Chooses the slow tests of a CI run: the core, then those of the changed features, then those that have waited longest. Nothing records what
- * has run. Instead, the choice is repeated for each earlier release, with the tests and estimates that it had.
- */
-import type { Durations, History } from './test-history.ts'
+/* Chooses the slow tests of a CI run, and divides tests among shards. All times are estimates, in seconds of one test process. */
+import type { TestResult } from './test-results.ts'
 
-/** The sum of the estimates in a run. Two cores get through it in about 30 minutes. */
-export const BUDGET_SECONDS = 6_000
-/** The part of the budget that the changed features leave to the tests that have waited longest. */
-const WAITING_SECONDS = 1_300
+/** The time for the tests that have waited longest, whatever has changed. */
+export const ROTATION_SECONDS = 1_300
 
 export interface Candidate {
   /** The file, or the name of a scenario. */
@@ -15,93 +10,107 @@ export interface Candidate {
   feature: string
   isCore: boolean
   isData: boolean
-  /** The estimate until a run has recorded one. */
-  defaultSeconds: number
-}
-
-export type Reason = 'core' | 'changed' | 'waited longest'
-
-export interface Verdict<T> {
-  test: T
   seconds: number
-  /** Why it is chosen. Undefined if it is left out. */
-  reason?: Reason
-  /** The number of consecutive releases that have left it out. */
-  waited: number
-  hasRun: boolean
+  lastResult?: TestResult | undefined
 }
 
+/** In the order in which the tests start. A machine that always runs out of time must still get through the rotation. */
+export const REASONS = ['core', 'rotation', 'changed'] as const
+
+export type Reason = (typeof REASONS)[number]
+
+/**
+ * The core and the rotation make up one half of the budget, and the changed features get the other. What they do not need goes to the rotation.
+ * @returns the chosen tests, each with the reason
+ */
 export function chooseTests<T extends Candidate>(
   tests: readonly T[],
-  durations: Durations,
-  { touched, releases }: Pick<History, 'touched' | 'releases'>,
-): Verdict<T>[] {
-  const past = new Map<T, Pick<Verdict<T>, 'waited' | 'hasRun'>>()
-  const undecided = (test: T, known: Durations): Verdict<T> => ({
-    test,
-    seconds: known[test.id] ?? test.defaultSeconds,
-    ...(past.get(test) ?? { waited: 0, hasRun: false }),
-  })
-  for (const release of releases) {
-    const existing = tests.filter(({ id }) => id in release.durations || release.files.has(id))
-    const verdicts = existing.map((test) => undecided(test, release.durations))
-    decide(verdicts, release.touched)
-    for (const { test, reason, waited, hasRun } of verdicts)
-      past.set(test, reason ? { waited: 0, hasRun: true } : { waited: waited + 1, hasRun })
+  changedFeatures: ReadonlySet<string>,
+): Map<T, Reason> {
+  const chosen = new Map<T, Reason>()
+  const choose = (some: readonly T[], reason: Reason): void => {
+    for (const test of some) chosen.set(test, reason)
   }
-  const verdicts = tests.map((test) => undecided(test, durations))
-  decide(verdicts, touched)
-  return verdicts
+  const remaining = (): T[] => tests.filter((test) => !chosen.has(test))
+
+  const core = tests.filter(({ isCore }) => isCore)
+  choose(core, 'core')
+
+  const rotation = takeAtLeast(remaining().sort(inRotationOrder), ROTATION_SECONDS)
+  choose(rotation, 'rotation')
+
+  const halfSeconds = totalSeconds(core) + totalSeconds(rotation)
+  const ofChangedFeatures = remaining().filter(({ feature }) => changedFeatures.has(feature))
+  const forChanges = takeAtLeast(interleaveFeatures(ofChangedFeatures.sort(inOrderOfValue)), halfSeconds)
+  choose(forChanges, 'changed')
+
+  const unusedSeconds = halfSeconds - totalSeconds(forChanges)
+  choose(takeAtLeast(remaining().sort(inRotationOrder), unusedSeconds), 'rotation')
+  return chosen
+}
+
+/** Divides tests into parts of about equal duration. The result does not depend on their order. */
+export function divideIntoShards<T extends Pick<Candidate, 'id' | 'seconds'>>(
+  tests: readonly T[],
+  count: number,
+): T[][] {
+  const shards = Array.from({ length: count }, (): T[] => [])
+  for (const test of tests.toSorted((a, b) => b.seconds - a.seconds || byId(a, b))) {
+    const durations = shards.map(totalSeconds)
+    shards[durations.indexOf(Math.min(...durations))]?.push(test)
+  }
+  return shards
 }
 
 export function totalSeconds(items: readonly { seconds: number }[]): number {
   return items.reduce((sum, { seconds }) => sum + seconds, 0)
 }
 
-/** Sets the reason of each chosen test. How much a feature has changed does not count, so a further fix in it leaves the choice as it is. */
-function decide(verdicts: readonly Verdict<Candidate>[], touched: ReadonlySet<string>): void {
-  type Item = Verdict<Candidate>
-  let remaining = BUDGET_SECONDS
-  const take = (chosen: readonly Item[], reason: Reason): void => {
-    for (const each of chosen) each.reason = reason
-    remaining -= totalSeconds(chosen)
-  }
-  const open = (order: (a: Item, b: Item) => number): Item[] =>
-    verdicts.filter(({ reason }) => !reason).sort((a, b) => order(a, b) || (a.test.id < b.test.id ? -1 : 1))
-  // Long tests go first here, because they rarely fit in a feature's share.
-  const byWait = (a: Item, b: Item): number => b.waited - a.waited || b.seconds - a.seconds
-  const byValue = (a: Item, b: Item): number =>
-    +b.test.isData - +a.test.isData || +a.hasRun - +b.hasRun || b.waited - a.waited || a.seconds - b.seconds
+/** Orders tests so that the features have had about equal time wherever the list is cut. Each feature's tests keep their order. */
+function interleaveFeatures<T extends Candidate>(tests: readonly T[]): T[] {
+  const secondsByFeature = new Map<string, number>()
+  const turns = tests.map((test) => {
+    const featureSeconds = (secondsByFeature.get(test.feature) ?? 0) + test.seconds
+    secondsByFeature.set(test.feature, featureSeconds)
+    return { test, featureSeconds }
+  })
 
-  take(
-    verdicts.filter(({ test }) => test.isCore),
-    'core',
-  )
-  // The head of the queue runs however long it takes, so no test starves.
-  const head = open(byWait).slice(0, 1)
-  const forChanges = remaining - Math.max(WAITING_SECONDS, totalSeconds(head))
-  take(head, 'waited longest')
-  const changed = open(byValue).filter(({ test }) => touched.has(test.feature))
-  take(shareEqually([...Map.groupBy(changed, ({ test }) => test.feature).values()], forChanges), 'changed')
-  take(fill(open(byWait), remaining), 'waited longest')
+  return turns.sort((a, b) => a.featureSeconds - b.featureSeconds).map(({ test }) => test)
 }
 
-/** Gives every queue the same limit, and searches for the highest that fits. What a short queue does not use therefore goes to the others. */
-function shareEqually<T extends { seconds: number }>(queues: readonly T[][], seconds: number): T[] {
-  const within = (limit: number): T[] => queues.flatMap((queue) => fill(queue, limit))
-  let limit = 0
-  for (let step = 2 ** Math.ceil(Math.log2(BUDGET_SECONDS)); step >= 1; step /= 2)
-    if (limit + step <= seconds && totalSeconds(within(limit + step)) <= seconds) limit += step
-  return within(limit)
+/** Takes tests from the front of the queue until they fill the time. Passing over one that does not fit would starve the long tests. */
+function takeAtLeast<T extends Candidate>(queue: readonly T[], seconds: number): T[] {
+  const taken: T[] = []
+  for (const test of queue) {
+    if (totalSeconds(taken) >= seconds) break
+    taken.push(test)
+  }
+  return taken
 }
 
-/** Takes the items in order, and passes over those that no longer fit. */
-function fill<T extends { seconds: number }>(queue: readonly T[], seconds: number): T[] {
-  const chosen: T[] = []
-  for (const item of queue) {
-    if (item.seconds > seconds) continue
-    chosen.push(item)
-    seconds -= item.seconds
-  }
-  return chosen
+/** Of tests that have waited equally long, the long ones go first, because they rarely fit in a feature's share. */
+function inRotationOrder(a: Candidate, b: Candidate): number {
+  return failedFirst(a, b) || oldestFirst(a, b) || b.seconds - a.seconds || byId(a, b)
+}
+
+function inOrderOfValue(a: Candidate, b: Candidate): number {
+  const dataFirst = Number(b.isData) - Number(a.isData)
+  return failedFirst(a, b) || dataFirst || oldestFirst(a, b) || a.seconds - b.seconds || byId(a, b)
+}
+
+function failedFirst(a: Candidate, b: Candidate): number {
+  return Number(b.lastResult?.outcome === 'failed') - Number(a.lastResult?.outcome === 'failed')
+}
+
+function oldestFirst(a: Candidate, b: Candidate): number {
+  return lastPassMs(a) - lastPassMs(b)
+}
+
+function lastPassMs({ lastResult }: Candidate): number {
+  if (lastResult?.outcome !== 'passed' || lastResult.date === undefined) return 0
+  return Date.parse(lastResult.date)
+}
+
+function byId(a: Pick<Candidate, 'id'>, b: Pick<Candidate, 'id'>): number {
+  return a.id < b.id ? -1 : 1
 }

@@ -1,19 +1,19 @@
 /* Lists the tests that `npm test` leaves out, with their estimates, the programs that they need and the processes that run them. */
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import type { Candidate } from './choose-tests.ts'
 import { needsOf, SCENARIOS } from './fault-scenarios.ts'
 import { featureOf } from './features.ts'
 import { APPS } from './gallery.ts'
 import { PARTS } from './parts.ts'
-import { type Durations, DURATIONS_FILE } from './test-history.ts'
-import type { Job, JobResult } from './test-jobs.ts'
+import type { Job } from './test-jobs.ts'
 import { CAN_EMULATE, type Platform, PLATFORMS, UNDER_EMULATION } from './test-platforms.ts'
+import { readCommittedResults } from './test-results.ts'
 import { fileJob, isDataTest, slowFiles } from './test-tiers.ts'
 
 const root = resolve(import.meta.dirname, '..')
 
-/** The data tests of every CI run. They should stay within two fifths of its budget. */
+/** The data tests of every CI run. Keep them short: the changed features get as much time again. */
 export const CORE = [
   // Backup and restore
   'test/e2e/backups/ca-backup.test.ts',
@@ -47,8 +47,6 @@ export const CORE = [
 
 const DEFAULT_SECONDS = { unit: 15, file: 30, scenario: 180 }
 
-export const DURATIONS = JSON.parse(readFileSync(join(root, DURATIONS_FILE), 'utf8')) as Durations
-
 /** A fault scenario, or a file with its repeats on other platforms. They run together, because each may skip tests that only another can run. */
 export interface SlowTest extends Candidate {
   file: string
@@ -56,42 +54,58 @@ export interface SlowTest extends Candidate {
   platforms: readonly Platform[]
   /** Set if only the repeats run, as for a file that `npm test` covers. */
   isOnlyRepeated?: boolean
+  /** Set if the command asks for the file without its repeats, or for the repeats without the file. */
+  isPartial?: boolean
 }
 
+type Definition = Pick<SlowTest, 'id' | 'file' | 'scenario' | 'platforms' | 'isOnlyRepeated'>
+
+/**
+ * Lists the longest test first, because starting it last would leave processors idle. The estimates and last results are the committed ones, so
+ * a commit always gets the same choice and the same shards.
+ */
 export function slowTests(): SlowTest[] {
-  const basics = (id: string, file: string) => {
+  const results = readCommittedResults()
+  const scenarios = SCENARIOS.map(({ name, file }): Definition => ({ id: name, file, scenario: name, platforms: [] }))
+
+  const tests = [...fileDefinitions(), ...scenarios].map((definition) => {
+    const { id, file } = definition
     const feature = featureOf(file)
     if (feature === undefined)
       throw new Error(
         `${file} belongs to no feature. Move it to test/TIER/FEATURE/, where FEATURE is a folder of src/.`,
       )
-    return { id, file, feature, isCore: CORE.includes(id), isData: isDataTest(file) }
-  }
-  const slow = new Set([...slowFiles(), ...UNDER_EMULATION])
-  const ofFile = (id: string, file: string, platforms: readonly Platform[], isOnlyRepeated: boolean): SlowTest => {
-    const once = /^test\/(unit|cluster)\//.test(file) ? DEFAULT_SECONDS.unit : DEFAULT_SECONDS.file
-    const defaultSeconds = once * (platforms.length + (isOnlyRepeated ? 0 : 1))
-    return { ...basics(id, file), platforms, defaultSeconds, isOnlyRepeated }
-  }
-  const files = [...slow.union(new Set(PLATFORMS.flatMap(({ files }) => files)))].flatMap((file) => {
-    const platforms = PLATFORMS.filter(({ files }) => files.includes(file))
-    if (!CORE.includes(file) || platforms.length === 0) return ofFile(file, file, platforms, !slow.has(file))
-    // The file runs every time, so its repeats can take their turn without it.
-    return [ofFile(file, file, [], false), ofFile(`${file} repeats`, file, platforms, true)]
+
+    const lastResult = results.get(id)
+    const seconds = lastResult?.estimate ?? lastResult?.seconds ?? defaultSeconds(definition)
+    return { ...definition, feature, isCore: CORE.includes(id), isData: isDataTest(file), seconds, lastResult }
   })
-  const scenarios = SCENARIOS.map(
-    ({ name, file }): SlowTest => ({
-      ...basics(name, file),
-      scenario: name,
-      platforms: [],
-      defaultSeconds: DEFAULT_SECONDS.scenario,
-    }),
-  )
-  return [...files, ...scenarios]
+  return tests.sort((a, b) => b.seconds - a.seconds)
 }
 
-export function secondsOf({ id, defaultSeconds }: SlowTest): number {
-  return DURATIONS[id] ?? defaultSeconds
+function fileDefinitions(): Definition[] {
+  const slow = new Set([...slowFiles(), ...UNDER_EMULATION])
+  const repeated = new Set(PLATFORMS.flatMap(({ files }) => files))
+
+  return [...slow.union(repeated)].flatMap((file): Definition[] => {
+    const platforms = PLATFORMS.filter(({ files }) => files.includes(file))
+    if (!CORE.includes(file) || platforms.length === 0)
+      return [{ id: file, file, platforms, isOnlyRepeated: !slow.has(file) }]
+
+    // The file runs every time, so its repeats can take their turn without it.
+    return [
+      { id: file, file, platforms: [] },
+      { id: `${file} repeats`, file, platforms, isOnlyRepeated: true },
+    ]
+  })
+}
+
+function defaultSeconds({ file, scenario, platforms, isOnlyRepeated }: Definition): number {
+  if (scenario !== undefined) return DEFAULT_SECONDS.scenario
+
+  const once = /^test\/(unit|cluster)\//.test(file) ? DEFAULT_SECONDS.unit : DEFAULT_SECONDS.file
+  const runs = isOnlyRepeated ? platforms.length : platforms.length + 1
+  return once * runs
 }
 
 export function labelOf({ file, scenario }: SlowTest): string {
@@ -132,20 +146,4 @@ export function jobsOf(test: SlowTest, env: NodeJS.ProcessEnv, skip: (what: stri
     }))
   })
   return isOnlyRepeated ? repeats : [fileJob(file, env), ...repeats]
-}
-
-/** Replaces the estimates of the tests that passed at once, and deletes those of tests that no longer exist. */
-export function recordDurations(
-  jobs: ReadonlyMap<SlowTest, readonly Job[]>,
-  results: readonly JobResult[],
-  path = join(root, DURATIONS_FILE),
-): void {
-  const durations = new Map(slowTests().flatMap(({ id }) => (id in DURATIONS ? [[id, DURATIONS[id]] as const] : [])))
-  for (const [{ id }, own] of jobs) {
-    const passed = results.filter(({ job, hasPassed, isFlaky }) => own.includes(job) && hasPassed && !isFlaky)
-    const seconds = passed.reduce((sum, result) => sum + result.seconds, 0)
-    if (passed.length === own.length) durations.set(id, Math.ceil(seconds / 5) * 5)
-  }
-  const sorted = [...durations].sort(([a], [b]) => (a < b ? -1 : 1))
-  writeFileSync(path, `${JSON.stringify(Object.fromEntries(sorted), undefined, 2)}\n`)
 }

@@ -29,6 +29,15 @@ function importsSeed(file: string): boolean {
   return reached.has(SEED_FILE)
 }
 
+/** Returns the variables of this run that change what tests generate or run on, as `NAME=VALUE`. */
+export function inputSettings(): string[] {
+  const pattern =
+    /^P2P_(TEST_(SEED|RUNS|ROUNDS|ENGINE|BREAKAGES|CATALOGUE|EVENTS|KILLS|MEGABYTES|TUNNELLED)|SIMULATION_\w+|GATEWAY_SEEDS)$/
+  return Object.entries(process.env)
+    .filter(([name]) => pattern.test(name))
+    .map(([name, value]) => `${name}=${value}`)
+}
+
 /**
  * Always starts the file that has had the least time so far, so cheap files run often. Runs that have started are allowed to finish.
  * @returns whether every run passed
@@ -40,10 +49,6 @@ export async function explore(
   const endMs = performance.now() + minutes * 60_000
   const all = files.map((file) => ({ file, seconds: 0, runs: 0, replays: [] as string[] }))
   const idle = [...all]
-  // These variables change what a seed generates, so a replay needs them too.
-  const settings = Object.entries(process.env)
-    .filter(([name]) => /^P2P_(TEST_(RUNS|ROUNDS|ENGINE)|SIMULATION_\w+|GATEWAY_SEEDS)$/.test(name))
-    .map(([name, value]) => `${name}=${value} `)
   const work = async (): Promise<void> => {
     while (performance.now() < endMs) {
       const next = idle.sort((a, b) => a.seconds - b.seconds).shift()
@@ -54,7 +59,7 @@ export async function explore(
       next.runs++
       idle.push(next)
       if (hasPassed) continue
-      const replay = `${settings.join('')}P2P_TEST_SEED=${seed} npm test -- ${next.file}`
+      const replay = [...inputSettings(), `P2P_TEST_SEED=${seed}`, 'npm test --', next.file].join(' ')
       if (next.replays.push(replay) === 1) console.log(output)
       console.log(`FAIL ${replay}`)
     }

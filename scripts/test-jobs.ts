@@ -15,6 +15,7 @@ export const CONCURRENCY = 3
 export const CONCURRENCY_MAX = 4
 const IDLE_CORES_MIN = 0.5
 const IDLE_INTERVAL_MS = 2_000
+const FOLLOW_INTERVAL_MS = 200
 /** Identifies a hanging test while leaving enough time on a busy machine. */
 export const TEST_TIMEOUT_MS = 30 * 60_000
 /** More failed processes than this are no coincidence, so none is retried. */
@@ -34,6 +35,8 @@ export interface Job {
   exclusiveKey?: string | undefined
   /** It must give the same result every time, so a failure is never retried. */
   isDeterministic?: boolean
+  /** By default, the output is printed only after a failure. */
+  showOutput?: 'live' | 'at the end'
 }
 
 export interface JobResult {
@@ -45,6 +48,13 @@ export interface JobResult {
   hasCrashed?: boolean
   seconds: number
   output: string
+}
+
+/** Both are called for first attempts and for retries. */
+export interface RunHooks {
+  /** Asked when it is the job's turn. If the answer is no, the job is dropped. */
+  mayStart?(job: Job): boolean
+  onResult?(result: JobResult): void
 }
 
 /** Calls `onIdle` after each interval in which the CPU had time to spare. @returns a function that stops watching */
@@ -60,7 +70,11 @@ function watchIdleCpu(onIdle: () => void): () => void {
 }
 
 /** Starts the jobs in the given order. Prints a line for each, and the output of those that fail. */
-export async function runJobs(jobs: readonly Job[], needs = { runJob, watchIdleCpu }): Promise<JobResult[]> {
+export async function runJobs(
+  jobs: readonly Job[],
+  hooks: RunHooks = {},
+  needs = { runJob, watchIdleCpu },
+): Promise<JobResult[]> {
   const waiting = new Set(jobs)
   const running = new Set<Job>()
   const results: JobResult[] = []
@@ -69,11 +83,16 @@ export async function runJobs(jobs: readonly Job[], needs = { runJob, watchIdleC
     key !== undefined && [...running].some(({ exclusiveKey }) => exclusiveKey === key)
   const run = async (job: Job): Promise<void> => {
     waiting.delete(job)
+    if (hooks.mayStart?.(job) === false) return
+
     running.add(job)
     const result = await needs.runJob(job)
     running.delete(job)
     results.push(result)
-    if (!result.hasPassed) console.log(result.output)
+    hooks.onResult?.(result)
+
+    const printsOutput = job.showOutput ? job.showOutput === 'at the end' : !result.hasPassed
+    if (printsOutput) console.log(result.output)
     printResult(result)
     fill(CONCURRENCY)
   }
@@ -92,6 +111,7 @@ export async function runJobs(jobs: readonly Job[], needs = { runJob, watchIdleC
  */
 export async function retryFailed(
   results: readonly JobResult[],
+  hooks: RunHooks = {},
   secondsMax = RETRY_SECONDS_MAX,
 ): Promise<readonly JobResult[]> {
   const failed = results.filter(({ job, hasPassed, hasCrashed }) => !hasPassed && !hasCrashed && !job.isDeterministic)
@@ -102,10 +122,13 @@ export async function retryFailed(
   const retries = new Map<JobResult, JobResult>()
   let seconds = 0
   for (const first of failed) {
+    if (hooks.mayStart?.(first.job) === false) break
+
     console.log(`\nRetrying alone: ${first.job.label}`)
     const second = await runJob(first.job)
     const result = { ...second, isFlaky: second.hasPassed }
     retries.set(first, result)
+    hooks.onResult?.(result)
     console.log(result.isFlaky ? `It passed. The first attempt had failed with:\n${first.output}` : second.output)
     printResult(result)
     seconds += second.seconds
@@ -127,6 +150,7 @@ export async function runJob(job: Job): Promise<JobResult> {
   const fd = openSync(file, 'a')
   const limit = { timeout: (job.timeoutMs ?? TEST_TIMEOUT_MS) + 60_000, killSignal: 'SIGKILL' } as const
   const child = spawn(node, args, { cwd: root, env, stdio: ['ignore', fd, fd], ...limit })
+  const stopFollowing = job.showOutput === 'live' ? followOutput(file) : undefined
   const [code, signal] = await once(child, 'exit')
   closeSync(fd)
   const seconds = (performance.now() - startedMs) / 1_000
@@ -134,11 +158,25 @@ export async function runJob(job: Job): Promise<JobResult> {
   const crashes = takeUnexpectedCrashes(crashFile)
   for (const crash of crashes) appendFileSync(file, `\nCRASH in ${crash}\n`)
   if (signal) appendFileSync(file, `\nThe process was killed by ${signal}.\n`)
+  stopFollowing?.()
 
   const output = readFileSync(file, 'utf8')
   rmSync(directory, { recursive: true })
   const hasCrashed = crashes.length > 0
   return { job, hasPassed: code === 0 && !hasCrashed, hasCrashed, seconds, output }
+}
+
+/** Prints a file as it grows. @returns a function that prints the rest and stops */
+function followOutput(file: string): () => void {
+  const fd = openSync(file, 'r')
+  // Each read continues where the last one ended.
+  const printNewOutput = (): void => void process.stdout.write(readFileSync(fd))
+  const timer = setInterval(printNewOutput, FOLLOW_INTERVAL_MS)
+  return () => {
+    clearInterval(timer)
+    printNewOutput()
+    closeSync(fd)
+  }
 }
 
 /** Returns the tests that were skipped and passed in no other job, such as a repeat in a sandbox. */
@@ -155,9 +193,12 @@ export function printSummary(results: readonly JobResult[]): void {
     if (suites.length === 0) return { label: job.label, seconds }
     return suites.map(([, label = '', ms]) => ({ label, seconds: Number(ms) / 1_000 }))
   })
-  console.log('\nThe ten slowest files:')
-  for (const { label, seconds } of files.toSorted((a, b) => b.seconds - a.seconds).slice(0, 10))
-    printLine('', seconds, label)
+  if (files.length > 10) {
+    console.log('\nThe ten slowest files:')
+    for (const { label, seconds } of files.toSorted((a, b) => b.seconds - a.seconds).slice(0, 10))
+      printLine('', seconds, label)
+  }
+
   const passed = results.reduce((sum, { output }) => sum + Number(/^ℹ pass (\d+)$/m.exec(output)?.[1] ?? 0), 0)
   const failed = results.filter(({ hasPassed }) => !hasPassed)
   const flaky = results.filter(({ isFlaky }) => isFlaky)
@@ -167,8 +208,14 @@ export function printSummary(results: readonly JobResult[]): void {
   for (const result of [...flaky, ...failed]) printResult(result)
 }
 
-function printResult({ job, hasPassed, isFlaky, seconds }: JobResult): void {
-  printLine(isFlaky ? 'FLAKY' : hasPassed ? 'ok' : 'FAIL', seconds, job.label)
+function printResult(result: JobResult): void {
+  printLine(outcomeText(result), result.seconds, result.job.label)
+}
+
+function outcomeText({ hasPassed, hasCrashed, isFlaky }: JobResult): string {
+  if (hasCrashed) return 'CRASH'
+  if (isFlaky) return 'FLAKY'
+  return hasPassed ? 'ok' : 'FAIL'
 }
 
 function printLine(outcome: string, seconds: number, label: string): void {

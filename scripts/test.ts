@@ -1,86 +1,132 @@
 /*
- * Installs the external programs that some tests need, and runs them. With CI=true, skipping a test is an error.
- *   npm test                  static checks, unit and simulation tests, and one end-to-end test
- *   npm test -- FEATURE…      the tests of these features, from every tier
- *   npm test -- FILE…         these files, from any tier
- *   npm run test:full [-- all]                the slow tests that scripts/choose-tests.ts chooses, or all of them
- *   npm run test:faults [-- all | NAME…]      only fault scenarios; by default, the chosen ones
- *   npm run test:platforms                    only the repeats on other platforms, and workers under Wine and QEMU
- *   npm run test:explore [-- --minutes N] [PATH…]    the generated tests with fresh seeds; by default, all of them for 10 minutes
- * --list prints the tests instead of running them. --record stores how long the slow tests took, as their new estimates.
+ * The test runner: selects tests, installs the programs that they need, runs them and records their results. With CI=true, skipping a test is
+ * an error. `npm test -- --help` lists its commands and options.
  */
-import { spawnSync } from 'node:child_process'
-import { delimiter, relative, resolve, sep } from 'node:path'
-import { parseArgs } from 'node:util'
-import { FEATURES, featureOf } from './features.ts'
+import { delimiter, resolve } from 'node:path'
+import { readSource, RESULTS_FILE, type Source } from './checkout.ts'
 import { installedProgram, PROGRAM_VARIABLE } from './install-program.ts'
 import { installMissing, MONGODB, PARTS } from './parts.ts'
-import { chooseAndExplain, printEstimates } from './print-choice.ts'
-import { jobsOf, partsOf, recordDurations, secondsOf, type SlowTest, slowTests } from './slow-tests.ts'
-import { explore, generatedFiles } from './test-explore.ts'
-import { CONCURRENCY, neverRun, printSummary, retryFailed, runJobs } from './test-jobs.ts'
-import { UNDER_EMULATION } from './test-platforms.ts'
-import { filesOf, guardsData, quickFiles, quickJobs, STATIC_CHECKS, TEST_FLAGS, withSandbox } from './test-tiers.ts'
+import { printList, printNotStarted } from './print-choice.ts'
+import { selectFiles, selectGenerated, type Selection, selectTests } from './select-tests.ts'
+import { SlowRun, type SlowRunNeeds } from './slow-run.ts'
+import { jobsOf, partsOf, type SlowTest, slowTests } from './slow-tests.ts'
+import { explore, inputSettings } from './test-explore.ts'
+import { type Job, type JobResult, neverRun, printSummary, retryFailed, runJobs } from './test-jobs.ts'
+import { readOptions, type TestOptions } from './test-options.ts'
+import { readResults, whyStale, writeResult } from './test-results.ts'
+import { fileJob, quickFiles, quickJobs, STATIC_CHECKS } from './test-tiers.ts'
 
 const root = resolve(import.meta.dirname, '..')
 const isCi = process.env['CI'] === 'true'
 
-function fail(message: string, code: number): never {
-  console.error(message)
-  process.exit(code)
-}
-
-/** Returns the generated tests among these files and directories, or all of them. */
-function selectGenerated(paths: readonly string[]): string[] {
-  const all = generatedFiles()
-  const isIn = (file: string, path: string): boolean =>
-    (resolve(root, file) + sep).startsWith(resolve(root, path) + sep)
-  for (const path of paths) {
-    if (!all.some((file) => isIn(file, path)))
-      fail(`No generated test in ${path}. A generated test imports test/support/seed.ts or fast-check.ts.`, 2)
-  }
-  return all.filter((file) => paths.length === 0 || paths.some((path) => isIn(file, path)))
-}
-
-function selectScenarios(names: readonly string[]): SlowTest[] {
-  const all = slowTests().filter(({ scenario }) => scenario)
-  if (names.includes('all')) return all
-  const available = all.map(({ id }) => id).join(', ')
-  return names.map(
-    (name) => all.find(({ id }) => id === name) ?? fail(`Unknown scenario "${name}". Available: all, ${available}`, 2),
-  )
-}
-
-/** Returns the quick files and the slow tests that the command asks for. */
-function select(): { quick: string[]; slow: SlowTest[] } {
-  if (tier === 'quick' && names.length === 0) return { quick: quickFiles(), slow: [] }
-  if (tier === 'quick') {
-    const slow = slowTests().filter(({ feature }) => names.includes(feature))
-    const isSlow = (file: string): boolean => slow.some((test) => test.file === file && !test.isOnlyRepeated)
-    const quick = quickFiles().filter((file) => names.includes(featureOf(file) ?? '') && !isSlow(file))
-    if (quick.length + slow.length === 0) fail(`No test is in test/*/${names.join(' or ')}.`, 2)
-    return { quick, slow }
-  }
-  if (tier === 'platforms') {
-    const repeated = slowTests().filter(({ platforms }) => platforms.length > 0)
-    const emulated = slowTests().filter(({ file }) => UNDER_EMULATION.includes(file))
-    return { quick: [], slow: [...repeated.map((test) => ({ ...test, isOnlyRepeated: true })), ...emulated] }
-  }
-  if (names.length > 0) return { quick: [], slow: tier === 'full' ? slowTests() : selectScenarios(names) }
-  return { quick: [], slow: chooseAndExplain(slowTests(), ({ scenario }) => tier === 'full' || scenario !== undefined) }
-}
+const EXPLORE_MINUTES = 10
 
 /** What this machine cannot run. */
 const skipped: string[] = []
 
-/** @returns the environment of the tests */
-function prepare(slow: readonly SlowTest[], isQuick: boolean): NodeJS.ProcessEnv {
+/** @returns whether every test that ran has passed */
+async function main(options: TestOptions): Promise<boolean> {
+  if (options.tier === 'explore') {
+    const files = selectGenerated(options.names)
+    return explore(files, { minutes: options.minutes ?? EXPLORE_MINUTES, env: prepare(selectFiles(files).slow) })
+  }
+
+  const source = readSource()
+  const { quick, slow } = selectTests(options, source)
+  if (options.list) {
+    const results = readResults()
+    printList(quick, slow, (test) => whyStale(results.get(test.id), source?.featureDigest(test)))
+    return true
+  }
+  if (quick.length + slow.length === 0) {
+    console.log('No test is left to run.')
+    return true
+  }
+  return runTests({ quick, slow }, options, source)
+}
+
+async function runTests(
+  { quick, slow }: Selection,
+  options: TestOptions,
+  source: Source | undefined,
+): Promise<boolean> {
+  const env = prepare(slow)
+  const run = new SlowRun(
+    { elapsedSeconds: () => process.uptime(), record: createRecorder(source) },
+    {
+      endSeconds: 60 * (options.minutes ?? Infinity),
+      coreOnlySeconds: 60 * (options.coreOnlyAfterMinutes ?? Infinity),
+    },
+  )
+  for (const test of slow) {
+    const unavailable: string[] = []
+    const jobs = jobsOf(test, env, (what) => unavailable.push(what))
+    run.add(test, jobs, unavailable.length > 0)
+    skipped.push(...unavailable)
+  }
+  if (isCi) reportSkipped()
+
+  let results: readonly JobResult[]
+  if (options.files.length > 0) {
+    results = await runWithOutput([...quick.map((file) => fileJob(file, env)), ...run.jobs], run)
+  } else {
+    const attempts = await runJobs([...staticChecks(options), ...quickJobs(quick, env), ...run.jobs], run)
+    results = await retryFailed(attempts, run)
+    // A repeat alone leaves out the tests that run only with, or only without, a sandbox.
+    if (options.tier !== 'platforms') skipped.push(...skippedTitles(results))
+  }
+
+  printSummary(results)
+  printNotStarted([...run.notStarted])
+  if (slow.some(({ isPartial }) => isPartial))
+    console.log('A pass is recorded only if a file runs together with its repeats, as in npm test -- FEATURE.')
+  return results.every(({ hasPassed }) => hasPassed)
+}
+
+function runWithOutput(jobs: readonly Job[], run: SlowRun): Promise<JobResult[]> {
+  for (const job of jobs) job.showOutput = jobs.length === 1 ? 'live' : 'at the end'
+  return runJobs(jobs, run)
+}
+
+function staticChecks({ tier, names, shard }: TestOptions): Job[] {
+  const isFirstShard = shard === undefined || shard.index === 0
+  return tier === 'quick' && names.length === 0 && isFirstShard ? [STATIC_CHECKS] : []
+}
+
+function createRecorder(source: Source | undefined): SlowRunNeeds['record'] {
+  const settings = inputSettings()
+  if (settings.length > 0) {
+    console.log(`Not recording results in ${RESULTS_FILE}, because of ${settings.join(' ')}.`)
+    return () => {}
+  }
+
+  const existingTests = slowTests().map(({ id }) => id)
+  return (test, measurement) => {
+    const result = {
+      test: test.id,
+      ...measurement,
+      estimate: measurement.outcome === 'passed' ? undefined : test.seconds,
+      date: new Date().toISOString(),
+      commit: source?.commit,
+      sourceDigest: source?.digest,
+      featureDigest: source?.featureDigest(test),
+    }
+    writeResult(result, existingTests)
+  }
+}
+
+/** Installs the programs that the tests need. @returns the environment of the tests */
+function prepare(slow: readonly SlowTest[]): NodeJS.ProcessEnv {
+  // A simulation that `npm test` runs with a few seeds needs nothing more for all of them.
+  const quick = new Set(quickFiles())
+  const isQuick = slow.every(({ file, platforms }) => quick.has(file) && platforms.length === 0)
   const needed = new Set(slow.flatMap(partsOf))
   const leftOut = installMissing(
     PARTS.filter((part) => (part.tier ? part.tier === 'quick' || needed.has(part.name) : !isQuick)),
   )
   skipped.push(...leftOut.map(({ usedBy, name }) => `${usedBy} (${name} is not available here)`))
   reportSkipped()
+
   return {
     ...process.env,
     PATH: [process.env['PATH'], MONGODB].join(delimiter),
@@ -95,92 +141,19 @@ function prepare(slow: readonly SlowTest[], isQuick: boolean): NodeJS.ProcessEnv
   }
 }
 
+function skippedTitles(results: readonly JobResult[]): string[] {
+  const byFile = Map.groupBy(results, ({ job }) => job.exclusiveKey ?? job.label)
+  return [...byFile].flatMap(([file, ofFile]) => neverRun(ofFile).map((title) => `${title} (${file})`))
+}
+
 function reportSkipped(): void {
   for (const each of new Set(skipped)) console.error(`SKIPPED: ${each}`)
-  if (isCi && skipped.length > 0) fail('Skipping tests is not allowed in CI.', 1)
+  if (!isCi || skipped.length === 0) return
+
+  console.error('Skipping tests is not allowed in CI.')
+  process.exit(1)
 }
 
-function prepareFiles(files: readonly string[]): NodeJS.ProcessEnv {
-  const quick = quickFiles()
-  const slow = slowTests().filter(({ file }) => files.includes(file))
-  return prepare(
-    slow.map((test) => ({ ...test, platforms: [] })),
-    files.every((file) => quick.includes(file)),
-  )
-}
-
-/** Shows the tests' output as they run, and retries nothing. */
-function runFiles(patterns: readonly string[]): boolean {
-  const files = filesOf(patterns).map((file) => relative(root, resolve(root, file)).replaceAll('\\', '/'))
-  const env = prepareFiles(files)
-  const statuses = [...Map.groupBy(files, guardsData)].map(([isData, group]) => {
-    const args = [...TEST_FLAGS, '--test', `--test-concurrency=${CONCURRENCY}`, ...group]
-    return spawnSync(process.execPath, args, { cwd: root, stdio: 'inherit', env: isData ? withSandbox(env) : env })
-      .status
-  })
-  return statuses.every((status) => status === 0)
-}
-
-async function runSelected(): Promise<boolean> {
-  const { quick, slow } = select()
-  // The longest jobs start first, so that no core is idle at the end.
-  slow.sort((a, b) => secondsOf(b) - secondsOf(a))
-  if (values.list) {
-    printEstimates(quick, slow)
-    return true
-  }
-  const env = prepare(slow, slow.length === 0)
-  const slowJobs = new Map(slow.map((test) => [test, jobsOf(test, env, (what) => skipped.push(what))]))
-  if (isCi) reportSkipped()
-  const checks = tier === 'quick' && names.length === 0 ? [STATIC_CHECKS] : []
-  const results = await retryFailed(
-    await runJobs([...checks, ...[...slowJobs.values()].flat(), ...quickJobs(quick, env)]),
-  )
-  printSummary(results)
-  // A repeat alone leaves out the tests that run only with, or only without, a sandbox.
-  if (tier !== 'platforms') {
-    const byFile = Map.groupBy(results, ({ job }) => job.exclusiveKey ?? job.label)
-    skipped.push(...[...byFile].flatMap(([file, ofFile]) => neverRun(ofFile).map((title) => `${title} (${file})`)))
-  }
-  if (values.record && skipped.length > 0) console.error('Recorded no durations, because tests were skipped.')
-  else if (values.record) recordDurations(slowJobs, results)
-  return results.every(({ hasPassed }) => hasPassed)
-}
-
-const { values, positionals: names } = parseArgs({
-  options: {
-    tier: { type: 'string', default: 'quick' },
-    list: { type: 'boolean' },
-    record: { type: 'boolean' },
-    minutes: { type: 'string' },
-  },
-  allowPositionals: true,
-})
-const { tier } = values
-if (!['quick', 'full', 'platforms', 'faults', 'explore'].includes(tier)) fail(`Unknown tier "${tier}".`, 2)
-if (names.length > 0 && (tier === 'platforms' || (tier === 'full' && names.join() !== 'all')))
-  fail(`npm run test:${tier} takes no features or files. Use npm test -- FEATURE, or npm test -- FILE.`, 2)
-const paths = tier === 'quick' ? names.filter((name) => !FEATURES.includes(name)) : []
-for (const path of paths) {
-  if (!filesOf([path]).some((file) => /\.[cm]?[jt]s$/.test(file)))
-    fail(`"${path}" is neither a feature nor a test file. The features are: ${FEATURES.join(', ')}`, 2)
-}
-if (paths.length > 0 && paths.length < names.length) fail('Features and files cannot be mixed. Run them separately.', 2)
-if ((values.list || values.record) && (paths.length > 0 || tier === 'explore'))
-  fail('--list and --record do not apply to single files or to npm run test:explore.', 2)
-if (values.record && (tier === 'platforms' || (tier === 'quick' && names.length === 0)))
-  fail('--record applies only to npm run test:full, test:faults and npm test -- FEATURE.', 2)
-if (values.minutes !== undefined && tier !== 'explore') fail('--minutes applies only to npm run test:explore.', 2)
-const minutes = Number(values.minutes ?? 10)
-if (!Number.isFinite(minutes) || minutes <= 0)
-  fail(`Invalid --minutes "${values.minutes}": expected a positive number.`, 2)
-if (tier === 'explore' && process.env['P2P_TEST_SEED'] !== undefined)
-  fail('npm run test:explore chooses its own seeds. Unset P2P_TEST_SEED, or use npm test -- FILE.', 2)
-
-let hasPassed: boolean
-if (tier === 'explore') {
-  const files = selectGenerated(names)
-  hasPassed = await explore(files, { minutes, env: prepareFiles(files) })
-} else hasPassed = paths.length > 0 ? runFiles(paths) : await runSelected()
+const hasPassed = await main(readOptions())
 reportSkipped()
 process.exitCode = hasPassed ? 0 : 1

@@ -1,31 +1,75 @@
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
 import { test } from 'node:test'
-import { BUDGET_SECONDS, type Candidate, chooseTests, totalSeconds } from '../scripts/choose-tests.ts'
+import {
+  type Candidate,
+  chooseTests,
+  divideIntoShards,
+  ROTATION_SECONDS,
+  totalSeconds,
+} from '../scripts/choose-tests.ts'
 import { FEATURES } from '../scripts/features.ts'
-import { DURATIONS, slowTests } from '../scripts/slow-tests.ts'
-import { DURATIONS_FILE, readHistory, type Release } from '../scripts/test-history.ts'
+import { slowTests } from '../scripts/slow-tests.ts'
 import { SimulatedRandom } from '../src/testing/simulated-random.ts'
-import { temporaryDirectory } from './support/temporary-directory.ts'
+import { fc } from './support/fast-check.ts'
 
-const SLOW = slowTests()
-
-function candidates(feature: string, count: number, defaultSeconds: number, isData = false): Candidate[] {
+function candidates(feature: string, count: number, seconds: number, fields: Partial<Candidate> = {}): Candidate[] {
   return Array.from({ length: count }, (_, index) => ({
-    id: `${feature} ${defaultSeconds} ${index}`,
+    id: `${feature} ${seconds} ${index}`,
     feature,
     isCore: false,
-    isData,
-    defaultSeconds,
+    isData: false,
+    seconds,
+    ...fields,
   }))
 }
 
-function choose(tests: readonly Candidate[], ...touched: string[]) {
-  const verdicts = chooseTests(tests, {}, { touched: new Set(touched), releases: [] })
-  return (feature: string) => verdicts.filter(({ test, reason }) => test.feature === feature && reason === 'changed')
+function resultOn(day: number, outcome: 'passed' | 'failed' = 'passed') {
+  return { test: '', outcome, seconds: 1, date: new Date(day * 86_400_000).toISOString() }
 }
+
+const CORE = candidates('core', 10, 300, { isCore: true })
+
+/** Returns a function that lists the tests of a feature that were chosen because it has changed. */
+function choose(tests: readonly Candidate[], ...changed: string[]) {
+  const reasons = chooseTests([...CORE, ...tests], new Set(changed))
+  return (feature: string) => tests.filter((each) => each.feature === feature && reasons.get(each) === 'changed')
+}
+
+const anyTests = fc
+  .array(
+    fc.record({
+      feature: fc.constantFrom('a', 'b', 'c', 'd'),
+      isCore: fc.nat(9).map((number) => number === 5),
+      isData: fc.boolean(),
+      seconds: fc.integer({ min: 1, max: 1_000 }),
+      lastResult: fc.option(
+        fc.nat(30).map((day) => resultOn(day)),
+        { nil: undefined },
+      ),
+    }),
+    { maxLength: 100, size: 'max' },
+  )
+  .map((tests) => tests.map((each, index): Candidate => ({ ...each, id: `${index}` })))
+
+test('changed features get at least half of the time, unless all their tests are chosen', () => {
+  let limitedRuns = 0
+  fc.assert(
+    fc.property(anyTests, fc.subarray(['a', 'b', 'c', 'd']), (tests, changed) => {
+      const reasons = chooseTests(tests, new Set(changed))
+      const chosenSeconds = totalSeconds([...reasons.keys()])
+      const coreSeconds = totalSeconds(tests.filter(({ isCore }) => isCore))
+      const longest = Math.max(0, ...tests.map(({ seconds }) => seconds))
+      assert.ok(chosenSeconds <= 2 * (coreSeconds + ROTATION_SECONDS) + 3 * longest, 'the run exceeds its budget')
+
+      if (tests.every((each) => reasons.has(each) || !changed.includes(each.feature))) return
+      limitedRuns++
+      const forChanges = tests.filter((each) => reasons.get(each) === 'changed')
+      assert.ok(totalSeconds(forChanges) >= chosenSeconds / 2)
+    }),
+    { numRuns: 300 },
+  )
+  assert.ok(limitedRuns > 30)
+})
 
 test('changed features get equal shares, and a small one leaves the rest of its share to the others', () => {
   const tests = [
@@ -37,18 +81,22 @@ test('changed features get equal shares, and a small one leaves the rest of its 
   const of = choose(tests, 'a', 'b', 'c')
   assert.equal(of('c').length, 2)
   assert.deepEqual(of('unchanged'), [])
-  assert.ok(Math.abs(totalSeconds(of('a')) - totalSeconds(of('b'))) < 100)
-  assert.ok(totalSeconds(of('a')) > BUDGET_SECONDS / 3)
+  assert.ok(Math.abs(totalSeconds(of('a')) - totalSeconds(of('b'))) <= 100)
 })
 
 test("a feature's data tests go before its other tests", () => {
-  const tests = [...candidates('a', 400, 20), ...candidates('a', 10, 100, true), ...candidates('b', 9, 500)]
-  assert.equal(choose(tests, 'a')('a').filter(({ test }) => test.isData).length, 10)
+  const tests = [...candidates('a', 400, 20), ...candidates('a', 10, 100, { isData: true }), ...candidates('b', 9, 500)]
+  assert.equal(choose(tests, 'a')('a').filter(({ isData }) => isData).length, 10)
 })
 
-test('a test that is longer than the budget runs when it has waited longest', () => {
-  const tests = [...candidates('a', 400, 20), ...candidates('b', 1, 2 * BUDGET_SECONDS)]
-  assert.ok(chooseTests(tests, {}, { touched: new Set('a'), releases: [] }).at(-1)?.reason)
+test('the rotation takes a failed test first, then one that has never run, then the oldest, however long it is', () => {
+  const queue = [resultOn(9, 'failed'), undefined, resultOn(1), resultOn(2)].flatMap((lastResult, index) =>
+    candidates('a', 1, 100_000 + index, { lastResult }),
+  )
+  for (const [index, expected] of queue.entries()) {
+    const reasons = chooseTests(queue.slice(index).reverse(), new Set())
+    assert.deepEqual([...reasons.keys()][0], expected)
+  }
 })
 
 const random = new SimulatedRandom(1)
@@ -59,73 +107,39 @@ const CHANGES: Record<string, () => readonly string[]> = {
 }
 
 for (const [name, change] of Object.entries(CHANGES)) {
-  test(`releases that change ${name} keep to the budget, always run the core and starve no test`, () => {
-    const waitMax = 24
-    const releases: Release[] = []
-    const lastRun = new Map<string, number>()
-    // New tests appear, and new estimates are recorded.
-    const added = candidates('gateway', 2 * waitMax, 40)
-    for (let number = 1; number <= waitMax + 6; number++) {
-      const tests = [...SLOW, ...added.slice(0, number)]
-      const durations = Object.fromEntries(
-        Object.entries(DURATIONS).map(([id, seconds]) => [id, Math.round(seconds * (0.9 + random.float() / 5))]),
-      )
-      const touched = new Set(change())
-      const verdicts = chooseTests(tests, durations, { touched, releases })
-      assert.ok(totalSeconds(verdicts.filter(({ reason }) => reason)) <= BUDGET_SECONDS)
-      for (const { test, reason, waited } of verdicts) {
-        const last = lastRun.get(test.id) ?? number - 1
-        assert.equal(waited, number - 1 - last, `the replay of ${test.id} differs from what ran`)
-        assert.ok(waited < waitMax, `${test.id} starves`)
-        assert.equal(reason === 'core', test.isCore)
-        lastRun.set(test.id, reason ? number : last)
+  test(`runs that change ${name} always include the core, and starve no test`, () => {
+    const tests: Candidate[] = slowTests().map((each) => ({ ...each, lastResult: undefined }))
+    const waitMax = Math.ceil(totalSeconds(tests) / ROTATION_SECONDS)
+    const lastRun = new Map(tests.map((each) => [each, 0]))
+
+    for (const [index, added] of candidates('gateway', 2 * waitMax, 10).entries()) {
+      const run = index + 1
+      lastRun.set(added, index)
+      const reasons = chooseTests([...lastRun.keys()], new Set(change()))
+      for (const [each, last] of lastRun) {
+        assert.ok(run - last <= waitMax, `${each.id} starves`)
+        assert.equal(reasons.get(each) === 'core', each.isCore)
       }
-      releases.push({ touched, durations, files: new Set(tests.map(({ id }) => id)) })
+
+      for (const each of reasons.keys()) {
+        each.lastResult = resultOn(run)
+        lastRun.set(each, run)
+      }
     }
   })
 }
 
-test('the history has a step for each release, and a further fix in a changed feature leaves it as it is', (t) => {
-  const cwd = temporaryDirectory(t)
-  const identity = ['-c', 'user.name=Test', '-c', 'user.email=test@example.com']
-  const git = (...args: string[]) =>
-    execFileSync('git', [...identity, ...args], { cwd, env: { PATH: process.env['PATH'] }, stdio: 'pipe' })
-  const commit = (files: Record<string, string>): string => {
-    for (const [path, content] of Object.entries(files)) {
-      mkdirSync(dirname(join(cwd, path)), { recursive: true })
-      writeFileSync(join(cwd, path), content)
-    }
-    git('add', '--all')
-    git('commit', '--message', 'change')
-    return git('rev-parse', 'HEAD').toString().trim()
-  }
-  const startVersion = (after: string): string =>
-    commit({ 'scripts/previous-release.ts': `const PREVIOUS_RELEASE = { version: '1', commit: '${after}' }` })
+test('shards hold every test once, and differ by no more than the longest test', () => {
+  fc.assert(
+    fc.property(anyTests, fc.integer({ min: 1, max: 12 }), (tests, count) => {
+      const shards = divideIntoShards(tests, count)
+      assert.equal(shards.flat().length, tests.length)
+      assert.deepEqual(new Set(shards.flat()), new Set(tests))
+      assert.deepEqual(divideIntoShards(tests.toReversed(), count), shards)
 
-  assert.equal(readHistory(cwd), undefined, 'a source archive has no history')
-  git('init')
-  startVersion(commit({ 'src/pki/a.ts': '' }))
-  startVersion(commit({ 'src/gateway/a.ts': '', 'test/e2e/api/a.test.ts': '', [DURATIONS_FILE]: '{ "restore": 5 }' }))
-  const base = commit({ 'dashboard/src/a.ts': '', 'docs/a.md': '', [DURATIONS_FILE]: '{ "restore": 10 }' })
-  commit({ 'src/builds/a.ts': '' })
-  startVersion(base)
-  commit({ 'src/databases/a.ts': '', 'test/e2e/support/a.ts': '' })
-
-  const history = readHistory(cwd)
-  assert.deepEqual([history?.base, history?.touched], [base, new Set(['builds', 'databases'])])
-  assert.deepEqual(
-    history?.releases.map(({ touched, files, durations }) => [touched, files.has('test/e2e/api/a.test.ts'), durations]),
-    [
-      [new Set(['api', 'gateway']), true, { restore: 5 }],
-      [new Set(['dashboard']), true, { restore: 10 }],
-    ],
+      const durations = shards.map(totalSeconds)
+      const longest = Math.max(0, ...tests.map(({ seconds }) => seconds))
+      assert.ok(Math.max(...durations) - Math.min(...durations) <= longest)
+    }),
   )
-
-  rmSync(join(cwd, 'src/builds/a.ts'))
-  commit({ 'src/databases/b.ts': 'fix', 'test/unit/databases/b.test.ts': '' })
-  assert.deepEqual(readHistory(cwd), history)
-  git('clone', '--no-local', '.', 'full')
-  assert.deepEqual(readHistory(join(cwd, 'full')), history)
-  git('clone', '--no-local', '--depth=2', '.', 'shallow')
-  assert.equal(readHistory(join(cwd, 'shallow')), undefined)
 })

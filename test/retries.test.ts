@@ -29,6 +29,7 @@ async function run(t: TestContext, failures: Record<string, number>, fields: Par
   log.mock.resetCalls()
   const results = await retryFailed(
     attempts.toSorted((a, b) => a.job.label.localeCompare(b.job.label)),
+    {},
     secondsMax,
   )
   printSummary(results)

@@ -9,14 +9,20 @@ function start(t: TestContext, exclusiveKeys: (string | undefined)[]) {
   const running = new Map<string, () => void>()
   const cpu = { reportIdle: () => {}, isWatched: true }
   const jobs = exclusiveKeys.map((exclusiveKey, index) => ({ label: `${index}`, args: [], exclusiveKey }))
-  const results = runJobs(jobs, {
-    runJob: (job) =>
-      new Promise((resolve) => running.set(job.label, () => resolve({ job, hasPassed: true, seconds: 0, output: '' }))),
-    watchIdleCpu(onIdle) {
-      cpu.reportIdle = onIdle
-      return () => (cpu.isWatched = false)
+  const results = runJobs(
+    jobs,
+    {},
+    {
+      runJob: (job) =>
+        new Promise((resolve) =>
+          running.set(job.label, () => resolve({ job, hasPassed: true, seconds: 0, output: '' })),
+        ),
+      watchIdleCpu(onIdle) {
+        cpu.reportIdle = onIdle
+        return () => (cpu.isWatched = false)
+      },
     },
-  })
+  )
   const finish = (label: string): Promise<void> => {
     running.get(label)?.()
     running.delete(label)

@@ -8,9 +8,10 @@ import { NEEDS } from '../bench/support/needs.ts'
 import { needsOf, SCENARIOS } from '../scripts/fault-scenarios.ts'
 import { FEATURES, featureOf } from '../scripts/features.ts'
 import * as parts from '../scripts/parts.ts'
-import { CORE, DURATIONS, jobsOf, partsOf, recordDurations, type SlowTest, slowTests } from '../scripts/slow-tests.ts'
-import { type Job, neverRun } from '../scripts/test-jobs.ts'
+import { CORE, jobsOf, partsOf, type SlowTest, slowTests } from '../scripts/slow-tests.ts'
+import { neverRun } from '../scripts/test-jobs.ts'
 import { PLATFORMS } from '../scripts/test-platforms.ts'
+import { readResults } from '../scripts/test-results.ts'
 import { filesOf, guardsData, quickFiles, quickJobs } from '../scripts/test-tiers.ts'
 import { temporaryDirectory } from './support/temporary-directory.ts'
 
@@ -56,7 +57,7 @@ test('every path in the scripts and workflows matches a file, and so does each a
       .map((each) => `${file}: ${each}`),
   )
   assert.deepEqual(unmatched, [])
-  for (const id of [...CORE, ...Object.keys(DURATIONS)]) byId(id)
+  for (const id of [...CORE, ...readResults().keys()]) byId(id)
 })
 
 test('the list of fault scenarios matches their files, which contain no other tests', () => {
@@ -155,27 +156,25 @@ test('a test gets the programs that only it needs', () => {
   for (const { part } of PLATFORMS) assert.ok(part === undefined || parts.PARTS.some(({ name }) => name === part), part)
 })
 
-test('--record stores the durations of the tests that passed at once, and keeps the others', (t) => {
-  const path = join(temporaryDirectory(t), 'durations.json')
-  const containers = 'test/e2e/runtime/containers.test.ts'
-  const jobs = new Map(
-    [containers, 'restore', 'recover'].map(byId).map((each) => [each, jobsOf(each, {}, assert.fail)]),
-  )
-  const results = [...jobs.values()].flat().map((job: Job) => ({
-    job,
-    hasPassed: !job.label.endsWith(': restore'),
-    isFlaky: job.label.endsWith(': recover'),
-    seconds: 411,
-    output: '',
-  }))
-  recordDurations(jobs, results, path)
-  assert.deepEqual(JSON.parse(readFileSync(path, 'utf8')), { ...DURATIONS, [containers]: 1_235 })
+test('the shards of a command together hold its tests', async () => {
+  const listed = async (...flags: string[]) => {
+    const { stdout } = await runner('storage', '--list', ...flags)
+    return stdout.match(/test\/.*/g) ?? []
+  }
+  const inShards = [...(await listed('--shard', '1/2')), ...(await listed('--shard', '2/2'))]
+  assert.deepEqual(inShards.sort(), (await listed()).sort())
+})
+
+test('an invalid option, or one that would have no effect, is refused', async () => {
+  await assert.rejects(runner('--list', '--shard', '3/2'), { code: 2, stderr: /^Invalid --shard "3\/2"/ })
+  await assert.rejects(runner('--list', '--minutes', '5'), { code: 2, stderr: /does not apply to --list/ })
+  await assert.rejects(runner('--list', '--resume'), { code: 2, stderr: /apply only to slow tests/ })
 })
 
 test("a feature's name selects its tests of every tier, and an unknown name is refused", async () => {
   const { stdout } = await runner('databases', '--list')
   assert.deepEqual(new Set(stdout.match(/test\/\S+\.ts/g)), new Set(filesOf(['test/*/databases/**/*.test.ts'])))
-  assert.match(stdout, /\d s {2}test\/faults\/databases\/database-copies\.test\.ts: copies-failover\n/)
+  assert.match(stdout, /\d s {2}test\/faults\/databases\/database-copies\.test\.ts: copies-failover\s/)
   const stderr = `"database" is neither a feature nor a test file. The features are: ${FEATURES.join(', ')}\n`
   await assert.rejects(runner('database'), { code: 2, stderr })
   await assert.rejects(runner('--tier', 'faults', 'restor'), { code: 2, stderr: /^Unknown scenario "restor"/ })

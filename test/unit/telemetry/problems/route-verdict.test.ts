@@ -6,7 +6,8 @@ import { RouteCounter } from '../../../../src/gateway/process/route-counter.ts'
 import { RouteHistory } from '../../../../src/gateway/route-history.ts'
 import { judgeRoute } from '../../../../src/telemetry/problems/route-verdict.ts'
 import { SimulatedRandom } from '../../../../src/testing/index.ts'
-import { seeds } from '../../../support/seed.ts'
+import { measureRate } from '../../../support/rate.ts'
+import { SEED } from '../../../support/seed.ts'
 
 const DEPLOYS = Number(process.env['P2P_SIMULATION_SEEDS'] ?? 3_000)
 const HOST = 'shop.example'
@@ -83,20 +84,20 @@ async function simulate(seed: number, brokenShare: number) {
   return { seed, ...seen, blamed: undefined, atS: Infinity }
 }
 
-async function simulateMany(count: number, brokenShare: number) {
-  const results = []
-  for (const seed of seeds(count)) results.push(await simulate(seed, brokenShare))
-  return results
-}
-
-// The rate is about 1 in 3,000, so one fresh seed in twelve fails by chance. Check such a seed with P2P_SIMULATION_SEEDS=24000.
 test('fewer than 1 in 1,000 healthy deploys are blamed, despite scanners, bursts of errors and outages', async (t) => {
-  const results = await simulateMany(DEPLOYS, 0)
+  // The few deploys of `npm test` can only rule out a much higher rate.
+  const limit = Math.max(1 / 1_000, 2 / DEPLOYS)
+  const results: Awaited<ReturnType<typeof simulate>>[] = []
+  const rate = await measureRate({ usual: 1 / 2_500, limit, trialsMin: DEPLOYS }, async (index) => {
+    const result = await simulate(SEED + index, 0)
+    results.push(result)
+    return result.blamed !== undefined
+  })
+
+  t.diagnostic(`${rate.events} of ${rate.trials} blamed`)
+  assert.ok(rate.isBelowLimit, JSON.stringify(results.filter((each) => each.blamed)))
   for (const kind of ['burst', 'scan', 'outage', 'failing'] as const)
-    assert.ok(results.filter((each) => each[kind]).length > DEPLOYS / 20, `too few deploys met a ${kind}`)
-  const blamed = results.filter((each) => each.blamed)
-  t.diagnostic(`${blamed.length} of ${DEPLOYS} blamed`)
-  assert.ok(blamed.length < Math.max(2, DEPLOYS / 1_000), JSON.stringify(blamed))
+    assert.ok(results.filter((each) => each[kind]).length > results.length / 20, `too few deploys met a ${kind}`)
 })
 
 test('an early error does not get a deploy blamed for a later burst or outage', async () => {
@@ -106,10 +107,14 @@ test('an early error does not get a deploy blamed for a later burst or outage', 
 
 for (const share of [1, 0.5]) {
   test(`a deploy that fails ${100 * share} % of one route is blamed within two minutes`, async (t) => {
-    const results = await simulateMany(Math.max(50, DEPLOYS / 10), share)
-    const found = results.filter(({ blamed, atS }) => blamed === 'GET /checkout' && atS <= 120)
-    t.diagnostic(`${found.length} of ${results.length} found`)
-    assert.ok(found.length >= 0.9 * results.length)
+    const trialsMin = Math.max(50, DEPLOYS / 10)
+    const missed = await measureRate({ usual: 0.03, limit: 0.1, trialsMin }, async (index) => {
+      const { blamed, atS } = await simulate(SEED + index, share)
+      return blamed !== 'GET /checkout' || atS > 120
+    })
+
+    t.diagnostic(`${missed.events} of ${missed.trials} missed`)
+    assert.ok(missed.isBelowLimit)
   })
 }
 

@@ -1,14 +1,5 @@
-import { posix } from 'node:path'
 import { z } from 'zod'
-import {
-  BUILD,
-  CONTAINER_OPTIONS,
-  IP_ADDRESS,
-  NETWORK,
-  NETWORK_NAME,
-  PATH_INSIDE,
-  privilegesOf,
-} from './container-options.ts'
+import { BUILD, CONTAINER_OPTIONS, IP_ADDRESS, NETWORK, NETWORK_NAME, PATH_INSIDE } from './container-options.ts'
 import { ARGUMENTS, INNER_PATH, PATH, TEXT, VARIABLES, WORD } from './manifest-values.ts'
 
 const HOSTNAME_LENGTH_MAX = 63
@@ -122,90 +113,4 @@ export interface ContainerImage {
    * @throws {DeployError} P2P_ARTIFACT_UNAVAILABLE; P2P_ARTIFACT_DIGEST_MISMATCH for a corrupted layer, which the next call fetches again
    */
   archive(tag: string, signal: AbortSignal): AsyncIterable<Uint8Array>
-}
-
-/** The fields of a manifest that must agree with its `container`. */
-interface ContainerFields {
-  container?: ContainerProgram | undefined
-  kind?: string | undefined
-  exec?: object | undefined
-  ports?: object | undefined
-  uses?: object | undefined
-  reload?: string | undefined
-  secrets?: readonly string[] | undefined
-  permissions?:
-    | {
-        net?: unknown
-        privileges?: readonly string[] | undefined
-        read?: readonly string[] | undefined
-        write?: readonly string[] | undefined
-      }
-    | undefined
-}
-
-/** Reports the fields of a container's manifest that contradict each other. */
-export function checkContainer(manifest: ContainerFields, issue: (path: string, message: string) => void): void {
-  const { container, kind, exec, ports = {}, secrets = [], permissions } = manifest
-  if (!container) {
-    if (kind === 'container') issue('container', 'is missing: kind "container" needs { "image": … } or { "build": … }')
-    return
-  }
-  if (exec) issue('container', 'cannot be combined with "exec": use "command" and "args" in "container"')
-  else if (kind !== undefined && kind !== 'container') issue('container', `cannot be combined with kind "${kind}"`)
-  if (container.image !== undefined && container.build) issue('container.build', 'cannot be combined with "image"')
-  if (container.envSecret !== undefined && !secrets.includes(container.envSecret)) {
-    issue('container.envSecret', `"${container.envSecret}" must also be listed in "secrets"`)
-  }
-  if (container.network && !permissions?.net) issue('container.network', 'requires "permissions": { "net": true }')
-  for (const name of Object.keys(container.ports ?? {})) {
-    if (!Object.hasOwn(ports, name)) issue('container.ports', `"${name}" must also be listed in the manifest's "ports"`)
-  }
-  for (const target of Object.keys(container.volumeOptions ?? {})) {
-    if (!Object.hasOwn(container.volumes ?? {}, target))
-      issue('container.volumeOptions', `${target} must also be listed in "volumes"`)
-  }
-  for (const name of Object.values(container.fileMounts ?? {})) {
-    if (!Object.hasOwn(container.files ?? {}, name))
-      issue('container.fileMounts', `"${name}" must also be listed in "files"`)
-    if (manifest.reload === 'signal')
-      issue(
-        'container.fileMounts',
-        'cannot be combined with "reload": "signal", because a mounted file is not rewritten',
-      )
-  }
-  const unlisted = privilegesOf(container).filter((privilege) => !permissions?.privileges?.includes(privilege))
-  if (unlisted.length > 0) issue('container', `requires "permissions": { "privileges": ${JSON.stringify(unlisted)} }`)
-  if (container.hostNamespaces?.includes('network')) {
-    if (container.network) issue('container.network', "cannot be combined with the node's network")
-    if (!permissions?.net) issue('container.hostNamespaces', 'requires "permissions": { "net": true }')
-    if (
-      Object.entries(ports).some(
-        ([name, port]) => port !== Number.parseInt(String(container.ports?.[name] ?? port)) || port === 0,
-      )
-    )
-      issue('ports', "must be the ports that the program listens on, because it uses the node's network")
-  }
-  if (container.network?.sharedWith !== undefined && Object.keys({ ...ports, ...manifest.uses }).length > 0)
-    issue('container.network.sharedWith', 'cannot be combined with "ports" or "uses": set them in the other service')
-  for (const { aliases = [] } of Object.values(container.network?.segments ?? {})) {
-    if (aliases.some((alias) => !container.network?.aliases?.includes(alias)))
-      issue('container.network.segments', 'each alias must also be listed in "aliases" of "network"')
-  }
-  for (const target of container.writableMounts ?? []) {
-    const source = container.mounts?.[target]
-    if (source === undefined || source.startsWith('/'))
-      issue(
-        'container.writableMounts',
-        `${target} must also be listed in "mounts", with a file in the service's folder`,
-      )
-  }
-  const allowed = [...(permissions?.read ?? []), ...(permissions?.write ?? [])]
-  for (const [target, source] of Object.entries(container.mounts ?? {})) {
-    if (Object.hasOwn(container.volumes ?? {}, target)) issue('container.mounts', `${target} is also in "volumes"`)
-    if (!source.startsWith('/')) {
-      if (!INNER_PATH.safeParse(source).success) issue('container.mounts', `${source} is outside the service's folder`)
-    } else if (!allowed.some((path) => path.startsWith('/') && !/^\.\.(\/|$)/.test(posix.relative(path, source)))) {
-      issue('container.mounts', `${source} requires "permissions": { "read": ["${source}"] }, or "write"`)
-    }
-  }
 }

@@ -13,9 +13,11 @@ import { DAY_MS } from '../../base/time.ts'
 import { USE_NAME, USE_NAME_RULE, USE_TARGET, USE_TARGET_RULE } from '../../base/services/uses.ts'
 import { VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/text/variables.ts'
 import type { Permissions } from '../contract/permissions.ts'
-import { CONTAINER, type ContainerProgram, checkContainer } from './container.ts'
+import { checkCombinations } from './check-combinations.ts'
+import type { ReportIssue } from './check-container.ts'
+import { CONTAINER, type ContainerProgram } from './container.ts'
 import { ARGUMENTS, INNER_PATH, PATH, TEXT, VARIABLES, WORD } from './manifest-values.ts'
-import { FOLDER_PATH_RULE, HOME_PATH, nestingProblem, scratchOf, subfolderOf } from './program-folders.ts'
+import { FOLDER_PATH_RULE, HOME_PATH, subfolderOf } from './program-folders.ts'
 import { isDescriptiveKey, nestedReplacements, replacementFor } from './unknown-keys.ts'
 import { isWebAppManifest } from './web-app-manifest.ts'
 
@@ -408,89 +410,23 @@ export function requestedPermissions(manifest: Manifest, folder: string): Permis
   }
 }
 
+/** Runs the checks that need the whole manifest, rather than the value of one field. */
 function checkTogether(manifest: z.infer<typeof MANIFEST>, context: z.RefinementCtx): void {
-  const { kind, exec, instances = 1, ports = {}, health, permissions, reload, stopSignal, user, web } = manifest
-  const issue = (path: string, message: string): void => {
+  const report: ReportIssue = (path, message) => {
     context.addIssue({ code: 'custom', path: path.split('.'), message })
   }
-  for (const key of Object.keys(manifest)) {
-    const near = FIELDS.includes(key) || key.length < MISSPELT_LENGTH_MIN ? undefined : didYouMean(key, FIELDS)
-    if (near !== undefined && !LATER_FIELDS.includes(near)) issue(key, `unknown field; did you mean ${near}?`)
-  }
-  checkContainer(manifest, issue)
-  const program = programOf(manifest)
-  const section = exec ? 'exec' : 'container'
-  if (exec && user?.includes(':')) issue('user', 'must be a user name or a numeric user ID')
-  if (permissions?.privileges?.length && !manifest.container)
-    issue('permissions.privileges', 'applies only to containers')
-  if (manifest.scratch?.length && !exec)
-    issue(
-      'scratch',
-      'applies only to programs; a container has "container.tmpfs", and other services have their data directory',
-    )
-  const nesting = nestingProblem(Object.keys(exec?.volumes ?? {}), scratchOf(manifest))
-  if (nesting !== undefined) issue('exec.volumes', nesting)
-  if (kind === 'exec' && !exec) issue('exec', 'is missing: kind "exec" needs { "command": … }')
-  if (exec && kind !== undefined && kind !== 'exec') issue('kind', `must be "exec" when exec is set, not "${kind}"`)
-  if (stopSignal !== undefined && !program)
-    issue(
-      'stopSignal',
-      'applies only to kind "exec" or "container"; other kinds of service are stopped by calling their "cleanup" function',
-    )
-  if (user !== undefined && !program)
-    issue('user', 'applies only to kind "exec" or "container"; other kinds run as the node\'s user')
-  if (program && reload === 'signal' && Object.keys(program.files ?? {}).length === 0) {
-    issue(
-      `${section}.files`,
-      'is missing: with "reload": "signal", the program reads its new settings from files. Define at least one file, such as { "name": "text with {config:…}" }',
-    )
-  }
-  if (manifest.singleton) {
-    if (instances > 1) issue('instances', 'must be 1 with "singleton": true')
-    if (manifest.update?.order === 'start-first')
-      issue('update.order', 'cannot be "start-first" with "singleton": true, because both versions would run at once')
-    if (kind === 'inline' || kind === 'thread')
-      issue(
-        'kind',
-        `cannot be "${kind}" with "singleton": true, because a singleton needs its own process: use "process"`,
-      )
-  }
-  const fixed = Object.entries(ports).find(([, port]) => port !== 0)
-  if (instances > 1 && fixed) {
-    issue(`ports.${fixed[0]}`, `${instances} instances cannot share port ${fixed[1]}: use port 0 or a single instance`)
-  }
-  if (Object.keys(ports).length > 0 && !permissions?.net) issue('ports', 'requires "permissions": { "net": true }')
-  const open = Object.entries(ports).find(([, port]) => port === 0)
-  if (open && !program)
-    issue(
-      `ports.${open[0]}`,
-      'must be the port that the service listens on; 0 is allowed only for kind "exec" or "container"',
-    )
-  if (kind === 'inline' && instances > 1) issue('instances', 'must be 1 for kind "inline"')
-  if (health?.kind === 'http' || health?.kind === 'tcp' || health?.kind === 'grpc') {
-    const known = Object.keys(ports)
-    if (known.length === 0) issue('ports', `is missing: health check "${health.kind}" needs a port`)
-    else if (health.port === undefined && known.length > 1) {
-      issue('health.port', `is missing: specify which port to check (${known.join(', ')})`)
-    } else if (health.port !== undefined && !known.includes(health.port)) {
-      issue('health.port', `"${health.port}" is not in ports (${known.join(', ')})`)
-    }
-  }
-  if (web) {
-    const known = Object.keys(ports)
-    if (program && web.files !== undefined)
-      issue('web.files', `cannot be combined with "${section}": the program must serve its own files`)
-    if (web.fallback !== undefined && web.files === undefined)
-      issue('web.files', 'is missing: web.fallback needs a directory to serve from')
-    if (web.port === undefined ? program && known.length !== 1 : !known.includes(web.port)) {
-      issue('web.port', `must name an entry in ports (${known.join(', ') || 'none defined'})`)
-    }
-  }
-  if (program && (health?.kind === 'heartbeat' || health?.kind === 'method')) {
-    issue(
-      'health.kind',
-      `"${health.kind}" applies only to services with methods; for kind "${section}", use http, tcp, script or none`,
-    )
+
+  checkSpelling(Object.keys(manifest), report)
+  checkCombinations(manifest, report)
+}
+
+/** Reports the unknown keys that resemble a known field. Other unknown keys are accepted. */
+function checkSpelling(keys: readonly string[], report: ReportIssue): void {
+  for (const key of keys) {
+    if (FIELDS.includes(key) || key.length < MISSPELT_LENGTH_MIN) continue
+
+    const similar = didYouMean(key, FIELDS)
+    if (similar !== undefined && !LATER_FIELDS.includes(similar)) report(key, `unknown field; did you mean ${similar}?`)
   }
 }
 

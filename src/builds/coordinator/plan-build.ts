@@ -20,7 +20,7 @@ import type { ProjectStore, StoredBuild } from '../../deploy/coordinator/project
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import type { StoredOrchestrator } from '../../deploy/coordinator/stored-orchestrator.ts'
 import { withBuilds } from './build-results.ts'
-import { buildVariables, splitVariables, unreadNotes } from './build-variables.ts'
+import { type BuildVariables, buildVariables, splitVariables, unreadNotes } from './build-variables.ts'
 
 interface PlanBuildNeeds {
   state: Pick<DesiredState, 'plan'>
@@ -34,11 +34,49 @@ interface PlanBuildNeeds {
 const USUAL_BUILD_MB = 1_536
 
 type Assumed = NonNullable<Parameters<StoredOrchestrator['prepare']>[1]>
+type BuildStep = PlannedStep & { action: 'build' }
+type Refusal = DeployPlan['refusals'][number]
+
+interface BuildTarget {
+  /** The service's own request, whose bundle is the source. */
+  own: DeployRequest
+  build: Build
+  assumed: Assumed
+}
+
+/** A service's build, with its labels, variables and secrets resolved. */
+interface BuildSpec extends BuildVariables {
+  service: string
+  /** The digest of the bundle with the source code. */
+  source: string
+  build: Build
+  /** The platform of the image, if the source was packed for one. */
+  platform: string | undefined
+  /** The labels of the nodes that may build. */
+  labels: Record<string, string>
+  /** The part of `env` that may change the output. */
+  read: Record<string, string>
+  /** The rest of `env`. The build gets these variables too, but changing them causes no new build. */
+  unread: Record<string, string>
+  secrets: BuildStep['secrets']
+}
+
+/** How a build step uses the work of other builds. */
+interface Caching {
+  /** Builds with the same value share their caches on a node. */
+  cache: string
+  /** Identifies what the commands read, without the settings with which their output is packed. */
+  inputs: string
+  /** The unread variables to build with, which are those of a build with the same inputs if there is one. */
+  unread: Readonly<Record<string, string>>
+  /** The node that has already built the same inputs. */
+  builtOn: string | undefined
+}
 
 interface PlannedBuild {
   /** It has `artifact` if an earlier revision has built the same. */
   record: StoredBuild
-  step?: PlannedStep & { action: 'build' }
+  step?: BuildStep
   refusals: DeployPlan['refusals']
   notes: string[]
 }
@@ -76,99 +114,203 @@ export function projectBuilds(needs: PlanBuildNeeds): ProjectFeature {
   }
 }
 
-/** Plans the build of one service. @param own its request, whose bundle is the source */
+/**
+ * Plans the build of one service. It reuses the bundle of an earlier revision if that was built from the same source
+ * and settings, and otherwise adds a build step.
+ * @param siblings the builds that this deploy has already planned for other services
+ */
 async function planBuild(
-  { records, artifacts, orchestrator, reconciler }: PlanBuildNeeds,
-  { project, rights, force, preview: ofPreview }: ProjectRequest,
-  { own, build, assumed }: { own: DeployRequest; build: Build; assumed: Assumed },
+  needs: PlanBuildNeeds,
+  request: ProjectRequest,
+  target: BuildTarget,
   siblings: readonly PlannedBuild[],
 ): Promise<PlannedBuild> {
+  const spec = resolveBuild(needs, target)
+  const { service, source, build } = spec
+  const record = { service, key: buildKey(spec, source), source, settings: build }
+  const stored = storedBuilds(needs, request.project)
+  const reusable = findReusableBundle(needs, spec, stored)
+
+  const refusals = checkBuildKind(spec)
+  if (spec.secrets.length > 0) refusals.push(...(await checkSecretAccess(needs, target)))
+
+  if (reusable && !request.force) {
+    const { artifact, inputs, nodeId, unread = spec.unread } = reusable
+    return {
+      record: { ...record, artifact, inputs, nodeId, unread, state: 'reused' },
+      refusals,
+      notes: unreadNotes(unread, spec.unread),
+    }
+  }
+
+  const problem = builderProblem(needs.reconciler.planNodes(), spec.labels, build)
+  if (problem !== undefined) refusals.push({ code: 'P2P_DEPLOY_REFUSED', message: problem, key: 'build' })
+
+  const otherBuilds = [...stored, ...siblings.map((sibling) => sibling.record)]
+  const caching = planCaching(needs, request, spec, otherBuilds)
+  const { inputs, unread, builtOn } = caching
+  return {
+    record: { ...record, inputs, unread, state: 'waiting' },
+    step: createStep(request, spec, caching, target.assumed),
+    refusals,
+    notes: [...workNotes(build, builtOn), ...unreadNotes(unread, spec.unread)],
+  }
+}
+
+function resolveBuild({ artifacts }: PlanBuildNeeds, { own, build, assumed }: BuildTarget): BuildSpec {
   const { service, artifact: source = '' } = own
-  const { commands, folder, image, secrets = {} } = build
-  const { platform } = artifacts.get(source)?.image ?? {}
-  const labels = { ...(build.labels ?? own.placement?.labels), ...(platform && { [ENGINE_LABEL]: platform }) }
+  const bundle = artifacts.get(source)
+
+  const platform = bundle?.image?.platform
+  const labels: Record<string, string> = { ...(build.labels ?? own.placement?.labels) }
+  if (platform) labels[ENGINE_LABEL] = platform
+
   const isDatabase = (name: string): boolean =>
     assumed.plans.some((plan) => plan.service === name && deploymentOf(plan).database !== undefined)
-  const { env: all, withheld } = buildVariables(own, artifacts.get(source)?.manifest ?? {}, build, isDatabase)
-  const pinned = Object.entries(secrets).map(([variable, name]) => ({
+  const { env, withheld } = buildVariables(own, bundle?.manifest ?? {}, build, isDatabase)
+  const { read, unread } = splitVariables(env, build)
+
+  const secrets = Object.entries(build.secrets ?? {}).map(([variable, name]) => ({
     variable,
     name,
     version: assumed.secretVersion(name) ?? 0,
   }))
-  const { read, unread } = splitVariables(all, build)
-  const keyOf = (files: string, variables: object): string =>
-    idOf([files, commands, folder, variables, pinned, labels, ...(image ? [image] : [])])
-  const relevant = build.reads ? [read, build.reads] : all
-  const key = keyOf(source, relevant)
-  // A client before 3.13 sends no `reads`.
-  const keys = [key, keyOf(source, all)]
-  const stored = records
+
+  return { service, source, build, platform, labels, env, withheld, read, unread, secrets }
+}
+
+/** Hashes everything that decides a build's output. Revisions store the result, so its form must not change. */
+function buildKey(spec: BuildSpec, filesId: string, variables: object = relevantVariables(spec)): string {
+  const { commands, folder, image } = spec.build
+  const parts: unknown[] = [filesId, commands, folder, variables, spec.secrets, spec.labels]
+  if (image) parts.push(image)
+  return idOf(parts)
+}
+
+function relevantVariables({ build, read, env }: BuildSpec): object {
+  return build.reads ? [read, build.reads] : env
+}
+
+/** Returns the project's builds whose bundles still exist, newest first. */
+function storedBuilds({ records, artifacts }: PlanBuildNeeds, project: string): StoredBuild[] {
+  return records
     .revisions(project)
     .toSorted((a, b) => b.number - a.number)
     .flatMap(({ builds = [] }) => builds)
     .filter((each) => artifacts.get(each.artifact ?? ''))
-  // A node of an earlier release may have joined since.
-  const isReadable = ({ artifact = '' }: StoredBuild): boolean =>
-    !artifacts.get(artifact)?.output?.layers.some(isZstdLayer) || allReadZstd(reconciler.planNodes().filter(isOnline))
-  const earlier = stored.find((each) => keys.includes(each.key) && isReadable(each))
-  const record = { service, key, source, settings: build }
-  const refusals: DeployPlan['refusals'][number][] = []
-  if (image ? platform === undefined || commands.length > 0 : (platform ?? commands.length === 0)) {
-    const message = 'a program is built with commands, and an image without: correct "build"'
-    refusals.push({ code: 'P2P_DEPLOY_INVALID', message, key: 'build' })
-  }
-  if (pinned.length > 0) {
-    // A build may read exactly those secrets that the service itself could be given.
-    const { preview } = await orchestrator.prepare({ ...own, secrets }, assumed)
-    const denied = preview.refusals.filter(
-      ({ code, key }) => key === 'secrets' || /_(ACCESS_DENIED|SECRET_UNKNOWN)$/.test(code),
-    )
-    refusals.push(...denied.map((refusal) => ({ ...refusal, key: 'build' })))
-  }
-  if (earlier && !force) {
-    const { artifact, inputs, nodeId, unread: got = unread } = earlier
-    const reused = { ...record, artifact, inputs, nodeId, unread: got, state: 'reused' } as const
-    return { record: reused, refusals, notes: unreadNotes(got, unread) }
-  }
-  const problem = builderProblem(reconciler.planNodes(), labels, build)
-  if (problem !== undefined) refusals.push({ code: 'P2P_DEPLOY_REFUSED', message: problem, key: 'build' })
-  // A build can leave anything in its caches, and read what others have left there.
-  const owner = typeof rights === 'object' && rights.project === undefined ? service : ''
-  // A server and its worker have the same generated Dockerfile.
-  const ofImage = build.variables ? artifacts.get(source)?.baseLayers?.map(({ diffId }) => diffId) : service
-  const recipe = image ? ofImage : commands.map(({ line }) => line)
-  const cache = idOf([project, owner, Object.values(secrets).sort(), recipe, folder])
-  const inputs = idOf([cache, keyOf(artifacts.get(source)?.contentsId ?? source, relevant)])
-  const same = force
-    ? undefined
-    : [...stored, ...siblings.map((each) => each.record)].find((each) => each.inputs === inputs)
+}
+
+/** Finds a build with the same key whose bundle every online node can read. */
+function findReusableBundle(
+  { artifacts, reconciler }: PlanBuildNeeds,
+  spec: BuildSpec,
+  stored: readonly StoredBuild[],
+): StoredBuild | undefined {
+  // A client before 3.13 sends no `reads`, so the key of its build covers all variables.
+  const keys = [buildKey(spec, spec.source), buildKey(spec, spec.source, spec.env)]
+
+  return stored.find(({ key, artifact = '' }) => {
+    if (!keys.includes(key)) return false
+
+    // A node of an earlier release may have joined since.
+    const usesZstd = artifacts.get(artifact)?.output?.layers.some(isZstdLayer)
+    return !usesZstd || allReadZstd(reconciler.planNodes().filter(isOnline))
+  })
+}
+
+/** The source of an image has a platform and no commands. The source of a program has commands and no platform. */
+function checkBuildKind({ build, platform }: BuildSpec): Refusal[] {
+  const hasPlatform = platform !== undefined
+  const hasCommands = build.commands.length > 0
+  const isValid = build.image ? hasPlatform && !hasCommands : hasCommands && !hasPlatform
+  if (isValid) return []
+
+  const message = 'a program is built with commands, and an image without: correct "build"'
+  return [{ code: 'P2P_DEPLOY_INVALID', message, key: 'build' }]
+}
+
+/** A build may read exactly those secrets that the service itself could be given. */
+async function checkSecretAccess(
+  { orchestrator }: PlanBuildNeeds,
+  { own, build, assumed }: BuildTarget,
+): Promise<Refusal[]> {
+  const { secrets = {} } = build
+  const { preview } = await orchestrator.prepare({ ...own, secrets }, assumed)
+  const denied = preview.refusals.filter(
+    ({ code, key }) => key === 'secrets' || /_(ACCESS_DENIED|SECRET_UNKNOWN)$/.test(code),
+  )
+  return denied.map((refusal) => ({ ...refusal, key: 'build' }))
+}
+
+/** Looks for another build that runs the same commands on the same files, so that a node can reuse its output. */
+function planCaching(
+  needs: PlanBuildNeeds,
+  request: ProjectRequest,
+  spec: BuildSpec,
+  otherBuilds: readonly StoredBuild[],
+): Caching {
+  const cache = cacheIdOf(needs, request, spec)
+  const filesId = needs.artifacts.get(spec.source)?.contentsId ?? spec.source
+  const inputs = idOf([cache, buildKey(spec, filesId)])
+  const equivalent = request.force ? undefined : otherBuilds.find((other) => other.inputs === inputs)
+
   // With the same variables as before, the node finds every command in its cache.
-  const got = same?.unread ?? unread
-  const env = { ...read, ...got }
-  // An app that already runs on another version than it asks for must stay deployable. One with its own PATH chooses its runtime.
-  const isStrict = !image && !ofPreview && !('PATH' in env) && !assumed.plans.some((plan) => plan.service === service)
-  const step = {
+  const unread = equivalent?.unread ?? spec.unread
+  return { cache, inputs, unread, builtOn: equivalent?.nodeId }
+}
+
+function cacheIdOf(needs: PlanBuildNeeds, { project, rights }: ProjectRequest, spec: BuildSpec): string {
+  const { secrets = {}, folder } = spec.build
+  // A build can leave anything in its caches, and read what others have left there.
+  const isLimitedToServices = typeof rights === 'object' && rights.project === undefined
+  const owner = isLimitedToServices ? spec.service : ''
+  return idOf([project, owner, Object.values(secrets).sort(), recipeOf(needs, spec), folder])
+}
+
+/** Identifies how a service is built, whatever its files contain. Only builds with the same recipe share caches. */
+function recipeOf({ artifacts }: PlanBuildNeeds, { service, source, build }: BuildSpec): string | string[] | undefined {
+  if (!build.image) return build.commands.map(({ line }) => line)
+
+  // A server and its worker have the same generated Dockerfile.
+  if (build.variables) return artifacts.get(source)?.baseLayers?.map(({ diffId }) => diffId)
+  return service
+}
+
+function createStep(request: ProjectRequest, spec: BuildSpec, caching: Caching, assumed: Assumed): BuildStep {
+  const { service, source, build, labels, withheld, secrets } = spec
+  const { image } = build
+  const env = { ...spec.read, ...caching.unread }
+
+  // An app that already runs on another version than it asks for must stay deployable. An app with its own PATH
+  // chooses its runtime.
+  const isDeployed = assumed.plans.some((plan) => plan.service === service)
+  const needsStrictVersions = !image && !request.preview && !('PATH' in env) && !isDeployed
+  if (needsStrictVersions) env[STRICT_VERSIONS] = '1'
+
+  const step: BuildStep = {
     action: 'build',
     title: `Build ${service}`,
     built: service,
     source,
-    build: image ? { ...build, image: { ...image, args: { ...env, ...image.args } } } : build,
+    build,
     labels,
-    env: isStrict ? { ...env, [STRICT_VERSIONS]: '1' } : env,
+    env,
     withheld,
-    builtOn: same?.nodeId,
-    cache,
-  } as const
-  const work = image
-    ? ['A node will build the image']
-    : commands.map(({ line, folder: within }) => `A node will run${within && ` in ${within}`}: ${line}`)
-  const reuse = `Only settings have changed, so ${same?.nodeId} reuses its build if it still has it`
-  return {
-    record: { ...record, inputs, unread: got, state: 'waiting' },
-    step: { ...step, secrets: pinned, ...(force && { isFresh: true }) },
-    refusals,
-    notes: [...(same?.nodeId === undefined ? work : [reuse]), ...unreadNotes(got, unread)],
+    builtOn: caching.builtOn,
+    cache: caching.cache,
+    secrets,
   }
+  // A Dockerfile receives the variables as build arguments.
+  if (image) step.build = { ...build, image: { ...image, args: { ...env, ...image.args } } }
+  if (request.force) step.isFresh = true
+  return step
+}
+
+/** Tells the user what the build step will do. */
+function workNotes({ image, commands }: Build, builtOn: string | undefined): string[] {
+  if (builtOn !== undefined) return [`Only settings have changed, so ${builtOn} reuses its build if it still has it`]
+  if (image) return ['A node will build the image']
+  return commands.map(({ line, folder }) => `A node will run${folder && ` in ${folder}`}: ${line}`)
 }
 
 function idOf(value: unknown): string {

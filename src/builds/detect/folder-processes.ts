@@ -1,6 +1,6 @@
 import { DeployError } from '../../base/errors.ts'
 import { isWebAppManifest, isWholeSite, type Manifest } from '../../service/index.ts'
-import { readJsonFile } from '../packing/pack-bundle.ts'
+import { readJsonFile } from '../packing/read-service.ts'
 import { detectionNotes, detectService, dockerfileOf, usesSdk } from './detect-service.ts'
 import { singleInstanceReason } from './local-state.ts'
 import { startScriptName, startsPreview } from './node-apps.ts'

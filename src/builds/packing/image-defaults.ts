@@ -3,7 +3,7 @@ import { posix } from 'node:path'
 import { DeployError } from '../../base/errors.ts'
 import { DAY_MS } from '../../base/time.ts'
 import { escapePlaceholders } from '../../runtime/index.ts'
-import type { Manifest } from '../../service/index.ts'
+import type { ContainerProgram, Manifest } from '../../service/index.ts'
 import type { ImageConfig } from '../../bundles/image/bundle-image.ts'
 
 /** Docker's defaults for a HEALTHCHECK. */
@@ -25,6 +25,14 @@ export interface ImageChoices {
   isInProject?: boolean
 }
 
+type ContainerManifest = Manifest & { container: ContainerProgram }
+
+interface ExposedPorts {
+  /** A number for each TCP port, and a string such as `53/udp` for each UDP port. */
+  all: (number | string)[]
+  tcp: number[]
+}
+
 /**
  * Completes a container's manifest with the ports, volumes and health check of its image.
  * @returns the manifest, and a sentence about each guess
@@ -35,67 +43,156 @@ export function withImageDefaults(
   image: ImageConfig,
   choice: ImageChoices,
 ): { manifest: Manifest; notes: string[] } {
-  const notes: string[] = []
-  const manifest = { ...written, container: { ...written.container } }
+  // Each step changes this copy, and returns its notes.
+  const manifest: ContainerManifest = { ...written, container: { ...written.container } }
   const { container } = manifest
-  const [portName, file] = choice.isInProject ? ['"port"', 'p2p.yaml'] : ['--port', 'manifest.json']
-  const exposed = Object.keys(image.ExposedPorts ?? {}).map((port) =>
+  const exposed = exposedPortsOf(image)
+  const notes: string[] = []
+
+  notes.push(...addDefaultPort(manifest, exposed, choice))
+  notes.push(...mapPorts(manifest, exposed, choice))
+  notes.push(...addDeclaredVolumes(container, image))
+  if (!choice.isJob) {
+    notes.push(...addRedisVolume(container))
+    notes.push(...addHealthCheck(manifest, image))
+  }
+
+  const hasVolumes = Object.keys(container.volumes ?? {}).length > 0
+  if (hasVolumes && written.startTimeoutMs === undefined)
+    manifest.startTimeoutMs = Math.max(manifest.startTimeoutMs ?? 0, START_WITH_VOLUME_MS)
+
+  // The default check of a single port connects over TCP.
+  if (hasSingleUdpPort(manifest)) manifest.health ??= { kind: 'none' }
+
+  return { manifest, notes }
+}
+
+function exposedPortsOf(image: ImageConfig): ExposedPorts {
+  const all = Object.keys(image.ExposedPorts ?? {}).map((port) =>
     port.endsWith('/udp') ? port : Number.parseInt(port),
   )
-  const tcp = exposed.filter((port) => typeof port === 'number')
-  if (!manifest.ports && (choice.port !== undefined || (choice.wantsPort && tcp.length > 0))) {
-    Object.assign(manifest, { ports: { http: 0 }, web: { port: 'http', ...manifest.web } })
-    manifest.permissions ??= { net: true } as NonNullable<Manifest['permissions']>
-  } else if (!manifest.ports && choice.wantsPort) {
-    notes.push(`The image exposes no TCP port, so none is published. If the program listens on a port, use ${portName}`)
+  return { all, tcp: all.filter((port) => typeof port === 'number') }
+}
+
+/** Gives a manifest without `ports` an HTTP port, if the user has chosen one or wants the image's. */
+function addDefaultPort(manifest: Manifest, exposed: ExposedPorts, choice: ImageChoices): string[] {
+  if (manifest.ports) return []
+
+  if (choice.port === undefined) {
+    if (!choice.wantsPort) return []
+    if (exposed.tcp.length === 0) {
+      const { option } = portWording(choice)
+      return [`The image exposes no TCP port, so none is published. If the program listens on a port, use ${option}`]
+    }
   }
-  const names = Object.keys(manifest.ports ?? {})
-  const main = manifest.web?.port ?? (names.length === 1 ? names[0] : undefined)
-  if (choice.port !== undefined && main === undefined) {
+
+  manifest.ports = { http: 0 }
+  manifest.web = { port: 'http', ...manifest.web }
+  manifest.permissions ??= { net: true } as NonNullable<Manifest['permissions']>
+  return []
+}
+
+/**
+ * Maps each of the manifest's ports to a port in the container. The first of these applies: the user's choice for the
+ * main port, `container.ports`, the number of a fixed port, and the image's only TCP port.
+ */
+function mapPorts(manifest: ContainerManifest, exposed: ExposedPorts, choice: ImageChoices): string[] {
+  const { container } = manifest
+  const ports = Object.entries(manifest.ports ?? {})
+  const mainName = mainPortName(manifest)
+  const { option, example, file } = portWording(choice)
+  if (choice.port !== undefined && mainName === undefined) {
     throw invalid(
-      `${portName} is ambiguous, because ${file} has ${names.length} ports. Set "ports" in "container" instead`,
+      `${option} is ambiguous, because ${file} has ${ports.length} ports. Set "ports" in "container" instead`,
     )
   }
-  for (const [name, outer] of Object.entries(manifest.ports ?? {})) {
-    const provided = (name === main ? choice.port : undefined) ?? container.ports?.[name] ?? (outer || undefined)
-    const inner = provided ?? (tcp.length === 1 ? tcp[0] : undefined)
-    if (inner === undefined) {
-      const fix =
-        name !== main
-          ? `"ports": { "${name}": N } in "container" in ${file}`
-          : choice.isInProject
-            ? '"port: N"'
-            : '--port N'
-      const found = exposed.length === 0 ? 'no port' : exposed.join(', ')
-      throw invalid(`Cannot tell which port the program listens on: the image exposes ${found}. Specify it with ${fix}`)
+
+  const notes: string[] = []
+  for (const [name, nodePort] of ports) {
+    const chosenPort = name === mainName ? choice.port : undefined
+    const fixedPort = nodePort || undefined
+    let innerPort = chosenPort ?? container.ports?.[name] ?? fixedPort
+    if (innerPort === undefined) {
+      const fix = name === mainName ? example : `"ports": { "${name}": N } in "container" in ${file}`
+      innerPort = requireSingleTcpPort(exposed, fix)
+      notes.push(`Port ${name} is ${innerPort} in the container, because the image exposes it`)
     }
-    if (provided === undefined) notes.push(`Port ${name} is ${inner} in the container, because the image exposes it`)
-    container.ports = { ...container.ports, [name]: inner }
+
+    container.ports = { ...container.ports, [name]: innerPort }
   }
-  const taken = Object.keys({ ...container.volumes, ...container.mounts }).map((path) => posix.resolve('/', path))
-  for (const path of new Set(Object.keys(image.Volumes ?? {}).map((each) => posix.resolve('/', each)))) {
-    if (taken.includes(path)) continue
-    container.volumes = { ...container.volumes, [path]: volumeName(path, Object.values(container.volumes ?? {})) }
-    notes.push(`${path} is kept in the service's data directory, because the image declares it as a VOLUME`)
-  }
-  const isKept = [...taken, ...Object.keys({ ...container.volumes, ...container.tmpfs })].includes(REDIS.path)
-  if (REDIS.image.test(container.image ?? '') && !isKept && !choice.isJob) {
-    container.volumes = {
-      ...container.volumes,
-      [REDIS.path]: volumeName(REDIS.path, Object.values(container.volumes ?? {})),
-    }
-    notes.push(`${REDIS.path} is kept in the service's data directory, because Redis and Valkey store their data there`)
-  }
-  if (!manifest.health && !choice.isJob && image.Healthcheck) {
-    const check = healthFields({ ...image.Healthcheck, ...container.healthTiming }, container.compose)
-    if (check.health) notes.push('Using the HEALTHCHECK of the image')
-    Object.assign(manifest, check, written.startTimeoutMs && { startTimeoutMs: written.startTimeoutMs })
-  }
-  if (Object.keys(container.volumes ?? {}).length > 0 && written.startTimeoutMs === undefined)
-    manifest.startTimeoutMs = Math.max(manifest.startTimeoutMs ?? 0, START_WITH_VOLUME_MS)
-  // The default check of a single port connects over TCP.
-  if (names.length === 1 && String(container.ports?.[main ?? '']).endsWith('/udp')) manifest.health ??= { kind: 'none' }
-  return { manifest, notes }
+  return notes
+}
+
+function requireSingleTcpPort({ all, tcp }: ExposedPorts, fix: string): number {
+  const [port] = tcp
+  if (port !== undefined && tcp.length === 1) return port
+
+  const found = all.length === 0 ? 'no port' : all.join(', ')
+  throw invalid(`Cannot tell which port the program listens on: the image exposes ${found}. Specify it with ${fix}`)
+}
+
+/** The main port is the one that receives HTTP requests, or else the only one. */
+function mainPortName({ ports, web }: Manifest): string | undefined {
+  const names = Object.keys(ports ?? {})
+  const onlyName = names.length === 1 ? names[0] : undefined
+  return web?.port ?? onlyName
+}
+
+function hasSingleUdpPort(manifest: ContainerManifest): boolean {
+  if (Object.keys(manifest.ports ?? {}).length !== 1) return false
+
+  const innerPort = manifest.container.ports?.[mainPortName(manifest) ?? '']
+  return String(innerPort).endsWith('/udp')
+}
+
+/** Returns how messages refer to the place where this user sets the port. */
+function portWording({ isInProject }: ImageChoices): { option: string; example: string; file: string } {
+  if (isInProject) return { option: '"port"', example: '"port: N"', file: 'p2p.yaml' }
+  return { option: '--port', example: '--port N', file: 'manifest.json' }
+}
+
+/** Adds each VOLUME of the image at which nothing is mounted yet. */
+function addDeclaredVolumes(container: ContainerProgram, image: ImageConfig): string[] {
+  const mounted = mountedPaths(container)
+  const declared = new Set(Object.keys(image.Volumes ?? {}).map((path) => posix.resolve('/', path)))
+  const missing = [...declared].filter((path) => !mounted.includes(path))
+
+  for (const path of missing) addVolume(container, path)
+  return missing.map(
+    (path) => `${path} is kept in the service's data directory, because the image declares it as a VOLUME`,
+  )
+}
+
+function addRedisVolume(container: ContainerProgram): string[] {
+  if (!REDIS.image.test(container.image ?? '')) return []
+
+  const taken = [...mountedPaths(container), ...Object.keys(container.tmpfs ?? {})]
+  if (taken.includes(REDIS.path)) return []
+
+  addVolume(container, REDIS.path)
+  return [`${REDIS.path} is kept in the service's data directory, because Redis and Valkey store their data there`]
+}
+
+function mountedPaths({ volumes, mounts }: ContainerProgram): string[] {
+  return Object.keys({ ...volumes, ...mounts }).map((path) => posix.resolve('/', path))
+}
+
+function addVolume(container: ContainerProgram, path: string): void {
+  const name = volumeName(path, Object.values(container.volumes ?? {}))
+  container.volumes = { ...container.volumes, [path]: name }
+}
+
+/** Uses the image's HEALTHCHECK if the manifest has no check. A start timeout that the manifest sets is retained. */
+function addHealthCheck(manifest: ContainerManifest, image: ImageConfig): string[] {
+  if (manifest.health || !image.Healthcheck) return []
+
+  const { healthTiming, compose } = manifest.container
+  const { health, startTimeoutMs } = healthFields({ ...image.Healthcheck, ...healthTiming }, compose)
+  if (!health) return []
+
+  manifest.health = health
+  manifest.startTimeoutMs ||= startTimeoutMs
+  return ['Using the HEALTHCHECK of the image']
 }
 
 /** Derives the name of a volume's folder from a path: `/var/lib/mysql` becomes `var-lib-mysql`. */

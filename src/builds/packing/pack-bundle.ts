@@ -1,28 +1,16 @@
-import { existsSync, readFileSync } from 'node:fs'
-import { readFile, realpath } from 'node:fs/promises'
-import { basename, dirname, join, resolve } from 'node:path'
-import { valid } from 'semver'
-import { messageOf } from '../../base/errors.ts'
-import { findJsonError, parseJsonText } from '../../base/json/json-text.ts'
-import { decodeText } from '../../base/text/text-encoding.ts'
+import { existsSync } from 'node:fs'
+import { realpath } from 'node:fs/promises'
+import { basename, join, resolve } from 'node:path'
 import { nearServiceName } from '../../base/services/service-name.ts'
 import { MAIN_FILES } from '../../runtime/index.ts'
-import {
-  isWebAppManifest,
-  isWholeSite,
-  type Manifest,
-  manifestNotes,
-  parseManifest,
-  programOf,
-} from '../../service/index.ts'
+import { isWholeSite, type Manifest, manifestNotes, programOf } from '../../service/index.ts'
 import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
-import { type ContainerOptions, packContainer, withAssumedPort } from './pack-container.ts'
-import { bundleError } from '../../bundles/archive/bundle-error.ts'
+import { type ContainerOptions, packContainer } from './pack-container.ts'
+import { invalidFolder } from './invalid-folder.ts'
 import type { BundleMethod } from '../../bundles/archive/bundle-manifest.ts'
 import { checkInstalled, checkLocked } from './check-packages.ts'
-import { type Detection, detectionNotes, detectService, procfileNotes, releaseNotes } from '../detect/detect-service.ts'
+import { type Detection, detectionNotes, procfileNotes, releaseNotes } from '../detect/detect-service.ts'
 import { applyFrameworkFolders } from '../detect/framework-folders.ts'
-import { procfileRelease } from '../detect/procfile.ts'
 import { hasRouter, rewriteWarnings, withRouter } from '../detect/php-site.ts'
 import type { KnownProgram } from '../detect/project.ts'
 import { ignoredFiles, ignoredNotes } from './ignored-files.ts'
@@ -33,20 +21,14 @@ import { nativePackages } from '../../bundles/archive/native-code.ts'
 import { protectPrivateFiles, protectServedFolder } from './private-files.ts'
 import { applyReserved, type ReservedFile } from './reserved-files.ts'
 import { checkWritableFolders, markEmptyFolders } from './program-folders.ts'
-import { completeSettings, detectCommand, type ProjectSettings, withSettings } from './project-settings.ts'
+import { completeSettings, type ProjectSettings, withSettings } from './project-settings.ts'
 import { releaseFiles, releasePackages } from './release-files.ts'
 import { onlyExcludes, type Selection, selectFiles, type SelectOptions } from './service-folder.ts'
 import { addShared, usedPackages } from './source-imports.ts'
-import { versionInSource } from './version-in-source.ts'
+import { type FolderService, type ReadOptions, readService } from './read-service.ts'
 import { type PackedBundle, packFiles, type SegmentedBundleOptions } from '../../bundles/archive/write-bundle.ts'
-export interface PackOptions extends SegmentedBundleOptions {
-  /** Service name to use instead of the folder's own. */
-  name?: string | undefined
-  /**
-   * Set for a service of `p2p.yaml`, whose bundle must be the same in every checkout of a commit. Files that git ignores are left out, unless
-   * they are build output or dependencies, or "files" lists them.
-   */
-  project?: ProjectSettings | undefined
+
+export interface PackOptions extends ReadOptions, SegmentedBundleOptions {
   /** Files and folders that the deploy names for other purposes. */
   reserved?: readonly ReservedFile[]
   /** Returns the release command that the deploy sets or keeps, or null if it removes the command. Without one, the manifest's applies. */
@@ -83,98 +65,36 @@ export interface BuiltProgram {
  * the file, the limit and the fix
  */
 export async function packBundle(folder: string, output: string, options: PackOptions = {}): Promise<PackedBundle> {
-  const real = await realpath(folder)
-  const submodules = await missingSubmodules(real)
-  // An empty folder would be reported as one that has nothing to run.
-  if (submodules.includes('.')) await checkSubmodules(real, ['.'], undefined)
-  const preferred = await readService(resolve(folder), options)
-  const isRetained =
-    preferred.detection.kind === 'dockerfile' && (await options.staysProcess?.(preferred.manifest.name as string))
-  // If the folder can only run as a container, use the Dockerfile after all.
-  const retained = isRetained
-    ? await readService(resolve(folder), options, { container: false }).catch(() => undefined)
-    : undefined
-  const { manifest, detection, hasOwnManifest } =
-    retained && retained.detection.kind !== 'described' ? retained : preferred
-  const program = detection.kind === 'program' ? detection.program : undefined
-  const isInProject = options.project !== undefined
-  const hasCommand = options.project?.command !== undefined
-  const notes = [
-    ...(hasCommand && program ? [] : detectionNotes(folder, manifest.name as string, detection, isInProject)),
-    ...(options.project ? [] : procfileNotes(folder, detection)),
-    ...(hasCommand ? [] : releaseNotes(folder, manifest.release, isInProject)),
-  ]
-  if (detection !== preferred.detection) {
-    notes.push(
-      `Ignoring the Dockerfile, because ${manifest.name} is not deployed as a container. To switch, add "container": {} to manifest.json`,
-    )
+  const realFolder = await realpath(folder)
+  const submodules = await missingSubmodules(realFolder)
+  // If the folder itself is a missing submodule, it is empty, and would be reported as one that has nothing to run.
+  if (submodules.includes('.')) await checkSubmodules(realFolder, ['.'], undefined)
+
+  const { service, notes } = await chooseService(folder, options)
+  const { manifest, detection, hasOwnManifest } = service
+  if (manifest.container) {
+    const isDetected = detection.kind === 'dockerfile'
+    return packDescribedContainer(realFolder, manifest, output, { ...options, isDetected }, notes)
   }
-  if (manifest.container)
-    return packDescribedContainer(
-      real,
-      manifest,
-      output,
-      { ...options, isDetected: detection.kind === 'dockerfile' },
-      notes,
-    )
+
+  // These steps change the manifest, and return notes for the user.
+  const program = detectedProgram(detection)
+  const hasVolumes = Boolean(options.project?.volumes.length)
   notes.push(...(await addSecretVariables(manifest, options, program !== undefined)))
-  notes.push(...applyFrameworkFolders(real, manifest, Boolean(options.project?.volumes.length)))
-  const routed = manifest.exec && { ...manifest.exec, args: withRouter(manifest.exec, real) }
-  if (routed && hasRouter(routed)) {
-    manifest.exec = routed
-    notes.push('Added a PHP router script that returns 404 for private files, such as dotfiles, logs and databases')
-    notes.push(...rewriteWarnings(routed, real))
-  }
+  notes.push(...applyFrameworkFolders(realFolder, manifest, hasVolumes))
+  notes.push(...addPhpRouter(realFolder, manifest))
   if (manifest.exec && options.packBuilt) return options.packBuilt({ manifest, program, notes, hasOwnManifest })
-  const requested = program && (await options.releaseOf?.(manifest.name as string))
-  const release = requested === null ? undefined : (requested ?? manifest.release)
-  if (release !== undefined && program?.files && manifest['files'] === program.files) {
-    manifest['files'] = [...new Set([...releaseFiles(real, release), ...program.files])]
-    notes.push('Packing more than the build output, because the release command may need other files')
-  }
-  notes.push(...(await checkSubmodules(real, submodules, manifest['files'])))
-  const { exec, web } = manifest
-  const found = await ignoredFiles(
-    real,
-    [exec?.command, ...(exec?.args ?? []), release, web?.files].filter((text) => text !== undefined),
-  )
-  const ignored = { paths: found.paths, isLeftOut: isInProject }
-  const selection =
-    manifest.kind === 'exec'
-      ? await programFiles(real, manifest, { program, release, ignored })
-      : await serviceFiles(real, manifest, ignored)
-  // Otherwise every edit of the file would restart every service.
-  if (options.project) for (const name of PROJECT_FILES) selection.files.delete(name)
-  notes.push(...ignoredNotes(found, selection.ignored))
-  const reserved = applyReserved(real, selection, manifest, options.reserved ?? [])
-  notes.push(
-    ...protectServedFolder(real, selection, manifest, reserved),
-    ...(await protectPrivateFiles(selection, manifest, { hasOwnManifest, reserved })),
-    ...checkWritableFolders(manifest, selection),
-    ...manifestNotes(manifest),
-  )
-  markEmptyFolders(real, manifest, selection)
-  const { files, leftOut } = selection
-  const isStatic =
-    isWholeSite(manifest) || (manifest.web?.files !== undefined && !MAIN_FILES.some((name) => files.has(name)))
-  const sorted = [...files.values()].sort((a, b) => (a.path < b.path ? -1 : 1))
-  refuseLfsPointers(sorted)
-  const metadata = {
-    service: manifest.name as string,
-    version: manifest.version as string,
-    kind: manifest.kind as NonNullable<Manifest['kind']>,
-    manifest,
-    ...(options.methods && { methods: options.methods }),
-  }
-  const packed = await packFiles(sorted, metadata, output, options.signal, options)
-  return {
-    ...packed,
-    leftOut: [...leftOut].sort(),
-    contents: sorted,
-    native: await nativePackages(sorted),
-    runs: isStatic ? 'files' : program && 'detected',
-    notes,
-  }
+
+  const release = await releaseCommandOf(service, options)
+  if (release !== undefined) notes.push(...addReleaseFiles(realFolder, service, release))
+  notes.push(...(await checkSubmodules(realFolder, submodules, manifest['files'])))
+
+  const { selection, notes: selectionNotes } = await selectContents(realFolder, service, release, options)
+  notes.push(...selectionNotes, ...manifestNotes(manifest))
+  markEmptyFolders(realFolder, manifest, selection)
+
+  const packed = await packSelection(service, selection, output, options)
+  return { ...packed, notes }
 }
 
 /**
@@ -189,7 +109,7 @@ export async function packImage(
   folder = '.',
 ): Promise<PackedBundle> {
   const name = options.name ?? nearServiceName(image.replace(/@.*/, '').replace(/^.*\//, '').replace(/:.*/, ''))
-  if (name === undefined) throw invalid('no-name', image, 'cannot be turned into a service name. Use --name.')
+  if (name === undefined) throw invalidFolder('no-name', image, 'cannot be turned into a service name. Use --name.')
   const { project } = options
   const plain = { name, version: UNVERSIONED, kind: 'container', container: { image }, permissions: { net: true } }
   const manifest = (project ? withSettings(plain, project) : plain) as Manifest
@@ -218,7 +138,7 @@ async function packDescribedContainer(
   notes: string[],
 ): Promise<PackedBundle> {
   const { imageOf, isDetected } = options
-  if (!imageOf) throw invalid('container', basename(folder), 'is a container, which only p2p deploy can pack.')
+  if (!imageOf) throw invalidFolder('container', basename(folder), 'is a container, which only p2p deploy can pack.')
   notes.push(...(await addSecretVariables(manifest, options, isDetected)))
   const packed = await packContainer(folder, manifest, output, {
     ...options,
@@ -228,78 +148,147 @@ async function packDescribedContainer(
   return { ...packed, runs: isDetected ? 'detected' : undefined, notes: [...notes, ...(packed.notes ?? [])] }
 }
 
-/** Reads the service's manifest and fills in the name, version and kind, plus the start command if it has to be detected. */
-export async function readService(
-  folder: string,
-  options: Pick<PackOptions, 'name' | 'project'>,
-  overrides: Record<string, unknown> = {},
-): Promise<{ manifest: Manifest; detection: Detection; hasOwnManifest: boolean }> {
-  const found = await readJsonFile(folder, 'manifest.json')
-  const { project } = options
-  const own = Object.assign(isWebAppManifest(found) ? {} : found, overrides)
-  const raw = project ? withSettings(own, project) : own
-  const packageJson = await readJsonFile(folder, 'package.json')
-  const detection = (project && detectCommand(folder, raw, project)) ?? (await detectService(folder, raw))
-  if (detection.kind === 'site') raw['web'] = { files: '.' }
-  if (detection.kind === 'program') Object.assign(raw, programManifest(detection.program, raw))
-  const release = detection.kind === 'program' && project?.command === undefined ? procfileRelease(folder) : undefined
-  if (release !== undefined) raw['release'] ??= release
-  if (detection.kind === 'dockerfile') Object.assign(raw, { container: {}, permissions: { net: true }, ...raw })
-  if (raw['container'] === false) delete raw['container']
-  const isContainer = raw['container'] !== undefined
-  if (isContainer) raw['version'] ??= UNVERSIONED
-  const isDetected = detection.kind !== 'described'
-  const main = isDetected ? undefined : MAIN_FILES.find((name) => existsSync(join(folder, name)))
-  const named = raw['version'] ?? packageJson['version'] ?? versionOf(folder, main)
-  const version = typeof named === 'string' ? semanticVersion(named) : undefined
-  if (version === undefined) {
-    const place = 'version' in raw ? 'manifest.json' : 'version' in packageJson ? 'package.json' : main
-    const sentence = `has an invalid version ${JSON.stringify(named)}: expected a string such as 1.4.2, 15.18 or 2.0.0-rc.1, in quotes.`
-    throw invalid('version', place, sentence)
-  }
-  const name = raw['name'] ?? (isDetected ? nameOfFolder(folder) : basename(folder))
-  const kind = raw['kind'] ?? (raw['exec'] !== undefined ? 'exec' : isContainer ? 'container' : 'process')
-  const hasSdkCode = !isDetected && kind !== 'exec' && !isContainer
-  const renamedFrom = originalName(raw, name, hasSdkCode, options)
-  const manifest = {
-    ...raw,
-    name: options.name ?? name,
-    version,
-    kind,
-    ...(renamedFrom !== undefined && { renamedFrom }),
-  } as Manifest
-  if (project) completeSettings(manifest, project)
-  try {
-    parseManifest(isContainer ? withAssumedPort(manifest) : manifest, project && options.name)
-  } catch (error) {
-    throw invalid('service-manifest', project ? undefined : 'manifest.json', `is invalid: ${messageOf(error)}.`, error)
-  }
-  return { manifest, detection, hasOwnManifest: own === found }
-}
-
 /**
- * Returns the manifest's `renamedFrom`. A name that comes from the folder is recorded only where it has an effect, so that checkouts in
- * different folders give the same bundle.
+ * Reads the folder's service. A Dockerfile is ignored if the service is already deployed without a container, and
+ * another way to run the folder is detected.
+ * @returns also the notes that tell the user how the folder will run
  */
-function originalName(
-  raw: Record<string, unknown>,
-  name: unknown,
-  hasSdkCode: boolean,
-  options: Pick<PackOptions, 'name' | 'project'>,
-): unknown {
-  if (options.name === undefined) return undefined
-  if (raw['name'] === undefined) {
-    if (!hasSdkCode && (raw['secrets'] ?? raw['uses']) === undefined) return undefined
-    if (options.project) return '.'
+async function chooseService(
+  folder: string,
+  options: PackOptions,
+): Promise<{ service: FolderService; notes: string[] }> {
+  const preferred = await readService(resolve(folder), options)
+  const hasDockerfile = preferred.detection.kind === 'dockerfile'
+
+  if (hasDockerfile && (await options.staysProcess?.(preferred.manifest.name as string))) {
+    // If the folder can only run as a container, use the Dockerfile after all.
+    const service = await readService(resolve(folder), options, { container: false }).catch(() => undefined)
+    if (service && service.detection.kind !== 'described') {
+      const note = `Ignoring the Dockerfile, because ${service.manifest.name} is not deployed as a container. To switch, add "container": {} to manifest.json`
+      return { service, notes: [...serviceNotes(folder, service, options), note] }
+    }
   }
-  return options.name === name ? undefined : name
+
+  return { service: preferred, notes: serviceNotes(folder, preferred, options) }
 }
 
-/** Completes the manifest of an auto-detected program with the detected command and files. */
-function programManifest({ exec, files }: KnownProgram, raw: Record<string, unknown>): Record<string, unknown> {
-  const { ports = { http: 0 }, permissions = { net: true }, web } = raw
-  const port = Object.keys(ports as object)[0]
-  return { exec: { ...exec }, ports, permissions, ...(files && { files }), ...raw, web: { port, ...(web as object) } }
+/** Describes what was detected, except where `p2p.yaml` has decided it. */
+function serviceNotes(folder: string, { manifest, detection }: FolderService, { project }: PackOptions): string[] {
+  const isInProject = project !== undefined
+  const hasCommand = project?.command !== undefined
+  const isExplicitProgram = hasCommand && detection.kind === 'program'
+
+  const notes: string[] = []
+  if (!isExplicitProgram) notes.push(...detectionNotes(folder, manifest.name as string, detection, isInProject))
+  if (!isInProject) notes.push(...procfileNotes(folder, detection))
+  if (!hasCommand) notes.push(...releaseNotes(folder, manifest.release, isInProject))
+  return notes
+}
+
+/** Adds a router script to the manifest's command if it starts PHP's built-in server. @returns notes for the user */
+function addPhpRouter(folder: string, manifest: Manifest): string[] {
+  if (!manifest.exec) return []
+
+  const routed = { ...manifest.exec, args: withRouter(manifest.exec, folder) }
+  if (!hasRouter(routed)) return []
+
+  manifest.exec = routed
+  return [
+    'Added a PHP router script that returns 404 for private files, such as dotfiles, logs and databases',
+    ...rewriteWarnings(routed, folder),
+  ]
+}
+
+/** Returns the release command whose files the bundle needs. The deploy's own counts only for a detected program. */
+async function releaseCommandOf(
+  { manifest, detection }: FolderService,
+  options: PackOptions,
+): Promise<string | undefined> {
+  if (detection.kind !== 'program') return manifest.release
+
+  const requested = await options.releaseOf?.(manifest.name as string)
+  const isRemoved = requested === null
+  if (isRemoved) return undefined
+  return requested ?? manifest.release
+}
+
+/** Extends the manifest's `files` for the release command, if detection chose that list. @returns notes for the user */
+function addReleaseFiles(folder: string, { manifest, detection }: FolderService, release: string): string[] {
+  const detectedFiles = detectedProgram(detection)?.files
+  if (!detectedFiles || manifest['files'] !== detectedFiles) return []
+
+  manifest['files'] = [...new Set([...releaseFiles(folder, release), ...detectedFiles])]
+  return ['Packing more than the build output, because the release command may need other files']
+}
+
+function detectedProgram(detection: Detection): KnownProgram | undefined {
+  return detection.kind === 'program' ? detection.program : undefined
+}
+
+/** Selects the files that the service needs, and then protects those that must not be deployed or served. */
+async function selectContents(
+  folder: string,
+  { manifest, detection, hasOwnManifest }: FolderService,
+  release: string | undefined,
+  options: PackOptions,
+): Promise<{ selection: Selection; notes: string[] }> {
+  const { exec, web } = manifest
+  const isInProject = options.project !== undefined
+  const fileReferences = [exec?.command, ...(exec?.args ?? []), release, web?.files].filter(
+    (text) => text !== undefined,
+  )
+  const gitIgnored = await ignoredFiles(folder, fileReferences)
+  const ignored = { paths: gitIgnored.paths, isLeftOut: isInProject }
+
+  const selection =
+    manifest.kind === 'exec'
+      ? await programFiles(folder, manifest, { program: detectedProgram(detection), release, ignored })
+      : await serviceFiles(folder, manifest, ignored)
+  if (isInProject) {
+    // Otherwise every edit of the project's file would restart every service.
+    for (const name of PROJECT_FILES) selection.files.delete(name)
+  }
+  const notes = [...ignoredNotes(gitIgnored, selection.ignored)]
+
+  const reserved = applyReserved(folder, selection, manifest, options.reserved ?? [])
+  notes.push(...protectServedFolder(folder, selection, manifest, reserved))
+  notes.push(...(await protectPrivateFiles(selection, manifest, { hasOwnManifest, reserved })))
+  notes.push(...checkWritableFolders(manifest, selection))
+  return { selection, notes }
+}
+
+/** Writes the selected files to `output`, sorted by path so that the bundle is reproducible. */
+async function packSelection(
+  service: FolderService,
+  selection: Selection,
+  output: string,
+  options: PackOptions,
+): Promise<PackedBundle> {
+  const { manifest } = service
+  const runs = runModeOf(service, selection)
+  const sorted = [...selection.files.values()].sort((a, b) => (a.path < b.path ? -1 : 1))
+  refuseLfsPointers(sorted)
+
+  const metadata = {
+    service: manifest.name as string,
+    version: manifest.version as string,
+    kind: manifest.kind as NonNullable<Manifest['kind']>,
+    manifest,
+    ...(options.methods && { methods: options.methods }),
+  }
+  const packed = await packFiles(sorted, metadata, output, options.signal, options)
+
+  const leftOut = [...selection.leftOut].sort()
+  const native = await nativePackages(sorted)
+  return { ...packed, leftOut, contents: sorted, native, runs }
+}
+
+/** Returns `files` for a static site, `detected` for a detected program, and otherwise undefined. */
+function runModeOf({ manifest, detection }: FolderService, { files }: Selection): PackedBundle['runs'] {
+  const hasMainFile = MAIN_FILES.some((name) => files.has(name))
+  const isStatic = isWholeSite(manifest) || (manifest.web?.files !== undefined && !hasMainFile)
+  if (isStatic) return 'files'
+  return detection.kind === 'program' ? 'detected' : undefined
 }
 
 /**
@@ -326,53 +315,6 @@ export async function addSecretVariables(
   return [`Environment variables from secrets: ${names.join(', ')}`]
 }
 
-/** Determines the version when the manifest does not specify one. Only SDK services are required to have a version. */
-function versionOf(folder: string, main: string | undefined): string {
-  if (main === undefined) return UNVERSIONED
-  const version = versionInSource(readFileSync(join(folder, main), 'utf8'))
-  if (version !== undefined) return version
-  throw invalid(
-    'version',
-    main,
-    'has no "version", and neither does manifest.json or package.json. Add a version such as 1.0.0.',
-  )
-}
-
-/** Common names of build output folders. When such a folder is deployed, the service is named after the parent folder. */
-const OUTPUT_FOLDERS = /^(_site|dist|build|out|output|public|www|html)$/
-
-function nameOfFolder(folder: string): string {
-  const name = basename(folder)
-  const parent = basename(dirname(folder))
-  return (OUTPUT_FOLDERS.test(name) && nearServiceName(parent)) || (nearServiceName(name) ?? name)
-}
-
-/** Pads a version to three numbers, since many programs use two: `15.18` becomes `15.18.0`. @returns undefined if the string is not a version */
-function semanticVersion(text: string): string | undefined {
-  const version = text.replace(/^(\d+)(\.\d+)?(?![\d.])/, (_, major: string, minor = '.0') => `${major}${minor}.0`)
-  return valid(version) === version ? version : undefined
-}
-
-export async function readJsonFile(folder: string, name: string): Promise<Record<string, unknown>> {
-  let bytes: Uint8Array
-  try {
-    bytes = await readFile(join(folder, name))
-  } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return {}
-    throw invalid('unreadable', name, `cannot be read: ${messageOf(error)}.`, error)
-  }
-  try {
-    const text = decodeText(bytes)
-    // Imprecise numbers are tolerated in package.json, because only other tools use the numbers in that file.
-    const isExact = name === 'manifest.json' || findJsonError(text) !== undefined
-    const value = isExact ? parseJsonText(text, name) : (JSON.parse(text) as unknown)
-    if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Record<string, unknown>
-  } catch (error) {
-    throw invalid('json', name, `is not valid JSON: ${messageOf(error)}.`, error)
-  }
-  throw invalid('json', name, 'must contain a JSON object.')
-}
-
 /** Selects the files of an `exec` program. Its packages are included unless "files" names what to pack; for a detected program, "." includes them. */
 async function programFiles(
   folder: string,
@@ -395,7 +337,7 @@ async function serviceFiles(folder: string, manifest: Manifest, ignored: SelectO
   const { files: site } = manifest.web ?? {}
   if (site !== undefined && !existsSync(join(folder, site))) {
     const sentence = 'is listed under "web" in manifest.json but does not exist. Build the site first.'
-    throw invalid('no-site', site, sentence)
+    throw invalidFolder('no-site', site, sentence)
   }
   const main = isWholeSite(manifest) ? undefined : MAIN_FILES.find((name) => existsSync(join(folder, name)))
   if (main === undefined && site !== undefined) {
@@ -407,16 +349,11 @@ async function serviceFiles(folder: string, manifest: Manifest, ignored: SelectO
   if (main === undefined || !selection.files.has(main)) {
     const sentence =
       'does not exist, and neither does main.js or index.html. To run another kind of program, set "exec" in manifest.json.'
-    throw invalid('no-main', 'main.ts', sentence)
+    throw invalidFolder('no-main', 'main.ts', sentence)
   }
   checkInstalled(folder, used)
   checkLocked(folder, selection.packages)
   addShared(folder, selection.files)
   selection.leftOut.delete('node_modules')
   return selection
-}
-
-function invalid(reason: string, entry: string | undefined, sentence: string, cause?: unknown): Error {
-  const options = cause === undefined ? undefined : { cause }
-  return bundleError('P2P_BUNDLE_FOLDER_INVALID', reason, entry, sentence, options)
 }

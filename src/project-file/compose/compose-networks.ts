@@ -9,7 +9,7 @@ const PORTS_MAX = 512
 const NOT_HTTP = /^tcp(22|25|53|443|8443|9443)(-|$)/
 
 /** How a service is connected. `none`, `host` and `own` are outside the project's network. */
-type Connection =
+export type Connection =
   { mode: 'none' | 'host' | 'own' } | { mode: 'project' | 'shared'; network: NonNullable<ContainerProgram['network']> }
 
 /** @param nameOf returns a Compose service's name in the cluster */

@@ -3,10 +3,10 @@ import type { ApiDeployRequest } from '../../api/types.ts'
 import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 import { healthFields } from '../../builds/packing/image-defaults.ts'
 import { escapePlaceholders } from '../../runtime/index.ts'
-import { type Manifest, manifestProblems, privilegesOf } from '../../service/index.ts'
+import { type ContainerProgram, type Manifest, manifestProblems, privilegesOf } from '../../service/index.ts'
 import { imageOf, withoutNulls } from './compose-build.ts'
 import { type ComposeProject, type ComposeService, refusal } from './compose-file.ts'
-import { connectionOf, portsOf, possibleProxies } from './compose-networks.ts'
+import { type Connection, connectionOf, portsOf, possibleProxies } from './compose-networks.ts'
 import { engineOptionsOf, megabytes, sourceKeyOf, splitMounts } from './compose-options.ts'
 import { ComposeStorage, type ProjectContext } from './compose-storage.ts'
 
@@ -32,6 +32,24 @@ export interface ProjectService {
   secrets: Record<string, string>
   /** Mounted files that are not on disk. */
   texts: Record<string, string>
+}
+
+/** A Compose service with its storage and networking resolved against the rest of the project. */
+interface ResolvedService extends Pick<ProjectService, 'key' | 'name' | 'secrets'> {
+  service: ComposeService
+  /** Whether another service waits for this one to complete. */
+  isJob: boolean
+  storage: ComposeStorage
+  connection: Connection
+  ports: ReturnType<typeof portsOf>
+  engineOptions: ContainerProgram
+}
+
+interface Health {
+  health?: object | undefined
+  startTimeoutMs?: number | undefined
+  /** Overrides the timing of the image's HEALTHCHECK, if the file has no test of its own. */
+  timing?: object
 }
 
 /**
@@ -78,109 +96,184 @@ function inOrder({ services }: ComposeProject): [string, ComposeService][] {
   return [...ordered]
 }
 
+/** Translates one service. It reports unsupported settings to `context.refuse` and continues, to find them all. */
 function translate(context: ProjectContext, key: string, service: ComposeService): ProjectService {
-  const { project, refuse } = context
-  const nameOf = (other: string): string => serviceNameOf(project.name, context.oldKeys?.get(other) ?? other)
-  const name = nameOf(key)
-  const others = Object.values(project.services)
-  const isJob = others.some(({ depends_on }) => depends_on[key]?.condition === 'service_completed_successfully')
-  const { engineSocket } = splitMounts(project, service)
-  const storage = new ComposeStorage(context, key, service)
-  const { volumes, volumeOptions, mounts, tmpfs, files, fileMounts, secrets, texts, read, write } = storage
-  const variables = withoutNulls(service.environment)
-  if (Object.keys(variables).length > 0) secrets['env'] = JSON.stringify(variables)
-  for (const [secret, value] of Object.entries(secrets)) {
-    if (Buffer.byteLength(value) > SECRET_BYTES_MAX)
-      refuse(`services.${key}`, `the secret ${secret} is larger than 64 KiB; mount a file instead`)
-  }
-  const connection = connectionOf(context, key, nameOf)
-  const { outer, inner, portAddresses, web } = portsOf(context, key, service, connection)
-  const { limits, reservations } = service.deploy?.resources ?? {}
-  const { timing, ...health } = isJob ? { health: { kind: 'none' } } : healthOf(service)
-  const options = {
-    ...engineOptionsOf(service, connection.mode === 'host'),
-    tmpfs,
-    engineSocket,
-    ...('network' in connection && { network: connection.network }),
-  }
-  const quota = Math.max(0, service.cpu_quota ?? 0) / (service.cpu_period || CPU_PERIOD_US)
-  const pids = service.pids_limit ?? limits?.pids ?? 0
-  const restart = restartOf(service, web !== undefined)
-  const asksForRestarts = Boolean(service.restart || service.deploy?.restart_policy) && restart?.['policy'] !== 'never'
-  const manifest = withoutEmpty({
-    name,
-    version: UNVERSIONED,
-    kind: 'container',
-    container: withoutEmpty({
-      ...imageOf(context, key, service),
-      ...commandOf(context, key, service),
-      ...options,
-      compose: true,
-      startRetries: asksForRestarts && !isJob ? START_RETRIES : undefined,
-      healthTiming: timing,
-      envSecret: 'env' in secrets ? 'env' : undefined,
-      files,
-      fileMounts,
-      ports: inner,
-      portAddresses,
-      portVariables: web === undefined ? undefined : false,
-      volumes,
-      ...(Object.keys(volumeOptions).length > 0 && { volumeOptions }),
-      mounts,
-      writableMounts: storage.writableMounts,
-    }),
-    permissions: {
-      net: connection.mode !== 'none',
-      read,
-      write,
-      ...withoutEmpty({ privileges: privilegesOf(options) }),
-    },
-    secrets: Object.keys(secrets),
-    ports: outer,
-    web: web && { port: web },
-    ...health,
-    // A database may import a dump at its first start, and would not resume an import that was interrupted.
-    ...(Object.keys({ ...volumes, ...mounts }).length > 0 && {
-      startTimeoutMs: Math.max(health.startTimeoutMs ?? 0, START_WITH_FILES_MS),
-    }),
-    restart,
-    update: isJob ? undefined : updateOf(context, key, service),
-    limits: withoutEmpty({
-      memoryMb: megabytes(service.mem_limit ?? limits?.memory),
-      cpus: (service.cpus ?? limits?.cpus ?? quota) || undefined,
-      processes: pids > 0 ? Math.min(pids, 65_536) : undefined,
-    }),
-    user: service.user || undefined,
-    stopSignal: service.stop_signal?.toUpperCase().replace(/^(SIG)?/, 'SIG'),
-    stopTimeoutMs: Math.max(1, Math.ceil(service.stop_grace_period ?? STOP_MS_DEFAULT)),
-  }) as Manifest
-  for (const { path, problem } of manifestProblems(manifest)) {
-    // Mounts and volumes are keyed by their path in the container.
-    const target = path.find((part) => part.startsWith('/'))
-    if (path[0] === 'name')
-      refuse('name', `${name} is not a valid service name, which ${problem}; choose a project name with --name`)
-    else refuse(`services.${key}.${sourceKeyOf(path)}`, target === undefined ? problem : `${target} ${problem}`)
-  }
-  const count = service.deploy?.replicas ?? service.scale ?? 1
-  if (count > 1 && Object.values(outer).some((port) => port !== 0)) {
-    refuse(
+  const resolved = resolveService(context, key, service)
+  const { name, secrets, storage } = resolved
+
+  const manifest = manifestOf(context, resolved)
+  checkManifest(context, resolved, manifest)
+
+  const request = requestOf(context, resolved)
+  const hasPublishedPort = Object.values(resolved.ports.outer).some((port) => port !== 0)
+  if (request.count > 1 && hasPublishedPort) {
+    context.refuse(
       `services.${key}.deploy.replicas`,
       'replicas cannot share a published port; list only the port in the container',
     )
   }
-  const request = {
-    volumes: storage.projectVolumes,
-    count,
-    job: isJob ? { kind: 'once' as const, retries: 0 } : null,
-    reserve: {
-      memory_mb: options.memoryReservationMb ?? 0,
-      cpus: reservations?.cpus ?? 0,
-    },
-    depends_on: Object.entries(service.depends_on)
-      .filter(([other]) => other in project.services)
-      .map(([other, { condition }]) => ({ service: nameOf(other), healthy: condition === 'service_healthy' })),
+
+  return { key, name, manifest, request, platform: service.platform || undefined, secrets, texts: storage.texts }
+}
+
+function resolveService(context: ProjectContext, key: string, service: ComposeService): ResolvedService {
+  const { project } = context
+  const name = nameInCluster(context, key)
+  const isJob = Object.values(project.services).some(
+    ({ depends_on }) => depends_on[key]?.condition === 'service_completed_successfully',
+  )
+
+  const storage = new ComposeStorage(context, key, service)
+  const secrets = secretsOf(context, key, service, storage)
+  const connection = connectionOf(context, key, (other) => nameInCluster(context, other))
+  const ports = portsOf(context, key, service, connection)
+
+  const engineOptions: ContainerProgram = {
+    ...engineOptionsOf(service, connection.mode === 'host'),
+    tmpfs: storage.tmpfs,
+    engineSocket: splitMounts(project, service).engineSocket,
   }
-  return { key, name, manifest, request, platform: service.platform || undefined, secrets, texts }
+  if ('network' in connection) engineOptions.network = connection.network
+
+  return { key, name, service, isJob, storage, secrets, connection, ports, engineOptions }
+}
+
+/** Returns the service's secret files, and all of its variables as one more secret, `env`. */
+function secretsOf(
+  { refuse }: ProjectContext,
+  key: string,
+  service: ComposeService,
+  storage: ComposeStorage,
+): Record<string, string> {
+  const secrets = { ...storage.secrets }
+  const variables = withoutNulls(service.environment)
+  if (Object.keys(variables).length > 0) secrets['env'] = JSON.stringify(variables)
+
+  for (const [secret, value] of Object.entries(secrets)) {
+    if (Buffer.byteLength(value) > SECRET_BYTES_MAX)
+      refuse(`services.${key}`, `the secret ${secret} is larger than 64 KiB; mount a file instead`)
+  }
+  return secrets
+}
+
+function manifestOf(context: ProjectContext, resolved: ResolvedService): Manifest {
+  const { key, name, service, isJob, storage, secrets, connection, ports, engineOptions } = resolved
+  const { health, startTimeoutMs, timing }: Health = isJob ? { health: { kind: 'none' } } : healthOf(service)
+
+  const restart = restartOf(service, ports.web !== undefined)
+  const asksForRestarts = Boolean(service.restart || service.deploy?.restart_policy) && restart?.['policy'] !== 'never'
+  const startRetries = asksForRestarts && !isJob ? START_RETRIES : undefined
+
+  return withoutEmpty({
+    name,
+    version: UNVERSIONED,
+    kind: 'container',
+    container: containerOf(context, resolved, { startRetries, healthTiming: timing }),
+    permissions: {
+      net: connection.mode !== 'none',
+      read: storage.read,
+      write: storage.write,
+      ...withoutEmpty({ privileges: privilegesOf(engineOptions) }),
+    },
+    secrets: Object.keys(secrets),
+    ports: ports.outer,
+    web: ports.web && { port: ports.web },
+    health,
+    startTimeoutMs: extendStartTimeout(startTimeoutMs, storage),
+    restart,
+    update: isJob ? undefined : updateOf(context, key, service),
+    limits: limitsOf(service),
+    user: service.user || undefined,
+    stopSignal: service.stop_signal?.toUpperCase().replace(/^(SIG)?/, 'SIG'),
+    stopTimeoutMs: Math.max(1, Math.ceil(service.stop_grace_period ?? STOP_MS_DEFAULT)),
+  }) as Manifest
+}
+
+/** Returns the manifest's `container` section. */
+function containerOf(
+  context: ProjectContext,
+  { key, service, storage, secrets, ports, engineOptions }: ResolvedService,
+  supervision: { startRetries: number | undefined; healthTiming: object | undefined },
+): Record<string, unknown> {
+  return withoutEmpty({
+    ...imageOf(context, key, service),
+    ...commandOf(context, key, service),
+    ...engineOptions,
+    compose: true,
+    ...supervision,
+    envSecret: 'env' in secrets ? 'env' : undefined,
+    files: storage.files,
+    fileMounts: storage.fileMounts,
+    ports: ports.inner,
+    portAddresses: ports.portAddresses,
+    portVariables: ports.web === undefined ? undefined : false,
+    volumes: storage.volumes,
+    volumeOptions: storage.volumeOptions,
+    mounts: storage.mounts,
+    writableMounts: storage.writableMounts,
+  })
+}
+
+/** A database may import a dump at its first start, and would not resume an import that was interrupted. */
+function extendStartTimeout(timeoutMs: number | undefined, { volumes, mounts }: ComposeStorage): number | undefined {
+  const hasFiles = Object.keys({ ...volumes, ...mounts }).length > 0
+  if (!hasFiles) return timeoutMs
+  return Math.max(timeoutMs ?? 0, START_WITH_FILES_MS)
+}
+
+/** Keys such as `mem_limit` override `deploy.resources.limits`. A value of 0 sets no limit. */
+function limitsOf(service: ComposeService): Record<string, unknown> {
+  const limits = service.deploy?.resources?.limits ?? {}
+  const cpusFromQuota = Math.max(0, service.cpu_quota ?? 0) / (service.cpu_period || CPU_PERIOD_US)
+  const cpus = service.cpus ?? limits.cpus ?? cpusFromQuota
+  const pids = service.pids_limit ?? limits.pids ?? 0
+
+  return withoutEmpty({
+    memoryMb: megabytes(service.mem_limit ?? limits.memory),
+    cpus: cpus || undefined,
+    processes: pids > 0 ? Math.min(pids, 65_536) : undefined,
+  })
+}
+
+/** Reports each invalid field of the manifest under the Compose key that it came from. */
+function checkManifest({ refuse }: ProjectContext, { key, name }: ResolvedService, manifest: Manifest): void {
+  for (const { path, problem } of manifestProblems(manifest)) {
+    if (path[0] === 'name') {
+      refuse('name', `${name} is not a valid service name, which ${problem}; choose a project name with --name`)
+      continue
+    }
+
+    // Mounts and volumes are keyed by their path in the container.
+    const target = path.find((part) => part.startsWith('/'))
+    refuse(`services.${key}.${sourceKeyOf(path)}`, target === undefined ? problem : `${target} ${problem}`)
+  }
+}
+
+/** Returns the settings that belong to the deployment rather than to its bundle. */
+function requestOf(
+  context: ProjectContext,
+  { service, isJob, storage, engineOptions }: ResolvedService,
+): ProjectService['request'] & { count: number } {
+  const dependencies = Object.entries(service.depends_on).filter(([other]) => other in context.project.services)
+
+  return {
+    volumes: storage.projectVolumes,
+    count: service.deploy?.replicas ?? service.scale ?? 1,
+    job: isJob ? { kind: 'once', retries: 0 } : null,
+    reserve: {
+      memory_mb: engineOptions.memoryReservationMb ?? 0,
+      cpus: service.deploy?.resources?.reservations?.cpus ?? 0,
+    },
+    depends_on: dependencies.map(([other, { condition }]) => ({
+      service: nameInCluster(context, other),
+      healthy: condition === 'service_healthy',
+    })),
+  }
+}
+
+/** A service that was renamed in the file keeps the name that its old key gave it. */
+function nameInCluster({ project, oldKeys }: ProjectContext, key: string): string {
+  return serviceNameOf(project.name, oldKeys?.get(key) ?? key)
 }
 
 /** Shortens a name that is too long, and keeps it unique. */
@@ -228,11 +321,7 @@ function commandOf({ refuse }: ProjectContext, key: string, { entrypoint, comman
   return { command: program, args }
 }
 
-function healthOf({ healthcheck }: ComposeService): {
-  health?: object | undefined
-  startTimeoutMs?: number | undefined
-  timing?: object
-} {
+function healthOf({ healthcheck }: ComposeService): Health {
   const { test, interval = 0, timeout = 0, start_period: start = 0, retries = 0, disable } = healthcheck ?? {}
   if (disable || test?.[0] === 'NONE') return { health: { kind: 'none' } }
   const timing = { Interval: interval * 1e6, Timeout: timeout * 1e6, StartPeriod: start * 1e6, Retries: retries }

@@ -7,7 +7,7 @@ import { volumeName } from '../../builds/packing/image-defaults.ts'
 import { isBuildSecret, requireBuildSecret } from './build-secrets.ts'
 import { addFromFolder } from './from-folder.ts'
 import { INTEGER, readPlatformFile, replaceDisk, SCALAR } from './platform-file.ts'
-import { isContainer, OLD_ADDRESS, type Proposal } from './proposal.ts'
+import { type Draft, isContainer, OLD_ADDRESS, type Proposal } from './proposal.ts'
 
 const PROCESSES = z.array(z.string()).optional()
 const CHECKS = z.array(z.object({ path: z.string().optional() }))
@@ -34,6 +34,19 @@ const FLY = z
   })
   .partial()
 
+type FlyFile = z.infer<typeof FLY>
+type FlyBuild = NonNullable<FlyFile['build']>
+/** A port that a process listens on, which Fly calls a service. */
+type Listener = z.infer<typeof SERVICE>
+
+/** Where the app's code comes from. All of its processes share it. */
+interface Source {
+  keys: Draft['keys']
+  dockerfile: string | undefined
+}
+
+const INTERNAL_PORT_DEFAULT = 8_080
+
 /** Matches a string or a comment, or else captures an assigned number or date. */
 const TOKEN =
   /"""(?:\\[^]|[^\\])*?"{3,5}|'{3}[^]*?'{3,5}|"(?:\\.|[^"\\\n])*"|'[^'\n]*'|#.*|=[ \t]*((?:[\d+-]|inf|nan)[\w.:+-]*(?: \d\d:[\w.:+-]+)?)/g
@@ -45,64 +58,127 @@ function parseAsWritten(text: string): unknown {
 
 /** Adds the services of fly.toml. */
 export async function addFromFly(proposal: Proposal): Promise<void> {
-  const { folder, warnings } = proposal
   const fly = readPlatformFile(proposal, 'fly.toml', parseAsWritten, FLY) ?? {}
-  const { image, args: allArgs = {}, 'build-target': target } = fly.build ?? {}
-  const { secret = [], plain } = Object.groupBy(Object.entries(allArgs), ([name, value]) =>
-    isBuildSecret(name, value) ? 'secret' : 'plain',
-  )
-  const args = plain && Object.fromEntries(plain)
-  const named = fly.build?.dockerfile?.replace(/^\.?\//, '')
-  const dockerfile = image === undefined ? (named ?? dockerfileOf(folder)) : undefined
-  const source =
-    image !== undefined
-      ? { image }
-      : {
-          path: '.',
-          grant: ['net'],
-          ...(dockerfile === undefined
-            ? { build: true }
-            : (named ?? args ?? target) && { container: { build: { dockerfile: named, args, target } } }),
-        }
-  const listeners = [...(fly.http_service ? [fly.http_service] : []), ...(fly.services ?? [])]
-  const processes = Object.entries<string>(fly.processes ?? {})
-  for (const [name, command] of processes)
-    proposal.add(name, { ...source, command: command || undefined }, { dockerfile })
-  if (processes.length === 0) {
-    if ((image ?? dockerfile) === undefined) await addFromFolder(proposal)
-    else proposal.add('web', source, { dockerfile, hosts: [] })
-  }
-  for (const [index, draft] of proposal.drafts.entries()) {
-    const { keys } = draft
-    const isOwn = (each: { processes?: string[] | undefined }): boolean | undefined =>
-      processes.length === 0 ? undefined : each.processes?.includes(draft.key)
-    const [listener, ...further] = listeners.filter((each) => isOwn(each) ?? index === 0)
-    if (listener) {
-      draft.hosts = []
-      if (isContainer(draft)) keys.port = listener.internal_port ?? 8_080
-      const path = (listener.checks ?? listener.http_checks)?.[0]?.path
-      if (path?.startsWith('/')) keys.health = { kind: 'http', path }
-    }
-    for (const each of further)
-      warnings.add(`${draft.key} also listens on port ${each.internal_port}. Add it to "ports"`)
+  const build = fly.build ?? {}
+  const source = sourceOf(proposal.folder, build)
+
+  await addServices(proposal, fly, source)
+  for (const draft of proposal.drafts) {
+    applyListeners(proposal, draft, listenersOf(proposal, draft, fly))
     for (const [name, value] of Object.entries(fly.env ?? {})) proposal.importVariable(draft, name, value)
-    for (const mount of [fly.mounts ?? []].flat().filter((each) => isOwn(each) ?? true)) {
-      if (isContainer(draft))
-        keys.volumes = [...(keys.volumes ?? []), `${volumeName(mount.source)}:${mount.destination}`]
-      else replaceDisk(proposal, draft, volumeName(mount.source), mount.destination)
-    }
+    addMounts(proposal, draft, fly)
   }
-  const main = proposal.drafts.find(({ hosts }) => hosts) ?? proposal.drafts[0]
-  if (main) main.keys.release = fly.deploy?.release_command ?? main.keys.release
-  for (const [name] of secret) replaceSecretArgument(proposal, name)
-  for (const [name, value] of plain ?? [])
-    if (OLD_ADDRESS.test(value))
-      warnings.add(`the build argument ${name} has an address on the previous platform. Replace it`)
+  applyReleaseCommand(proposal, fly)
+  reviewBuildArguments(proposal, build)
+
   proposal.summary.add('fly.toml lists no secrets. Add those from "fly secrets list" to "secrets"')
-  if (/\blitefs\b/.test(sourceText(folder, dockerfile ?? '')))
-    warnings.add(
+  if (/\blitefs\b/.test(sourceText(proposal.folder, source.dockerfile ?? '')))
+    proposal.warnings.add(
       "the image uses LiteFS, which needs Fly's Consul. Start the app directly, with its database in the volume",
     )
+}
+
+/** Prefers a ready-made image, then a Dockerfile, and otherwise builds the folder as a program. */
+function sourceOf(folder: string, build: FlyBuild): Source {
+  const { image, 'build-target': target } = build
+  if (image !== undefined) return { keys: { image }, dockerfile: undefined }
+
+  const keys = { path: '.', grant: ['net'] }
+  const namedDockerfile = build.dockerfile?.replace(/^\.?\//, '')
+  const dockerfile = namedDockerfile ?? dockerfileOf(folder)
+  if (dockerfile === undefined) return { keys: { ...keys, build: true }, dockerfile }
+
+  const { plain } = splitBuildArguments(build)
+  const args = plain.length > 0 ? Object.fromEntries(plain) : undefined
+  const hasBuildSettings = Boolean(namedDockerfile ?? args ?? target)
+  if (!hasBuildSettings) return { keys, dockerfile }
+
+  const container = { build: { dockerfile: namedDockerfile, args, target } }
+  return { keys: { ...keys, container }, dockerfile }
+}
+
+function splitBuildArguments({ args = {} }: FlyBuild): Record<'secret' | 'plain', [name: string, value: string][]> {
+  const { secret = [], plain = [] } = Object.groupBy(Object.entries(args), ([name, value]) =>
+    isBuildSecret(name, value) ? 'secret' : 'plain',
+  )
+  return { secret, plain }
+}
+
+/** Adds a service for each process. Without processes, it adds one container, or else what the folder contains. */
+async function addServices(proposal: Proposal, fly: FlyFile, { keys, dockerfile }: Source): Promise<void> {
+  const processes = Object.entries<string>(fly.processes ?? {})
+  if (processes.length > 0) {
+    for (const [name, command] of processes)
+      proposal.add(name, { ...keys, command: command || undefined }, { dockerfile })
+  } else if (keys.image !== undefined || dockerfile !== undefined) {
+    proposal.add('web', keys, { dockerfile, hosts: [] })
+  } else {
+    await addFromFolder(proposal)
+  }
+}
+
+/** Returns the processes that a section is limited to. Its list counts only if the file defines processes. */
+function ownersOf(section: { processes?: string[] | undefined }, fly: FlyFile): string[] | undefined {
+  const hasProcesses = Object.keys(fly.processes ?? {}).length > 0
+  return hasProcesses ? section.processes : undefined
+}
+
+/** A listener without owners belongs to the first service. */
+function listenersOf(proposal: Proposal, draft: Draft, fly: FlyFile): Listener[] {
+  const listeners = [...(fly.services ?? [])]
+  if (fly.http_service) listeners.unshift(fly.http_service)
+
+  return listeners.filter((listener) => {
+    const owners = ownersOf(listener, fly)
+    return owners ? owners.includes(draft.key) : draft === proposal.drafts[0]
+  })
+}
+
+/** The first listener gives the service its HTTP port and health check. The user has to add the others. */
+function applyListeners(proposal: Proposal, draft: Draft, listeners: readonly Listener[]): void {
+  const [first, ...others] = listeners
+  if (!first) return
+
+  // An empty list marks a service that serves HTTP requests.
+  draft.hosts = []
+  if (isContainer(draft)) draft.keys.port = first.internal_port ?? INTERNAL_PORT_DEFAULT
+
+  const checks = first.checks ?? first.http_checks
+  const path = checks?.[0]?.path
+  if (path?.startsWith('/')) draft.keys.health = { kind: 'http', path }
+
+  for (const other of others)
+    proposal.warnings.add(`${draft.key} also listens on port ${other.internal_port}. Add it to "ports"`)
+}
+
+/** Turns a service's mounts into volumes. A mount without owners belongs to every service. */
+function addMounts(proposal: Proposal, draft: Draft, fly: FlyFile): void {
+  const mounts = [fly.mounts ?? []].flat()
+  for (const mount of mounts) {
+    const owners = ownersOf(mount, fly)
+    if (owners && !owners.includes(draft.key)) continue
+
+    const volume = volumeName(mount.source)
+    if (isContainer(draft)) draft.keys.volumes = [...(draft.keys.volumes ?? []), `${volume}:${mount.destination}`]
+    else replaceDisk(proposal, draft, volume, mount.destination)
+  }
+}
+
+/** The command must run once per deploy, so only one service gets it, preferably one that serves HTTP requests. */
+function applyReleaseCommand(proposal: Proposal, fly: FlyFile): void {
+  const main = proposal.drafts.find(({ hosts }) => hosts) ?? proposal.drafts[0]
+  if (main) main.keys.release = fly.deploy?.release_command ?? main.keys.release
+}
+
+/** Replaces the arguments that look like secrets, and warns about those that point to the previous platform. */
+function reviewBuildArguments(proposal: Proposal, build: FlyBuild): void {
+  const { secret, plain } = splitBuildArguments(build)
+  for (const [name] of secret) replaceSecretArgument(proposal, name)
+
+  for (const [name, value] of plain) {
+    if (OLD_ADDRESS.test(value))
+      proposal.warnings.add(`the build argument ${name} has an address on the previous platform. Replace it`)
+  }
 }
 
 /** An argument can be read from the image, so the builds get a secret instead. */

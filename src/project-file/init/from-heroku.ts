@@ -3,7 +3,7 @@ import type { DatabaseKind } from '../../base/services/databases.ts'
 import { describeJsonError } from '../../base/json/json-text.ts'
 import { text as sourceText } from '../../builds/detect/project.ts'
 import { INTEGER, readPlatformFile, SCALAR } from './platform-file.ts'
-import { addVariables, type Proposal } from './proposal.ts'
+import { addVariables, type Draft, type Proposal } from './proposal.ts'
 import { serverOf } from '../../databases/engines/engines.ts'
 
 const VARIABLE = z.looseObject({ value: SCALAR, generator: z.string(), required: z.boolean() }).partial()
@@ -26,6 +26,12 @@ const APP = z
     cron: z.array(z.object({ command: z.string(), schedule: z.string() })),
   })
   .partial()
+
+type HerokuApp = z.infer<typeof APP>
+type Addon = NonNullable<HerokuApp['addons']>[number]
+
+/** Matches the buildpacks for languages and metrics, which need no replacement. */
+const UNNEEDED_BUILDPACK = /\b(nodejs|python|ruby|php|go|java|jvm|gradle|metrics)(\.git)?(#.*)?$/
 
 const ADDONS = new Map<string, [kind: DatabaseKind, attachment: string]>([
   ['heroku-postgresql', ['postgres', 'DATABASE']],
@@ -53,51 +59,83 @@ export function hasHerokuFile(folder: string): boolean {
 
 /** Applies the app.json of Heroku or Dokku to the folder's services. */
 export function applyHerokuFile(proposal: Proposal): void {
-  const { drafts, guesses, warnings } = proposal
-  const {
-    env = {},
-    addons = [],
-    formation = {},
-    scripts,
-    cron = [],
-    buildpacks = [],
-  } = readPlatformFile(proposal, 'app.json', parseAsWritten, APP) ?? {}
-  const [first] = drafts
-  for (const { command, schedule } of cron)
-    proposal.add(
-      'job',
-      { path: '.', build: structuredClone(first?.keys.build), command, cron: schedule, grant: ['net'] },
-      { dockerfile: first?.dockerfile },
+  const app = readPlatformFile(proposal, 'app.json', parseAsWritten, APP) ?? {}
+
+  // The jobs come first, so that they get the databases and variables too.
+  addCronJobs(proposal, app)
+  for (const addon of app.addons ?? []) replaceAddon(proposal, addon)
+
+  for (const draft of proposal.drafts) {
+    importVariables(proposal, draft, app)
+    applyInstanceCount(proposal, draft, app)
+  }
+
+  warnAboutSkippedSteps(proposal, app)
+}
+
+/** Each job becomes a service that is built like the first one. */
+function addCronJobs(proposal: Proposal, { cron = [] }: HerokuApp): void {
+  const [first] = proposal.drafts
+  for (const { command, schedule } of cron) {
+    const keys = { path: '.', build: structuredClone(first?.keys.build), command, cron: schedule, grant: ['net'] }
+    proposal.add('job', keys, { dockerfile: first?.dockerfile })
+  }
+}
+
+/** Replaces a database add-on with a database whose URL every service gets. Any other add-on causes a warning. */
+function replaceAddon(proposal: Proposal, addon: Addon): void {
+  const { plan, as: customAttachment, options } = typeof addon === 'string' ? { plan: addon } : addon
+  const addonName = plan.replace(/:.*/, '')
+  const counterpart = ADDONS.get(addonName)
+  if (!counterpart) {
+    const hint = plan.startsWith('scheduler') ? ' with a service that has "cron"' : ''
+    proposal.warnings.add(`the add-on ${plan} of app.json has no counterpart. Replace it${hint}`)
+    return
+  }
+
+  const [kind, defaultAttachment] = counterpart
+  const name = serverOf(kind).holds === 'tables' ? 'db' : kind
+  const key = proposal.addDatabase(name, kind, options?.version)
+
+  const variable = `${customAttachment ?? defaultAttachment}_URL`
+  for (const draft of proposal.drafts) addVariables(draft, { [variable]: `{url:${key}}` })
+}
+
+function importVariables(proposal: Proposal, draft: Draft, { env = {} }: HerokuApp): void {
+  for (const [name, variable] of Object.entries(env)) {
+    if (typeof variable === 'string') {
+      proposal.importVariable(draft, name, variable)
+    } else if (variable.generator === 'secret') {
+      proposal.generate(draft, name)
+    } else if (variable.value) {
+      proposal.importVariable(draft, name, variable.value)
+    } else if (variable.required === false) {
+      proposal.guesses.add(`The optional variable ${name} is not set`)
+    } else {
+      // A required variable without a value becomes a secret that the user has to set.
+      proposal.importVariable(draft, name, undefined)
+    }
+  }
+}
+
+function applyInstanceCount({ warnings }: Proposal, draft: Draft, { formation = {} }: HerokuApp): void {
+  const quantity = Array.isArray(formation) ? undefined : formation[draft.key]?.quantity
+  if (quantity === 0)
+    warnings.add(`app.json runs no instance of ${draft.key}. Remove that service if you do not need it`)
+  else draft.keys.count = quantity
+}
+
+/** Warns about the buildpacks and the script that ran on the previous platform, but do not run here. */
+function warnAboutSkippedSteps({ warnings }: Proposal, { buildpacks = [], scripts }: HerokuApp): void {
+  for (const { url = '' } of buildpacks) {
+    if (UNNEEDED_BUILDPACK.test(url)) continue
+
+    const name = url.replace(/.*\//, '')
+    warnings.add(
+      `the buildpack ${name} of app.json does not run. Add what it installs to "build.packages", or remove its programs from the commands`,
     )
-  for (const addon of addons) {
-    const { plan, as, options } = typeof addon === 'string' ? { plan: addon } : addon
-    const [kind, attachment] = ADDONS.get(plan.replace(/:.*/, '')) ?? []
-    if (kind === undefined) {
-      warnings.add(
-        `the add-on ${plan} of app.json has no counterpart. Replace it${plan.startsWith('scheduler') ? ' with a service that has "cron"' : ''}`,
-      )
-      continue
-    }
-    const key = proposal.addDatabase(serverOf(kind).holds === 'tables' ? 'db' : kind, kind, options?.version)
-    for (const draft of drafts) addVariables(draft, { [`${as ?? attachment}_URL`]: `{url:${key}}` })
   }
-  for (const draft of drafts) {
-    for (const [name, written] of Object.entries(env)) {
-      const { value, generator, required } = typeof written === 'object' ? written : { value: written }
-      if (generator === 'secret') proposal.generate(draft, name)
-      else if ((value ?? '') === '' && required === false) guesses.add(`The optional variable ${name} is not set`)
-      else proposal.importVariable(draft, name, value === '' && typeof written === 'object' ? undefined : value)
-    }
-    const quantity = Array.isArray(formation) ? undefined : formation[draft.key]?.quantity
-    if (quantity === 0)
-      warnings.add(`app.json runs no instance of ${draft.key}. Remove that service if you do not need it`)
-    else draft.keys.count = quantity
-  }
-  for (const { url = '' } of buildpacks)
-    if (!/\b(nodejs|python|ruby|php|go|java|jvm|gradle|metrics)(\.git)?(#.*)?$/.test(url))
-      warnings.add(
-        `the buildpack ${url.replace(/.*\//, '')} of app.json does not run. Add what it installs to "build.packages", or remove its programs from the commands`,
-      )
+
   if (scripts?.postdeploy)
     warnings.add(
       'the "postdeploy" script of app.json does not run. If "release" does not cover it, run it once with p2p exec',

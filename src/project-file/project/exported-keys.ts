@@ -20,86 +20,154 @@ export interface ExportedService {
   note: (text: string) => void
 }
 
+/** Keys of a service in `p2p.yaml`, in the order in which they are written. */
+type FileKeys = Record<string, unknown>
+
 /** Returns the keys of `p2p.yaml` that give a running deployment. Defaults are omitted. */
-export function exportedKeys({ project, keys, deployment, definition, env, hosts, note }: ExportedService): object {
-  const { service, count, placement, update, job, release, reserve, secrets, uses = {}, depends_on: after } = deployment
-  const { [ENGINE_LABEL]: engine, ...label } = placement.labels
-  const { database } = deployment
-  if (database) delete label[serverLabel(database)]
-  const isWritten = ([name]: [string, string]): boolean => !isImpliedByUrl(name, definition)
-  const inFile = (text: string): string => text.replace(/^[^:]+/, (name) => keys.get(name) ?? name)
-  const secretName = (name: string): string => {
-    const own = name.startsWith(`${project}/`) ? name.slice(project.length + 1) : undefined
-    return own !== undefined && !own.includes('/') ? own : name.includes('/') ? name : `/${name}`
+export function exportedKeys(exported: ExportedService): object {
+  const { keys, deployment, definition } = exported
+  const impliedGrants = { ...NO_PERMISSIONS, net: deployment.database !== undefined }
+
+  const all: FileKeys = {
+    name: hasDefaultName(exported) ? undefined : deployment.service,
+    ...definition,
+    ...hostKeys(exported),
+    ...placementKeys(deployment),
+    grant: missingGrants(toCamelCase(deployment.granted), impliedGrants),
+    env: exportedVariables(exported),
+    secrets: exportedSecrets(exported),
+    uses: exportedUses(exported),
+    config: deployment.config,
+    after: deployment.depends_on.map(
+      ({ service, healthy }) => targetInFile(service, keys) + (healthy ? '=healthy' : ''),
+    ),
+    ...strategyKeys(deployment),
+    ...rolloutKeys(deployment),
+    ...jobKeys(deployment),
   }
+
+  const written = Object.entries(all).filter(([key, value]) => {
+    if (value === undefined) return false
+    // The definition's empty values have a meaning: an empty `ports` says that the service does not listen.
+    return key in definition || !['[]', '{}'].includes(JSON.stringify(value))
+  })
+  return Object.fromEntries(written)
+}
+
+function hasDefaultName({ project, keys, deployment }: ExportedService): boolean {
+  const { service } = deployment
+  return deployment.project !== undefined && service === `${project}-${keys.get(service)}`
+}
+
+/** The file has one `login` and one `sticky` for all hosts of a service. Settings that do not fit get a note. */
+function hostKeys({ deployment, hosts, note }: ExportedService): FileKeys {
+  const { service } = deployment
   const logins = new Set(hosts.map(({ login }) => login))
   if (logins.size > 1)
     note(`The hosts of ${service} need different roles. They keep them, but the file does not say so`)
+
   const sticky = new Set(hosts.map((host) => host.sticky))
   if (sticky.size > 1)
     note(`Only some hosts of ${service} have sticky sessions, so the file has none. Add "sticky: true" for all of them`)
+
   for (const { host, allow, has_password: hasPassword } of hosts) {
     if (allow ?? hasPassword)
       note(
         `${host} keeps its access rules, but the file does not hold them. On a new cluster, set them with p2p hosts set`,
       )
   }
-  // `{url:db.host}` is deployed as a plain variable with `{uses:db.host}`.
-  const urls = Object.fromEntries(
-    Object.entries(definition['env'] ?? {}).filter(([, text]) => /\{(url|git):/.test(String(text))),
-  )
-  const all = {
-    name: service === `${project}-${keys.get(service)}` && deployment.project !== undefined ? undefined : service,
-    ...definition,
+
+  return {
     hosts: hosts.map(({ host }) => host),
     login: logins.size === 1 ? hosts[0]?.login : undefined,
     sticky: sticky.size === 1 ? hosts[0]?.sticky : undefined,
+  }
+}
+
+function placementKeys({ count, placement, reserve, database }: ApiDeployment): FileKeys {
+  // A deploy adds the labels for the container engine and the database server automatically.
+  const label = { ...placement.labels }
+  delete label[ENGINE_LABEL]
+  if (database) delete label[serverLabel(database)]
+
+  return {
     count: count === DEPLOYMENT_DEFAULTS.count ? undefined : count,
     label,
     'spread-by': placement.spread_by,
     'per-node': placement.per_node_max,
     memory: reserve.memory_mb || undefined,
     cpus: reserve.cpus || undefined,
-    grant: missingGrants(toCamelCase(deployment.granted), { ...NO_PERMISSIONS, net: database !== undefined }),
-    env: { ...(definition['env'] as object | undefined), ...env, ...urls },
-    secrets: {
-      ...Object.fromEntries(
-        Object.entries(database ? {} : secrets)
-          .filter(isWritten)
-          .map(([name, secret]) => [name, secretName(secret)]),
-      ),
-      ...(definition['secrets'] as object | undefined),
-    },
-    uses: Object.fromEntries(
-      Object.entries(uses)
-        .filter(isWritten)
-        .map(([name, target]) => [name, inFile(target)]),
-    ),
-    config: deployment.config,
-    after: after.map((each) => `${inFile(each.service)}${each.healthy ? '=healthy' : ''}`),
-    ...(update.kind === 'all-at-once'
-      ? { strategy: update.kind }
-      : update.kind === 'canary' || !deployment.grows_batches
-        ? { strategy: update.kind, batch: deployment.grows_batches ? undefined : update.batch }
-        : {}),
+  }
+}
+
+/** The running values override those of the definition, except where a deploy has replaced a placeholder. */
+function exportedVariables({ definition, env }: ExportedService): object {
+  const defined = (definition['env'] ?? {}) as object
+  // `{url:db.host}` is deployed as a plain variable with `{uses:db.host}`.
+  const withPlaceholders = Object.entries(defined).filter(([, text]) => /\{(url|git):/.test(String(text)))
+  return { ...defined, ...env, ...Object.fromEntries(withPlaceholders) }
+}
+
+/** Omits the secrets that a deploy adds automatically, for a database or for a `{url:…}`. */
+function exportedSecrets({ project, deployment, definition }: ExportedService): object {
+  const deployed = deployment.database ? {} : deployment.secrets
+  const explicit = Object.entries(deployed)
+    .filter(([name]) => !isImpliedByUrl(name, definition))
+    .map(([name, secret]) => [name, secretInFile(secret, project)] as const)
+  return { ...Object.fromEntries(explicit), ...(definition['secrets'] as object | undefined) }
+}
+
+/** In the file, a bare name belongs to the project: `PROJECT/key` becomes `key`, and `key` becomes `/key`. */
+function secretInFile(secret: string, project: string): string {
+  if (!secret.includes('/')) return `/${secret}`
+  if (!secret.startsWith(`${project}/`)) return secret
+
+  const shortName = secret.slice(project.length + 1)
+  return shortName.includes('/') ? secret : shortName
+}
+
+function exportedUses({ keys, deployment, definition }: ExportedService): object {
+  const explicit = Object.entries(deployment.uses ?? {}).filter(([name]) => !isImpliedByUrl(name, definition))
+  return Object.fromEntries(explicit.map(([name, target]) => [name, targetInFile(target, keys)]))
+}
+
+/** Replaces the service in `SERVICE` or `SERVICE:PORT` with its key, if that service is exported too. */
+function targetInFile(target: string, keys: ExportedService['keys']): string {
+  return target.replace(/^[^:]+/, (service) => keys.get(service) ?? service)
+}
+
+/** The default is a rolling update whose batches grow. */
+function strategyKeys({ update, grows_batches: growsBatches }: ApiDeployment): FileKeys {
+  if (update.kind === 'all-at-once') return { strategy: update.kind }
+  if (!growsBatches) return { strategy: update.kind, batch: update.batch }
+  if (update.kind === 'canary') return { strategy: update.kind, batch: undefined }
+  return {}
+}
+
+function rolloutKeys(deployment: ApiDeployment): FileKeys {
+  const { update, release, healthy_ms: healthyMs, deadline_ms: deadlineMs } = deployment
+  return {
     watch: update.kind === 'canary' ? durationText(update.watch_ms) : undefined,
-    'healthy-for':
-      deployment.healthy_ms === DEPLOYMENT_DEFAULTS.healthyMs ? undefined : durationText(deployment.healthy_ms),
-    // A container's default depends on its image.
-    deadline:
-      deployment.deadline_ms === (database ? DATABASE_START_MS : engine === undefined && DEPLOYMENT_DEFAULTS.deadlineMs)
-        ? undefined
-        : durationText(deployment.deadline_ms),
+    'healthy-for': healthyMs === DEPLOYMENT_DEFAULTS.healthyMs ? undefined : durationText(healthyMs),
+    deadline: deadlineMs === defaultDeadlineMs(deployment) ? undefined : durationText(deadlineMs),
     check: deployment.check,
     release: release?.is_from_manifest ? undefined : release?.command,
     'release-timeout': deployment.release_timeout_ms && durationText(deployment.release_timeout_ms),
-    ...(job?.kind === 'cron' ? { cron: job.schedule, 'time-zone': job.time_zone } : job && { once: true }),
-    retries: job?.retries,
   }
-  // An empty `ports` says that the service does not listen.
-  const isEmpty = (key: string, value: unknown): boolean =>
-    !(key in definition) && ['[]', '{}'].includes(JSON.stringify(value))
-  return Object.fromEntries(Object.entries(all).filter(([key, value]) => value !== undefined && !isEmpty(key, value)))
+}
+
+/** Returns undefined for a container, whose default depends on its image. */
+function defaultDeadlineMs({ database, placement }: ApiDeployment): number | undefined {
+  if (database) return DATABASE_START_MS
+
+  const isContainer = placement.labels[ENGINE_LABEL] !== undefined
+  return isContainer ? undefined : DEPLOYMENT_DEFAULTS.deadlineMs
+}
+
+function jobKeys({ job }: ApiDeployment): FileKeys {
+  if (!job) return { retries: undefined }
+  if (job.kind === 'cron') return { cron: job.schedule, 'time-zone': job.time_zone, retries: job.retries }
+  return { once: true, retries: job.retries }
 }
 
 function durationText(ms: number): string {

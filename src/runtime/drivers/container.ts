@@ -8,6 +8,7 @@ import { type ContainerEngine, NAME_LABEL } from '../containers/container-engine
 import { STOP_LABEL } from '../containers/container-guard.ts'
 import { type MountNeeds, mountBinds, volumeFolders } from '../containers/container-mounts.ts'
 import { EngineError, ignoreStatuses } from '../containers/engine-client.ts'
+import type { EngineNetwork } from '../containers/engine-networks.ts'
 import { hostConfigOf, requirePrivileges } from '../containers/host-config.ts'
 import { type ContainerImage, type ContainerProgram, hostnameOf } from '../../service/definition/container.ts'
 import type { ServiceSpec } from '../service-spec.ts'
@@ -45,6 +46,15 @@ export interface OneOff {
   env: Readonly<Record<string, string>>
   hasInput: boolean
   isTerminal: boolean
+}
+
+interface Networking {
+  /** The engine's `NetworkMode`. */
+  mode: string
+  /** The address at which the container reaches the node. */
+  nodeAddress?: string | undefined
+  /** The networks in which the container has its own address. */
+  networks: readonly EngineNetwork[]
 }
 
 export interface InnerPort {
@@ -104,6 +114,7 @@ export class Container {
   }
 
   /**
+   * Creates the container in the engine, with its networks, files and volumes, but does not start it.
    * @param ports the node's ports to publish, by name
    * @param owner the container whose network this one shares
    * @throws {RpcError} P2P_SERVICE_LOAD_FAILED; {EngineError}
@@ -114,89 +125,48 @@ export class Container {
     oneOff?: OneOff,
     owner?: string,
   ): Promise<void> {
-    const { spec, stopTimeoutMs, slot = 0 } = this.#runSpec
-    const { user, stopSignal, web } = spec.manifest
-    const { cwd, portVariables = true, domainname, labels, hostNamespaces = [], engineSocket = [] } = this.#program
+    const { spec, stopTimeoutMs } = this.#runSpec
     requirePrivileges(spec)
     const image = await this.#engine.images.ensure(imageOf(spec), signal)
     const { isPodman } = await this.#engine.client.version()
-    const usesHost = hostNamespaces.includes('network')
-    const sharedMode = usesHost ? 'host' : owner && `container:${owner}`
-    const [network, ...otherNetworks] =
-      spec.permissions.net && !sharedMode
-        ? await this.#engine.networks.join(this.name, spec, oneOff ? undefined : slot)
-        : []
-    if (usesHost) this.#addresses.resolve([LOOPBACK])
-    const nodeAddress = usesHost ? LOOPBACK : network?.nodeAddress
+
+    const { mode, nodeAddress, networks } = await this.#joinNetworks(oneOff, owner)
     this.#usesAt = usesPlaceOf(nodeAddress, isPodman)
     await this.#openUses(this.#usesAt)
-    const port = portVariables && web && portOf(this.#values.ports, web.port)
-    const variables = {
-      ...(port && { PORT: port, HOST: '0.0.0.0' }),
-      ...serviceVariables(spec, this.#values),
-      ...oneOff?.env,
-    }
-    const bindings = usesHost ? {} : this.#bindings(ports)
-    // As in Docker, a container in another network namespace takes its name from there.
-    const isNamed = !owner && !hostNamespaces.includes('uts') && (!usesHost || this.#program.hostname !== undefined)
+
+    const environment = this.#environment(oneOff)
+    const bindings = this.#usesHostNetwork ? {} : this.#bindings(ports)
     const stopSeconds = Math.ceil(stopTimeoutMs / 1_000)
-    this.#mounts = await mountBinds(this.#needs, spec)
-    const mounts = await this.#engine.mountCopies.create(this.name, this.#mounts, {
-      writable: this.#program.writableMounts,
-      user,
-    })
-    const body = {
+    const mounts = await this.#prepareMounts()
+
+    const body: Record<string, unknown> = {
       Image: image,
-      // Podman ignores a separate domain name.
-      Hostname: isNamed ? this.#hostname(oneOff) + (isPodman && domainname ? `.${domainname}` : '') : undefined,
-      Domainname: domainname,
+      Hostname: this.#requestedHostname(oneOff, owner, isPodman),
+      Domainname: this.#program.domainname,
       ...this.#command(oneOff),
-      Env: Object.entries(variables).map(([name, value]) => `${name}=${value}`),
-      User: user,
-      WorkingDir: cwd,
-      StopSignal: stopSignal,
+      Env: environment,
+      User: spec.manifest.user,
+      WorkingDir: this.#program.cwd,
+      StopSignal: spec.manifest.stopSignal,
       StopTimeout: stopSeconds,
       Healthcheck: { Test: ['NONE'] },
       ExposedPorts: Object.fromEntries(Object.keys(bindings).map((key) => [key, {}])),
-      Labels: {
-        // A proxy that reads labels must not send requests to a command.
-        ...(!oneOff && labels),
-        ...this.#engine.labelsOf(this.name),
-        [NAME_LABEL]: this.name,
-        // Another node may take over a singleton soon after this node has died.
-        [STOP_LABEL]: String(spec.lease || oneOff ? 0 : stopSeconds),
-      },
-      HostConfig: {
-        ...hostConfigOf(spec.manifest, isPodman, nodeAddress),
-        Binds: [
-          ...engineSocket.map((target) => `${this.#engine.client.socketPath}:${target}`),
-          ...mounts,
-          ...(await this.#fileBinds()),
-          ...(await this.#volumeBinds()),
-        ],
-        ...(this.#subpaths.length > 0 && { Mounts: this.#subpaths }),
-        NetworkMode: sharedMode ?? network?.name ?? 'none',
-        PortBindings: bindings,
-      },
-      ...(network && { NetworkingConfig: { EndpointsConfig: { [network.name]: network.endpoint } } }),
+      Labels: this.#labels(oneOff, stopSeconds),
     }
+
+    const hostConfig = hostConfigOf(spec.manifest, isPodman, nodeAddress)
+    const storage = await this.#createStorage(mounts)
+    body['HostConfig'] = { ...hostConfig, ...storage, NetworkMode: mode, PortBindings: bindings }
+
+    // Before version 25, Docker creates a container in only one network, so the others are connected afterwards.
+    const [firstNetwork, ...otherNetworks] = networks
+    if (firstNetwork) body['NetworkingConfig'] = { EndpointsConfig: { [firstNetwork.name]: firstNetwork.endpoint } }
+
     signal.throwIfAborted()
     await this.#engine.client.call('POST', '/containers/create', { query: { name: this.name }, body })
-    // Before version 25, Docker creates a container in only one network.
-    for (const { name, endpoint } of otherNetworks) {
-      const connection = { Container: this.name, EndpointConfig: endpoint }
-      const { client } = this.#engine
-      // Podman's response is not JSON.
-      await client.read(await client.open('POST', `/networks/${name}/connect`, { body: connection }))
-    }
-    for (const volume of this.#volumes) {
-      // If the volume was pruned a moment ago, the engine has replaced it with one that stores the data elsewhere.
-      const { Options } = await this.#engine.client.call<{ Options?: { device?: string } | null }>(
-        'GET',
-        `/volumes/${volume}`,
-      )
-      if (!Options?.device) throw new EngineError(`Volume ${volume} was removed while the container was being created`)
-    }
+
+    for (const network of otherNetworks) await this.#connectTo(network)
+    for (const volume of this.#volumes) await this.#verifyVolume(volume)
   }
 
   /** Returns what the next node process needs for {@link adopt}. */
@@ -213,7 +183,7 @@ export class Container {
   async adopt({ container, files, exit }: RunRecord): Promise<void> {
     this.#volumes.push(...(container?.volumes ?? []))
     if (files !== undefined) this.#files = new ExecFiles(files, undefined)
-    if (this.#program.hostNamespaces?.includes('network')) this.#addresses.resolve([LOOPBACK])
+    if (this.#usesHostNetwork) this.#addresses.resolve([LOOPBACK])
     if (container?.usesAt && !exit) await this.#openUses(container.usesAt)
   }
 
@@ -288,6 +258,101 @@ export class Container {
     await this.#files?.remove().catch(() => {})
     await this.#engine.remove(this.name)
     await Promise.allSettled(this.#volumes.map((volume) => this.#engine.client.call('DELETE', `/volumes/${volume}`)))
+  }
+
+  /** Chooses the container's networks: the node's, those of `owner`, its own, or none without the `net` permission. */
+  async #joinNetworks(oneOff: OneOff | undefined, owner: string | undefined): Promise<Networking> {
+    const { spec, slot = 0 } = this.#runSpec
+    if (this.#usesHostNetwork) {
+      this.#addresses.resolve([LOOPBACK])
+      return { mode: 'host', nodeAddress: LOOPBACK, networks: [] }
+    }
+    if (owner) return { mode: `container:${owner}`, networks: [] }
+    if (!spec.permissions.net) return { mode: 'none', networks: [] }
+
+    const networks = await this.#engine.networks.join(this.name, spec, oneOff ? undefined : slot)
+    const [first] = networks
+    return { mode: first?.name ?? 'none', nodeAddress: first?.nodeAddress, networks }
+  }
+
+  get #usesHostNetwork(): boolean {
+    return this.#program.hostNamespaces?.includes('network') ?? false
+  }
+
+  async #connectTo({ name, endpoint }: EngineNetwork): Promise<void> {
+    const connection = { Container: this.name, EndpointConfig: endpoint }
+    const { client } = this.#engine
+    // Podman's response is not JSON.
+    await client.read(await client.open('POST', `/networks/${name}/connect`, { body: connection }))
+  }
+
+  /** If a volume was pruned a moment ago, the engine has replaced it with one that stores the data elsewhere. */
+  async #verifyVolume(volume: string): Promise<void> {
+    const { Options } = await this.#engine.client.call<{ Options?: { device?: string } | null }>(
+      'GET',
+      `/volumes/${volume}`,
+    )
+    if (!Options?.device) throw new EngineError(`Volume ${volume} was removed while the container was being created`)
+  }
+
+  /** Returns the variables as `NAME=value`. They may contain the addresses of `uses`, so open those first. */
+  #environment(oneOff: OneOff | undefined): string[] {
+    const { spec } = this.#runSpec
+    const { web } = spec.manifest
+    const { portVariables = true } = this.#program
+    const port = portVariables && web && portOf(this.#values.ports, web.port)
+    const defaults = port ? { PORT: port, HOST: '0.0.0.0' } : {}
+
+    const variables = { ...defaults, ...serviceVariables(spec, this.#values), ...oneOff?.env }
+    return Object.entries(variables).map(([name, value]) => `${name}=${value}`)
+  }
+
+  /** Returns the binds for `container.mounts`, and remembers their sources so that {@link start} can verify them. */
+  async #prepareMounts(): Promise<string[]> {
+    const { spec } = this.#runSpec
+    this.#mounts = await mountBinds(this.#needs, spec)
+    return this.#engine.mountCopies.create(this.name, this.#mounts, {
+      writable: this.#program.writableMounts,
+      user: spec.manifest.user,
+    })
+  }
+
+  /** Creates the in-memory files and the volumes. Returns the part of `HostConfig` that mounts them and `mounts`. */
+  async #createStorage(mounts: readonly string[]): Promise<{ Binds: string[]; Mounts?: object[] }> {
+    const { engineSocket = [] } = this.#program
+    const sockets = engineSocket.map((target) => `${this.#engine.client.socketPath}:${target}`)
+    const files = await this.#fileBinds()
+    const volumes = await this.#volumeBinds()
+
+    const binds = [...sockets, ...mounts, ...files, ...volumes]
+    if (this.#subpaths.length === 0) return { Binds: binds }
+    return { Binds: binds, Mounts: this.#subpaths }
+  }
+
+  #labels(oneOff: OneOff | undefined, stopSeconds: number): Record<string, string> {
+    // A proxy that reads labels must not send requests to a command.
+    const customLabels = oneOff ? {} : this.#program.labels
+    // Another node may take over a singleton soon after this node has died.
+    const stopsImmediately = Boolean(this.#runSpec.spec.lease || oneOff)
+
+    return {
+      ...customLabels,
+      ...this.#engine.labelsOf(this.name),
+      [NAME_LABEL]: this.name,
+      [STOP_LABEL]: String(stopsImmediately ? 0 : stopSeconds),
+    }
+  }
+
+  /** Returns the hostname to request from the engine, or undefined if the container inherits one. */
+  #requestedHostname(oneOff: OneOff | undefined, owner: string | undefined, isPodman: boolean): string | undefined {
+    const { hostname, domainname, hostNamespaces = [] } = this.#program
+    // As in Docker, a container in another network namespace takes its name from there.
+    if (owner || hostNamespaces.includes('uts')) return undefined
+    if (this.#usesHostNetwork && hostname === undefined) return undefined
+
+    // Podman ignores a separate domain name.
+    if (isPodman && domainname) return `${this.#hostname(oneOff)}.${domainname}`
+    return this.#hostname(oneOff)
   }
 
   #hostname(oneOff: OneOff | undefined): string {

@@ -73,6 +73,15 @@ export interface InstanceOwner {
   forgetResults(): void
 }
 
+/** How an instance has failed or finished, and whether it may try again. */
+type OutcomeFacts = Pick<InstanceFacts, 'cause' | 'exitCode' | 'isComplete' | 'mayRetry'>
+
+/** What the current run uses and serves, or when the next run starts. */
+type ActivityFacts = Pick<
+  InstanceFacts,
+  'startedAtMs' | 'memoryBytes' | 'cpuPercent' | 'startsInMs' | 'ports' | 'isWeb'
+>
+
 /** A program that exits successfully within this time was probably meant to be a job rather than a service. */
 const WORK_MS_MAX = 10_000
 
@@ -193,38 +202,80 @@ export class InstanceSupervisor {
     return startRetries > 0 && crashes <= startRetries
   }
 
+  /** Returns the instance's current status, as the node reports it. */
   facts(): InstanceFacts {
-    const { state, restarts, reason, wakeAtMs } = this.#machine
-    const isAlive = state === 'starting' || state === 'running' || state === 'stopping'
     const failing = this.#failing()
-    const why =
-      (failing && this.#withLoggedError(failing)) ??
-      this.#waitsBecause() ??
-      (reason && this.#fault === 'health-check' ? this.#withLoggedError(reason) : reason)
-    const { ports } = this.#run ?? {}
+    const reason = this.#statusReason(failing)
+
     return {
       id: this.id,
-      state,
-      ...(this.isWithheld && state === 'running' && { state: 'starting', isBeingChecked: true }),
+      ...this.#reportedState(),
       version: this.#runFacts?.version || this.#spec.version,
       generation: this.#spec.generation,
       kind: this.#spec.kind,
-      pid: isAlive ? this.#run?.pid : undefined,
-      restarts: Math.max(0, restarts - this.#restartsBefore),
+      pid: this.#isAlive ? this.#run?.pid : undefined,
+      restarts: Math.max(0, this.#machine.restarts - this.#restartsBefore),
       health: failing === undefined ? 'healthy' : 'failing',
-      reason: why && cutReason(why),
-      ...(why !== undefined && { cause: this.#cause() }),
-      ...(!isAlive && this.#exitCode !== undefined && { exitCode: this.#exitCode }),
-      ...(this.#isComplete && { isComplete: true as const }),
-      ...(this.#mayRetry && { mayRetry: true as const }),
-      startedAtMs: isAlive ? this.#startedAtMs : undefined,
-      memoryBytes: isAlive ? this.#usage?.memoryBytes : undefined,
-      cpuPercent: isAlive ? this.#usage?.cpuPercent : undefined,
-      ...(state === 'backoff' &&
-        wakeAtMs !== undefined && { startsInMs: Math.max(0, wakeAtMs - this.#needs.clock.nowMs()) }),
-      ...(isAlive && ports && Object.keys(ports).length > 0 && { ports }),
-      ...(isAlive && (this.#runFacts?.isWeb || this.#webPort !== undefined) && { isWeb: true as const }),
+      reason: reason && cutReason(reason),
+      ...this.#outcomeFacts(reason),
+      ...(this.#isAlive ? this.#activityWhileAlive() : this.#activityWhileDown()),
     }
+  }
+
+  /** Whether a run is in progress. Otherwise `#run` and `#usage` describe a run that has exited. */
+  get #isAlive(): boolean {
+    const { state } = this.#machine
+    return state === 'starting' || state === 'running' || state === 'stopping'
+  }
+
+  /** A running instance counts as starting while its pages are checked, so that it gets no requests yet. */
+  #reportedState(): Pick<InstanceFacts, 'state' | 'isBeingChecked'> {
+    const { state } = this.#machine
+    if (this.isWithheld && state === 'running') return { state: 'starting', isBeingChecked: true }
+    return { state }
+  }
+
+  /** Explains why the instance is failing, or else why it is not ready yet, or else why it exited or was terminated. */
+  #statusReason(failing: string | undefined): string | undefined {
+    if (failing !== undefined) return failing && this.#withLoggedError(failing)
+
+    const waiting = this.#waitsBecause()
+    if (waiting !== undefined) return waiting
+
+    const { reason } = this.#machine
+    if (reason && this.#fault === 'health-check') return this.#withLoggedError(reason)
+    return reason
+  }
+
+  #outcomeFacts(reason: string | undefined): OutcomeFacts {
+    const facts: OutcomeFacts = {}
+    if (reason !== undefined) facts.cause = this.#cause()
+    if (!this.#isAlive && this.#exitCode !== undefined) facts.exitCode = this.#exitCode
+    if (this.#isComplete) facts.isComplete = true
+    if (this.#mayRetry) facts.mayRetry = true
+    return facts
+  }
+
+  #activityWhileAlive(): ActivityFacts {
+    const facts: ActivityFacts = {
+      startedAtMs: this.#startedAtMs,
+      memoryBytes: this.#usage?.memoryBytes,
+      cpuPercent: this.#usage?.cpuPercent,
+    }
+
+    const ports = this.#run?.ports
+    if (ports && Object.keys(ports).length > 0) facts.ports = ports
+    if (this.#runFacts?.isWeb || this.#webPort !== undefined) facts.isWeb = true
+    return facts
+  }
+
+  #activityWhileDown(): ActivityFacts {
+    const facts: ActivityFacts = { startedAtMs: undefined, memoryBytes: undefined, cpuPercent: undefined }
+
+    const { state, wakeAtMs } = this.#machine
+    if (state === 'backoff' && wakeAtMs !== undefined)
+      facts.startsInMs = Math.max(0, wakeAtMs - this.#needs.clock.nowMs())
+    return facts
   }
 
   /** @see ServiceHost.reclaimMemory */

@@ -87,20 +87,46 @@ export interface MoveCheck {
 }
 
 /** Returns a human-readable reason why a service cannot move between two nodes, or undefined if it can. */
-export function moveRefusal({ plan, from, to, plans, nodes, withoutData, isInGroup }: MoveCheck): string | undefined {
-  const { service, move } = plan
-  const deployment = relabel(deploymentOf(plan), { from, to })
-  const { placement, count } = deployment
-  const node = nodes.find(({ nodeId }) => nodeId === to)
+export function moveRefusal(check: MoveCheck): string | undefined {
+  const { plan, from, to, nodes, withoutData, isInGroup } = check
+  const source: MoveSource = {
+    status: nodes.find(({ nodeId }) => nodeId === from)?.status,
+    hasLostData: plan.data?.some((place) => place.nodeId === from && place.isLost) ?? false,
+  }
+
+  const refusal = immovableRefusal(check) ?? busyRefusal(check, source) ?? sourceRefusal(check, source)
+  if (refusal !== undefined) return refusal
+
+  // A move to the same node starts the service there without its data, so that node only has to be up.
+  const startsEmptyInPlace = from === to && (source.hasLostData || (isInGroup && withoutData))
+  if (startsEmptyInPlace) return source.status === 'alive' ? undefined : `${to} is not responding`
+
+  return targetRefusal(check)
+}
+
+/** The node that a service would leave. */
+interface MoveSource {
+  /** Undefined if the cluster does not know the node. */
+  status: PlanNode['status'] | undefined
+  hasLostData: boolean
+}
+
+/** Jobs and services that run on every node move only with their group. A running job cannot take its data along. */
+function immovableRefusal({ plan, withoutData, isInGroup }: MoveCheck): string | undefined {
   if (plan.job && !isInGroup) return 'jobs are not tied to a node; they run wherever there is capacity'
   if (plan.job && isJobRunning(plan.job) && !withoutData) return 'the job is running. Wait for it to finish'
-  if (count === 'every' && !isInGroup) return 'it runs on every node'
-  const isLost = plan.data?.some((place) => place.nodeId === from && place.isLost) ?? false
-  const source = nodes.find(({ nodeId }) => nodeId === from)
-  const isSourceUp = source?.status === 'alive'
+  if (deploymentOf(plan).count === 'every' && !isInGroup) return 'it runs on every node'
+  return undefined
+}
+
+/** Checks for a rollout or an earlier move that has to finish first. */
+function busyRefusal({ plan, withoutData }: MoveCheck, source: MoveSource): string | undefined {
+  const { service, rollout, move } = plan
+
   // A rollout that waits for lost data would never finish.
-  const isRescue = withoutData && (isLost || !isSourceUp)
-  if (plan.rollout.state === 'running' && !isRescue) return 'a rollout is in progress. Wait for it to finish'
+  const isRescue = withoutData && (source.hasLostData || source.status !== 'alive')
+  if (rollout.state === 'running' && !isRescue) return 'a rollout is in progress. Wait for it to finish'
+
   if (move?.state === 'copying') {
     return `it is already moving to ${move.to}. Wait for the move to finish, or cancel it with p2p move ${service} ${move.from}`
   }
@@ -108,34 +134,61 @@ export function moveRefusal({ plan, from, to, plans, nodes, withoutData, isInGro
   if (move?.state === 'cancelled' && !withoutData) {
     return `its last move is still being rolled back to ${move.from}. Try again when p2p services ${service} shows no move`
   }
+  return undefined
+}
+
+/** Checks that the service is on the source node, and that this node can send the data if it is needed. */
+function sourceRefusal({ plan, from, withoutData, isInGroup }: MoveCheck, source: MoveSource): string | undefined {
   const places = [...plan.nodes, ...(plan.data ?? [])].map(({ nodeId }) => nodeId)
-  if (!places.includes(from) && !(isInGroup && places.length === 0))
+  const isUnplacedGroupMember = isInGroup && places.length === 0
+  if (!places.includes(from) && !isUnplacedGroupMember)
     return `it is not on ${from} (current nodes: ${[...new Set(places)].join(', ') || 'none'})`
-  if (!withoutData && !isSourceUp) {
-    if (source?.status === 'suspect') return `${from} has its data but is not responding. Try again in a few seconds`
+
+  if (withoutData) return undefined
+
+  if (source.status === 'suspect') return `${from} has its data but is not responding. Try again in a few seconds`
+  if (source.status !== 'alive')
     return `${from} has its data but is not responding. Start ${from} again, or use --without-data to start without the data`
-  }
-  if (isLost && !withoutData) {
-    const { text, remedy } = lostData(service, from)
+  if (source.hasLostData) {
+    const { text, remedy } = lostData(plan.service, from)
     return `${text}: ${remedy}`
   }
-  if (from === to && (isLost || (isInGroup && withoutData))) return isSourceUp ? undefined : `${to} is not responding`
-  if (places.includes(to)) return `it already runs on ${to}`
+  return undefined
+}
+
+/** Checks that the target node is available and can run the service. */
+function targetRefusal({ plan, from, to, plans, nodes }: MoveCheck): string | undefined {
+  if (usesDataOn(plan, to)) return `it already runs on ${to}`
+
+  const node = nodes.find(({ nodeId }) => nodeId === to)
   if (!node) return `unknown node ${to}. Known nodes: ${nodes.map(({ nodeId }) => nodeId).join(', ')}`
   if (node.status !== 'alive') return `${to} is not responding`
   if (node.isDraining) return `${to} is being drained. Run p2p undrain ${to}`
+
+  const deployment = relabel(deploymentOf(plan), { from, to })
   const used = new Set(plans.flatMap((other) => usedServices(deploymentOf(other))))
   const tooOld = outdatedText(node, withUseRequirement(deployment, used))
   if (tooOld !== undefined) return `${tooOld}. Run p2p upgrade`
-  const capacity = new NodeCapacity(node)
-  const missing = capacity.missingLabels(placement.labels).join(', ')
+
+  const capacity = remainingCapacity(node, plans, deployment)
+  const missing = capacity.missingLabels(deployment.placement.labels).join(', ')
   if (missing !== '') return `${to} lacks the required label ${missing}`
-  for (const other of plans) {
-    if (isPreview(deploymentOf(other)) && !isPreview(deployment)) continue
-    const { instances = 0 } = other.nodes.find(({ nodeId }) => nodeId === to) ?? {}
-    for (let i = 0; i < instances; i++) capacity.take(deploymentOf(other))
-  }
+
   const taken = capacity.takenPort(deployment)
   if (taken) return `port ${taken.port} on ${to} is in use by ${taken.service ?? 'the node itself'}`
-  return capacity.fits(deployment) ? undefined : `${to} lacks ${capacity.lack(deployment).join(' and ')}`
+  if (!capacity.fits(deployment)) return `${to} lacks ${capacity.lack(deployment).join(' and ')}`
+  return undefined
+}
+
+/** Returns the capacity that a node has left for a deployment. Previews count only against other previews. */
+function remainingCapacity(node: PlanNode, plans: readonly ServicePlan[], deployment: Deployment): NodeCapacity {
+  const capacity = new NodeCapacity(node)
+  for (const plan of plans) {
+    const other = deploymentOf(plan)
+    if (isPreview(other) && !isPreview(deployment)) continue
+
+    const instances = plan.nodes.find(({ nodeId }) => nodeId === node.nodeId)?.instances ?? 0
+    for (let i = 0; i < instances; i++) capacity.take(other)
+  }
+  return capacity
 }

@@ -21,94 +21,151 @@ export interface PlacementProblemsInput {
 }
 
 /** Explains why some instances could not be placed, with the affected nodes and the fix for each cause. */
-export function placementProblems({
-  deployment,
-  rooms,
-  counts,
-  perNodeMax,
-  wanted,
-  missing,
-}: PlacementProblemsInput): string[] {
-  const { placement, service } = deployment
-  if (rooms.length === 0) return [`Cannot place ${service}: the cluster has no nodes. Add a node.`]
-  const absent: NodeCapacity[] = []
-  const suspected: NodeCapacity[] = []
-  const draining: NodeCapacity[] = []
-  const full: NodeCapacity[] = []
-  const small: NodeCapacity[] = []
-  const taken: string[] = []
-  const outdated: string[] = []
-  const unlabelled = new Map<string, NodeCapacity[]>()
-  const { [ENGINE_LABEL]: platform, ...others } = placement.labels
-  const needsEngine = isContainer(deployment)
-  const wrongEngine: NodeCapacity[] = []
-  for (const capacity of rooms) {
-    const missingLabels = capacity.missingLabels(needsEngine ? others : placement.labels).join(', ')
-    const tooOld = outdatedText(capacity.node, deployment)
-    if (missingLabels !== '') unlabelled.set(missingLabels, [...(unlabelled.get(missingLabels) ?? []), capacity])
-    else if (!isOnline(capacity.node)) absent.push(capacity)
-    else if (tooOld !== undefined) outdated.push(tooOld)
-    else if (needsEngine && capacity.node.labels[ENGINE_LABEL] !== platform) wrongEngine.push(capacity)
-    else if (capacity.node.isDraining) draining.push(capacity)
-    else if (capacity.node.status === 'suspect') suspected.push(capacity)
-    else if ((counts.get(capacity.node.nodeId) ?? 0) >= perNodeMax) full.push(capacity)
-    else if (capacity.takenPort(deployment)) taken.push(usedCapacityText(capacity, deployment))
-    else if (!capacity.fits(deployment)) small.push(capacity)
-  }
-  const causes = [
-    wanted === 0
-      ? `${service} should run on every eligible node, but no node is eligible.`
-      : `Cannot place ${missing} of ${plural(wanted, 'instance')} of ${service}.`,
+export function placementProblems(input: PlacementProblemsInput): string[] {
+  const { deployment, rooms: capacities, perNodeMax } = input
+  if (capacities.length === 0) return [`Cannot place ${deployment.service}: the cluster has no nodes. Add a node.`]
+
+  const byObstacle = Map.groupBy(capacities, (capacity) => firstObstacle(capacity, input))
+  const nodesWith = (obstacle: Obstacle): Nodes => byObstacle.get(obstacle) ?? []
+  return [
+    summaryOf(input),
+    ...explainOldReleases(nodesWith('old-release'), deployment),
+    ...explainWrongEngines(nodesWith('wrong-engine'), deployment),
+    ...explainPortConflicts(nodesWith('port-conflict'), deployment),
+    ...explainMissingLabels(nodesWith('missing-labels'), deployment),
+    ...explainLowCapacity(nodesWith('low-capacity'), deployment),
+    ...explainInstanceLimit(nodesWith('instance-limit'), deployment, perNodeMax),
+    ...explainDraining(nodesWith('draining')),
+    ...explainUnresponsive(nodesWith('unresponsive')),
+    ...explainOffline(nodesWith('offline')),
   ]
-  if (outdated.length > 0) causes.push(`${outdated.slice(0, NAMES_MAX).join('; ')}. Run p2p upgrade.`)
-  for (const [engine, nodes] of Map.groupBy(wrongEngine, ({ node }) => node.labels[ENGINE_LABEL])) {
-    const subject = `${names(nodes)} ${nodes.length === 1 ? 'has' : 'have'}`
-    causes.push(
-      engine === undefined
-        ? `${subject} no container engine. Install and start Docker or Podman, and set container_engine in the node's configuration.`
-        : `${subject} an engine for ${engine}, but the image is for ${platform}. Deploy with --platform ${engine}.`,
-    )
-  }
-  causes.push(...taken.slice(0, NAMES_MAX))
-  if (taken.length > NAMES_MAX) causes.push(`The same applies to ${taken.length - NAMES_MAX} more nodes.`)
-  if (taken.length > 0) {
-    causes.push('Change one of the ports under `ports` (0 means any free port), or add a node.')
-  }
-  for (const [labels, without] of unlabelled) {
-    const subject = `${names(without)} ${without.length === 1 ? 'has' : 'have'}`
-    causes.push(
-      deployment.database && labels === `${serverLabel(deployment.database)}=true`
-        ? `${subject} no ${databaseTitle(deployment.database)}. Install it, and restart the node.`
-        : `${subject} no label ${labels}. Add the label to a suitable node's configuration, or require different labels.`,
-    )
-  }
-  for (const capacity of small.slice(0, NAMES_MAX)) {
-    causes.push(`${capacity.node.nodeId} lacks ${capacity.lack(deployment).join(' and ')}.`)
-  }
-  if (small.length > NAMES_MAX) causes.push(`${small.length - NAMES_MAX} more nodes lack capacity.`)
-  if (small.length > 0) causes.push('Add a node, stop another service, or lower `memory` or `cpus`.')
-  if (full.length > 0 && deployment.count !== 'every') {
-    const why = deployment.job ? 'A job runs at most once per node' : `The limit is ${perNodeMax} per node (perNodeMax)`
-    const remedy = perNodeMax < DEPLOYED_SERVICE.perNodeMax ? 'Raise the limit or add a node' : 'Add a node'
-    causes.push(`${why}, and ${names(full)} ${pluralVerb(full)} at that limit. ${remedy}.`)
-  }
-  if (draining.length > 0)
-    causes.push(`${names(draining)} ${pluralVerb(draining)} being drained. Run p2p undrain ${firstNames(draining)}.`)
-  if (suspected.length > 0) causes.push(`${names(suspected)} ${pluralVerb(suspected)} not responding.`)
-  if (absent.length > 0)
-    causes.push(`${names(absent)} ${pluralVerb(absent)} offline. Start ${absent.length === 1 ? 'it' : 'them'} again.`)
-  return causes
+}
+
+type Nodes = readonly NodeCapacity[]
+
+type Obstacle =
+  | 'missing-labels'
+  | 'offline'
+  | 'old-release'
+  | 'wrong-engine'
+  | 'draining'
+  | 'unresponsive'
+  | 'instance-limit'
+  | 'port-conflict'
+  | 'low-capacity'
+
+/** Returns the first reason why a node cannot take another instance, or undefined if it can. */
+function firstObstacle(
+  capacity: NodeCapacity,
+  { deployment, counts, perNodeMax }: PlacementProblemsInput,
+): Obstacle | undefined {
+  const { node } = capacity
+  const platform = deployment.placement.labels[ENGINE_LABEL]
+
+  if (missingLabels(capacity, deployment).length > 0) return 'missing-labels'
+  if (!isOnline(node)) return 'offline'
+  if (outdatedText(node, deployment) !== undefined) return 'old-release'
+  if (isContainer(deployment) && node.labels[ENGINE_LABEL] !== platform) return 'wrong-engine'
+  if (node.isDraining) return 'draining'
+  if (node.status === 'suspect') return 'unresponsive'
+  if ((counts.get(node.nodeId) ?? 0) >= perNodeMax) return 'instance-limit'
+  if (capacity.takenPort(deployment)) return 'port-conflict'
+  if (!capacity.fits(deployment)) return 'low-capacity'
+  return undefined
+}
+
+/** Lists the required labels that a node lacks, except a container's engine label, which has its own explanation. */
+function missingLabels(capacity: NodeCapacity, deployment: Deployment): string[] {
+  const { labels } = deployment.placement
+  const { [ENGINE_LABEL]: _platform, ...otherLabels } = labels
+  return capacity.missingLabels(isContainer(deployment) ? otherLabels : labels)
+}
+
+function summaryOf({ deployment: { service }, wanted, missing }: PlacementProblemsInput): string {
+  if (wanted === 0) return `${service} should run on every eligible node, but no node is eligible.`
+  return `Cannot place ${missing} of ${plural(wanted, 'instance')} of ${service}.`
+}
+
+function explainOldReleases(nodes: Nodes, deployment: Deployment): string[] {
+  if (nodes.length === 0) return []
+
+  const reasons = nodes.slice(0, NAMES_MAX).map(({ node }) => outdatedText(node, deployment))
+  return [`${reasons.join('; ')}. Run p2p upgrade.`]
+}
+
+function explainWrongEngines(nodes: Nodes, { placement }: Deployment): string[] {
+  const platform = placement.labels[ENGINE_LABEL]
+  const byEngine = Map.groupBy(nodes, ({ node }) => node.labels[ENGINE_LABEL])
+
+  return Array.from(byEngine, ([engine, group]) => {
+    const subject = `${names(group)} ${hasOrHave(group)}`
+    if (engine === undefined)
+      return `${subject} no container engine. Install and start Docker or Podman, and set container_engine in the node's configuration.`
+    return `${subject} an engine for ${engine}, but the image is for ${platform}. Deploy with --platform ${engine}.`
+  })
+}
+
+function explainPortConflicts(nodes: Nodes, deployment: Deployment): string[] {
+  if (nodes.length === 0) return []
+
+  const sentences = nodes.slice(0, NAMES_MAX).map((capacity) => portConflictText(capacity, deployment))
+  if (nodes.length > NAMES_MAX) sentences.push(`The same applies to ${nodes.length - NAMES_MAX} more nodes.`)
+  return [...sentences, 'Change one of the ports under `ports` (0 means any free port), or add a node.']
+}
+
+function explainMissingLabels(nodes: Nodes, deployment: Deployment): string[] {
+  const { database } = deployment
+  const byLabels = Map.groupBy(nodes, (capacity) => missingLabels(capacity, deployment).join(', '))
+
+  return Array.from(byLabels, ([labels, group]) => {
+    const subject = `${names(group)} ${hasOrHave(group)}`
+    const lacksOnlyServer = database && labels === `${serverLabel(database)}=true`
+    if (lacksOnlyServer) return `${subject} no ${databaseTitle(database)}. Install it, and restart the node.`
+    return `${subject} no label ${labels}. Add the label to a suitable node's configuration, or require different labels.`
+  })
+}
+
+function explainLowCapacity(nodes: Nodes, deployment: Deployment): string[] {
+  if (nodes.length === 0) return []
+
+  const sentences = nodes
+    .slice(0, NAMES_MAX)
+    .map((capacity) => `${capacity.node.nodeId} lacks ${capacity.lack(deployment).join(' and ')}.`)
+  if (nodes.length > NAMES_MAX) sentences.push(`${nodes.length - NAMES_MAX} more nodes lack capacity.`)
+  return [...sentences, 'Add a node, stop another service, or lower `memory` or `cpus`.']
+}
+
+function explainInstanceLimit(nodes: Nodes, deployment: Deployment, perNodeMax: number): string[] {
+  // A service that runs on every node is meant to reach the limit on each.
+  if (nodes.length === 0 || deployment.count === 'every') return []
+
+  const why = deployment.job ? 'A job runs at most once per node' : `The limit is ${perNodeMax} per node (perNodeMax)`
+  const remedy = perNodeMax < DEPLOYED_SERVICE.perNodeMax ? 'Raise the limit or add a node' : 'Add a node'
+  return [`${why}, and ${names(nodes)} ${isOrAre(nodes)} at that limit. ${remedy}.`]
+}
+
+function explainDraining(nodes: Nodes): string[] {
+  const [first] = nodes
+  if (!first) return []
+  return [`${names(nodes)} ${isOrAre(nodes)} being drained. Run p2p undrain ${first.node.nodeId}.`]
+}
+
+function explainUnresponsive(nodes: Nodes): string[] {
+  if (nodes.length === 0) return []
+  return [`${names(nodes)} ${isOrAre(nodes)} not responding.`]
+}
+
+function explainOffline(nodes: Nodes): string[] {
+  if (nodes.length === 0) return []
+  return [`${names(nodes)} ${isOrAre(nodes)} offline. Start ${nodes.length === 1 ? 'it' : 'them'} again.`]
 }
 
 /** Describes a port conflict, for example `Port 9090 on worker-1 is in use by shop.` */
-function usedCapacityText(capacity: NodeCapacity, deployment: Deployment): string {
+function portConflictText(capacity: NodeCapacity, deployment: Deployment): string {
   const { port, service, nodeId } = capacity.takenPort(deployment) as NonNullable<ReturnType<NodeCapacity['takenPort']>>
-  const holder =
-    service === undefined
-      ? 'the node itself'
-      : service === deployment.service
-        ? 'another instance of this service'
-        : service
+  let holder = service ?? 'the node itself'
+  if (service === deployment.service) holder = 'another instance of this service'
+
   const where = nodeId === capacity.node.nodeId ? '' : ` on ${nodeId}, which is on the same machine`
   return `Port ${port} on ${capacity.node.nodeId} is in use by ${holder}${where}.`
 }
@@ -119,10 +176,10 @@ function names(capacities: readonly NodeCapacity[]): string {
   return more > 0 ? `${listed.join(', ')} and ${more} more` : listed.join(' and ').replace(/ and (?=.* and )/g, ', ')
 }
 
-function pluralVerb(capacities: readonly NodeCapacity[]): string {
-  return capacities.length === 1 ? 'is' : 'are'
+function isOrAre(nodes: Nodes): string {
+  return nodes.length === 1 ? 'is' : 'are'
 }
 
-function firstNames(capacities: readonly NodeCapacity[]): string {
-  return (capacities[0] as NodeCapacity).node.nodeId
+function hasOrHave(nodes: Nodes): string {
+  return nodes.length === 1 ? 'has' : 'have'
 }

@@ -1,5 +1,6 @@
 import { assert } from '../../base/assert.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
+import { withoutUndefined } from '../../base/json/without-undefined.ts'
 import type { StrayInstance } from '../../base/services/stray-instance.ts'
 import type { Assignment } from '../model.ts'
 import type { DataMove, Deployment, Hold, MoveResult } from '../contract/deployment.ts'
@@ -104,35 +105,52 @@ export function changeTo(
   wallMs: number,
   release?: 'run' | 'skip',
 ): ServicePlan {
-  const run = releaseFor(plan, deployment, wallMs, release)
-  const from = plan && lastGood(plan)
-  const isNew = !plan || (!from && plan.rollout.aloneMs !== undefined)
-  const beginning = { to: deployment, from, nodes: plan?.nodes ?? [], isNew, wallMs }
-  const isImmediate = deployment.isStopped || deployment.job !== undefined || plan?.hold !== undefined
-  // A change by a user clears the records of stray instances that have stopped.
-  const strays = plan?.strays?.filter(({ untilMs }) => untilMs === undefined) ?? []
+  const releaseRun = releaseFor(plan, deployment, wallMs, release)
+  const rollout = rolloutTo(plan, deployment, wallMs)
+  if (releaseRun) rollout.release = releaseRun
+  if (release === 'skip') rollout.isRollback = true
+
   const changed: ServicePlan = {
     service: deployment.service,
     generation: deployment.generation,
     deployments: [...(plan?.deployments ?? []), deployment],
-    rollout: {
-      ...(isImmediate ? immediateRollout(beginning) : beginRollout(beginning)),
-      ...(run && { release: run }),
-      ...(release === 'skip' && { isRollback: true }),
-    },
+    rollout,
     nodes: plan?.nodes ?? [],
-    ...(plan?.data && { data: plan.data }),
-    ...(plan?.move && { move: plan.move }),
-    ...(plan?.hasRunAfterMove && { hasRunAfterMove: true }),
-    ...(plan?.hasMovedLabel && { hasMovedLabel: true }),
-    ...(plan?.lastMove && { lastMove: plan.lastMove }),
-    ...(plan?.hold && { hold: plan.hold }),
-    ...(plan?.replication && { replication: plan.replication }),
-    ...(plan?.formerStandbys && { formerStandbys: plan.formerStandbys }),
-    ...(strays.length > 0 && { strays }),
-    ...(deployment.job && !deployment.isStopped && { job: beginJob(deployment, wallMs, plan?.job) }),
+    ...retainedState(plan),
   }
+  if (deployment.job && !deployment.isStopped) changed.job = beginJob(deployment, wallMs, plan?.job)
+
   return { ...changed, deployments: deploymentsInUse(changed) }
+}
+
+/** Creates the rollout from the last good generation. It is immediate for a stop, a job or a held service. */
+function rolloutTo(plan: ServicePlan | undefined, deployment: Deployment, wallMs: number): Rollout {
+  const from = plan && lastGood(plan)
+  // A service stays new until its first instance, which runs alone, has been healthy for long enough.
+  const isNew = !plan || (!from && plan.rollout.aloneMs !== undefined)
+  const beginning = { to: deployment, from, nodes: plan?.nodes ?? [], isNew, wallMs }
+
+  const isImmediate = deployment.isStopped || deployment.job !== undefined || plan?.hold !== undefined
+  return isImmediate ? immediateRollout(beginning) : beginRollout(beginning)
+}
+
+/** Returns the optional fields of a plan that outlast a change. The timers of moves and replication start over. */
+function retainedState(plan: ServicePlan | undefined): Partial<ServicePlan> {
+  if (!plan) return {}
+
+  // A change by a user clears the records of stray instances that have stopped.
+  const strays = plan.strays?.filter(({ untilMs }) => untilMs === undefined) ?? []
+  return withoutUndefined({
+    data: plan.data,
+    move: plan.move,
+    hasRunAfterMove: plan.hasRunAfterMove,
+    hasMovedLabel: plan.hasMovedLabel,
+    lastMove: plan.lastMove,
+    hold: plan.hold,
+    replication: plan.replication,
+    formerStandbys: plan.formerStandbys,
+    strays: strays.length > 0 ? strays : undefined,
+  })
 }
 
 /** Whether the desired version has a release command that has not succeeded yet. */

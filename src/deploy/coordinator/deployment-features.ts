@@ -33,7 +33,8 @@ export interface DeploymentChange extends ServiceDataState {
   reports?: ReadonlyMap<NodeId, PlanReport>
 }
 
-interface Remarks {
+/** What a feature has to say about a requested deployment. */
+export interface Remarks {
   /** What is wrong with the request itself. */
   invalid?: readonly string[]
   refusals?: DeployPlan['refusals']

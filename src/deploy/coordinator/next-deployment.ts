@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
+import { withoutUndefined } from '../../base/json/without-undefined.ts'
 import { cutText } from '../../base/text/cut-text.ts'
 import type { Uses } from '../../base/services/uses.ts'
 import { DEPLOYMENT_DEFAULTS } from '../deployment-defaults.ts'
@@ -26,53 +27,108 @@ export interface NextDeployment {
 
 /** Builds the deployment that results from a request. Omitted fields keep their value, or get the default for a new service. */
 export function nextDeployment(next: NextDeployment): Deployment {
-  const { request, base, generation, artifact, version, ports, secretVersions, by, atMs } = next
+  const { request, base, generation, artifact } = next
   const kept = keptFrom(request, base)
-  const job = request.job === undefined ? kept?.job : request.job
-  const check = request.check ?? kept?.check ?? true
-  const project = request.project ?? base?.project
-  const callsOnly = request.preview?.services ?? base?.callsOnly
-  const previewLimits = request.preview?.limits ?? base?.previewLimits
-  const source = request.source ?? retainedSource(base, artifact)
-  const current = kept ?? DEPLOYMENT_DEFAULTS
-  const growsBatches = request.growsBatches ?? (!request.update && (!kept || kept.growsBatches))
-  const env = applyChanges(kept?.env, request.env)
-  const usesOverrides = applyChanges(kept?.usesOverrides, request.uses)
-  const uses = { ...next.manifestUses, ...usesOverrides }
-  return withProcessGeneration(base, {
+  const configuration = configurationSettings(next, kept)
+
+  const deployment = withoutUndefined<Deployment>({
     service: request.service,
-    ...(project !== undefined && { project }),
+    project: request.project ?? base?.project,
     generation,
     processGeneration: generation,
     artifact,
-    version,
+    version: next.version,
+    ...rolloutSettings(request, kept),
+    ...configuration,
+    ...previewRestrictions(request, base),
+    ...runSettings(next, kept),
+    source: request.source ?? retainedSource(base, artifact),
+    by: next.by,
+    atMs: next.atMs,
+    reason: request.reason ?? reasonFor(base, artifact, configuration.env),
+  })
+  return withProcessGeneration(base, deployment)
+}
+
+/** Decides how many instances run, where they run, and how a rollout replaces and checks them. */
+function rolloutSettings(
+  request: DeployRequest,
+  kept: Deployment | undefined,
+): Pick<Deployment, 'count' | 'placement' | 'update' | 'growsBatches' | 'healthyMs' | 'deadlineMs' | 'check'> {
+  const current = kept ?? DEPLOYMENT_DEFAULTS
+  const check = request.check ?? kept?.check
+
+  return {
     count: request.count ?? current.count,
     placement: request.placement ?? current.placement,
     update: request.update ?? current.update,
-    ...(growsBatches && { growsBatches }),
+    growsBatches: growsBatches(request, kept) ? true : undefined,
     healthyMs: request.healthyMs ?? current.healthyMs,
     deadlineMs: request.deadlineMs ?? current.deadlineMs,
-    ...(check !== true && { check }),
+    // The default, `true`, is not stored.
+    check: check === true ? undefined : check,
+  }
+}
+
+/** The batches of a rollout grow by default, until a request chooses an update strategy. */
+function growsBatches(request: DeployRequest, kept: Deployment | undefined): boolean {
+  if (request.growsBatches !== undefined) return request.growsBatches
+  if (request.update) return false
+  return !kept || kept.growsBatches === true
+}
+
+/** Decides what the processes are given. A request patches variables and uses, but replaces `config` and secrets. */
+function configurationSettings(
+  { request, manifestUses, secretVersions, volumes }: NextDeployment,
+  kept: Deployment | undefined,
+): Pick<Deployment, 'config' | 'env' | 'secrets' | 'secretVersions' | 'uses' | 'usesOverrides' | 'volumes'> {
+  const current = kept ?? DEPLOYMENT_DEFAULTS
+  const env = applyChanges(kept?.env, request.env)
+
+  const usesOverrides = applyChanges(kept?.usesOverrides, request.uses)
+  const uses = { ...manifestUses, ...usesOverrides }
+  const hasUses = Object.keys(uses).length > 0
+
+  return {
     config: request.config ?? current.config,
-    ...(Object.keys(env).length > 0 && { env }),
+    env: Object.keys(env).length > 0 ? env : undefined,
     secrets: request.secrets ? applyChanges({}, request.secrets) : current.secrets,
     secretVersions,
-    ...(Object.keys(uses).length > 0 && { uses, usesOverrides }),
-    ...(next.volumes && { volumes: next.volumes }),
-    ...(callsOnly && { callsOnly }),
-    ...(previewLimits && { previewLimits }),
+    uses: hasUses ? uses : undefined,
+    usesOverrides: hasUses ? usesOverrides : undefined,
+    volumes,
+  }
+}
+
+/** A preview's service keeps its restrictions even if the request resets the fields that it omits. */
+function previewRestrictions(
+  { preview }: DeployRequest,
+  base: Deployment | undefined,
+): Pick<Deployment, 'callsOnly' | 'previewLimits'> {
+  return {
+    callsOnly: preview?.services ?? base?.callsOnly,
+    previewLimits: preview?.limits ?? base?.previewLimits,
+  }
+}
+
+/** Decides what an instance needs in order to run, and when it runs. */
+function runSettings(
+  { request, ports, isSingleton, isStopped = false }: NextDeployment,
+  kept: Deployment | undefined,
+): Pick<Deployment, 'granted' | 'dependsOn' | 'reserve' | 'ports' | 'isSingleton' | 'job' | 'isStopped'> {
+  const current = kept ?? DEPLOYMENT_DEFAULTS
+  // A request with `job: null` turns a job back into a long-running service.
+  const job = request.job === null ? undefined : (request.job ?? kept?.job)
+
+  return {
     granted: request.granted ?? current.granted,
     dependsOn: request.dependsOn ?? current.dependsOn,
     reserve: request.reserve ?? current.reserve,
-    ...(ports.length > 0 && { ports }),
-    ...(next.isSingleton && { isSingleton: true }),
-    ...(job && { job }),
-    isStopped: next.isStopped ?? false,
-    ...(source && { source }),
-    by,
-    atMs,
-    reason: request.reason ?? (base ? reasonFor(base, artifact, env) : 'deployed for the first time'),
-  })
+    ports: ports.length > 0 ? ports : undefined,
+    isSingleton: isSingleton ? true : undefined,
+    job,
+    isStopped,
+  }
 }
 
 /** Returns the deployment whose values are kept where the request omits them. */
@@ -97,7 +153,9 @@ export function applyChanges<Value>(
 }
 
 /** Returns the default reason for the history, which names the variables that changed. */
-function reasonFor(base: Deployment, artifact: ArtifactDigest, env: Readonly<Record<string, string>>): string {
+function reasonFor(base: Deployment | undefined, artifact: ArtifactDigest, env: Deployment['env'] = {}): string {
+  if (!base) return 'deployed for the first time'
+
   const changed = Object.keys({ ...base.env, ...env }).filter((name) => base.env?.[name] !== env[name])
   if (changed.length === 0) return 'deployed'
   return cutText(`${artifact === base.artifact ? '' : 'deployed, '}changed ${changed.sort().join(', ')}`, 200)

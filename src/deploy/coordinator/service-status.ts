@@ -1,4 +1,5 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
+import { withoutUndefined } from '../../base/json/without-undefined.ts'
 import type { FailureCause } from '../../base/services/failure-cause.ts'
 import { parseUse, unreachableUse } from '../../base/services/uses.ts'
 import type { Manifest } from '../../service/index.ts'
@@ -7,7 +8,7 @@ import { type RolloutStatus, type DeploymentStatus, visibleDeployment } from '..
 import { deploymentOf, isKeptStopped, movePhase, type ServicePlan } from '../plan/index.ts'
 import { isPinnedToData } from '../plan/data-problem.ts'
 import { usesDataOn } from '../plan/move.ts'
-import type { DeploymentFeature, ObservedService } from './deployment-features.ts'
+import type { DeploymentFeature, ObservedService, StatusPart } from './deployment-features.ts'
 import type { PlacementStatus } from './reconciler.ts'
 import { standbyOn } from '../../databases/contract/replication.ts'
 import { mergePages } from '../../base/services/pages.ts'
@@ -28,23 +29,82 @@ export interface StatusInput {
   isExpected?: (nodeId: NodeId) => boolean
 }
 
+/** One node's report on one service. */
+interface NodeReport {
+  nodeId: NodeId
+  report: AssignmentReport
+}
+
 /** Builds a service's user-facing status: the desired state, the reported state and the reasons for any difference. */
-export function serviceStatus({
-  plan,
-  reports,
-  drained,
-  placement,
-  features = [],
-  group,
-  manifest,
-  leaseObstacle,
-  leases = [],
-  isExpected = () => false,
-}: StatusInput): DeploymentStatus {
+export function serviceStatus(input: StatusInput): DeploymentStatus {
+  const { plan, reports, manifest } = input
   const allReports = reportsOn(plan.service, reports)
-  const ownReports = allReports.filter(
-    ({ nodeId, report }) => !report.replica || plan.data?.[0]?.nodeId === nodeId || plan.nodes[0]?.nodeId === nodeId,
-  )
+  const ownReports = allReports.filter((each) => !isFromStandby(plan, each))
+
+  // A feature may replace the planner's account of the placement, report outages, and add fields.
+  const parts = featureParts(input, allReports)
+  const placement = parts.find((part) => part.placement)?.placement ?? input.placement
+  const outages = parts.flatMap((part) => part.outages ?? [])
+  const featureFields: Partial<DeploymentStatus> = {}
+  for (const { fields } of parts) Object.assign(featureFields, fields)
+
+  const instances = ownReports.flatMap((each) => instanceStatuses(plan, each))
+  const running = instances.filter(({ state }) => state === 'running')
+  const commandsOn = ownReports.filter(({ report }) => report.commands).map(({ nodeId }) => nodeId)
+
+  // The order matters, because the first problem gives the status its cause.
+  const leaseProblems = leaseProblemsOf(input, ownReports)
+  const unreachable = unreachableUses(plan, ownReports, reports)
+  const problems = [
+    ...withCause('deploy', keptStopped(plan)),
+    ...withCause(placementCause(placement), placement.problems),
+    ...withCause('data', outages),
+    ...withCause('lease', leaseProblems),
+    ...ownReports.flatMap(({ nodeId, report }) => problemsOf(nodeId, report)),
+    ...withCause('dependency', unreachable),
+  ]
+
+  return withoutUndefined<DeploymentStatus>({
+    deployment: visibleDeployment(deploymentOf(plan)),
+    healthy: running.filter(({ health }) => health === 'healthy').length,
+    running: running.length,
+    wanted: plan.job ? placement.wanted : stillWanted(plan.service, placement.wanted, reports),
+    instances,
+    container: manifest?.container && { image: manifest.container.image },
+    rollout: rolloutStatus(plan),
+    pages: mergePages(ownReports.flatMap(({ report }) => report.pages ?? [])),
+    problems: problems.map(({ text }) => text),
+    cause: problems[0]?.cause,
+    unreachableUses: unlessEmpty(unreachable),
+    data: dataStatus(plan, placement),
+    stays: unlessEmpty(nodesWithStuckDrain(input, ownReports)),
+    group: input.group,
+    move: moveStatus(plan, reports),
+    ...featureFields,
+    hold: plan.hold,
+    lastMove: plan.lastMove,
+    strays: plan.strays && [...plan.strays],
+    unusedDataOn: manifest?.data === 'ephemeral' ? undefined : unlessEmpty(nodesWithUnusedData(plan, reports)),
+    leaseProblem: leaseProblems[0],
+    leasedTo: offlineLeaseHolder(input),
+    commandsOn: unlessEmpty(commandsOn),
+    job: jobStatus(plan),
+  })
+}
+
+function unlessEmpty<Item>(items: Item[]): Item[] | undefined {
+  return items.length > 0 ? items : undefined
+}
+
+/** Whether a report describes a copy of a database other than its primary. Such copies do not count as instances. */
+function isFromStandby({ data, nodes }: ServicePlan, { nodeId, report }: NodeReport): boolean {
+  if (!report.replica) return false
+  return data?.[0]?.nodeId !== nodeId && nodes[0]?.nodeId !== nodeId
+}
+
+/** Asks each feature what it adds to the status. */
+function featureParts(input: StatusInput, allReports: readonly NodeReport[]): StatusPart[] {
+  const { plan, placement, reports, features = [], isExpected = () => false } = input
   const observed: ObservedService = {
     plan,
     placement,
@@ -52,85 +112,59 @@ export function serviceStatus({
     reportOf: (nodeId) => allReports.find((each) => each.nodeId === nodeId)?.report,
     isOnline: (nodeId) => reports.has(nodeId) || isExpected(nodeId),
   }
-  const parts = features.flatMap((feature) => feature.status?.(observed) ?? [])
-  const { wanted, problems, dataProblem } = parts.find((part) => part.placement)?.placement ?? placement
-  const outage = parts.flatMap(({ outages = [] }) => outages)
-  const instances = ownReports.flatMap(({ nodeId, report }) =>
-    report.instances.map(({ id, generation = 0, state, health, restarts, reason, ports }) => ({
-      nodeId,
-      id,
-      version: versionOf(plan, generation),
-      generation,
-      state,
-      health,
-      restarts,
-      ...(reason !== undefined && { reason }),
-      ...(ports && { ports }),
-    })),
+  return features.flatMap((feature) => feature.status?.(observed) ?? [])
+}
+
+function instanceStatuses(plan: ServicePlan, { nodeId, report }: NodeReport): DeploymentStatus['instances'] {
+  return report.instances.map(({ id, generation = 0, state, health, restarts, reason, ports }) => {
+    const version = versionOf(plan, generation)
+    return withoutUndefined({ nodeId, id, version, generation, state, health, restarts, reason, ports })
+  })
+}
+
+function placementCause({ dataProblem, wanted }: PlacementStatus): FailureCause {
+  if (dataProblem) return 'data'
+  // With no instances to place, the planner's only other objection is a restore that has not been confirmed.
+  return wanted === 0 ? 'recovery' : 'placement'
+}
+
+function leaseProblemsOf({ leaseObstacle }: StatusInput, ownReports: readonly NodeReport[]): string[] {
+  const waiting = ownReports.filter(({ report }) => report.waitsForLease)
+  return waiting.map(({ nodeId }) => {
+    const obstacle = leaseObstacle?.(nodeId) ?? 'waiting for other nodes to renew its singleton lease'
+    return `${nodeId}: ${obstacle}`
+  })
+}
+
+/** Finds an offline node whose lease for the service or its group has no witnesses, and therefore never expires. */
+function offlineLeaseHolder({ plan, group, reports, leases = [] }: StatusInput): NodeId | undefined {
+  const services = group ?? [plan.service]
+  const lease = leases.find(
+    ({ service, holder, witnesses }) => witnesses.length === 0 && !reports.has(holder) && services.includes(service),
   )
-  const running = instances.filter(({ state }) => state === 'running')
-  const leaseProblems = ownReports
-    .filter(({ report }) => report.waitsForLease)
-    .map(
-      ({ nodeId }) => `${nodeId}: ${leaseObstacle?.(nodeId) ?? 'waiting for other nodes to renew its singleton lease'}`,
-    )
-  const lasting = leases.find(
-    ({ service, holder, witnesses }) =>
-      witnesses.length === 0 && !reports.has(holder) && (group ?? [plan.service]).includes(service),
-  )
-  const pages = mergePages(ownReports.flatMap(({ report }) => report.pages ?? []))
-  const job = jobStatus(plan)
-  const move = moveStatus(plan, reports)
-  const commandsOn = ownReports.filter(({ report }) => report.commands).map(({ nodeId }) => nodeId)
-  const lostOn = (plan.data ?? []).filter(({ isLost }) => isLost).map(({ nodeId }) => nodeId)
-  // A drain counts as stuck only if there is a problem. Otherwise the replacement instances are still starting. A job never blocks a drain,
-  // because it exits on its own.
+  return lease?.holder
+}
+
+function dataStatus({ data }: ServicePlan, { dataProblem }: PlacementStatus): DeploymentStatus['data'] {
+  if (!data) return undefined
+
+  const nodeIds = data.map(({ nodeId }) => nodeId)
+  const lostOn = data.filter(({ isLost }) => isLost).map(({ nodeId }) => nodeId)
+  return withoutUndefined({ nodeIds, lostOn: unlessEmpty(lostOn), problem: dataProblem })
+}
+
+/** Returns the drained nodes that the service cannot leave. */
+function nodesWithStuckDrain({ plan, placement, drained }: StatusInput, ownReports: readonly NodeReport[]): NodeId[] {
+  // A job never blocks a drain, because it exits on its own.
+  if (plan.job) return []
+
+  // A drain counts as stuck only if there is a problem. Otherwise the replacement instances are still starting.
   const failsToStart = ownReports.some(({ report }) => report.hasArtifact && report.failure !== undefined)
-  const isStuck = !plan.job && (placement.problems.length > 0 || failsToStart || instances.some(keepsCrashing))
-  const stays = isStuck ? plan.nodes.map(({ nodeId }) => nodeId).filter((nodeId) => drained.has(nodeId)) : []
-  const unreachable = unreachableUses(plan, ownReports, reports)
-  const unusedDataOn = manifest?.data === 'ephemeral' ? [] : nodesWithUnusedData(plan, reports)
-  const reasons = [
-    ...withCause('deploy', keptStopped(plan)),
-    // With no instances to place, the planner's only other objection is a restore that has not been confirmed.
-    ...withCause(dataProblem ? 'data' : wanted === 0 ? 'recovery' : 'placement', problems),
-    ...withCause('data', outage),
-    ...withCause('lease', leaseProblems),
-    ...ownReports.flatMap(({ nodeId, report }) => problemsOf(nodeId, report)),
-    ...withCause('dependency', unreachable),
-  ]
-  return {
-    deployment: visibleDeployment(deploymentOf(plan)),
-    healthy: running.filter(({ health }) => health === 'healthy').length,
-    running: running.length,
-    wanted: plan.job ? wanted : stillWanted(plan.service, wanted, reports),
-    instances,
-    ...(manifest?.container && { container: { image: manifest.container.image } }),
-    rollout: rolloutStatus(plan),
-    ...(pages && { pages }),
-    problems: reasons.map(({ text }) => text),
-    ...(reasons[0]?.cause && { cause: reasons[0].cause }),
-    ...(unreachable.length > 0 && { unreachableUses: unreachable }),
-    ...(plan.data && {
-      data: {
-        nodeIds: plan.data.map(({ nodeId }) => nodeId),
-        ...(lostOn.length > 0 && { lostOn }),
-        ...(dataProblem && { problem: dataProblem }),
-      },
-    }),
-    ...(stays.length > 0 && { stays }),
-    ...(group && { group }),
-    ...(move && { move }),
-    ...parts.reduce<Partial<DeploymentStatus>>((all, { fields }) => Object.assign(all, fields), {}),
-    ...(plan.hold && { hold: plan.hold }),
-    ...(plan.lastMove && { lastMove: plan.lastMove }),
-    ...(plan.strays && { strays: [...plan.strays] }),
-    ...(unusedDataOn.length > 0 && { unusedDataOn }),
-    ...(leaseProblems[0] !== undefined && { leaseProblem: leaseProblems[0] }),
-    ...(lasting && { leasedTo: lasting.holder }),
-    ...(commandsOn.length > 0 && { commandsOn }),
-    ...(job && { job }),
-  }
+  const isCrashing = ownReports.some(({ report }) => report.instances.some(keepsCrashing))
+  const isStuck = placement.problems.length > 0 || failsToStart || isCrashing
+  if (!isStuck) return []
+
+  return plan.nodes.map(({ nodeId }) => nodeId).filter((nodeId) => drained.has(nodeId))
 }
 
 /** Returns the nodes that hold data of a service that now has its place elsewhere. The two nodes of a move are left to that move. */
@@ -152,7 +186,7 @@ function nodesWithUnusedData(plan: ServicePlan, reports: StatusInput['reports'])
 const indexes = new WeakMap<PlanReport, ReadonlyMap<string, AssignmentReport[]>>()
 
 /** Returns each node's report on one service. */
-function reportsOn(service: string, reports: StatusInput['reports']): { nodeId: NodeId; report: AssignmentReport }[] {
+function reportsOn(service: string, reports: StatusInput['reports']): NodeReport[] {
   const found = []
   for (const [nodeId, whole] of reports) {
     const index = indexes.get(whole) ?? Map.groupBy(whole.assignments, (report) => report.service)
@@ -171,7 +205,7 @@ export function stillWanted(service: string, placed: number, reports: StatusInpu
 /** Lists the uses whose target is not running at all. If there are none, lists the uses that a node has failed to reach. */
 function unreachableUses(
   plan: ServicePlan,
-  ownReports: readonly { nodeId: NodeId; report: AssignmentReport }[],
+  ownReports: readonly NodeReport[],
   reports: StatusInput['reports'],
 ): string[] {
   const { uses = {}, isStopped } = deploymentOf(plan)

@@ -77,54 +77,105 @@ export function volumesFor(
 export function volumeRefusals(
   request: DeployRequest,
   { deployment, manifest }: DescribedDeployment,
-  { plans, directories }: VolumeContext,
+  context: VolumeContext,
 ): string[] {
-  const { service, project, volumes = {}, count, env } = deployment
+  const { service, project } = deployment
   if (project === undefined && Object.keys(request.volumes ?? {}).length > 0)
     return ['volumes belong to a project: deploy the service with a p2p.yaml or a Compose file']
+
   const refusals: string[] = []
-  const record = directories.find(({ directory }) => directory === service)
-  if (record && Object.keys(record.volumes).length > 0) {
-    const isForeign = project !== undefined && project !== record.project
-    if (isForeign || !manifest.container || service === sharedDirectoryOf(record.project))
-      refusals.push(holdsVolumes(record))
-  }
-  const others = plans.filter((plan) => plan.service !== service).map((plan) => deploymentOf(plan))
-  if (record && refusals.length === 0 && others.length === plans.length) {
-    const users = others.filter((other) => directoriesOf(other).includes(service)).map((other) => other.service)
-    const isHeld = project === undefined ? users.length > 0 : project !== record.project && record.unnamed
-    if (isHeld) refusals.push(holdsVolumes(record))
-  }
+  // A service's data directory is named after the service, and may already hold volumes.
+  const record = context.directories.find(({ directory }) => directory === service)
+  if (record && isDirectoryTaken(record, { deployment, manifest }, context)) refusals.push(holdsVolumes(record))
   if (project === undefined) return refusals
-  for (const other of others) {
-    if (
-      (other.project ?? other.network) !== project &&
-      directoriesOf(deployment).includes(other.service) &&
-      other.service !== sharedDirectoryOf(project)
-    )
+
+  refusals.push(...foreignDirectoryRefusals(deployment, project, context))
+  refusals.push(...sharedDirectoryRefusals(deployment, project, context))
+  if (deployment.count === 'every' && deployment.volumes)
+    refusals.push('a volume is on one node, so the service cannot run on every node: give it a number of instances')
+
+  if (manifest.container) refusals.push(...containerMountRefusals(deployment, manifest))
+  else refusals.push(...programMountRefusals(deployment, manifest))
+  return refusals
+}
+
+/** Whether the data directory with the service's name holds volumes that this service must not get. */
+function isDirectoryTaken(
+  record: DirectoryRecord,
+  { deployment, manifest }: DescribedDeployment,
+  { plans }: VolumeContext,
+): boolean {
+  const { service, project } = deployment
+  const isOtherProject = project !== undefined && project !== record.project
+
+  if (Object.keys(record.volumes).length > 0) {
+    if (isOtherProject || service === sharedDirectoryOf(record.project)) return true
+    // A program can write to its own data directory, and so could replace the volumes in it.
+    if (!manifest.container) return true
+  }
+
+  const isDeployed = plans.some((plan) => plan.service === service)
+  if (isDeployed) return false
+
+  // A new service without a project may take over the directory only if no other service uses it.
+  if (project === undefined) return plans.some((plan) => directoriesOf(deploymentOf(plan)).includes(service))
+  // The volumes of a Compose service that 3.0 or 3.1 deployed are listed under `unnamed`.
+  return isOtherProject && record.unnamed !== undefined
+}
+
+/** Refuses volumes that are in the data directory of a service outside the project. */
+function foreignDirectoryRefusals(deployment: Deployment, project: string, { plans }: VolumeContext): string[] {
+  const directories = directoriesOf(deployment)
+  const refusals: string[] = []
+  for (const plan of plans) {
+    // A conflict over the shared directory has its own message.
+    if (plan.service === deployment.service || plan.service === sharedDirectoryOf(project)) continue
+
+    const other = deploymentOf(plan)
+    const isInProject = (other.project ?? other.network) === project
+    if (!isInProject && directories.includes(other.service))
       refusals.push(
         `one of its volumes is in the data directory of ${other.service}, which is not part of ${project}: remove that service first`,
       )
   }
+  return refusals
+}
+
+/** Refuses a service that has the name of its project's shared directory, or needs it while that name is taken. */
+function sharedDirectoryRefusals(
+  { service, volumes = {} }: Deployment,
+  project: string,
+  { plans, directories }: VolumeContext,
+): string[] {
   const shared = sharedDirectoryOf(project)
-  const isShared = Object.values(volumes).some(({ directory }) => directory === shared)
+  const needsShared = Object.values(volumes).some(({ directory }) => directory === shared)
   const isTaken =
     plans.some((plan) => plan.service === shared) ||
     directories.some((each) => each.directory === shared && each.project !== project)
-  if (service === shared || (isShared && isTaken))
-    refusals.push(`the name ${shared} is needed for the volumes of ${project}: rename that service or the project`)
-  if (count === 'every' && deployment.volumes)
-    refusals.push('a volume is on one node, so the service cannot run on every node: give it a number of instances')
-  if (manifest.container) {
-    const mounted = Object.values(manifest.container.volumes ?? {})
-    for (const name of Object.keys(volumes).filter((each) => !mounted.includes(each)))
-      refusals.push(`the container does not mount the volume ${name}: write it as ${name}:/PATH`)
-    return refusals
+
+  if (service === shared || (needsShared && isTaken))
+    return [`the name ${shared} is needed for the volumes of ${project}: rename that service or the project`]
+  return []
+}
+
+/** A container must mount every volume that it has. */
+function containerMountRefusals({ volumes = {} }: Deployment, { container }: Manifest): string[] {
+  const mounted = Object.values(container?.volumes ?? {})
+  return Object.keys(volumes)
+    .filter((name) => !mounted.includes(name))
+    .map((name) => `the container does not mount the volume ${name}: write it as ${name}:/PATH`)
+}
+
+/** A program must have every volume that it mounts, or names in a `{volume:NAME}` placeholder. */
+function programMountRefusals({ volumes = {}, env }: Deployment, manifest: Manifest): string[] {
+  const refusals: string[] = []
+  for (const name of Object.values(manifest.exec?.volumes ?? {})) {
+    if (!Object.hasOwn(volumes, name))
+      refusals.push(`the program mounts the volume ${name}, which it does not have: add it to its "volumes"`)
   }
-  for (const name of Object.values(manifest.exec?.volumes ?? {}).filter((each) => !Object.hasOwn(volumes, each)))
-    refusals.push(`the program mounts the volume ${name}, which it does not have: add it to its "volumes"`)
-  const named = JSON.stringify([manifest.exec, manifest.env, env]).matchAll(/\{volume:([\w.-]+)\}/g)
-  for (const name of new Set(named.map(([, each = '']) => each))) {
+
+  const placeholders = JSON.stringify([manifest.exec, manifest.env, env]).matchAll(/\{volume:([\w.-]+)\}/g)
+  for (const name of new Set(placeholders.map(([, each = '']) => each))) {
     if (!Object.hasOwn(volumes, name)) refusals.push(`{volume:${name}} has no value: add ${name} to its "volumes"`)
   }
   return refusals

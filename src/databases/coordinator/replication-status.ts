@@ -108,7 +108,7 @@ function stateOf(
 
 /** The first problem decides the kind and the cause. Nothing else matters while there is no primary. */
 function problemOf(plan: ServicePlan, replication: Replication, copies: readonly Copy[], reports: Reports): Problem {
-  const own = roleProblem(plan, replication, copies, reports)
+  const own = roleProblem({ plan, replication, copies, reports })
   if (copies[0]?.state !== 'serving' || replication.change) return own
   const risks = copyRisks(plan, copies, reports)
   // Room and settings can wait until the copies are well.
@@ -135,83 +135,156 @@ function withWaiting(service: string, problem: Problem, waitingMs: number | unde
   }
 }
 
-function roleProblem(
-  { service, replicationTimers: timers }: ServicePlan,
-  replication: Replication,
-  copies: readonly Copy[],
-  reports: Reports,
-): Problem {
-  const [primary, ...standbys] = copies as [Copy, ...Copy[]]
-  const wait = `Wait for that to finish. If it does not, see: p2p logs ${service}`
-  const { state: reported } = reports.report(primary.nodeId) ?? {}
-  if (isBroken(primary) && reported !== 'paused') {
-    const isSlow = replication.phase === 'electing' && (timers?.revisionMs ?? 0) > PHASE_MS_MAX
-    const unproven = replication.change?.kind === 'forced' ? undefined : failoverObstacle(replication, reports)
-    const obstacle = unproven ?? (isSlow ? 'a standby has not finished replaying its log' : undefined)
-    if (obstacle === undefined)
-      return { kind: 'changing', text: `${copyText(primary)}. A standby is taking over`, remedy: wait }
-    // A new leader has not heard from the standbys yet.
-    if ((timers?.downMs[primary.nodeId] ?? Infinity) < SILENCE_MS_MAX)
-      return { kind: 'changing', text: copyText(primary), remedy: wait }
-    const canForce = replication.standbys.some(
-      ({ state }, index) => state !== 'cloning' && !isBroken(standbys[index] as Copy),
-    )
-    return {
-      kind: 'no-primary',
-      text: `${copyText(primary)}. Nothing is promoted, because ${obstacle}`,
-      remedy: `Bring back ${copies
-        .filter(isBroken)
-        .map(({ nodeId }) => nodeId)
-        .join(
-          ' or ',
-        )}. ${canForce ? `To continue with the best standby instead, which may lack confirmed commits: p2p db failover ${service} --accept-loss` : `If the data is lost, restore it: p2p backups restore ${service} --node NODE`}`,
-    }
+/** A running database with copies: its planned state, and what its nodes report. */
+interface ObservedDatabase {
+  plan: ServicePlan
+  replication: Replication
+  /** The primary comes first, followed by the standbys in the order of `replication.standbys`. */
+  copies: readonly Copy[]
+  reports: Reports
+}
+
+/** Explains why a database lacks a serving primary or a full set of streaming standbys, if it does. */
+function roleProblem(database: ObservedDatabase): Problem {
+  const { plan, replication, copies, reports } = database
+  const primary = copies[0] as Copy
+
+  const isPaused = reports.report(primary.nodeId)?.state === 'paused'
+  if (isBroken(primary) && !isPaused) return brokenPrimaryProblem(database, primary)
+  if (replication.change) return changeInProgress(plan, 'Another copy is becoming the primary')
+  if (primary.state === 'serving' && isFullyProtected(database)) return undefined
+
+  const unready = copies.filter(({ state }) => state !== 'serving' && state !== 'streaming')
+  const lacksNode = plan.replicationTimers?.isIdle && unready.length === 0 && copies.length < DATABASE_COPIES
+  if (lacksNode) return missingCopyProblem(copies)
+
+  const text = unreadyCopiesText(replication, primary, unready)
+  const broken = unready.find(isBroken)
+  const isAnyStarting = unready.some((copy) => !isBroken(copy))
+  const awaitsFirstStandby = isAnyStarting && streamingStandbys(replication, reports).length === 0
+  if (!broken || awaitsFirstStandby) return changeInProgress(plan, text)
+
+  return brokenCopyProblem(database, broken, text)
+}
+
+/** Reports that a standby is taking over, or why none can and what a user can do about it. */
+function brokenPrimaryProblem(database: ObservedDatabase, primary: Copy): Problem {
+  const { plan } = database
+  const obstacle = promotionObstacle(database)
+  if (obstacle === undefined) return changeInProgress(plan, `${copyText(primary)}. A standby is taking over`)
+
+  // A new leader has not heard from the standbys yet.
+  const downMs = plan.replicationTimers?.downMs[primary.nodeId] ?? Infinity
+  if (downMs < SILENCE_MS_MAX) return changeInProgress(plan, copyText(primary))
+
+  const text = `${copyText(primary)}. Nothing is promoted, because ${obstacle}`
+  return { kind: 'no-primary', text, remedy: noPrimaryRemedy(database) }
+}
+
+/** Explains why no standby is being promoted, or returns undefined if the failover is making progress. */
+function promotionObstacle({ plan, replication, reports }: ObservedDatabase): string | undefined {
+  // A user who forces a failover has accepted that commits may be lost.
+  if (replication.change?.kind !== 'forced') {
+    const obstacle = failoverObstacle(replication, reports)
+    if (obstacle !== undefined) return obstacle
   }
-  if (replication.change) return { kind: 'changing', text: 'Another copy is becoming the primary', remedy: wait }
-  const streaming = streamingStandbys(replication, reports).length
-  const isWhole = streaming >= DATABASE_COPIES - 1 && streaming === followers(replication).length
+
+  const revisionMs = plan.replicationTimers?.revisionMs ?? 0
+  const isElectionSlow = replication.phase === 'electing' && revisionMs > PHASE_MS_MAX
+  return isElectionSlow ? 'a standby has not finished replaying its log' : undefined
+}
+
+function noPrimaryRemedy({ plan: { service }, replication, copies }: ObservedDatabase): string {
+  const brokenNodes = copies.filter(isBroken).map(({ nodeId }) => nodeId)
+  const standbys = copies.slice(1)
+  const canForce = replication.standbys.some(
+    ({ state }, index) => state !== 'cloning' && !isBroken(standbys[index] as Copy),
+  )
+
+  const lastResort = canForce
+    ? `To continue with the best standby instead, which may lack confirmed commits: p2p db failover ${service} --accept-loss`
+    : `If the data is lost, restore it: p2p backups restore ${service} --node NODE`
+  return `Bring back ${brokenNodes.join(' or ')}. ${lastResort}`
+}
+
+/** Whether there are enough standbys, all of them are streaming, and the planner has nothing left to do. */
+function isFullyProtected({ plan, replication, reports }: ObservedDatabase): boolean {
   // Until the planner is idle, a switchover may be about to begin.
-  if (primary.state === 'serving' && isWhole && replication.isProtected && timers?.isIdle !== false) return undefined
-  const pending = copies.filter(({ state }) => state !== 'serving' && state !== 'streaming')
-  const { from, kind, atMs = 0 } = replication.lastChange ?? {}
-  // A failover is news only until the former primary has been cloned.
-  const former = standbyOn(replication, from)
-  const isUnrepaired = former?.state === 'cloning' && former.dataId <= atMs + SAME_STEP_MS
-  const hasFailedOver = kind !== 'switchover' && primary.state === 'serving' && isUnrepaired
-  const text =
-    [...(hasFailedOver ? [`It has failed over to ${primary.nodeId}`] : []), ...pending.map(copyText)].join('. ') ||
-    'Its standbys are catching up'
-  const broken = pending.find(isBroken)
-  if (!broken || (streaming === 0 && !pending.every(isBroken))) {
-    const lacksNode = timers?.isIdle && pending.length === 0 && copies.length < DATABASE_COPIES
-    if (!lacksNode) return { kind: 'changing', text, remedy: wait }
-    return {
-      kind: 'unprotected',
-      text: `It has ${copies.length} of ${DATABASE_COPIES} copies`,
-      remedy: 'Start, add or undrain a node that can run it. That node gets a copy automatically',
-    }
-  }
-  const isBeingReplaced = streaming > 0 && standbys.filter((copy) => !isBroken(copy)).length >= DATABASE_COPIES - 1
-  if (isBeingReplaced)
-    return { kind: 'unprotected', text, remedy: `Another node is taking the place of ${broken.nodeId}. ${wait}` }
-  const rebuild =
-    broken.role === 'standby' ? `. If its data is damaged: p2p db rebuild ${service} ${broken.nodeId}` : ''
-  // The clone's script reports this only as text.
-  const lacksRoom = /clone needs|No space left/.test(broken.problem ?? '')
-  const remedy =
-    broken.state === 'offline'
-      ? `Start or replace ${broken.nodeId}. After ${REPLACE_STANDBY_AFTER_MS / 60_000} minutes offline, another suitable node takes its place, if there is one`
-      : lacksRoom
-        ? roomRemedy(service, broken.nodeId)
-        : `Read its log: p2p logs ${service} --node ${broken.nodeId}${rebuild}`
-  const cause = lacksRoom && ({ cause: 'disk' } as const)
-  if (!replication.isSynchronous || !standbys.every(isBroken)) return { kind: 'unprotected', ...cause, text, remedy }
+  if (!replication.isProtected || plan.replicationTimers?.isIdle === false) return false
+
+  const streaming = streamingStandbys(replication, reports).length
+  return streaming >= DATABASE_COPIES - 1 && streaming === followers(replication).length
+}
+
+function missingCopyProblem(copies: readonly Copy[]): Problem {
   return {
-    kind: 'no-standby',
-    ...cause,
-    text,
-    remedy: `${remedy}. To write without a standby, remove "copies" and deploy`,
+    kind: 'unprotected',
+    text: `It has ${copies.length} of ${DATABASE_COPIES} copies`,
+    remedy: 'Start, add or undrain a node that can run it. That node gets a copy automatically',
   }
+}
+
+/** Describes the copies that neither serve nor stream, preceded by a recent failover if there was one. */
+function unreadyCopiesText(replication: Replication, primary: Copy, unready: readonly Copy[]): string {
+  const sentences = unready.map(copyText)
+  if (primary.state === 'serving' && isRecoveringFromFailover(replication))
+    sentences.unshift(`It has failed over to ${primary.nodeId}`)
+
+  return sentences.length > 0 ? sentences.join('. ') : 'Its standbys are catching up'
+}
+
+/** A failover is worth reporting only until the former primary has been cloned. */
+function isRecoveringFromFailover(replication: Replication): boolean {
+  const { lastChange } = replication
+  if (!lastChange || lastChange.kind === 'switchover') return false
+
+  const formerPrimary = standbyOn(replication, lastChange.from)
+  return formerPrimary?.state === 'cloning' && formerPrimary.dataId <= lastChange.atMs + SAME_STEP_MS
+}
+
+/** Decides whether a broken copy only leaves the database unprotected or also blocks its writes, and gives the fix. */
+function brokenCopyProblem(database: ObservedDatabase, broken: Copy, text: string): Problem {
+  const { plan, replication, copies, reports } = database
+  const workingStandbys = copies.slice(1).filter((copy) => !isBroken(copy))
+
+  const isAnyStreaming = streamingStandbys(replication, reports).length > 0
+  const isBeingReplaced = isAnyStreaming && workingStandbys.length >= DATABASE_COPIES - 1
+  if (isBeingReplaced) {
+    const remedy = `Another node is taking the place of ${broken.nodeId}. ${waitRemedy(plan)}`
+    return { kind: 'unprotected', text, remedy }
+  }
+
+  const blocksWrites = replication.isSynchronous && workingStandbys.length === 0
+  const kind = blocksWrites ? 'no-standby' : 'unprotected'
+  let remedy = brokenCopyRemedy(plan, broken)
+  if (blocksWrites) remedy += '. To write without a standby, remove "copies" and deploy'
+
+  if (lacksDiskSpace(broken)) return { kind, cause: 'disk', text, remedy }
+  return { kind, text, remedy }
+}
+
+function brokenCopyRemedy({ service }: ServicePlan, copy: Copy): string {
+  const { nodeId, role, state } = copy
+  if (state === 'offline')
+    return `Start or replace ${nodeId}. After ${REPLACE_STANDBY_AFTER_MS / 60_000} minutes offline, another suitable node takes its place, if there is one`
+  if (lacksDiskSpace(copy)) return roomRemedy(service, nodeId)
+
+  const readLog = `Read its log: p2p logs ${service} --node ${nodeId}`
+  return role === 'standby' ? `${readLog}. If its data is damaged: p2p db rebuild ${service} ${nodeId}` : readLog
+}
+
+function lacksDiskSpace({ problem = '' }: Copy): boolean {
+  // The clone's script reports this only as text.
+  return /clone needs|No space left/.test(problem)
+}
+
+/** Creates a problem that should resolve without a user's help. */
+function changeInProgress(plan: ServicePlan, text: string): Problem {
+  return { kind: 'changing', text, remedy: waitRemedy(plan) }
+}
+
+function waitRemedy({ service }: ServicePlan): string {
+  return `Wait for that to finish. If it does not, see: p2p logs ${service}`
 }
 
 function isBroken({ state }: Copy): boolean {

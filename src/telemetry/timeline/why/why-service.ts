@@ -42,68 +42,125 @@ const SITE_CAUSES = new Set<Problem['cause']>(['page-failing', 'route-failing', 
 
 /** Presents a service's problems, with the events and log lines that led to them. */
 export function whyService(facts: ServiceWhyFacts): WhyAnswer {
-  const { name, deployment, healthy, events, nowMs } = facts
-  const job = jobState(facts)
+  const { deployment, healthy } = facts
+  if (deployment?.hold) return whyHeld(facts, deployment.hold)
+  if (deployment?.isStopped) return whyStopped(facts, deployment.by)
+
+  const main = mainProblem(ownProblems(facts))
+  // Instances that are still starting are not a problem, but the service is not healthy yet either.
+  if (main || healthy < desiredInstances(facts)) return whyUnhealthy(facts, main)
+  return whyHealthy(facts)
+}
+
+function whyHeld(facts: ServiceWhyFacts, hold: { operation: number; by: string; reason: string }): WhyAnswer {
+  const text = `${facts.name} is held by an operation of ${displayName(hold.by)}, because ${hold.reason}`
+  const advice = `The hold ends with that operation. To see what it waits for: p2p operations ${hold.operation}`
+
+  const problems = ownProblems(facts)
+  const sentences = [text, advice, ...describeStrays(facts), ...titlesOf(problems)]
+  return answerOf('service', facts, { state: 'stopped', sentences, cause: { code: 'stopped', text }, problems })
+}
+
+function whyStopped(facts: ServiceWhyFacts, stoppedBy: string): WhyAnswer {
+  const { name, events } = facts
+  const stop = events.find(({ type, service }) => type === 'service-stopped' && service === name)
+  const text = stop?.title ?? `${displayName(stoppedBy)} stopped ${name}`
+  const cause: WhyCause = { code: 'stopped', text, sinceMs: stop?.timeMs }
+
+  const problems = ownProblems(facts)
+  const sentences = [`${name} is not running because it was stopped`, ...describeStrays(facts), ...titlesOf(problems)]
+  return answerOf('service', facts, { state: 'stopped', sentences, cause, problems })
+}
+
+/** Explains a service that is down or degraded: its cause, its other problems, and what may have triggered them. */
+function whyUnhealthy(facts: ServiceWhyFacts, main: Problem | undefined): WhyAnswer {
+  const { name, healthy } = facts
+  const problems = ownProblems(facts)
+  const cause = findCause(facts, main)
+
+  // The description of the state, or the cause, already covers these problems.
+  const coveredIds = [`service/${name}`, `deploy/${name}`]
+  if (main && SITE_CAUSES.has(main.cause)) coveredIds.push(main.id)
+  const others = problems.filter(({ id, title }) => !coveredIds.includes(id) && title !== cause?.text)
+  const sentences = [...describeState(facts, main), ...titlesOf(others)]
+
+  const trigger = cause && findTrigger(facts, cause)
+  if (trigger) {
+    const { event, beganMs } = trigger
+    sentences.push(`The problem began ${spanText(beganMs - event.timeMs)} after this event: ${event.title}`)
+    const other = event.service ?? event.nodeId
+    if (other !== name) cause.remedy = `Check what happened to ${other}: p2p why ${other}`
+  }
+
+  const hasDirectProblem = problems.some(({ impact }) => impact !== 'indirect')
+  const isDown = healthy === 0 && (desiredInstances(facts) > 0 || hasDirectProblem)
+  const state = isDown ? 'down' : 'degraded'
+  return answerOf('service', facts, { state, sentences, cause, problems, background: trigger?.event })
+}
+
+/** Describes a healthy service, with the errors that it is logging, or else its last problem. */
+function whyHealthy(facts: ServiceWhyFacts): WhyAnswer {
+  const { nowMs } = facts
+  const logged = recentErrors(facts)
+  const past = findPastCause(facts)
+
+  const sentences = describeState(facts)
+  if (logged) sentences.push('However, it is logging errors')
+  else if (past) sentences.push(`Its last problem was ${spanText(nowMs - (past.sinceMs ?? nowMs))} ago`)
+  else if (describeStrays(facts).length === 0) sentences.push('No problems in the last 24 hours')
+
+  return answerOf('service', facts, { state: 'well', sentences, cause: logged ?? past })
+}
+
+function ownProblems({ name, problems }: ServiceWhyFacts): Problem[] {
+  return problems.filter(({ service }) => service === name)
+}
+
+function desiredInstances(facts: ServiceWhyFacts): number {
   // A job has no instances between its runs.
-  const wanted = job === undefined ? facts.wanted : 0
-  const problems = facts.problems.filter(({ service }) => service === name)
-  // One more instance is no news for a service that runs several.
-  const strays = (deployment?.strays ?? []).filter(({ hasData }) => wanted <= 1 || hasData)
-  const copies = strays.map((stray) => strayInstanceText(name, stray))
-  if (deployment?.hold) {
-    const text = `${name} is held by an operation of ${displayName(deployment.hold.by)}, because ${deployment.hold.reason}`
-    const follow = `The hold ends with that operation. To see what it waits for: p2p operations ${deployment.hold.operation}`
-    const sentences = [text, follow, ...copies, ...titlesOf(problems)]
-    return answerOf('service', facts, { state: 'stopped', sentences, cause: { code: 'stopped', text }, problems })
-  }
-  if (deployment?.isStopped) {
-    const stop = events.find(({ type, service }) => type === 'service-stopped' && service === name)
-    const text = stop?.title ?? `${displayName(deployment.by)} stopped ${name}`
-    const sentences = [`${name} is not running because it was stopped`, ...copies, ...titlesOf(problems)]
-    const cause = { code: 'stopped', text, sinceMs: stop?.timeMs } as const
-    return answerOf('service', facts, { state: 'stopped', sentences, cause, problems })
-  }
-  const main = mainProblem(problems)
-  const sentences = [job ?? currentState(facts, main), ...copies]
+  return jobState(facts) === undefined ? facts.wanted : 0
+}
+
+/** Returns the opening sentences about a service that is neither held nor stopped. */
+function describeState(facts: ServiceWhyFacts, main?: Problem): string[] {
+  const { deployment } = facts
+  const sentences = [jobState(facts) ?? currentState(facts, main), ...describeStrays(facts)]
+
   if (deployment?.change) {
     const { waitsBecause: why } = deployment.change
     sentences.push(`A rollout of version ${deployment.version} is in progress${why === undefined ? '' : `; ${why}`}`)
   }
-  const engines = failedEngines(facts)
-  sentences.push(...titlesOf(engines))
+  sentences.push(...titlesOf(failedEngines(facts)))
+
   const exits = recentExits(facts)
   if (exits >= EXITS_MIN) sentences.push(`It exited ${exits} times in the last ${spanText(SAME_INCIDENT_MS)}`)
-  // Instances that are still starting are not a problem, but the service is not well yet either.
-  if (main || healthy < wanted) {
-    const [engine] = !main || main.cause === 'unknown' || main.cause === 'engine-down' ? engines : []
-    const cause = engine ? causeOfProblem(engine) : main ? explain(main, facts) : causeFromHistory(facts)
-    const others = problems.filter(
-      ({ id, title }) =>
-        !(id === main?.id && SITE_CAUSES.has(main.cause)) &&
-        id !== `service/${name}` &&
-        id !== `deploy/${name}` &&
-        title !== cause?.text,
-    )
-    sentences.push(...titlesOf(others))
-    const trigger = cause && findTrigger(facts, cause)
-    if (trigger) {
-      const { event, beganMs } = trigger
-      sentences.push(`The problem began ${spanText(beganMs - event.timeMs)} after this event: ${event.title}`)
-      const other = event.service ?? event.nodeId
-      if (other !== name) cause.remedy = `Check what happened to ${other}: p2p why ${other}`
-    }
-    const isDown = healthy === 0 && (wanted > 0 || problems.some(({ impact }) => impact !== 'indirect'))
-    const state = isDown ? 'down' : 'degraded'
-    return answerOf('service', facts, { state, sentences, cause, problems, background: trigger?.event })
-  }
-  const logged = recentErrors(facts)
-  const last = latestFailure(events, name)
-  const failure = last && nowMs - last.timeMs < PAST_PROBLEM_MS ? causeOfEvent(last) : undefined
-  const past = engines[0] ? causeOfProblem(engines[0]) : failure
-  if (logged) sentences.push('However, it is logging errors')
-  else if (past) sentences.push(`Its last problem was ${spanText(nowMs - (past.sinceMs ?? nowMs))} ago`)
-  else if (copies.length === 0) sentences.push('No problems in the last 24 hours')
-  return answerOf('service', facts, { state: 'well', sentences, cause: logged ?? past })
+  return sentences
+}
+
+function describeStrays(facts: ServiceWhyFacts): string[] {
+  const strays = facts.deployment?.strays ?? []
+  // One more instance is not worth mentioning for a service that runs several, unless it has data.
+  const runsSeveral = desiredInstances(facts) > 1
+  return strays.filter(({ hasData }) => !runsSeveral || hasData).map((stray) => strayInstanceText(facts.name, stray))
+}
+
+/** Finds why a service is unhealthy. A failed container engine is blamed unless the main problem has another cause. */
+function findCause(facts: ServiceWhyFacts, main: Problem | undefined): WhyCause | undefined {
+  const [engine] = failedEngines(facts)
+  const mayBeEngine = !main || main.cause === 'unknown' || main.cause === 'engine-down'
+  if (engine && mayBeEngine) return causeOfProblem(engine)
+
+  return main ? explain(main, facts) : causeFromHistory(facts)
+}
+
+/** Finds the last problem of a healthy service: a container engine that is still down, or else a recent failure. */
+function findPastCause(facts: ServiceWhyFacts): WhyCause | undefined {
+  const [engine] = failedEngines(facts)
+  if (engine) return causeOfProblem(engine)
+
+  const failure = latestFailure(facts.events, facts.name)
+  if (failure && facts.nowMs - failure.timeMs < PAST_PROBLEM_MS) return causeOfEvent(failure)
+  return undefined
 }
 
 /** Finds the engines that are down on the nodes where a container runs or has failed. */

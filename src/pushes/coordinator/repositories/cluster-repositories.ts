@@ -25,9 +25,9 @@ import { repositoryIdOf } from '../../contract/repository-id.ts'
 import type { FileEdit, NewFile, StoredFile } from '../../contract/stored-file.ts'
 import { type FileRecord, withEdit, withoutDraft } from '../../plan/stored-file.ts'
 import type { Push } from '../../plan/pushes.ts'
-import { defaultBranch, fingerprintOf, type Remote, scanHostKeys } from './git-remote.ts'
-import { generateDeployKey, publicKeyLine } from './deploy-key.ts'
-import { type findForge, isAuthentic, siteOf } from './forge.ts'
+import { fingerprintOf } from './git-remote.ts'
+import { publicKeyLine } from './deploy-key.ts'
+import { type findForge, isAuthentic } from './forge.ts'
 import {
   branchKey,
   EXTERNAL_PREFIX,
@@ -38,6 +38,7 @@ import {
 } from './repository-record.ts'
 import { parseRepositoryUrl, withoutUser } from './repository-url.ts'
 import { POLL_MS, RepositoryWatcher, statusOfPush, type Turns, type WatcherNeeds } from './repository-watcher.ts'
+import { accessOptionProblem, changeProblem, type Connection, probeRepository, refused } from './connection.ts'
 
 const REPOSITORIES_MAX = 200
 /** A new leader spreads its first polls by this much per repository. */
@@ -279,79 +280,97 @@ export class ClusterRepositories implements Repositories, Component {
       .map(({ branch }) => branch)
   }
 
-  /** Checks a request against the repository. The settings that it omits are kept. @throws {DeployError} */
+  /**
+   * Checks a request against the cluster and the repository, and returns the record to store. The settings that the
+   * request omits are kept.
+   * @param isOwner whether the request comes from a project's owner instead of an admin
+   * @throws {DeployError}
+   */
   async #recordOf(request: RepositoryRequest, by: string, isOwner: boolean): Promise<RepositoryRecord> {
-    const { random, listBranches, findForge } = this.#needs
-    const { signal } = this.#stopped
-    const { token: newToken, forgeUrl, hostKey, switchBranch, name: ownName, ...settings } = request
-    const { project = this.#projectOf(settings.url, newToken), environment } = settings
-    const name = ownName ?? (environment === undefined ? project : `${project}-${environment}`)
-    const site = forgeUrl === undefined ? undefined : parseRepositoryUrl(forgeUrl)
-    const watched = this.#watchers.get(name)?.record
-    const known = watched?.url ? watched : undefined
-    if (isOwner && known && !known.isExternal)
+    const connection = this.#resolveRequest(request, isOwner)
+    const { known, name, project, previews, isExternal } = connection
+    const isWatched = this.#watchers.has(name)
+
+    const problem =
+      this.#nameProblem(connection) ??
+      changeProblem(connection) ??
+      this.#limitProblem(connection) ??
+      accessOptionProblem(connection)
+    if (problem !== undefined) throw new DeployError('P2P_DEPLOY_INVALID', problem)
+
+    const { access, branch, forge } = await probeRepository(this.#needs, connection, this.#stopped.signal)
+
+    // An interrupted removal may have left pushes or a stored file under this name.
+    if (!isWatched) await Promise.all([this.#deletePushes(name), this.#releaseFile(name)])
+
+    const {
+      token: _token,
+      forgeUrl: _forgeUrl,
+      hostKey: _hostKey,
+      switchBranch: _switchBranch,
+      name: _name,
+      ...settings
+    } = request
+    const webhookSecret = known?.webhookSecret ?? toBase64Url(this.#needs.random.bytes(32))
+    return { ...known, ...settings, ...access, isExternal, name, project, branch, previews, forge, webhookSecret, by }
+  }
+
+  /** Parses a request's URLs, and fills in what it omits from the stored record. @throws {DeployError} */
+  #resolveRequest(request: RepositoryRequest, isOwner: boolean): Connection {
+    const { environment } = request
+    const project = request.project ?? this.#projectOf(request.url, request.token)
+    const name = request.name ?? (environment === undefined ? project : `${project}-${environment}`)
+    const forgeUrl = request.forgeUrl === undefined ? undefined : parseRepositoryUrl(request.forgeUrl)
+
+    const known = this.#recordToChange(name, isOwner)
+    const token = request.token ?? known?.token
+    const url = parseRepositoryUrl(request.url, token)
+    const branch = request.branch ?? known?.branch
+    // A request with `previews: null` turns previews off.
+    const previews = request.previews === null ? undefined : (request.previews ?? known?.previews)
+    const isExternal = isOwner ? true : known?.isExternal
+
+    return { request, known, name, project, url, forgeUrl, token, branch, previews, isExternal }
+  }
+
+  /** Returns the repository connected under a name, if any. @throws {DeployError} if an owner may not edit it */
+  #recordToChange(name: string, isOwner: boolean): RepositoryRecord | undefined {
+    const record = this.#watchers.get(name)?.record
+    // A project with only a stored file is watched too, but has no URL.
+    if (!record?.url) return undefined
+
+    if (isOwner && !record.isExternal)
       throw refused(
         `An admin has connected the repository of ${name}, and its credentials may open other code. Ask an admin, or run p2p repos remove ${name} and connect it with your own`,
       )
-    const isExternal = isOwner || known?.isExternal ? true : undefined
-    const external = isExternal && this.#needs.external
-    let branch = settings.branch ?? known?.branch
-    const token = newToken ?? known?.token
-    const url = parseRepositoryUrl(settings.url, token)
-    const previews = settings.previews === null ? undefined : (settings.previews ?? known?.previews)
-    const isSsh = url.protocol === 'ssh:'
+    return record
+  }
+
+  /** Checks the name. A new repository may take over an existing project only if the request names that project. */
+  #nameProblem({ request, known, name, project }: Connection): string | undefined {
+    if (!isServiceName(name)) return `The name ${name} is longer than 63 characters. Shorten it`
+
+    if (request.project === undefined && !known) {
+      const exists = this.#watchers.has(name) || this.#needs.projects.servicesOf(name).length > 0
+      if (exists)
+        return `The project ${name} already exists. Give this one another name, or confirm that the repository deploys it: --project ${project}`
+    }
+
+    if (request.name !== undefined && request.environment === undefined) return '--name requires --environment'
+    return undefined
+  }
+
+  /** Checks the limit on repositories, and that at most one of a project's repositories has previews. */
+  #limitProblem({ known, project, previews }: Connection): string | undefined {
+    if (!known && this.#watchers.size >= REPOSITORIES_MAX)
+      return `The limit is ${REPOSITORIES_MAX} repositories. Remove one`
+    if (previews === undefined) return undefined
+
     const rival = [...this.#watchers.values()].find(
       ({ record }) => record !== known && record.project === project && record.previews !== undefined,
     )
-    const problem = [
-      !isServiceName(name) && `The name ${name} is longer than 63 characters. Shorten it`,
-      settings.project === undefined &&
-        !known &&
-        (watched || this.#needs.projects.servicesOf(name).length > 0) &&
-        `The project ${name} already exists. Give this one another name, or confirm that the repository deploys it: --project ${project}`,
-      ownName !== undefined && environment === undefined && '--name requires --environment',
-      known &&
-        (withoutUser(known.url) !== withoutUser(settings.url) || known.project !== project) &&
-        `${name} already follows ${known.url}. To change that, first run: p2p repos remove ${name}`,
-      known &&
-        known.branch !== branch &&
-        !switchBranch &&
-        `${name} follows the branch ${known.branch}. To deploy ${branch} in its place, add --switch-branch. To deploy it as an environment, add --environment NAME`,
-      !known && this.#watchers.size >= REPOSITORIES_MAX && `The limit is ${REPOSITORIES_MAX} repositories. Remove one`,
-      previews !== undefined && rival && `${rival.record.name} already has the previews of ${project}. Omit --previews`,
-      hostKey !== undefined && !isSsh && '--host-key requires an SSH URL',
-      site && token === undefined && '--forge-url requires --token',
-      site && !site.protocol.startsWith('http') && '--forge-url must be an HTTPS URL',
-    ].find((text) => typeof text === 'string')
-    if (problem !== undefined) throw new DeployError('P2P_DEPLOY_INVALID', problem)
-
-    const access = {
-      url: settings.url,
-      token,
-      deployKey: isSsh ? (known?.deployKey ?? generateDeployKey()) : undefined,
-      hostKeys: isSsh ? await hostKeysFor(url, hostKey, known, signal, external) : [],
-    }
-    const remote: Remote = { ...access, external }
-    const unlessKeyIsNew = (error: unknown): undefined => {
-      // Nobody can have added a key that has yet to be shown.
-      if (!isSsh || !(error instanceof DeployError) || error.details['reason'] !== 'access') throw error
-    }
-    branch ??= (await defaultBranch(remote, signal).catch(unlessKeyIsNew)) ?? 'main'
-    const branches = await listBranches(remote, [branch], signal).catch(unlessKeyIsNew)
-    if (branches?.has(branch) === false)
-      throw refused(`The repository has no branch ${branch}. Push it, or choose another with --branch`)
-    const isChanged = token !== undefined && (newToken !== undefined || site !== undefined)
-    const forge = isChanged
-      ? await findForge(url, site ?? (known?.forge && siteOf(known.forge)), token, signal, external)
-      : known?.forge
-    if (isChanged && !forge && (site || !url.protocol.startsWith('http')))
-      throw refused(
-        "No API of GitHub, GitLab, Gitea or Bitbucket Cloud accepted the token. Check it, and give the forge's address with --forge-url",
-      )
-    // A removal may have been interrupted.
-    if (!watched) await Promise.all([this.#deletePushes(name), this.#releaseFile(name)])
-    const webhookSecret = known?.webhookSecret ?? toBase64Url(random.bytes(32))
-    return { ...known, ...settings, ...access, isExternal, name, project, branch, previews, forge, webhookSecret, by }
+    if (rival) return `${rival.record.name} already has the previews of ${project}. Omit --previews`
+    return undefined
   }
 
   /** Names a new project after its repository. */
@@ -473,24 +492,4 @@ function attachedFile(name: string, file: FileRecord): StoreWrite {
 
 function pushDeletions(name: string, branch: string): StoreWrite[] {
   return (['push', 'push-log'] as const).map((kind) => ({ type: 'delete', key: branchKey(kind, name, branch) }))
-}
-
-/** Keys that are pinned change only if the admin names the new one. */
-async function hostKeysFor(
-  url: URL,
-  expected: string | undefined,
-  known: RepositoryRecord | undefined,
-  signal: AbortSignal,
-  external: Remote['external'],
-): Promise<readonly string[]> {
-  if (known && expected === undefined) return known.hostKeys
-  const presented = await scanHostKeys(url, signal, external)
-  const keys = presented.filter((key) => expected === undefined || fingerprintOf(key) === expected)
-  if (keys.length > 0) return keys
-  const found = presented.map(fingerprintOf).join(', ')
-  throw refused(`${url.host} does not have the host key ${expected}, but ${found}. Check the URL and --host-key`)
-}
-
-function refused(message: string): DeployError {
-  return new DeployError('P2P_DEPLOY_REFUSED', message)
 }

@@ -1,6 +1,7 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { isoTime } from '../../base/time.ts'
 import {
+  type BackupFormat,
   type BackupOperation,
   type ServiceBackups,
   type ServiceBackupStatus,
@@ -9,7 +10,7 @@ import {
 import { backupCover, storeNode } from '../plan/backup-cover.ts'
 import { directoriesIn, groupPlans } from '../../deploy/plan/move-group.ts'
 import type { StoredOperation } from '../../deploy/coordinator/operations/operation.ts'
-import { awaitsRestore, lateSinceMs, scheduleOf } from './backup-records.ts'
+import { awaitsRestore, type BackupRecord, lateSinceMs, scheduleOf } from './backup-records.ts'
 import { homeWarnings } from '../../deploy/coordinator/home-warnings.ts'
 import { formatOf, holdsData, noBackups } from './data-directories.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
@@ -18,6 +19,12 @@ import { hasChains, LOG_SUFFIX } from './log-periods.ts'
 import { baseFor } from './recoverable.ts'
 import { restoreStatus } from './restore-status.ts'
 import type { BackupParts } from './backup-parts.ts'
+
+type RecoveryStatus = Pick<
+  ServiceBackupStatus,
+  'is_unavailable' | 'has_unrestored' | 'recoverable' | 'latest_recoverable'
+>
+type LostDataStatus = Pick<ServiceBackupStatus, 'awaits_deploy' | 'restore_node'>
 
 /** Reports the state of every directory's backups. */
 export function backupStatus(parts: BackupParts) {
@@ -40,58 +47,93 @@ export function backupStatus(parts: BackupParts) {
     return { ...statusOf(name, directory), backups, group }
   }
 
+  /** @param directory undefined if its services have been removed, and only the backups remain */
   function statusOf(name: string, directory: DataDirectory | undefined): ServiceBackupStatus {
-    const { clock, artifacts } = needs
     const record = facts.record(name)
-    const lastGood = record?.backups[0]
-    // A restore may still be tried, because the repository may be back.
-    const isMissing =
-      record?.settings !== undefined && (tasks.isMissing(name, record.settings) || stores.isUnavailable(record))
-    const { shown = [], latest } = isMissing ? {} : facts.recoverable(name, directory)
-    const hasData = holdsData(directory, record)
+    const recovery = recoveryStatus(name, directory, record)
     const status: ServiceBackupStatus = {
       name,
       services: directory?.services ?? [],
       project: directory?.deployment.project,
       node_id: directory?.nodes[0],
-      has_data: hasData,
-      format: directory || !lastGood ? formatOf(directory, record ?? {}, artifacts) : lastGood.format,
-      last_good: lastGood,
+      has_data: holdsData(directory, record),
+      format: shownFormat(directory, record),
+      last_good: record?.backups[0],
       cover: coverOf(name, directory),
-      ...(isMissing && { is_unavailable: true }),
-      ...(record?.hasUnrestored && awaitsRestore(record) && { has_unrestored: true }),
-      ...(shown.length > 0 && { recoverable: shown }),
-      ...(latest && { latest_recoverable: latest.time }),
+      ...recovery,
       verification: record?.verification,
-      ...(directory && awaitsDeploy(directory) && { awaits_deploy: true }),
-      restore_node:
-        directory && (lastGood ?? awaitsDeploy(directory)) && facts.isUnavailable(directory)
-          ? facts.restoreNode(directory)
-          : undefined,
+      ...lostDataStatus(directory, record),
       operations: operationsOf(name),
     }
-    if (!record?.isScheduled || !directory) return status
-    const { backupMs } = scheduleOf(record)
-    const lateMs = hasData ? lateSinceMs(record, clock.wallMs(), operations.running(name) > 0) : undefined
+
+    if (directory && record?.isScheduled) addSchedule(status, directory, record)
+    return status
+  }
+
+  /** Returns the format of the next backup, or of the last one if the directory has been removed. */
+  function shownFormat(directory: DataDirectory | undefined, record: BackupRecord | undefined): BackupFormat {
+    const lastGood = record?.backups[0]
+    if (!directory && lastGood) return lastGood.format
+    return formatOf(directory, record ?? {}, needs.artifacts)
+  }
+
+  /** Says whether the repository is available, and what can be restored from it. */
+  function recoveryStatus(
+    name: string,
+    directory: DataDirectory | undefined,
+    record: BackupRecord | undefined,
+  ): RecoveryStatus {
+    const status: RecoveryStatus = {}
+
+    // A restore may still be tried, because the repository may be back.
+    const isMissing =
+      record?.settings !== undefined && (tasks.isMissing(name, record.settings) || stores.isUnavailable(record))
+    if (isMissing) status.is_unavailable = true
+    if (record?.hasUnrestored && awaitsRestore(record)) status.has_unrestored = true
+    if (isMissing) return status
+
+    const { shown, latest } = facts.recoverable(name, directory)
+    if (shown.length > 0) status.recoverable = shown
+    if (latest) status.latest_recoverable = latest.time
+    return status
+  }
+
+  /** Says whether the next deploy restores the data, and which node would get it if its own is unavailable. */
+  function lostDataStatus(directory: DataDirectory | undefined, record: BackupRecord | undefined): LostDataStatus {
+    if (!directory) return { restore_node: undefined }
+
+    const status: LostDataStatus = {}
+    if (awaitsDeploy(directory)) status.awaits_deploy = true
+
+    const isRestorable = record?.backups[0] !== undefined || status.awaits_deploy
+    status.restore_node = isRestorable && facts.isUnavailable(directory) ? facts.restoreNode(directory) : undefined
+    return status
+  }
+
+  /** Adds the settings, times and problems of a directory's schedule to its status. */
+  function addSchedule(status: ServiceBackupStatus, directory: DataDirectory, record: BackupRecord): void {
+    const { clock, artifacts, reconciler } = needs
+    const { name, format, has_data: hasData, last_good: lastGood } = status
+
     const packed = artifacts.get(directory.deployment.artifact)
-    const leftOut = [
-      ...(record.settings ? leftOutOf(directory, packed, status.format, record.settings) : []),
-      ...unloggedNotes(name, lastGood?.server),
-      ...homeWarnings(needs.reconciler.reports(), directory.services),
-    ]
-    return {
-      ...status,
-      ...(leftOut.length > 0 && { left_out: leftOut }),
-      settings: record.settings,
-      ...(record.isFromFile && { is_from_file: true }),
-      ...(record.isDefault && { is_default: true }),
-      ...(Number.isFinite(backupMs) && { next_run: isoTime(backupMs) }),
-      ...(lateMs !== undefined && { late_since: isoTime(lateMs) }),
-      failure: record.failure,
-      warning: record.warning,
-      advice: adviceFor(name, status.format, record),
-      log_problem: continuous.problem(name),
-    }
+    const leftOut = record.settings ? leftOutOf(directory, packed, format, record.settings) : []
+    leftOut.push(...unloggedNotes(name, lastGood?.server))
+    leftOut.push(...homeWarnings(reconciler.reports(), directory.services))
+    if (leftOut.length > 0) status.left_out = leftOut
+
+    status.settings = record.settings
+    if (record.isFromFile) status.is_from_file = true
+    if (record.isDefault) status.is_default = true
+
+    const { backupMs } = scheduleOf(record)
+    if (Number.isFinite(backupMs)) status.next_run = isoTime(backupMs)
+    const lateMs = hasData ? lateSinceMs(record, clock.wallMs(), operations.running(name) > 0) : undefined
+    if (lateMs !== undefined) status.late_since = isoTime(lateMs)
+
+    status.failure = record.failure
+    status.warning = record.warning
+    status.advice = adviceFor(name, format, record)
+    status.log_problem = continuous.problem(name)
   }
 
   /** Newest first. A running restore has the progress of the task that stages its backup. */

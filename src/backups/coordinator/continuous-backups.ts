@@ -6,11 +6,11 @@ import { spanText } from '../../base/text/relative-time.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
 import { type Clock, DAY_MS, isoTime, MINUTE_MS, type Timer, untilAborted } from '../../base/time.ts'
 import { destinationOf } from '../contract/service-backups.ts'
-import type { LogCursor, LogDamage, RepositoryAccess, TaskResult } from '../contract/backup-task.ts'
+import type { LogCursor, LogDamage, RepositoryAccess, TaskOf, TaskResult } from '../contract/backup-task.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import type { ConfiguredRecord } from './backup-maker.ts'
 import { newBackupWork, type BackupWork } from './backup-work.ts'
-import { awaitsRestore, type BackupRecords, type LogEnd } from './backup-records.ts'
+import { awaitsRestore, type BackupRecord, type BackupRecords, type LogEnd } from './backup-records.ts'
 import type { BackupTasks } from './backup-tasks.ts'
 import type { DataDirectory } from '../../deploy/coordinator/data-directories.ts'
 import {
@@ -354,49 +354,104 @@ export class ContinuousBackups {
     if (clock.nowMs() - progress.savedMs > SAVE_EVERY_MS) await this.#save(name)
   }
 
-  async #store(
-    { name, plan, deployment: { service } }: DataDirectory,
-    nodeId: NodeId,
-    operation: BackupWork,
-  ): Promise<void> {
-    const { clock, records, tasks } = this.#needs
-    const { log: { chain } = {}, backups = [], begunMs = Infinity } = records.all.get(name) ?? {}
-    const { atMs: changedMs = 0 } = plan.replication?.lastChange ?? {}
+  /** Has the node store the next piece of the current chain, and records how far the chain reaches or that it broke. */
+  async #store(directory: DataDirectory, nodeId: NodeId, operation: BackupWork): Promise<void> {
+    const { records, tasks } = this.#needs
+    const { name } = directory
+    const record = records.all.get(name)
+    const chain = record?.log?.chain
+    if (!record || chain === undefined) return
+
     // The former primary may still add a physical backup to the chain, with log that the new one lacks.
-    if (chain === undefined || begunMs < changedMs) return
+    const primaryChangedMs = lastPrimaryChangeMs(directory)
+    if (record.begunMs !== undefined && record.begunMs < primaryChangedMs) return
+
     const progress = this.#progressOf(name)
     const before = this.#ends(name)
-    const base = plan.replication && backups.find(({ server }) => server?.chain === chain)
-    const copied = base && completedAt(base)
-    // Without a cursor, even an idle server stores a piece.
-    const needsPiece = copied !== undefined && isAfter(copied, before[chain]?.changed ?? isoTime(0))
-    const { token, stored } = progress.last?.chain === chain && !needsPiece ? progress.last.cursor : ({} as LogCursor)
-    const follows = copied !== undefined && this.#mayFollow(plan, nodeId) && { follows_after: copied }
-    // After a failure, the repository may hold a piece more than the cursor says, or be gone.
-    const lists = progress.failure !== undefined || Math.abs(clock.wallMs() - progress.listedMs) > LIST_EVERY_MS
-    if (lists) progress.listedMs = clock.wallMs()
-    const task = { action: 'store_log', repository: this.#repository(name), service, chain, token } as const
-    const result = await tasks
-      .run(nodeId, { ...task, ...follows, ...(!lists && { stored }) }, operation)
-      .catch((error: unknown) => {
-        progress.unpruned++
-        progress.failure = cutReason(messageOf(error))
-        throw error
-      })
+    const task = this.#prepareStoreTask(directory, nodeId, record, chain)
+    const result = await tasks.run(nodeId, task, operation).catch((error: unknown) => {
+      progress.unpruned++
+      progress.failure = cutReason(messageOf(error))
+      throw error
+    })
+
     await this.#learn(name, before, result)
-    const { log, log_gap: reason } = result
     if (result.is_log_missing) progress.failure = this.#missingText(name)
-    if (reason !== undefined && records.all.get(name)?.log?.chain === chain) {
-      progress.attemptedMs = -Infinity
-      // The recoverable periods show the gap after a change of primary that was not meant to keep the chain. It needs no alert.
-      const isExpected = !follows && changedMs > Date.parse(before[chain]?.checked ?? backups[0]?.time ?? '')
-      await this.#save(name, { chain: undefined, ...(!isExpected && { gap: this.#gap(reason) }) })
+
+    const isStillCurrent = records.all.get(name)?.log?.chain === chain
+    if (result.log_gap !== undefined && isStillCurrent) {
+      // The recoverable periods show the gap after a change of primary that was not meant to keep the chain. It needs
+      // no alert.
+      const isExpected = task.follows_after === undefined && primaryChangedMs > lastCheckedMs(before[chain], record)
+      await this.#endBrokenChain(name, { reason: result.log_gap, isExpected })
     }
-    if (!log) return
-    const { time, is_changed: isChanged, ...cursor } = log
-    progress.ends[chain] = { ...this.#ends(name)[chain], ...(isChanged && { changed: time }), checked: time }
-    if (isChanged) progress.unpruned++
-    Object.assign(progress, { last: { chain, cursor }, goodMs: clock.nowMs(), failure: undefined })
+
+    if (result.log) this.#recordPiece(name, chain, result.log)
+  }
+
+  /** Builds the task for the next piece. If that makes the node list the repository, it notes the time. */
+  #prepareStoreTask(
+    directory: DataDirectory,
+    nodeId: NodeId,
+    { backups }: BackupRecord,
+    chain: string,
+  ): TaskOf<'store_log'> {
+    const { clock } = this.#needs
+    const { name, plan } = directory
+    const { service } = directory.deployment
+    const progress = this.#progressOf(name)
+
+    // A new primary can continue the chain only from a piece that follows the newest physical backup.
+    const base = plan.replication && backups.find(({ server }) => server?.chain === chain)
+    const baseTime = base && completedAt(base)
+    const cursor = this.#cursorFor(name, chain, baseTime)
+
+    // After a failure, the repository may hold a piece more than the cursor says, or be gone.
+    const mustList = progress.failure !== undefined || Math.abs(clock.wallMs() - progress.listedMs) > LIST_EVERY_MS
+    if (mustList) progress.listedMs = clock.wallMs()
+
+    const repository = this.#repository(name)
+    const task: TaskOf<'store_log'> = { action: 'store_log', repository, service, chain, token: cursor?.token }
+    if (baseTime !== undefined && this.#mayFollow(plan, nodeId)) task.follows_after = baseTime
+    if (!mustList) task.stored = cursor?.stored
+    return task
+  }
+
+  /**
+   * Returns where the chain's last piece ended. Without a cursor, even an idle server stores a piece.
+   * @param baseTime if set, there is no cursor until the stored log reaches this time
+   */
+  #cursorFor(name: string, chain: string, baseTime: string | undefined): LogCursor | undefined {
+    const storedUntil = this.#ends(name)[chain]?.changed ?? isoTime(0)
+    if (baseTime !== undefined && isAfter(baseTime, storedUntil)) return undefined
+
+    const { last } = this.#progressOf(name)
+    return last?.chain === chain ? last.cursor : undefined
+  }
+
+  /** Ends the current chain, so that a physical backup is due immediately. Only an unexpected gap is recorded. */
+  #endBrokenChain(name: string, { reason, isExpected }: { reason: string; isExpected: boolean }): Promise<void> {
+    this.#progressOf(name).attemptedMs = -Infinity
+    if (isExpected) return this.#save(name, { chain: undefined })
+    return this.#save(name, { chain: undefined, gap: this.#gap(reason) })
+  }
+
+  /** Notes in memory that the node has stored a piece, or has found nothing new to store. */
+  #recordPiece(name: string, chain: string, piece: NonNullable<TaskResult['log']>): void {
+    const { time, is_changed: isChanged, ...cursor } = piece
+    const progress = this.#progressOf(name)
+    const end = this.#ends(name)[chain]
+
+    if (isChanged) {
+      progress.ends[chain] = { ...end, changed: time, checked: time }
+      progress.unpruned++
+    } else {
+      progress.ends[chain] = { ...end, checked: time }
+    }
+
+    progress.last = { chain, cursor }
+    progress.goodMs = this.#needs.clock.nowMs()
+    progress.failure = undefined
   }
 
   /**
@@ -478,4 +533,14 @@ export class ContinuousBackups {
     this.#progress.set(name, progress)
     return progress
   }
+}
+
+/** Returns 0 if the database has never changed its primary. */
+function lastPrimaryChangeMs({ plan }: DataDirectory): number {
+  return plan.replication?.lastChange?.atMs ?? 0
+}
+
+/** Returns when a chain was last known to be complete, or NaN if there is neither a piece nor a backup. */
+function lastCheckedMs(end: LogEnd | undefined, { backups }: BackupRecord): number {
+  return Date.parse(end?.checked ?? backups[0]?.time ?? '')
 }

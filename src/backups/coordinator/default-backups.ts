@@ -10,6 +10,7 @@ import { directoriesOf } from '../../deploy/contract/volumes.ts'
 import { deploymentOf } from '../../deploy/plan/index.ts'
 import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrator-artifacts.ts'
+import type { DatabaseEngine } from '../../databases/engines/engine.ts'
 import { newBackupWork, type BackupWork } from './backup-work.ts'
 import type { BackupRecord, BackupRecords } from './backup-records.ts'
 import type { BackupStores } from './backup-stores.ts'
@@ -47,6 +48,16 @@ interface Trial {
   nodeId: NodeId
   notes?: string[]
   problem?: string
+}
+
+/** A data directory of the service that is being deployed. */
+interface PlannedDirectory {
+  name: string
+  /** The nodes that will run the service. */
+  nodes: readonly NodeId[]
+  /** Undefined if the directory has ordinary files. */
+  database: DatabaseEngine | undefined
+  record: BackupRecord | undefined
 }
 
 interface Decision {
@@ -166,64 +177,118 @@ export class DefaultBackups {
     return destination.kind === 'node' && !isOnline(this.#needs.membership.get(destination.nodeId))
   }
 
-  #decide({ request, deployment, preview }: PlannedDeploy): Decision[] {
-    const { state, records, artifacts } = this.#needs
+  #decide(deploy: PlannedDeploy): Decision[] {
+    const { request, deployment, preview } = deploy
+    const { records, artifacts } = this.#needs
     if (request.skipsDefaultBackups || request.rollback || preview.changes.length === 0) return []
-    const { service, project, artifact } = deployment
+
+    const { service, artifact } = deployment
     const nodes = preview.nodes.flatMap(({ nodeId, to }) => (to > 0 ? nodeId : []))
     const packed = artifacts.get(artifact)
     const { container } = packed?.manifest ?? {}
     // A container without a volume keeps nothing that could be backed up.
     if (databaseFolderOf(packed) === undefined && container && Object.keys(container.volumes ?? {}).length === 0)
       return []
-    return directoriesOf(deployment).flatMap((name): Decision | [] => {
+
+    return directoriesOf(deployment).flatMap((name) => {
       const database = engineIn({ name, services: [service], deployment }, artifacts)
-      if (!database && (!holdsVolumes({ name, deployment }, artifacts) || !this.#settings)) return []
-      const users = state
-        .plans()
-        .flatMap((plan) => (directoriesOf(deploymentOf(plan)).includes(name) ? deploymentOf(plan) : []))
-      const record = records.all.get(name)
-      const isNew = database
-        ? users.every(
-            (user) => user.service === service && !engineIn({ name, services: [service], deployment: user }, artifacts),
-          )
-        : users.length === 0 || (!record && request.isNewProject === true)
-      if (!database && request.skipsVolumeBackups) return []
-      const isPaused = project !== undefined && record?.pausedFor === project
-      if (isPaused || (record?.isScheduled && !(isNew && record.isDefault))) return []
-      const none = (reason: string): Decision => ({
-        name,
-        note: `${name} ${database ? 'is a database' : 'has volumes'} without backups. ${reason}`,
-      })
-      if (database && databaseFolderOf(packed) !== undefined)
-        return none('Its files are in a folder of the node: move them into a volume')
-      if (nodes.length > 1) return none('It has separate data on several nodes: run it on one')
-      if (!isNew || (record?.settings && !record.isDefault))
-        return none(
-          `To set them up: p2p backups set ${name} --to ${this.#settings?.to ?? 'DESTINATION'}${this.#settings?.credentials ? ` --credentials ${this.#settings.credentials}` : ''}${database ? '' : ' --live'}`,
-        )
-      if (!this.#settings) return none('To back up every new database: p2p backups default --to DESTINATION')
-      const continuous = database?.log !== undefined && isServiceName(name + LOG_SUFFIX)
-      // An application's temporary server may not become healthy without a network, which would raise an alert that nobody asked for.
-      const method = database ? continuous && { continuous } : ({ live: true, verify: 'read' } as const)
-      // Data that was removed continues its repository.
-      const base: BackupSettings = (record?.location && record.settings) ?? this.#settings
-      const { continuous: _continuous, live: _live, verify: _verify, ...schedule } = base
-      const settings: BackupSettings = { ...schedule, ...method }
-      const to = record?.location ? settings.to : this.#destinationFor(settings.to, nodes)
-      const where =
-        to !== settings.to
-          ? this.#isOffline(settings.to)
-            ? `, because the default destination, ${settings.to}, is offline`
-            : `, because it runs on the default destination, ${settings.to}`
-          : nodes.some((nodeId) => to === `node:${nodeId}`)
-            ? ', by default. It runs on that node too, so losing the node loses its backups: choose another with p2p backups set'
-            : ', by default'
-      return {
-        name,
-        settings,
-        note: `${name} will be backed up ${settings.continuous ? 'continuously ' : ''}to ${to}${where}${database ? '' : `. ${liveBackupText(name)}`}`,
-      }
+      if (!database && !this.#coversVolumes(name, deploy)) return []
+      return this.#decideDirectory({ name, nodes, database, record: records.all.get(name) }, deploy) ?? []
     })
   }
+
+  /** Whether the default applies to a directory that holds no database. */
+  #coversVolumes(name: string, { request, deployment }: PlannedDeploy): boolean {
+    if (!this.#settings || request.skipsVolumeBackups) return false
+    return holdsVolumes({ name, deployment }, this.#needs.artifacts)
+  }
+
+  /** Gives a directory the default schedule, or says why it has no backups. Returns undefined if it keeps its own. */
+  #decideDirectory(directory: PlannedDirectory, deploy: PlannedDeploy): Decision | undefined {
+    const { nodes, database, record } = directory
+    const { project, artifact } = deploy.deployment
+    const isNew = this.#isNew(directory, deploy)
+    if (record && keepsSchedule(record, project, isNew)) return undefined
+
+    if (database && databaseFolderOf(this.#needs.artifacts.get(artifact)) !== undefined)
+      return withoutBackups(directory, 'Its files are in a folder of the node: move them into a volume')
+    if (nodes.length > 1) return withoutBackups(directory, 'It has separate data on several nodes: run it on one')
+
+    const hadCustomSettings = record?.settings !== undefined && !record.isDefault
+    if (!isNew || hadCustomSettings)
+      return withoutBackups(directory, `To set them up: ${setupCommand(directory, this.#settings)}`)
+    if (!this.#settings)
+      return withoutBackups(directory, 'To back up every new database: p2p backups default --to DESTINATION')
+
+    const settings = settingsFor(directory, this.#settings)
+    return { name: directory.name, settings, note: this.#scheduleNote(directory, settings) }
+  }
+
+  /** Whether this deploy introduces the database or the volumes. The default applies only to new ones. */
+  #isNew({ name, database, record }: PlannedDirectory, { request, deployment }: PlannedDeploy): boolean {
+    const { state, artifacts } = this.#needs
+    const deployments = state.plans().map((plan) => deploymentOf(plan))
+    const users = deployments.filter((each) => directoriesOf(each).includes(name))
+    if (users.length === 0) return true
+    if (!database) return !record && request.isNewProject === true
+
+    // A service that ran something else until now has a new database too.
+    const { service } = deployment
+    return users.every(
+      (user) => user.service === service && !engineIn({ name, services: [service], deployment: user }, artifacts),
+    )
+  }
+
+  /** Says where a directory will be backed up, and why there. */
+  #scheduleNote({ name, nodes, database, record }: PlannedDirectory, settings: BackupSettings): string {
+    const to = record?.location ? settings.to : this.#destinationFor(settings.to, nodes)
+    const reason = this.#destinationReason(to, settings, nodes)
+    const note = `${name} will be backed up ${settings.continuous ? 'continuously ' : ''}to ${to}, ${reason}`
+    return database ? note : `${note}. ${liveBackupText(name)}`
+  }
+
+  #destinationReason(chosen: string, { to: preferred }: BackupSettings, nodes: readonly NodeId[]): string {
+    if (chosen !== preferred) {
+      if (this.#isOffline(preferred)) return `because the default destination, ${preferred}, is offline`
+      return `because it runs on the default destination, ${preferred}`
+    }
+
+    if (nodes.some((nodeId) => chosen === `node:${nodeId}`))
+      return 'by default. It runs on that node too, so losing the node loses its backups: choose another with p2p backups set'
+    return 'by default'
+  }
+}
+
+/** Whether a schedule resumes or continues as it is. Only a default schedule starts again for new data. */
+function keepsSchedule(record: BackupRecord, project: string | undefined, isNew: boolean): boolean {
+  const resumes = project !== undefined && record.pausedFor === project
+  if (resumes) return true
+  if (isNew && record.isDefault) return false
+  return record.isScheduled === true
+}
+
+function withoutBackups({ name, database }: PlannedDirectory, reason: string): Decision {
+  return { name, note: `${name} ${database ? 'is a database' : 'has volumes'} without backups. ${reason}` }
+}
+
+function setupCommand({ name, database }: PlannedDirectory, defaults: DefaultSettings | undefined): string {
+  let command = `p2p backups set ${name} --to ${defaults?.to ?? 'DESTINATION'}`
+  if (defaults?.credentials) command += ` --credentials ${defaults.credentials}`
+  if (!database) command += ' --live'
+  return command
+}
+
+/** Combines the destination and schedule with the kind of backup that suits the directory. */
+function settingsFor({ name, database, record }: PlannedDirectory, defaults: DefaultSettings): BackupSettings {
+  // Data that was removed continues its repository.
+  const earlier = record?.location ? record.settings : undefined
+  const base: BackupSettings = earlier ?? defaults
+  const { continuous: _continuous, live: _live, verify: _verify, ...schedule } = base
+
+  // An application's temporary server may not become healthy without a network, which would raise an alert that nobody
+  // asked for. Its backups are therefore verified only by reading them.
+  if (!database) return { ...schedule, live: true, verify: 'read' }
+
+  const canStoreLog = database.log !== undefined && isServiceName(name + LOG_SUFFIX)
+  return canStoreLog ? { ...schedule, continuous: true } : schedule
 }

@@ -2,12 +2,12 @@ import { isIP } from 'node:net'
 import { gt, valid } from 'semver'
 import { VERSION } from '../../../base/version.ts'
 import { plain } from '../../../client/terminal/style.ts'
-import { outdatedSettings, UNIT_REVISION } from '../system-service/systemd-unit.ts'
 import { configProblems } from './checks.ts'
 import type { SetupClusterState } from './cluster.ts'
 import { missingRules } from './firewall.ts'
 import { type Machine, NEW_CLUSTER, type Succession } from './machine.ts'
-import { addressSettings, differingKeys, portOf, type SharedSettings, sharedSettings } from './node-settings.ts'
+import { type SharedSettings, sharedSettings } from './node-settings.ts'
+import { type ClusterLayout, type MachinePlan, planMachine } from './plan-machine.ts'
 import { hasS3Credentials, type SetupRequest } from './request.ts'
 
 const GATEWAYS = 3
@@ -15,33 +15,6 @@ const GATEWAYS = 3
 const FREE_MB_MIN = 1_000
 /** The programs with which a machine updates itself. They finish without a person, so setup waits for them. */
 const UPDATERS = /^(apt|apt-get|dpkg|unattended-upgr|packagekitd|cloud-init) /
-
-/** What setup does on one machine. */
-export interface MachinePlan {
-  machine: Machine
-  nodeId: string
-  /** Set if it takes the place of a lost node. */
-  succession: Succession | undefined
-  port: number
-  isCoordinator: boolean
-  becomesCoordinator: boolean
-  becomesGateway: boolean
-  packages: string[]
-  installsProgram: boolean
-  /** The keys that setup maintains in its config file. */
-  keys: Record<string, unknown>
-  /** Those that differ in an existing config file. */
-  changedKeys: string[]
-  /** The arguments of ufw for each rule to add. */
-  firewallRules: string[]
-  addsDocker: boolean
-  addsS3Credentials: boolean
-  installsUnit: boolean
-  /** Whether a running node is restarted, with its programs and containers. */
-  restarts: boolean
-  /** Whether it needs a join token. */
-  joins: boolean
-}
 
 export interface SetupPlan {
   machines: MachinePlan[]
@@ -103,73 +76,22 @@ export function planSetup(
     .filter(({ node_id: id, state }) => !ids.includes(id) && state !== 'voter')
     .map(({ node_id: id }) => plain(id))
   const others = ids.filter((_, index) => machines[index] !== lead)
+  const isClusterCurrent = view?.version === VERSION
   // With several coordinators, one of the two may be the leader. Earlier releases cannot back up to a node.
-  const mayChange = absent.length === 0 && (!lead.hasVault || view?.version === VERSION)
+  const mayChange = absent.length === 0 && (!lead.hasVault || isClusterCurrent)
   const shared = sharedSettings(lead, request, mayChange ? others.slice(0, reached > 1 ? 2 : 1) : [])
-  const plans = machines.map((machine, index): MachinePlan => {
-    const nodeId = ids[index] as string
-    const succession = successors.get(machine)
-    const isCoordinator =
-      !succession?.seat?.isVoter &&
-      (promoted.includes(nodeId) || current.some(({ node_id: id, state }) => id === nodeId && state !== 'voter'))
-    const { hasVault, unit, running, installedVersion, settings } = machine
-    const needsEtcd =
-      (isCoordinator || promoted.includes(nodeId)) &&
-      promoted.length > 0 &&
-      !machine.hasEtcd &&
-      !settings?.['etcd_path'] &&
-      !settings?.['etcd_endpoints']
-    const packages = [...machine.missingPackages, ...(needsEtcd ? ['etcd-server'] : [])]
-    // A node that `p2p upgrade` has not reached keeps its command, because a newer one would upgrade it at its next start.
-    const isStale = view?.version === VERSION && gt(VERSION, valid(installedVersion) ?? VERSION)
-    const installsProgram =
-      !machine.hasDebianPackage &&
-      (installedVersion === undefined || isStale || (!hasVault && installedVersion !== VERSION))
-    const addsDocker =
-      !request.without.includes('docker') &&
-      (machine.hasDocker || packages.includes('docker.io')) &&
-      !(hasVault && settings && 'container_engine' in settings)
-    // Earlier releases refuse `public_address`.
-    const isCurrent = !hasVault || (view?.version === VERSION && (installsProgram || installedVersion === VERSION))
-    const labels = hasVault ? {} : (succession?.labels ?? {})
-    const keys = {
-      ...(Object.keys(labels).length > 0 && { labels }),
-      ...(isCurrent && addressSettings(machine, machines)),
-      ...(isCoordinator && shared),
-    }
-    const changedKeys = hasVault ? differingKeys(machine, keys) : []
-    const addsS3Credentials =
-      isCoordinator &&
-      usesEnvironment(shared) &&
-      (!machine.hasS3Credentials ||
-        (request.backupTo !== undefined && changedKeys.includes('backup') && hasS3Credentials(request)))
-    const installsUnit = !hasVault || unit === undefined || outdatedSettings(unit).length > 0 || addsS3Credentials
-    return {
-      machine,
-      nodeId,
-      succession,
-      port: portOf(machine),
-      isCoordinator,
-      becomesCoordinator: promoted.includes(nodeId),
-      becomesGateway: gateways.includes(nodeId),
-      packages,
-      installsProgram,
-      keys,
-      changedKeys,
-      firewallRules: [],
-      addsDocker,
-      addsS3Credentials,
-      installsUnit,
-      restarts:
-        running !== undefined &&
-        (installsUnit ||
-          running.needsRestart ||
-          running.unitRevision !== UNIT_REVISION ||
-          (addsDocker && machine.hasDocker) ||
-          (installsProgram && installedVersion === undefined)),
-      joins: machine !== lead && (!hasVault || unit === undefined),
-    }
-  })
+
+  const layout: ClusterLayout = {
+    machines,
+    lead,
+    successors,
+    coordinators: current,
+    promoted,
+    newGateways: gateways,
+    shared,
+    isClusterCurrent,
+  }
+  const plans = machines.map((machine, index) => planMachine(machine, ids[index] as string, layout, request))
   if (!request.without.includes('ufw'))
     for (const plan of plans) plan.firewallRules = firewallRulesOf(plan, plans, view)
   // A later release has keys that this one does not know. Each machine also checks a file before it is written.
@@ -277,10 +199,6 @@ function nodeIds(
     taken.add(id)
     return id
   })
-}
-
-function usesEnvironment({ backup }: SharedSettings): boolean {
-  return [backup.to].flat().some((to) => to.startsWith('s3:')) && !backup.credentials_file && !backup.credentials_secret
 }
 
 export function etcdPortOf({ machine, port }: MachinePlan): number {

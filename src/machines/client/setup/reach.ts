@@ -3,7 +3,8 @@ import { connect } from 'node:net'
 import { isLoopback } from '../../../base/net/is-loopback.ts'
 import { formatAddress, isHost } from '../../../config/index.ts'
 import type { Machine } from './machine.ts'
-import { etcdPortOf, type MachinePlan, type SetupPlan } from './plan.ts'
+import { etcdPortOf, type SetupPlan } from './plan.ts'
+import type { MachinePlan } from './plan-machine.ts'
 import type { SshConnection } from './ssh.ts'
 
 const CONNECT_MS_MAX = 5_000

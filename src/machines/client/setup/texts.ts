@@ -9,7 +9,8 @@ import type { SetupClusterState } from './cluster.ts'
 import { settingsAt } from './database-backups.ts'
 import { CONFIG_FILE, type Machine } from './machine.ts'
 import { LETS_ENCRYPT, LOCAL_BACKUPS, type SharedSettings } from './node-settings.ts'
-import { etcdPortOf, firewallRulesOf, type MachinePlan, type SetupPlan, usesDocker } from './plan.ts'
+import { etcdPortOf, firewallRulesOf, type SetupPlan, usesDocker } from './plan.ts'
+import type { MachinePlan } from './plan-machine.ts'
 import type { SetupRequest } from './request.ts'
 
 /** What machines with 2 GB and 1 GB report. */
@@ -17,40 +18,89 @@ const MEMORY_MB = { coordinator: 1_800, worker: 900 }
 
 /** Lists the changes to a machine. It is empty if the machine is as it should be. */
 export function changesOf(plan: MachinePlan): string[] {
-  const { machine, packages, changedKeys, restarts, succession } = plan
-  const labels = Object.entries(succession?.labels ?? {})
-    .map((label) => label.join('='))
-    .join(', ')
-  const { hasVault, running, installedVersion, nodeVersion } = machine
-  const address = plan.keys['public_address']
-  const changesNode = hasVault && nodeVersion !== undefined && major(nodeVersion) !== major(PINNED_NODE.version)
-  const restartsLater = running && !restarts && packages.some((name) => name === 'docker.io' || name === 'bubblewrap')
   return [
     ...plan.firewallRules.map((rule) => `run: ufw ${rule}`),
-    packages.length > 0 && `install the packages ${packages.join(', ')}`,
-    plan.installsProgram &&
-      `install P2P Core ${VERSION} in /opt/p2p-core${installedVersion ? `, in place of ${installedVersion}` : ''}`,
-    plan.installsProgram &&
-      changesNode &&
+    ...softwareChanges(plan),
+    ...membershipChanges(plan),
+    ...configChanges(plan),
+    ...systemdChanges(plan),
+    ...restartChanges(plan),
+    ...roleChanges(plan),
+  ]
+}
+
+function softwareChanges({ machine, packages, installsProgram }: MachinePlan): string[] {
+  const { hasVault, installedVersion, nodeVersion } = machine
+  const changesNodeJs = hasVault && nodeVersion !== undefined && major(nodeVersion) !== major(PINNED_NODE.version)
+  const changes: string[] = []
+
+  if (packages.length > 0) changes.push(`install the packages ${packages.join(', ')}`)
+  if (!installsProgram) return changes
+
+  const replaced = installedVersion ? `, in place of ${installedVersion}` : ''
+  changes.push(`install P2P Core ${VERSION} in /opt/p2p-core${replaced}`)
+  if (changesNodeJs)
+    changes.push(
       `replace Node.js ${nodeVersion} with ${PINNED_NODE.version}; afterwards, deploy apps with native addons again`,
-    !hasVault && `write ${CONFIG_FILE}, and ${plan.joins ? 'join' : succession ? 'restore' : 'create'} the cluster`,
-    !hasVault && succession && `take the place of the lost ${plan.nodeId}${labels && `, with the labels ${labels}`}`,
-    changedKeys.length > 0 && `set ${changedKeys.join(' and ')} in ${CONFIG_FILE}`,
-    typeof address === 'string' &&
-      (!hasVault || changedKeys.includes('public_address')) &&
-      `announce ${address}, to which ssh connects, as its public address`,
-    plan.addsDocker && 'let the node use Docker, which is equivalent to root access',
-    plan.addsS3Credentials && 'store your S3 credentials in /etc/p2p/secrets.env',
-    plan.installsUnit && (machine.unit === undefined ? 'install the systemd service' : 'update the systemd service'),
-    !plan.installsUnit && !machine.isEnabled && 'start the node at boot',
-    !plan.installsUnit && !running && 'start the node',
-    restarts && 'restart the node, with its programs and containers',
-    restartsLater && 'restart the node, with its programs and containers, once it has Docker or bubblewrap',
-    running && !restarts && (running.needsReload || changedKeys.length > 0) && 'reload the node',
-    plan.becomesGateway &&
-      `make it a gateway ${succession?.isGateway ? 'with the same settings' : 'on ports 80 and 443'}`,
-    plan.becomesCoordinator && `make it a ${plan.isCoordinator ? 'coordinator' : 'voter'}`,
-  ].filter((line) => typeof line === 'string')
+    )
+  return changes
+}
+
+/** Says how an empty machine becomes a node. */
+function membershipChanges({ machine, nodeId, joins, succession }: MachinePlan): string[] {
+  if (machine.hasVault) return []
+  if (!succession) return [`write ${CONFIG_FILE}, and ${joins ? 'join' : 'create'} the cluster`]
+
+  const labels = Object.entries(succession.labels ?? {}).map((label) => label.join('='))
+  const withLabels = labels.length > 0 ? `, with the labels ${labels.join(', ')}` : ''
+  return [
+    `write ${CONFIG_FILE}, and ${joins ? 'join' : 'restore'} the cluster`,
+    `take the place of the lost ${nodeId}${withLabels}`,
+  ]
+}
+
+function configChanges({ machine, keys, changedKeys, addsDocker, addsS3Credentials }: MachinePlan): string[] {
+  const changes: string[] = []
+  if (changedKeys.length > 0) changes.push(`set ${changedKeys.join(' and ')} in ${CONFIG_FILE}`)
+
+  const address = keys['public_address']
+  const isAddressNew = !machine.hasVault || changedKeys.includes('public_address')
+  if (typeof address === 'string' && isAddressNew)
+    changes.push(`announce ${address}, to which ssh connects, as its public address`)
+
+  if (addsDocker) changes.push('let the node use Docker, which is equivalent to root access')
+  if (addsS3Credentials) changes.push('store your S3 credentials in /etc/p2p/secrets.env')
+  return changes
+}
+
+function systemdChanges({ machine, installsUnit }: MachinePlan): string[] {
+  // Installing the service also enables and starts it.
+  if (installsUnit) return [machine.unit === undefined ? 'install the systemd service' : 'update the systemd service']
+
+  const changes: string[] = []
+  if (!machine.isEnabled) changes.push('start the node at boot')
+  if (!machine.running) changes.push('start the node')
+  return changes
+}
+
+/** Says whether a running node is restarted or reloaded. */
+function restartChanges({ machine, restarts, packages, changedKeys }: MachinePlan): string[] {
+  if (restarts) return ['restart the node, with its programs and containers']
+  if (!machine.running) return []
+
+  const changes: string[] = []
+  if (packages.includes('docker.io') || packages.includes('bubblewrap'))
+    changes.push('restart the node, with its programs and containers, once it has Docker or bubblewrap')
+  if (machine.running.needsReload || changedKeys.length > 0) changes.push('reload the node')
+  return changes
+}
+
+function roleChanges({ becomesGateway, becomesCoordinator, isCoordinator, succession }: MachinePlan): string[] {
+  const changes: string[] = []
+  if (becomesGateway)
+    changes.push(`make it a gateway ${succession?.isGateway ? 'with the same settings' : 'on ports 80 and 443'}`)
+  if (becomesCoordinator) changes.push(`make it a ${isCoordinator ? 'coordinator' : 'voter'}`)
+  return changes
 }
 
 /**

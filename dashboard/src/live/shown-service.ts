@@ -19,6 +19,8 @@ export interface ShownService extends ServiceSummary {
 
 const COPY_TONES = { changing: 'busy', unprotected: 'warn', 'no-standby': 'bad', 'no-primary': 'bad' } as const
 
+type ShownState = Pick<ShownService, 'tone' | 'word'>
+
 interface Facts {
   services: readonly ServiceSummary[]
   deployments: readonly ApiDeploymentStatus[]
@@ -60,43 +62,78 @@ export function isUnhealthy({ tone, trouble, isBuiltIn }: ShownService): boolean
   return (tone === 'bad' || tone === 'warn') && !(trouble && isQuiet(trouble))
 }
 
+/** Chooses a service's status label and its colour. The first rule that applies wins. */
 function stateOf(
-  { wanted, running, healthy }: ServiceSummary,
+  summary: ServiceSummary,
   status: ApiDeploymentStatus | undefined,
   trouble: Problem | undefined,
   nowMs: number,
-): { tone: Tone; word: string } {
-  const replication = status?.deployment.database?.copies ? status.replication : undefined
-  const working = replication?.copies.filter(({ state }) => state === 'serving' || state === 'streaming').length
-  const counts = replication ? `${working} of ${status?.deployment.database?.copies} copies` : `${healthy} of ${wanted}`
+): ShownState {
   if (status?.deployment.is_stopped) return { tone: 'off', word: `stopped by ${actorName(status.deployment.by)}` }
   if (status?.job) return jobState(status.job, trouble, nowMs)
-  if (status?.rollout?.state === 'running') return { tone: 'busy', word: `${counts}, deploying` }
-  if (status?.rollout?.state === 'failed' && running === 0) return { tone: 'bad', word: 'failed to start' }
-  if (wanted === 0) return { tone: trouble?.tone ?? 'off', word: 'stopped' }
-  if (replication?.problem) return { tone: COPY_TONES[replication.problem.kind], word: counts }
-  if (trouble) {
-    const isRestarting = trouble.is_restarting
-    const countNote = running < wanted ? `${wanted - running} missing` : `${wanted - healthy} failing`
-    if (healthy < wanted || isRestarting) {
-      // If the problem is a failed node, a service that still runs on other nodes gets a warning rather than an error.
-      const tone = trouble.service === undefined && healthy > 0 ? 'warn' : trouble.tone
-      return { tone, word: `${counts}, ${isRestarting ? 'restarting' : healthy === 0 ? 'down' : countNote}` }
-    }
+
+  const counts = countsText(summary, status)
+  const rollout = status?.rollout?.state
+  if (rollout === 'running') return { tone: 'busy', word: `${counts}, deploying` }
+  if (rollout === 'failed' && summary.running === 0) return { tone: 'bad', word: 'failed to start' }
+  if (summary.wanted === 0) return { tone: trouble?.tone ?? 'off', word: 'stopped' }
+
+  const copyProblem = replicationOf(status)?.problem
+  if (copyProblem) return { tone: COPY_TONES[copyProblem.kind], word: counts }
+
+  if (trouble) return problemState(summary, trouble, counts)
+  return { tone: healthTone(summary), word: counts }
+}
+
+/** Returns the state of a database's copies, if its deployment asks for any. */
+function replicationOf(status: ApiDeploymentStatus | undefined): ApiDeploymentStatus['replication'] {
+  return status?.deployment.database?.copies ? status.replication : undefined
+}
+
+/** Counts the healthy instances, or the working copies of a replicated database. */
+function countsText({ healthy, wanted }: ServiceSummary, status: ApiDeploymentStatus | undefined): string {
+  const replication = replicationOf(status)
+  if (!replication) return `${healthy} of ${wanted}`
+
+  const working = replication.copies.filter(({ state }) => state === 'serving' || state === 'streaming')
+  return `${working.length} of ${status?.deployment.database?.copies} copies`
+}
+
+function healthTone({ healthy, wanted }: ServiceSummary): Tone {
+  if (healthy >= wanted) return 'ok'
+  return healthy === 0 ? 'bad' : 'warn'
+}
+
+/** Returns the state of a service that has a problem of its own, or is affected by another one. */
+function problemState(summary: ServiceSummary, trouble: Problem, counts: string): ShownState {
+  const { healthy, wanted } = summary
+  const isServiceProblem = trouble.service !== undefined
+
+  if (healthy < wanted || trouble.is_restarting) {
+    // If the problem is a failed node, a service that still runs on other nodes gets a warning rather than an error.
+    const tone = !isServiceProblem && healthy > 0 ? 'warn' : trouble.tone
+    return { tone, word: `${counts}, ${instanceProblemText(summary, trouble)}` }
   }
-  if (trouble?.cause === 'service-backup') return { tone: trouble.tone, word: `${counts}, backup problem` }
-  if (trouble?.cause === 'project-limit') return { tone: trouble.tone, word: `${counts}, project over limit` }
+
+  if (trouble.cause === 'service-backup') return { tone: trouble.tone, word: `${counts}, backup problem` }
+  if (trouble.cause === 'project-limit') return { tone: trouble.tone, word: `${counts}, project over limit` }
   // All instances are running, but their requests or calls are failing.
-  if (trouble?.service !== undefined && healthy >= wanted) return { tone: trouble.tone, word: `${counts}, failing` }
-  if (healthy >= wanted) return { tone: 'ok', word: counts }
-  return { tone: healthy === 0 ? 'bad' : 'warn', word: counts }
+  if (isServiceProblem) return { tone: trouble.tone, word: `${counts}, failing` }
+  return { tone: 'ok', word: counts }
+}
+
+function instanceProblemText({ wanted, running, healthy }: ServiceSummary, trouble: Problem): string {
+  if (trouble.is_restarting) return 'restarting'
+  if (healthy === 0) return 'down'
+  if (running < wanted) return `${wanted - running} missing`
+  return `${wanted - healthy} failing`
 }
 
 function jobState(
   { next_run_ms: next, runs }: NonNullable<ApiDeploymentStatus['job']>,
   trouble: Problem | undefined,
   nowMs: number,
-): { tone: Tone; word: string } {
+): ShownState {
   const [last] = runs
   if (last?.state === 'running') {
     // A job run that is stuck prevents the next run from starting.

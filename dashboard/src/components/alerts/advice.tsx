@@ -1,4 +1,5 @@
 import { Link, type LinkProps } from '@tanstack/react-router'
+import type { ReactNode } from 'react'
 import { type AdvisedCommand, splitAdvice } from '../../live/split-advice.ts'
 import { useCluster } from '../../live/use-live.ts'
 import { useMayOperate } from '../../live/use-rights.ts'
@@ -9,6 +10,24 @@ import { DeployHeadButton } from '../repositories/push.tsx'
 import { StartButton } from '../services/service-control.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 
+const ASK_OPERATOR = 'ask an operator'
+
+/** The commands that always link to the same page. */
+const FIXED_LINKS = {
+  repos: { text: 'the list of projects', page: { to: '/' } },
+  nodes: { text: 'the list of nodes', page: { to: '/nodes' } },
+  coordinators: { text: 'the list of nodes', page: { to: '/nodes' } },
+  gateways: { text: 'the list of gateways', page: { to: '/hosts' } },
+  top: { text: 'the graphs of the services', page: { to: '/services' } },
+  ca: { text: 'the certificates', page: { to: '/certificates' } },
+  tasks: { text: 'the tasks', page: { to: '/tasks' } },
+  'tasks retry --all': { text: 'the tasks to retry them', page: { to: '/tasks' } },
+  'alerts test': { text: 'the notification targets', page: { to: '/events', search: { view: 'alerts' } } },
+} as const
+
+/** The commands that get a link rather than a button. */
+type LinkedVerb = Exclude<AdvisedCommand['verb'], 'rollback' | 'start' | 'repos deploy'>
+
 /** Shows a remedy with links and buttons in place of its commands. Those that need a terminal stay text. */
 export function Advice({ text }: { text: string }) {
   return splitAdvice(text).map((part, index) =>
@@ -16,68 +35,76 @@ export function Advice({ text }: { text: string }) {
   )
 }
 
-function Command({ verb, name, flags: { grep: search, ...flags } }: AdvisedCommand) {
+/** Shows a button that does what the command does, or else a link to the matching page. */
+function Command({ verb, name, flags }: AdvisedCommand): ReactNode {
   const isNode = useCluster(({ nodes }) => nodes.some(({ node_id: id }) => id === name))
-  const named = useProjects().data?.find((each) => ['rollback', 'history'].includes(verb) && each.name === name)
-  const mayOperate = useMayOperate(named || verb.startsWith('repos') ? { project: name } : { service: name })
-  const link = (text: string, target: LinkProps) => (
-    <Link className="link underlined" {...target}>
+  const projects = useProjects().data
+  const takesProjectOrService = verb === 'rollback' || verb === 'history'
+  const project = takesProjectOrService ? projects?.find((each) => each.name === name) : undefined
+  const isProject = project !== undefined || verb.startsWith('repos')
+  const mayOperate = useMayOperate(isProject ? { project: name } : { service: name })
+
+  if (verb === 'rollback') {
+    if (project) return mayOperate ? <RollBackProjectButton project={project} appearance="link" /> : ASK_OPERATOR
+    const history = link(`the history of ${name}`, servicePage(name))
+    return <RollBackButton service={name} appearance="link" fallback={history} />
+  }
+  if (verb === 'start') return mayOperate ? <StartButton service={name} appearance="link" /> : ASK_OPERATOR
+  if (verb === 'repos deploy') return mayOperate ? <DeployHeadButton text="Deploy again…" name={name} /> : ASK_OPERATOR
+
+  return commandLink({ verb, name, flags }, { isNode, isProject })
+}
+
+/** @param named what the command's name refers to */
+function commandLink(
+  { verb, name, flags }: AdvisedCommand & { verb: LinkedVerb },
+  named: { isNode: boolean; isProject: boolean },
+): ReactNode {
+  if (verb === 'logs') return logsLink(name, flags)
+  if (verb === 'why') return whyLink(name, named.isNode)
+  if (verb === 'history' && named.isProject) return link(`the deploys of ${name}`, deploysPage(name))
+  if (verb === 'history' || verb === 'services') return link(name, servicePage(name))
+  if (verb === 'backups run') return link(`the backups of ${name}`, { to: '/backups' })
+  if (verb === 'hosts pause') return link(name, hostPage(name))
+  if (verb === 'repos log' || verb === 'repos approve') return link(`the last push to ${name}`, deploysPage(name))
+
+  const { text, page } = FIXED_LINKS[verb]
+  return link(text, page)
+}
+
+/** The log page's filters have the names of the flags, except that `--grep` is called `search`. */
+function logsLink(service: string, { grep, ...filters }: AdvisedCommand['flags']): ReactNode {
+  if (service) filters['service'] = service
+  if (grep) filters['search'] = grep
+
+  const subject = service || (filters['host'] ?? filters['node'] ?? 'the cluster')
+  return link(`the log of ${subject}`, { to: '/logs', search: filters })
+}
+
+/** `p2p why` takes a node, a host, a service or no name at all. */
+function whyLink(name: string, isNode: boolean): ReactNode {
+  if (name === '') return link('the list of services', { to: '/services' })
+  if (isNode) return link(name, { to: '/nodes/$nodeId', params: { nodeId: name } })
+  if (name.includes('.')) return link(name, hostPage(name))
+  return link(name, servicePage(name))
+}
+
+function link(text: string, page: LinkProps): ReactNode {
+  return (
+    <Link className="link underlined" {...page}>
       {text}
     </Link>
   )
-  const service = { to: '/services/$service', params: { service: name } } as const
-  const project = link(`the last push to ${name}`, { to: '/projects/$project/deploys', params: { project: name } })
-  switch (verb) {
-    case 'logs':
-      return link(`the log of ${name || (flags['host'] ?? flags['node'] ?? 'the cluster')}`, {
-        to: '/logs',
-        search: { ...flags, ...(name && { service: name }), ...(search && { search }) },
-      })
-    case 'why':
-      if (name === '') return link('the list of services', { to: '/services' })
-      return link(
-        name,
-        isNode
-          ? { to: '/nodes/$nodeId', params: { nodeId: name } }
-          : name.includes('.')
-            ? { to: '/hosts', search: { host: name } }
-            : service,
-      )
-    case 'services':
-    case 'history':
-      return named
-        ? link(`the deploys of ${name}`, { to: '/projects/$project/deploys', params: { project: name } })
-        : link(name, service)
-    case 'rollback':
-      if (named) return mayOperate ? <RollBackProjectButton project={named} appearance="link" /> : 'ask an operator'
-      return <RollBackButton service={name} appearance="link" fallback={link(`the history of ${name}`, service)} />
-    case 'start':
-      return mayOperate ? <StartButton service={name} appearance="link" /> : 'ask an operator'
-    case 'backups run':
-      return link(`the backups of ${name}`, { to: '/backups' })
-    case 'hosts pause':
-      return link(name, { to: '/hosts', search: { host: name } })
-    case 'repos deploy':
-      return mayOperate ? <DeployHeadButton text="Deploy again…" name={name} /> : 'ask an operator'
-    case 'repos log':
-    case 'repos approve':
-      return project
-    case 'repos':
-      return link('the list of projects', { to: '/' })
-    case 'nodes':
-    case 'coordinators':
-      return link('the list of nodes', { to: '/nodes' })
-    case 'gateways':
-      return link('the list of gateways', { to: '/hosts' })
-    case 'top':
-      return link('the graphs of the services', { to: '/services' })
-    case 'ca':
-      return link('the certificates', { to: '/certificates' })
-    case 'tasks':
-      return link('the tasks', { to: '/tasks' })
-    case 'tasks retry --all':
-      return link('the tasks to retry them', { to: '/tasks' })
-    case 'alerts test':
-      return link('the notification targets', { to: '/events', search: { view: 'alerts' } })
-  }
+}
+
+function servicePage(service: string): LinkProps {
+  return { to: '/services/$service', params: { service } }
+}
+
+function deploysPage(project: string): LinkProps {
+  return { to: '/projects/$project/deploys', params: { project } }
+}
+
+function hostPage(host: string): LinkProps {
+  return { to: '/hosts', search: { host } }
 }

@@ -1,7 +1,7 @@
 import { UNVERSIONED } from '../../../../src/bundles/contract/artifact.ts'
 import { Link, type LinkProps, useParams } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
-import type { ApiDeploymentStatus } from '../../../../src/api/types.ts'
+import type { ApiDeploymentStatus, ApiProject } from '../../../../src/api/types.ts'
 import { isQuiet, type Problem } from '../../live/problems.ts'
 import { splitAdvice } from '../../live/split-advice.ts'
 import { useProjects } from '../../live/use-projects.ts'
@@ -27,6 +27,32 @@ const RECENT_LINES = 2
 const OTHERS_MAX = 4
 const SUPERVISION = 'Services'
 
+interface RecentDeploy {
+  version: string
+  atMs: number
+}
+
+/** What may fix a problem, which decides the header's buttons. */
+interface Fixes {
+  /** Whether a restart or a rollback can help at all. */
+  mayRestartHelp: boolean
+  /** The deployment that probably caused the problem. */
+  deploy: RecentDeploy | undefined
+  /** The project that the service belongs to. */
+  owner: ApiProject | undefined
+  /** Whether the remedy advises rolling that project back, and the user may do so. */
+  rollsBackOwner: boolean
+  suggestsRestart: boolean
+  /** Whether a restart or a rollback is suggested, and the user may perform it. */
+  hasSuggestion: boolean
+}
+
+interface FixProps {
+  trouble: Problem
+  status: ApiDeploymentStatus | undefined
+  fixes: Fixes
+}
+
 /** Page header for a problem: what is wrong, for how long and why, the latest log lines, and actions to fix it. */
 export function ProblemHeader(props: {
   trouble: Problem
@@ -39,106 +65,40 @@ export function ProblemHeader(props: {
   dangerousActions?: ReactNode
   /** Rarely used buttons, for a drop-down. If there is one, it also gets the alert's buttons and the rollback. */
   more?: ReactNode
+  /** Whether to show the latest log lines. */
   hasWords?: boolean
 }) {
-  const { trouble, others = [], status, crumb, actions, dangerousActions, more, hasWords = false } = props
-  const { name, headline, service, node, project, since, tone, alert, subject, remedy } = trouble
+  const { trouble, others = [], status, crumb, actions, dangerousActions, more, hasWords } = props
+  const { service, node, since, tone, alert, subject, cause } = trouble
   const now = useNow()
   const why = useWhy({ service, node, host: subject.kind === 'host' ? subject.name : undefined })
-  const affected = [...trouble.hosts, ...trouble.services].filter((one) => one !== name && one !== service)
-  // Neither a restart nor a rollback fixes a backup, or a project that is over its limit.
-  const isBackup = trouble.cause === 'service-backup'
-  const mayRestartHelp = !isBackup && trouble.cause !== 'project-limit'
-  const deploy = useDeployBefore(mayRestartHelp ? status : undefined, since)
-  const notes = alert ? alertNotes(alert, now) : []
-  const isDown = (each: typeof trouble): boolean =>
-    (each.subject.kind === 'service' || each.subject.kind === 'host') &&
-    (each.impact === 'service-down' || each.impact === 'site-down')
-  const down = isDown(trouble) ? others.filter(isDown).length : 0
-  const title = down > 0 ? `${name} and ${down} more are down` : escapeInvisible(headline)
-  const alertButtons = alert && <AlertButtons alert={alert} />
-  const isOperator = useMayOperate({ service })
-  const owner = useProjects().data?.find(({ services }) => services.includes(service ?? ''))
-  const rollsBackOwner =
-    isOperator &&
-    splitAdvice(remedy).some(
-      (part) => typeof part !== 'string' && part.verb === 'rollback' && part.name === owner?.name,
-    )
+  const fixes = useFixes(trouble, status)
   const { project: openProject } = useParams({ strict: false })
-  const at = since === undefined ? {} : { at: since }
-  const logs: LinkProps =
-    owner && service !== undefined
-      ? { to: '/projects/$project/logs', params: { project: owner.name }, search: { service, ...at } }
-      : { to: '/logs', search: { ...(service === undefined ? { node } : { service }), ...at } }
-  // The instances of a site that returns errors are healthy, so nothing suggests that a restart helps.
-  const suggestsRestart =
-    !deploy && !rollsBackOwner && trouble.cause !== 'route-failing' && trouble.cause !== 'page-failing'
-  const hasRemedyButton = isOperator && mayRestartHelp && (suggestsRestart || Boolean(deploy) || rollsBackOwner)
-  const hasMainButton = project !== undefined || ((hasRemedyButton || isBackup) && service !== undefined)
-  // Skip the log lines in which the node reports the service's exit, because the header already shows that.
-  const words = why?.logs.filter(({ logger_name: logger }) => logger !== SUPERVISION).slice(-RECENT_LINES) ?? []
+
+  // The title of a stuck job already includes its running time.
+  const showsDuration = since !== undefined && cause !== 'job-stuck'
+  const alertButtons = alert && <AlertButtons alert={alert} />
+
   return (
     <PageHeader
-      title={title}
+      title={titleOf(trouble, others)}
       tone={tone}
       isQuiet={isQuiet(trouble)}
       {...(crumb && { crumb })}
-      // The title of a stuck job already includes its running time.
-      {...(since !== undefined && trouble.cause !== 'job-stuck' && { since: <For since={since} /> })}
-      lead={
-        <>
-          {escapeInvisible(reasonOf(trouble))}
-          {affected.length > 0 && ` Affected: ${listText(affected, ', ')}.`}
-          {deploy && since !== undefined && (
-            <>
-              {' '}
-              The problem started {duration(toUnixMs(since) - deploy.atMs)} after{' '}
-              {deploy.version === UNVERSIONED ? 'the service' : `version ${escapeInvisible(deploy.version)}`} was
-              deployed.
-            </>
-          )}{' '}
-          <Advice text={remedy} />
-          {notes.length > 0 && <span className="muted"> · {reasonSentence(notes.join(', '))}</span>}
-        </>
-      }
+      since={showsDuration ? <For since={since} /> : undefined}
+      lead={<Explanation trouble={trouble} deploy={fixes.deploy} nowMs={now} />}
       actions={
         <>
-          {project !== undefined && project !== openProject && (
-            <Link className="button button-main" to="/projects/$project" params={{ project }}>
-              View project
-            </Link>
-          )}
-          {service !== undefined && isBackup && (
-            <Link
-              className="button button-main"
-              to="/services/$service"
-              params={{ service }}
-              search={{ tab: 'backups' }}
-            >
-              View backups
-            </Link>
-          )}
-          {service !== undefined && mayRestartHelp && status && !status.deployment.is_stopped && (
-            <>
-              {owner && rollsBackOwner ? (
-                <RollBackProjectButton project={owner} appearance="main" />
-              ) : (
-                deploy && <RollBackButton service={service} appearance="main" />
-              )}
-              <RestartButton status={status} appearance={suggestsRestart ? 'main' : 'plain'} />
-            </>
-          )}
+          <PageLinks trouble={trouble} openProject={openProject} />
+          <FixButtons trouble={trouble} status={status} fixes={fixes} />
           {service !== undefined && actions}
-          <Link className={hasMainButton ? 'button' : 'button button-main'} {...logs}>
-            {since === undefined ? 'Logs' : `Logs at ${shortTime(since, now)}`}
-          </Link>
+          <LogsLink trouble={trouble} fixes={fixes} nowMs={now} />
           {service === undefined && actions}
           <WhyButton why={why} />
           {more && (
             <MoreMenu>
               {alertButtons}
-              {service !== undefined && !deploy && <RollBackButton service={service} />}
-              {isBackup && status && !status.deployment.is_stopped && <RestartButton status={status} />}
+              <UnlikelyFixButtons trouble={trouble} status={status} fixes={fixes} />
               {more}
             </MoreMenu>
           )}
@@ -151,29 +111,156 @@ export function ProblemHeader(props: {
         </>
       }
     >
-      {others.length > 0 && (
-        <p className="lead">
-          Also:{' '}
-          {listText(
-            others.map((other) => other.headline),
-            '; ',
-          )}
-          .
-        </p>
-      )}
-      {hasWords && words.length > 0 && (
-        <div className="words words-short">
-          {words.map((line) => (
-            <p key={`${line.timestamp}${line.message}`}>
-              <span className="muted">
-                {timeOfDay(line.timestamp).slice(0, 8)} {escapeInvisible(line.node_id)}
-              </span>{' '}
-              {escapeInvisible(line.message)}
-            </p>
-          ))}
-        </div>
-      )}
+      <OtherProblems problems={others} />
+      {hasWords && <RecentLogLines why={why} />}
     </PageHeader>
+  )
+}
+
+function useFixes({ service, cause, since, remedy }: Problem, status: ApiDeploymentStatus | undefined): Fixes {
+  // Neither a restart nor a rollback fixes a backup, or a project that is over its limit.
+  const mayRestartHelp = cause !== 'service-backup' && cause !== 'project-limit'
+  const deploy = useDeployBefore(mayRestartHelp ? status : undefined, since)
+  const isOperator = useMayOperate({ service })
+  const owner = useProjects().data?.find(({ services }) => services.includes(service ?? ''))
+
+  const rollsBackOwner = isOperator && owner !== undefined && advisesRollback(remedy, owner.name)
+  const suggestsRollback = rollsBackOwner || deploy !== undefined
+
+  // The instances of a site that returns errors are healthy, so nothing suggests that a restart helps.
+  const returnsErrors = cause === 'route-failing' || cause === 'page-failing'
+  const suggestsRestart = !suggestsRollback && !returnsErrors
+
+  const hasSuggestion = isOperator && mayRestartHelp && (suggestsRestart || suggestsRollback)
+  return { mayRestartHelp, deploy, owner, rollsBackOwner, suggestsRestart, hasSuggestion }
+}
+
+function advisesRollback(remedy: string, project: string): boolean {
+  return splitAdvice(remedy).some(
+    (part) => typeof part !== 'string' && part.verb === 'rollback' && part.name === project,
+  )
+}
+
+/** Several outages share one title. */
+function titleOf(trouble: Problem, others: readonly Problem[]): string {
+  const otherOutages = others.filter(isOutage).length
+  if (isOutage(trouble) && otherOutages > 0) return `${trouble.name} and ${otherOutages} more are down`
+  return escapeInvisible(trouble.headline)
+}
+
+function isOutage({ subject, impact }: Problem): boolean {
+  const isServiceOrHost = subject.kind === 'service' || subject.kind === 'host'
+  return isServiceOrHost && (impact === 'service-down' || impact === 'site-down')
+}
+
+/** Says what caused the problem, what else it affects, and how to fix it. */
+function Explanation(props: { trouble: Problem; deploy: RecentDeploy | undefined; nowMs: number }): ReactNode {
+  const { trouble, deploy, nowMs } = props
+  const { name, service, since, alert, remedy } = trouble
+  const affected = [...trouble.hosts, ...trouble.services].filter((one) => one !== name && one !== service)
+  const notes = alert ? alertNotes(alert, nowMs) : []
+
+  return (
+    <>
+      {escapeInvisible(reasonOf(trouble))}
+      {affected.length > 0 && ` Affected: ${listText(affected, ', ')}.`}
+      {deploy && since !== undefined && ` ${afterDeployText(deploy, since)}`} <Advice text={remedy} />
+      {notes.length > 0 && <span className="muted"> · {reasonSentence(notes.join(', '))}</span>}
+    </>
+  )
+}
+
+function afterDeployText({ version, atMs }: RecentDeploy, since: string): string {
+  const deployed = version === UNVERSIONED ? 'the service' : `version ${escapeInvisible(version)}`
+  return `The problem started ${duration(toUnixMs(since) - atMs)} after ${deployed} was deployed.`
+}
+
+/** Links to the project or the backups that the problem is about. */
+function PageLinks({ trouble, openProject }: { trouble: Problem; openProject: string | undefined }): ReactNode {
+  const { project, service, cause } = trouble
+  return (
+    <>
+      {project !== undefined && project !== openProject && (
+        <Link className="button button-main" to="/projects/$project" params={{ project }}>
+          View project
+        </Link>
+      )}
+      {service !== undefined && cause === 'service-backup' && (
+        <Link className="button button-main" to="/services/$service" params={{ service }} search={{ tab: 'backups' }}>
+          View backups
+        </Link>
+      )}
+    </>
+  )
+}
+
+/** Offers a restart, after the rollback of the project or the service if one is suggested. */
+function FixButtons({ trouble: { service }, status, fixes }: FixProps): ReactNode {
+  const { mayRestartHelp, deploy, owner, rollsBackOwner, suggestsRestart } = fixes
+  if (service === undefined || !mayRestartHelp || !status || status.deployment.is_stopped) return null
+
+  return (
+    <>
+      {rollsBackOwner && owner && <RollBackProjectButton project={owner} appearance="main" />}
+      {!rollsBackOwner && deploy && <RollBackButton service={service} appearance="main" />}
+      <RestartButton status={status} appearance={suggestsRestart ? 'main' : 'plain'} />
+    </>
+  )
+}
+
+/** Keeps a rollback and a restart available in the drop-down when they are not expected to help. */
+function UnlikelyFixButtons({ trouble: { service, cause }, status, fixes }: FixProps): ReactNode {
+  return (
+    <>
+      {service !== undefined && !fixes.deploy && <RollBackButton service={service} />}
+      {cause === 'service-backup' && status && !status.deployment.is_stopped && <RestartButton status={status} />}
+    </>
+  )
+}
+
+/** Links to the logs at the start of the problem. It is the main button if there is no better next step. */
+function LogsLink({ trouble, fixes, nowMs }: { trouble: Problem; fixes: Fixes; nowMs: number }): ReactNode {
+  const { project, service, cause, since } = trouble
+  const hasServiceStep = service !== undefined && (fixes.hasSuggestion || cause === 'service-backup')
+  const hasBetterStep = project !== undefined || hasServiceStep
+
+  return (
+    <Link className={hasBetterStep ? 'button' : 'button button-main'} {...logsPage(trouble, fixes.owner?.name)}>
+      {since === undefined ? 'Logs' : `Logs at ${shortTime(since, nowMs)}`}
+    </Link>
+  )
+}
+
+function logsPage({ service, node, since }: Problem, project: string | undefined): LinkProps {
+  const at = since === undefined ? {} : { at: since }
+  if (service === undefined) return { to: '/logs', search: { node, ...at } }
+  if (project === undefined) return { to: '/logs', search: { service, ...at } }
+  return { to: '/projects/$project/logs', params: { project }, search: { service, ...at } }
+}
+
+function OtherProblems({ problems }: { problems: readonly Problem[] }): ReactNode {
+  if (problems.length === 0) return null
+
+  const headlines = problems.map(({ headline }) => headline)
+  return <p className="lead">Also: {listText(headlines, '; ')}.</p>
+}
+
+function RecentLogLines({ why }: { why: ReturnType<typeof useWhy> }): ReactNode {
+  // Skip the log lines in which the node reports the service's exit, because the header already shows that.
+  const lines = why?.logs.filter(({ logger_name: logger }) => logger !== SUPERVISION).slice(-RECENT_LINES) ?? []
+  if (lines.length === 0) return null
+
+  return (
+    <div className="words words-short">
+      {lines.map((line) => (
+        <p key={`${line.timestamp}${line.message}`}>
+          <span className="muted">
+            {timeOfDay(line.timestamp).slice(0, 8)} {escapeInvisible(line.node_id)}
+          </span>{' '}
+          {escapeInvisible(line.message)}
+        </p>
+      ))}
+    </div>
   )
 }
 
@@ -192,10 +279,7 @@ function reasonOf({ detail, nodes, node, cause }: Problem): string {
 }
 
 /** Returns the deployment made shortly before the problem started, provided that the deployment changed the version. */
-function useDeployBefore(
-  status: ApiDeploymentStatus | undefined,
-  since: string | undefined,
-): { version: string; atMs: number } | undefined {
+function useDeployBefore(status: ApiDeploymentStatus | undefined, since: string | undefined): RecentDeploy | undefined {
   const service = status?.deployment.service ?? ''
   const history = useHistory(service, status !== undefined)
   const [current, earlier] = versionsOf(history.data ?? [])

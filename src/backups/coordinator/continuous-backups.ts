@@ -223,14 +223,18 @@ export class ContinuousBackups {
     if (this.#chains(name).length === 0 || !tasks.supports(nodeId, 'physicalBackups')) return
     const before = this.#ends(name)
     const task = { action: 'scan_log', repository: this.#repository(name) } as const
-    await this.#learn(name, before, await tasks.run(nodeId, task, operation))
+    await this.#applyRepositoryFindings(name, before, await tasks.run(nodeId, task, operation))
     const record = records.all.get(name) as ConfiguredRecord
     if (record.log?.isMissing && isContinuous(record))
       operation.status.notes.push(`Warning: ${this.#missingText(name)}`)
   }
 
   /** @param before what was known to be stored before the repository was read */
-  async #learn(name: string, before: Readonly<Record<string, LogEnd>>, result: TaskResult): Promise<void> {
+  async #applyRepositoryFindings(
+    name: string,
+    before: Readonly<Record<string, LogEnd>>,
+    result: TaskResult,
+  ): Promise<void> {
     const { log_spans: spans, log_ends: found, is_log_missing: isMissing = false } = result
     if (!found) return
     const progress = this.#progressOf(name)
@@ -354,7 +358,10 @@ export class ContinuousBackups {
     if (clock.nowMs() - progress.savedMs > SAVE_EVERY_MS) await this.#save(name)
   }
 
-  /** Has the node store the next piece of the current chain, and records how far the chain reaches or that it broke. */
+  /**
+   * Has the node store the next piece of the current chain, and records how far the chain reaches or that it broke. A
+   * chain is a sequence of pieces of the database's log without a gap, which starts at a physical backup.
+   */
   async #store(directory: DataDirectory, nodeId: NodeId, operation: BackupWork): Promise<void> {
     const { records, tasks } = this.#needs
     const { name } = directory
@@ -364,25 +371,28 @@ export class ContinuousBackups {
 
     // The former primary may still add a physical backup to the chain, with log that the new one lacks.
     const primaryChangedMs = lastPrimaryChangeMs(directory)
-    if (record.begunMs !== undefined && record.begunMs < primaryChangedMs) return
+    const isFormerPrimaryBackingUp = record.begunMs !== undefined && record.begunMs < primaryChangedMs
+    if (isFormerPrimaryBackingUp) return
 
     const progress = this.#progressOf(name)
     const before = this.#ends(name)
     const task = this.#prepareStoreTask(directory, nodeId, record, chain)
     const result = await tasks.run(nodeId, task, operation).catch((error: unknown) => {
+      // The piece may have been stored although the task failed.
       progress.unpruned++
       progress.failure = cutReason(messageOf(error))
       throw error
     })
 
-    await this.#learn(name, before, result)
+    await this.#applyRepositoryFindings(name, before, result)
     if (result.is_log_missing) progress.failure = this.#missingText(name)
 
     const isStillCurrent = records.all.get(name)?.log?.chain === chain
     if (result.log_gap !== undefined && isStillCurrent) {
-      // The recoverable periods show the gap after a change of primary that was not meant to keep the chain. It needs
-      // no alert.
-      const isExpected = task.follows_after === undefined && primaryChangedMs > lastCheckedMs(before[chain], record)
+      const hasNewPrimary = primaryChangedMs > lastCheckedMs(before[chain], record)
+      const wasAskedToContinue = task.follows_after !== undefined
+      // Such a gap needs no alert. Users still see it between the periods that they can restore.
+      const isExpected = hasNewPrimary && !wasAskedToContinue
       await this.#endBrokenChain(name, { reason: result.log_gap, isExpected })
     }
 

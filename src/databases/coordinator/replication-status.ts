@@ -149,6 +149,7 @@ function roleProblem(database: ObservedDatabase): Problem {
   const { plan, replication, copies, reports } = database
   const primary = copies[0] as Copy
 
+  // A primary that its node has stopped on purpose, as for a backup, comes back without a failover.
   const isPaused = reports.report(primary.nodeId)?.state === 'paused'
   if (isBroken(primary) && !isPaused) return brokenPrimaryProblem(database, primary)
   if (replication.change) return changeInProgress(plan, 'Another copy is becoming the primary')

@@ -25,7 +25,10 @@ export interface NextDeployment {
   atMs: number
 }
 
-/** Builds the deployment that results from a request. Omitted fields keep their value, or get the default for a new service. */
+/**
+ * Builds the deployment that results from a request. Omitted fields keep their value, but get the default if the
+ * service is new or the request has `isComplete`.
+ */
 export function nextDeployment(next: NextDeployment): Deployment {
   const { request, base, generation, artifact } = next
   const kept = keptFrom(request, base)
@@ -161,7 +164,7 @@ function reasonFor(base: Deployment | undefined, artifact: ArtifactDigest, env: 
   return cutText(`${artifact === base.artifact ? '' : 'deployed, '}changed ${changed.sort().join(', ')}`, 200)
 }
 
-/** Increments the process generation only if the change affects the processes. */
+/** Keeps the earlier process generation if the change does not affect the processes, so that they are not restarted. */
 export function withProcessGeneration(base: Deployment | undefined, next: Deployment): Deployment {
   return base && isSameProcess(base, next) ? { ...next, processGeneration: base.processGeneration } : next
 }

@@ -108,12 +108,15 @@ function isDirectoryTaken(
   const { service, project } = deployment
   const isOtherProject = project !== undefined && project !== record.project
 
-  if (Object.keys(record.volumes).length > 0) {
+  const holdsVolumes = Object.keys(record.volumes).length > 0
+  if (holdsVolumes) {
+    // The volumes belong to another project, or to all services of this one.
     if (isOtherProject || service === sharedDirectoryOf(record.project)) return true
     // A program can write to its own data directory, and so could replace the volumes in it.
     if (!manifest.container) return true
   }
 
+  // The remaining rules apply only to a new service, which would inherit what the directory holds.
   const isDeployed = plans.some((plan) => plan.service === service)
   if (isDeployed) return false
 

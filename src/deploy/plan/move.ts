@@ -97,7 +97,8 @@ export function moveRefusal(check: MoveCheck): string | undefined {
   const refusal = immovableRefusal(check) ?? busyRefusal(check, source) ?? sourceRefusal(check, source)
   if (refusal !== undefined) return refusal
 
-  // A move to the same node starts the service there without its data, so that node only has to be up.
+  // After the service or its group has lost data, a move to the same node starts it there empty. That node only has to
+  // be up. Any other move to the same node is refused below.
   const startsEmptyInPlace = from === to && (source.hasLostData || (isInGroup && withoutData))
   if (startsEmptyInPlace) return source.status === 'alive' ? undefined : `${to} is not responding`
 
@@ -111,7 +112,10 @@ interface MoveSource {
   hasLostData: boolean
 }
 
-/** Jobs and services that run on every node move only with their group. A running job cannot take its data along. */
+/**
+ * Jobs and services that run on every node move only with their group, the services that share their volumes. A
+ * running job cannot take its data along.
+ */
 function immovableRefusal({ plan, withoutData, isInGroup }: MoveCheck): string | undefined {
   if (plan.job && !isInGroup) return 'jobs are not tied to a node; they run wherever there is capacity'
   if (plan.job && isJobRunning(plan.job) && !withoutData) return 'the job is running. Wait for it to finish'

@@ -85,7 +85,8 @@ async function setUpMachines(
   const { request, lead, running, repair } = target
   const plan = planSetup(machines, lead, running?.view, request, repair?.successors)
 
-  const credentials = new SetupCredentials(cli, request, !yes)
+  const mayPrompt = !yes
+  const credentials = new SetupCredentials(cli, request, mayPrompt)
   const isSignedIn = await isSignedInTo(target, credentials)
 
   // Connections to these machines can be checked only once their firewalls are open.

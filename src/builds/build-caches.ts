@@ -1,13 +1,10 @@
-import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { promisify } from 'node:util'
 import { DAY_MS } from '../base/time.ts'
 import { largestShare } from '../base/services/fair-share.ts'
 import { withoutPreview } from '../base/services/project-index.ts'
-
-const run = promisify(execFile)
+import { runChild } from '../platform/os/index.ts'
 
 /** The limits of all build directories on a node, apart from the one in use. */
 const CACHE_BYTES_MAX = 10 * 1_024 ** 3
@@ -20,7 +17,7 @@ const PROJECT_FILE = 'project'
 export async function removeCache(directory: string): Promise<void> {
   const remove = (): Promise<void> => rm(directory, { recursive: true, force: true })
   // Go makes its directories read-only.
-  await remove().catch(() => run('chmod', ['-R', 'u+rwX', directory]).then(remove))
+  await remove().catch(() => runChild('chmod', ['-R', 'u+rwX', directory]).then(remove))
 }
 
 export async function removeCachesOf(root: string, project: string): Promise<void> {
@@ -37,7 +34,7 @@ export async function recordOwner(directory: string, project: string): Promise<v
 
 /** @param engineBytes the size of what belongs to the cache in the container engine */
 export async function recordSize(directory: string, engineBytes = 0): Promise<void> {
-  const { stdout } = await run('nice', ['du', '-sk', directory])
+  const { stdout } = await runChild('nice', ['du', '-sk', directory])
   await writeFile(join(directory, SIZE_FILE), String(Number.parseInt(stdout, 10) * 1_024 + engineBytes))
 }
 

@@ -1,9 +1,9 @@
-import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { messageOf, TransportError } from '../base/errors.ts'
 import { type GatewayInterfaces, staysOnLoopback } from '../base/net/gateway-interfaces.ts'
+import { type ChildExit, startChild } from '../platform/os/index.ts'
 import {
   type GatewayCommand,
   type GatewayProcessMessage,
@@ -21,7 +21,7 @@ export interface GatewayLaunchCommand {
 /** A gateway process, as a child of the node or of its shim. */
 export interface GatewayChild {
   /** Rejects if the process could not be started. */
-  readonly exited: Promise<{ code: number | null; signal: NodeJS.Signals | null }>
+  readonly exited: Promise<ChildExit>
   send(command: GatewayCommand): void
   onReport(listener: (report: GatewayProcessMessage) => void): void
   kill(): void
@@ -82,7 +82,7 @@ export function ownStarter({ command, args }: GatewayLaunchCommand, interfaces: 
     },
     spawn() {
       const flags = hosts.length > 1 ? [SECOND_ADDRESS_FLAG] : []
-      const child = spawn(command, [...args, ...flags], {
+      const child = startChild(command, [...args, ...flags], {
         // Do not inherit the node's environment, which may contain passwords.
         env: {},
         stdio: ['ignore', 'ignore', 'inherit', 'ipc', ...servers.map(descriptorOf)],
@@ -91,12 +91,9 @@ export function ownStarter({ command, args }: GatewayLaunchCommand, interfaces: 
       // The child now owns the sockets, so this process must not accept connections on them.
       closePorts()
       return {
-        exited: new Promise((resolve, reject) => {
-          child.on('error', reject).once('exit', (code, signal) => resolve({ code, signal }))
-        }),
-        // The process may be exiting.
-        send: (message) => void (child.connected && child.send(message, () => {})),
-        onReport: (listener) => void child.on('message', listener),
+        exited: child.exited,
+        send: (message) => child.send(message),
+        onReport: (listener) => child.onMessage((message) => listener(message as GatewayProcessMessage)),
         kill: () => void child.kill('SIGKILL'),
       }
     },

@@ -9,6 +9,7 @@ import type { ContainerImage } from '../service/definition/container.ts'
 import type { ServiceContract } from '../service/definition/descriptor.ts'
 import type { Manifest } from '../service/definition/manifest.ts'
 import type { NodePageReport } from '../base/services/pages.ts'
+import type { ChildExit } from '../platform/os/index.ts'
 
 /** Everything needed to run a service on a node. */
 export interface ServiceSpec {
@@ -252,11 +253,7 @@ export interface ServiceHost {
    * @returns the exit code, or the signal that killed the command
    * @throws {RpcError} P2P_SERVICE_NOT_FOUND; P2P_SERVICE_START_FAILED if the program does not exist; the abort reason
    */
-  runCommand(
-    name: string,
-    command: HostCommand,
-    spec?: ServiceSpec,
-  ): Promise<{ code: number | null; signal: NodeJS.Signals | null }>
+  runCommand(name: string, command: HostCommand, spec?: ServiceSpec): Promise<ChildExit>
   /**
    * Stops the service's instances, runs `work`, and starts them again even if `work` fails. Deployments, starts and commands wait meanwhile.
    * Nothing is stored, so the service also runs again if the node restarts.

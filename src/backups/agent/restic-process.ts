@@ -1,10 +1,9 @@
-import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import type { Writable } from 'node:stream'
 import { SecretMask } from '../../base/secrets/secret-mask.ts'
 import { systemCode } from '../../base/system/system-errors.ts'
 import { type Clock, MINUTE_MS } from '../../base/time.ts'
-import { asWorkload } from '../../platform/os/index.ts'
+import { asWorkload, type Child, startChild } from '../../platform/os/index.ts'
 import { readInBlocks } from '../../data/directories/chunks.ts'
 
 /** Time that restic gets to remove its lock after an interrupt. */
@@ -51,13 +50,12 @@ export function startRestic(clock: Clock, args: readonly string[], options: Rest
   // Go then reuses the memory that it has freed, unless the system needs it, which saves a page fault for every few kilobytes of data.
   const env = { ...Object.fromEntries(inherited), ...options.env, TZ: 'UTC', GODEBUG: 'madvdontneed=0' }
   const [command, ...words] = asWorkload(['restic', '--no-cache', ...args])
-  const child = spawn(command, words, { env, windowsHide: true })
-  child.stdin.on('error', () => {})
+  const child = startChild(command, words, { env, windowsHide: true })
   guard(child)
   const interrupt = (): void => {
-    if (child.pid === undefined || !child.kill('SIGINT')) return
+    if (!child.kill('SIGINT')) return
     const timer = clock.after(INTERRUPT_MS, () => child.kill('SIGKILL'))
-    child.once('exit', () => timer.cancel())
+    void child.exited.then(() => timer.cancel())
   }
   let errors = ''
   let retries = 0
@@ -71,11 +69,11 @@ export function startRestic(clock: Clock, args: readonly string[], options: Rest
     if (retries > retriesMax) interrupt()
   })
   signal.addEventListener('abort', interrupt)
-  const done = Promise.all([once(child, 'exit'), once(child.stderr, 'close')])
+  const done = Promise.all([child.exited, once(child.stderr, 'close')])
     .catch((error: unknown) => {
       throw systemCode(error) === 'ENOENT' ? new Error(NOT_INSTALLED) : error
     })
-    .then(([[code, killedBy]]) => {
+    .then(([{ code, signal: killedBy }]) => {
       signal.throwIfAborted()
       if (code === 0) return
       if (code === NOT_FOUND_CODE) throw new Error(NOT_INSTALLED)
@@ -98,14 +96,13 @@ export function startRestic(clock: Clock, args: readonly string[], options: Rest
 }
 
 /** On Windows, child processes die with their parent. */
-function guard(child: ChildProcessWithoutNullStreams): void {
+function guard(child: Child): void {
   if (process.platform === 'win32' || child.pid === undefined) return
-  const shell = spawn('/bin/sh', ['-c', GUARD, 'sh', String(child.pid)], {
+  const shell = startChild('/bin/sh', ['-c', GUARD, 'sh', String(child.pid)], {
     stdio: ['pipe', 'ignore', 'ignore', child.stdin],
     detached: true,
     env: {},
   })
-  shell.on('error', () => child.kill('SIGKILL'))
-  shell.stdin?.on('error', () => {})
-  child.once('exit', () => shell.stdin?.end('\n'))
+  shell.exited.catch(() => child.kill('SIGKILL'))
+  void child.exited.then(() => shell.stdin.end('\n'))
 }

@@ -1,6 +1,6 @@
-import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { tryChild } from '../../platform/os/index.ts'
 
 const TIMEOUT_MS = 30_000
 const OUTPUT_BYTES_MAX = 64 * 1_024 * 1_024
@@ -15,15 +15,17 @@ export function isInCheckout(folder: string): boolean {
  * @returns its output, without the final newline
  * @throws {Error} with git's own explanation, if git is missing or fails
  */
-export function git(folder: string, ...args: string[]): Promise<string> {
+export async function git(folder: string, ...args: string[]): Promise<string> {
   // Git sets these for its hooks, where they describe the hook's directory instead of `folder`.
   const { GIT_DIR: _directory, GIT_WORK_TREE: _tree, GIT_INDEX_FILE: _index, ...env } = process.env
   const options = { cwd: folder, env, timeout: TIMEOUT_MS, maxBuffer: OUTPUT_BYTES_MAX, windowsHide: true }
-  return new Promise((resolve, reject) => {
-    execFile('git', ['--no-optional-locks', '-c', 'core.fsmonitor=', ...args], options, (error, output, stderr) => {
-      if (!error) return resolve(output.replace(/\n$/, ''))
-      const reason = error.code === 'ENOENT' ? 'git is not installed' : stderr.split('\n')[0] || error.message
-      reject(new Error(reason, { cause: error }))
-    })
-  })
+  const { error, stdout, stderr } = await tryChild(
+    'git',
+    ['--no-optional-locks', '-c', 'core.fsmonitor=', ...args],
+    options,
+  )
+  if (!error) return stdout.replace(/\n$/, '')
+
+  const reason = error.code === 'ENOENT' ? 'git is not installed' : stderr.split('\n')[0] || error.message
+  throw new Error(reason, { cause: error })
 }

@@ -2,16 +2,14 @@
  * The build tool, a process that does a node's file work for builds. All tasks but unpacking run in the build's sandbox, because the build
  * controls the files that they read. Notes go to standard output, and the cause of a failure to standard error.
  */
-import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { json, text } from 'node:stream/consumers'
-import { promisify } from 'node:util'
 import { createGunzip, createZstdDecompress } from 'node:zlib'
 import { messageOf } from '../../base/errors.ts'
 import { ByteStreamReader } from '../../bundles/archive/byte-reader.ts'
 import { BUILD_NOTE_PREFIX, type BuiltImage, type ContextRequest, KEPT_PACKAGES } from '../../bundles/contract/build.ts'
-import { reportOwnCrashes, useCrashExitCode } from '../../platform/os/index.ts'
+import { reportOwnCrashes, runChild, useCrashExitCode } from '../../platform/os/index.ts'
 import type { SourceSettings } from './pack-source.ts'
 
 /** The disk is flushed in the background after this much of compressed layers, so that little is left for the last flush. */
@@ -73,6 +71,5 @@ try {
 }
 
 async function flush(): Promise<void> {
-  if (process.platform !== 'win32')
-    await promisify(execFile)('sync', process.platform === 'linux' ? ['-f', directory] : [])
+  if (process.platform !== 'win32') await runChild('sync', process.platform === 'linux' ? ['-f', directory] : [])
 }

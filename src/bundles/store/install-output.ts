@@ -1,10 +1,9 @@
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { pipeline } from 'node:stream/promises'
 import { systemCode } from '../../base/system/system-errors.ts'
+import { startChild } from '../../platform/os/index.ts'
 import { bundleError } from '../archive/bundle-error.ts'
 import { type BundleOutput, isZstdLayer, LISTS_FOLDER, OUTPUT_FOLDER } from '../contract/build.ts'
 import { imageFailure } from '../image/image-failure.ts'
@@ -55,7 +54,7 @@ async function unpack(
       ? layer.digest
       : `${layer.digest}:${layer.sizeBytes}:${isZstdLayer(layer) ? 'zstd' : 'gzip'}`,
   )
-  const child = spawn(program, [...args, 'unpack', directory, earlier, ...listed], {
+  const child = startChild(program, [...args, 'unpack', directory, earlier, ...listed], {
     stdio: ['pipe', 'ignore', 'pipe'],
     windowsHide: true,
   })
@@ -68,7 +67,7 @@ async function unpack(
     child.kill('SIGKILL')
     return error
   })
-  const [[code], cause, failure] = await Promise.all([once(child, 'close'), text(child.stderr), sending])
+  const [{ code }, cause, failure] = await Promise.all([child.closed, text(child.stderr), sending])
   if (failure !== undefined) throw failure
   if (code === 0) return
   const sentence = `could not be unpacked: ${cause.trim().slice(0, 500) || 'the process was killed'}`

@@ -1,4 +1,4 @@
-import { spawn } from 'node:child_process'
+import { startChild } from '../../platform/os/index.ts'
 
 type Environment = Readonly<Record<string, string | undefined>>
 
@@ -15,7 +15,6 @@ export function browserCommand(platform: NodeJS.Platform, environment: Environme
 export function openBrowser(address: string, platform: NodeJS.Platform, environment: Environment): void {
   const [command, ...args] = browserCommand(platform, environment) ?? []
   if (command === undefined) return
-  const child = spawn(command, [...args, address], { stdio: 'ignore', detached: true, env: { ...environment } })
-  child.once('error', () => {})
+  const child = startChild(command, [...args, address], { stdio: 'ignore', detached: true, env: { ...environment } })
   child.unref()
 }

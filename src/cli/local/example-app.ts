@@ -1,10 +1,10 @@
-import { execFile } from 'node:child_process'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { get } from 'node:http'
 import { dirname, join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ApiGateway } from '../../api/types.ts'
 import { CliError } from '../../base/errors.ts'
+import { tryChild } from '../../platform/os/index.ts'
 import { packageRoot } from '../../client/package-root.ts'
 import { nextFreePort } from './free-port.ts'
 
@@ -49,17 +49,15 @@ export async function startExample(
   }
 }
 
-function runCommand(args: readonly string[], loginDirectory: string, signal: AbortSignal): Promise<string> {
+async function runCommand(args: readonly string[], loginDirectory: string, signal: AbortSignal): Promise<string> {
   const otherCluster = { P2P_URL: undefined, P2P_TOKEN: undefined, P2P_FINGERPRINT: undefined }
   const env = { ...process.env, ...otherCluster, XDG_CONFIG_HOME: loginDirectory }
   const words = [...process.execArgv, process.argv[1] as string, ...args]
-  return new Promise((resolve, reject) => {
-    execFile(process.execPath, words, { env, signal }, (error, stdout, stderr) => {
-      if (!error) return resolve(stdout)
-      const output = `${stdout}${stderr}`.trim() || error.message
-      reject(new CliError('P2P_CLI_TOOL_FAILED', `"p2p ${args.join(' ')}" failed:\n${output}`))
-    })
-  })
+  const { error, stdout, stderr } = await tryChild(process.execPath, words, { env, signal })
+  if (!error) return stdout
+
+  const output = `${stdout}${stderr}`.trim() || error.message
+  throw new CliError('P2P_CLI_TOOL_FAILED', `"p2p ${args.join(' ')}" failed:\n${output}`)
 }
 
 async function untilServed(address: string, port: number, stopped: AbortSignal): Promise<string> {

@@ -1,7 +1,7 @@
-import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, mkdirSync, openSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { CliError } from '../../base/errors.ts'
+import { type Child, type ChildExit, startChild } from '../../platform/os/index.ts'
 import type { NodeEvent } from '../../node/index.ts'
 import { lastLinesOf } from './log-file.ts'
 
@@ -44,22 +44,19 @@ export function startLocalNode(spec: NodeSpec, onEvent: (event: NodeEvent) => vo
   // The directory may have been deleted since the last start.
   mkdirSync(dirname(spec.logFile), { recursive: true, mode: 0o700 })
   const log = openSync(spec.logFile, 'a', 0o600)
-  const child = spawn(process.execPath, [...process.execArgv, process.argv[1] as string, '--config', spec.configFile], {
-    // Use fd 0 for IPC so that the channel survives an upgrade: process.execve keeps only the standard descriptors.
-    stdio: ['ipc', log, log],
-    detached: true,
-    windowsHide: true,
-  })
+  const child = startChild(
+    process.execPath,
+    [...process.execArgv, process.argv[1] as string, '--config', spec.configFile],
+    {
+      // Use fd 0 for IPC so that the channel survives an upgrade: process.execve keeps only the standard descriptors.
+      stdio: ['ipc', log, log],
+      detached: true,
+      windowsHide: true,
+    },
+  )
   closeSync(log)
   let isStopping = false
-  const exited = new Promise<Pick<NodeExit, 'how' | 'outcome'>>((resolve) => {
-    child.once('exit', (code, killedBy) => {
-      if (killedBy) resolve({ how: `was killed by ${killedBy}`, outcome: 'killed' })
-      else if (code === 0) resolve({ how: 'has stopped', outcome: 'stopped' })
-      else resolve({ how: `exited with code ${code}`, outcome: 'failed' })
-    })
-    child.once('error', (error) => resolve({ how: `could not be started: ${error.message}`, outcome: 'failed' }))
-  })
+  const exited = child.exited.then(describeExit, describeStartFailure)
   const ended = new Promise<NodeExit>((resolve) => {
     void exited.then((end) => {
       const { nodeId, logFile } = spec
@@ -67,7 +64,7 @@ export function startLocalNode(spec: NodeSpec, onEvent: (event: NodeEvent) => vo
     })
   })
   const ready = new Promise<ReadyEvent>((resolve, reject) => {
-    child.on('message', (message) => {
+    child.onMessage((message) => {
       const event = message as NodeEvent
       onEvent(event)
       if (event.type === 'ready') resolve(event)
@@ -96,8 +93,18 @@ export function startLocalNode(spec: NodeSpec, onEvent: (event: NodeEvent) => vo
   return { nodeId: spec.nodeId, pid: child.pid ?? 0, ready, ended, stop }
 }
 
+function describeExit({ code, signal }: ChildExit): Pick<NodeExit, 'how' | 'outcome'> {
+  if (signal) return { how: `was killed by ${signal}`, outcome: 'killed' }
+  if (code === 0) return { how: 'has stopped', outcome: 'stopped' }
+  return { how: `exited with code ${code}`, outcome: 'failed' }
+}
+
+function describeStartFailure(error: Error): Pick<NodeExit, 'how' | 'outcome'> {
+  return { how: `could not be started: ${error.message}`, outcome: 'failed' }
+}
+
 /** Asks a node to stop. Windows has no SIGTERM, so on Windows this closes the node's IPC channel instead. */
-function askToStop(child: ChildProcess): void {
+function askToStop(child: Child): void {
   if (process.platform === 'win32') child.disconnect()
   else child.kill('SIGTERM')
 }

@@ -1,10 +1,8 @@
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { text } from 'node:stream/consumers'
 import { cutReason } from '../../base/text/cut-text.ts'
 import { codeOf, DeployError, messageOf } from '../../base/errors.ts'
 import { ByteStreamReader } from '../../bundles/index.ts'
-import { asWorkload, portableMode } from '../../platform/os/index.ts'
+import { asWorkload, portableMode, startChild } from '../../platform/os/index.ts'
 import type { EngineFiles, NodeProgram } from '../../runtime/index.ts'
 import { freeAfterUse, readInBlocks } from './chunks.ts'
 import { type BytePath, quote } from './data-entries.ts'
@@ -153,13 +151,14 @@ export class DataTree implements AsyncDisposable {
 async function runLocally(args: readonly string[]): Promise<NodeProgram> {
   const { SystemRoot } = process.env
   const [command, ...words] = asWorkload([process.execPath, ...args])
-  const child = spawn(command, words, { env: { SystemRoot }, windowsHide: true })
-  await once(child, 'spawn')
-  const exited = new Promise((resolve) => child.once('exit', resolve))
+  const child = startChild(command, words, { env: { SystemRoot }, windowsHide: true })
+  // This throws the reason why the program could not be started.
+  if (child.pid === undefined) await child.exited
+
   const { stdin, stdout, stderr } = child
   const close = async (): Promise<void> => {
     child.kill('SIGKILL')
-    await exited
+    await child.exited
     stdout.destroy()
   }
   return { stdin, stdout, stderr, close }

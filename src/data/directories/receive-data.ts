@@ -1,10 +1,9 @@
-import { execFile } from 'node:child_process'
 import { createHash, type Hash } from 'node:crypto'
 import { chmod, type FileHandle, link, lstat, lutimes, mkdir, open, rm, symlink } from 'node:fs/promises'
 import { posix } from 'node:path'
-import { promisify } from 'node:util'
 import type { z } from 'zod'
 import { DeployError } from '../../base/errors.ts'
+import { runChild } from '../../platform/os/index.ts'
 import { BlockWriter, writeAll } from './chunks.ts'
 import {
   type BytePath,
@@ -284,7 +283,7 @@ async function setAttributes(handle: FileHandle, { mode, modifiedMs }: Attribute
 
 /** Makes everything on a path's file system durable. Linux only. */
 export async function syncFileSystem(path: string): Promise<void> {
-  await promisify(execFile)('sync', ['-f', path])
+  await runChild('sync', ['-f', path])
 }
 
 /** Converts a time for `utimes`, which treats a negative number as "now" and truncates to microseconds. */

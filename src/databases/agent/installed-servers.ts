@@ -1,7 +1,6 @@
-import { execFile } from 'node:child_process'
 import { readdir } from 'node:fs/promises'
 import { delimiter } from 'node:path'
-import { promisify } from 'node:util'
+import { runChild } from '../../platform/os/index.ts'
 import { findCommand, servicePath } from '../../runtime/index.ts'
 import type { ManagedServer } from '../engines/engine.ts'
 import { SERVERS } from '../engines/engines.ts'
@@ -24,7 +23,7 @@ export async function installedServers(path = `${servicePath()}${delimiter}/usr/
 }
 
 async function versionOf({ kind, program }: ManagedServer, file: string): Promise<string[]> {
-  const run = promisify(execFile)(file, ['--version'], { timeout: VERSION_TIMEOUT_MS })
+  const run = runChild(file, ['--version'], { timeout: VERSION_TIMEOUT_MS })
   const { stdout } = await run.catch(() => ({ stdout: '' }))
   const [, version] = program.version.exec(stdout) ?? []
   return version === undefined ? [] : [`${kind}:${version}`]

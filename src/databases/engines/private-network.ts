@@ -1,6 +1,6 @@
-import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { dirname, join } from 'node:path'
+import { startChild } from '../../platform/os/index.ts'
 import { systemTools } from '../../runtime/index.ts'
 
 /** The namespace lasts until this script's input closes, so it also ends with the node. */
@@ -23,13 +23,10 @@ export async function openPrivateNetwork(changesUser: boolean): Promise<PrivateN
   const [unshare, ...options] = (await systemTools()).unshareNet ?? []
   const isUnprivileged = options.includes('--map-current-user')
   if (unshare === undefined || (isUnprivileged && changesUser)) return undefined
-  const holder = spawn(unshare, [...(isUnprivileged ? ['--keep-caps'] : []), ...options, '/bin/sh', '-c', HOLD], {
+  const holder = startChild(unshare, [...(isUnprivileged ? ['--keep-caps'] : []), ...options, '/bin/sh', '-c', HOLD], {
     stdio: ['pipe', 'pipe', 'ignore'],
   })
-  const isReady = await Promise.race([
-    once(holder.stdout, 'data').then(() => true),
-    once(holder, 'exit').then(() => false),
-  ])
+  const isReady = await Promise.race([once(holder.stdout, 'data').then(() => true), holder.exited.then(() => false)])
   if (!isReady || holder.pid === undefined) return undefined
   const asUser = isUnprivileged ? ['--user', '--preserve-credentials'] : []
   return {

@@ -1,7 +1,6 @@
-import { spawn } from 'node:child_process'
 import { messageOf } from '../../base/errors.ts'
 import { type Clock, idleTimer } from '../../base/time.ts'
-import { asWorkload, CRASH_FILE_VARIABLE } from '../../platform/os/index.ts'
+import { asWorkload, CRASH_FILE_VARIABLE, startChild } from '../../platform/os/index.ts'
 import { backupProcessEntry } from '../../platform/release-files.ts'
 import type { BackupJob, DestinationResult, NodeAnswer, NodeQuestion } from './backup-job.ts'
 import type { AskNode } from './open-place.ts'
@@ -34,7 +33,7 @@ export function backupRunner(clock: Clock, asker: (signal: AbortSignal) => AskNo
         [CRASH_FILE_VARIABLE]: process.env[CRASH_FILE_VARIABLE],
       }
       const [command, ...args] = asWorkload([process.execPath, ...nodeArgs, entry])
-      const child = spawn(command, args, {
+      const child = startChild(command, args, {
         env,
         serialization: 'advanced',
         stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
@@ -48,20 +47,19 @@ export function backupRunner(clock: Clock, asker: (signal: AbortSignal) => AskNo
           (response) => ({ response }),
           (error: unknown) => ({ failure: messageOf(error) }),
         )
-        // The process may have exited meanwhile.
-        child.send({ id, ...outcome } satisfies NodeAnswer, () => {})
+        child.send({ id, ...outcome } satisfies NodeAnswer)
       }
-      child.on('message', (message: 'progress' | NodeQuestion | DestinationResult) => {
+      child.onMessage((received) => {
+        const message = received as 'progress' | NodeQuestion | DestinationResult
         if (message === 'progress') limit.restart()
         else if ('question' in message) void answer(message)
         else results.push(message)
       })
-      child.once('error', reject)
-      child.once('exit', () => {
+      const cleanUp = (): void => {
         limit.cancel()
         signal.removeEventListener('abort', end)
-        resolve(results)
-      })
-      child.send(job)
+      }
+      child.exited.finally(cleanUp).then(() => resolve(results), reject)
+      child.send(job, reject)
     })
 }

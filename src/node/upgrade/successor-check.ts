@@ -1,8 +1,8 @@
-import { execFile } from 'node:child_process'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { codeOf, messageOf } from '../../base/errors.ts'
+import { tryChild } from '../../platform/os/index.ts'
 import { type ConfigSources, loadSettings, type NodeConfig } from '../../config/index.ts'
 import { listen } from '../../transport/index.ts'
 import type { ReleaseFiles } from '../../upgrades/agent/release-control.ts'
@@ -69,19 +69,19 @@ async function problemOfConfig(config: NodeConfig, sources: ConfigSources): Prom
 }
 
 /** Has the release load its code and read the configuration, in a process of its own. */
-function problemOfRelease({ folder, version }: ReleaseFiles, sources: ConfigSources): Promise<string | undefined> {
+async function problemOfRelease(
+  { folder, version }: ReleaseFiles,
+  sources: ConfigSources,
+): Promise<string | undefined> {
   const entry = pathToFileURL(join(folder, 'dist', 'index.js')).href
   const args = ['--input-type=module', '--eval', RELEASE_CHECK, entry]
   const options = { timeout: RELEASE_CHECK_MS_MAX, killSignal: 'SIGKILL', windowsHide: true } as const
-  return new Promise((resolve) => {
-    const child = execFile(process.execPath, args, options, (error, stdout, stderr) => {
-      if (!error) return resolve(undefined)
-      const reason = error.killed
-        ? `its check timed out after ${RELEASE_CHECK_MS_MAX / 1_000} s`
-        : stdout || stderr.trim() || `its check failed (${error.signal ?? error.code})`
-      resolve(`version ${version} cannot start: ${reason}`)
-    })
-    // A release that fails to load exits without reading its input.
-    child.stdin?.on('error', () => {}).end(JSON.stringify(sources))
-  })
+  const input = JSON.stringify(sources)
+  const { error, stdout, stderr } = await tryChild(process.execPath, args, { ...options, input })
+  if (!error) return undefined
+
+  const reason = error.killed
+    ? `its check timed out after ${RELEASE_CHECK_MS_MAX / 1_000} s`
+    : stdout || stderr.trim() || `its check failed (${error.signal ?? error.code})`
+  return `version ${version} cannot start: ${reason}`
 }

@@ -1,8 +1,7 @@
-import { execFile } from 'node:child_process'
 import { closeSync, constants, existsSync, openSync, readSync, statSync } from 'node:fs'
 import { userInfo } from 'node:os'
-import { promisify } from 'node:util'
 import { platformOf } from '../../base/system/native-platform.ts'
+import { runChild } from './child-process.ts'
 import { systemProgram } from './commands.ts'
 
 const HEADER_BYTES = 64
@@ -47,7 +46,7 @@ export async function restrictToOwner(path: string): Promise<void> {
   const rights = statSync(path).isDirectory() ? '(OI)(CI)F' : 'F'
   const grant = (accounts: readonly string[]): Promise<unknown> => {
     const args = [path, '/inheritance:r', '/grant:r', ...accounts.map((account) => `${account}:${rights}`), '/q']
-    return promisify(execFile)(systemProgram('icacls.exe'), args, { windowsHide: true })
+    return runChild(systemProgram('icacls.exe'), args, { windowsHide: true })
   }
   // The user is named because files created in an elevated terminal belong to the administrators. Some service accounts have no usable name.
   await grant([...TRUSTED, userInfo().username]).catch(() => grant(TRUSTED))

@@ -1,4 +1,5 @@
 /* What differs between Linux, macOS and Windows when running programs, connecting to them and protecting files. Uses no clock, so any layer may import it. */
+export { type Child, type ChildExit, runChild, startChild, tryChild } from './child-process.ts'
 export { commandExtensions, invocationOf, shellCommand, terminalCommand } from './commands.ts'
 export { isExecutableFile, portableMode, restrictToOwner } from './file-access.ts'
 export { ignoreWriteErrors } from './ignore-write-errors.ts'

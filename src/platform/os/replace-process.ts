@@ -1,6 +1,5 @@
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { startChild } from './child-process.ts'
 import { openSignalPipe } from './signal-pipe.ts'
 
 /*
@@ -50,8 +49,8 @@ export async function supervise(args: readonly string[], restartFile: string): P
   for (let added = {}; ; added = JSON.parse(readFileSync(restartFile, 'utf8')) as object) {
     rmSync(restartFile, { force: true })
     const env = { ...process.env, ...added, [RESTART_VARIABLE]: restartFile }
-    const child = spawn(process.execPath, [pipe.nodeOption, ...args], { stdio: 'inherit', env })
-    const [code] = (await once(child, 'exit')) as [number | null]
+    const child = startChild(process.execPath, [pipe.nodeOption, ...args], { stdio: 'inherit', env })
+    const { code } = await child.exited
     if (isStopping || !existsSync(restartFile)) return code ?? 1
   }
 }

@@ -1,6 +1,6 @@
-import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { basename } from 'node:path'
+import { startChild } from './child-process.ts'
 import { invocationOf } from './commands.ts'
 import { asWorkload } from './oom-score.ts'
 
@@ -31,7 +31,7 @@ export function runScript(
   // A missing script fails with the system's own error.
   const { command, args, env, windowsVerbatimArguments } = invocationOf(existsSync(path) ? asWorkload([path]) : [path])
   // Use a separate process group so that child processes can be killed too.
-  const child = spawn(command, args, {
+  const child = startChild(command, args, {
     stdio: ['pipe', outputCharactersMax > 0 ? 'pipe' : 'ignore', 'pipe'],
     env: { PATH, HOME, LANG, ...env },
     detached: process.platform !== 'win32',
@@ -53,13 +53,12 @@ export function runScript(
     reject(new Error(`${basename(path)} printed more than ${outputCharactersMax} characters`))
     kill()
   })
-  child.stderr?.setEncoding('utf8').on('data', (text: string) => {
+  child.stderr.setEncoding('utf8').on('data', (text: string) => {
     if (errors.length < ERROR_CHARACTERS_MAX) errors += text
   })
-  child.once('error', reject)
   // A process that the script started may be holding the pipe open.
-  child.once('exit', () => child.stderr?.destroy())
-  child.once('close', (code, killedBy) => {
+  child.exited.then(() => child.stderr.destroy(), reject)
+  child.closed.then(({ code, signal: killedBy }) => {
     if (signal.aborted) reject(signal.reason)
     else if (code === 0) resolve(output)
     else {
@@ -67,10 +66,9 @@ export function runScript(
       const reason = mask(errors).slice(0, REASON_CHARACTERS_MAX).trim()
       reject(new Error(`${basename(path)} ${how}${reason && `: ${reason}`}`))
     }
-  })
+  }, reject)
   if (signal.aborted) kill()
-  // The script may exit without reading its input.
-  child.stdin?.on('error', () => {}).end(`${JSON.stringify(message)}\n`)
+  child.stdin.end(`${JSON.stringify(message)}\n`)
   return promise.finally(() => signal.removeEventListener('abort', kill))
 }
 

@@ -1,4 +1,4 @@
-import { type ChildProcess, execFile, type ExecFileException } from 'node:child_process'
+import { type Child, tryChild } from './child-process.ts'
 import { isBatchFile, systemProgram } from './commands.ts'
 import { openSignalPipe } from './signal-pipe.ts'
 
@@ -7,11 +7,11 @@ export interface WindowsGroup {
   /** Variables to add to the program's environment. */
   readonly env: Record<string, string>
   /** Asks the program to stop. Node.js programs receive the signal, and others Ctrl-C. Kills the program if neither can be delivered. */
-  terminate(child: ChildProcess, signal: NodeJS.Signals): void
+  terminate(child: Child, signal: NodeJS.Signals): void
   /** Whether any Node.js process of the group is still running. */
   isAlive(): boolean
   /** Kills the program and its descendants, and releases the group. */
-  kill(child: ChildProcess | undefined): void
+  kill(child: Child | undefined): void
 }
 
 const TOOL_TIMEOUT_MS = 20_000
@@ -32,10 +32,10 @@ export async function openWindowsGroup(
   if (process.platform !== 'win32') return undefined
   const mayRunNode = !isManaged && (isBatchFile(program) || /\\(node|cmd)\.exe$/i.test(program))
   const pipe = mayRunNode ? await openSignalPipe() : undefined
-  const kill = (child: ChildProcess | undefined): void => {
+  const kill = (child: Child | undefined): void => {
     if (!isRunning(child)) return pipe?.close()
     // taskkill finds descendants through their parents, so nothing else may be killed first.
-    run('taskkill.exe', ['/pid', String(child.pid), '/t', '/f'], () => {
+    void run('taskkill.exe', ['/pid', String(child.pid), '/t', '/f']).then(() => {
       child.kill('SIGKILL')
       pipe?.close()
     })
@@ -46,7 +46,9 @@ export async function openWindowsGroup(
       if (pipe?.hasListeners()) return pipe.send(signal)
       if (!isRunning(child)) return
       const args = ['-NoProfile', '-NonInteractive', '-Command', ctrlCScript(child.pid)]
-      run('WindowsPowerShell\\v1.0\\powershell.exe', args, (error) => error?.code === CTRL_C_SENT || kill(child))
+      void run('WindowsPowerShell\\v1.0\\powershell.exe', args).then(({ error }) => {
+        if (error?.code !== CTRL_C_SENT) kill(child)
+      })
     },
     isAlive: () => pipe?.hasListeners() === true,
     kill,
@@ -54,12 +56,12 @@ export async function openWindowsGroup(
 }
 
 /** Windows reuses process IDs quickly, so the ID of a process that has exited must not be used. */
-function isRunning(child: ChildProcess | undefined): child is ChildProcess & { pid: number } {
-  return child?.pid !== undefined && child.exitCode === null && child.signalCode === null
+function isRunning(child: Child | undefined): child is Child & { pid: number } {
+  return child?.isRunning() === true
 }
 
-function run(tool: string, args: readonly string[], done: (error: ExecFileException | null) => unknown): void {
-  execFile(systemProgram(tool), args, { windowsHide: true, timeout: TOOL_TIMEOUT_MS }, done).stdin?.end()
+function run(tool: string, args: readonly string[]): ReturnType<typeof tryChild> {
+  return tryChild(systemProgram(tool), args, { windowsHide: true, timeout: TOOL_TIMEOUT_MS, input: '' })
 }
 
 /** Ctrl-C reaches every process of a console. Each program has a hidden console of its own, to which PowerShell attaches itself. */

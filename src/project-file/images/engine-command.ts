@@ -1,9 +1,8 @@
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { CliError } from '../../base/errors.ts'
 import { systemCode } from '../../base/system/system-errors.ts'
+import { startChild } from '../../platform/os/index.ts'
 import type { CliContext } from '../../client/context.ts'
 import { plain } from '../../client/terminal/style.ts'
 
@@ -117,13 +116,13 @@ export class EngineCommand {
   /** @throws if the command cannot be started; the error of `read`; an AbortError */
   async run(args: readonly string[], { isShown = false, env, onSpawn, read }: RunOptions = {}): Promise<RunResult> {
     const { stderr, environment, workingDirectory: cwd } = this.#cli
-    const child = spawn(this.name, args, {
+    const child = startChild(this.name, args, {
       cwd,
       env: { ...environment, ...env },
       stdio: ['ignore', 'pipe', 'pipe'],
       signal: this.#signal,
     })
-    if (onSpawn) child.once('spawn', onSpawn)
+    if (child.pid !== undefined) onSpawn?.()
     let errors = ''
     child.stderr.setEncoding('utf8').on('data', (part: string) => {
       errors = (errors + part).slice(-ERROR_CHARACTERS_MAX)
@@ -132,7 +131,7 @@ export class EngineCommand {
     if (isShown) child.stdout.on('data', (part: Buffer) => stderr.write(part))
     const reading = read ? read(child.stdout).then(() => '') : isShown ? Promise.resolve('') : text(child.stdout)
     try {
-      const [[code, signal], output] = await Promise.all([once(child, 'close'), reading])
+      const [{ code, signal }, output] = await Promise.all([child.closed, reading])
       const reason = plain(
         errors
           .trim()
@@ -141,7 +140,7 @@ export class EngineCommand {
       )
       return { isOk: code === 0, output, errors, reason: reason || `it exited with ${code ?? signal}` }
     } finally {
-      if (child.pid !== undefined) child.kill()
+      child.kill()
     }
   }
 }

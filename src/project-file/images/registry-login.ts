@@ -1,9 +1,9 @@
-import { execFile } from 'node:child_process'
 import { readFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { z } from 'zod'
 import { tryParseJson } from '../../base/json/parse-json.ts'
 import { systemCode } from '../../base/system/system-errors.ts'
+import { tryChild } from '../../platform/os/index.ts'
 import type { CliContext } from '../../client/context.ts'
 import { plain } from '../../client/terminal/style.ts'
 import { DOCKER_HUB } from './image-reference.ts'
@@ -85,23 +85,21 @@ function basicLogin(username: string, password: string): RegistryLogin {
 }
 
 /** @returns the login, undefined if the helper has none, or why it failed. Its output is never quoted, because it may hold the secret */
-function askHelper(
+async function askHelper(
   { environment: env }: CliContext,
   command: string,
   server: string,
   signal: AbortSignal,
 ): Promise<RegistryLogin | string | undefined> {
-  return new Promise((answer) => {
-    const options = { env, signal, timeout: HELPER_MS_MAX, windowsHide: true }
-    const child = execFile(command, ['get'], options, (error, output) => {
-      if (systemCode(error) === 'ENOENT') return answer(`${command} is not installed`)
-      if (error && output.includes('credentials not found')) return answer(undefined)
-      const { data } = HELPER_OUTPUT.safeParse(tryParseJson(output))
-      if (error || !data) return answer(`${command} failed. To see why, run: echo ${server} | ${command} get`)
-      const { Username: username, Secret: secret } = data
-      if (secret === '') return answer(undefined)
-      answer(username === '<token>' ? { identityToken: secret } : basicLogin(username, secret))
-    })
-    child.stdin?.on('error', () => {}).end(server)
-  })
+  const options = { env, signal, timeout: HELPER_MS_MAX, windowsHide: true, input: server }
+  const { error, stdout } = await tryChild(command, ['get'], options)
+  if (systemCode(error) === 'ENOENT') return `${command} is not installed`
+  if (error && stdout.includes('credentials not found')) return undefined
+
+  const { data } = HELPER_OUTPUT.safeParse(tryParseJson(stdout))
+  if (error || !data) return `${command} failed. To see why, run: echo ${server} | ${command} get`
+
+  const { Username: username, Secret: secret } = data
+  if (secret === '') return undefined
+  return username === '<token>' ? { identityToken: secret } : basicLogin(username, secret)
 }

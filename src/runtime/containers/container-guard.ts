@@ -1,7 +1,6 @@
-import { type ChildProcess, spawn } from 'node:child_process'
-import type { Socket } from 'node:net'
 import type { RunLease } from '../service-spec.ts'
 import { quoteForShell } from '../../base/text/shell-words.ts'
+import { startChild } from '../../platform/os/index.ts'
 
 /** Label with the seconds that a container gets to stop if its node has died. */
 export const STOP_LABEL = 'p2p.stop-seconds'
@@ -64,18 +63,25 @@ export function guardContainers(
 ): () => void {
   const args = ['-e', SCRIPT, socketPath, prefix, label, String(lease?.killAtMs() ?? Number.POSITIVE_INFINITY)]
   const [command, words] = lease ? [process.execPath, args] : ['/bin/sh', ['-c', WAIT, 'sh', process.execPath, ...args]]
-  const guard: ChildProcess = spawn(command, words, {
+  const guard = startChild(command, words, {
     stdio: ['pipe', 'ignore', 'ignore'],
     detached: true,
     cwd: '/',
     env: {},
   })
-  guard.on('error', onLost).on('exit', onLost).unref()
-  ;(guard.stdin as Socket | undefined)?.on('error', () => {}).unref()
-  const unsubscribe = lease?.onChange(() => guard.stdin?.write(`${lease.killAtMs()}\n`))
+  guard.unref()
+
+  let isNeeded = true
+  const onExit = (): void => {
+    if (isNeeded) onLost()
+  }
+  guard.exited.then(onExit, onExit)
+
+  const unsubscribe = lease?.onChange(() => guard.stdin.write(`${lease.killAtMs()}\n`))
   return () => {
     unsubscribe?.()
-    guard.off('exit', onLost).kill('SIGKILL')
+    isNeeded = false
+    guard.kill('SIGKILL')
   }
 }
 

@@ -3,11 +3,10 @@
  * node marks the time from an empty volume to the first passed health check, before which no app is connected. If the machine has rebooted in
  * that time, the files are set aside, and the image begins again.
  */
-import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { lstat, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { promisify } from 'node:util'
+import { runChild } from '../../platform/os/index.ts'
 import type { ServiceSpec } from '../service-spec.ts'
 import { volumePathOf } from '../processes/volume-folders.ts'
 import { volumeFolders } from './container-mounts.ts'
@@ -43,9 +42,9 @@ export async function finishFirstStart(stateDirectory: string, spec: ServiceSpec
   const place = placeOf(stateDirectory, spec)
   if (!place || !existsSync(place.mark)) return
   // The images do not sync what their scripts add, such as the line of pg_hba.conf that admits apps. The node may not open those files.
-  await promisify(execFile)('sync', ['-f', place.data])
+  await runChild('sync', ['-f', place.data])
   await rm(place.mark, { force: true })
-  await promisify(execFile)('sync', [dirname(place.mark)])
+  await runChild('sync', [dirname(place.mark)])
 }
 
 function placeOf(

@@ -165,7 +165,8 @@ class ExecRun implements InstanceRun {
     const child = await (kept ? KeptProgram.spawn(needs, request, kept, stop) : spawnProcess(needs, request))
     this.#process = child
     if (this.#isStopRequested) child.kill()
-    this.#reportReady()
+    // A program that could not be started must not count as ready, even briefly.
+    if (child instanceof KeptProgram || child.pid !== undefined) this.#reportReady()
     return child instanceof KeptProgram ? child.follow(needs) : child.exited
   }
 

@@ -1,9 +1,8 @@
-import { execFile } from 'node:child_process'
 import { existsSync, realpathSync } from 'node:fs'
 import { delimiter, isAbsolute, join } from 'node:path'
-import { promisify } from 'node:util'
 import { RpcError } from '../../base/errors.ts'
 import type { Files } from '../../base/files.ts'
+import { runChild } from '../../platform/os/index.ts'
 import type { Settings } from '../../service/child/child-message.ts'
 import { builtPath } from '../../service/definition/built-folder.ts'
 import { PROCESSES_MAX } from '../../service/definition/manifest.ts'
@@ -275,6 +274,6 @@ async function ownFileIn(folder: string, scratch: readonly string[]): Promise<st
   if (process.platform === 'win32') return undefined
   const ignored = ['*cache*', ...scratch.map((path) => `${folder}/${path}/*`)].flatMap((path) => ['!', '-path', path])
   const tests = ['-type', 'f', '-perm', '-200', ...ignored, '-print', '-quit']
-  const { stdout } = await promisify(execFile)('find', [folder, ...tests]).catch(() => ({ stdout: '' }))
+  const { stdout } = await runChild('find', [folder, ...tests]).catch(() => ({ stdout: '' }))
   return stdout.trim() || undefined
 }

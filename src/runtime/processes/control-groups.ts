@@ -1,10 +1,9 @@
-import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { access, constants, mkdir, readFile, rmdir, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
-import { promisify } from 'node:util'
 import { systemCode } from '../../base/system/system-errors.ts'
+import { runChild } from '../../platform/os/index.ts'
 
 const PERIOD_US = 100_000
 const REMOVE_ATTEMPTS_MAX = 100
@@ -122,6 +121,6 @@ export function controlGroupAt(directory: string): ControlGroup {
 
 /** @param unit last part of the group's path, such as `p2p-core.service` */
 async function isDelegatedBySystemd(unit: string): Promise<boolean> {
-  const { stdout } = await promisify(execFile)('systemctl', ['show', '--property=Delegate', '--value', '--', unit])
+  const { stdout } = await runChild('systemctl', ['show', '--property=Delegate', '--value', '--', unit])
   return stdout.trim() === 'yes'
 }

@@ -1,11 +1,10 @@
 import { constants } from 'node:os'
 import { errorLines, joinBlocks } from '../../base/services/error-lines.ts'
+import type { ChildExit } from '../../platform/os/index.ts'
 import type { ExitCause } from '../supervision/restart-policy.ts'
 import type { LastLine } from './output/service-log.ts'
 
-export interface ProcessExit {
-  code: number | null
-  signal: NodeJS.Signals | null
+export interface ProcessExit extends ChildExit {
   /** Whether the kernel killed one of the instance's processes for lack of memory. */
   ranOutOfMemory?: boolean
   /** Set if the machine lacked memory, and the instance was within `limits.memoryMb`. */

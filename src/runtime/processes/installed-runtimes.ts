@@ -1,7 +1,6 @@
-import { execFile } from 'node:child_process'
 import { realpath } from 'node:fs/promises'
 import { basename } from 'node:path'
-import { promisify } from 'node:util'
+import { runChild } from '../../platform/os/index.ts'
 import { servicePath } from './service-path.ts'
 import { findCommand } from './system-tools.ts'
 
@@ -26,7 +25,7 @@ async function versionOf(runtime: string, command: string): Promise<string | und
   const file = await realpath(command)
   if (runtime !== 'node') return /\d{1,3}\.\d{1,3}$/.exec(basename(file))?.[0]
   if (file === process.execPath) return process.versions.node
-  const { stdout } = await promisify(execFile)(command, ['--version'], {
+  const { stdout } = await runChild(command, ['--version'], {
     timeout: VERSION_TIMEOUT_MS,
     windowsHide: true,
   })

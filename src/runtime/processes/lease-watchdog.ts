@@ -1,5 +1,5 @@
-import { type ChildProcess, spawn } from 'node:child_process'
 import type { Writable } from 'node:stream'
+import { type Child, startChild } from '../../platform/os/index.ts'
 import type { RunLease } from '../service-spec.ts'
 import { childEnvironment } from './child-environment.ts'
 
@@ -36,24 +36,28 @@ setInterval(() => uptime() * 1000 < untilMs || kill(), 100)
  * @param kill kills the process group. Also called if the watchdog dies, because an unguarded singleton must not keep running.
  * @returns a function to call once the process group has exited
  */
-export function watchLease(child: ChildProcess, lease: RunLease, kill: () => void): () => void {
-  const watchdog = spawn(process.execPath, ['-e', SCRIPT, String(child.pid), String(lease.killAtMs())], {
+export function watchLease(child: Pick<Child, 'pid' | 'stdio'>, lease: RunLease, kill: () => void): () => void {
+  const watchdog = startChild(process.execPath, ['-e', SCRIPT, String(child.pid), String(lease.killAtMs())], {
     stdio: ['pipe', 'ignore', 'ignore'],
     // Its own process group keeps it running when the node's group is stopped, for example by Ctrl-Z.
     detached: true,
     windowsHide: true,
     env: childEnvironment(process.env),
   })
-  watchdog.on('error', kill).on('exit', kill)
-  watchdog.stdin?.on('error', () => {})
-  const unsubscribe = lease.onChange(() => watchdog.stdin?.write(`${lease.killAtMs()}\n`))
+
+  let isNeeded = true
+  const onExit = (): void => {
+    if (isNeeded) kill()
+  }
+  watchdog.exited.then(onExit, onExit)
+
+  const unsubscribe = lease.onChange(() => watchdog.stdin.write(`${lease.killAtMs()}\n`))
   const gate = child.stdio.at(GATE_FD) as Writable | undefined
-  gate?.on('error', () => {})
   if (watchdog.pid !== undefined && lease.isHeld()) gate?.end('go\n')
   else kill()
   return () => {
     unsubscribe()
-    watchdog.off('exit', kill)
+    isNeeded = false
     watchdog.kill('SIGKILL')
   }
 }

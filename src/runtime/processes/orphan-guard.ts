@@ -1,5 +1,4 @@
-import { type ChildProcess, spawn } from 'node:child_process'
-import type { Socket } from 'node:net'
+import { type Child, startChild } from '../../platform/os/index.ts'
 
 /**
  * Shell script that kills the registered process groups when the script's standard input closes. The input closes whenever the node exits,
@@ -28,7 +27,7 @@ for each in $groups; do kill -s KILL -- "$each" 2>/dev/null; done
 export class OrphanGuard {
   /** As for kill(1), a negative number names a process group. */
   readonly #groups = new Set<number>()
-  #shell: ChildProcess | undefined
+  #shell: Child | undefined
   #hasStopped = false
 
   add(group: number): void {
@@ -54,28 +53,27 @@ export class OrphanGuard {
   async stop(): Promise<void> {
     this.#hasStopped = true
     const shell = this.#shell
-    if (!shell || shell.exitCode !== null || shell.signalCode !== null) return
-    const gone = new Promise((resolve) => shell.once('exit', resolve))
+    if (!shell?.isRunning()) return
     shell.ref()
     this.#send('leave')
-    await gone
+    await shell.exited
   }
 
   #start(): void {
     // Pass the groups as arguments, so that they are guarded even if the node dies immediately.
-    const shell = spawn('/bin/sh', ['-c', SCRIPT, 'sh', ...[...this.#groups].map(String)], {
+    const shell = startChild('/bin/sh', ['-c', SCRIPT, 'sh', ...[...this.#groups].map(String)], {
       stdio: ['pipe', 'ignore', 'ignore'],
       detached: true,
       cwd: '/',
       env: {},
     })
+    // If the shell could not be started, the next process that is added tries again for all groups.
+    if (shell.pid === undefined) return
+
     this.#shell = shell
-    shell.on('error', () => {})
-    shell.stdin?.on('error', () => {})
     shell.unref()
-    ;(shell.stdin as Socket | null)?.unref()
     // If the shell is killed while there are still groups to guard, restart it.
-    shell.once('exit', () => {
+    void shell.exited.then(() => {
       this.#shell = undefined
       if (!this.#hasStopped && this.#groups.size > 0) this.#start()
     })

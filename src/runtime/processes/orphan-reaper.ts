@@ -1,10 +1,9 @@
-import { execFile } from 'node:child_process'
 import { join } from 'node:path'
-import { promisify } from 'node:util'
 import { utf8 } from '../../base/binary/bytes.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Files } from '../../base/files.ts'
 import type { Logger } from '../../base/logging/log.ts'
+import { runChild } from '../../platform/os/index.ts'
 import { processesWith, statOf } from './linux-processes.ts'
 
 /** Environment variable set in every service process. Identifies the node and instance that the process belongs to. */
@@ -145,8 +144,6 @@ async function startTimeOf(pid: number): Promise<string | undefined> {
     return stat && String(stat.startTicks)
   }
   if (process.platform === 'win32') return undefined
-  const { stdout } = await run('ps', ['-o', 'lstart=', '-p', String(pid)]).catch(() => ({ stdout: '' }))
+  const { stdout } = await runChild('ps', ['-o', 'lstart=', '-p', String(pid)]).catch(() => ({ stdout: '' }))
   return stdout.trim() || undefined
 }
-
-const run = promisify(execFile)

@@ -1,10 +1,9 @@
-import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { lstat, mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { promisify } from 'node:util'
 import { RpcError } from '../../base/errors.ts'
 import { ownValue } from '../../base/json/own-value.ts'
+import { runChild } from '../../platform/os/index.ts'
 import { HOME_PATH, isInside, scratchOf } from '../../service/definition/program-folders.ts'
 import type { ServiceSpec } from '../service-spec.ts'
 import { keepsUserHome, openHome, turnHomeIntoVolume } from './program-home.ts'
@@ -136,5 +135,5 @@ function scratchFolders(
 async function removeTree(directory: string): Promise<void> {
   const remove = (): Promise<void> => rm(directory, { recursive: true, force: true })
   // The program may have made a directory read-only.
-  await remove().catch(() => promisify(execFile)('chmod', ['-R', 'u+rwX', directory]).then(remove))
+  await remove().catch(() => runChild('chmod', ['-R', 'u+rwX', directory]).then(remove))
 }

@@ -1,8 +1,5 @@
-import { execFile } from 'node:child_process'
-import { promisify } from 'node:util'
 import { RpcError } from '../../base/errors.ts'
-
-const run = promisify(execFile)
+import { runChild } from '../../platform/os/index.ts'
 
 /** The Unix user that a program runs as. */
 export interface ProgramUser {
@@ -23,7 +20,7 @@ export async function programUser(name: string | undefined): Promise<ProgramUser
     throw new RpcError('P2P_SERVICE_START_FAILED', 'user: running a program as another user is supported only on Linux')
   }
   // getent also finds users that are not in /etc/passwd.
-  const { stdout } = await run('getent', ['passwd', '--', name]).catch(() => ({ stdout: '' }))
+  const { stdout } = await runChild('getent', ['passwd', '--', name]).catch(() => ({ stdout: '' }))
   const [found, , uid, gid, , home] = stdout.trim().split(':')
   if (found && uid && gid) return { name: found, uid: Number(uid), gid: Number(gid), home: home || '/' }
   throw new RpcError('P2P_SERVICE_START_FAILED', `user: ${name} does not exist on this machine`)
@@ -35,7 +32,7 @@ export async function programUser(name: string | undefined): Promise<ProgramUser
  */
 export async function chownTree({ uid, gid }: ProgramUser, directory: string): Promise<void> {
   const args = [directory, '!', '-user', String(uid), '-exec', 'chown', '-h', `${uid}:${gid}`, '{}', '+']
-  await run('find', args, { env: { ...process.env, LC_ALL: 'C' } }).catch((error: Error & { stderr?: string }) => {
+  await runChild('find', args, { env: { ...process.env, LC_ALL: 'C' } }).catch((error: Error & { stderr?: string }) => {
     // A running instance may delete files meanwhile.
     const isVanished = (line: string): boolean =>
       line.includes(`${directory}/`) && line.endsWith(': No such file or directory')
@@ -45,5 +42,5 @@ export async function chownTree({ uid, gid }: ProgramUser, directory: string): P
 
 /** Makes a service's directory world-readable. The enclosing node directory stays private. */
 export async function makeWorldReadable(folder: string): Promise<void> {
-  await run('chmod', ['-R', 'a+rX', folder])
+  await runChild('chmod', ['-R', 'a+rX', folder])
 }

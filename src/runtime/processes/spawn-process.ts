@@ -1,4 +1,4 @@
-import { type ChildProcess, spawn, type StdioOptions } from 'node:child_process'
+import type { StdioOptions } from 'node:child_process'
 import { closeSync } from 'node:fs'
 import { constants, setPriority } from 'node:os'
 import type { Socket } from 'node:net'
@@ -6,7 +6,14 @@ import type { Duplex, Readable, Writable } from 'node:stream'
 import { messageOf } from '../../base/errors.ts'
 import type { Clock } from '../../base/time.ts'
 import type { SecretMask } from '../../base/secrets/secret-mask.ts'
-import { asWorkload, invocationOf, openWindowsGroup, type WindowsGroup } from '../../platform/os/index.ts'
+import {
+  asWorkload,
+  type Child,
+  invocationOf,
+  openWindowsGroup,
+  startChild,
+  type WindowsGroup,
+} from '../../platform/os/index.ts'
 import { childEnvironment, mergeVariables } from './child-environment.ts'
 import { deferVariables } from './deferred-variables.ts'
 import { servicePath } from './service-path.ts'
@@ -162,7 +169,7 @@ async function spawnConfined(
   if (sandbox?.descriptors.length)
     stdio.push(...Array<'ignore'>(FIRST_MOUNT_FD - stdio.length).fill('ignore'), ...sandbox.descriptors)
   try {
-    const child = spawn(command, args, {
+    const child = startChild(command, args, {
       cwd,
       env: environmentOf(needs, request, [variables, env, windows?.env]),
       stdio,
@@ -187,7 +194,7 @@ async function spawnConfined(
 
 interface StartedProcess {
   sandbox: Sandbox | undefined
-  child: ChildProcess
+  child: Child
   output: OutputPipes | undefined
   group: ControlGroup | undefined
   link: Socket | undefined
@@ -197,7 +204,7 @@ interface StartedProcess {
 /** A process of a service, with all its descendants. */
 export class SpawnedProcess {
   readonly #needs: SpawnNeeds
-  readonly #child: ChildProcess
+  readonly #child: Child
   readonly #output: readonly Readable[]
   readonly #group: ControlGroup | undefined
   readonly #windows: WindowsGroup | undefined
@@ -245,7 +252,7 @@ export class SpawnedProcess {
       const advice = this.adviceFor(line)
       return advice && `Missing permission: ${advice}`
     })
-    const isRunning = (): boolean => child.exitCode === null && child.signalCode === null
+    const isRunning = (): boolean => child.isRunning()
     if (stdout) readLines(stdout, { clock, level: 'INFO', onLine, mask, isRunning })
     if (stderr) readLines(stderr, { clock, level: 'WARNING', onLine, mask, isRunning })
   }
@@ -311,18 +318,12 @@ export class SpawnedProcess {
     const explain =
       pid === undefined ? undefined : memory.add({ instance, pid, controlGroup: group?.directory, isLimited })
     const streams = this.#output.map((stream) => new Promise((resolve) => stream.once('close', resolve)))
-    const closed = Promise.all([new Promise((resolve) => child.once('close', resolve)), ...streams])
-    const exit = await new Promise<ProcessExit>((resolve, reject) => {
-      child.once('error', (error) => {
-        // After a successful start, an error only means that a signal could not be sent.
-        if (pid === undefined) reject(error)
-      })
-      child.once('exit', (code, signal) => resolve({ code, signal }))
-      if (pid !== undefined) {
-        guard.add(pid)
-        void reaper.began(pid, instance)
-      }
-    }).catch(async (error: unknown) => {
+    const closed = Promise.allSettled([child.closed, ...streams])
+    if (pid !== undefined) {
+      guard.add(pid)
+      void reaper.began(pid, instance)
+    }
+    const exit = await child.exited.catch(async (error: unknown) => {
       this.#killGroup()
       await group?.remove()
       throw error

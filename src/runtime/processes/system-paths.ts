@@ -1,8 +1,8 @@
-import { execFile } from 'node:child_process'
 import { existsSync, readdirSync, type Stats, statSync } from 'node:fs'
 import { isAbsolute, join } from 'node:path'
 import { isWithin } from '../../base/system/is-within.ts'
 import { RpcError } from '../../base/errors.ts'
+import { tryChild } from '../../platform/os/index.ts'
 import { findCommand } from './system-tools.ts'
 
 /** The operating system and its packages. */
@@ -112,14 +112,14 @@ export async function restrictedSystemPaths(isOtherUser: boolean): Promise<strin
     '-print0',
     ...NOT_SEARCHED.flatMap((name) => ['-o', '-name', name, '-prune']),
   ]
-  const output = await new Promise<string>((resolve, reject) => {
-    execFile(findCommand('find', '/') ?? '/usr/bin/find', args, { maxBuffer: 2 ** 24 }, (error, stdout) => {
-      // Exit code 1 means that some directories are closed to the node, and therefore to its services.
-      if (!error || error.code === 1) return resolve(stdout)
-      const message = `Cannot search ${SEARCHED.join(', ')} for files to hide from the sandbox (${error.code ?? error.signal}). Install findutils`
-      reject(new RpcError('P2P_SERVICE_START_FAILED', message))
-    })
-  })
+  const find = findCommand('find', '/') ?? '/usr/bin/find'
+  const { error, stdout: output } = await tryChild(find, args, { maxBuffer: 2 ** 24 })
+  // Exit code 1 means that some directories are closed to the node, and therefore to its services.
+  if (error && error.code !== 1) {
+    const message = `Cannot search ${SEARCHED.join(', ')} for files to hide from the sandbox (${error.code ?? error.signal}). Install findutils`
+    throw new RpcError('P2P_SERVICE_START_FAILED', message)
+  }
+
   const topOf = (path: string): string => {
     const directory = SEARCHED.find((each) => isWithin(path, each)) as string
     return join(directory, path.slice(directory.length).split('/')[1] as string)

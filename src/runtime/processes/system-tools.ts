@@ -1,8 +1,7 @@
-import { execFile, spawn } from 'node:child_process'
 import { accessSync, constants, readFileSync, realpathSync, statSync } from 'node:fs'
 import { delimiter, isAbsolute, join, resolve, sep } from 'node:path'
 import { isNodeAtLeast } from '../../base/system/node-version.ts'
-import { commandExtensions } from '../../platform/os/index.ts'
+import { commandExtensions, startChild, tryChild } from '../../platform/os/index.ts'
 import { explainSandboxFailure, isBlockedByAppArmor, type SandboxFailure } from './sandbox-failure.ts'
 
 /**
@@ -103,11 +102,8 @@ export async function trySandbox(prefix: readonly string[], isBlocked: boolean):
   const bwrap = findCommand('bwrap', '/')
   if (bwrap === undefined) return explainSandboxFailure({ output: undefined, isBlocked })
   const [command = '', ...args] = [...prefix, bwrap, ...TRIAL]
-  return new Promise((answer) => {
-    execFile(command, args, (error, _, output) =>
-      answer(error ? explainSandboxFailure({ output, isBlocked }) : undefined),
-    )
-  })
+  const { error, stderr } = await tryChild(command, args)
+  return error ? explainSandboxFailure({ output: stderr, isBlocked }) : undefined
 }
 
 /**
@@ -165,14 +161,15 @@ function harmlessCapabilities(): string[] {
   )
 }
 
-function helpOf(command: string): Promise<string> {
-  return new Promise((answer) => execFile(command, ['--help'], (_, stdout) => answer(stdout)))
+async function helpOf(command: string): Promise<string> {
+  const { stdout } = await tryChild(command, ['--help'])
+  return stdout
 }
 
 function succeeds(command: string, args: readonly string[]): Promise<boolean> {
-  return new Promise((answer) => {
-    const child = spawn(command, args, { stdio: 'ignore' })
-    child.once('error', () => answer(false))
-    child.once('exit', (code) => answer(code === 0))
-  })
+  const child = startChild(command, args, { stdio: 'ignore' })
+  return child.exited.then(
+    ({ code }) => code === 0,
+    () => false,
+  )
 }

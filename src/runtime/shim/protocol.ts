@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net'
+import type { ChildExit } from '../../platform/os/index.ts'
 import type { GuardedContainer } from '../containers/container-guard.ts'
 import type { StopRule } from '../processes/process-group.ts'
 
@@ -26,11 +27,6 @@ export interface Launch {
   paths?: { list: readonly string[]; firstFd: number } | undefined
   /** If set, the process gets an IPC channel instead of output pipes, followed by the sockets of these bound ports. */
   ports?: readonly number[] | undefined
-}
-
-export interface ChildExit {
-  code: number | null
-  signal: NodeJS.Signals | null
 }
 
 export interface HeldRunFacts {

@@ -1,10 +1,10 @@
 import { Readable } from 'node:stream'
 import type { SecretMask } from '../../base/secrets/secret-mask.ts'
 import { type Clock, delay } from '../../base/time.ts'
+import type { ChildExit } from '../../platform/os/index.ts'
 import { readLines } from '../processes/output/output-lines.ts'
 import type { ServiceLog } from '../processes/output/service-log.ts'
 import {
-  type ChildExit,
   type HeldRunFacts,
   type Launch,
   OUTPUT_BYTES_MIN,

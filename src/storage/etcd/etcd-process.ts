@@ -1,9 +1,8 @@
-import { spawn } from 'node:child_process'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import type { Readable } from 'node:stream'
 import { messageOf } from '../../base/errors.ts'
 import { delay } from '../../base/time.ts'
+import { startChild } from '../../platform/os/index.ts'
 import type { EtcdClient } from './client.ts'
 import { CLIENT_SOCKET } from './endpoint.ts'
 import { etcdUnavailable } from './errors.ts'
@@ -73,7 +72,7 @@ export async function startEtcd(
 ): Promise<EtcdProcess> {
   // A killed etcd 3.4 leaves its socket behind, and does not start while it exists.
   await files.removeTree(join(directory, CLIENT_SOCKET))
-  const child = spawn('/bin/sh', ['-c', LAUNCHER, 'sh', program.path, ...FLAGS, ...flags], {
+  const child = startChild('/bin/sh', ['-c', LAUNCHER, 'sh', program.path, ...FLAGS, ...flags], {
     cwd: directory,
     env: etcdEnvironment(),
     stdio: ['ignore', 'ignore', 'pipe', 'pipe'],
@@ -81,23 +80,24 @@ export async function startEtcd(
   })
   let knownCause: string | undefined
   let lastLine = 'no output'
-  const { promise: exited, resolve } = Promise.withResolvers<string>()
-  child.once('error', (error) => resolve(`Cannot start etcd: ${messageOf(error)}`))
-  child.once('exit', () => child.stdio[3]?.destroy())
-  child.once('close', (code, signal) => {
-    if (knownCause !== undefined && !signal) resolve(`etcd exited because ${knownCause}`)
-    else resolve(signal ? `etcd was killed by ${signal}` : `etcd exited with code ${code}: ${lastLine}`)
+  createInterface({ input: child.stderr }).on('line', (line) => {
+    knownCause = causeIn(line) ?? knownCause
+    const message = summaryOf(line)
+    if (message === undefined) return
+    lastLine = message
+    log.debug('etcd output', { line: message })
   })
-  // The streams are missing if the process could not be created.
-  if (child.pid !== undefined) {
-    createInterface({ input: child.stderr as Readable }).on('line', (line) => {
-      knownCause = causeIn(line) ?? knownCause
-      const message = summaryOf(line)
-      if (message === undefined) return
-      lastLine = message
-      log.debug('etcd output', { line: message })
-    })
+
+  const explainExit = async (): Promise<string> => {
+    // The launcher's subshell keeps this pipe open until our end is closed.
+    child.stdio[3]?.destroy()
+    const { code, signal } = await child.closed
+    if (signal) return `etcd was killed by ${signal}`
+    if (knownCause !== undefined) return `etcd exited because ${knownCause}`
+    return `etcd exited with code ${code}: ${lastLine}`
   }
+  const exited = child.exited.then(explainExit, (error: unknown) => `Cannot start etcd: ${messageOf(error)}`)
+
   return {
     exited,
     async stop() {

@@ -1,7 +1,6 @@
-import { execFile } from 'node:child_process'
-import { promisify } from 'node:util'
 import { messageOf } from '../../base/errors.ts'
 import { systemCode } from '../../base/system/system-errors.ts'
+import { runChild } from '../../platform/os/index.ts'
 import { refusalError } from './errors.ts'
 
 /** Earlier releases fail to return ranges above 4 MiB through the JSON interface. */
@@ -27,7 +26,7 @@ export async function findEtcd(etcdPath: string | undefined): Promise<EtcdProgra
     throw refusalError('A node on Windows cannot run etcd. Choose a Linux or macOS machine, or set etcd_endpoints')
   }
   const path = etcdPath ?? 'etcd'
-  const { stdout } = await promisify(execFile)(path, ['--version'], { env: etcdEnvironment(), timeout: 20_000 }).catch(
+  const { stdout } = await runChild(path, ['--version'], { env: etcdEnvironment(), timeout: 20_000 }).catch(
     (error: unknown) => {
       const place = path.includes('/') ? `at ${path}` : 'on the PATH'
       if (systemCode(error) === 'ENOENT') throw refusalError(`etcd was not found ${place}. ${INSTALL}`)

@@ -1,16 +1,14 @@
-import { execFile } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { createReadStream, existsSync } from 'node:fs'
 import { mkdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { delimiter, dirname, join } from 'node:path'
-import { promisify } from 'node:util'
 import type { Architecture } from '../../base/system/architecture.ts'
 import { DeployError, messageOf } from '../../base/errors.ts'
 import { PINNED_NODE } from '../../base/pinned-node.ts'
 import { systemCode } from '../../base/system/system-errors.ts'
 import { VERSION } from '../../base/version.ts'
 import { NODE_SECRETS } from '../../config/index.ts'
-import { invocationOf } from '../../platform/os/index.ts'
+import { invocationOf, runChild } from '../../platform/os/index.ts'
 import { installedPackage, releaseDirectory } from '../../platform/release-files.ts'
 import { writeReleaseArchive } from './release-archive.ts'
 
@@ -124,7 +122,7 @@ async function npmInstall(folder: string, words: readonly string[], signal: Abor
   }
   for (const name of NODE_SECRETS) delete env[name]
   const options = { cwd: folder, env, signal, timeout: NPM_TIMEOUT_MS, windowsHide: true, windowsVerbatimArguments }
-  await promisify(execFile)(command, args, options).catch((error: unknown) => {
+  await runChild(command, args, options).catch((error: unknown) => {
     if (systemCode(error) === 'ENOENT') throw new Error('npm is not installed')
     // The rest of npm's output may contain the registry's credentials.
     const code = /npm (?:error|ERR!) code (\w+)/.exec(messageOf(error))?.[1]

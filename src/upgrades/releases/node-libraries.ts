@@ -1,6 +1,5 @@
-import { execFile } from 'node:child_process'
 import { basename, dirname, isAbsolute, relative } from 'node:path'
-import { promisify } from 'node:util'
+import { runChild } from '../../platform/os/index.ts'
 
 /** Shared libraries that this Node.js binary needs on another machine, excluding the C library, which every machine has. */
 export interface NodeLibraries {
@@ -56,6 +55,6 @@ const PRINT_LOADED = 'process.report.getReport().sharedObjects.join("\\n")'
  */
 export async function nodeLibraries(): Promise<NodeLibraries> {
   const env = { ...process.env, NODE_OPTIONS: '' }
-  const { stdout } = await promisify(execFile)(process.execPath, ['--print', PRINT_LOADED], { env })
+  const { stdout } = await runChild(process.execPath, ['--print', PRINT_LOADED], { env })
   return sortLibraries(process.execPath, stdout.trim().split('\n'))
 }

@@ -1,5 +1,4 @@
 /* The thread that changes one folder. For small files, synchronous calls take a fraction of the CPU time of asynchronous ones. */
-import { execFile } from 'node:child_process'
 import {
   closeSync,
   lstatSync,
@@ -13,8 +12,8 @@ import {
 } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { promisify } from 'node:util'
 import { parentPort, workerData } from 'node:worker_threads'
+import { runChild } from '../../../platform/os/index.ts'
 import type { BatchResult, FolderBatch } from './messages.ts'
 
 /** Syncing the whole file system also waits for other programs' data, so it pays off only for this many files or more. */
@@ -111,7 +110,7 @@ async function sync(): Promise<void> {
 /** Calls syncfs(2), which Node.js has no binding for. @returns false if that is not possible or fails */
 function syncFileSystem(): Promise<boolean> | boolean {
   if (process.platform !== 'linux') return false
-  return promisify(execFile)('sync', ['-f', folder]).then(
+  return runChild('sync', ['-f', folder]).then(
     () => true,
     () => false,
   )

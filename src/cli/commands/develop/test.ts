@@ -1,7 +1,6 @@
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
+import { startChild } from '../../../platform/os/index.ts'
 import { requireFolder } from '../../../project-file/service/service-folder.ts'
 import { linkPackage } from '../../develop/link-package.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -51,11 +50,11 @@ async function test(
     ...(flags.watch === true ? ['--watch'] : []),
     ...TEST_FILES,
   ]
-  const child = spawn(process.execPath, args, { cwd: folder, env, stdio: 'inherit' })
+  const child = startChild(process.execPath, args, { cwd: folder, env, stdio: 'inherit' })
   // The test runner receives Ctrl-C too, so wait for the runner to exit before this process does.
   const interruption = cli.interruption()
   try {
-    const [code] = (await once(child, 'exit')) as [number | null]
+    const { code } = await child.exited
     return code ?? KILLED_BY_SIGNAL
   } finally {
     interruption.dispose()

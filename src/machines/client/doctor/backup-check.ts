@@ -1,8 +1,7 @@
-import { execFile } from 'node:child_process'
 import { access, constants } from 'node:fs/promises'
 import { sep } from 'node:path'
-import { promisify } from 'node:util'
 import { messageOf } from '../../../base/errors.ts'
+import { runChild } from '../../../platform/os/index.ts'
 import type { NodeConfig } from '../../../config/index.ts'
 import { resticProblem } from '../../../backups/contract/service-backups.ts'
 import { type DoctorFinding, ok, problem, skippedFinding, warning } from './finding.ts'
@@ -28,7 +27,7 @@ export function checkBackup({ backup }: NodeConfig): Promise<DoctorFinding[]> {
 /** Checks for the restic that backups of service data need. A node whose services have no backups can do without it. */
 export async function checkRestic(): Promise<DoctorFinding> {
   const name = 'Service backups'
-  const { stdout } = await promisify(execFile)('restic', ['version']).catch(() => ({ stdout: '' }))
+  const { stdout } = await runChild('restic', ['version']).catch(() => ({ stdout: '' }))
   if (stdout === '') return skippedFinding(name, 'restic is not installed; p2p backups needs it: apt install restic')
   const tooOld = resticProblem(stdout)
   return tooOld === undefined ? ok(name, stdout.split(' ', 2).join(' ')) : warning(name, tooOld, 'upgrade restic')

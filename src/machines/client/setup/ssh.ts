@@ -1,12 +1,11 @@
-import { execFile, spawn } from 'node:child_process'
 import { createReadStream } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { PassThrough, Readable } from 'node:stream'
-import { promisify } from 'node:util'
 import { CliError } from '../../../base/errors.ts'
 import { systemCode } from '../../../base/system/system-errors.ts'
+import { runChild, startChild } from '../../../platform/os/index.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { packageRoot } from '../../../client/package-root.ts'
 import { plain } from '../../../client/terminal/style.ts'
@@ -157,7 +156,7 @@ export class SshConnection {
 
   #control(...words: string[]): Promise<{ stdout: string }> {
     const args = [...this.#options, ...words, '--', this.destination]
-    return promisify(execFile)('ssh', args, { env: this.#cli.environment, timeout: 15_000 })
+    return runChild('ssh', args, { env: this.#cli.environment, timeout: 15_000 })
   }
 
   /** @returns what the machine said */
@@ -189,7 +188,7 @@ export class SshConnection {
 
   #ssh(words: readonly string[], input: Readable, onLine: (line: string) => void): Promise<Exit> {
     const args = [...this.#options, '-T', '--', this.destination, commandLine(words)]
-    const child = spawn('ssh', args, { env: this.#cli.environment, timeout: COMMAND_MS_MAX })
+    const child = startChild('ssh', args, { env: this.#cli.environment, timeout: COMMAND_MS_MAX })
     let errors = ''
     child.stderr.setEncoding('utf8').on('data', (text: string) => {
       errors = (errors + text).slice(-ERROR_CHARACTERS_MAX)
@@ -209,15 +208,17 @@ export class SshConnection {
         child.kill()
         reject(error)
       })
-      child.once('error', (error) => {
-        const isMissing = systemCode(error) === 'ENOENT'
-        reject(
-          isMissing ? new CliError('P2P_CLI_TOOL_FAILED', 'ssh is not installed. Install the OpenSSH client') : error,
-        )
-      })
-      child.once('close', (code) => resolve({ code, errors: output + errors }))
+      child.closed.then(
+        ({ code }) => resolve({ code, errors: output + errors }),
+        (error: Error) => reject(explainStartFailure(error)),
+      )
     })
   }
+}
+
+function explainStartFailure(error: Error): Error {
+  if (systemCode(error) !== 'ENOENT') return error
+  return new CliError('P2P_CLI_TOOL_FAILED', 'ssh is not installed. Install the OpenSSH client')
 }
 
 function withoutPassword(command: string): string[] {

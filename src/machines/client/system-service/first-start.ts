@@ -1,5 +1,5 @@
-import { spawn } from 'node:child_process'
 import { CliError } from '../../../base/errors.ts'
+import { startChild } from '../../../platform/os/index.ts'
 import type { NodeEvent } from '../../../node/index.ts'
 import type { InstallPlan } from './install-plan.ts'
 import { identityOf } from './machine-user.ts'
@@ -28,7 +28,7 @@ export async function startOnce({ user, service }: InstallPlan, needs: FirstStar
     process.platform === 'linux'
       ? (['setpriv', ...identityOf(user), ...capabilities, '--'] as const)
       : (['sudo', '-E', '-u', user.name] as const)
-  const child = spawn(tool, [...options, ...command, '--config', configurationFile], {
+  const child = startChild(tool, [...options, ...command, '--config', configurationFile], {
     stdio: ['ipc', 'pipe', 'pipe'],
     cwd: '/',
     env: environment,
@@ -36,23 +36,24 @@ export async function startOnce({ user, service }: InstallPlan, needs: FirstStar
   })
   const lines: string[] = []
   for (const stream of [child.stdout, child.stderr]) {
-    stream?.setEncoding('utf8').on('data', (text: string) => {
+    stream.setEncoding('utf8').on('data', (text: string) => {
       lines.push(...text.split('\n').filter((line) => line.trim() !== ''))
       lines.splice(0, lines.length - LINES_MAX)
     })
   }
   const outcome = Promise.withResolvers<'ready' | 'pending'>()
   const fail = (message: string): void => outcome.reject(new CliError('P2P_CLI_TOOL_FAILED', message))
-  child.on('message', (message) => {
+  child.onMessage((message) => {
     const event = message as NodeEvent
     if (event.type === 'unreachable') outcome.reject(unreachable(event))
     else if (event.type === 'challenge-failed') outcome.reject(challengeFailed(event))
     else if (event.type !== 'ready' && event.type !== 'stopping') onEvent(event)
     if (event.type === 'ready' || event.type === 'pending') outcome.resolve(event.type)
   })
-  child.once('error', (error) => fail(`The node could not be started: ${error.message}`))
-  const closed = new Promise<void>((resolve) => child.once('close', () => resolve()))
-  void closed.then(() => fail(`The node exited before it was ready. Last output:\n${lines.join('\n')}`))
+  const closed = child.closed.then(
+    () => fail(`The node exited before it was ready. Last output:\n${lines.join('\n')}`),
+    (error: Error) => fail(`The node could not be started: ${error.message}`),
+  )
   const giveUp = (): void => fail('Interrupted before the node was ready')
   signal.addEventListener('abort', giveUp, { once: true })
   try {

@@ -1,4 +1,3 @@
-import { execFile } from 'node:child_process'
 import { hash } from 'node:crypto'
 import { mkdtemp, realpath, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -7,6 +6,7 @@ import { cutText } from '../../../base/text/cut-text.ts'
 import { DeployError, RpcError } from '../../../base/errors.ts'
 import { SecretMask } from '../../../base/secrets/secret-mask.ts'
 import type { ExternalHosts } from '../../../base/net/external-hosts.ts'
+import { tryChild } from '../../../platform/os/index.ts'
 import { BRANCH_CHARACTERS_MAX } from '../../contract/repository.ts'
 import { serveDeployKey } from './deploy-key.ts'
 import { listOverHttp } from './list-over-http.ts'
@@ -218,21 +218,19 @@ function hostOf({ hostname }: URL): string {
 }
 
 /** @throws {DeployError} P2P_DEPLOY_REFUSED if the program does not run to its end */
-function run(
+async function run(
   program: string,
   args: readonly string[],
   { env, cwd, signal }: { env?: Record<string, string>; cwd?: string; signal: AbortSignal },
 ): Promise<{ isOk: boolean; output: string; errors: string }> {
   const options = { cwd, signal, env: { PATH: process.env['PATH'], ...env }, maxBuffer: OUTPUT_BYTES_MAX }
-  return new Promise((resolve, reject) => {
-    execFile(program, args, { ...options, timeout: TIMEOUT_MS }, (error, output, errors) => {
-      if (!error || typeof error.code === 'number') return resolve({ isOk: !error, output, errors })
-      const causes: Record<string, string> = {
-        ENOENT: `${program} is not installed. Install git and the OpenSSH client on every coordinator`,
-        ERR_CHILD_PROCESS_STDIO_MAXBUFFER: 'Too many branches match. Use a narrower pattern for --previews',
-      }
-      const late = `The server did not respond within ${TIMEOUT_MS / 1_000} s. Check that the coordinators can reach it`
-      reject(new DeployError('P2P_DEPLOY_REFUSED', causes[error.code ?? ''] ?? (error.killed ? late : error.message)))
-    })
-  })
+  const { error, stdout, stderr } = await tryChild(program, args, { ...options, timeout: TIMEOUT_MS })
+  if (!error || typeof error.code === 'number') return { isOk: !error, output: stdout, errors: stderr }
+
+  const causes: Record<string, string> = {
+    ENOENT: `${program} is not installed. Install git and the OpenSSH client on every coordinator`,
+    ERR_CHILD_PROCESS_STDIO_MAXBUFFER: 'Too many branches match. Use a narrower pattern for --previews',
+  }
+  const late = `The server did not respond within ${TIMEOUT_MS / 1_000} s. Check that the coordinators can reach it`
+  throw new DeployError('P2P_DEPLOY_REFUSED', causes[error.code ?? ''] ?? (error.killed ? late : error.message))
 }

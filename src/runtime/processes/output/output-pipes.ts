@@ -1,12 +1,11 @@
-import { execFile } from 'node:child_process'
 import { closeSync, constants, fchownSync, openSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Readable, Writable } from 'node:stream'
+import { runChild } from '../../../platform/os/index.ts'
 import type { ProgramUser } from '../program-user.ts'
-import { promisify } from 'node:util'
 
 /** The pipes for the standard output and error of one process. */
 export interface OutputPipes {
@@ -76,7 +75,7 @@ async function withPipes<T>(names: readonly string[], open: (paths: string[]) =>
   try {
     directory = await mkdtemp(join(tmpdir(), 'p2p-core-pipes-'))
     const paths = names.map((name) => join(directory as string, name))
-    await promisify(execFile)('mkfifo', ['-m', '600', ...paths])
+    await runChild('mkfifo', ['-m', '600', ...paths])
     return open(paths)
   } catch {
     // mkfifo is missing or the disk is full. Sockets work too, except that they cannot be opened by path.

@@ -1,15 +1,15 @@
-import { type ChildProcess, spawn, type StdioOptions } from 'node:child_process'
-import { once } from 'node:events'
+import type { StdioOptions } from 'node:child_process'
 import { closeSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { type Child, type ChildExit, startChild } from '../../../platform/os/index.ts'
 import { attachedStreams } from '../../containers/attached-streams.ts'
 import { isGroupAlive } from '../../processes/linux-processes.ts'
 import { openRealPath } from '../../processes/open-real-path.ts'
 import type { OrphanGuard } from '../../processes/orphan-guard.ts'
 import { openOutputPipes } from '../../processes/output/output-pipes.ts'
 import { signalTo, type StopRule, stopProgram } from '../../processes/process-group.ts'
-import type { ChildExit, HeldRunFacts, Launch, ParamsOf, ShimEvent } from '../protocol.ts'
+import type { HeldRunFacts, Launch, ParamsOf, ShimEvent } from '../protocol.ts'
 import { HeldOutput } from './held-output.ts'
 
 const GROUP_CHECK_MS = 50
@@ -27,7 +27,7 @@ export class HeldRun {
   readonly #send: (event: ShimEvent) => boolean
   readonly #guard: OrphanGuard
   readonly #messages: unknown[] = []
-  #child: ChildProcess | undefined
+  #child: Child | undefined
   #stopRule: StopRule | undefined
   #exit: ChildExit | undefined
   #closeOutput: (() => void) | undefined
@@ -63,14 +63,14 @@ export class HeldRun {
   async spawn({ command, args, cwd, env, stop, owner, paths }: Launch, sockets?: readonly number[]): Promise<number> {
     const pipes = sockets ? undefined : await openOutputPipes(owner)
     const descriptors: number[] = []
-    let child: ChildProcess
+    let child: Child
     try {
       const stdio: StdioOptions = sockets
         ? ['ignore', 'ignore', 'inherit', 'ipc', ...sockets]
         : ['ignore', ...(pipes?.writeFds ?? (['pipe', 'pipe'] as const))]
       for (const path of paths?.list ?? []) descriptors.push(openRealPath(path))
       if (paths) stdio.push(...Array<'ignore'>(paths.firstFd - stdio.length).fill('ignore'), ...descriptors)
-      child = spawn(command, args, { cwd, env, stdio, detached: true })
+      child = startChild(command, args, { cwd, env, stdio, detached: true })
     } catch (error) {
       for (const stream of [pipes?.stdout, pipes?.stderr]) stream?.destroy()
       throw error
@@ -85,22 +85,20 @@ export class HeldRun {
       for (const stream of streams) stream.destroy()
     })
     const { pid } = child
-    if (pid === undefined) throw (await once(child, 'error'))[0]
+    if (pid === undefined) throw await child.exited.catch((error: unknown) => error)
     this.#guard.add(pid)
     this.#child = child
     this.#stopRule = stop
-    child.on('error', () => {})
-    child.on('message', (message) => {
+    child.onMessage((message) => {
       const isSent = this.#send({ type: 'message', run: this.#id, message })
       if (!isSent && this.#messages.length < MESSAGES_MAX) this.#messages.push(message)
     })
-    child.once('exit', (code, signal) => {
+    void child.exited.then(async (exit) => {
       if (!this.isStopping) signalTo(-pid, 'SIGKILL')
-      void groupEnded(pid).then(() => {
-        this.#guard.remove(pid)
-        this.#exit = { code, signal }
-        this.#send({ type: 'exit', run: this.#id, exit: this.#exit })
-      })
+      await groupEnded(pid)
+      this.#guard.remove(pid)
+      this.#exit = exit
+      this.#send({ type: 'exit', run: this.#id, exit })
     })
     return pid
   }
@@ -118,7 +116,7 @@ export class HeldRun {
   }
 
   send(message: object): void {
-    if (this.#child?.connected) this.#child.send(message, () => {})
+    this.#child?.send(message)
   }
 
   /** Stops the process gracefully, as the node would. */

@@ -1,4 +1,4 @@
-import { spawn } from 'node:child_process'
+import { startChild } from '../../../platform/os/index.ts'
 import { type GuardedContainer, guardContainers, stopScript } from '../../containers/container-guard.ts'
 import type { OrphanGuard } from '../../processes/orphan-guard.ts'
 import type { HeldRunFacts, ParamsOf, ShimEvent } from '../protocol.ts'
@@ -91,7 +91,7 @@ export class HeldRuns {
       this.#runs.clear()
       if (this.#containers && runs.some(({ isContainer }) => isContainer)) {
         const options = { stdio: 'ignore', detached: true, cwd: '/', env: {} } as const
-        spawn('/bin/sh', ['-c', stopScript(this.#containers.guarded)], options).on('error', () => {})
+        startChild('/bin/sh', ['-c', stopScript(this.#containers.guarded)], options)
       }
       this.#containers?.removeGuard()
       this.#containers = undefined

@@ -1,10 +1,9 @@
-import { type ChildProcess, spawn } from 'node:child_process'
 import { writeSync } from 'node:fs'
 import { constants } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { protectFromOomKiller } from '../../../platform/os/index.ts'
+import { type Child, type ChildExit, protectFromOomKiller, startChild } from '../../../platform/os/index.ts'
 import { OrphanGuard } from '../../processes/orphan-guard.ts'
-import { type ChildExit, SHIM_VARIABLE } from '../protocol.ts'
+import { SHIM_VARIABLE } from '../protocol.ts'
 import { isRestartPaused, publishNodeState } from '../runtime-files.ts'
 import { ShimServer } from './shim-server.ts'
 
@@ -25,7 +24,7 @@ export async function runShim(): Promise<never> {
   protectFromOomKiller()
   const guard = new OrphanGuard()
   const stopping = new AbortController()
-  let node: ChildProcess | undefined
+  let node: Child | undefined
   let hasGivenUp = false
   const server = new ShimServer(guard, (reason) => {
     report(`stopping all services, because ${reason}`)
@@ -57,7 +56,7 @@ export async function runShim(): Promise<never> {
       recovery = setTimeout(publishNodeState, recoveryMs, 'active')
     }
     server.isRestartRequested = false
-    node = spawn(process.execPath, process.argv.slice(2), { stdio: 'inherit', env })
+    node = startChild(process.execPath, process.argv.slice(2), { stdio: 'inherit', env })
     // Only the first node process inherits the release. Later ones select it themselves, which picks up an upgrade or a rollback.
     delete env['P2P_PROGRAM']
     exit = await exitOf(node, guard)
@@ -83,20 +82,17 @@ export async function runShim(): Promise<never> {
   return exitLike(hasGivenUp ? { code: 1, signal: null } : exit)
 }
 
-function exitOf(node: ChildProcess, guard: OrphanGuard): Promise<ChildExit> {
+async function exitOf(node: Child, guard: OrphanGuard): Promise<ChildExit> {
   const { pid } = node
   if (pid !== undefined) guard.addProcess(pid)
-  return new Promise((resolve) => {
-    node.on('error', (error) => {
-      if (pid !== undefined) return
-      report(`cannot start the node process: ${error.message}`)
-      resolve({ code: 1, signal: null })
-    })
-    node.once('exit', (code, signal) => {
-      if (pid !== undefined) guard.removeProcess(pid)
-      resolve({ code, signal })
-    })
-  })
+  try {
+    return await node.exited
+  } catch (error) {
+    report(`cannot start the node process: ${(error as Error).message}`)
+    return { code: 1, signal: null }
+  } finally {
+    if (pid !== undefined) guard.removeProcess(pid)
+  }
 }
 
 function exitLike({ code, signal }: ChildExit): never {

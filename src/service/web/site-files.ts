@@ -1,6 +1,7 @@
 import { readFile, stat } from 'node:fs/promises'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { extname, join } from 'node:path'
+import type { Readable } from 'node:stream'
 import { promisify } from 'node:util'
 import { brotliCompress, constants, gzip } from 'node:zlib'
 import { LRUCache } from 'lru-cache'
@@ -133,7 +134,12 @@ class Site implements WebFiles {
         // Turn off the caching headers that `send` adds, and keep the headers set above. The `etag` from `send` is based on the modification
         // time, which differs between nodes.
         const own = { index: false, dotfiles: 'allow', etag: false, lastModified: false, cacheControl: false } as const
-        send(request, encodePath(file), { ...own, root: this.#folder, acceptRanges: status === 200 }).pipe(response)
+        const sending = send(request, encodePath(file), { ...own, root: this.#folder, acceptRanges: status === 200 })
+        // Unless it has an error listener, `send` writes an error page, which throws once the response has begun.
+        sending.once('stream', (content: Readable) => {
+          content.once('data', () => sending.on('error', () => response.destroy()))
+        })
+        sending.pipe(response)
         return
       }
       const { encoding, body } = packed

@@ -80,7 +80,9 @@ export async function startEtcd(
   })
   let knownCause: string | undefined
   let lastLine = 'no output'
-  createInterface({ input: child.stderr }).on('line', (line) => {
+  // readline re-emits the pipe's errors, which would crash this process. The exit is still reported.
+  const lines = createInterface({ input: child.stderr }).on('error', () => {})
+  lines.on('line', (line) => {
     knownCause = causeIn(line) ?? knownCause
     const message = summaryOf(line)
     if (message === undefined) return

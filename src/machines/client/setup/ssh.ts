@@ -195,7 +195,9 @@ export class SshConnection {
     })
     let output = ''
     let hasScriptRun = false
-    createInterface({ input: child.stdout }).on('line', (line) => {
+    // readline re-emits the pipe's errors, which would crash this process. The exit is still reported.
+    const lines = createInterface({ input: child.stdout }).on('error', () => {})
+    lines.on('line', (line) => {
       hasScriptRun ||= line.includes('p2p-fact ') || line.endsWith(IS_ROOT)
       output = hasScriptRun ? '' : `${output}${line}\n`.slice(-ERROR_CHARACTERS_MAX)
       onLine(line)

@@ -56,6 +56,7 @@ import type { LOGS } from './logs/schemas.ts'
 import type * as metricsIn from './metrics/requests.ts'
 import type * as usersIn from './users/requests.ts'
 import type * as users from './users/schemas.ts'
+import type { PASSKEY, USER } from './users/user-schemas.ts'
 import type { WATCH_QUERY } from './server/watch-query.ts'
 import type * as servicesIn from './services/requests.ts'
 import type * as services from './services/schemas.ts'
@@ -116,11 +117,11 @@ export interface RouteSchemas {
   'POST /auth/totp/remove': { body: typeof usersIn.REMOVE_TOTP_BODY }
   'POST /auth/passkeys/sign-in': { response: typeof users.PASSKEY_OPTIONS }
   'POST /auth/passkeys/begin': { body: typeof usersIn.BEGIN_PASSKEY_BODY; response: typeof users.PASSKEY_OPTIONS }
-  'POST /auth/passkeys': { body: typeof usersIn.ADD_PASSKEY_BODY; response: typeof users.PASSKEY }
+  'POST /auth/passkeys': { body: typeof usersIn.ADD_PASSKEY_BODY; response: typeof PASSKEY }
   'DELETE /auth/passkeys/{id}': object
   'GET /api/users': { response: typeof users.USERS }
   'POST /api/users': { body: typeof usersIn.ADD_USER_BODY; response: typeof users.INVITED_USER }
-  'PUT /api/users/{name}/role': { body: typeof usersIn.SET_USER_ROLE_BODY; response: typeof users.USER }
+  'PUT /api/users/{name}/role': { body: typeof usersIn.SET_USER_ROLE_BODY; response: typeof USER }
   'POST /api/users/{name}/reset': { body: typeof usersIn.RESET_USER_BODY; response: typeof users.INVITED_USER }
   'DELETE /api/users/{name}': object
 

@@ -27,6 +27,7 @@ import type * as deployments from '../deploy/contract/api-schemas.ts'
 import type * as hosts from './hosts/schemas.ts'
 import type * as logs from './logs/schemas.ts'
 import type * as people from './users/schemas.ts'
+import type { USER } from './users/user-schemas.ts'
 import type * as services from './services/schemas.ts'
 import type * as timeline from './timeline/schemas.ts'
 
@@ -134,7 +135,7 @@ export type ApiLoginLink = z.infer<typeof people.LOGIN_LINK>
 export type ApiSignInMethods = z.infer<typeof people.SIGN_IN_METHODS>
 export type ApiTotpSecret = z.infer<typeof people.TOTP_SECRET>
 export type ApiRecoveryCodes = z.infer<typeof people.RECOVERY_CODES>
-export type ApiUser = z.infer<typeof people.USER>
+export type ApiUser = z.infer<typeof USER>
 export type ApiUsers = z.infer<typeof people.USERS>
 export type ApiInvitedUser = z.infer<typeof people.INVITED_USER>
 /** The user that an invitation is for. */

@@ -39,6 +39,7 @@ import {
 } from './requests.ts'
 import type { Rights } from '../server/rights.ts'
 import { hostScope } from '../hosts/host-rights.ts'
+import { hostPlanNeeds } from '../hosts/deploy-hosts.ts'
 
 const SERVICE = z.object({ service: SERVICE_NAME })
 const tags = ['deployments']
@@ -360,7 +361,7 @@ function registerChangeRoutes(app: App, needs: RouteNeeds, apiFor: (service: str
       const operations = coordinatorPart(needs.operations, needs.membership, 'manage deployments')()
       const context = { needs, admin, rights, scope: hostScope(needs, rights) }
       const routes = hosts.map((each) => ({ ...each, service }))
-      const steps = await planServiceHosts(context, routes, rollout?.fromVersion === undefined)
+      const steps = await planServiceHosts(hostPlanNeeds(context), routes, rollout?.fromVersion === undefined)
       request.actNote = hosts.map(({ host }) => host).join(', ')
       return reply
         .code(202)

@@ -3,29 +3,27 @@ import type { DeployPlan } from '../../deploy/contract/deployment.ts'
 import type { HostRoute, HostSteps } from '../../deploy/contract/host-steps.ts'
 import type { ProjectPlan, ProjectRequest } from '../../deploy/contract/project.ts'
 import type { Host } from '../../gateway/contract/gateway-admin.ts'
-import { formatHost, HostTable, isDashboard, parseHost } from '../../gateway/index.ts'
-import { isCreatedBy, type PreviewStatus } from '../../pushes/contract/previews.ts'
-import { type HostContext, permittedChange } from '../hosts/host-routes.ts'
-import { foreignHost } from '../hosts/host-rights.ts'
+import { formatHost, HostTable, parseHost } from '../../gateway/index.ts'
+import type { HostPlanNeeds } from '../hosts/host-plan-needs.ts'
 
 /** Adds the changes of hosts to a project's plan, and the reasons why the caller may not make them. */
 export async function planHosts(
-  context: HostContext,
+  needs: HostPlanNeeds,
   request: ProjectRequest,
   found: ProjectPlan,
 ): Promise<{ plan: ProjectPlan; steps: HostSteps }> {
-  const yielding = yieldingServices(context, request)
-  const { existing = [], ofPreviews = [] } = Object.groupBy(context.admin.hosts(), ({ service = '' }) =>
+  const yielding = needs.permissions.yieldingServices(request)
+  const { existing = [], ofPreviews = [] } = Object.groupBy(needs.admin.hosts(), ({ service = '' }) =>
     yielding.includes(service) ? 'ofPreviews' : 'existing',
   )
-  const withoutPreviews = { ...context, admin: { hosts: () => existing } }
+  const withoutPreviews = { hosts: () => existing }
   const table = new HostTable(existing)
   const own = [...request.services.map(({ service }) => service), ...found.unlisted]
   const remarks: ({ service: string } & Partial<Pick<DeployPlan, 'changes' | 'refusals' | 'warnings'>>)[] = []
   const first = [] as HostRoute[]
   const last = [] as HostRoute[]
   const listed = [] as HostRoute[]
-  const stickyHosts = context.needs.projects?.stickyHosts(request.project) ?? []
+  const stickyHosts = needs.projects?.stickyHosts(request.project) ?? []
   for (const { service, hosts = [] } of request.services) {
     for (const { host: written, login, sticky: wanted } of hosts) {
       try {
@@ -39,9 +37,12 @@ export async function planHosts(
         const changes = changesOf(current, { host, service, login, sticky })
         if (changes.length === 0 && sticky === undefined) continue
         // Sticky sessions open nothing, so whoever may route the host may set them.
-        const change = await permittedChange(withoutPreviews, { host, service, ...(login !== undefined && { login }) })
+        const change = await needs.permissions.permittedChange(
+          { host, service, ...(login !== undefined && { login }) },
+          withoutPreviews,
+        )
         const displaces = ofPreviews.flatMap((each) => (each.name === place.name ? (each.service ?? []) : []))
-        await context.admin.setHost(change, {
+        await needs.admin.setHost(change, {
           dryRun: true,
           move: (!current && displaces.length > 0) || own.includes(current?.service ?? ''),
         })
@@ -53,7 +54,7 @@ export async function planHosts(
         if (isDeferred) last.push({ host, service, sticky })
         if (!isDeferred) steps.push({ ...route, ...(sticky !== undefined && { sticky }) })
         else if (changes.length > 1) first.push(route)
-        const hold = current ? undefined : context.needs.zones?.holdOf(place.name, request.preview !== undefined)
+        const hold = current ? undefined : needs.zones?.holdOf(place.name, request.preview !== undefined)
         remarks.push({
           service,
           changes,
@@ -67,7 +68,7 @@ export async function planHosts(
       }
     }
   }
-  const recorded = context.needs.projects?.get(request.project)?.hosts ?? []
+  const recorded = needs.projects?.get(request.project)?.hosts ?? []
   const removed = [] as string[]
   const kept = [] as HostRoute[]
   const warnings = [...found.warnings]
@@ -79,7 +80,7 @@ export async function planHosts(
     const isFormer =
       recorded.includes(host) || (request.prune && !request.rollback && (!request.push || request.preview))
     const isUnwanted = isOfUnlisted ? request.prune : request.isComplete && isFormer
-    const obstacle = isUnwanted ? removalObstacle(context, table, existing, place.name) : undefined
+    const obstacle = isUnwanted ? needs.permissions.removalObstacle(table, existing, place.name) : undefined
     const isRemoved = isUnwanted && obstacle === undefined
     if (obstacle !== undefined) warnings.push(`${host} is not removed, because ${obstacle}: p2p hosts remove ${host}`)
     if (isRemoved) removed.push(host)
@@ -105,60 +106,31 @@ export async function planHosts(
   return { plan: { ...found, services, warnings }, steps: { first, last, removed, owned: [...listed, ...kept] } }
 }
 
-/** Returns the services of the previews whose hosts a project may take. A limited caller cannot touch the previews of other projects. */
-function yieldingServices({ needs, rights, scope }: HostContext, request: ProjectRequest): string[] {
-  if (request.preview) return []
-  const repository = needs.repositories?.list().find(({ name }) => name === request.project)
-
-  function yields(preview: PreviewStatus): boolean {
-    if (!scope.limits || preview.project === request.project) return true
-    if (preview.project !== repository?.project) return false
-
-    // The request is for an environment, which replaces the preview of its own branch.
-    const isReplaced = preview.branch === repository.branch && isCreatedBy(preview, repository.url)
-    return isReplaced || rights.own().hasPreviewsOf(preview.project)
-  }
-
-  const previews = needs.previews?.list() ?? []
-  return previews.filter(yields).flatMap(({ runsAs }) => needs.projects?.servicesOf(runsAs) ?? [])
-}
-
 /**
  * Plans the hosts of a single service. They wait for its rollout, except that a first deploy gets those that nothing else serves, because it
  * also keeps its other settings for the next attempt.
  * @throws {P2PError} if the caller may not route one of them
  */
 export async function planServiceHosts(
-  context: HostContext,
+  needs: HostPlanNeeds,
   routes: readonly HostRoute[],
   isFirstDeploy: boolean,
 ): Promise<Pick<HostSteps, 'first' | 'last'>> {
-  const table = new HostTable(context.admin.hosts())
+  const table = new HostTable(needs.admin.hosts())
   const first = [] as HostRoute[]
   const last = [] as HostRoute[]
   for (const { login, ...route } of routes) {
-    const change = await permittedChange(context, { ...route, ...(login !== undefined && { login }) })
-    await context.admin.setHost(change, { dryRun: true })
+    const change = await needs.permissions.permittedChange(
+      { ...route, ...(login !== undefined && { login }) },
+      needs.admin,
+    )
+    await needs.admin.setHost(change, { dryRun: true })
     const served = table.find(change.name, change.path)
     const isUnchanged =
       served?.service === route.service && formatHost(served) === formatHost(change) && login === undefined
     ;(isUnchanged || (isFirstDeploy && !served) ? first : last).push({ ...route, login, host: formatHost(change) })
   }
   return { first, last }
-}
-
-/** A token that could remove a protected host could add it again without its rules. */
-function removalObstacle(
-  { rights, scope }: HostContext,
-  table: HostTable,
-  hosts: readonly Host[],
-  name: string,
-): string | undefined {
-  if (!rights.isAdmin && hosts.some((host) => host.name === name && isDashboard(host)))
-    return `${name} serves the dashboard. Ask an admin to run`
-  const mayRemove = rights.may('DELETE /api/hosts/{host}') && !(rights.isMember && foreignHost(scope, hosts, name))
-  if (!mayRemove && table.guardsOf(name).length > 0) return `${name} has access rules. Ask ${scope.superior} to run`
-  return undefined
 }
 
 /**

@@ -9,19 +9,35 @@ import {
   type ProjectStatus,
   requireAccepted,
   type RollbackChoice,
+  type Projects,
 } from '../../deploy/contract/project.ts'
 import { limitsOf } from '../../deploy/contract/rights.ts'
-import type { ProposedChange } from '../../pushes/contract/proposal.ts'
+import type { ProposedChange, Proposals } from '../../pushes/contract/proposal.ts'
 import { APPROVER_TEXTS } from '../../pushes/contract/push-text.ts'
 import { HIDDEN } from '../auth/hide-names.ts'
 import { Scope } from '../auth/scope.ts'
-import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import { expectedProjects, type Rights } from '../server/rights.ts'
 import { planHosts } from './project-hosts.ts'
+import { hostPlanNeeds } from '../hosts/deploy-hosts.ts'
+import type { HostChangeNeeds } from '../hosts/host-changes.ts'
+import type { Previews } from '../../pushes/contract/previews.ts'
+import type { Repositories } from '../../pushes/contract/repository.ts'
+import type { GatewayAdmin } from '../../gateway/contract/gateway-admin.ts'
+import type { Zones } from '../../gateway/contract/zones.ts'
+
+/** Only the leader has the optional parts. */
+export interface ProjectRequestNeeds extends HostChangeNeeds {
+  projects?: Projects
+  proposals?: Proposals
+  previews?: Pick<Previews, 'list' | 'settings' | 'confine'>
+  repositories?: Pick<Repositories, 'list' | 'plannerOf'>
+  gatewayAdmin?: Pick<GatewayAdmin, 'hosts' | 'setHost' | 'domainGrants' | 'defaultDomain'>
+  zones?: Pick<Zones, 'connected' | 'holdOf'>
+}
 
 /** Turns what a caller asks of a project into a request with their rights, and plans and starts it. */
-export function projectRequests(needs: RouteNeeds) {
+export function projectRequests(needs: ProjectRequestNeeds) {
   const projects = coordinatorPart(needs.projects, needs.membership, 'manage projects')
   const proposals = coordinatorPart(needs.proposals, needs.membership, 'manage projects')
   const previews = coordinatorPart(needs.previews, needs.membership, 'manage projects')
@@ -73,9 +89,9 @@ export function projectRequests(needs: RouteNeeds) {
         previewsOf: request.preview ? [request.preview.project] : [],
       },
     )
-    const context = { needs, admin: gatewayAdmin(), rights, scope }
+    const hostNeeds = hostPlanNeeds({ needs, admin: gatewayAdmin(), rights, scope })
     const plan = async (each: ProjectRequest) => ({
-      ...(await planHosts(context, each, await projects().plan(each))),
+      ...(await planHosts(hostNeeds, each, await projects().plan(each))),
       request: each,
     })
     return needs.repositories?.plannerOf(principalLabel(rights.caller))?.plan(request, plan) ?? plan(request)

@@ -1,11 +1,15 @@
 import { RpcError } from '../../base/errors.ts'
 import { previewPrefixOf } from '../../pushes/contract/previews.ts'
 import type { SecretFacts } from '../../deploy/contract/secrets.ts'
-import { knownProjects, type Rights } from '../server/rights.ts'
-import type { RouteNeeds } from '../http-needs.ts'
+import { knownProjects, type Rights, type RightsNeeds } from '../server/rights.ts'
+
+interface SecretRightsNeeds extends RightsNeeds {
+  /** Whether the cluster itself uses a secret, for example for backups or single sign-on. */
+  isClusterSecret?: (name: string) => boolean
+}
 
 /** A member sees the secrets that their services use, and those that are named after their projects. */
-export function visibleSecrets(needs: RouteNeeds, rights: Rights, all: SecretFacts[]): SecretFacts[] {
+export function visibleSecrets(needs: RightsNeeds, rights: Rights, all: SecretFacts[]): SecretFacts[] {
   if (!rights.isMember) return all
   const isOwn = ownNames(needs, rights)
   const { hasService } = rights.own()
@@ -18,7 +22,12 @@ export function visibleSecrets(needs: RouteNeeds, rights: Rights, all: SecretFac
  * An operator already controls everything that a service receives, or that a project could give it. Any other secret may be the cluster's own.
  * @throws {RpcError} P2P_RPC_ACCESS_DENIED
  */
-export function requireSettable(needs: RouteNeeds, rights: Rights, all: SecretFacts[], names: readonly string[]): void {
+export function requireSettable(
+  needs: SecretRightsNeeds,
+  rights: Rights,
+  all: SecretFacts[],
+  names: readonly string[],
+): void {
   if (rights.isAdmin) return
   const isOwn = ownNames(needs, rights)
   const scope = rights.own()
@@ -38,7 +47,7 @@ export function requireSettable(needs: RouteNeeds, rights: Rights, all: SecretFa
 }
 
 /** Returns a test for whether a secret is named after one of the caller's projects, after their previews or after their services. */
-function ownNames(needs: RouteNeeds, rights: Rights): (secret: string) => boolean {
+function ownNames(needs: RightsNeeds, rights: Rights): (secret: string) => boolean {
   const { limits } = rights.own()
   const known = knownProjects(needs)
   const projects = limits?.projects ?? known

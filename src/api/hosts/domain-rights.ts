@@ -2,11 +2,17 @@
 import { RpcError } from '../../base/errors.ts'
 import { defaultHost } from '../../base/net/default-host.ts'
 import { ENVIRONMENTS } from '../../deploy/contract/rights.ts'
-import type { DomainGrant, Host } from '../../gateway/contract/gateway-admin.ts'
+import type { DomainGrant, Host, GatewayAdmin } from '../../gateway/contract/gateway-admin.ts'
 import { isAddress } from '../../gateway/index.ts'
 import type { Scope } from '../auth/scope.ts'
-import type { RouteNeeds } from '../http-needs.ts'
-import { knownProjects } from '../server/rights.ts'
+import { knownProjects, type RightsNeeds } from '../server/rights.ts'
+import type { Zones } from '../../gateway/contract/zones.ts'
+
+/** The state that says who has a domain. */
+export interface DomainNeeds extends RightsNeeds {
+  gatewayAdmin?: Pick<GatewayAdmin, 'hosts' | 'domainGrants' | 'defaultDomain'>
+  zones?: Pick<Zones, 'connected'>
+}
 
 interface DomainFacts {
   /** The hosts of services and projects, but not of previews. */
@@ -33,7 +39,7 @@ interface Claim {
  * @throws {RpcError} P2P_RPC_ACCESS_DENIED
  */
 export function requireOwnDomain(
-  needs: RouteNeeds,
+  needs: DomainNeeds,
   scope: Scope,
   hosts: readonly Host[],
   { name, path }: Pick<Host, 'name' | 'path'>,

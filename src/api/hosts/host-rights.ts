@@ -3,11 +3,7 @@ import { includesRole, type UserRole, type Principal, principalLabel } from '../
 import type { GatewayAdmin, Host, HostChange } from '../../gateway/contract/gateway-admin.ts'
 import { coversName, formatHost, HostTable, isDashboard } from '../../gateway/index.ts'
 import { Scope } from '../auth/scope.ts'
-import type { Rights } from '../server/rights.ts'
-import type { RouteNeeds } from '../http-needs.ts'
-
-/** The service name that refers to the dashboard. A deployed service with this name takes precedence. */
-export const DASHBOARD_NAME = 'dashboard'
+import type { Rights, RightsNeeds } from '../server/rights.ts'
 
 /**
  * Checks that the caller may change a host's routing. Only admins may change the routing of the dashboard's hostname, because users enter
@@ -88,7 +84,7 @@ function isMatchedLogin({ login, passwordHash, allow, pause }: Host, rules: read
 }
 
 /** Returns the services whose hosts the caller may change. A member's previews get hosts only from their deploys, which apply the admin's rules. */
-export function hostScope({ projects }: Pick<RouteNeeds, 'projects'>, rights: Rights, scope = rights.own()): Scope {
+export function hostScope({ projects }: Pick<RightsNeeds, 'projects'>, rights: Rights, scope = rights.own()): Scope {
   const { limits } = scope
   if (!limits || !rights.isMember) return scope
   const services = limits.previewsOf.flatMap((project) => projects?.get(project)?.services ?? [])

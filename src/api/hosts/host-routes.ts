@@ -1,19 +1,11 @@
 import { z } from 'zod'
 import { didYouMean } from '../../base/text/did-you-mean.ts'
-import { P2PError, RpcError } from '../../base/errors.ts'
-import { type Principal, principalLabel } from '../../base/cluster/identity.ts'
+import { RpcError } from '../../base/errors.ts'
+import { principalLabel } from '../../base/cluster/identity.ts'
 import { parseDefaultDomain } from '../../base/net/default-host.ts'
 import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
-import { DATABASE_TITLES } from '../../base/services/databases.ts'
-import type {
-  GatewayAdmin,
-  Gateway,
-  CustomCertificate,
-  Host,
-  HostChange,
-} from '../../gateway/contract/gateway-admin.ts'
+import type { GatewayAdmin, Gateway, CustomCertificate, Host } from '../../gateway/contract/gateway-admin.ts'
 import {
-  DASHBOARD,
   formatHost,
   HostTable,
   isAddressRange,
@@ -28,19 +20,10 @@ import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../server/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
-import { requireOwnDomain } from './domain-rights.ts'
 import { registerDomainRoutes } from './domain-routes.ts'
-import {
-  DASHBOARD_NAME,
-  hostScope,
-  loosensLogin,
-  requireMayRoute,
-  requireOwnHost,
-  requireSameProtection,
-  requireWholeName,
-} from './host-rights.ts'
-import { projectOfRedirect, requireOwnRedirect } from './redirect-rights.ts'
-import { inheritedRules, requireKnownPort, settingsOf } from './host-settings.ts'
+import { DASHBOARD_NAME, requireKnownPort } from './host-targets.ts'
+import { hostScope } from './host-rights.ts'
+import { inheritedRules } from './host-settings.ts'
 import {
   DEFAULT_DOMAIN,
   GATEWAY,
@@ -54,8 +37,7 @@ import {
   HOSTS,
 } from './schemas.ts'
 import { ADD_CERTIFICATE_BODY, HOST_TEXT, PLAN_HOST_BODY, setGatewayBody, SET_HOST_BODY } from './requests.ts'
-import type { Scope } from '../auth/scope.ts'
-import type { Rights } from '../server/rights.ts'
+import { permittedChange, permittedTarget, requireRemovable } from './host-changes.ts'
 
 const DELETED = z.undefined().register(SCHEMA_DOCS, { description: 'Deleted' })
 const CHECK_MS_MAX = 25_000
@@ -139,18 +121,14 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: HOST }),
     },
     handler: async ({ body: { service: named, move, ...request }, rights }) => {
-      if (named !== undefined && rights.isMember) rights.own().requireService(named)
-      const service = named === undefined ? undefined : knownService(named, needs)
+      const service = named === undefined ? undefined : permittedTarget(needs, rights, named)
       const admin = gatewayAdmin()
       const change = await permittedChange(
         { needs, admin, rights, scope: hostScope(needs, rights) },
         { ...request, service },
       )
-      if (request.redirect === undefined && (service !== undefined || request.port !== undefined)) {
-        const current = admin.hosts().find((each) => formatHost(each) === formatHost(change))
-        const port = request.port === undefined ? current?.port : request.port
-        requireKnownPort(change, { service: service ?? current?.service, port }, needs)
-      }
+      requireKnownPort(needs, admin.hosts(), change)
+
       const set = await admin.setHost(change, { move })
       return { ...hostView(admin, set, new HostTable(admin.hosts())), dns: dnsViews(needs).get(set.name) }
     },
@@ -193,63 +171,15 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
       }),
       response: responses({ 204: DELETED }),
     },
-    handler: async ({ params: { host }, caller, rights }, reply) => {
+    handler: async ({ params: { host }, rights }, reply) => {
       const admin = gatewayAdmin()
-      requireMayRoute(caller, admin, parseHost(host))
-      requireWholeName(hostScope(needs, rights), admin.hosts(), parseHost(host).name)
-      const current = admin.hosts().find((each) => formatHost(each) === formatHost(parseHost(host)))
-      if (rights.isMember && current?.redirect !== undefined) requireOwnRedirect(needs, rights, admin.hosts(), current)
+      requireRemovable({ needs, admin, rights }, parseHost(host))
       if (!(await admin.removeHost(parseHost(host)))) {
         throw unknown(`Host ${host} not found`, host, rights.seesAll ? admin.hosts().map(formatHost) : [])
       }
       return reply.code(204).send(undefined)
     },
   })
-}
-
-export interface HostContext {
-  needs: RouteNeeds
-  admin: GatewayAdmin
-  rights: Rights
-  /** The services whose hosts may change. */
-  scope: Scope
-}
-
-/** Converts a request to a change of a host. @throws {RpcError} P2P_RPC_ACCESS_DENIED if the caller may not make the change */
-export async function permittedChange(
-  { needs, admin, rights, scope: ownScope }: Omit<HostContext, 'admin'> & { admin: Pick<GatewayAdmin, 'hosts'> },
-  { host, service, redirect, project: named, ...settings }: Omit<z.infer<typeof SET_HOST_BODY>, 'move'>,
-): Promise<HostChange> {
-  const place = parseHost(host)
-  const { caller } = rights
-  const { login, ...others } = settings
-  const current = admin.hosts().find((each) => formatHost(each) === formatHost(place))
-  if (Object.keys(others).length > 0 || loosensLogin(admin, place, login)) requireUser(caller, host)
-  requireMayRoute(caller, admin, place, { service })
-  const changesRedirect = ownScope.limits !== undefined && (redirect ?? current?.redirect) !== undefined
-  const scope = changesRedirect && rights.isMember ? requireOwnRedirect(needs, rights, admin.hosts(), place) : ownScope
-  if (changesRedirect && !rights.isMember && current?.redirect !== undefined)
-    throw scope.denial(
-      `cannot take requests from ${formatHost(place)}, which is a redirect. Ask an operator to add the host`,
-    )
-  const keepsTarget = rights.isMember && service === undefined
-  if (!(keepsTarget && changesRedirect))
-    requireOwnHost(scope, admin.hosts(), { ...place, service: keepsTarget ? current?.service : service })
-  requireOwnDomain(needs, scope, admin.hosts(), place)
-  const project = redirect && projectOfRedirect(needs, rights, admin.hosts(), { ...place, redirect, project: named })
-  if (rights.isMember && Object.keys(settings).length > 0) requireWholeName(scope, admin.hosts(), place.name)
-  if (service !== undefined && service !== current?.service) refuseDatabase(needs, formatHost(place), service)
-  const change = {
-    ...place,
-    ...(service !== undefined && { service }),
-    ...(redirect !== undefined && { redirect }),
-    ...(project !== undefined && { project }),
-    settings: await settingsOf(settings, needs),
-    by: principalLabel(caller),
-    atMs: needs.clock.wallMs(),
-  }
-  requireSameProtection(caller, admin.hosts(), change)
-  return change
 }
 
 function registerDefaultDomainRoutes(app: App, gatewayAdmin: () => GatewayAdmin): void {
@@ -284,16 +214,6 @@ function registerDefaultDomainRoutes(app: App, gatewayAdmin: () => GatewayAdmin)
       return reply.code(204).send(undefined)
     },
   })
-}
-
-/** Visitors would get 502, and their requests would reach the database's port. */
-function refuseDatabase({ deployments }: RouteNeeds, host: string, service: string): void {
-  const database = deployments?.list([service])[0]?.deployment.database
-  if (!database) return
-  throw new P2PError(
-    'P2P_GATEWAY_HOST_INVALID',
-    `${host} cannot route to ${service}, because ${DATABASE_TITLES[database.kind]} does not serve HTTP. Choose the app's web service instead`,
-  )
 }
 
 function registerCertificateRoutes(app: App, gatewayAdmin: () => GatewayAdmin): void {
@@ -498,15 +418,6 @@ function certificateView({
   return { ...rest, ends_at_ms: endsMs, set_at_ms: atMs }
 }
 
-/**
- * A service account with deploy rights may route a host to a service, but may not lift restrictions set by a user.
- * @throws {RpcError} P2P_RPC_ACCESS_DENIED
- */
-function requireUser(caller: Principal, host: string): void {
-  if (caller.kind !== 'person' || caller.rights === undefined) return
-  throw new RpcError('P2P_RPC_ACCESS_DENIED', `${caller.name} can deploy but cannot change the settings of ${host}`, {})
-}
-
 /** By hostname. A zone's own problems are not quoted, because they may name other projects' hosts. */
 function dnsViews({ zones }: RouteNeeds): Map<string, z.infer<typeof HOST>['dns']> {
   return new Map(
@@ -546,19 +457,6 @@ function hostView(admin: GatewayAdmin, host: Host, table: HostTable): z.infer<ty
     by,
     set_at_ms: atMs,
   }
-}
-
-/** @throws {RpcError} P2P_DEPLOY_UNKNOWN_SERVICE if the service is neither deployed nor running on any node */
-function knownService(service: string, { deployments, membership }: RouteNeeds): string {
-  const known = new Set([
-    ...(deployments?.list().map(({ deployment }) => deployment.service) ?? []),
-    ...membership.members().flatMap(({ record }) => record.services.map(({ name }) => name)),
-  ])
-  if (known.has(service)) return service
-  if (service === DASHBOARD_NAME) return DASHBOARD
-  const suggestion = didYouMean(service, [...known])
-  const hint = suggestion === undefined ? 'Deploy it first' : `Did you mean ${suggestion}?`
-  throw new RpcError('P2P_DEPLOY_UNKNOWN_SERVICE', `Service ${service} not found. ${hint}`, { service })
 }
 
 function unknown(message: string, provided: string, known: readonly string[]): RpcError {

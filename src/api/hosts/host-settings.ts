@@ -1,16 +1,18 @@
-import type { z } from 'zod'
-import { didYouMean } from '../../base/text/did-you-mean.ts'
-import { RpcError } from '../../base/errors.ts'
 import type { Host, HostChange } from '../../gateway/contract/gateway-admin.ts'
 import { formatHost, hashPassword, type HostTable } from '../../gateway/index.ts'
-import type { RouteNeeds } from '../http-needs.ts'
-import type { HOST } from './schemas.ts'
-import type { HOST_SETTINGS } from './requests.ts'
+import type { RequestedHostSettings } from '../../gateway/contract/host-schemas.ts'
+import type { Random } from '../../base/random.ts'
+
+interface InheritedRule {
+  rule: 'login' | 'password' | 'pause' | 'allow'
+  /** The parent host that has the rule. */
+  from: string
+}
 
 /** Converts settings to their stored form, where a disabled setting is absent. */
 export async function settingsOf(
-  provided: z.infer<typeof HOST_SETTINGS>,
-  { random }: Pick<RouteNeeds, 'random'>,
+  provided: RequestedHostSettings,
+  { random }: { random: Random },
 ): Promise<NonNullable<HostChange['settings']>> {
   const { timeout_ms: timeoutMs, body_bytes_max: bodyBytesMax, strip_prefix: stripPrefix, password, ...rest } = provided
   const passwordHash = typeof password === 'string' ? await hashPassword(password, random) : password
@@ -26,7 +28,7 @@ export async function settingsOf(
  * Returns the access rules that a host inherits from its parent hosts. If several parents have a password, only the closest parent's password
  * applies.
  */
-export function inheritedRules(host: Host, table: HostTable): NonNullable<z.infer<typeof HOST>['inherits']> {
+export function inheritedRules(host: Host, table: HostTable): InheritedRule[] {
   const covering = table.covering(host)
   const withPassword = covering.find(({ passwordHash }) => passwordHash !== undefined)
   return covering.flatMap((parent) => {
@@ -37,27 +39,4 @@ export function inheritedRules(host: Host, table: HostTable): NonNullable<z.infe
       .filter((rule) => has[rule])
       .map((rule) => ({ rule, from }))
   })
-}
-
-/**
- * Checks that the running instances of a deployed service have a port with the given name. If no instance is running, the port names are
- * unknown, so any name is accepted.
- * @throws {RpcError} P2P_GATEWAY_HOST_INVALID
- */
-export function requireKnownPort(
-  place: Pick<Host, 'name' | 'path'>,
-  { service, port }: { service: string | undefined; port: string | null | undefined },
-  { deployments }: Pick<RouteNeeds, 'deployments'>,
-): void {
-  if (typeof port !== 'string') return
-  const { instances = [] } = deployments?.list().find(({ deployment }) => deployment.service === service) ?? {}
-  const running = instances.filter(({ state }) => state === 'running')
-  const names = [...new Set(running.flatMap(({ ports = {} }) => Object.keys(ports)))]
-  if (running.length === 0 || names.includes(port)) return
-  const host = formatHost(place)
-  const fix =
-    names.length === 0
-      ? `its manifest declares no ports. Use: p2p hosts set ${host} --service ${service} --no-port`
-      : `its ports are ${names.join(', ')}. Use: p2p hosts set ${host} --service ${service} --port ${didYouMean(port, names) ?? 'NAME'}`
-  throw new RpcError('P2P_GATEWAY_HOST_INVALID', `${service} has no port named "${port}": ${fix}`, { host })
 }

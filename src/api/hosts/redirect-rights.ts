@@ -2,8 +2,7 @@ import { RpcError } from '../../base/errors.ts'
 import type { Host } from '../../gateway/contract/gateway-admin.ts'
 import { formatHost, HostTable } from '../../gateway/index.ts'
 import type { Scope } from '../auth/scope.ts'
-import type { RouteNeeds } from '../http-needs.ts'
-import { knownProjects, type Rights } from '../server/rights.ts'
+import { knownProjects, type Rights, type RightsNeeds } from '../server/rights.ts'
 import { foreignHost, hostScope } from './host-rights.ts'
 
 type Place = Pick<Host, 'name' | 'path'>
@@ -13,7 +12,7 @@ type Place = Pick<Host, 'name' | 'path'>
  * @returns the scope of the projects that they own
  * @throws {RpcError} P2P_RPC_ACCESS_DENIED
  */
-export function requireOwnRedirect(needs: RouteNeeds, rights: Rights, hosts: readonly Host[], place: Place): Scope {
+export function requireOwnRedirect(needs: RightsNeeds, rights: Rights, hosts: readonly Host[], place: Place): Scope {
   const scope = hostScope(needs, rights, rights.owned())
   if (!rights.grant?.owns)
     throw scope.denial("cannot add, change or remove a redirect. Ask the project's owner or an admin")
@@ -31,7 +30,7 @@ export function requireOwnRedirect(needs: RouteNeeds, rights: Rights, hosts: rea
  * @throws {RpcError} P2P_RPC_ACCESS_DENIED, P2P_RPC_INVALID_PARAMS
  */
 export function projectOfRedirect(
-  needs: RouteNeeds,
+  needs: RightsNeeds,
   rights: Rights,
   hosts: readonly Host[],
   { name, redirect, project }: Pick<Host, 'name'> & { redirect: string; project: string | undefined },

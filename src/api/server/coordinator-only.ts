@@ -1,7 +1,7 @@
 import { RpcError } from '../../base/errors.ts'
 import { leaderOf } from '../../base/cluster/leader.ts'
 import type { Membership } from '../../base/cluster/member.ts'
-import { coordinatorAddresses, otherLeaderAddress } from './coordinator-headers.ts'
+import { coordinatorAddresses, otherLeaderAddress } from './coordinator-addresses.ts'
 
 /**
  * Returns the error for a request that only the leader can handle but that was sent to a worker or a standby. The error names the address to

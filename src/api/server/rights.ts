@@ -3,16 +3,28 @@ import { type Grant, grantOf, type Principal, seesOnlyProjects } from '../../bas
 import type { DeployRights } from '../../deploy/contract/rights.ts'
 import { encodePath, HostTable, parseHost } from '../../gateway/index.ts'
 import type { Audience } from '../../telemetry/contract/audience.ts'
-import type { HttpApiNeeds } from '../http-needs.ts'
 import { coordinatorOnly } from './coordinator-only.ts'
 import { ACCESS, type AccessRule, isAllowed, type RouteKey } from '../auth/access.ts'
 import { hideNames } from '../auth/hide-names.ts'
 import { projectsText, Scope } from '../auth/scope.ts'
+import type { Membership } from '../../base/cluster/member.ts'
+import type { UserServices } from '../users/user-services.ts'
+import type { Projects } from '../../deploy/contract/project.ts'
+import type { Previews } from '../../pushes/contract/previews.ts'
+import type { Repositories } from '../../pushes/contract/repository.ts'
+import type { GatewayAdmin } from '../../gateway/contract/gateway-admin.ts'
+import type { ServiceBackups } from '../../backups/contract/service-backups.ts'
 
-export type RightsNeeds = Pick<
-  HttpApiNeeds,
-  'membership' | 'people' | 'projects' | 'previews' | 'repositories' | 'gatewayAdmin' | 'serviceBackups'
->
+/** The state from which rights are computed. Only the leader has the optional parts. */
+export interface RightsNeeds {
+  membership: Membership
+  people?: Pick<UserServices, 'admin'>
+  projects?: Pick<Projects, 'get' | 'list' | 'owners'>
+  previews?: Pick<Previews, 'list' | 'settings'>
+  repositories?: Pick<Repositories, 'list'>
+  gatewayAdmin?: Pick<GatewayAdmin, 'hosts'>
+  serviceBackups?: Pick<ServiceBackups, 'list'>
+}
 
 /**
  * Decides what a caller may view and change within the routes that the access table allows. Each scope is computed from the current state, so

@@ -6,12 +6,15 @@ import type { ClusterFigures } from '../../telemetry/contract/dashboard-source.t
 import { type LogReader, serviceOfLine, serviceOfLogger } from '../../telemetry/contract/log-line.ts'
 import type { Problem, ProblemGroup, ProblemSource } from '../../telemetry/contract/problem.ts'
 import type { Timeline } from '../../telemetry/contract/timeline.ts'
-import type { HttpApiNeeds } from '../http-needs.ts'
 import type { Rights } from './rights.ts'
 import type { Scope } from '../auth/scope.ts'
 
 /** What routes, streams, the dashboard's socket and `p2p why` read about the whole cluster. */
-export type Sources = Pick<HttpApiNeeds, 'membership' | 'logs' | 'timeline' | 'problems'> & {
+export interface Sources {
+  membership: Membership
+  logs?: LogReader
+  timeline?: Timeline
+  problems?: ProblemSource
   dashboard?: ClusterFigures
   alerts?: Pick<AlertsApi, 'list' | 'onChange'>
 }

@@ -1,14 +1,21 @@
-import type { z } from 'zod'
-import { type Grant, type MemberRole, memberGrant, type ReadonlyGrant, rolesOf } from '../../base/cluster/identity.ts'
+import {
+  type Grant,
+  type MemberRole,
+  memberGrant,
+  type ReadonlyGrant,
+  rolesOf,
+  type ServiceAccountRights,
+} from '../../base/cluster/identity.ts'
 import { RpcError } from '../../base/errors.ts'
 import type { Scope } from '../auth/scope.ts'
 import type { Rights } from '../server/rights.ts'
 import { changedGrant, type GrantRequest } from './requested-grant.ts'
-import type { ADD_USER_BODY } from './requests.ts'
 import type { User } from './user.ts'
 
 /** Keeps one owner from using up the cluster's accounts. */
 const INVITED_MAX = 100
+
+type AccountRequest = { name: string } & (GrantRequest | { program: ServiceAccountRights })
 
 type Account = ReadonlyGrant & Pick<User, 'name' | 'program'>
 
@@ -38,7 +45,7 @@ export class OwnedMembers {
   }
 
   /** @throws {RpcError} P2P_RPC_ACCESS_DENIED, P2P_AUTH_USER_EXISTS, P2P_RPC_TOO_MANY_ITEMS */
-  requireInvitable(request: z.output<typeof ADD_USER_BODY>, users: readonly User[]): void {
+  requireInvitable(request: AccountRequest, users: readonly User[]): void {
     if ('program' in request) throw this.#scope.denial('cannot add a service account. Ask an admin')
     this.#requireOwn({ ...request, projects: request.projects ?? null })
     const { name } = request

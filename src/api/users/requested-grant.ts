@@ -1,10 +1,13 @@
-import type { z } from 'zod'
-import { type Grant, grantOf } from '../../base/cluster/identity.ts'
+import { type Grant, grantOf, type GRANTED_ROLES } from '../../base/cluster/identity.ts'
 import { RpcError } from '../../base/errors.ts'
-import type { SET_USER_ROLE_BODY } from './requests.ts'
 import type { User } from './user.ts'
 
-export type GrantRequest = z.output<typeof SET_USER_ROLE_BODY>
+/** The role and the projects that a caller asks to give a user. */
+export interface GrantRequest extends Pick<Grant, 'views' | 'owns' | 'creates'> {
+  role: (typeof GRANTED_ROLES)[number]
+  /** Null asks for the role in the whole cluster. */
+  projects?: string[] | null | undefined
+}
 
 /** @throws {RpcError} P2P_RPC_INVALID_PARAMS if a part of the request would have no effect */
 export function requestedGrant({ role, projects: named, views, owns, creates }: GrantRequest): Grant {

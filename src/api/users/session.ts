@@ -1,6 +1,6 @@
 import type { Grant } from '../../base/cluster/identity.ts'
 import type { Internal } from '../../base/json/field-names.ts'
-import type { USER_SESSION } from './schemas.ts'
+import type { USER_SESSION } from './user-schemas.ts'
 
 /** A session groups all tokens that derive from one sign-in. */
 export interface StoredSession extends Grant {

@@ -6,7 +6,7 @@ import { isoTime } from '../../base/time.ts'
 import { tokenOf } from '../auth/authenticator.ts'
 import { isServiceAccountToken, serviceAccountOf } from '../auth/service-account-token.ts'
 import { LOGIN_LINK_TTL_S } from '../auth/login-links.ts'
-import { relyingPartyOf } from './passkeys/passkeys.ts'
+import { relyingPartyOf } from './passkeys/relying-party.ts'
 import {
   isFromOwnPage,
   NO_SESSION_COOKIE,

@@ -1,4 +1,5 @@
-import { INVITED_USER, USER, USERS } from './schemas.ts'
+import { INVITED_USER, USERS } from './schemas.ts'
+import { USER } from './user-schemas.ts'
 import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { z } from 'zod'
 import { grantText, principalLabel } from '../../base/cluster/identity.ts'

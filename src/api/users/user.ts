@@ -1,7 +1,7 @@
 import type { Grant, ServiceAccountRights, UserRole } from '../../base/cluster/identity.ts'
 import type { PasswordHash } from '../../gateway/index.ts'
 import type { Internal } from '../../base/json/field-names.ts'
-import type { PASSKEY, USER } from './schemas.ts'
+import type { PASSKEY, USER } from './user-schemas.ts'
 
 /** A user or service account as stored in the control store. Secrets are stored only as hashes, except for the TOTP secret. */
 export interface StoredUser {

@@ -1,13 +1,10 @@
 import { createHash } from 'node:crypto'
-import type { IncomingHttpHeaders } from 'node:http'
-import { isIP } from 'node:net'
 import { fromBase64Url, toBase64Url, utf8 } from '../../../base/binary/bytes.ts'
 import { messageOf, RpcError } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/logging/log.ts'
 import type { Random } from '../../../base/random.ts'
 import type { Clock } from '../../../base/time.ts'
 import { PASSKEY_CHALLENGE_MS, PasskeyChallenges } from './passkey-challenges.ts'
-import { originOf } from '../../auth/session-cookie.ts'
 import type { StoredPasskey, StoredUser } from '../user.ts'
 
 /** Maximum number of passkeys per user. */
@@ -38,24 +35,6 @@ export interface PasskeyAssertion {
 export interface RelyingParty {
   id: string
   origin: string
-}
-
-/**
- * Returns the relying party for the address that a request was sent to.
- * @throws {RpcError} P2P_AUTH_PASSKEY_ADDRESS if the address is not a hostname, which browsers require for passkeys
- */
-export function relyingPartyOf(headers: IncomingHttpHeaders): RelyingParty {
-  const url = URL.parse(originOf(headers) ?? '')
-  if (url && canHavePasskeys(url.hostname)) return { id: url.hostname, origin: url.origin }
-  throw new RpcError(
-    'P2P_AUTH_PASSKEY_ADDRESS',
-    `Passkeys require a hostname, and ${url?.host ?? 'this address'} is not one. Open the dashboard using this machine's hostname or localhost`,
-  )
-}
-
-/** Whether browsers allow passkeys here, which requires a hostname rather than an IP address. */
-export function canHavePasskeys(host: string): boolean {
-  return host !== '' && isIP(host.replace(/^\[|\]$/g, '')) === 0
 }
 
 /** Creates WebAuthn options and verifies authenticator responses. Stores no user data. */

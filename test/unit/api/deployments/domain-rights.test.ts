@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { planHosts } from '../../../../src/api/deployments/project-hosts.ts'
 import { Scope } from '../../../../src/api/auth/scope.ts'
-import type { HostContext } from '../../../../src/api/hosts/host-routes.ts'
 import { Rights, type RightsNeeds } from '../../../../src/api/server/rights.ts'
 import { parseHost } from '../../../../src/gateway/index.ts'
 import { StubGatewayAdmin } from '../support/stub-gateways.ts'
+import { hostPlanNeeds, type DeployHostContext } from '../../../../src/api/hosts/deploy-hosts.ts'
 
 const HOSTS = {
   'www.shop.example': 'shop',
@@ -63,7 +63,7 @@ async function refusalOf(project: string, host: string, previewPattern?: string)
   })
   const rights = new Rights({} as RightsNeeds, { kind: 'person', name: 'ci', role: 'viewer', rights: 'deploy' })
   const { plan } = await planHosts(
-    { needs, admin, rights, scope } as unknown as HostContext,
+    hostPlanNeeds({ needs, admin, rights, scope } as unknown as DeployHostContext),
     { project: runsAs, services: [{ service, request: {}, hosts: [{ host }] }], rights: { services: [] } },
     {
       project,

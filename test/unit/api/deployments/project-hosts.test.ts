@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { planHosts } from '../../../../src/api/deployments/project-hosts.ts'
-import { type HostContext, permittedChange } from '../../../../src/api/hosts/host-routes.ts'
+import { permittedChange } from '../../../../src/api/hosts/host-changes.ts'
 import { DASHBOARD } from '../../../../src/gateway/dashboard-host.ts'
 import { stubProjects } from '../support/stub-deployments.ts'
 import { StubGatewayAdmin } from '../support/stub-gateways.ts'
 import { Scope } from '../../../../src/api/auth/scope.ts'
 import { Rights, type RightsNeeds } from '../../../../src/api/server/rights.ts'
+import { hostPlanNeeds, type DeployHostContext } from '../../../../src/api/hosts/deploy-hosts.ts'
 
 const HOSTS = [
   { name: 'open.example.com', path: '/', service: 'shop-web' },
@@ -18,10 +19,10 @@ const HOSTS = [
 function pruned(caller: object): ReturnType<typeof planHosts> {
   const admin = Object.assign(new StubGatewayAdmin(), { hosts: () => HOSTS })
   const rights = new Rights({} as RightsNeeds, { kind: 'person', name: 'ci', role: 'viewer', ...caller })
-  const context = { needs: {}, admin, rights, scope: Scope.CLUSTER } as unknown as HostContext
+  const context = { needs: {}, admin, rights, scope: Scope.CLUSTER } as unknown as DeployHostContext
   const services = [{ service: 'shop-web', request: {} }]
   return planHosts(
-    context,
+    hostPlanNeeds(context),
     { project: 'shop', services, isComplete: true, prune: true, rights: 'operator' },
     { project: 'shop', services: [], unlisted: [], warnings: [], refusals: [] },
   )
@@ -45,7 +46,7 @@ test('no host is routed to a database, but one that already is can still be chan
     admin: { hosts: () => hosts },
     rights: new Rights({} as RightsNeeds, { kind: 'person', name: 'ada', role: 'admin' }),
     scope: Scope.CLUSTER,
-  } as unknown as HostContext
+  } as unknown as DeployHostContext
   for (const host of ['new.example.com', 'open.example.com']) {
     await assert.rejects(permittedChange(context, { host, service: 'shop-cache' }), {
       code: 'P2P_GATEWAY_HOST_INVALID',
@@ -72,10 +73,10 @@ test("an environment takes a preview's host only for a member of the original, o
       admin: Object.assign(new StubGatewayAdmin(), { hosts: () => [host] }),
       rights: new Rights(needs, { kind: 'person', name: 'bo', role: 'operator', projects }),
       scope: new Scope({ text: '', isMember: true, projects: ['shop-eu'], services: ['shop-eu-web'], previewsOf: [] }),
-    } as unknown as HostContext
+    } as unknown as DeployHostContext
     const services = [{ service: 'shop-eu-web', request: {}, hosts: [{ host: host.name }] }]
     const { steps } = await planHosts(
-      context,
+      hostPlanNeeds(context),
       { project: 'shop-eu', services, rights: 'operator' },
       { project: 'shop-eu', services: [], unlisted: [], warnings: [], refusals: [] },
     )

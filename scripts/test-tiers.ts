@@ -27,7 +27,7 @@ const ONLY_IN_FULL = [
   'test/unit/{cli/deploy,project-file/init-from}.test.ts',
   'test/unit/telemetry/{logs/log-store,metrics/metric-store}.test.ts',
   'test/unit/node/noisy-neighbour.test.ts',
-  'test/unit/{api/users/sign-ins,transport/streams/relay}.test.ts',
+  'test/unit/{access/sign-in/sign-ins,transport/streams/relay}.test.ts',
   // These need programs that `npm test` does not install.
   'test/unit/machines/{sandbox-check,system-service/systemd-unit}.test.ts',
   'test/unit/upgrades/node-libraries.test.ts',
@@ -44,7 +44,7 @@ const FEW_SEEDS: Record<string, number> = {
 
 /** Files that guard against losing data. They run in a sandbox and without a retry. */
 const DATA_FILES = [
-  'test/e2e/api/owners.test.ts',
+  'test/e2e/access/owners.test.ts',
   'test/e2e/backups/ca-backup.test.ts',
   'test/e2e/backups/postgres-log.test.ts',
   'test/e2e/backups/postgres-timelines.test.ts',

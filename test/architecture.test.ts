@@ -9,7 +9,7 @@ const FOUNDATION = ['platform', 'config', 'storage', 'cache', 'audit', 'transpor
 /** What the features build on. */
 const CORE = ['service', 'runtime', 'bundles', 'data', 'deploy']
 const FEATURES = ['builds', 'databases', 'backups', 'pushes', 'templates', 'upgrades', 'machines']
-const IN_NODE = [...FOUNDATION, ...CORE, ...FEATURES, 'gateway', 'tasks', 'telemetry', 'api']
+const IN_NODE = [...FOUNDATION, ...CORE, ...FEATURES, 'gateway', 'tasks', 'telemetry', 'access', 'api']
 const IN_CLIENT = ['config', ...CORE, 'builds', 'databases', 'upgrades', 'api', 'node']
 
 /**
@@ -42,7 +42,8 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   gateway: ['transport', 'service', 'runtime', 'deploy'],
   tasks: ['rpc', 'service'],
   telemetry: ['rpc', 'service', 'runtime', 'tasks'],
-  api: ['transport', 'pki', 'network', 'rpc', 'service', 'runtime', 'deploy', 'gateway', 'telemetry'],
+  access: ['transport', 'gateway'],
+  api: ['transport', 'pki', 'network', 'rpc', 'service', 'runtime', 'deploy', 'gateway', 'telemetry', 'access'],
   node: IN_NODE,
   client: IN_CLIENT,
   'project-file': [...IN_CLIENT, 'client'],
@@ -52,7 +53,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
 }
 
 /** Folders without an `index.ts`. A process must load only the part of them that it needs, so they are imported file by file. */
-const OPEN = new Set(['base', ...FEATURES, 'client', 'project-file', 'machines/client'])
+const OPEN = new Set(['base', ...FEATURES, 'access', 'client', 'project-file', 'machines/client'])
 
 function layerOf(file: string): string {
   const [, folder = '', part] = file.split('/')
@@ -72,6 +73,7 @@ const BORDERS = new Set([
   'index.ts',
   'coordinator/index.ts',
   'dns/index.ts',
+  'gateway/hosts/index.ts',
   'gateway/process/index.ts',
   'service/child/index.ts',
   'tasks/thread/index.ts',
@@ -247,7 +249,7 @@ test('each process loads only the modules it needs', () => {
     for (const loaded of loadedWith(file)) if (what.test(loaded)) wrong.push(`${file} loads ${loaded}`)
   }
   // Anything the CLI entry point loads delays every command.
-  mayNotLoad('bin/p2p.ts', /^(zod|yaml)$|^src\/(node|service|runtime|api)\//)
+  mayNotLoad('bin/p2p.ts', /^(zod|yaml)$|^src\/(node|service|runtime|access|api)\//)
   // Anything the node entry point loads stays in the memory of every worker.
   mayNotLoad(
     'src/node/index.ts',

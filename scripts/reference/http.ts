@@ -1,4 +1,4 @@
-import { ACCESS, type AccessRule, type RouteKey } from '../../src/api/auth/access.ts'
+import { ACCESS, type AccessRule, type RouteKey } from '../../src/access/rights/access-table.ts'
 import { SUBSCRIBE } from '../../src/api/dashboard/client-message.ts'
 import type { RouteNeeds } from '../../src/api/http-needs.ts'
 import { createOpenApiDocument } from '../../src/api/openapi.ts'

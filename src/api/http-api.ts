@@ -17,7 +17,7 @@ import { createRpcRoute } from './services/rpc-route.ts'
 import { traceIdOf } from './server/trace.ts'
 import { createWatcherSlots } from './server/watcher-slots.ts'
 import type { DashboardHub } from './dashboard/dashboard-hub.ts'
-import { Rights } from './server/rights.ts'
+import { Rights } from '../access/rights/rights.ts'
 
 /** A node's HTTP API. */
 export interface HttpApi extends Component {

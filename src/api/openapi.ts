@@ -12,7 +12,7 @@ import {
 import { z } from 'zod'
 import { VERSION } from '../base/version.ts'
 import type { MethodDescriptor } from '../service/index.ts'
-import { ACCESS, type AccessRule } from './auth/access.ts'
+import { ACCESS, type AccessRule } from '../access/rights/access-table.ts'
 import { registerRoutes } from './all-routes.ts'
 import { type App, routeKeyOf, ZOD_COMPILERS } from './server/fastify-app.ts'
 import type { RouteNeeds } from './http-needs.ts'

@@ -27,7 +27,7 @@ import type * as deployments from '../deploy/contract/api-schemas.ts'
 import type * as hosts from './hosts/schemas.ts'
 import type * as logs from './logs/schemas.ts'
 import type * as people from './users/schemas.ts'
-import type { USER } from './users/user-schemas.ts'
+import type { USER } from '../access/contract/user-schemas.ts'
 import type * as services from './services/schemas.ts'
 import type * as timeline from './timeline/schemas.ts'
 

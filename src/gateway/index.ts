@@ -1,5 +1,5 @@
 export { isAddressRange } from './address-ranges.ts'
-export { DASHBOARD, dashboardOrigin, isDashboard } from './dashboard-host.ts'
+export { dashboardOrigin, isDashboard } from './dashboard-host.ts'
 export { createGatewayAgent } from './gateway-agent.ts'
 export { GatewayProcess } from './gateway-process.ts'
 export { coversName, formatHost, isAddress, parseHost, requestedName } from './host-name.ts'

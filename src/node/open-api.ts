@@ -1,13 +1,7 @@
-import {
-  coordinatorOnly,
-  createAuthenticator,
-  createHttpApi,
-  FollowedRevocations,
-  type HttpApiNeeds,
-  loadHttpApp,
-  type RateLimits,
-  signInFacts,
-} from '../api/index.ts'
+import { coordinatorOnly } from '../base/cluster/coordinator-only.ts'
+import { createAuthenticator, createHttpApi, type HttpApiNeeds, loadHttpApp, type RateLimits } from '../api/index.ts'
+import { FollowedRevocations } from '../access/tokens/followed-revocations.ts'
+import { signInFacts } from '../access/tokens/sign-in-facts.ts'
 import { codeOf, RpcError } from '../base/errors.ts'
 import { isLeadershipDisputed, trackLeaderRecord } from '../base/cluster/leader.ts'
 import type { Member } from '../base/cluster/member.ts'

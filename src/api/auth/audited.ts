@@ -1,4 +1,4 @@
-import { ACCESS, type RouteKey } from './access.ts'
+import { ACCESS, type RouteKey } from '../../access/rights/access-table.ts'
 
 /** Routes that are read-only despite their HTTP method, or whose action is already audited elsewhere. */
 const NOT_AUDITED: ReadonlySet<RouteKey> = new Set<RouteKey>([

@@ -6,8 +6,8 @@ import { type Recovery, requireConfirmed } from '../../base/cluster/recovery.ts'
 import { sessionTokenOf } from './session-cookie.ts'
 import type { ServiceAccountRecord } from '../../base/cluster/member.ts'
 import { OPERATOR } from '../../base/secrets/account-rules.ts'
-import { isServiceAccountToken, serviceAccountOf } from './service-account-token.ts'
-import type { TokenVerifier, TokenVerifierNeeds, VerifyOptions } from './token-verifier.ts'
+import { isServiceAccountToken, serviceAccountOf } from '../../access/tokens/service-account-token.ts'
+import type { TokenVerifier, TokenVerifierNeeds, VerifyOptions } from '../../access/tokens/token-verifier.ts'
 
 /** The parts of a request needed to authenticate it: its headers and connection details. */
 export interface Credentialed {
@@ -83,7 +83,7 @@ class StandardAuthenticator implements Authenticator {
   async #ownerOf(token: string, options?: VerifyOptions): Promise<Principal> {
     if (isServiceAccountToken(token)) return serviceAccountOf(token, this.#needs.programs?.() ?? [])
     // Nodes authenticate with certificates, so the JOSE library is not loaded until the first user token arrives.
-    this.#verifier ??= import('./token-verifier.ts').then(
+    this.#verifier ??= import('../../access/tokens/token-verifier.ts').then(
       ({ TokenVerifier }) => new TokenVerifier(this.#needs, { cluster: this.#cluster }),
     )
     return (await (await this.#verifier).verify(token, options)).principal

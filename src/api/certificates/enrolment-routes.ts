@@ -7,7 +7,7 @@ import { codeOf, type ErrorCode } from '../../base/errors.ts'
 import { principalLabel } from '../../base/cluster/identity.ts'
 import type { Clock } from '../../base/time.ts'
 import type { App } from '../server/fastify-app.ts'
-import { coordinatorPart } from '../server/coordinator-only.ts'
+import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses, bodyOf, HEX_256 } from '../server/response-schemas.ts'
 

@@ -1,6 +1,6 @@
 import type { AuditAction, AuditTrail } from '../../base/logging/audit.ts'
 import type { Acme, AcmeCall, AcmeResult } from '../../pki/contract/acme.ts'
-import { ACCESS } from '../auth/access.ts'
+import { ACCESS } from '../../access/rights/access-table.ts'
 
 /**
  * Requests that are written to the audit log before the client receives the result. Other ACME requests are not audited, because they are only

@@ -17,8 +17,8 @@ import type { CaRotationAdmin, RevokeOptions, TrustAdmin } from '../../pki/contr
 import { NetworkError, PkiError } from '../../base/errors.ts'
 import { isNodeId, principalLabel } from '../../base/cluster/identity.ts'
 import type { App } from '../server/fastify-app.ts'
-import { coordinatorAddresses } from '../server/coordinator-addresses.ts'
-import { coordinatorPart } from '../server/coordinator-only.ts'
+import { coordinatorAddresses } from '../../base/cluster/coordinator-addresses.ts'
+import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses } from '../server/response-schemas.ts'
 import {

@@ -9,7 +9,7 @@ import { clusterNodes, memberCounts } from './node-view.ts'
 import { addJitter, waitForChange } from '../server/long-poll.ts'
 import { INDEX_HEADER, WATCH_QUERY } from '../server/watch-query.ts'
 import { responses } from '../server/response-schemas.ts'
-import { sourcesFor } from '../server/scoped-sources.ts'
+import { sourcesFor } from '../../access/rights/scoped-sources.ts'
 
 /** Routes for the cluster's nodes and this node's status. */
 export function registerClusterRoutes(app: App, needs: RouteNeeds): void {

@@ -1,5 +1,5 @@
 import type { RouteNeeds } from '../http-needs.ts'
-import { coordinatorPart } from '../server/coordinator-only.ts'
+import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
 import { ADD_COORDINATORS_BODY, REMOVE_COORDINATORS_BODY } from './requests.ts'

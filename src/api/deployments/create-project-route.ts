@@ -3,10 +3,10 @@ import { RpcError } from '../../base/errors.ts'
 import { describe } from '../../base/json/schema-docs.ts'
 import { isBuiltInService } from '../../base/services/service-name.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { coordinatorPart } from '../server/coordinator-only.ts'
+import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
-import { knownProjects } from '../server/rights.ts'
+import { knownProjects } from '../../access/rights/rights.ts'
 import { CREATE_PROJECT_BODY } from './requests.ts'
 
 /** The route with which a member takes a new project's name, and becomes its owner. Coordinator only. */

@@ -12,7 +12,7 @@ import { PROJECT_NAME, SERVICE_NAME } from '../../deploy/contract/deployment-sch
 import { OPERATION } from '../../deploy/contract/operation-schemas.ts'
 import { COMMAND_EVENT, COMMAND_SECONDS_MAX } from '../../deploy/contract/service-command.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { coordinatorPart } from '../server/coordinator-only.ts'
+import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
 import { streamTransfer } from '../services/data-routes.ts'

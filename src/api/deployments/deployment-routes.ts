@@ -9,8 +9,8 @@ import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
 import { principalLabel } from '../../base/cluster/identity.ts'
-import { coordinatorPart } from '../server/coordinator-only.ts'
-import { planServiceHosts } from './project-hosts.ts'
+import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
+import { planServiceHosts } from '../../gateway/hosts/index.ts'
 import { OPERATION } from '../../deploy/contract/operation-schemas.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import { type DeployRequest, visibleDeployment } from '../../deploy/contract/deployment.ts'
@@ -37,9 +37,9 @@ import {
   SCALE_DEPLOYMENT_BODY,
   START_QUERY,
 } from './requests.ts'
-import type { Rights } from '../server/rights.ts'
-import { hostScope } from '../hosts/host-rights.ts'
-import { hostPlanNeeds } from '../hosts/deploy-hosts.ts'
+import type { Rights } from '../../access/rights/rights.ts'
+import { hostScope } from '../../access/hosts/host-rights.ts'
+import { hostPlanNeeds } from '../../access/hosts/deploy-hosts.ts'
 
 const SERVICE = z.object({ service: SERVICE_NAME })
 const tags = ['deployments']

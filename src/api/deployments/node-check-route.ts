@@ -1,6 +1,6 @@
 import { NODE_CHECK } from '../../machines/contract/node-check.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { coordinatorPart } from '../server/coordinator-only.ts'
+import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
 

@@ -5,14 +5,14 @@ import { principalLabel } from '../../base/cluster/identity.ts'
 import { OPERATION, OPERATIONS } from '../../deploy/contract/operation-schemas.ts'
 import type { OperationKind, OperationStatus } from '../../deploy/contract/operation.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { coordinatorPart } from '../server/coordinator-only.ts'
+import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
 import { WATCH_QUERY } from '../server/watch-query.ts'
 import { CANCEL_OPERATION_BODY, NUMBER_TEXT, OPERATIONS_QUERY } from './requests.ts'
 import { watchDeployments, WATCHED } from './watch-deployments.ts'
-import type { Scope } from '../auth/scope.ts'
-import type { Rights } from '../server/rights.ts'
+import type { Scope } from '../../access/rights/scope.ts'
+import type { Rights } from '../../access/rights/rights.ts'
 
 const tags = ['deployments']
 

@@ -11,10 +11,10 @@ import {
   PREVIEWS,
 } from '../../pushes/contract/preview-schemas.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { coordinatorPart } from '../server/coordinator-only.ts'
+import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
-import { HIDDEN } from '../auth/hide-names.ts'
+import { HIDDEN } from '../../access/rights/hide-names.ts'
 
 const PARAMS = z.object({ project: PROJECT_NAME })
 const tags = ['deployments']

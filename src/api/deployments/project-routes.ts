@@ -17,11 +17,11 @@ import {
   REVISIONS,
 } from '../../deploy/contract/project-schemas.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { coordinatorPart } from '../server/coordinator-only.ts'
+import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
 import { WATCH_QUERY } from '../server/watch-query.ts'
-import { projectRequests } from './project-requests.ts'
+import { projectRequests } from '../../access/projects/project-requests.ts'
 import { NUMBER_TEXT, ROLLBACK_PROJECT_BODY, ROLLBACK_PROJECT_QUERY } from './requests.ts'
 import { watchDeployments, WATCHED } from './watch-deployments.ts'
 import { REVISION_BUILDS } from '../../builds/contract/build.ts'

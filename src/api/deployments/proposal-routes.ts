@@ -9,11 +9,11 @@ import { PROJECT } from '../../deploy/contract/project-schemas.ts'
 import { PROPOSALS } from '../../pushes/contract/proposal.ts'
 import { APPROVER_TEXTS } from '../../pushes/contract/push-text.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { coordinatorPart } from '../server/coordinator-only.ts'
+import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
-import { Rights } from '../server/rights.ts'
-import { projectRequests, withoutValues } from './project-requests.ts'
+import { Rights } from '../../access/rights/rights.ts'
+import { projectRequests, withoutValues } from '../../access/projects/project-requests.ts'
 
 const tags = ['deployments']
 const params = z.object({ project: PROJECT_NAME, id: z.string().max(64) })

@@ -1,7 +1,7 @@
 import { principalLabel } from '../../base/cluster/identity.ts'
 import { isoTime } from '../../base/time.ts'
 import { DONE } from '../timeline/schemas.ts'
-import { coordinatorPart } from '../server/coordinator-only.ts'
+import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses } from '../server/response-schemas.ts'

@@ -16,11 +16,11 @@ import {
 } from '../../pushes/contract/repository.ts'
 import { FILE_EDIT, FILE_VERSION, NEW_FILE, STORED_FILE } from '../../pushes/contract/stored-file.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { coordinatorPart } from '../server/coordinator-only.ts'
+import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
-import type { Rights } from '../server/rights.ts'
-import type { Scope } from '../auth/scope.ts'
+import type { Rights } from '../../access/rights/rights.ts'
+import type { Scope } from '../../access/rights/scope.ts'
 
 const tags = ['deployments']
 const params = z.object({ name: PROJECT_NAME })

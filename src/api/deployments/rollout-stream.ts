@@ -4,7 +4,7 @@ import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { RolloutStatus } from '../../deploy/contract/deployment.ts'
 import { toSnakeCase } from '../../base/json/field-names.ts'
 import { COMMENT, RETRY_FIELD, StreamLifetime, type StreamLifetimeNeeds } from '../server/stream-lifetime.ts'
-import type { Rights } from '../server/rights.ts'
+import type { Rights } from '../../access/rights/rights.ts'
 
 export interface RolloutEventsNeeds extends StreamLifetimeNeeds {
   log: Logger

@@ -2,13 +2,13 @@ import { SECRET, SECRETS } from '../../deploy/contract/api-schemas.ts'
 import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { z } from 'zod'
 import { principalLabel } from '../../base/cluster/identity.ts'
-import { coordinatorPart } from '../server/coordinator-only.ts'
+import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { toSnakeCase } from '../../base/json/field-names.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses } from '../server/response-schemas.ts'
 import { SET_SECRET_BODY, SET_SECRETS_BODY } from './requests.ts'
-import { requireSettable, visibleSecrets } from './secret-rights.ts'
+import { requireSettable, visibleSecrets } from '../../access/projects/secret-rights.ts'
 
 const PARAMS = z.object({
   name: z.string().min(1).max(128).register(SCHEMA_DOCS, {

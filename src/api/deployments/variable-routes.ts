@@ -12,11 +12,11 @@ import {
   VARIABLES_RESULT,
 } from '../../deploy/contract/project-variables.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { coordinatorPart } from '../server/coordinator-only.ts'
+import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
-import { knownProjects } from '../server/rights.ts'
-import { requireSettable } from './secret-rights.ts'
+import { knownProjects } from '../../access/rights/rights.ts'
+import { requireSettable } from '../../access/projects/secret-rights.ts'
 
 const COMMON = { tags: ['deployments'], params: z.object({ project: PROJECT_NAME }) }
 const NOTE_LENGTH_MAX = 500

@@ -17,13 +17,12 @@ import { RESPONSE_BOUNDS_MS } from '../../gateway/contract/host-traffic.ts'
 import { ROUTE_RANGES_MS } from '../../gateway/contract/route-traffic.ts'
 import { quantileMs } from '../../telemetry/index.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { coordinatorPart } from '../server/coordinator-only.ts'
+import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
 import { registerDomainRoutes } from './domain-routes.ts'
-import { DASHBOARD_NAME, requireKnownPort } from './host-targets.ts'
-import { hostScope } from './host-rights.ts'
-import { inheritedRules } from './host-settings.ts'
+import { DASHBOARD_NAME, requireKnownPort, inheritedRules } from '../../gateway/hosts/index.ts'
+import { hostScope } from '../../access/hosts/host-rights.ts'
 import {
   DEFAULT_DOMAIN,
   GATEWAY,
@@ -37,7 +36,7 @@ import {
   HOSTS,
 } from './schemas.ts'
 import { ADD_CERTIFICATE_BODY, HOST_TEXT, PLAN_HOST_BODY, setGatewayBody, SET_HOST_BODY } from './requests.ts'
-import { permittedChange, permittedTarget, requireRemovable } from './host-changes.ts'
+import { permittedChange, permittedTarget, requireRemovable } from '../../access/hosts/host-changes.ts'
 
 const DELETED = z.undefined().register(SCHEMA_DOCS, { description: 'Deleted' })
 const CHECK_MS_MAX = 25_000

@@ -1,14 +1,14 @@
 import { RpcError } from '../../base/errors.ts'
-import { TOKEN_TTL_S_MAX } from '../auth/access-token.ts'
+import { TOKEN_TTL_S_MAX } from '../../access/tokens/access-token.ts'
 import { tokenOf } from '../auth/authenticator.ts'
-import { isServiceAccountToken } from '../auth/service-account-token.ts'
+import { isServiceAccountToken } from '../../access/tokens/service-account-token.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { coordinatorOnly } from '../server/coordinator-only.ts'
+import { coordinatorOnly } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
 import { HOST_SIGN_IN } from './schemas.ts'
 import { SIGN_IN_AT_HOST_BODY } from './requests.ts'
-import { servicesAt } from './host-rights.ts'
+import { servicesAt } from '../../access/hosts/host-rights.ts'
 import { requestedName } from '../../gateway/index.ts'
 
 /** Route for hosts that require sign-in. After a user signs in at the dashboard, this route sends the user back to the host. Coordinator only. */

@@ -8,7 +8,7 @@ import type { z } from 'zod'
 import { NetworkError, RpcError } from '../../base/errors.ts'
 import { leaderOf } from '../../base/cluster/leader.ts'
 import { type LogFilter, type LogLine, type LogReader, serviceOfLogger } from '../../telemetry/contract/log-line.ts'
-import { coordinatorOnly } from '../server/coordinator-only.ts'
+import { coordinatorOnly } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import {
@@ -22,7 +22,7 @@ import {
 } from '../../telemetry/contract/log-schemas.ts'
 import { responses, bodyOf } from '../server/response-schemas.ts'
 import { FOLLOW_LOGS_QUERY } from './requests.ts'
-import { sourcesFor } from '../server/scoped-sources.ts'
+import { sourcesFor } from '../../access/rights/scoped-sources.ts'
 
 /** Timeouts for calls to a log collector. Deleting many lines takes longer. */
 const RESPONSE_MS_MAX = 10_000

@@ -1,6 +1,6 @@
 import { leaderOf, leadershipOf } from '../../base/cluster/leader.ts'
 import type { Membership } from '../../base/cluster/member.ts'
-import { coordinatorAddresses, isPublicHost, otherLeaderAddress } from './coordinator-addresses.ts'
+import { coordinatorAddresses, isPublicHost, otherLeaderAddress } from '../../base/cluster/coordinator-addresses.ts'
 
 type Headers = Readonly<Record<string, string>>
 

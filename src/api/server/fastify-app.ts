@@ -15,9 +15,9 @@ import type { AuditAction, AuditOutcome, AuditTrail } from '../../base/logging/a
 import { codeOf, messageOf, P2PError, RpcError } from '../../base/errors.ts'
 import { lostInteger } from '../../base/json/exact-number.ts'
 import { ANONYMOUS, type Principal, principalLabel } from '../../base/cluster/identity.ts'
-import { ACCESS, accessRoleOf, type RouteKey } from '../auth/access.ts'
+import { ACCESS, accessRoleOf, type RouteKey } from '../../access/rights/access-table.ts'
 import { isAudited, isAuditedOpenRoute } from '../auth/audited.ts'
-import type { RecordAction } from '../auth/record-action.ts'
+import type { RecordAction } from '../../access/tokens/record-action.ts'
 import { forbiddenKeyIn, isTooDeep, RPC_LIMITS } from '../../rpc/index.ts'
 import { CredentialWatch } from './credential-watch.ts'
 import { addLeaderlessDetails } from './leaderless-details.ts'
@@ -28,7 +28,7 @@ import { type ProblemResponse, problemHeaders } from './problem.ts'
 import { coordinatorHeaders } from './coordinator-headers.ts'
 import { SECURITY_HEADERS, VERSION_HEADERS } from './security-headers.ts'
 import { traceIdOf } from './trace.ts'
-import { Rights } from './rights.ts'
+import { Rights } from '../../access/rights/rights.ts'
 
 declare module 'fastify' {
   interface FastifyRequest {
@@ -116,7 +116,7 @@ class DeferredAudit {
 /** Converts a Fastify route to its access table key: `/services/:name` becomes `/services/{name}`, and HEAD becomes GET. */
 export function routeKeyOf(method: string, url: string): RouteKey {
   const key = `${method === 'HEAD' ? 'GET' : method} ${url.replace(/:(\w+)/g, '{$1}')}`
-  assert(key in ACCESS, `route ${key} is missing from the access table (src/api/auth/access.ts)`)
+  assert(key in ACCESS, `route ${key} is missing from the access table (src/access/rights/access-table.ts)`)
   return key as RouteKey
 }
 

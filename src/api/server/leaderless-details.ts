@@ -1,8 +1,8 @@
 import type { FastifyRequest } from 'fastify'
 import { ANONYMOUS, type Principal } from '../../base/cluster/identity.ts'
-import { hashOfCredential, matchesCredential } from '../auth/operator-credential.ts'
+import { hashOfCredential, matchesCredential } from '../../access/tokens/operator-credential.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { coordinatorAddresses } from './coordinator-addresses.ts'
+import { coordinatorAddresses } from '../../base/cluster/coordinator-addresses.ts'
 import type { ProblemResponse } from './problem.ts'
 
 /**

@@ -1,4 +1,4 @@
-import type { RouteKey } from '../auth/access.ts'
+import type { RouteKey } from '../../access/rights/access-table.ts'
 
 /** Counts the requests handled since startup, by route and status. The counters are plain numbers, so counting costs almost nothing. */
 export interface RouteCounters {

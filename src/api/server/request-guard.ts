@@ -2,9 +2,9 @@ import { RpcError } from '../../base/errors.ts'
 import { ANONYMOUS, type Principal, principalLabel } from '../../base/cluster/identity.ts'
 import type { Clock } from '../../base/time.ts'
 import { addressPrefix, type ConnectionFacts, RateLimiter } from '../../transport/index.ts'
-import { ACCESS, isAllowed, type RouteKey } from '../auth/access.ts'
+import { ACCESS, isAllowed, type RouteKey } from '../../access/rights/access-table.ts'
 import type { Authenticator, Credentialed } from '../auth/authenticator.ts'
-import { accessDenied } from './refusal.ts'
+import { accessDenied } from '../../access/rights/refusal.ts'
 
 /** The classes of request whose rate limits can be configured. Each class is limited separately. */
 export type LimitClass = 'rpc' | 'health' | 'default'

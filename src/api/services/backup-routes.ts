@@ -27,11 +27,11 @@ import {
 } from '../../backups/contract/restores.ts'
 import { OPERATION } from '../../deploy/contract/operation-schemas.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { coordinatorPart } from '../server/coordinator-only.ts'
+import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
-import type { Rights } from '../server/rights.ts'
-import type { Scope } from '../auth/scope.ts'
+import type { Rights } from '../../access/rights/rights.ts'
+import type { Scope } from '../../access/rights/scope.ts'
 
 const ONE = { tags: ['deployments'], params: z.object({ name: SERVICE_NAME }) }
 const DEFAULT = { tags: ONE.tags, response: responses({ 200: DEFAULT_BACKUPS }) }

@@ -16,7 +16,7 @@ import {
 } from '../../deploy/contract/service-command.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { coordinatorPart } from '../server/coordinator-only.ts'
+import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
 import { linesOf } from './exec-route.ts'

@@ -19,7 +19,7 @@ import type { RouteCounters } from '../server/request-counts.ts'
 import { VERSION_HEADERS } from '../server/security-headers.ts'
 import { Cancellation, newSpanId } from '../../rpc/index.ts'
 import { isSampledBy, parentSpanIdOf, traceIdOf } from '../server/trace.ts'
-import type { Rights } from '../server/rights.ts'
+import type { Rights } from '../../access/rights/rights.ts'
 import { recordOf } from '../../base/json/parse-json.ts'
 
 export interface RpcRouteNeeds {

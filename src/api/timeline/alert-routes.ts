@@ -11,13 +11,13 @@ import {
   type SilenceWire,
   TARGET_REQUEST,
 } from '../../telemetry/contract/alert-schemas.ts'
-import { coordinatorPart } from '../server/coordinator-only.ts'
+import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses } from '../server/response-schemas.ts'
 import { ACKNOWLEDGE_ALERT_BODY, TEST_ALERTS_BODY } from './requests.ts'
-import { coversSilence, sourcesFor } from '../server/scoped-sources.ts'
-import { knownProjects, type Rights } from '../server/rights.ts'
+import { coversSilence, sourcesFor } from '../../access/rights/scoped-sources.ts'
+import { knownProjects, type Rights } from '../../access/rights/rights.ts'
 
 const TAGS = ['alerts']
 

@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { NetworkError, RpcError } from '../../base/errors.ts'
 import type { TimelineEvent } from '../../telemetry/contract/timeline.ts'
 import { encodePath, formatHost, HostTable, parseHost } from '../../gateway/index.ts'
-import { coordinatorOnly, coordinatorPart } from '../server/coordinator-only.ts'
+import { coordinatorOnly, coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { lastEventIdOf, sseStream } from '../server/sse-stream.ts'
 import type { RouteNeeds } from '../http-needs.ts'
@@ -18,9 +18,9 @@ import {
 import { WHY_ANSWER, WHY_KINDS } from '../../telemetry/contract/why-schemas.ts'
 import { responses, bodyOf } from '../server/response-schemas.ts'
 import { FOLLOW_EVENTS_QUERY } from './requests.ts'
-import { sourcesFor } from '../server/scoped-sources.ts'
-import type { Scope } from '../auth/scope.ts'
-import type { Rights } from '../server/rights.ts'
+import { sourcesFor } from '../../access/rights/scoped-sources.ts'
+import type { Scope } from '../../access/rights/scope.ts'
+import type { Rights } from '../../access/rights/rights.ts'
 
 const TAGS = ['events']
 

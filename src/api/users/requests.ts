@@ -2,8 +2,8 @@ import { z } from 'zod'
 import { SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import { GRANTED_ROLES, USER_ROLES, SERVICE_ACCOUNT_RIGHTS } from '../../base/cluster/identity.ts'
 import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
-import { TOKEN_TTL_S_DEFAULT, TOKEN_TTL_S_MAX } from '../auth/access-token.ts'
-import { PASSKEY_ASSERTION, PASSKEY_REGISTRATION } from './passkeys/passkey-schemas.ts'
+import { TOKEN_TTL_S_DEFAULT, TOKEN_TTL_S_MAX } from '../../access/tokens/access-token.ts'
+import { PASSKEY_ASSERTION, PASSKEY_REGISTRATION } from './passkey-schemas.ts'
 
 const SECRET = z.string().min(1).max(1_024)
 

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { USER_ROLES } from '../../base/cluster/identity.ts'
 import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
-import { MEMBERSHIP, PASSKEY, USER, USER_SESSION } from './user-schemas.ts'
+import { MEMBERSHIP, PASSKEY, USER, USER_SESSION } from '../../access/contract/user-schemas.ts'
 
 export const ACCOUNT = z
   .object({

@@ -4,9 +4,9 @@ import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
 import { isoTime } from '../../base/time.ts'
 import { tokenOf } from '../auth/authenticator.ts'
-import { isServiceAccountToken, serviceAccountOf } from '../auth/service-account-token.ts'
-import { LOGIN_LINK_TTL_S } from '../auth/login-links.ts'
-import { relyingPartyOf } from './passkeys/relying-party.ts'
+import { isServiceAccountToken, serviceAccountOf } from '../../access/tokens/service-account-token.ts'
+import { LOGIN_LINK_TTL_S } from '../../access/tokens/login-links.ts'
+import { relyingPartyOf } from './relying-party.ts'
 import {
   isFromOwnPage,
   NO_SESSION_COOKIE,
@@ -15,12 +15,12 @@ import {
   sessionCookie,
   sessionTokenOf,
 } from '../auth/session-cookie.ts'
-import type { SignedIn } from './sessions.ts'
-import type { SignIns } from './sign-ins.ts'
+import type { SignedIn } from '../../access/sessions/sessions.ts'
+import type { SignIns } from '../../access/sign-in/sign-ins.ts'
 import { OPERATOR } from '../../base/secrets/account-rules.ts'
-import type { TokenResponse } from '../auth/token-issuer.ts'
+import type { TokenResponse } from '../../access/tokens/token-issuer.ts'
 import type { App } from '../server/fastify-app.ts'
-import { coordinatorPart } from '../server/coordinator-only.ts'
+import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses } from '../server/response-schemas.ts'
 import {

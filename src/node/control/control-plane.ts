@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto'
 import { join } from 'node:path'
 import type { HttpApiNeeds } from '../../api/index.ts'
-import { projectAudience } from '../../api/coordinator/index.ts'
+import { projectAudience } from '../../access/coordinator/index.ts'
 import { isoTime } from '../../base/time.ts'
 import { contextOfNode } from '../../service/index.ts'
 import { isOnline } from '../../base/cluster/member.ts'

@@ -1,5 +1,6 @@
 import { z } from 'zod'
-import { acmeRouteOf, coordinatorOnly } from '../../api/index.ts'
+import { acmeRouteOf } from '../../api/index.ts'
+import { coordinatorOnly } from '../../base/cluster/coordinator-only.ts'
 import { codeOf, messageOf, RpcError } from '../../base/errors.ts'
 import type { NodeIdentity } from '../../base/cluster/identity.ts'
 import { leaderOf } from '../../base/cluster/leader.ts'

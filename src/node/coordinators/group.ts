@@ -1,4 +1,4 @@
-import { coordinatorOnly } from '../../api/index.ts'
+import { coordinatorOnly } from '../../base/cluster/coordinator-only.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline } from '../../base/cluster/member.ts'

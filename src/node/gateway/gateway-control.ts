@@ -1,6 +1,6 @@
 import { createHash, generateKeyPair } from 'node:crypto'
 import { promisify } from 'node:util'
-import type { TokenIssuer } from '../../api/coordinator/index.ts'
+import type { TokenIssuer } from '../../access/coordinator/index.ts'
 import type { ControlStore } from '../../base/store/control-store.ts'
 import { ConfigError } from '../../base/errors.ts'
 import { formatGatewayId } from '../../base/cluster/identity.ts'

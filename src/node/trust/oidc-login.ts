@@ -3,7 +3,7 @@ import { ConfigError, RpcError } from '../../base/errors.ts'
 import { type Logger, silentLogger } from '../../base/logging/log.ts'
 import type { NodeConfig } from '../../config/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
-import { createFetchJson, createOidc, type Oidc } from '../../api/coordinator/index.ts'
+import { createFetchJson, createOidc, type Oidc } from '../../access/coordinator/index.ts'
 
 type Provider = NonNullable<NodeConfig['oidc']>
 

@@ -1,7 +1,7 @@
 /* Requests for every route of the access table, for the tests that walk through them as a member. */
 import { Agent } from 'node:https'
 import { text } from 'node:stream/consumers'
-import { ACCESS, type AccessRule } from '../../../src/api/auth/access.ts'
+import { ACCESS, type AccessRule } from '../../../src/access/rights/access-table.ts'
 import { ask, type NodeApi } from './node-api.ts'
 
 export const ROUTES = Object.entries<AccessRule>(ACCESS).flatMap(([key, rule]) =>

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { loosensLogin, requireMayRoute } from '../../../src/api/hosts/host-rights.ts'
+import { loosensLogin, requireMayRoute } from '../../../src/access/hosts/host-rights.ts'
 import type { Host } from '../../../src/gateway/contract/gateway-admin.ts'
 import { validateHost } from '../../../src/gateway/coordinator/host-rules.ts'
 import { DASHBOARD, isForMachines } from '../../../src/gateway/dashboard-host.ts'

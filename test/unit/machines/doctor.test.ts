@@ -17,7 +17,7 @@ import { storeRole } from '../../../src/node/control/stored-role.ts'
 import { readCertificate } from '../../../src/pki/index.ts'
 import { systemClock, systemFiles as files, systemRandom as random } from '../../../src/platform/index.ts'
 import { createPlot, createVault, generatePlot, type UnlockKey } from '../../../src/storage/index.ts'
-import { startProvider } from '../api/support/stub-provider.ts'
+import { startProvider } from '../access/support/stub-provider.ts'
 import { type FakeUser, fakeUser } from '../cli/fake-context.ts'
 import { problem, stubNode, type StubNode, type TestAuthority, testAuthority } from '../cli/stub-node.ts'
 

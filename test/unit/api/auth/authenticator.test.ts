@@ -8,10 +8,10 @@ import { ANONYMOUS, type NodeIdentity } from '../../../../src/base/cluster/ident
 import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { systemRandom } from '../../../../src/platform/index.ts'
 import { createAuthenticator } from '../../../../src/api/auth/authenticator.ts'
-import { createTokenIssuer } from '../../../../src/api/auth/token-issuer.ts'
+import { createTokenIssuer } from '../../../../src/access/tokens/token-issuer.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'
-import { UNRECORDED } from '../support/unrecorded.ts'
+import { UNRECORDED } from '../../access/support/unrecorded.ts'
 
 const clock = new ManualClock()
 const store = new MemoryStore()

@@ -9,15 +9,15 @@ import { silentLogger } from '../../../../src/base/logging/log.ts'
 import type { Member, MemberStatus, Membership } from '../../../../src/base/cluster/member.ts'
 import { systemFiles, systemRandom } from '../../../../src/platform/index.ts'
 import { createAuthenticator } from '../../../../src/api/auth/authenticator.ts'
-import { createUserServices } from '../../../../src/api/users/user-services.ts'
-import { createTokenIssuer } from '../../../../src/api/auth/token-issuer.ts'
+import { createUserServices } from '../../../../src/access/coordinator/user-services.ts'
+import { createTokenIssuer } from '../../../../src/access/tokens/token-issuer.ts'
 import type { RpcRequest, ServiceDescription } from '../../../../src/service/definition/descriptor.ts'
 import { createHttpApi } from '../../../../src/api/http-api.ts'
 import type { HttpApiNeeds } from '../../../../src/api/http-needs.ts'
 import type { ConnectionFacts, RouteHandler, Transport, UpgradeHandler } from '../../../../src/transport/index.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'
-import { UNRECORDED } from './unrecorded.ts'
+import { UNRECORDED } from '../../access/support/unrecorded.ts'
 
 type AnyRequest = IncomingMessage | Http2ServerRequest
 type AnyResponse = ServerResponse | Http2ServerResponse

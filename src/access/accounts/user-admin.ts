@@ -1,0 +1,334 @@
+import { assert } from '../../base/assert.ts'
+import { RpcError } from '../../base/errors.ts'
+import { isUserName, MEMBER_PROJECTS_MAX } from '../../base/secrets/account-rules.ts'
+import {
+  type Grant,
+  grantOf,
+  memberGrant,
+  rolesOf,
+  type ServiceAccountRights,
+  type UserRole,
+} from '../../base/cluster/identity.ts'
+import type { Logger } from '../../base/logging/log.ts'
+import { SERVICE_ACCOUNTS_MAX, type ServiceAccountRecord } from '../../base/cluster/member.ts'
+import type { Random } from '../../base/random.ts'
+import type { Clock } from '../../base/time.ts'
+import { hashOfCredential } from '../tokens/operator-credential.ts'
+import { newServiceAccountToken } from '../tokens/service-account-token.ts'
+import type { Invitation, Invitations } from './invitations.ts'
+import type { Passwords } from '../sign-in/passwords.ts'
+import type { SignedInUser } from '../sessions/session.ts'
+import type { Sessions } from '../sessions/sessions.ts'
+import type { StoredUser, User } from './user.ts'
+import type { UserStore } from './user-store.ts'
+
+const USERS_MAX = 1_000
+
+/**
+ * An account, together with its new credential if one was created. The credential is an invitation for a user, or a token for a service
+ * account. It cannot be retrieved later.
+ */
+export interface AddedUser {
+  user: User
+  invitation?: Invitation
+  token?: string
+}
+
+interface UserAdminNeeds {
+  users: UserStore
+  sessions: Pick<Sessions, 'of' | 'users'>
+  passwords: Pick<Passwords, 'hash'>
+  invitations: Pick<Invitations, 'create'>
+  clock: Clock
+  random: Random
+  log: Logger
+}
+
+/** Admin operations on users: add, change, reset and remove. */
+export class UserAdmin {
+  readonly #needs: UserAdminNeeds
+  readonly #temporary = new Map<string, ServiceAccountRecord & { project: string }>()
+
+  constructor(needs: UserAdminNeeds) {
+    this.#needs = needs
+  }
+
+  /** Returns all users, sorted by name. */
+  list(): User[] {
+    const users = this.#needs.users.all().map((user) => this.#view(user))
+    return users.sort((a, b) => (a.name < b.name ? -1 : 1))
+  }
+
+  grantOf(name: string): Grant | undefined {
+    const user = this.#needs.users.get(name)
+    return user && grantOf(user)
+  }
+
+  /** Returns what an account is limited to. Without `services`, it is not limited. @throws {RpcError} P2P_AUTH_USER_UNKNOWN */
+  limitsOf(name: string): Pick<StoredUser, 'services' | 'projects'> {
+    const temporary = this.#temporary.get(name)
+    return temporary ? { services: [], projects: [temporary.project] } : this.#needs.users.require(name)
+  }
+
+  /**
+   * Creates a service account for one job. It is neither stored nor published, so only this node accepts its token, and only in this term.
+   * @param name must not be a valid user name
+   */
+  addTemporary(name: string, rights: ServiceAccountRights, project: string): { token: string; revoke: () => void } {
+    assert(!isUserName(name) && !this.#temporary.has(name), `the name ${name} must be free`)
+    const token = newServiceAccountToken(this.#needs.random)
+    this.#temporary.set(name, { name, rights, hash: hashOfCredential(token), project })
+    return { token, revoke: () => void this.#temporary.delete(name) }
+  }
+
+  temporaryAccounts(): Iterable<ServiceAccountRecord> {
+    return this.#temporary.values()
+  }
+
+  /** Returns the users who are signed in through an identity provider and have no local account, sorted by name. */
+  signedInByProvider(): SignedInUser[] {
+    const people = this.#needs.sessions.users().filter(({ name }) => !isUserName(name))
+    return people.sort((a, b) => (a.name < b.name ? -1 : 1))
+  }
+
+  /**
+   * @param person.password if omitted, an invitation is created
+   * @throws {RpcError} P2P_AUTH_USER_EXISTS, P2P_AUTH_PASSWORD_WEAK, P2P_RPC_TOO_MANY_ITEMS, or P2P_RPC_INVALID_PARAMS if the name is invalid
+   */
+  async add(
+    { name, password, ...grant }: Grant & { name: string; password?: string | undefined },
+    by: string,
+  ): Promise<AddedUser> {
+    const { users, clock, log } = this.#needs
+    this.#requireFree(name)
+    requireValid(grant)
+    const { invitation, stored } = await this.#firstCredential(name, password, by)
+    return users.exclusive(async () => {
+      this.#requireFree(name)
+      const user: StoredUser = { name, ...grantOf(grant), created_at_ms: clock.wallMs(), created_by: by, ...stored }
+      await users.save(user)
+      log.info('User added', { name, ...grantOf(grant), by })
+      return { user: this.#view(user), ...(invitation && { invitation }) }
+    })
+  }
+
+  /** Adds a service account. Its token is valid until it is removed or reset. @throws {RpcError} the same codes as `add` */
+  addServiceAccount(
+    {
+      name,
+      rights,
+      services,
+      projects,
+    }: { name: string; rights: ServiceAccountRights } & Pick<StoredUser, 'services' | 'projects'>,
+    by: string,
+  ): Promise<AddedUser> {
+    const { users, clock, random, log } = this.#needs
+    return users.exclusive(async () => {
+      this.#requireFree(name)
+      if ((rights === 'previews' || rights === 'agent') && !projects) {
+        const message = `A token for ${rights === 'agent' ? 'an agent' : rights} needs a project. Name one with --project`
+        throw new RpcError('P2P_RPC_INVALID_PARAMS', message)
+      }
+      if (users.serviceAccounts().length >= SERVICE_ACCOUNTS_MAX) {
+        const message = `The cluster already has the maximum of ${SERVICE_ACCOUNTS_MAX} service accounts. Remove one with: p2p users remove NAME`
+        throw new RpcError('P2P_RPC_TOO_MANY_ITEMS', message)
+      }
+      // An earlier release knows only `services`, and must find the account limited too.
+      const limits = { ...(projects && { services: [], projects }), ...(services && { services }) }
+      const created = { name, created_at_ms: clock.wallMs(), created_by: by, ...limits }
+      const { user, token } = withNewToken({ ...created, role: roleOfServiceAccount(rights) }, rights, random)
+      await users.save(user)
+      log.info('Service account added', { name, rights, services, projects, by })
+      return { user: this.#view(user), token }
+    })
+  }
+
+  /**
+   * Changes a user's grant and revokes their sessions, which carry the old one.
+   * @param change gets the account as it is when the change has its turn, and returns undefined to leave it alone
+   * @throws {RpcError} P2P_AUTH_USER_UNKNOWN, P2P_AUTH_LAST_ADMIN, P2P_RPC_INVALID_PARAMS
+   */
+  changeGrant(name: string, change: (user: User) => Grant | undefined): Promise<User> {
+    const { users, sessions, log } = this.#needs
+    return users.exclusive(async () => {
+      const user = users.require(name)
+      const grant = change(this.#view(user))
+      if (!grant) return this.#view(user)
+      if (grant.role !== 'admin') this.#requireOtherAdmin(user)
+      const changed = withGrant(user, grant)
+      await users.save(changed, sessions.of(name))
+      log.info('User role changed', { name, ...grantOf(changed), was: user.role })
+      return this.#view(changed)
+    })
+  }
+
+  /**
+   * Makes a user the owner of a new project, and keeps their sessions.
+   * @param requireFree throws if the name is taken. No other grant changes until the project is stored
+   */
+  addCreated(name: string, project: string, requireFree: () => void): Promise<void> {
+    const { users, log } = this.#needs
+    return users.exclusive(async () => {
+      const user = users.require(name)
+      requireFree()
+      await users.save(withGrant(user, memberGrant(rolesOf(user).set(project, 'owner'), user.creates)))
+      log.info('Project created', { project, by: name })
+    })
+  }
+
+  /**
+   * Removes the password, second factor and passkeys, and revokes all sessions. A service account gets a new token instead.
+   * @param password the new password; if omitted, an invitation is created
+   * @throws {RpcError} P2P_AUTH_USER_UNKNOWN, P2P_AUTH_PASSWORD_WEAK
+   */
+  async reset(name: string, password?: string): Promise<AddedUser> {
+    const { users, sessions, log } = this.#needs
+    if (users.require(name).program) return this.#resetServiceAccount(name, password)
+    const { invitation, stored } = await this.#firstCredential(name, password, 'reset')
+    return users.exclusive(async () => {
+      const { password: _old, invitation: _former, code: _code, passkeys: _keys, ...user } = users.require(name)
+      const changed = { ...user, ...stored }
+      await users.save(changed, sessions.of(name))
+      log.info('User reset', { name })
+      return { user: this.#view(changed), ...(invitation && { invitation }) }
+    })
+  }
+
+  #resetServiceAccount(name: string, password: string | undefined): Promise<AddedUser> {
+    const { users, random, log } = this.#needs
+    if (password !== undefined) {
+      throw new RpcError(
+        'P2P_RPC_INVALID_PARAMS',
+        `Cannot set a password for ${name}: service accounts sign in with a token`,
+        { name },
+      )
+    }
+    return users.exclusive(async () => {
+      const { program, ...former } = users.require(name)
+      assert(program, `${name} must be a service account`)
+      const { user, token } = withNewToken(former, program.rights, random)
+      await users.save(user)
+      log.info('Service account reset', { name })
+      return { user: this.#view(user), token }
+    })
+  }
+
+  /**
+   * Removes a user and revokes their sessions. A user who signed in through an identity provider is only signed out.
+   * @param rest returns the grant that the user keeps instead, if any
+   * @throws {RpcError} P2P_AUTH_USER_UNKNOWN, P2P_AUTH_LAST_ADMIN
+   */
+  remove(name: string, rest?: (user: User) => Grant | undefined): Promise<void> {
+    const { users, sessions, log } = this.#needs
+    return users.exclusive(async () => {
+      const open = sessions.of(name)
+      const kept = rest?.(this.#view(users.require(name)))
+      if (kept) {
+        await users.save(withGrant(users.require(name), kept), open)
+        return log.info('User role changed', { name, ...kept })
+      }
+      if (open.length === 0 || isUserName(name)) this.#requireOtherAdmin(users.require(name))
+      await users.remove(name, open)
+      log.info('User removed', { name })
+    })
+  }
+
+  /** @throws {RpcError} P2P_RPC_INVALID_PARAMS, P2P_AUTH_USER_EXISTS, P2P_RPC_TOO_MANY_ITEMS */
+  #requireFree(name: string): void {
+    const { users } = this.#needs
+    if (!isUserName(name)) {
+      throw new RpcError(
+        'P2P_RPC_INVALID_PARAMS',
+        `User name "${name}" is invalid or reserved. Use up to 63 characters from a-z, 0-9 and ._@-`,
+        {
+          name,
+        },
+      )
+    }
+    if (users.get(name)) throw new RpcError('P2P_AUTH_USER_EXISTS', `User ${name} already exists`, { name })
+    if (users.all().length >= USERS_MAX)
+      throw new RpcError('P2P_RPC_TOO_MANY_ITEMS', `The cluster already has the maximum of ${USERS_MAX} users`)
+  }
+
+  /** Checks that another admin would still be able to sign in. @throws {RpcError} P2P_AUTH_LAST_ADMIN */
+  #requireOtherAdmin(user: StoredUser): void {
+    const isUsable = ({ role, password }: StoredUser): boolean => role === 'admin' && password !== undefined
+    if (!isUsable(user) || this.#needs.users.all().some((other) => other !== user && isUsable(other))) return
+    const { name } = user
+    const message = `${name} is the last admin with a password. Add another admin first`
+    throw new RpcError('P2P_AUTH_LAST_ADMIN', message, { name })
+  }
+
+  /** Returns a user's initial credential: the password, or an invitation to set one. */
+  async #firstCredential(name: string, password: string | undefined, by: string) {
+    const { passwords, invitations } = this.#needs
+    if (password !== undefined) return { stored: { password: await passwords.hash(password, { name, by }) } }
+    const { invitation, stored } = invitations.create()
+    return { stored: { invitation: stored }, invitation }
+  }
+
+  #view(user: StoredUser): User {
+    return {
+      name: user.name,
+      ...grantOf(user),
+      createdAtMs: user.created_at_ms,
+      createdBy: user.created_by,
+      hasPassword: user.password !== undefined,
+      hasCode: user.code !== undefined,
+      passkeys: user.passkeys?.length ?? 0,
+      sessions: this.#needs.sessions.of(user.name).length,
+      ...(user.invitation && { invitationEndsMs: user.invitation.ends_at_ms }),
+      ...(user.program && { program: user.program.rights }),
+      ...(user.services && { services: user.services }),
+    }
+  }
+}
+
+/** Gives a service account a new token, which replaces any previous token and cannot be retrieved later. */
+function withNewToken(
+  user: StoredUser,
+  rights: ServiceAccountRights,
+  random: Random,
+): { user: StoredUser; token: string } {
+  const token = newServiceAccountToken(random)
+  return { user: { ...user, program: { rights, hash: hashOfCredential(token) } }, token }
+}
+
+/**
+ * Returns the user role that represents a service account's rights. Services see this role, and so do older releases that do not support
+ * service accounts.
+ */
+function roleOfServiceAccount(rights: ServiceAccountRights): UserRole {
+  return rights === 'operator' ? 'operator' : 'viewer'
+}
+
+/** Changes the role of a user or service account. @throws {RpcError} P2P_RPC_INVALID_PARAMS if a service account would become an admin */
+function withGrant(user: StoredUser, grant: Grant): StoredUser {
+  const { name, program } = user
+  const { role } = grant
+  const { services: _services, projects: _projects, views: _views, owns: _owns, creates: _creates, ...unlimited } = user
+  requireValid(grant)
+  if (!program) return { ...unlimited, ...grant }
+  if (grant.projects) {
+    const kind = program.rights === 'agent' || program.rights === 'previews' ? program.rights : 'deploy'
+    const message = `${name} is a service account, whose projects cannot change. Create another: p2p users add NAME --program ${kind} --project PROJECT`
+    throw new RpcError('P2P_RPC_INVALID_PARAMS', message, { name })
+  }
+  if (role !== 'admin') return { ...unlimited, role, program: { ...program, rights: role } }
+  throw new RpcError('P2P_RPC_INVALID_PARAMS', `${name} is a service account, and service accounts cannot be admins`, {
+    name,
+  })
+}
+
+/** @throws {RpcError} P2P_RPC_INVALID_PARAMS */
+function requireValid({ role, projects, views = [] }: Grant): void {
+  const invalid = (message: string): RpcError => new RpcError('P2P_RPC_INVALID_PARAMS', message)
+  if (!projects && views.length > 0) throw invalid('--view adds to the projects of a member. Name those with --project')
+  if (!projects) return
+  if (role === 'admin')
+    throw invalid('An admin cannot be limited to projects. Choose the operator role, or use --all-projects instead')
+  if (projects.length + views.length > MEMBER_PROJECTS_MAX)
+    throw invalid(`A member can have at most ${MEMBER_PROJECTS_MAX} projects. Name fewer, or use --all-projects`)
+  const both = views.find((name) => projects.includes(name))
+  if (both !== undefined) throw invalid(`${both} is named by both --project and --view. Keep one of them`)
+}

@@ -1,0 +1,5 @@
+export { createTokenIssuer, type TokenIssuer } from '../tokens/token-issuer.ts'
+export { createFetchJson } from '../oidc/oidc-fetch.ts'
+export { createOidc, type Oidc } from '../oidc/oidc.ts'
+export { projectAudience } from '../rights/rights.ts'
+export { createUserServices } from './user-services.ts'

@@ -1,0 +1,277 @@
+import { RpcError } from '../../base/errors.ts'
+import { type Grant, grantOf, type Principal, seesOnlyProjects } from '../../base/cluster/identity.ts'
+import type { DeployRights } from '../../deploy/contract/rights.ts'
+import { encodePath, HostTable, parseHost } from '../../gateway/index.ts'
+import type { Audience } from '../../telemetry/contract/audience.ts'
+import { coordinatorOnly } from '../../base/cluster/coordinator-only.ts'
+import { ACCESS, type AccessRule, isAllowed, type RouteKey } from './access-table.ts'
+import { hideNames } from './hide-names.ts'
+import { projectsText, Scope } from './scope.ts'
+import type { Membership } from '../../base/cluster/member.ts'
+import type { UserServices } from '../coordinator/user-services.ts'
+import type { Projects } from '../../deploy/contract/project.ts'
+import type { Previews } from '../../pushes/contract/previews.ts'
+import type { Repositories } from '../../pushes/contract/repository.ts'
+import type { GatewayAdmin } from '../../gateway/contract/gateway-admin.ts'
+import type { ServiceBackups } from '../../backups/contract/service-backups.ts'
+
+/** The state from which rights are computed. Only the leader has the optional parts. */
+export interface RightsNeeds {
+  membership: Membership
+  people?: Pick<UserServices, 'admin'>
+  projects?: Pick<Projects, 'get' | 'list' | 'owners'>
+  previews?: Pick<Previews, 'list' | 'settings'>
+  repositories?: Pick<Repositories, 'list'>
+  gatewayAdmin?: Pick<GatewayAdmin, 'hosts'>
+  serviceBackups?: Pick<ServiceBackups, 'list'>
+}
+
+/**
+ * Decides what a caller may view and change within the routes that the access table allows. Each scope is computed from the current state, so
+ * a stream asks again for every batch. See docs/adr/0061-members.md.
+ */
+export class Rights {
+  readonly caller: Principal
+  readonly #needs: RightsNeeds
+
+  constructor(needs: RightsNeeds, caller: Principal) {
+    this.caller = caller
+    this.#needs = needs
+  }
+
+  /** Creating a project does not end the user's sessions, so their token may lack it. Every other change to the account does end them. */
+  get #user(): (Principal & { kind: 'person' }) | undefined {
+    const { caller } = this
+    if (caller.kind !== 'person') return undefined
+    // Only the leader knows an agent's projects. On any other node, it has none.
+    if (caller.rights === 'agent')
+      return { ...caller, projects: this.#needs.people?.admin.grantOf(caller.name)?.projects ?? [] }
+    const account = caller.creates && this.#needs.people?.admin.grantOf(caller.name)
+    return account?.creates ? { ...caller, ...account } : caller
+  }
+
+  /** The user's role and projects, including those that they have created since they signed in. */
+  get grant(): Grant | undefined {
+    return this.#user && grantOf(this.#user)
+  }
+
+  get isAdmin(): boolean {
+    return this.#user?.role === 'admin'
+  }
+
+  get isAgent(): boolean {
+    return this.#user?.rights === 'agent'
+  }
+
+  /** Also true for an agent, which sees what a member sees. */
+  get isMember(): boolean {
+    return this.#user?.projects !== undefined
+  }
+
+  get seesAll(): boolean {
+    return !this.#user || !(seesOnlyProjects(this.#user) || this.#user.rights === 'previews')
+  }
+
+  /** Whether the caller may use a route, and if a service is named, for that service. */
+  may(key: RouteKey, service?: string): boolean {
+    return isAllowed(key, this.caller) && (service === undefined || this.#scopeOf(key).hasService(service))
+  }
+
+  /** What the caller may view. */
+  visible(): Scope {
+    if (this.seesAll) return Scope.CLUSTER
+    const { projects, views = [] } = this.#user ?? {}
+    return projects ? this.#ofMember([...projects, ...views]) : this.own()
+  }
+
+  /** Where the caller's role or token applies. */
+  own(): Scope {
+    const { name = '', rights, projects } = this.#user ?? {}
+    if (projects) return this.#ofMember(projects)
+    return rights === 'deploy' || rights === 'previews' ? this.#ofToken(name, rights) : Scope.CLUSTER
+  }
+
+  /** Where the caller may do an owner's work. */
+  owned(): Scope {
+    if (this.isAdmin) return Scope.CLUSTER
+    const { name = 'The caller', owns = [] } = this.#user ?? {}
+    const text =
+      owns.length === 0
+        ? `${name} is neither an admin nor an owner of a project`
+        : `${name} owns only ${projectsText(owns)}`
+    return this.#ofMember(owns, text)
+  }
+
+  /** Returns the caller as a service or a host sees them: with the lowest role that they have on any of these services. */
+  actingOn(services: readonly string[]): Principal | undefined {
+    if (!this.#user?.projects) return this.caller
+    const { kind, name, role } = this.#user
+    if (services.every(this.own().hasService)) return { kind, name, role }
+    return services.every(this.visible().hasService) ? { kind, name, role: 'viewer' } : undefined
+  }
+
+  /** Returns the rights for a deploy or a rollback. A member gets those of a token for that one project. */
+  toDeploy(project: string | undefined): DeployRights {
+    const { limits, hasProject } = this.own()
+    if (!limits) return this.isAdmin ? 'admin' : 'operator'
+    const { isMember } = this
+    if (project === undefined || !hasProject(project)) return { services: isMember ? [] : limits.services }
+    const services = isMember ? (this.#needs.projects?.get(project)?.services ?? []) : limits.services
+    return { services, project, isMember: isMember && !this.isAgent, expectedProjects: expectedProjects(this.#needs) }
+  }
+
+  /**
+   * Checks the name in a route's path. What a member may not view gets the same response whether it exists or not.
+   * @throws {RpcError} P2P_RPC_ACCESS_DENIED or "not found"; P2P_HTTP_COORDINATOR_ONLY, because only the leader knows the projects
+   */
+  requireTarget(key: RouteKey, name: string): void {
+    const rule: AccessRule = ACCESS[key]
+    if (rule === 'open' || rule.scope === undefined || rule.scope === 'shared') return
+    const scope = this.#scopeOf(key)
+    if (!scope.limits || (rule.scope === 'handler' && !this.isMember)) return
+    if (!this.#needs.people) throw coordinatorOnly(this.#needs.membership, 'know the projects of users')
+    if (rule.scope === 'handler' || this.has(scope, rule.scope, name)) return
+    if (!this.isMember || !key.startsWith('GET ') || this.has(this.visible(), rule.scope, name))
+      throw scope.denial(`cannot change ${name}${rule.owners ? '. Ask its owner or an admin' : ''}`)
+    const code =
+      key.startsWith('GET /services/') || key.includes('/dashboard/')
+        ? 'P2P_SERVICE_NOT_FOUND'
+        : 'P2P_DEPLOY_UNKNOWN_SERVICE'
+    throw new RpcError(
+      rule.scope === 'host' ? 'P2P_HTTP_NOT_FOUND' : code,
+      `${name} was not found. ${this.visible().limits?.text}`,
+    )
+  }
+
+  /** Whether everything that a name may refer to is within a scope. */
+  has(scope: Scope, kind: 'service' | 'project' | 'host' | 'data', name: string): boolean {
+    if (!scope.limits || kind === 'service') return scope.hasService(name)
+    if (kind === 'project') return scope.hasProject(name)
+    if (kind === 'host') {
+      const place = parseHost(name)
+      const hosts = this.#needs.gatewayAdmin?.hosts() ?? []
+      const exact = hosts.find((host) => host.name === place.name && host.path === place.path)
+      const host = exact ?? new HostTable(hosts).find(place.name, encodePath(place.path))
+      return host !== undefined && scope.hasHost(host, hosts)
+    }
+    const named = (this.#needs.serviceBackups?.list() ?? []).filter(
+      (each) => each.name === name || each.services.includes(name),
+    )
+    return named.length > 0
+      ? named.every((each) => scope.hasDirectory(each))
+      : scope.hasService(name) || scope.hasProject(name)
+  }
+
+  /** Returns a scope as the reader of problems and alerts. */
+  audience(scope = this.visible()): Audience {
+    const { hasService, hasProject } = scope
+    return {
+      hasService,
+      hasProject,
+      hasHost: (host) => this.has(scope, 'host', host),
+      hide: (value) => this.withoutForeignNames(value),
+    }
+  }
+
+  /**
+   * Returns the project that an owner's request is for.
+   * @throws {RpcError} P2P_RPC_ACCESS_DENIED; P2P_RPC_INVALID_PARAMS if the request names none, and the caller owns several
+   */
+  ownedProject(named: string | undefined, job: string): string {
+    const { owns = [] } = this.#user ?? {}
+    const project = named ?? (owns.length === 1 ? owns[0] : undefined)
+    if (project !== undefined && owns.includes(project)) return project
+    if (project === undefined && owns.length > 0)
+      throw new RpcError('P2P_RPC_INVALID_PARAMS', `You own ${projectsText(owns)}. Name one with --project`)
+    throw this.owned().denial(
+      `cannot ${job}${project === undefined ? '' : ` for ${project}`}. Ask the project's owner or an admin`,
+    )
+  }
+
+  /**
+   * Hides the names of other projects, and of their services and hosts, in the explanations within a value.
+   * @param request what the caller has sent, whose words need no hiding
+   */
+  withoutForeignNames<Value>(value: Value, request?: unknown): Value {
+    if (this.seesAll || !this.isMember) return value
+    const scope = this.visible()
+    const { hasService, hasProject } = scope
+    const own = new Set<string>()
+    const foreign = new Set<string>()
+    for (const [service, project] of this.#needs.projects?.owners() ?? []) {
+      ;(hasService(service) ? own : foreign).add(service)
+      if (project !== undefined) (hasProject(project) ? own : foreign).add(project)
+    }
+    const hosts = this.#needs.gatewayAdmin?.hosts() ?? []
+    for (const host of hosts) (scope.hasHost(host, hosts) ? own : foreign).add(host.name)
+    return hideNames(value, foreign.difference(own), request)
+  }
+
+  #scopeOf(key: RouteKey): Scope {
+    const rule: AccessRule = ACCESS[key]
+    if (rule !== 'open' && rule.owners) return this.owned()
+    return rule === 'open' || rule.roles.includes('viewer') ? this.visible() : this.own()
+  }
+
+  #ofMember(granted: readonly string[], text = `${this.#user?.name} is limited to ${projectsText(granted)}`): Scope {
+    const projects = [...granted, ...this.#previewsOf(granted)]
+    const services = [...(this.#needs.projects?.owners() ?? [])].flatMap(([service, project = '']) =>
+      projects.includes(project) ? service : [],
+    )
+    return new Scope({
+      text,
+      isMember: true,
+      creates: this.#user?.creates === true,
+      projects,
+      services,
+      previewsOf: granted,
+    })
+  }
+
+  #ofToken(name: string, rights: 'deploy' | 'previews'): Scope {
+    const { people, previews, projects: store } = this.#needs
+    // An account that cannot be looked up has nothing.
+    const { services, projects: granted = [] } = people?.admin.limitsOf(name) ?? { services: [] }
+    if (!services) return Scope.CLUSTER
+    const isPreview = (project: string): boolean => previews?.list().some(({ runsAs }) => runsAs === project) ?? false
+    const projects = rights === 'previews' ? this.#previewsOf(granted) : granted.filter((each) => !isPreview(each))
+    const what =
+      rights === 'previews'
+        ? `the previews of ${granted.join(', ')}`
+        : projects.length > 0
+          ? projectsText(projects)
+          : services.join(', ')
+    return new Scope({
+      text: `Service account ${name} is limited to ${what || 'no services'}`,
+      projects,
+      services: [...services, ...projects.flatMap((project) => store?.get(project)?.services ?? [])],
+      previewsOf: rights === 'previews' ? granted : [],
+    })
+  }
+
+  #previewsOf(projects: readonly string[]): string[] {
+    return (this.#needs.previews?.list() ?? []).flatMap(({ project, runsAs }) =>
+      projects.includes(project) ? runsAs : [],
+    )
+  }
+}
+
+/** Returns the readers of a project's notification targets. */
+export function projectAudience(needs: RightsNeeds, project: string): Audience {
+  return new Rights(needs, { kind: 'person', name: project, role: 'viewer', projects: [project] }).audience()
+}
+
+/** Returns the projects that have a token, a member or a repository. They may not have been deployed yet. */
+export function expectedProjects({ people, repositories }: RightsNeeds): string[] {
+  return [
+    ...(people?.admin.list().flatMap((user) => user.projects ?? []) ?? []),
+    ...(repositories?.list().map(({ name }) => name) ?? []),
+  ]
+}
+
+/** Returns the projects that are deployed, are expected, or may have previews. */
+export function knownProjects(needs: RightsNeeds): string[] {
+  const deployed = needs.projects?.list().map(({ name }) => name) ?? []
+  const previewed = needs.previews?.settings().map(({ project }) => project) ?? []
+  return [...new Set([...deployed, ...previewed, ...expectedProjects(needs)])]
+}

@@ -1,5 +1,0 @@
-export { createTokenIssuer, type TokenIssuer } from '../auth/token-issuer.ts'
-export { createFetchJson } from '../users/oidc/oidc-fetch.ts'
-export { createOidc, type Oidc } from '../users/oidc/oidc.ts'
-export { projectAudience } from '../server/rights.ts'
-export { createUserServices } from '../users/user-services.ts'

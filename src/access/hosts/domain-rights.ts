@@ -3,10 +3,10 @@ import { RpcError } from '../../base/errors.ts'
 import { defaultHost } from '../../base/net/default-host.ts'
 import { ENVIRONMENTS } from '../../deploy/contract/rights.ts'
 import type { DomainGrant, Host, GatewayAdmin } from '../../gateway/contract/gateway-admin.ts'
-import { isAddress } from '../../gateway/index.ts'
-import type { Scope } from '../rights/scope.ts'
-import { knownProjects, type RightsNeeds } from '../rights/rights.ts'
 import type { Zones } from '../../gateway/contract/zones.ts'
+import { isAddress } from '../../gateway/index.ts'
+import { knownProjects, type RightsNeeds } from '../rights/rights.ts'
+import type { Scope } from '../rights/scope.ts'
 
 /** The state that says who has a domain. */
 export interface DomainNeeds extends RightsNeeds {
@@ -79,6 +79,15 @@ export function requireOwnDomain(
   throw scope.denial(`cannot add ${name}, which ${obstacle}. ${fix}`)
 }
 
+/** @throws {RpcError} P2P_GATEWAY_HOST_INVALID if a grant would give a project more than this domain */
+export function requireGrantable(domain: string): void {
+  if (domainOf(domain) !== domain)
+    throw new RpcError(
+      'P2P_GATEWAY_HOST_INVALID',
+      `A project that has the host ${domain} has all of ${domainOf(domain)}. Grant that domain instead`,
+    )
+}
+
 /**
  * Says why a name is not the caller's. The nearest domain that anyone has decides.
  * @param previewPatterns the hosts that an admin allows, if the name is for a preview. They grant their domain.
@@ -107,7 +116,7 @@ function domainObstacle(name: string, facts: DomainFacts, previewPatterns: reado
 }
 
 /** Returns the domain that a host gives its project: that of `*.shop.example` and `www.shop.example` is `shop.example`. */
-export function domainOf(name: string): string {
+function domainOf(name: string): string {
   return name.replace(/^(\*|www)\.(?=.+\.)/, '').replace(/^\*\./, '')
 }
 

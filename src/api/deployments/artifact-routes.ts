@@ -13,7 +13,7 @@ import { responses } from '../server/response-schemas.ts'
 import { BEGIN_UPLOAD_BODY, IMAGES_QUERY, LAYERS_QUERY, SEGMENTS_QUERY, UPLOAD_PART_QUERY } from './requests.ts'
 import type { Scope } from '../../access/rights/scope.ts'
 import type { Rights } from '../../access/rights/rights.ts'
-import { withoutPreview } from '../../base/services/project-index.ts'
+import { uploaderOf } from '../../access/projects/service-rights.ts'
 
 const BUNDLE_TYPE = 'application/octet-stream'
 
@@ -189,12 +189,4 @@ export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
       },
     })
   })
-}
-
-/** An upload names no service until it is complete. Until then it counts for the caller's project, or for all of them together. */
-function uploaderOf(rights: Rights): { project?: string } {
-  const { limits } = rights.own()
-  if (!limits) return {}
-  const projects = new Set([...limits.projects.map(withoutPreview), ...limits.previewsOf])
-  return { project: [...(projects.size > 0 ? projects : limits.services)].join(', ') }
 }

@@ -40,6 +40,7 @@ import {
 import type { Rights } from '../../access/rights/rights.ts'
 import { hostScope } from '../../access/hosts/host-rights.ts'
 import { hostPlanNeeds } from '../../access/hosts/deploy-hosts.ts'
+import { rightsOver } from '../../access/projects/service-rights.ts'
 
 const SERVICE = z.object({ service: SERVICE_NAME })
 const tags = ['deployments']
@@ -193,15 +194,6 @@ function registerReadRoutes(app: App, needs: RouteNeeds, { api, apiFor }: Access
       return reply.type('text/event-stream; charset=utf-8').send(events)
     },
   })
-}
-
-/** @throws {RpcError} P2P_RPC_ACCESS_DENIED if a member would create a service outside a project */
-function rightsOver(service: string, caller: Rights, needs: RouteNeeds): Pick<DeployRequest, 'rights'> {
-  const project = needs.deployments?.list([service])[0]?.deployment.project
-  if (caller.isMember && project === undefined)
-    throw caller.own().denial(`can add ${service} only by deploying its project`)
-  const rights = caller.toDeploy(project)
-  return rights === 'operator' ? {} : { rights }
 }
 
 function registerDeployRoutes(app: App, needs: RouteNeeds, api: () => Orchestrator): void {

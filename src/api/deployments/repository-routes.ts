@@ -19,51 +19,31 @@ import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
-import type { Rights } from '../../access/rights/rights.ts'
 import type { Scope } from '../../access/rights/scope.ts'
+import {
+  ownersProject,
+  requireBranch,
+  requireItsPreviews,
+  visibleRepository,
+} from '../../access/projects/repository-rights.ts'
+import { approverRank } from '../../access/projects/approvals.ts'
 
 const tags = ['deployments']
 const params = z.object({ name: PROJECT_NAME })
 const noContent = (description: string) => responses({ 204: z.undefined().register(SCHEMA_DOCS, { description }) })
 
-/**
- * Checks that an owner owns every project that the repository can affect. For an environment, that includes the original: the repository may
- * deploy its previews, and the environment's branch loses its preview.
- * @returns the original project
- */
-function ownersProject(rights: Rights, { project, environment, name }: z.output<typeof REPOSITORY_REQUEST>): string {
-  const job = environment === undefined ? 'connect a repository' : "connect an environment's repository"
-  const original = rights.ownedProject(project, job)
-  const defaultName = environment === undefined ? original : `${original}-${environment}`
-  rights.ownedProject(name ?? defaultName, job)
-  return original
-}
-
 /** Routes for the repositories whose pushes are deployed. Coordinator only. */
 export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
   const repositories = coordinatorPart(needs.repositories, needs.membership, 'watch repositories')
 
-  /** An environment's repository may deploy the previews of the original project, which its members do not have. */
   function shown(repository: RepositoryStatus, scope: Scope) {
-    return toSnakeCase(scope.hasPreviewsOf(repository.project) ? repository : { ...repository, previewPushes: [] })
+    return toSnakeCase(visibleRepository(scope, repository))
   }
 
   function find(name: string): RepositoryStatus | undefined {
     return repositories()
       .list()
       .find((each) => each.name === name)
-  }
-
-  function requireBranch(scope: Scope, name: string, branch: string | undefined): void {
-    const repository = find(name)
-    if (repository && branch !== undefined && branch !== repository.branch) scope.requirePreviews(repository.project)
-  }
-
-  /** Checks a change that also affects the previews that a repository deploys. */
-  function requireItsPreviews(scope: Scope, name: string, job: string): void {
-    const repository = find(name)
-    if (repository?.previews === undefined || scope.hasPreviewsOf(repository.project)) return
-    throw scope.denial(`cannot ${job} of ${name}, which also deploys another project's previews. Ask an admin`)
   }
 
   app.route({
@@ -119,7 +99,7 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
       response: noContent('Disconnected'),
     },
     handler: async ({ params: { name }, rights }, reply) => {
-      requireItsPreviews(rights.owned(), name, 'disconnect the repository')
+      requireItsPreviews(rights.owned(), find(name), 'disconnect the repository')
       await repositories().remove(name)
       return reply.code(204).send(undefined)
     },
@@ -137,7 +117,7 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 202: REPOSITORY }),
     },
     handler: async ({ params: { name }, body, rights }, reply) => {
-      requireBranch(rights.own(), name, body?.branch)
+      requireBranch(rights.own(), find(name), body?.branch)
       return reply.code(202).send(shown(await repositories().deploy(name, body?.branch), rights.own()))
     },
   })
@@ -156,8 +136,8 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
     },
     handler: async (request, reply) => {
       const { params, body, caller, rights } = request
-      requireBranch(rights.own(), params.name, body.branch)
-      const rank = rights.isMember ? 'member' : rights.isAdmin ? 'admin' : 'operator'
+      requireBranch(rights.own(), find(params.name), body.branch)
+      const rank = approverRank(rights)
       request.actNote = `commit ${body.commit}`
       const status = await repositories().approve(params.name, toCamelCase(body), { by: principalLabel(caller), rank })
       return reply.code(202).send(shown(status, rights.own()))
@@ -176,7 +156,7 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: PUSH_LOG }),
     },
     handler: async ({ params: { name }, query, rights }) => {
-      requireBranch(rights.own(), name, query.branch)
+      requireBranch(rights.own(), find(name), query.branch)
       const { push, log } = await repositories().log(name, query.branch, query.poll === 'true')
       // The log quotes the plan as the project's token saw it.
       const { text: lines } = rights.withoutForeignNames({ text: log.lines }, [push.branch, push.subject])
@@ -224,7 +204,7 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 202: REPOSITORY }),
     },
     handler: async ({ params: { name }, body, caller, rights }, reply) => {
-      requireItsPreviews(rights.own(), name, 'edit the stored file')
+      requireItsPreviews(rights.own(), find(name), 'edit the stored file')
       const repository = await repositories().editFile(name, body, principalLabel(caller))
       return reply.code(202).send(shown(repository, rights.own()))
     },

@@ -10,9 +10,9 @@ import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
 import { knownProjects } from '../../access/rights/rights.ts'
-import { domainOf } from '../../access/hosts/domain-rights.ts'
 import { HOST_TEXT } from './requests.ts'
 import { DOMAIN_GRANT, DOMAIN_GRANTS } from './schemas.ts'
+import { requireGrantable } from '../../access/hosts/domain-rights.ts'
 
 const tags = ['hosts']
 
@@ -57,11 +57,7 @@ export function registerDomainRoutes(app: App, needs: RouteNeeds): void {
     },
     handler: async ({ params: { domain: typed, project }, caller }) => {
       const domain = parseDefaultDomain(typed)
-      if (domainOf(domain) !== domain)
-        throw new RpcError(
-          'P2P_GATEWAY_HOST_INVALID',
-          `A project that has the host ${domain} has all of ${domainOf(domain)}. Grant that domain instead`,
-        )
+      requireGrantable(domain)
       const grant = { domain, project, by: principalLabel(caller), atMs: needs.clock.wallMs() }
       await admin().domainGrants.add(grant)
       return viewOf(grant, knownProjects(needs))

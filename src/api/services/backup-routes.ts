@@ -30,8 +30,8 @@ import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { responses } from '../server/response-schemas.ts'
-import type { Rights } from '../../access/rights/rights.ts'
 import type { Scope } from '../../access/rights/scope.ts'
+import { restoreLimit } from '../../access/projects/service-rights.ts'
 
 const ONE = { tags: ['deployments'], params: z.object({ name: SERVICE_NAME }) }
 const DEFAULT = { tags: ONE.tags, response: responses({ 200: DEFAULT_BACKUPS }) }
@@ -49,12 +49,6 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
     api()
       .list()
       .filter((directory) => scope.hasDirectory(directory))
-
-  /** Returns an owner's limit. A name outside it gets the same response whether it exists or not. */
-  function limitOf(rights: Rights, ...names: (string | undefined)[]): Scope | undefined {
-    for (const name of names) if (name !== undefined) rights.requireTarget('POST /api/backups/{name}/restore', name)
-    return rights.isAdmin ? undefined : rights.owned()
-  }
 
   app.route({
     method: 'GET',
@@ -171,7 +165,7 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
     },
     handler: async (request, reply) => {
       const { params, body, caller } = request
-      const limit = limitOf(request.rights, body.into)
+      const limit = restoreLimit(request.rights, body.into)
       request.actNote = `${body.id} into ${body.into ?? params.name}`
       return reply.code(202).send(await restores().restoreDirectory(params.name, body, principalLabel(caller), limit))
     },
@@ -242,7 +236,7 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: RESTORE_PLAN }),
     },
     handler: async ({ body, rights }) => {
-      const limit = limitOf(rights, body.name, body.into)
+      const limit = restoreLimit(rights, body.name, body.into)
       return restores().planRestore(body, limit)
     },
   })
@@ -258,7 +252,7 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
     },
     handler: async (request, reply) => {
       const { body, caller } = request
-      const limit = limitOf(request.rights, body.name, body.into)
+      const limit = restoreLimit(request.rights, body.name, body.into)
       request.actNote = `${body.id ?? 'the newest backup'} of ${body.name} into ${body.into ?? body.name}`
       return reply.code(202).send(toSnakeCase(await restores().restore(body, principalLabel(caller), limit)))
     },

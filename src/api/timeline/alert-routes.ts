@@ -8,7 +8,6 @@ import {
   ALERTS,
   SILENCE,
   SILENCE_REQUEST,
-  type SilenceWire,
   TARGET_REQUEST,
 } from '../../telemetry/contract/alert-schemas.ts'
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
@@ -16,36 +15,15 @@ import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses } from '../server/response-schemas.ts'
 import { ACKNOWLEDGE_ALERT_BODY, TEST_ALERTS_BODY } from './requests.ts'
-import { coversSilence, sourcesFor } from '../../access/rights/scoped-sources.ts'
-import { knownProjects, type Rights } from '../../access/rights/rights.ts'
+import { sourcesFor } from '../../access/rights/scoped-sources.ts'
+import { knownProjects } from '../../access/rights/rights.ts'
+import { requireOwnAlerts, targetsNamed } from '../../access/projects/alert-rights.ts'
 
 const TAGS = ['alerts']
 
 /** Routes for alerts, acknowledgements, silences and notification targets. Coordinator only. */
 export function registerAlertRoutes(app: App, needs: RouteNeeds): void {
   const alerts = coordinatorPart(needs.alerts, needs.membership, 'manage alerts')
-
-  /** @throws {RpcError} P2P_RPC_ACCESS_DENIED if a member's choice could match an alert of another project */
-  function requireOwn(rights: Rights, choice: Pick<SilenceWire, 'service' | 'alert_id'> = {}): void {
-    const scope = rights.own()
-    if (coversSilence(needs, rights, scope, choice)) return
-    throw scope.denial('can handle only the alerts there. Name one of those alerts or services')
-  }
-
-  /** Returns the targets that a name may mean for the caller. An owner may omit the project. Without a name, those of the caller's own level. */
-  function targetsNamed(rights: Rights, name: string | undefined): string[] {
-    const { hasProject } = rights.owned()
-    const all = alerts()
-      .list()
-      .targets.filter(({ project }) => !rights.isMember || hasProject(project))
-    if (name === undefined)
-      return all.flatMap((each) => (rights.isMember || each.project === undefined ? each.name : []))
-    const found = all.filter(
-      (each) => each.name === name || (rights.isMember && each.name === `${each.project}/${name}`),
-    )
-    if (found.length === 1) return found.map((each) => each.name)
-    throw new RpcError('P2P_HTTP_NOT_FOUND', `Notification target "${name}" not found. Use a name from: p2p alerts`)
-  }
 
   app.route({
     method: 'GET',
@@ -70,7 +48,7 @@ export function registerAlertRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: DONE }),
     },
     handler: async ({ body: { id, note }, caller, rights }) => {
-      requireOwn(rights, { alert_id: id })
+      requireOwnAlerts(needs, rights, { alert_id: id })
       if (await alerts().acknowledge(id, principalLabel(caller), note)) return { success: true as const }
       throw new RpcError('P2P_HTTP_NOT_FOUND', `Alert ${id} is not firing`)
     },
@@ -87,7 +65,7 @@ export function registerAlertRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 201: SILENCE }),
     },
     handler: async ({ body, caller, rights }, reply) => {
-      requireOwn(rights, body)
+      requireOwnAlerts(needs, rights, body)
       return reply.code(201).send(await alerts().silence(body, principalLabel(caller)))
     },
   })
@@ -103,7 +81,8 @@ export function registerAlertRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: DONE }),
     },
     handler: async ({ params: { id }, rights }) => {
-      requireOwn(
+      requireOwnAlerts(
+        needs,
         rights,
         alerts()
           .list()
@@ -155,7 +134,7 @@ export function registerAlertRoutes(app: App, needs: RouteNeeds): void {
       response: responses({ 200: DONE }),
     },
     handler: async ({ params: { name }, rights }) => {
-      for (const each of targetsNamed(rights, name)) await alerts().removeTarget(each)
+      for (const each of targetsNamed(alerts(), rights, name)) await alerts().removeTarget(each)
       return { success: true as const }
     },
   })
@@ -173,7 +152,7 @@ export function registerAlertRoutes(app: App, needs: RouteNeeds): void {
     handler: async ({ body: { target }, rights }, reply) => {
       if (rights.isMember && !rights.grant?.owns)
         throw rights.owned().denial("cannot send a test notification. Ask the project's owner or an admin")
-      const targets = targetsNamed(rights, target)
+      const targets = targetsNamed(alerts(), rights, target)
       const gone = new AbortController()
       reply.raw.once('close', () => gone.abort())
       return alerts().test(targets, gone.signal)

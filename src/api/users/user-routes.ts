@@ -10,12 +10,9 @@ import { toSnakeCase } from '../../base/json/field-names.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { responses } from '../server/response-schemas.ts'
 import { ADD_USER_BODY, RESET_USER_BODY, SET_USER_ROLE_BODY } from './requests.ts'
-import { knownProjects } from '../../access/rights/rights.ts'
 import { coversSilence } from '../../access/rights/scoped-sources.ts'
-import { didYouMean } from '../../base/text/did-you-mean.ts'
-import { changedGrant, requestedGrant } from '../../access/accounts/requested-grant.ts'
+import { changedGrant, requestedGrant, requireKnownProjects } from '../../access/accounts/requested-grant.ts'
 import { OwnedMembers } from '../../access/accounts/owned-members.ts'
-import { RpcError } from '../../base/errors.ts'
 
 const NAME = z.object({ name: z.string().min(1).max(63) })
 
@@ -28,25 +25,6 @@ export function registerUserRoutes(app: App, needs: RouteNeeds): void {
     ...(invitation && { invitation: toSnakeCase(invitation) }),
     ...(token !== undefined && { token }),
   })
-
-  /** @throws {RpcError} P2P_RPC_INVALID_PARAMS */
-  function requireKnown({ projects, views = [], allow_new: allowsNew }: z.output<typeof SET_USER_ROLE_BODY>): void {
-    const known = [
-      ...knownProjects(needs),
-      ...admin()
-        .list()
-        .flatMap((user) => user.views ?? []),
-    ]
-    const project = [...(projects ?? []), ...views].find((name) => name !== '*' && !known.includes(name))
-    if (project === undefined || allowsNew) return
-    const meant = didYouMean(project, known)
-    const hint = meant === undefined ? 'List the projects with p2p projects.' : `Did you mean ${meant}?`
-    throw new RpcError(
-      'P2P_RPC_INVALID_PARAMS',
-      `Unknown project ${project}. ${hint} To grant it before its first deploy, add --allow-new`,
-      { project },
-    )
-  }
 
   app.route({
     method: 'GET',
@@ -84,7 +62,7 @@ export function registerUserRoutes(app: App, needs: RouteNeeds): void {
       const by = principalLabel(caller)
       const services = 'services' in body ? body.services : undefined
       const projects = 'projects' in body ? body.projects : undefined
-      if ('role' in body) requireKnown(body)
+      if ('role' in body) requireKnownProjects(needs, admin().list(), body)
       const created =
         'program' in body
           ? await admin().addServiceAccount({ name: body.name, rights: body.program, services, projects }, by)
@@ -113,7 +91,7 @@ export function registerUserRoutes(app: App, needs: RouteNeeds): void {
       const { params, body, rights } = request
       const members = OwnedMembers.of(rights)
       members?.requireChangeable(params.name, admin().list(), body)
-      requireKnown(body)
+      requireKnownProjects(needs, admin().list(), body)
       const user = await admin().changeGrant(params.name, (current) =>
         members ? members.changed(current, body) : changedGrant(current, body),
       )

@@ -7,104 +7,68 @@ import { formatHost, parseHost } from '../host-name.ts'
 import { HostTable } from '../host-table.ts'
 import type { HostPlanNeeds } from './host-plan-needs.ts'
 
-/** Adds the changes of hosts to a project's plan, and the reasons why the caller may not make them. */
+/** What a host adds to the plan of its service. */
+interface Remark extends Partial<Pick<DeployPlan, 'changes' | 'refusals' | 'warnings'>> {
+  service: string
+}
+
+/** A project's request, and the hosts as they are before it. */
+interface Planning {
+  needs: HostPlanNeeds
+  request: ProjectRequest
+  /** The hosts of previews that the project may take. */
+  yieldingHosts: Host[]
+  /** All the other hosts of the cluster. */
+  existing: Host[]
+  /** Routes requests among `existing`. */
+  table: HostTable
+  /** The project's services, whether or not the request lists them. */
+  ownServices: readonly string[]
+  /** The project's services that the request does not list. */
+  unlistedServices: readonly string[]
+  /** The hosts whose sticky sessions a deploy has turned on. */
+  stickyHosts: readonly string[]
+}
+
+/** The plan for the hosts that a request lists. `first` is routed before the rollouts, and `last` after them. */
+interface ListedPlan {
+  /** Includes the hosts that do not change. */
+  routes: HostRoute[]
+  first: HostRoute[]
+  last: HostRoute[]
+  remarks: Remark[]
+}
+
+/** The plan for the hosts that route to the project's services, but that the request does not list. */
+interface UnlistedPlan {
+  removed: string[]
+  /** The hosts of earlier deploys that still belong to the project. */
+  kept: HostRoute[]
+  /** Warnings for the whole project. */
+  warnings: string[]
+  remarks: Remark[]
+}
+
+/**
+ * Adds the changes of hosts to a project's plan, and the reasons why the caller may not make them. It changes no host.
+ * @returns the plan to show, and the steps that a deploy would take
+ */
 export async function planHosts(
   needs: HostPlanNeeds,
   request: ProjectRequest,
-  found: ProjectPlan,
+  plan: ProjectPlan,
 ): Promise<{ plan: ProjectPlan; steps: HostSteps }> {
-  const yielding = needs.permissions.yieldingServices(request)
-  const { existing = [], ofPreviews = [] } = Object.groupBy(needs.admin.hosts(), ({ service = '' }) =>
-    yielding.includes(service) ? 'ofPreviews' : 'existing',
-  )
-  const withoutPreviews = { hosts: () => existing }
-  const table = new HostTable(existing)
-  const own = [...request.services.map(({ service }) => service), ...found.unlisted]
-  const remarks: ({ service: string } & Partial<Pick<DeployPlan, 'changes' | 'refusals' | 'warnings'>>)[] = []
-  const first = [] as HostRoute[]
-  const last = [] as HostRoute[]
-  const listed = [] as HostRoute[]
-  const stickyHosts = needs.projects?.stickyHosts(request.project) ?? []
-  for (const { service, hosts = [] } of request.services) {
-    for (const { host: written, login, sticky: wanted } of hosts) {
-      try {
-        const place = parseHost(written)
-        const host = formatHost(place)
-        const current = existing.find((each) => formatHost(each) === host)
-        if (listed.some((route) => route.host === host))
-          throw new P2PError('P2P_GATEWAY_HOST_TAKEN', `${host} is listed twice: keep one entry`)
-        listed.push({ host, service, login, ...(wanted !== undefined && { sticky: wanted }) })
-        const sticky = stickyChange(current, wanted, stickyHosts.includes(host))
-        const changes = changesOf(current, { host, service, login, sticky })
-        if (changes.length === 0 && sticky === undefined) continue
-        // Sticky sessions open nothing, so whoever may route the host may set them.
-        const change = await needs.permissions.permittedChange(
-          { host, service, ...(login !== undefined && { login }) },
-          withoutPreviews,
-        )
-        const displaces = ofPreviews.flatMap((each) => (each.name === place.name ? (each.service ?? []) : []))
-        await needs.admin.setHost(change, {
-          dryRun: true,
-          move: (!current && displaces.length > 0) || own.includes(current?.service ?? ''),
-        })
-        const served = table.find(place.name, place.path)
-        const route = { host, service, login, ...(displaces.length > 0 && { displaces }) }
-        const steps = served && served.service !== service ? last : first
-        // The previous version may need sticky sessions until it has been replaced, but a new login must not wait.
-        const isDeferred = steps === first && current?.sticky && sticky === false
-        if (isDeferred) last.push({ host, service, sticky })
-        if (!isDeferred) steps.push({ ...route, ...(sticky !== undefined && { sticky }) })
-        else if (changes.length > 1) first.push(route)
-        const hold = current ? undefined : needs.zones?.holdOf(place.name, request.preview !== undefined)
-        remarks.push({
-          service,
-          changes,
-          warnings: displaces
-            .map((other) => `it takes ${place.name} from the preview's service ${other}`)
-            .concat(hold ?? []),
-        })
-      } catch (error) {
-        if (!(error instanceof P2PError)) throw error
-        remarks.push({ service, refusals: [{ code: error.code, message: error.message, key: 'hosts' }] })
-      }
-    }
+  const planning = beginPlanning(needs, request, plan.unlisted)
+  const listed = await planListedHosts(planning)
+  const unlisted = planUnlistedHosts(planning, listed.routes)
+
+  const services = addRemarks(plan.services, [...listed.remarks, ...unlisted.remarks])
+  const warnings = [...plan.warnings, ...unlisted.warnings]
+  const owned = [...listed.routes, ...unlisted.kept]
+  return {
+    plan: { ...plan, services, warnings },
+    steps: { first: listed.first, last: listed.last, removed: unlisted.removed, owned },
   }
-  const recorded = needs.projects?.get(request.project)?.hosts ?? []
-  const removed = [] as string[]
-  const kept = [] as HostRoute[]
-  const warnings = [...found.warnings]
-  for (const { service = '', ...place } of existing) {
-    const host = formatHost(place)
-    if (!own.includes(service) || listed.some((route) => route.host === host)) continue
-    const isOfUnlisted = found.unlisted.includes(service)
-    // A rollback and a push leave the hosts that were added by hand.
-    const isFormer =
-      recorded.includes(host) || (request.prune && !request.rollback && (!request.push || request.preview))
-    const isUnwanted = isOfUnlisted ? request.prune : request.isComplete && isFormer
-    const obstacle = isUnwanted ? needs.permissions.removalObstacle(table, existing, place.name) : undefined
-    const isRemoved = isUnwanted && obstacle === undefined
-    if (obstacle !== undefined) warnings.push(`${host} is not removed, because ${obstacle}: p2p hosts remove ${host}`)
-    if (isRemoved) removed.push(host)
-    else if (recorded.includes(host)) kept.push({ host, service, ...(stickyHosts.includes(host) && { sticky: true }) })
-    if (isRemoved) remarks.push({ service, changes: [{ path: 'host', from: host }] })
-    else if (request.isComplete && !request.rollback && !isOfUnlisted && !isUnwanted)
-      remarks.push({
-        service,
-        warnings: [
-          `${host} also routes to it. Add it to "hosts", or ${request.push ? `run p2p hosts remove ${host}` : 'use --prune to remove it'}`,
-        ],
-      })
-  }
-  const services = found.services.map((plan) => {
-    const added = remarks.filter(({ service }) => service === plan.service)
-    return {
-      ...plan,
-      changes: [...plan.changes, ...added.flatMap(({ changes = [] }) => changes)],
-      refusals: [...plan.refusals, ...added.flatMap(({ refusals = [] }) => refusals)],
-      warnings: [...plan.warnings, ...added.flatMap(({ warnings = [] }) => warnings)],
-    }
-  })
-  return { plan: { ...found, services, warnings }, steps: { first, last, removed, owned: [...listed, ...kept] } }
 }
 
 /**
@@ -132,6 +96,171 @@ export async function planServiceHosts(
     ;(isUnchanged || (isFirstDeploy && !served) ? first : last).push({ ...route, login, host: formatHost(change) })
   }
   return { first, last }
+}
+
+function beginPlanning(needs: HostPlanNeeds, request: ProjectRequest, unlistedServices: readonly string[]): Planning {
+  const yieldingServices = needs.permissions.yieldingServices(request)
+  const isYielding = (host: Host): boolean => yieldingServices.includes(host.service ?? '')
+  const hosts = needs.admin.hosts()
+  const existing = hosts.filter((host) => !isYielding(host))
+
+  return {
+    needs,
+    request,
+    yieldingHosts: hosts.filter(isYielding),
+    existing,
+    table: new HostTable(existing),
+    ownServices: [...request.services.map(({ service }) => service), ...unlistedServices],
+    unlistedServices,
+    stickyHosts: needs.projects?.stickyHosts(request.project) ?? [],
+  }
+}
+
+/** A host that cannot be routed becomes a refusal of its service, so that one plan reports every problem. */
+async function planListedHosts(planning: Planning): Promise<ListedPlan> {
+  const plan: ListedPlan = { routes: [], first: [], last: [], remarks: [] }
+
+  for (const { service, hosts = [] } of planning.request.services) {
+    for (const { host, login, sticky } of hosts) {
+      try {
+        const place = parseHost(host)
+        const route: HostRoute = { host: formatHost(place), service, login }
+        if (sticky !== undefined) route.sticky = sticky
+        if (plan.routes.some((earlier) => earlier.host === route.host))
+          throw new P2PError('P2P_GATEWAY_HOST_TAKEN', `${route.host} is listed twice: keep one entry`)
+
+        plan.routes.push(route)
+        await planRoute(planning, plan, route, place)
+      } catch (error) {
+        if (!(error instanceof P2PError)) throw error
+        plan.remarks.push({ service, refusals: [{ code: error.code, message: error.message, key: 'hosts' }] })
+      }
+    }
+  }
+  return plan
+}
+
+/**
+ * Adds the steps and the remark for one listed host to `plan`, unless the host is already as requested.
+ * @throws {P2PError} if the caller may not make the change, or the change is invalid
+ */
+async function planRoute(
+  planning: Planning,
+  plan: ListedPlan,
+  requested: HostRoute,
+  place: Pick<Host, 'name' | 'path'>,
+): Promise<void> {
+  const { needs, request, existing, table, stickyHosts, yieldingHosts } = planning
+  const { host, service, login } = requested
+  const current = existing.find((each) => formatHost(each) === host)
+  const sticky = stickyChange(current, requested.sticky, stickyHosts.includes(host))
+  const changes = changesOf(current, { host, service, login, sticky })
+  if (changes.length === 0 && sticky === undefined) return
+
+  const route: HostRoute = { host, service, login }
+  const displaces = yieldingHosts.filter(({ name }) => name === place.name).flatMap((each) => each.service ?? [])
+  if (displaces.length > 0) route.displaces = displaces
+  await requireRoutable(planning, route, current)
+
+  const served = table.find(place.name, place.path)
+  const step = sticky === undefined ? route : { ...route, sticky }
+  if (served && served.service !== service) {
+    // The present target keeps its requests until the rollouts have succeeded.
+    plan.last.push(step)
+  } else if (current?.sticky && sticky === false) {
+    // The previous version may need sticky sessions until it has been replaced, but a new login must not wait.
+    plan.last.push({ host, service, sticky })
+    const hasOtherChanges = changes.length > 1
+    if (hasOtherChanges) plan.first.push(route)
+  } else {
+    plan.first.push(step)
+  }
+
+  const warnings = displaces.map((other) => `it takes ${place.name} from the preview's service ${other}`)
+  const dnsWarning = current ? undefined : needs.zones?.holdOf(place.name, request.preview !== undefined)
+  if (dnsWarning !== undefined) warnings.push(dnsWarning)
+  plan.remarks.push({ service, changes, warnings })
+}
+
+/** Checks the caller's permission for a route, and then tries the change without storing it. */
+async function requireRoutable(
+  { needs, existing, ownServices }: Planning,
+  route: HostRoute,
+  current: Host | undefined,
+): Promise<void> {
+  // Sticky sessions open nothing, so whoever may route the host may set them.
+  const checked: HostRoute = { host: route.host, service: route.service }
+  if (route.login !== undefined) checked.login = route.login
+  const change = await needs.permissions.permittedChange(checked, { hosts: () => existing })
+
+  const takesFromPreview = !current && route.displaces !== undefined
+  const staysInProject = ownServices.includes(current?.service ?? '')
+  await needs.admin.setHost(change, { dryRun: true, move: takesFromPreview || staysInProject })
+}
+
+/** Decides for each of the project's hosts that the request does not list whether it is removed or stays. */
+function planUnlistedHosts(planning: Planning, listed: readonly HostRoute[]): UnlistedPlan {
+  const { needs, request, existing, table, ownServices, stickyHosts } = planning
+  const deployedHosts = needs.projects?.get(request.project)?.hosts ?? []
+  const plan: UnlistedPlan = { removed: [], kept: [], warnings: [], remarks: [] }
+
+  for (const { service = '', ...place } of existing) {
+    const host = formatHost(place)
+    if (!ownServices.includes(service) || listed.some((route) => route.host === host)) continue
+
+    const isFromDeploy = deployedHosts.includes(host)
+    const action = chooseAction(planning, service, isFromDeploy)
+    if (action === 'remove') {
+      const obstacle = needs.permissions.removalObstacle(table, existing, place.name)
+      if (obstacle === undefined) {
+        plan.removed.push(host)
+        plan.remarks.push({ service, changes: [{ path: 'host', from: host }] })
+        continue
+      }
+      plan.warnings.push(`${host} is not removed, because ${obstacle}: p2p hosts remove ${host}`)
+    } else if (action === 'warn') {
+      const fix = request.push ? `run p2p hosts remove ${host}` : 'use --prune to remove it'
+      plan.remarks.push({ service, warnings: [`${host} also routes to it. Add it to "hosts", or ${fix}`] })
+    }
+
+    if (isFromDeploy) {
+      const route: HostRoute = { host, service }
+      if (stickyHosts.includes(host)) route.sticky = true
+      plan.kept.push(route)
+    }
+  }
+  return plan
+}
+
+/**
+ * Says what a request asks for a host that it does not list. `warn` keeps the host and reports it.
+ * @param isFromDeploy whether an earlier deploy listed the host. Otherwise, a user added it by hand.
+ */
+function chooseAction(
+  { request, unlistedServices }: Planning,
+  service: string,
+  isFromDeploy: boolean,
+): 'remove' | 'warn' | 'keep' {
+  if (unlistedServices.includes(service)) return request.prune ? 'remove' : 'keep'
+  if (!request.isComplete) return 'keep'
+  if (isFromDeploy) return 'remove'
+
+  // A rollback and a push leave the hosts that were added by hand, unless the push is for a preview.
+  if (request.rollback) return 'keep'
+  if (request.push && !request.preview) return 'warn'
+  return request.prune ? 'remove' : 'warn'
+}
+
+function addRemarks(services: ProjectPlan['services'], remarks: readonly Remark[]): ProjectPlan['services'] {
+  return services.map((plan) => {
+    const added = remarks.filter(({ service }) => service === plan.service)
+    return {
+      ...plan,
+      changes: [...plan.changes, ...added.flatMap(({ changes = [] }) => changes)],
+      refusals: [...plan.refusals, ...added.flatMap(({ refusals = [] }) => refusals)],
+      warnings: [...plan.warnings, ...added.flatMap(({ warnings = [] }) => warnings)],
+    }
+  })
 }
 
 /**

@@ -255,6 +255,13 @@ test('each process loads only the modules it needs', () => {
     'src/node/index.ts',
     /\/coordinator\/|\/etcd\/|\/log-store\.ts$|\/metrics-dashboard\.ts$|\/dashboard-schemas\.ts$/,
   )
+  mayNotLoad('src/node/index.ts', /^src\/access\/(?!tokens|rights)|^src\/gateway\/hosts\//)
+  assert.deepEqual(wrong, [])
+})
+
+test('only src/api/ imports the web framework', () => {
+  const others = sources('src').filter((file) => !file.startsWith('src/api/'))
+  const wrong = others.filter((file) => importsOf(file).some((name) => /^@?fastify/.test(name)))
   assert.deepEqual(wrong, [])
 })
 

@@ -7,6 +7,7 @@ import { dirname, join } from 'node:path'
 interface Line {
   crash?: string
   expected?: string
+  flags?: string
 }
 
 /** Test machines that have a root directory of their own still share this one. */
@@ -30,9 +31,9 @@ export function takeUnexpectedCrashes(file: string): string[] {
   rmSync(dirname(file), { recursive: true })
 
   const lines = text.split('\n').filter(Boolean).map(parseLine)
-  const patterns = lines.flatMap(({ expected }) => (expected === undefined ? [] : new RegExp(expected)))
+  const patterns = lines.flatMap(({ expected, flags }) => (expected === undefined ? [] : new RegExp(expected, flags)))
   const crashes = new Set(lines.flatMap(({ crash }) => crash ?? []))
-  return [...crashes].filter((crash) => !patterns.some((pattern) => pattern.test(crash)))
+  return [...crashes].filter((crash) => !patterns.some((pattern) => crash.match(pattern)))
 }
 
 function parseLine(text: string): Line {

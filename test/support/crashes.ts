@@ -9,7 +9,7 @@ export const CRASH_REPORTING = { [CRASH_FILE_VARIABLE]: process.env[CRASH_FILE_V
 /** Allows a crash that the test causes on purpose. The pattern is matched against `SOURCE: ERROR`, and applies to the whole test process. */
 export function expectCrash(pattern: RegExp): void {
   const file = process.env[CRASH_FILE_VARIABLE]
-  if (file) appendFileSync(file, `${JSON.stringify({ expected: pattern.source })}\n`)
+  if (file) appendFileSync(file, `${JSON.stringify({ expected: pattern.source, flags: pattern.flags })}\n`)
 }
 
 /** The last line that Node.js prints when a process dies of an exception. */

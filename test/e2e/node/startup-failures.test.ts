@@ -3,6 +3,7 @@ import { chmodSync, mkdirSync, renameSync, rmdirSync, rmSync, writeFileSync } fr
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { expectCrash } from '../../support/crashes.ts'
 import { freePort, type Home, makeHome, p2p, startNode } from '../support/node-process.ts'
 
 /** Runs a coordinator once, so that its key file and vault exist. */
@@ -109,6 +110,7 @@ test('startup failures report their cause and exit code, and lose no data', asyn
 })
 
 test('failed services are listed with their reason, and the node keeps running', async (t) => {
+  expectCrash(/^service rejects#.*stray/s)
   const home = makeHome(t, ['inventory'])
   const broken: Record<string, string> = {
     throws: "throw new Error('no database here')\n",

@@ -3,6 +3,7 @@ import { describe, test } from 'node:test'
 import { readdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import type { InstanceFacts } from '../../../src/runtime/index.ts'
+import { expectCrash } from '../../support/crashes.ts'
 import { eventually } from '../support/node-process.ts'
 import { isAlive, service, type ServiceNode, startServices } from '../support/service-node.ts'
 
@@ -54,6 +55,7 @@ describe('an instance that exits', () => {
   })
 
   test('because a timer throws affects no other process and reports the location', async (t) => {
+    expectCrash(/^service bomb#.*(boom|nobody looks)/s)
     const node = await startServices(t, {
       'bomb/main.ts': service(
         'bomb',
@@ -528,6 +530,7 @@ describe('a person', () => {
 })
 
 test('a service in a thread runs and crashes independently of its node', async (t) => {
+  expectCrash(/^service thread#.*boom/s)
   const node = await startServices(t, {
     'thread/main.ts': service(
       'thread',

@@ -108,8 +108,8 @@ function isDirectoryTaken(
   const { service, project } = deployment
   const isOtherProject = project !== undefined && project !== record.project
 
-  const holdsVolumes = Object.keys(record.volumes).length > 0
-  if (holdsVolumes) {
+  const hasVolumes = Object.keys(record.volumes).length > 0
+  if (hasVolumes) {
     // The volumes belong to another project, or to all services of this one.
     if (isOtherProject || service === sharedDirectoryOf(record.project)) return true
     // A program can write to its own data directory, and so could replace the volumes in it.

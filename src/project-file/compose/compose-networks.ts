@@ -9,11 +9,11 @@ const PORTS_MAX = 512
 const NOT_HTTP = /^tcp(22|25|53|443|8443|9443)(-|$)/
 
 /** How a service is connected. `none`, `host` and `own` are outside the project's network. */
-export type Connection =
+export type NetworkAttachment =
   { mode: 'none' | 'host' | 'own' } | { mode: 'project' | 'shared'; network: NonNullable<ContainerProgram['network']> }
 
 /** @param nameOf returns a Compose service's name in the cluster */
-export function connectionOf(context: ProjectContext, key: string, nameOf: (key: string) => string): Connection {
+export function connectionOf(context: ProjectContext, key: string, nameOf: (key: string) => string): NetworkAttachment {
   const { project, refuse } = context
   const mode = project.services[key]?.network_mode || undefined
   if (mode === 'none' || mode === 'host') return { mode }
@@ -81,7 +81,7 @@ export function portsOf(
   { refuse, note, owners }: ProjectContext,
   key: string,
   service: ComposeService,
-  connection: Connection,
+  connection: NetworkAttachment,
 ) {
   const outer: Record<string, number> = {}
   const inner: Record<string, string> = {}

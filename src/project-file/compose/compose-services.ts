@@ -6,7 +6,7 @@ import { escapePlaceholders } from '../../runtime/index.ts'
 import { type ContainerProgram, type Manifest, manifestProblems, privilegesOf } from '../../service/index.ts'
 import { imageOf, withoutNulls } from './compose-build.ts'
 import { type ComposeProject, type ComposeService, refusal } from './compose-file.ts'
-import { type Connection, connectionOf, portsOf, possibleProxies } from './compose-networks.ts'
+import { type NetworkAttachment, connectionOf, portsOf, possibleProxies } from './compose-networks.ts'
 import { engineOptionsOf, megabytes, sourceKeyOf, splitMounts } from './compose-options.ts'
 import { ComposeStorage, type ProjectContext } from './compose-storage.ts'
 
@@ -40,7 +40,7 @@ interface ResolvedService extends Pick<ProjectService, 'key' | 'name' | 'secrets
   /** Whether another service waits for this one to complete. */
   isJob: boolean
   storage: ComposeStorage
-  connection: Connection
+  connection: NetworkAttachment
   ports: ReturnType<typeof portsOf>
   engineOptions: ContainerProgram
 }

@@ -5,9 +5,8 @@
  */
 import { statSync } from 'node:fs'
 import { basename, resolve } from 'node:path'
-import { createInterface } from 'node:readline'
 import { P2PError } from '../../base/errors.ts'
-import { useCrashExitCode } from '../../platform/os/index.ts'
+import { useCrashExitCode, createLineReader } from '../../platform/os/index.ts'
 import type { FileReport } from '../../pushes/contract/stored-file.ts'
 import { forPush } from '../../pushes/contract/push-text.ts'
 import type { PushClientInput } from '../../pushes/contract/repository.ts'
@@ -18,7 +17,7 @@ import { projectFileOf, readProject } from '../../project-file/project/read-proj
 
 useCrashExitCode()
 
-const lines = createInterface({ input: process.stdin })[Symbol.asyncIterator]()
+const lines = createLineReader({ input: process.stdin })[Symbol.asyncIterator]()
 const input = JSON.parse(Buffer.from(String((await lines.next()).value), 'base64').toString()) as PushClientInput
 const { token, variables, project, path = '.', preview } = input
 

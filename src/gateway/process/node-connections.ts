@@ -1,7 +1,7 @@
-import { createInterface } from 'node:readline'
 import { messageOf, TransportError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Clock } from '../../base/time.ts'
+import { createLineReader } from '../../platform/os/index.ts'
 import type { GatewaySettings, ServiceNode } from '../contract/gateway-settings.ts'
 import { TunnelPool } from '../tunnel/tunnel-pool.ts'
 import {
@@ -51,10 +51,9 @@ export class NodeConnections {
         return dialNode(needs, node, this.#settings, detoursMax > 0)
       },
       onConnection(connection, nodeId) {
-        createInterface({ input: connection.follow(DRAINING_PATH) })
-          // readline re-emits the stream's errors, and an unhandled error would crash the process.
-          .on('error', () => {})
-          .on('line', (instance) => needs.onDraining(nodeId, instance))
+        createLineReader({ input: connection.follow(DRAINING_PATH) }).on('line', (instance) =>
+          needs.onDraining(nodeId, instance),
+        )
       },
     })
   }

@@ -3,6 +3,7 @@ export { type Child, type ChildExit, runChild, startChild, tryChild } from './ch
 export { commandExtensions, invocationOf, shellCommand, terminalCommand } from './commands.ts'
 export { isExecutableFile, portableMode, restrictToOwner } from './file-access.ts'
 export { ignoreWriteErrors } from './ignore-write-errors.ts'
+export { createLineReader } from './line-reader.ts'
 export { closeGracefully, connectLocally, firstOf, LOCALHOST } from './local-connection.ts'
 export {
   asWorkload,

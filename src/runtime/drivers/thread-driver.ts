@@ -68,9 +68,9 @@ export class ThreadDriver implements Driver {
 function endOf(worker: Worker, memoryMb: number | undefined): Promise<RunExit> {
   return new Promise((resolve) => {
     let failure: RunExit | undefined
-    worker.once('error', (error: NodeJS.ErrnoException) => {
+    worker.on('error', (error: NodeJS.ErrnoException) => {
       const isOutOfMemory = error.code === 'ERR_WORKER_OUT_OF_MEMORY'
-      failure = { cause: 'fault', reason: isOutOfMemory ? outOfMemory(memoryMb) : messageOf(error), isOutOfMemory }
+      failure ??= { cause: 'fault', reason: isOutOfMemory ? outOfMemory(memoryMb) : messageOf(error), isOutOfMemory }
     })
     worker.once('exit', (code) => {
       resolve(failure ?? { cause: code === 0 ? 'done' : 'fault', reason: `thread exited with code ${code}` })

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http'
-import { createInterface } from 'node:readline'
 import { text } from 'node:stream/consumers'
 import { withDeadline } from '../../base/time.ts'
+import { createLineReader } from '../../platform/os/index.ts'
 import { type Endpoint, localEndpoint, remoteEndpoint, type TlsFiles } from './endpoint.ts'
 import { connectionFailure, EtcdError, type Failure, type EtcdFailureKind, responseFailure } from './failure.ts'
 import type { EtcdNeeds } from './needs.ts'
@@ -75,8 +75,7 @@ class JsonClient implements EtcdClient {
     const options = { isRepeatable: true, signal }
     const input = await this.#request(`/v3/${method}`, JSON.stringify(body), options, async (response) => response)
     try {
-      // readline re-emits the stream's errors even after the loop has ended.
-      for await (const line of createInterface({ input, signal }).on('error', () => {}))
+      for await (const line of createLineReader({ input, signal }))
         if (line !== '') yield resultOf(line, this.isExternal) as T
     } finally {
       input.destroy()

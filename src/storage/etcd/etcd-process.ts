@@ -1,8 +1,7 @@
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
 import { messageOf } from '../../base/errors.ts'
 import { delay } from '../../base/time.ts'
-import { startChild } from '../../platform/os/index.ts'
+import { startChild, createLineReader } from '../../platform/os/index.ts'
 import type { EtcdClient } from './client.ts'
 import { CLIENT_SOCKET } from './endpoint.ts'
 import { etcdUnavailable } from './errors.ts'
@@ -80,8 +79,7 @@ export async function startEtcd(
   })
   let knownCause: string | undefined
   let lastLine = 'no output'
-  // readline re-emits the pipe's errors, which would crash this process. The exit is still reported.
-  const lines = createInterface({ input: child.stderr }).on('error', () => {})
+  const lines = createLineReader({ input: child.stderr })
   lines.on('line', (line) => {
     knownCause = causeIn(line) ?? knownCause
     const message = summaryOf(line)

@@ -1,6 +1,6 @@
 import { lstat, readdir, readlink } from 'node:fs/promises'
 import { join, posix } from 'node:path'
-import { createInterface } from 'node:readline'
+import { createLineReader } from '../../../platform/os/index.ts'
 import { type EngineClient, EngineError, type EngineRequest } from '../../../runtime/index.ts'
 
 /** Well below a service's 1024, but enough for a build to finish on a busy node. */
@@ -69,8 +69,7 @@ export async function requestBuild(
     const query = { buildargs, labels, nocache: !usesCache, ...request.query }
     const response = await client.open('POST', '/build', { ...request, query, signal })
     const images: string[] = []
-    // Even after the loop has ended, readline re-emits the stream's errors, and an unhandled error would crash the node.
-    for await (const line of createInterface({ input: response, crlfDelay: Infinity }).on('error', () => {})) {
+    for await (const line of createLineReader({ input: response, crlfDelay: Infinity })) {
       const { stream, aux, errorDetail } = JSON.parse(line || '{}') as BuildMessage
       if (stream) onOutput(stream)
       if (typeof aux === 'string') onProgress?.(Buffer.from(aux, 'base64'))

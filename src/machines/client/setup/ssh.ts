@@ -1,11 +1,10 @@
 import { createReadStream } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
 import { PassThrough, Readable } from 'node:stream'
 import { CliError } from '../../../base/errors.ts'
 import { systemCode } from '../../../base/system/system-errors.ts'
-import { runChild, startChild } from '../../../platform/os/index.ts'
+import { runChild, startChild, createLineReader } from '../../../platform/os/index.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { packageRoot } from '../../../client/package-root.ts'
 import { plain } from '../../../client/terminal/style.ts'
@@ -195,8 +194,7 @@ export class SshConnection {
     })
     let output = ''
     let hasScriptRun = false
-    // readline re-emits the pipe's errors, which would crash this process. The exit is still reported.
-    const lines = createInterface({ input: child.stdout }).on('error', () => {})
+    const lines = createLineReader({ input: child.stdout })
     lines.on('line', (line) => {
       hasScriptRun ||= line.includes('p2p-fact ') || line.endsWith(IS_ROOT)
       output = hasScriptRun ? '' : `${output}${line}\n`.slice(-ERROR_CHARACTERS_MAX)

@@ -98,7 +98,7 @@ function inOrderOfValue(a: Candidate, b: Candidate): number {
   return failedFirst(a, b) || dataFirst || oldestFirst(a, b) || a.seconds - b.seconds || byId(a, b)
 }
 
-function failedFirst(a: Candidate, b: Candidate): number {
+export function failedFirst(a: Candidate, b: Candidate): number {
   return Number(b.lastResult?.outcome === 'failed') - Number(a.lastResult?.outcome === 'failed')
 }
 

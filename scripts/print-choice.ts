@@ -32,6 +32,7 @@ export function chooseAndExplain(tests: readonly SlowTest[], isWanted: (test: Sl
   for (const reason of REASONS)
     console.log(`  ${reason}: ${summarise(chosen.filter((test) => reasons.get(test) === reason))}`)
   console.log(`Chosen: ${summarise(chosen)}. Left out: ${summarise(leftOut)}.`)
+  console.log('These times are sums; three or four tests run at once.')
   console.log('To run more: npm test -- FEATURE, or npm run test:full -- all\n')
   return chosen
 }
@@ -52,8 +53,8 @@ export function printNotStarted(tests: readonly SlowTest[]): void {
   if (tests.length === 0) return
 
   console.log(`\nLeft out for lack of time (${summarise(tests)}):`)
-  for (const test of tests) printTest(test)
-  console.log('Their results are unknown. Use --resume to run what has not passed.')
+  for (const test of tests) printTest(test, test.lastResult?.outcome === 'failed' ? 'failed last time' : undefined)
+  console.log('Use --resume to run what has not passed.')
 }
 
 function summarise(tests: readonly SlowTest[]): string {

@@ -15,7 +15,7 @@ export type Measurement = Pick<TestResult, 'outcome' | 'seconds' | 'retries'>
 
 export interface SlowRunNeeds {
   elapsedSeconds(): number
-  /** Called when the last process of a test has ended, and again after each retry. */
+  /** Called when a process of a test has failed or the last one has ended, and again after each retry. */
   record(test: SlowTest, measurement: Measurement): void
 }
 
@@ -74,12 +74,12 @@ export class SlowRun implements RunHooks {
 
     if (progress.results.has(result.job)) progress.retries++
     progress.results.set(result.job, result)
-    if (progress.results.size < progress.jobs.length) return
 
     const results = [...progress.results.values()]
     const outcome = outcomeOf(results, progress.hasSkippedJobs)
     // A part of a test can show that the test fails, but not that it passes.
-    if (progress.test.isPartial && outcome !== 'failed') return
+    const isComplete = !progress.test.isPartial && results.length === progress.jobs.length
+    if (!isComplete && outcome !== 'failed') return
 
     const seconds = Math.ceil(results.reduce((sum, each) => sum + each.seconds, 0))
     this.#needs.record(progress.test, { outcome, seconds, retries: progress.retries })

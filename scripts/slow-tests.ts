@@ -1,7 +1,7 @@
 /* Lists the tests that `npm test` leaves out, with their estimates, the programs that they need and the processes that run them. */
 import { readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import type { Candidate } from './choose-tests.ts'
+import { type Candidate, failedFirst } from './choose-tests.ts'
 import { needsOf, SCENARIOS } from './fault-scenarios.ts'
 import { featureOf } from './features.ts'
 import { APPS } from './gallery.ts'
@@ -61,8 +61,8 @@ export interface SlowTest extends Candidate {
 type Definition = Pick<SlowTest, 'id' | 'file' | 'scenario' | 'platforms' | 'isOnlyRepeated'>
 
 /**
- * Lists the longest test first, because starting it last would leave processors idle. The estimates and last results are the committed ones, so
- * a commit always gets the same choice and the same shards.
+ * Lists failed tests first, and then the longest, because starting those last would leave processors idle. The estimates and last results are
+ * the committed ones, so a commit always gets the same choice and the same shards.
  */
 export function slowTests(): SlowTest[] {
   const results = readCommittedResults()
@@ -80,7 +80,7 @@ export function slowTests(): SlowTest[] {
     const seconds = lastResult?.estimate ?? lastResult?.seconds ?? defaultSeconds(definition)
     return { ...definition, feature, isCore: CORE.includes(id), isData: isDataTest(file), seconds, lastResult }
   })
-  return tests.sort((a, b) => b.seconds - a.seconds)
+  return tests.sort((a, b) => failedFirst(a, b) || b.seconds - a.seconds)
 }
 
 function fileDefinitions(): Definition[] {

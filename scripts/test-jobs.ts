@@ -158,12 +158,21 @@ export async function runJob(job: Job): Promise<JobResult> {
   const crashes = takeUnexpectedCrashes(crashFile)
   for (const crash of crashes) appendFileSync(file, `\nCRASH in ${crash}\n`)
   if (signal) appendFileSync(file, `\nThe process was killed by ${signal}.\n`)
+  // A test that calls process.exit(0), or a filter that matches nothing, also ends with exit code 0.
+  const isIncomplete =
+    code === 0 && args.includes('--test-reporter=spec') && !hasFinishedTests(readFileSync(file, 'utf8'))
+  if (isIncomplete) appendFileSync(file, '\nThe process ran no test, or exited before its tests had finished.\n')
   stopFollowing?.()
 
   const output = readFileSync(file, 'utf8')
   rmSync(directory, { recursive: true })
   const hasCrashed = crashes.length > 0
-  return { job, hasPassed: code === 0 && !hasCrashed, hasCrashed, seconds, output }
+  return { job, hasPassed: code === 0 && !isIncomplete && !hasCrashed, hasCrashed, seconds, output }
+}
+
+/** Whether the reporter has printed its summary, after at least one test or suite that passed or was skipped. */
+function hasFinishedTests(output: string): boolean {
+  return /^ℹ fail 0$/m.test(output) && /^ℹ pass [1-9]|^ *﹣ /m.test(output)
 }
 
 /** Prints a file as it grows. @returns a function that prints the rest and stops */
@@ -181,9 +190,18 @@ function followOutput(file: string): () => void {
 
 /** Returns the tests that were skipped and passed in no other job, such as a repeat in a sandbox. */
 export function neverRun(results: readonly Pick<JobResult, 'output'>[]): string[] {
-  const titles = (line: RegExp): Set<string> =>
-    new Set(results.flatMap(({ output }) => [...output.matchAll(line)].map(([, title = '']) => title)))
-  return [...titles(/^ *﹣ (.*) \([\d.]+ms\) #/gm).difference(titles(/^ *✔ (.*) \([\d.]+ms\)$/gm))]
+  const skipped = new Set<string>()
+  const passed = new Set<string>()
+  for (const { output } of results) {
+    const titles = (line: RegExp): Set<string> => new Set([...output.matchAll(line)].map(([, title = '']) => title))
+    const skippedHere = titles(/^ *﹣ (.*) \([\d.]+ms\) #/gm)
+    // Within one job, a title that both passed and was skipped belongs to two tests.
+    const passedHere = titles(/^ *✔ (.*) \([\d.]+ms\)$/gm).difference(skippedHere)
+
+    for (const title of skippedHere) skipped.add(title)
+    for (const title of passedHere) passed.add(title)
+  }
+  return [...skipped.difference(passed)]
 }
 
 export function printSummary(results: readonly JobResult[]): void {

@@ -32,7 +32,14 @@ export function readResults(path = RESULTS_PATH): TestResults {
 /** Returns the results as they were committed. Unlike the file, they do not change while tests run. */
 export function readCommittedResults(): TestResults {
   const text = readCommittedFile(RESULTS_FILE)
-  return text === undefined ? readResults() : parseResults(text)
+  if (text === undefined) return readResults()
+
+  try {
+    return parseResults(text)
+  } catch {
+    // The file either has been repaired since, or gives the same error with the right line number.
+    return readResults()
+  }
 }
 
 /** Replaces a test's result, and drops those of tests that no longer exist. */

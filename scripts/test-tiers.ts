@@ -7,7 +7,11 @@ import { type Job, TEST_TIMEOUT_MS } from './test-jobs.ts'
 
 const root = resolve(import.meta.dirname, '..')
 
-export const TEST_FLAGS = ['--conditions=source', `--test-timeout=${TEST_TIMEOUT_MS}`]
+const TEST_FLAGS = [
+  '--conditions=source',
+  `--import=${import.meta.resolve('./test-preload.ts')}`,
+  `--test-timeout=${TEST_TIMEOUT_MS}`,
+]
 
 const QUICK = [
   'test/e2e/node/main-job.test.ts',

@@ -1,8 +1,12 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { test } from 'node:test'
-import { retryFailed, runJob } from '../scripts/test-jobs.ts'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { neverRun, retryFailed, runJob } from '../scripts/test-jobs.ts'
+import { fileJob } from '../scripts/test-tiers.ts'
 import { EXIT_CRASHED } from '../src/platform/os/index.ts'
+import { temporaryDirectory } from './support/temporary-directory.ts'
 
 const IMPORTS = `
 import { reportCrash, useCrashExitCode } from './src/platform/os/report-crash.ts'
@@ -36,3 +40,31 @@ for (const fault of [`setTimeout(() => { throw new Error('planted') })`, `Promis
     assert.match(output, /CRASH in machine: [^]*Error: planted/)
   })
 }
+
+function runTestFile(t: TestContext, source: string) {
+  const file = join(temporaryDirectory(t), 'a.test.mjs')
+  writeFileSync(file, `import { test } from 'node:test'\nimport { setTimeout } from 'node:timers/promises'\n${source}`)
+  return runJob(fileJob(file, {}))
+}
+
+test("a rejection in the test's own process is a crash, but a failed check is not", async (t) => {
+  const rejected = await runTestFile(t, `test('a', () => { Promise.reject(new Error('stray')); return setTimeout(1) })`)
+  assert.equal(rejected.hasCrashed, true)
+
+  const failed = await runTestFile(t, `test('a', async () => { throw new Error('wrong') })`)
+  assert.deepEqual([failed.hasPassed, failed.hasCrashed], [false, false])
+})
+
+test('exit code 0 is not a pass if the process ran no test or ended early', async (t) => {
+  for (const source of ['', `test('a', () => {}); test('b', () => setTimeout(50).then(() => process.exit(0)))`]) {
+    const { hasPassed, output } = await runTestFile(t, source)
+    assert.equal(hasPassed, false)
+    assert.match(output, /ran no test, or exited before/)
+  }
+})
+
+test('a skipped test is noticed although another with its title has passed', async (t) => {
+  const result = await runTestFile(t, `test('a', () => {}); test.skip('a', () => {})`)
+  assert.equal(result.hasPassed, true)
+  assert.deepEqual(neverRun([result]), ['a'])
+})

@@ -7,7 +7,7 @@ import type { Logger } from '../base/logging/log.ts'
 import { ownValue } from '../base/json/own-value.ts'
 import type { Random } from '../base/random.ts'
 import { type Clock, delay, type Timer } from '../base/time.ts'
-import { reportCrash } from '../platform/os/index.ts'
+import { reportCrash, reportFatalSignal } from '../platform/os/index.ts'
 import type { ShimClient } from '../runtime/index.ts'
 import type { Gateway } from './contract/gateway-admin.ts'
 import type { GatewayTraffic } from './contract/host-traffic.ts'
@@ -225,6 +225,7 @@ export class GatewayProcess {
       ({ code, signal }) => {
         // Until it is ready, the process does not catch errors, so it exits instead of logging them.
         if (code === 1) reportCrash('gateway', 'exited with code 1')
+        reportFatalSignal('gateway', signal)
         onExit(signal ? `killed by ${signal}` : `exited with code ${code}`, signal ?? `exit code ${code}`)
       },
       (error: unknown) => onExit(messageOf(error)),

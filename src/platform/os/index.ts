@@ -13,7 +13,14 @@ export {
   setOomScore,
   workloadOomScore,
 } from './oom-score.ts'
-export { CRASH_FILE_VARIABLE, EXIT_CRASHED, reportCrash, reportOwnCrashes, useCrashExitCode } from './report-crash.ts'
+export {
+  CRASH_FILE_VARIABLE,
+  EXIT_CRASHED,
+  reportCrash,
+  reportFatalSignal,
+  reportOwnCrashes,
+  useCrashExitCode,
+} from './report-crash.ts'
 export { canReplaceProcess, needsSupervisor, replaceProcess, supervise } from './replace-process.ts'
 export { runScript } from './run-script.ts'
 export { openWindowsGroup, type WindowsGroup } from './windows-group.ts'

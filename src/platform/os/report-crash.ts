@@ -10,6 +10,9 @@ export const CRASH_FILE_VARIABLE = 'P2P_TEST_CRASH_FILE'
 /** The exit code of one of our own tools after a crash: EX_SOFTWARE of sysexits.h. */
 export const EXIT_CRASHED = 70
 
+/** A process that dies of these, as when its heap is full, cannot report its own crash. */
+const CRASH_SIGNALS = new Set(['SIGABRT', 'SIGBUS', 'SIGILL', 'SIGSEGV', 'SIGTRAP'])
+
 /** @param source the process or thread that crashed, such as `gateway` */
 export function reportCrash(source: string, error: unknown): void {
   const file = process.env[CRASH_FILE_VARIABLE]
@@ -21,6 +24,11 @@ export function reportCrash(source: string, error: unknown): void {
   } catch {
     // The test has ended and removed the file. Throwing here would replace the original error.
   }
+}
+
+/** Reports the exit of a child if its signal means a crash. */
+export function reportFatalSignal(source: string, signal: NodeJS.Signals | null): void {
+  if (signal && CRASH_SIGNALS.has(signal)) reportCrash(source, `killed by ${signal}`)
 }
 
 /** Reports this process's uncaught exceptions, without handling them. Unhandled rejections count too, unless they have a listener. */

@@ -5,7 +5,7 @@ import {
   type Child,
   type ChildExit,
   protectFromOomKiller,
-  reportCrash,
+  reportFatalSignal,
   startChild,
 } from '../../../platform/os/index.ts'
 import { OrphanGuard } from '../../processes/orphan-guard.ts'
@@ -14,8 +14,6 @@ import { isRestartPaused, publishNodeState } from '../runtime-files.ts'
 import { ShimServer } from './shim-server.ts'
 
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
-/** A process that dies of these, as when its heap is full, cannot report its own crash. */
-const CRASH_SIGNALS = new Set(['SIGABRT', 'SIGBUS', 'SIGILL', 'SIGSEGV', 'SIGTRAP'])
 const EXIT_INTERRUPTED = 130
 /** As in the node, a second signal within this time belongs to the same Ctrl-C. */
 const ECHO_MS_MAX = 500
@@ -68,7 +66,7 @@ export async function runShim(): Promise<never> {
     // Only the first node process inherits the release. Later ones select it themselves, which picks up an upgrade or a rollback.
     delete env['P2P_PROGRAM']
     exit = await exitOf(node, guard)
-    if (exit.signal && CRASH_SIGNALS.has(exit.signal)) reportCrash('node', `killed by ${exit.signal}`)
+    reportFatalSignal('node', exit.signal)
     node = undefined
     await server.disconnected
     clearTimeout(recovery)

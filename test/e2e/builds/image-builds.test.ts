@@ -15,6 +15,7 @@ import { DESCRIBE, writeGeneratedBuild } from '../support/generated-builds.ts'
 import { isLeftOut } from '../support/left-out.ts'
 import { type Cleanup, eventually, makeHome, p2p, p2pRunner } from '../support/node-process.ts'
 import { pushImage, startRegistry } from '../support/registry.ts'
+import { delayFailedBuilds } from '../support/slow-engine.ts'
 
 const ADDRESS = [10, 99, 0, 1]
 const TOKEN = 'the-value-of-the-token'
@@ -46,9 +47,10 @@ test('a node builds a Dockerfile', { skip: NO_ENGINE || isLeftOut('loop devices'
   const registry = await startRegistry(t, cwd)
   const { config, layers } = await busyboxImage()
   const { digest } = await pushImage(`${registry}/base`, '1', { config: JSON.parse(config), layers })
+  const builderSocket = await delayFailedBuilds(t, builder.socketPath)
   const cluster = await startCluster(t, home, {
     config: { container_engine: `unix://${runner.socketPath}`, rate_limit_enabled: false },
-    workers: { builder: { container_engine: `unix://${builder.socketPath}` } },
+    workers: { builder: { container_engine: `unix://${builderSocket}` } },
   })
   await p2pRunner({ cwd })('login', '--credential-file', cluster.operatorFile)
   const folder = join(cwd, 'site')
@@ -265,6 +267,8 @@ FROM ${registry}/unused
     assert.match(await deploy(build), /Using Docker's classic builder, because/)
     assert.match(await page(), / third\n/)
     await assert.rejects(deploy(withStep('')), /Dockerfile:2: COPY --chmod needs BuildKit, which cannot run here/)
+    // Only the classic builder uses the engine's own socket, whose response to a failed build ends late.
+    await assert.rejects(deploy({ inline: `FROM ${base}\nVOLUME /data\nRUN false` }), /code:? 1\b/)
     execFileSync('umount', ['/usr/sbin/dockerd'])
   })
 

@@ -14,14 +14,14 @@ export interface Candidate {
   lastResult?: TestResult | undefined
 }
 
-/** In the order in which the tests start. A machine that always runs out of time must still get through the rotation. */
 export const REASONS = ['core', 'rotation', 'changed'] as const
 
 export type Reason = (typeof REASONS)[number]
 
 /**
  * The core and the rotation make up one half of the budget, and the changed features get the other. What they do not need goes to the rotation.
- * @returns the chosen tests, each with the reason
+ * @returns the chosen tests with their reasons, in the order in which they should start. If time runs out, the rotation has still moved on, and
+ * every changed feature has had about the same share.
  */
 export function chooseTests<T extends Candidate>(
   tests: readonly T[],

@@ -16,7 +16,7 @@ export function chooseAndExplain(tests: readonly SlowTest[], isWanted: (test: Sl
   }
 
   const reasons = chooseTests(tests, changed)
-  const chosen = REASONS.flatMap((reason) => tests.filter((test) => isWanted(test) && reasons.get(test) === reason))
+  const chosen = [...reasons.keys()].filter(isWanted)
   const leftOut = tests.filter((test) => isWanted(test) && !reasons.has(test))
 
   for (const [feature, ofFeature] of Map.groupBy(

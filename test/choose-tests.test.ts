@@ -84,6 +84,13 @@ test('changed features get equal shares, and a small one leaves the rest of its 
   assert.ok(Math.abs(totalSeconds(of('a')) - totalSeconds(of('b'))) <= 100)
 })
 
+test('a run that is cut short has still tested every changed feature', () => {
+  const tests = [...CORE, ...candidates('long', 100, 100), ...candidates('short', 900, 10)]
+  const chosen = [...chooseTests(tests, new Set(['long', 'short']))]
+  const started = chosen.filter(([, reason]) => reason === 'changed').slice(0, 22)
+  assert.equal(started.filter(([{ feature }]) => feature === 'long').length, 2)
+})
+
 test("a feature's data tests go before its other tests", () => {
   const tests = [...candidates('a', 400, 20), ...candidates('a', 10, 100, { isData: true }), ...candidates('b', 9, 500)]
   assert.equal(choose(tests, 'a')('a').filter(({ isData }) => isData).length, 10)

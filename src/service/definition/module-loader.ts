@@ -91,7 +91,7 @@ export function locationOf(error: unknown, folder: string): string | undefined {
   if (typeof error !== 'object' || error === null) return undefined
   const fromBuild = firstBuildError(error)?.location
   if (fromBuild) return `${relativeTo(folder, fromBuild.file)}:${fromBuild.line}:${fromBuild.column + 1}`
-  const real = realpathSync(folder)
+  const real = realPathIfPresent(folder)
   for (const line of String((error as Error).stack).split('\n')) {
     const match = /(file:\/\/\S+?|\/[^\s()]+?|[A-Za-z]:\\[^\s()]+?):(\d+)(?::(\d+))?\)?$/.exec(line.trim())
     if (!match) continue
@@ -113,6 +113,15 @@ export function messageWithLocation(error: unknown, folder: string | undefined):
 /** Returns the first error that esbuild reported. */
 function firstBuildError(error: unknown): { text?: string; location?: Location | null } | undefined {
   return (error as { errors?: readonly { text?: string; location?: Location | null }[] } | undefined)?.errors?.[0]
+}
+
+/** A service may have failed because its folder is gone, and describing that failure must not throw. */
+function realPathIfPresent(folder: string): string {
+  try {
+    return realpathSync(folder)
+  } catch {
+    return folder
+  }
 }
 
 function relativeTo(folder: string, path: string): string {

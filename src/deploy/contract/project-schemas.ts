@@ -3,6 +3,7 @@ import { DATABASE_LOGINS } from '../../base/services/databases.ts'
 import { USER_ROLES } from '../../base/cluster/identity.ts'
 import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { BACKUP_SETTINGS } from '../../backups/contract/service-backups.ts'
+import { COMPARISON } from './comparison.ts'
 import { OPERATION, OPERATION_STATE, STEP_STATE } from './operation-schemas.ts'
 import { DEPLOY_PLAN, DEPLOY_REQUEST, PROJECT_NAME, ROLLOUT, SERVICE_NAME, SOURCE } from './deployment-schemas.ts'
 import { BUILD } from '../../builds/contract/build.ts'
@@ -79,6 +80,10 @@ export const PROJECT_REQUEST = z.strictObject({
   prune: describe(z.boolean().optional(), 'Remove the services that are not listed, and their hosts. Data is kept'),
   file: describe(z.string().max(255).optional(), 'Name of the file that describes the project'),
   source: SOURCE.optional(),
+  lacks_commits: describe(
+    z.array(z.string().max(64)).max(PROJECT_SERVICES_MAX).optional(),
+    'The running commits that are not in the history of the new one. The plan says that they are taken back',
+  ),
   force: DEPLOY_REQUEST.shape.force,
   empty_volumes: DEPLOY_REQUEST.shape.empty_volumes,
   reason: DEPLOY_REQUEST.shape.reason,
@@ -92,6 +97,7 @@ export const PROJECT_PLAN = z
   .object({
     project: z.string(),
     services: describe(z.array(DEPLOY_PLAN), 'Each service comes after those that it depends on'),
+    comparison: COMPARISON.optional(),
     unlisted: describe(z.array(z.string()), 'Services of the project that the request does not list'),
     warnings: z.array(z.string()),
     refusals: describe(DEPLOY_PLAN.shape.refusals, 'Reasons that concern the project as a whole'),
@@ -133,6 +139,12 @@ const PROJECT_DEPLOY = z.object({
 export const REVISION = z
   .object({
     number: describe(z.int(), 'Starts at 1 for each project'),
+    kind: describe(
+      z.enum(['deploy', 'file', 'rollback', 'variables', 'secrets', 'service', 'release']).optional(),
+      '`file`: the stored file changed, but not the code. `service`: one service was changed by hand. `release`: missing release commands ran',
+    ),
+    undoes: describe(z.int().optional(), 'The revision whose change it reverses'),
+    has_migrated: describe(z.boolean().optional(), 'Whether it ran a release command that was new to the data'),
     state: describe(OPERATION_STATE, 'The result of its deploy'),
     cancelled_by: OPERATION.shape.cancelled_by,
     failures: describe(

@@ -1,6 +1,7 @@
 import { z } from 'zod'
 import type { Internal } from '../../base/json/field-names.ts'
 import { describe } from '../../base/json/schema-docs.ts'
+import { COMPARISON } from './comparison.ts'
 import { OPERATION } from './operation-schemas.ts'
 import type { DeployRights } from './rights.ts'
 
@@ -44,10 +45,12 @@ export const VARIABLES_CHANGE = z.strictObject({
     .min(1)
     .max(PROJECT_VARIABLES_MAX),
   for_previews: describe(z.boolean().optional(), 'Change the variables that its previews share'),
+  dry_run: describe(z.boolean().optional(), 'Only check the change, and return its comparison and warnings'),
 })
 
 export const VARIABLES_RESULT = z.object({
   changed: describe(z.array(z.string()), 'The names whose values differ'),
+  comparison: COMPARISON.optional(),
   warnings: z.array(z.string()),
   operation: describe(OPERATION.optional(), 'Rolls out the change. Absent if no service has to restart'),
 })

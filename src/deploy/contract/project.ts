@@ -14,11 +14,16 @@ export type ProjectStatus = Internal<typeof schemas.PROJECT>
 export type ProjectDeploy = NonNullable<ProjectStatus['deploy']>
 
 export type RevisionStatus = Internal<typeof schemas.REVISION>
+export type RevisionKind = NonNullable<RevisionStatus['kind']>
 export type ServiceDefinitions = Internal<typeof schemas.PROJECT_DEFINITIONS>['definitions']
 
 export interface ProjectRequest extends Internal<typeof schemas.PROJECT_REQUEST> {
   project: string
   rights: DeployRights
+  /** Defaults to `deploy`. */
+  kind?: RevisionKind
+  /** The revision whose change it reverses. */
+  undoes?: number
   /** What `Previews.confine` has found out about a preview's request. */
   confinement?: Pick<ProjectPlan, 'warnings' | 'refusals'> & {
     sharedSecrets: readonly string[]
@@ -69,6 +74,11 @@ export interface Projects {
   sources(project: string): { service: string; source: string }[]
   /** Returns the request that deploys an earlier revision. @throws {DeployError} P2P_DEPLOY_NO_EARLIER, P2P_DEPLOY_BUSY */
   rollbackRequest(choice: RollbackChoice): ProjectRequest
+  /**
+   * Returns the request that reverses one revision's change: a rollback for code, and otherwise the previous values.
+   * @throws {DeployError} P2P_DEPLOY_NO_EARLIER if nothing came before it, or a later change has replaced it
+   */
+  undoRequest(choice: RollbackChoice & { revision: number }): ProjectRequest
   /** Plans each service as if the secrets were set and the services before it were deployed. Changes nothing. */
   plan(request: ProjectRequest): Promise<ProjectPlan>
   /**

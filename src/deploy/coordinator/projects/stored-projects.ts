@@ -174,6 +174,10 @@ export class StoredProjects implements Projects {
     return rollbackRequest(this.#needs, choice)
   }
 
+  undoRequest({ revision, ...caller }: RollbackChoice & { revision: number }): ProjectRequest {
+    return { ...this.rollbackRequest(caller), undoes: revision }
+  }
+
   async plan(request: ProjectRequest): Promise<ProjectPlan> {
     const { plan, plans } = await planProject(this.#needs, withDatabaseSecrets(this.#needs, request))
     return { ...plan, services: await this.#needs.reviewPlan(plan.services, plans) }

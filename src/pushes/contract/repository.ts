@@ -3,6 +3,7 @@ import { z } from 'zod'
 import type { Internal } from '../../base/json/field-names.ts'
 import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import type { DatabaseVersions } from '../../base/services/databases.ts'
+import { COMPARISON } from '../../deploy/contract/comparison.ts'
 import { APPROVERS, PROJECT_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import type { ProjectPlan, ProjectRequest } from '../../deploy/contract/project.ts'
 import { type FileEdit, type NewFile, type ProjectFiles, STORED_FILE_STATE, type StoredFile } from './stored-file.ts'
@@ -70,6 +71,7 @@ export const PUSH = z
       z.object({ approver: z.enum(APPROVERS), reasons: z.array(z.string()) }).optional(),
       'What needs approval. With `failed`, nothing was deployed. With `succeeded`, everything else was. `member` is any operator of the project, and `operator` one of the whole cluster',
     ),
+    comparison: describe(COMPARISON.optional(), 'Set with `approval`: what the approval changes'),
     approved_by: z.string().optional(),
     missing_secrets: describe(z.array(z.string()).optional(), 'The secrets to set before a retry'),
     revision: describe(z.int().optional(), 'The revision of the project that it created'),

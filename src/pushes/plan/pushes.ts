@@ -129,7 +129,7 @@ export function afterAttempt(
   atMs: number,
 ): Push {
   const ended = { ...push, message, subject: subject ?? push.subject, revision, atMs, isReported: false }
-  const unasked = { approval: undefined, questions: undefined }
+  const unasked = { approval: undefined, comparison: undefined, questions: undefined }
   if (state === 'interrupted')
     return { ...ended, ...unasked, state: push.attempts < ATTEMPTS_MAX ? 'waiting' : 'failed' }
   if (skip === 'marker') return { ...ended, state, isSkipped: true, message: "The commit's message says to skip it" }

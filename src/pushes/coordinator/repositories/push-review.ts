@@ -6,13 +6,14 @@ import type { DeployPlan } from '../../../deploy/contract/deployment.ts'
 import type { ProjectPlan, ProjectRequest } from '../../../deploy/contract/project.ts'
 import { forPush } from '../../contract/push-text.ts'
 import type { PushPlanner } from '../../contract/repository.ts'
+import { boundedComparison } from '../../plan/bounded-comparison.ts'
 import type { AttemptResult, Push, PushQuestion } from '../../plan/pushes.ts'
 
 /** These keep a push within one value of the store. Further questions are asked after the first ones have been approved. */
 const ITEMS_MAX = 16
 const CHARACTERS_MAX = 1_000
 
-type Findings = Pick<Push, 'digest' | 'warnings' | 'approval' | 'questions' | 'missingSecrets'>
+type Findings = Pick<Push, 'digest' | 'warnings' | 'approval' | 'comparison' | 'questions' | 'missingSecrets'>
 
 interface ReviewNeeds {
   /** Returns the output of the job so far. */
@@ -90,6 +91,7 @@ export class PushReview implements PushPlanner {
       digest,
       questions,
       approval: approver && { approver, reasons },
+      comparison: approver && open.length > 0 && plan.comparison ? boundedComparison(plan.comparison) : undefined,
       warnings: bounded(this.#warningsOf(plan)),
       missingSecrets: bounded(failures.flatMap(({ secret }) => secret ?? [])),
     })

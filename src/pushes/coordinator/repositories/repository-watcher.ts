@@ -673,7 +673,7 @@ export function statusOfPush({
   deployedAtMs: _deployedAtMs,
   ...push
 }: Push): PushStatus {
-  return push.state === 'running' ? { ...push, approval: undefined } : push
+  return push.state === 'running' ? { ...push, approval: undefined, comparison: undefined } : push
 }
 
 /** Takes the place of a commit if there is no repository. */

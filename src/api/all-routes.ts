@@ -16,6 +16,7 @@ import { registerDashboardRoutes } from './dashboard/dashboard-routes.ts'
 import { registerNodeCheckRoute } from './deployments/node-check-route.ts'
 import { registerOperationRoutes } from './deployments/operation-routes.ts'
 import { registerCreateProjectRoute } from './deployments/create-project-route.ts'
+import { registerProjectChangeRoutes } from './deployments/project-change-routes.ts'
 import { registerProjectRoutes } from './deployments/project-routes.ts'
 import { registerDeploymentRoutes } from './deployments/deployment-routes.ts'
 import { type OpenApiSource, registerDocsRoutes } from './docs/docs-routes.ts'
@@ -69,6 +70,7 @@ export function registerRoutes(app: App, needs: RouteNeeds, openApi: OpenApiSour
   registerDashboardRoutes(app, needs)
   registerDeploymentRoutes(app, needs)
   registerProjectRoutes(app, needs)
+  registerProjectChangeRoutes(app, needs)
   registerCreateProjectRoute(app, needs)
   registerVariableRoutes(app, needs)
   registerDatabaseRoutes(app, needs)

@@ -238,6 +238,15 @@ export interface RouteSchemas {
   'POST /api/projects/{project}/plan': { body: typeof projects.PROJECT_REQUEST; response: typeof projects.PROJECT_PLAN }
   'PUT /api/projects/{project}': { body: typeof projects.PROJECT_REQUEST; response: typeof projects.PROJECT }
   'DELETE /api/projects/{project}': object
+  'GET /api/projects/{project}/migrate': {
+    query: typeof deployIn.MIGRATE_QUERY
+    response: typeof projects.PROJECT_PLAN
+  }
+  'POST /api/projects/{project}/migrate': { query: typeof deployIn.MIGRATE_QUERY; response: typeof projects.PROJECT }
+  'GET /api/projects/{project}/host-comparison': {
+    query: typeof deployIn.HOST_COMPARISON_QUERY
+    response: typeof projects.HOST_COMPARISON
+  }
   'GET /api/projects/{project}/revisions': { response: typeof projects.REVISIONS }
   'GET /api/projects/{project}/revisions/{revision}/builds': { response: typeof builds.REVISION_BUILDS }
   'GET /api/projects/{project}/rollback': {

@@ -58,6 +58,12 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
       load: () => import('./commands/deploy/plan.ts'),
     },
     {
+      name: 'migrate',
+      usage: '[options] <project>',
+      summary: 'Run the release commands that restored data lacks',
+      load: () => import('./commands/deploy/migrate.ts'),
+    },
+    {
       name: 'rollback',
       usage: '[options] <service> [generation]',
       summary: 'Roll back a project or service to an earlier version',

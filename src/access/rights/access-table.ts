@@ -224,6 +224,9 @@ export const ACCESS = {
   'GET /api/projects/{project}/revisions/{revision}/builds': { ...VIEWERS, scope: 'project', tokens: ['agent'] },
   'GET /api/projects/{project}/rollback': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'agent'] }, // shows the values of variables
   'POST /api/projects/{project}/rollback': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'agent'] },
+  'GET /api/projects/{project}/migrate': { ...OPERATORS, scope: 'project' },
+  'POST /api/projects/{project}/migrate': { ...OPERATORS, scope: 'project' },
+  'GET /api/projects/{project}/host-comparison': { ...OPERATORS, scope: 'project' },
   'POST /api/projects/{project}/stop': { ...OPERATORS, scope: 'project' },
   'POST /api/projects/{project}/start': { ...OPERATORS, scope: 'project' },
   'POST /api/projects/{project}/restart': { ...OPERATORS, scope: 'project' },

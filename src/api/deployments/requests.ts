@@ -135,3 +135,12 @@ export const FAILOVER_BODY = z.strictObject({ accept_loss: z.boolean().default(f
 export const REBUILD_BODY = z.strictObject({ node_id: z.string().max(63) })
 
 export const CREATE_PROJECT_BODY = z.strictObject({ name: PROJECT_NAME })
+
+export const MIGRATE_QUERY = z.strictObject({
+  all: describe(z.enum(['true', 'false']).optional(), 'Run every release command, even over data that is newer'),
+})
+
+export const HOST_COMPARISON_QUERY = z.strictObject({
+  host: z.string().min(1).max(1_024),
+  service: describe(z.string().max(63).optional(), 'Omit it to preview the removal of the host'),
+})

@@ -1,5 +1,6 @@
 import { z } from 'zod'
 import { describe } from '../../base/json/schema-docs.ts'
+import { COMPARISON } from '../../deploy/contract/comparison.ts'
 import { BACKUP_ID, RESTORE_BACKUP, SERVICE_BACKUP } from './service-backups.ts'
 
 const NAME = z.string().min(1).max(128)
@@ -41,6 +42,7 @@ export type RestoreRequest = z.infer<typeof RESTORE_REQUEST>
 export const RESTORE_PLAN = z.object({
   backups: describe(z.record(NAME, BACKUP_ID), 'The backup that each directory goes back to'),
   services: describe(z.array(z.string()), 'The services that are stopped meanwhile'),
+  comparison: describe(COMPARISON.optional(), 'Only for the data of a project'),
   consequences: describe(z.array(z.string()), 'Show these before asking for confirmation'),
   summary: describe(z.string(), 'What is replaced and how much is lost, in one sentence'),
   warnings: describe(z.array(z.string()), 'The consequences that must be shown even beside the summary'),

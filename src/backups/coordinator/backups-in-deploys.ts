@@ -1,3 +1,4 @@
+import { keepsFile } from '../../deploy/contract/project.ts'
 import type { DeploymentFeature } from '../../deploy/coordinator/deployment-features.ts'
 import type { ProjectFeature } from '../../deploy/coordinator/projects/project-features.ts'
 import type { DefaultBackups } from './default-backups.ts'
@@ -22,7 +23,7 @@ export function projectBackups(needs: RecoveryNeeds): ProjectFeature {
   const { state, backups } = needs
   return {
     plan(request) {
-      if (request.variables) return { finish: () => ({}) }
+      if (keepsFile(request)) return { finish: () => ({}) }
       const lost = lostDirectories(needs, request)
       return {
         revise: (preview) => withRecovery(needs, preview, lost),

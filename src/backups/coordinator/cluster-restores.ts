@@ -1,3 +1,4 @@
+import { toSnakeCase } from '../../base/json/field-names.ts'
 import type { RestoreRequest } from '../contract/restores.ts'
 import type { RestoreLimit, Restores } from '../contract/restore-operations.ts'
 import type { DataReplacements, Replacement } from './data-replacements.ts'
@@ -28,10 +29,10 @@ export function createRestores(backups: ClusterBackups, replacements: DataReplac
     if (limit) for (const part of parts) requireOwn(part, facts, limit)
     for (const part of parts) backups.requireRestorable(part)
     const replaced = parts.map(
-      ({ name: source, backup: { id }, target, nodeId, replay }): Replacement => ({
+      ({ name: source, backup: { id, time }, target, nodeId, replay }): Replacement => ({
         directory: target.name,
         nodeId,
-        backup: { name: source, id, withoutIsolation, until: replay?.until, isLatest: request.at === undefined },
+        backup: { name: source, id, time, withoutIsolation, until: replay?.until, isLatest: request.at === undefined },
       }),
     )
     return { replaced, texts, ids: Object.fromEntries(parts.map((part) => [part.name, part.backup.id])) }
@@ -44,10 +45,11 @@ export function createRestores(backups: ClusterBackups, replacements: DataReplac
     },
     planRestore(request, limit) {
       const { replaced, texts, ids } = plan(request, limit)
-      const { services, warnings } = replacements.preview(replaced)
+      const { services, warnings, comparison } = replacements.preview(replaced)
       return {
         backups: ids,
         services,
+        comparison: comparison && toSnakeCase(comparison),
         consequences: [...texts.consequences, ...warnings],
         summary: texts.summary,
         warnings: [...texts.warnings, ...warnings],

@@ -58,6 +58,8 @@ export interface BackupSource {
   /** The directory of which it is a backup. */
   name: string
   id: string
+  /** When the backup began. Absent before 3.16. */
+  time?: string
   withoutIsolation?: boolean | undefined
   /** The time up to which its log is replayed. With `isLatest`, staging replaces it with the time that the log reaches then. */
   until?: string | undefined

@@ -1,6 +1,9 @@
 import { DeployError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline } from '../../base/cluster/member.ts'
+import type { Clock } from '../../base/time.ts'
+import type { ComparisonRow } from '../../deploy/contract/comparison.ts'
+import type { PartialChanges } from '../../deploy/coordinator/projects/partial-changes.ts'
 import type { DeployRequest } from '../../deploy/contract/deployment.ts'
 import { type OperationStatus, type OperationTarget, targetOf } from '../../deploy/contract/operation.ts'
 import { deploymentOf, type ServicePlan, stopOrderOf } from '../../deploy/plan/index.ts'
@@ -22,6 +25,7 @@ import {
   type StoredOperation,
 } from '../../deploy/coordinator/operations/operation.ts'
 import type { BackupSource } from './data-actions.ts'
+import { replacementEvent } from './data-rules.ts'
 
 /* Replaces data directories: stages the new data, holds the services, swaps, checks, and on failure swaps everything back. See ADR 37. */
 
@@ -39,11 +43,13 @@ export interface Replacement {
 }
 
 export interface DataReplacementsNeeds {
+  clock: Clock
   state: DesiredState
   reconciler: Reconciler
   orchestrator: StoredOrchestrator
   mover: ServiceMover
   runner: OperationRunner
+  partialChanges: Pick<PartialChanges, 'compareRestore'>
   backups: Pick<ClusterBackups, 'lost' | 'backedUpData'>
 }
 
@@ -55,7 +61,11 @@ export class DataReplacements {
   }
 
   /** @throws {DeployError} whatever {@link begin} would */
-  preview(replacements: readonly Replacement[]): { services: string[]; warnings: string[] } {
+  preview(replacements: readonly Replacement[]): {
+    services: string[]
+    warnings: string[]
+    comparison?: ComparisonRow[]
+  } {
     const { plans, target } = this.#check(replacements)
     const running = this.#needs.runner.workingOn(target)
     const isObsolete = running !== undefined && this.#isObsolete(running, plans)
@@ -66,7 +76,11 @@ export class DataReplacements {
       const advice = backups.lost.standbyAdvice(plan, backups.backedUpData())
       if (advice !== undefined) warnings.push(`Warning: this restore also replaces the data of the standbys. ${advice}`)
     }
-    return { services: plans.map(({ service }) => service), warnings }
+    const services = plans.map(({ service }) => service)
+    if (target.scope !== 'project') return { services, warnings }
+
+    const events = replacements.map((each) => replacementEvent(each, { id: 0, atMs: this.#needs.clock.wallMs() }))
+    return { services, warnings, comparison: this.#needs.partialChanges.compareRestore(target.subject, events) }
   }
 
   /** @param plan is called again when the operation has its turn */

@@ -1,3 +1,10 @@
+import { isDeepStrictEqual } from 'node:util'
+import { type OperationTarget, targetOf } from '../../deploy/contract/operation.ts'
+import { dataAgeIn } from '../../deploy/coordinator/projects/project-state.ts'
+import { missingReleaseText } from '../../deploy/coordinator/release-command.ts'
+import type { ReleaseLog } from '../../deploy/coordinator/release-log.ts'
+import type { DataHistory, ReplacementEvent } from '../../deploy/plan/data-history.ts'
+import type { BackupSource } from './data-actions.ts'
 import { deploymentOf } from '../../deploy/plan/index.ts'
 import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
 import {
@@ -11,39 +18,86 @@ import {
 
 /* Undoes failed or cancelled restores and major upgrades, and words their results. */
 
-export function restoreRules(state: DesiredState): OperationRules {
+export function restoreRules(state: DesiredState, releaseLog: ReleaseLog): OperationRules {
   return {
     undo: undoSteps,
-    finish(operation) {
-      const { steps } = operation
-      const swaps = stepsOf(operation, 'swap')
-      const failed = steps.filter((step) => step.state === 'failed')
-      const [cause] = failed.map(failureText)
-      if (operation.state === 'succeeded') {
-        const parts = swaps.flatMap(({ backup, directory, nodeId }) => {
-          if (!backup) return []
-          const staged = stepsOf(operation, 'stage').find((step) => step.directory === directory && step.copy)
-          const { until } = staged?.backup ?? backup
-          const log = until === undefined ? '' : ` and its log up to ${until}`
-          return `backup ${backup.id} of ${backup.name}${log}${backup.name === directory ? '' : ` into ${directory}`} on ${nodeId}`
-        })
-        const stopped = stepsOf(operation, 'resume').flatMap(({ service }) => {
-          const plan = state.plan(service)
-          return plan && deploymentOf(plan).isStopped ? service : []
-        })
-        const names = stopped.length > 1 && operation.scope === 'project' ? operation.subject : stopped[0]
-        const next = names === undefined ? '' : `. Start it with: p2p start ${names}`
-        return `Restored ${parts.join(', ') || `the data of ${operation.subject}`}${next}`
-      }
-      if (keepsRestoredData(operation)) return `The data was restored, but a later step failed. ${cause}`
-      const title = operation.cancellation ? 'Not restored' : `Not restored: ${cause}`
-      const left = notPutBack(operation)
-      if (left !== undefined) return `${title}. ${left}`
-      const down = failed.filter(({ action, isUndo }) => action === 'resume' && isUndo)
-      const rest = down.map((step) => `. ${failureText(step)}`).join('')
-      return `${title}. ${operation.subject} has its previous data${rest}`
+    async finish(operation) {
+      const events = replacementsOf(operation)
+      for (const event of events) await releaseLog.add(operation, event)
+      const advice = events.length > 0 ? releaseAdvice(state, operation, releaseLog.historyOf(operation)) : []
+      return [restoreResult(state, operation), ...advice].join('. ')
     },
   }
+}
+
+/** Only a directory's own backup goes back to a time in its history. */
+export function replacementEvent(
+  { directory, backup }: { directory: string; backup?: BackupSource | undefined },
+  { id, atMs }: Pick<StoredOperation, 'id' | 'atMs'>,
+): ReplacementEvent {
+  const time = backup?.name === directory ? (backup.until ?? backup.time) : undefined
+  return {
+    kind: 'replacement',
+    operation: id,
+    atMs,
+    directory,
+    restoredToMs: time === undefined ? undefined : Date.parse(time),
+  }
+}
+
+/** Lists the directories that have other data after a restore, or may have. */
+function replacementsOf(operation: StoredOperation): ReplacementEvent[] {
+  const swaps = stepsOf(operation, 'swap')
+  if (operation.state !== 'succeeded' && !keepsRestoredData(operation)) {
+    const uncertain = notPutBack(operation) === undefined ? [] : swaps
+    return uncertain.map(({ directory }) => replacementEvent({ directory }, operation))
+  }
+
+  // Staging knows how far the log really reaches.
+  const staged = stepsOf(operation, 'stage').filter(({ copy }) => copy)
+  return swaps.map((swap) =>
+    replacementEvent(staged.find((step) => step.directory === swap.directory) ?? swap, operation),
+  )
+}
+
+/** Names the release commands that the restored data lacks. */
+function releaseAdvice(state: DesiredState, { scope, subject }: OperationTarget, dataHistory: DataHistory): string[] {
+  const all = state.plans().map((plan) => deploymentOf(plan))
+  const deployments = all.filter((each) => isDeepStrictEqual(targetOf(each), { scope, subject }))
+  return deployments.flatMap((deployment) => {
+    const age = dataAgeIn({ deployments, dataHistory }, deployment)
+    return deployment.release && age.kind === 'older' ? missingReleaseText(deployment, age.cause) : []
+  })
+}
+
+function restoreResult(state: DesiredState, operation: StoredOperation): string {
+  const { steps } = operation
+  const swaps = stepsOf(operation, 'swap')
+  const failed = steps.filter((step) => step.state === 'failed')
+  const [cause] = failed.map(failureText)
+  if (operation.state === 'succeeded') {
+    const parts = swaps.flatMap(({ backup, directory, nodeId }) => {
+      if (!backup) return []
+      const staged = stepsOf(operation, 'stage').find((step) => step.directory === directory && step.copy)
+      const { until } = staged?.backup ?? backup
+      const log = until === undefined ? '' : ` and its log up to ${until}`
+      return `backup ${backup.id} of ${backup.name}${log}${backup.name === directory ? '' : ` into ${directory}`} on ${nodeId}`
+    })
+    const stopped = stepsOf(operation, 'resume').flatMap(({ service }) => {
+      const plan = state.plan(service)
+      return plan && deploymentOf(plan).isStopped ? service : []
+    })
+    const names = stopped.length > 1 && operation.scope === 'project' ? operation.subject : stopped[0]
+    const next = names === undefined ? '' : `. Start it with: p2p start ${names}`
+    return `Restored ${parts.join(', ') || `the data of ${operation.subject}`}${next}`
+  }
+  if (keepsRestoredData(operation)) return `The data was restored, but a later step failed. ${cause}`
+  const title = operation.cancellation ? 'Not restored' : `Not restored: ${cause}`
+  const left = notPutBack(operation)
+  if (left !== undefined) return `${title}. ${left}`
+  const down = failed.filter(({ action, isUndo }) => action === 'resume' && isUndo)
+  const rest = down.map((step) => `. ${failureText(step)}`).join('')
+  return `${title}. ${operation.subject} has its previous data${rest}`
 }
 
 export const upgradeRules: OperationRules = {

@@ -6,6 +6,8 @@ import { directoriesOf } from '../../deploy/contract/volumes.ts'
 import type { OperationRunner } from '../../deploy/coordinator/operations/operation-runner.ts'
 import { busyError } from '../../deploy/coordinator/operations/operation-text.ts'
 import type { ServiceChanges } from '../../deploy/coordinator/operations/service-changes.ts'
+import type { ReleaseLog } from '../../deploy/coordinator/release-log.ts'
+import { replacementEvent } from './data-rules.ts'
 import type { StoredOrchestrator } from '../../deploy/coordinator/stored-orchestrator.ts'
 
 interface ImportsNeeds {
@@ -13,6 +15,7 @@ interface ImportsNeeds {
   runner: OperationRunner
   changes: Pick<ServiceChanges, 'targetOf'>
   backups: Pick<ClusterBackups, 'replaced'>
+  releaseLog: ReleaseLog
 }
 
 interface OpenImport {
@@ -77,8 +80,12 @@ export class Imports {
     const open = this.#open.get(service)
     context.signal.addEventListener('abort', () => open?.cancellation.abort(context.signal.reason))
     const exitCode = await context.complete(open?.exit.promise ?? Promise.resolve(undefined))
-    if (exitCode !== TRANSFER_EXIT.failed)
+    if (exitCode !== TRANSFER_EXIT.failed) {
+      const operation = context.operation()
       for (const directory of directories) await this.#needs.backups.replaced(directory, undefined)
+      for (const directory of directories.length > 0 ? directories : [service])
+        await this.#needs.releaseLog.add(operation, replacementEvent({ directory }, operation))
+    }
     this.#open.delete(service)
     if (exitCode === TRANSFER_EXIT.done) return { state: 'succeeded' }
     const kept =

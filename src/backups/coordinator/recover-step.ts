@@ -92,7 +92,11 @@ async function deployStopped({ state, orchestrator }: DataStepNeeds, context: Co
   for (const { service, request } of stepsOf(operation, 'deploy')) {
     const plan = state.plan(service)
     if (!request || (plan && !deploymentOf(plan).isStopped && orchestrator.get(service).healthy > 0)) continue
-    await orchestrator.deploy({ ...withBuiltBundle(operation, request), staysStopped: true }, operation.by)
+    await orchestrator.deploy(
+      { ...withBuiltBundle(operation, request), staysStopped: true },
+      operation.by,
+      operation.id,
+    )
   }
 }
 

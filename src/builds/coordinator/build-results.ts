@@ -35,8 +35,9 @@ export function withBuilds(
 ): Revision {
   if (!revision.builds) return revision
   const built = (planned: Deployment): Deployment => {
-    const artifact = buildOf(operation, planned.service)?.artifact
-    if (artifact === undefined) return planned
+    const { artifact, source } = buildOf(operation, planned.service) ?? {}
+    // New variables also rebuild a service that a failed deploy has left with other code than this revision's.
+    if (artifact === undefined || planned.artifact !== source) return planned
     // The bundle's manifest may have added to the deployment.
     const { generation } = stepsOf(operation, 'deploy').find(({ service }) => service === planned.service) ?? {}
     const actual = state.plan(planned.service)?.deployments.find((each) => each.generation === generation)

@@ -7,6 +7,7 @@ import { USE_NAME, USE_NAME_RULE, USE_TARGET, USE_TARGET_RULE } from '../../base
 import { VARIABLE_CHARACTERS_MAX, VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../base/text/variables.ts'
 import { GRANTED } from '../../service/contract/permissions.ts'
 import { DATABASE, REPLICATION_STATUS } from '../../databases/contract/database-schemas.ts'
+import { COMPARISON } from './comparison.ts'
 import { SOURCE_CHARACTERS_MAX } from './source.ts'
 import { CHECK_PATHS, PAGE_REPORT } from './page-schemas.ts'
 
@@ -481,6 +482,7 @@ export const DEPLOY_PLAN = z
       ),
       'Reasons why the deployment would be rejected; empty if it would be accepted',
     ),
+    comparison: describe(COMPARISON.optional(), 'Only if one service of a project is changed on its own'),
     confirmations: describe(
       z.array(z.object({ code: z.enum(['SPLITS_DATA', 'EMPTY_VOLUMES']), message: z.string() })).optional(),
       'What a user should agree to first. `SPLITS_DATA` is also a warning; `EMPTY_VOLUMES` is also a refusal, until `empty_volumes` is set. Absent before 3.5',

@@ -32,6 +32,8 @@ export interface Deployment extends Omit<Internal<typeof schemas.DEPLOYMENT>, 'e
   processGeneration: number
   /** The version of each secret, keyed by the secret's name in the cluster. Recorded so that a rollback can also restore the values. */
   secretVersions?: Readonly<Record<string, number>>
+  /** The first bundle of this code, if other variables or settings have needed another since. */
+  code?: string | undefined
   /** The variables that it gets from its project. */
   inherited?: VariableSet | undefined
   /** The uses that were set by requests. They are kept when the bundle changes. */
@@ -87,6 +89,10 @@ export interface DeployRequest extends Internal<typeof schemas.DEPLOY_REQUEST> {
   projectVariables?: VariableSet
   /** Runs the release command even if nothing has changed. */
   repeatsRelease?: boolean
+  /** What the plan of its project has decided about the release command. */
+  plannedRelease?: ReleaseDecision
+  /** Set if the bundle holds code that was deployed before, and the user has not asked to deploy that code. */
+  code?: string | undefined
   /** Whether omitted fields get their defaults instead of keeping their values. */
   isComplete?: boolean
   /** Set if the deploy of a project has checked which volumes take the place of others. */
@@ -102,6 +108,10 @@ export interface DeployRequest extends Internal<typeof schemas.DEPLOY_REQUEST> {
   /** Set if the request returns to an earlier revision of a project. Its version may then be older, and its release command does not run. */
   rollback?: { secretVersions: Readonly<Record<string, number>>; isStopped: boolean }
 }
+
+/** Whether a change runs a service's release command, and why. Only a `repeat` finds nothing new to do. */
+export type ReleaseDecision =
+  { runs: true; reason: 'new-code' | 'requested' | 'repeat' } | { runs: false; reason: 'rollback' | 'other-data' }
 
 export type Hold = NonNullable<DeploymentStatus['hold']>
 

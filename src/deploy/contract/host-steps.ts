@@ -21,6 +21,8 @@ export interface HostSteps {
   owned: readonly HostRoute[]
 }
 
+export const NO_HOST_STEPS: HostSteps = { first: [], last: [], removed: [], owned: [] }
+
 export interface RoutedHost extends Pick<HostRoute, 'host' | 'service'> {
   /** Its access rules and options, which only the gateways understand. */
   settings: object

@@ -45,7 +45,7 @@ export const OPERATION = z
     cancelled_by: describe(z.string().optional(), 'Who cancelled it. A cancelled operation ends in the state `failed`'),
     undo_release: describe(
       z.array(z.string()).optional(),
-      'The commands that return the databases to the time before its release command, if it has no revision',
+      'The commands that return the databases to the time before its release command, if it changes one service or has no revision',
     ),
     message: describe(z.string().optional(), 'Once it has ended: the result, or what is left to do'),
     by: z.string(),

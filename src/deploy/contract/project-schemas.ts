@@ -152,7 +152,7 @@ export const REVISION = z
       'Why its deploy failed. Before 3.7, this was kept only for the latest deploy',
     ),
     is_running: describe(z.boolean(), 'Whether this is the revision that the project runs'),
-    based_on: describe(z.int().optional(), 'The revision that it repeats with other project variables'),
+    based_on: describe(z.int().optional(), 'The revision whose code and file it keeps'),
     rollback_to: describe(z.int().optional(), 'The earlier revision that it repeats'),
     services: z.array(z.string()),
     changed_services: describe(z.array(z.string()), 'The services that its deploy changed or removed'),
@@ -196,6 +196,10 @@ export const PROJECT = z
         .optional(),
       'The revision that runs',
     ),
+    missing_releases: describe(
+      z.array(z.string()).optional(),
+      'The services whose data was replaced with some on which their release command has not run',
+    ),
     operation: describe(OPERATION.optional(), 'The operation in progress, or the one that this request has started'),
     deploy: describe(PROJECT_DEPLOY.optional(), 'The latest deploy that changed something'),
   })
@@ -206,3 +210,5 @@ export const PROJECTS = z.object({ projects: z.array(PROJECT) })
 export const PROJECT_DEFINITIONS = z.object({
   definitions: z.array(z.object({ service: z.string(), artifact: z.string().optional(), definition: z.string() })),
 })
+
+export const HOST_COMPARISON = z.object({ comparison: COMPARISON })

@@ -55,6 +55,15 @@ export const VARIABLES_RESULT = z.object({
   operation: describe(OPERATION.optional(), 'Rolls out the change. Absent if no service has to restart'),
 })
 
+/** A project variable, with either its value or the name of its secret. */
+export interface StoredVariable {
+  name: string
+  value?: string
+  secret?: string
+  by: string
+  changedAtMs: number
+}
+
 export type ListedVariable = Internal<typeof VARIABLE>
 export type VariablesResult = Internal<typeof VARIABLES_RESULT>
 

@@ -1,13 +1,15 @@
 import { DeployError } from '../../base/errors.ts'
 import type { Internal } from '../../base/json/field-names.ts'
-import type { DeployRequest, MoveRequest, VariableSet } from './deployment.ts'
+import type { DeployRequest, MoveRequest } from './deployment.ts'
+import type { ComparisonRow } from './comparison.ts'
+import type { SecretValue } from './secrets.ts'
 import type { HostSteps } from './host-steps.ts'
 import type { OperationStatus } from './operation.ts'
 import type * as schemas from './project-schemas.ts'
 import type { RevisionBuild } from '../../builds/contract/build.ts'
 import type { DeployRights } from './rights.ts'
 import type { ProjectLimits } from './project-limits.ts'
-import type { ProjectVariables } from './project-variables.ts'
+import type { ProjectVariables, StoredVariable } from './project-variables.ts'
 
 export type ProjectPlan = Internal<typeof schemas.PROJECT_PLAN>
 export type ProjectStatus = Internal<typeof schemas.PROJECT>
@@ -17,7 +19,16 @@ export type RevisionStatus = Internal<typeof schemas.REVISION>
 export type RevisionKind = NonNullable<RevisionStatus['kind']>
 export type ServiceDefinitions = Internal<typeof schemas.PROJECT_DEFINITIONS>['definitions']
 
-export interface ProjectRequest extends Internal<typeof schemas.PROJECT_REQUEST> {
+type SentRequest = Internal<typeof schemas.PROJECT_REQUEST>
+
+/** One service of a request. Requests that the coordinator makes itself can set more than a client can. */
+export type WantedService = Omit<SentRequest['services'][number], 'request'> & {
+  request: Omit<DeployRequest, 'service'>
+}
+
+/** Asks for the next state of a project. */
+export interface ProjectRequest extends Omit<SentRequest, 'services'> {
+  services: readonly WantedService[]
   project: string
   rights: DeployRights
   /** Defaults to `deploy`. */
@@ -35,8 +46,10 @@ export interface ProjectRequest extends Internal<typeof schemas.PROJECT_REQUEST>
   afterRevision?: number
   /** Set for a push or a proposal: what users have approved. */
   push?: { approved: readonly { service: string; message: string }[]; setsBackups: boolean }
-  /** Set if the request only changes the project's variables: the new ones, and the versions that their secrets will get. */
-  variables?: { set: VariableSet; secretVersions: Readonly<Record<string, number>> }
+  /** All the project's variables afterwards, if they change. */
+  variables?: readonly StoredVariable[]
+  /** The new values of secrets that belong to the project rather than to its file. */
+  secretValues?: readonly SecretValue[]
   /** Set if the request was made from an earlier revision. */
   rollback?: {
     to: number
@@ -79,6 +92,10 @@ export interface Projects {
    * @throws {DeployError} P2P_DEPLOY_NO_EARLIER if nothing came before it, or a later change has replaced it
    */
   undoRequest(choice: RollbackChoice & { revision: number }): ProjectRequest
+  /** Returns the request that runs the release commands that the data lacks, or all of them. */
+  releaseRequest(choice: Pick<RollbackChoice, 'project' | 'rights'> & { isForAll: boolean }): ProjectRequest
+  /** Says what routing a host to one of its services would change, or without a service, removing the host. */
+  compareHost(project: string, host: string, service: string | undefined): ComparisonRow[]
   /** Plans each service as if the secrets were set and the services before it were deployed. Changes nothing. */
   plan(request: ProjectRequest): Promise<ProjectPlan>
   /**
@@ -92,6 +109,11 @@ export interface Projects {
   move(project: string, request: MoveRequest, by: string): Promise<OperationStatus>
   /** Removes the services and hosts. Volumes and secrets are kept. @throws {DeployError} P2P_DEPLOY_REFUSED if another service needs one */
   remove(project: string, by: string): Promise<OperationStatus>
+}
+
+/** Whether a change leaves the project's file as it is, and with it the list of services, hosts and backups. */
+export function keepsFile({ kind }: Pick<ProjectRequest, 'kind'>): boolean {
+  return kind === 'variables' || kind === 'secrets' || kind === 'service' || kind === 'release'
 }
 
 /** @throws {DeployError} if the plan has refusals */

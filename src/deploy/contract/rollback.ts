@@ -26,6 +26,7 @@ export const ROLLBACK_PREVIEW = z
     ),
     summary: describe(z.string(), 'What the rollback does, in one sentence'),
     changes: DEPLOY_PLAN.shape.changes,
+    comparison: DEPLOY_PLAN.shape.comparison,
     restored: describe(
       z.array(z.string()),
       'A sentence for each replaced secret value, withdrawn secret and withdrawn access that would come back',

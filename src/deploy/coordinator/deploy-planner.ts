@@ -26,13 +26,14 @@ export class DeployPlanner {
     this.#preview = preview
   }
 
-  async plan(request: DeployRequest): Promise<DeployPlan> {
+  async plan(request: DeployRequest): Promise<PreparedDeployment> {
     const { clock, state, reviewPlan } = this.#needs
     const prepared = await this.prepare(request)
-    if (prepared.preview.refusals.length > 0) return prepared.preview
+    if (prepared.preview.refusals.length > 0) return prepared
     const current = state.plan(request.service)
     const plans = [...state.plans().filter((plan) => plan !== current), assumedPlan(current, prepared, clock.wallMs())]
-    return (await reviewPlan([prepared.preview], plans))[0] as DeployPlan
+    const [preview] = await reviewPlan([prepared.preview], plans)
+    return { ...prepared, preview: preview as DeployPlan }
   }
 
   async prepare(request: DeployRequest, assumed?: AssumedState): Promise<PreparedDeployment> {
@@ -63,9 +64,9 @@ export class DeployPlanner {
     const problems = await this.#needs.checkEngines(
       preview.nodes.filter(({ to }) => to > 0).map(({ nodeId }) => nodeId),
     )
-    if (request.force) return { deployment, preview: { ...preview, warnings: [...preview.warnings, ...problems] } }
+    if (request.force) return { ...prepared, preview: { ...preview, warnings: [...preview.warnings, ...problems] } }
     const refusals = problems.map((message) => ({ code: 'P2P_DEPLOY_REFUSED', message }))
-    return { deployment, preview: { ...preview, refusals: [...preview.refusals, ...refusals] } }
+    return { ...prepared, preview: { ...preview, refusals: [...preview.refusals, ...refusals] } }
   }
 
   /** Whether a removed service has backups, but its nodes no longer have its data. In a project, the directory's record detects a reinstalled node. */

@@ -4,6 +4,7 @@ import { ownValue } from '../../base/json/own-value.ts'
 import type { Clock } from '../../base/time.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { Deployment, DeployPlan, DeployRequest, VariableSet } from '../contract/deployment.ts'
+import { targetOf } from '../contract/operation.ts'
 import { settingTextOf } from '../contract/setting-text.ts'
 import { directoriesOf } from '../contract/volumes.ts'
 import { changeTo, deploymentOf, type PlanNode, type ServicePlan } from '../plan/index.ts'
@@ -21,6 +22,7 @@ import { type PreparedDeployment, prepareDeployment } from './prepare-deployment
 import { lostPrivateCalls } from './private-calls.ts'
 import { loginVersion } from './projects/generated-secrets.ts'
 import type { Reconciler } from './reconciler.ts'
+import type { ReleaseLog } from './release-log.ts'
 import { brokenUrlWarnings } from './url-secrets.ts'
 import { homeWarnings } from './home-warnings.ts'
 import { type EmptyStart, onceOnly, withEmptyStart, withOnlyBackups } from './volume-checks.ts'
@@ -42,6 +44,7 @@ export interface DeploymentPreviewNeeds {
   lastBackupOf: (directory: string) => string | undefined
   features: readonly DeploymentFeature[]
   limitChecks: LimitChecks
+  releaseLog: ReleaseLog
   variablesOf: (project: string | undefined) => VariableSet | undefined
 }
 
@@ -89,6 +92,7 @@ export class DeploymentPreview {
         request.projectVariables ?? this.#needs.variablesOf(request.project ?? (plan && deploymentOf(plan).project)),
       plans: assumed?.plans ?? state.plans(),
       directories: state.directories(),
+      dataHistoryOf: (deployment) => this.#needs.releaseLog.historyOf(targetOf(deployment)),
       generation: state.lastGeneration(request.service) + 1,
       nodes: reconciler.planNodes().map((node) => this.#withKnownFeatures(node, plan)),
       reports: reconciler.reports(),

@@ -40,6 +40,7 @@ export function nextDeployment(next: NextDeployment): Deployment {
     generation,
     processGeneration: generation,
     artifact,
+    code: codeFor(next),
     version: next.version,
     ...rolloutSettings(request, kept),
     ...configuration,
@@ -51,6 +52,11 @@ export function nextDeployment(next: NextDeployment): Deployment {
     reason: request.reason ?? reasonFor(base, artifact, configuration.env),
   })
   return withProcessGeneration(base, deployment)
+}
+
+function codeFor({ request, base, artifact }: NextDeployment): string | undefined {
+  const code = artifact === base?.artifact ? base.code : request.code
+  return code === artifact ? undefined : code
 }
 
 /** Decides how many instances run, where they run, and how a rollout replaces and checks them. */

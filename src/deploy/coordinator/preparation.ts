@@ -1,6 +1,7 @@
 import type { ArtifactFacts } from '../../bundles/index.ts'
-import type { DeployPlan, DeployRequest, VariableSet } from '../contract/deployment.ts'
+import type { Deployment, DeployPlan, DeployRequest, ReleaseDecision, VariableSet } from '../contract/deployment.ts'
 import type { ContractOfBundle } from './known-contracts.ts'
+import type { DataHistory } from '../plan/data-history.ts'
 import type { PlanNode, ServicePlan } from '../plan/index.ts'
 import type { DescribedDeployment } from './check-variables.ts'
 import type { releaseRemarks } from './release-command.ts'
@@ -21,6 +22,7 @@ export interface PreparationInput {
   /** Plans of all deployed services. */
   plans: readonly ServicePlan[]
   directories: VolumeContext['directories']
+  dataHistoryOf: (deployment: Deployment) => DataHistory
   generation: number
   nodes: readonly PlanNode[]
   reports?: ReadonlyMap<NodeId, PlanReport>
@@ -64,7 +66,7 @@ export interface Findings {
   compatibility: Compatibility
   featureRemarks: readonly Remarks[]
   clusterSecrets: ReturnType<typeof checkClusterSecrets>
-  release: ReturnType<typeof releaseRemarks>
+  release: ReturnType<typeof releaseRemarks> & { decision: ReleaseDecision | undefined }
   sharedData: ReturnType<typeof sharedDataRemarks>
 }
 

@@ -1,9 +1,11 @@
+import type { ArtifactFacts } from '../../bundles/index.ts'
 import { keepsOwnHome, undescribedValues } from '../../service/index.ts'
-import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
+import type { Deployment, DeployPlan, DeployRequest, ReleaseDecision } from '../contract/deployment.ts'
+import { dataAgeOf, migratedDirectories } from '../plan/data-history.ts'
 import { changeTo, deploymentOf, planDeployment, type ServicePlan } from '../plan/index.ts'
 import { changesWithManifest, retainedVariableNotes, variableWarnings } from './check-variables.ts'
 import { hostnameWarnings, interruptedStartWarnings } from './container-checks.ts'
-import { releaseRemarks } from './release-command.ts'
+import { decideRelease, releaseRemarks } from './release-command.ts'
 import { sharedDataRemarks } from './shared-data.ts'
 import { unusedOptions } from './unused-options.ts'
 import { relayWarnings } from './relay-checks.ts'
@@ -18,6 +20,7 @@ export interface PreparedDeployment {
   preview: DeployPlan
   /** The resulting deployment, valid only when there are no refusals. */
   deployment: Deployment
+  release?: ReleaseDecision | undefined
 }
 
 const UNMOUNTED_VOLUME_NOTE =
@@ -30,7 +33,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
 
   const preview: DeployPlan = {
     ...findings.planned,
-    changes: listChangedSettings(input, change),
+    changes: listChanges(input, change, findings),
     refusals: collectRefusals(input, change, findings),
     confirmations: [...(findings.group.confirmations ?? []), ...findings.sharedData.confirmations],
     warnings: collectWarnings(input, change, findings),
@@ -38,7 +41,7 @@ export function prepareDeployment(input: PreparationInput): PreparedDeployment {
   const notes = collectNotes(input, change, findings)
   if (notes.length > 0) preview.notes = notes
 
-  return { deployment: change.next.deployment, preview }
+  return { deployment: change.next.deployment, preview, release: findings.release.decision }
 }
 
 /** Returns the plan that a service would have after its rollout. */
@@ -93,7 +96,7 @@ function runChecks(input: PreparationInput, change: RequestedChange): Findings {
     compatibility,
     featureRemarks: features.flatMap((feature) => feature.check?.(featureInput, isDataRefused) ?? []),
     clusterSecrets: checkClusterSecrets(deployment, plan, input.clusterUseOf),
-    release: releaseRemarks(request, plan, next),
+    release: checkRelease(input, change),
     sharedData: sharedDataRemarks({ ...input, before, next, placed: planned.nodes }),
   }
 }
@@ -123,13 +126,38 @@ function checkCompatibility(
   return { dataWarning: dataProblem, breakingChanges: [...useProblems, ...volumeProblems], abandonsVolumes }
 }
 
-function listChangedSettings({ artifact }: PreparationInput, { before, next }: RequestedChange): DeployPlan['changes'] {
-  const isUnbuiltProgram = artifact?.isSource && !artifact.image
-  if (!before || !isUnbuiltProgram) return changesWithManifest(before, next)
+function checkRelease(input: PreparationInput, { plan, before, next }: RequestedChange): Findings['release'] {
+  const { request, plans } = input
+  const { deployment } = next
+  const neighbours = deployment.release ? plans.map((each) => deploymentOf(each)) : []
+  const age = dataAgeOf(input.dataHistoryOf(deployment), deployment, migratedDirectories(deployment, neighbours))
+  const decision = decideRelease(request, before?.deployment, deployment, age)
+  return { ...releaseRemarks(request, plan, next, { decision, age }), decision }
+}
+
+function listChanges(
+  input: PreparationInput,
+  { before, next }: RequestedChange,
+  findings: Findings,
+): DeployPlan['changes'] {
+  const bundles = { before: input.artifactBefore, next: input.artifact }
+  const changes = changedSettings(before?.deployment, next.deployment, bundles)
+  if (findings.release.decision?.reason !== 'requested') return changes
+  return [...changes, { path: 'release command', to: 'runs again' }]
+}
+
+/** Lists the settings that differ between two deployments of a service, including those in their manifests. */
+export function changedSettings(
+  before: Deployment | undefined,
+  next: Deployment,
+  bundles: Record<'before' | 'next', ArtifactFacts | undefined>,
+): DeployPlan['changes'] {
+  const from = before && { deployment: before, manifest: bundles.before?.manifest ?? {} }
+  let manifest = bundles.next?.manifest ?? {}
 
   // Apart from its variables, a program's manifest is only known after the build.
-  const manifest = { ...before.manifest, env: next.manifest.env }
-  return changesWithManifest(before, { deployment: next.deployment, manifest })
+  if (from && bundles.next?.isSource && !bundles.next.image) manifest = { ...from.manifest, env: manifest.env }
+  return changesWithManifest(from, { deployment: next, manifest })
 }
 
 /** Lists the warnings, in the order in which users see them. */

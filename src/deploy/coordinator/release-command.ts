@@ -1,7 +1,9 @@
 import { isWholeSite, type Manifest } from '../../service/index.ts'
-import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
+import type { Deployment, DeployPlan, DeployRequest, ReleaseDecision } from '../contract/deployment.ts'
 import { isFromFile, settingTextOf } from '../contract/setting-text.ts'
-import { deploymentOf, needsRelease, type ServicePlan } from '../plan/index.ts'
+import { commitText } from '../contract/source.ts'
+import type { DataAge, ReleaseEvent, ReplacementEvent } from '../plan/data-history.ts'
+import { needsRelease, type ServicePlan } from '../plan/index.ts'
 import type { DescribedDeployment } from './check-variables.ts'
 import { isSameProcess } from './next-deployment.ts'
 
@@ -25,10 +27,63 @@ export function releaseSettings(
   return { ...(release && { release }), ...timeout }
 }
 
-/** Whether a deploy starts a new run of its release command. It does if it replaces the instances or changes the command. */
-export function startsRelease(plan: ServicePlan | undefined, next: Deployment): boolean {
-  const base = plan && deploymentOf(plan)
-  return !base || !isSameProcess(base, next) || base.release?.command !== next.release?.command
+/**
+ * Decides whether a change runs the release command. A user who deploys code asks for its command. Any other change
+ * only repeats the command that ran last, because a variable may have named another database.
+ * @returns undefined if the service has no command, or nothing that concerns it changes
+ */
+export function decideRelease(
+  request: DeployRequest,
+  before: Deployment | undefined,
+  next: Deployment,
+  age: DataAge,
+): ReleaseDecision | undefined {
+  if (!next.release) return undefined
+  if (request.plannedRelease) return request.plannedRelease
+  if (request.repeatsRelease) return { runs: true, reason: 'requested' }
+
+  const isOtherCommand = before !== undefined && before.release?.command !== next.release.command
+  const isChanged = !before || isOtherCommand || !isSameProcess(before, next)
+  if (request.rollback) return isChanged ? { runs: false, reason: 'rollback' } : undefined
+
+  const deploysCode = request.artifact !== undefined && request.code === undefined
+  if (isOtherCommand || (deploysCode && before?.artifact !== next.artifact)) return { runs: true, reason: 'new-code' }
+  if (deploysCode && age.kind === 'older') return { runs: true, reason: 'requested' }
+
+  if (!isChanged) return undefined
+  return age.kind === 'current' ? { runs: true, reason: 'repeat' } : { runs: false, reason: 'other-data' }
+}
+
+/** Whether a secret's new value is the URL of another database than its previous one, and not just another login. */
+export function namesOtherDatabase(previous = '', value = ''): boolean {
+  const from = URL.parse(previous.replace(/^jdbc:/, ''))
+  const to = URL.parse(value.replace(/^jdbc:/, ''))
+  if (!to || !/sql|postgres|maria|mongo|^file:/.test(to.protocol)) return false
+  return from?.host !== to.host || from.pathname !== to.pathname
+}
+
+export function newerDataText({ service, commit }: ReleaseEvent): string {
+  const version = commit === undefined ? 'a later version' : `commit ${commitText({ commit })}`
+  return `The data was migrated by ${version} of ${service}`
+}
+
+export function missingReleaseText(deployment: Deployment, { directory, restoredToMs }: ReplacementEvent): string {
+  const origin = restoredToMs === undefined ? 'comes from elsewhere, and may need' : 'is from before'
+  return `The data of ${directory} ${origin} the release command of ${deployment.service}. ${howToRun(deployment)}`
+}
+
+function howToRun({ project, service }: Deployment): string {
+  return project === undefined ? `To run it, deploy ${service} again` : `To run it: p2p migrate ${project}`
+}
+
+/** Says why a change that replaces a service's instances leaves out its release command. */
+export function skippedReleaseText(deployment: Deployment, age: DataAge): string {
+  if (age.kind === 'older') return missingReleaseText(deployment, age.cause)
+
+  const { project, service } = deployment
+  const cause = age.kind === 'newer' ? newerDataText(age.cause) : 'Other code may have migrated the data'
+  const command = project === undefined ? `p2p exec ${service} -- COMMAND` : `p2p migrate ${project} --all`
+  return `${cause}, so the release command does not run. To run it anyway: ${command}`
 }
 
 export function releaseRefusals({ deployment, manifest }: DescribedDeployment): string[] {
@@ -45,12 +100,12 @@ export function releaseRemarks(
   request: DeployRequest,
   plan: ServicePlan | undefined,
   { deployment, manifest }: DescribedDeployment,
+  { decision, age }: { decision: ReleaseDecision | undefined; age: DataAge },
 ): Required<Pick<DeployPlan, 'notes' | 'warnings'>> {
   const { release, isStopped } = deployment
   if (request.rollback) {
-    const isSkipped = release !== undefined && startsRelease(plan, deployment)
     return {
-      notes: isSkipped ? ['The release command does not run, and what it has changed is not undone'] : [],
+      notes: decision ? ['The release command does not run, and what it has changed is not undone'] : [],
       warnings: [],
     }
   }
@@ -68,7 +123,8 @@ export function releaseRemarks(
             ],
     }
   }
-  if (!startsRelease(plan, deployment) && !(plan && needsRelease(plan))) {
+  if (!decision?.runs && !(plan && needsRelease(plan))) {
+    if (decision) return { notes: [], warnings: [skippedReleaseText(deployment, age)] }
     const notes =
       request.release === undefined ? [] : ['The release command does not run, because no instance is replaced']
     return { notes, warnings: [] }

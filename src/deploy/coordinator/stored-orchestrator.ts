@@ -2,24 +2,20 @@ import { assert } from '../../base/assert.ts'
 import { DeployError, NetworkError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { UnusedDataAdmin } from '../../data/contract/unused-data.ts'
-import type {
-  Deployment,
-  DeploymentStatus,
-  DeployPlan,
-  DeployRequest,
-  MoveRequest,
-  RolloutStatus,
-} from '../contract/deployment.ts'
+import type { Deployment, DeploymentStatus, DeployRequest, MoveRequest, RolloutStatus } from '../contract/deployment.ts'
+import { targetOf } from '../contract/operation.ts'
 import type { Orchestrator } from '../contract/orchestrator.ts'
+import { releaseEventOf } from '../plan/data-history.ts'
 import { changeTo, deploymentOf, dueNow, isContainer, isJobRunning, type ServicePlan } from '../plan/index.ts'
 import { groupPlans } from '../plan/move-group.ts'
-import type { RollbackPreview, RollbackRequest } from '../contract/rollback.ts'
+import type { RollbackRequest } from '../contract/rollback.ts'
 import { requirePreviewLimit } from './limited-deploy.ts'
 import type { PreparedDeployment } from './prepare-deployment.ts'
 import { type AssumedState, DeploymentPreview } from './deployment-preview.ts'
 import { splitNetworkWarnings } from './container-checks.ts'
 import { PlanSizeLimit } from './plan-size-limit.ts'
-import { startsRelease } from './release-command.ts'
+import { dataAgeIn } from './projects/project-state.ts'
+import { namesOtherDatabase } from './release-command.ts'
 import { type PreparedRollback, prepareRollback, secretVersionsOf } from './rollback.ts'
 import type { ServiceMover } from './service-mover.ts'
 import { rolloutStatus } from './service-status.ts'
@@ -66,7 +62,7 @@ const ROLLBACK: ChangeOptions = { release: 'skip', regroup: { force: false } }
  */
 export class StoredOrchestrator
   extends DeployedServices
-  implements Omit<Orchestrator, 'requireStableData' | 'prepareImport'>
+  implements Omit<Orchestrator, 'requireStableData' | 'prepareImport' | 'plan' | 'previewRollback' | 'deploy'>
 {
   readonly #needs: StoredOrchestratorNeeds
   readonly #sizeLimit: PlanSizeLimit
@@ -85,7 +81,7 @@ export class StoredOrchestrator
     return this.#needs.copies
   }
 
-  plan(request: DeployRequest): Promise<DeployPlan> {
+  plan(request: DeployRequest): Promise<PreparedDeployment> {
     return this.#planner.plan(request)
   }
 
@@ -94,11 +90,14 @@ export class StoredOrchestrator
   }
 
   /** @throws {DeployError} the refusal that {@link deploy} would throw now */
-  async check(request: DeployRequest): Promise<void> {
-    refuse(await this.plan(request))
+  async check(request: DeployRequest): Promise<PreparedDeployment> {
+    const prepared = await this.plan(request)
+    refuse(prepared.preview)
+    return prepared
   }
 
-  async deploy(request: DeployRequest, by: string): Promise<RolloutStatus> {
+  /** @param operation under which a release command is logged */
+  async deploy(request: DeployRequest, by: string, operation: number): Promise<RolloutStatus> {
     // Load the contracts before taking the lock, so that other commands do not wait for the code to load.
     const contracts = await this.#preview.contractsFor(request)
     const { artifacts, state } = this.#needs
@@ -110,18 +109,25 @@ export class StoredOrchestrator
       refuse((await this.#planner.checked(request, contracts)).preview)
     if (request.artifact !== undefined && artifacts.get(request.artifact)) await artifacts.replicate?.(request.artifact)
     return this.#serialise(async () => {
-      const { preview, deployment } = this.#preview.prepare(request, by, contracts)
+      const { preview, deployment, release } = this.#preview.prepare(request, by, contracts)
       refuse(preview)
       for (const feature of this.#needs.features) await feature.beforeDeploy?.({ request, deployment, preview })
-      const isNew = request.repeatsRelease ?? startsRelease(this.#needs.state.plan(request.service), deployment)
+      if (release?.runs && release.reason !== 'repeat') await this.#logRelease(deployment, operation)
       const status = await this.#change(deployment, {
-        release: request.rollback ? 'skip' : isNew ? 'run' : undefined,
+        release: request.rollback ? 'skip' : release?.runs ? 'run' : undefined,
         regroup: request,
         isProjectStep: request.isProjectStep,
       })
       await removeOldBundles(this.#needs)
       return status
     })
+  }
+
+  /** The log is written first: a command that ran without an entry would let older code run over its changes. */
+  #logRelease(deployment: Deployment, operation: number): Promise<void> {
+    const { state, releaseLog } = this.#needs
+    const neighbours = state.plans().map((plan) => deploymentOf(plan))
+    return releaseLog.add(targetOf(deployment), releaseEventOf(deployment, neighbours, operation))
   }
 
   scale(service: string, count: number | 'every', by: string): Promise<RolloutStatus> {
@@ -152,8 +158,8 @@ export class StoredOrchestrator
     return this.#vary(service, by, restarted, { runsJob: true })
   }
 
-  previewRollback(service: string, request: RollbackRequest = {}): Promise<RollbackPreview> {
-    return this.#serialise(async () => (await this.#prepareRollback(service, 'a preview', request)).preview)
+  previewRollback(service: string, request: RollbackRequest = {}): Promise<PreparedRollback> {
+    return this.#serialise(() => this.#prepareRollback(service, 'a preview', request))
   }
 
   rollback(service: string, by: string, request: RollbackRequest = {}): Promise<RolloutStatus> {
@@ -263,7 +269,7 @@ export class StoredOrchestrator
   /** Starts a rollout with the latest values of the secrets. */
   renewSecrets(service: string, names: readonly string[], by: string): Promise<RolloutStatus> {
     const { secrets } = this.#needs
-    return this.#vary(service, by, (generation) => {
+    const renewed = (generation: number): Partial<Deployment> => {
       const outdated = this.outdatedSecrets(service, names)
       const latest = Object.fromEntries(outdated.map((name) => [name, secrets.version(name) ?? 0]))
       return {
@@ -271,7 +277,21 @@ export class StoredOrchestrator
         secretVersions: { ...secretVersionsOf(deploymentOf(this.#known(service)), secrets), ...latest },
         reason: `secret ${outdated.join(', ')} updated`,
       }
-    })
+    }
+    return this.#vary(service, by, renewed, { release: this.#repeatsRelease(service, names) ? 'run' : undefined })
+  }
+
+  /** A new password needs no migration, but another database does. */
+  #repeatsRelease(service: string, names: readonly string[]): boolean {
+    const { state, secrets, releaseLog } = this.#needs
+    const deployment = deploymentOf(this.#known(service))
+    const isOtherDatabase = (name: string): boolean =>
+      namesOtherDatabase(secrets.value(name, deployment.secretVersions?.[name] ?? 0), secrets.values(name)[0])
+    if (!this.outdatedSecrets(service, names).some(isOtherDatabase)) return false
+
+    const deployments = state.plans().map((plan) => deploymentOf(plan))
+    const dataHistory = releaseLog.historyOf(targetOf(deployment))
+    return dataAgeIn({ deployments, dataHistory }, deployment).kind === 'current'
   }
 
   /** Changes some fields of a deployment and keeps the rest. */

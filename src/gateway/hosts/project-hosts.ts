@@ -1,4 +1,7 @@
 import { P2PError } from '../../base/errors.ts'
+import { withoutUndefined } from '../../base/json/without-undefined.ts'
+import { compareHosts, takenBackFirst } from '../../deploy/contract/compare-hosts.ts'
+import type { ComparisonRow } from '../../deploy/contract/comparison.ts'
 import type { DeployPlan } from '../../deploy/contract/deployment.ts'
 import type { HostRoute, HostSteps } from '../../deploy/contract/host-steps.ts'
 import type { ProjectPlan, ProjectRequest } from '../../deploy/contract/project.ts'
@@ -42,6 +45,8 @@ interface ListedPlan {
 /** The plan for the hosts that route to the project's services, but that the request does not list. */
 interface UnlistedPlan {
   removed: string[]
+  /** The hosts that were added by hand, and follow their service to its new name. */
+  moved: HostRoute[]
   /** The hosts of earlier deploys that still belong to the project. */
   kept: HostRoute[]
   /** Warnings for the whole project. */
@@ -65,10 +70,21 @@ export async function planHosts(
   const services = addRemarks(plan.services, [...listed.remarks, ...unlisted.remarks])
   const warnings = [...plan.warnings, ...unlisted.warnings]
   const owned = [...listed.routes, ...unlisted.kept]
-  return {
-    plan: { ...plan, services, warnings },
-    steps: { first: listed.first, last: listed.last, removed: unlisted.removed, owned },
-  }
+  const steps = { first: listed.first, last: [...listed.last, ...unlisted.moved], removed: unlisted.removed, owned }
+  const comparison = takenBackFirst([...(plan.comparison ?? []), ...hostRows(planning, steps)])
+  return { plan: { ...plan, services, warnings, comparison }, steps }
+}
+
+/** Compares all the project's hosts before and after the steps, however they were added. */
+function hostRows({ existing, ownServices }: Planning, { first, last, removed }: HostSteps): ComparisonRow[] {
+  const current: HostRoute[] = []
+  for (const { service = '', login, sticky, ...place } of existing)
+    if (ownServices.includes(service)) current.push({ host: formatHost(place), service, login, sticky })
+
+  const next = new Map(current.map((route) => [route.host, route]))
+  for (const route of [...first, ...last]) next.set(route.host, { ...next.get(route.host), ...withoutUndefined(route) })
+  for (const host of removed) next.delete(host)
+  return compareHosts(current, [...next.values()])
 }
 
 /**
@@ -202,7 +218,7 @@ async function requireRoutable(
 function planUnlistedHosts(planning: Planning, listed: readonly HostRoute[]): UnlistedPlan {
   const { needs, request, existing, table, ownServices, stickyHosts } = planning
   const deployedHosts = needs.projects?.get(request.project)?.hosts ?? []
-  const plan: UnlistedPlan = { removed: [], kept: [], warnings: [], remarks: [] }
+  const plan: UnlistedPlan = { removed: [], moved: [], kept: [], warnings: [], remarks: [] }
 
   for (const { service = '', ...place } of existing) {
     const host = formatHost(place)
@@ -210,7 +226,11 @@ function planUnlistedHosts(planning: Planning, listed: readonly HostRoute[]): Un
 
     const isFromDeploy = deployedHosts.includes(host)
     const action = chooseAction(planning, service, isFromDeploy)
-    if (action === 'remove') {
+    const successor = action === 'remove' && !isFromDeploy ? successorOf(planning, service, listed) : undefined
+    if (successor !== undefined) {
+      plan.moved.push({ host, service: successor })
+      plan.remarks.push({ service: successor, changes: [{ path: 'host', to: `${host} (now ${service})` }] })
+    } else if (action === 'remove') {
       const obstacle = needs.permissions.removalObstacle(table, existing, place.name)
       if (obstacle === undefined) {
         plan.removed.push(host)
@@ -230,6 +250,24 @@ function planUnlistedHosts(planning: Planning, listed: readonly HostRoute[]): Un
     }
   }
   return plan
+}
+
+/**
+ * Finds the new name of a service that leaves the project: the one service that takes over its listed hosts, or if it
+ * has none, the only service that is added while only this one is removed.
+ */
+function successorOf(planning: Planning, service: string, listed: readonly HostRoute[]): string | undefined {
+  const { needs, request, existing, unlistedServices } = planning
+  if (!unlistedServices.includes(service)) return undefined
+
+  const ownHosts = existing.filter((each) => each.service === service).map(formatHost)
+  let candidates = [...new Set(listed.filter(({ host }) => ownHosts.includes(host)).map((route) => route.service))]
+  if (candidates.length === 0 && unlistedServices.length === 1) {
+    const deployed = needs.projects?.get(request.project)?.services ?? []
+    const added = request.services.filter((each) => !deployed.includes(each.service) && !each.request.job)
+    candidates = added.map((each) => each.service)
+  }
+  return candidates.length === 1 ? candidates[0] : undefined
 }
 
 /**

@@ -3,7 +3,8 @@ import type { HostRouter } from '../../deploy/contract/host-steps.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { ClusterBackups } from '../../backups/coordinator/cluster-backups.ts'
 import { rotationRules } from '../../databases/coordinator/rotation.ts'
-import { servicesOf } from '../../deploy/coordinator/projects/plan-project.ts'
+import { servicesOf } from '../../deploy/coordinator/projects/project-services.ts'
+import type { PartialChanges } from '../../deploy/coordinator/projects/partial-changes.ts'
 import { projectRules } from '../../deploy/coordinator/projects/project-results.ts'
 import type { ProjectStore } from '../../deploy/coordinator/projects/project-store.ts'
 import type { StoredOrchestrator } from '../../deploy/coordinator/stored-orchestrator.ts'
@@ -38,7 +39,8 @@ import type { SecretStore } from '../../deploy/secrets/secret-store.ts'
 export interface OperationsNeeds
   extends Omit<OperationRunnerNeeds, 'holds' | 'serviceRules' | 'describe' | 'restoreCommands'>,
     Pick<DataStepNeeds, 'mover' | 'copies'>,
-    Pick<ServiceStepNeeds, 'artifacts'> {
+    Pick<ServiceStepNeeds, 'artifacts' | 'releaseLog'> {
+  partialChanges: PartialChanges
   orchestrator: StoredOrchestrator
   records: ProjectStore
   features: readonly ProjectFeature[]
@@ -68,7 +70,7 @@ export function createOperations(needs: OperationsNeeds): {
   const runner = new OperationRunner({
     ...needs,
     holds,
-    serviceRules: serviceRules({ orchestrator, restoreCommands }),
+    serviceRules: serviceRules({ ...needs, restoreCommands }),
     describe({ scope, subject }) {
       const services =
         scope === 'project' ? servicesOf(subject, needs.state.plans()) : scope === 'service' ? [subject] : []
@@ -87,7 +89,12 @@ export function createOperations(needs: OperationsNeeds): {
   const ofProjects = projectRules({ ...needs, restoreCommands })
   runner.register({
     steps: { ...serviceSteps({ ...needs, holds, rollouts }), ...moveSteps(needs), ...hostSteps(router, records) },
-    rules: { ...ofProjects, variables: variableRules(needs, ofProjects.deploy), drain: drainRules(orchestrator) },
+    rules: {
+      ...ofProjects,
+      variables: variableRules(needs),
+      secret: variableRules(needs),
+      drain: drainRules(orchestrator),
+    },
   })
   runner.register({ steps: { build: needs.build } })
   runner.register({
@@ -101,7 +108,7 @@ export function createOperations(needs: OperationsNeeds): {
       schedule: { run: (step, context) => backups.schedule(step, context) },
       import: { run: (step, context) => imports.run(step, context) },
     },
-    rules: { restore: restoreRules(needs.state), upgrade: upgradeRules },
+    rules: { restore: restoreRules(needs.state, needs.releaseLog), upgrade: upgradeRules },
   })
   runner.register(needs.upgrades)
   runner.register(backups.handlers)
@@ -134,7 +141,7 @@ export function withOperations(stored: StoredOrchestrator, changes: ServiceChang
     history: (service) => stored.history(service),
     follow: (service, signal) => stored.follow(service, signal),
     onChange: (listener) => stored.onChange(listener),
-    previewRollback: (service, request) => stored.previewRollback(service, request),
+    previewRollback: (service, request) => changes.previewRollback(service, request),
     drains: () => stored.drains(),
     drain: (nodeId, by) => stored.drain(nodeId, by),
     undrain: (nodeId, by) => stored.undrain(nodeId, by),

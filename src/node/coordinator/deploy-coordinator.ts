@@ -9,6 +9,7 @@ import type { Membership } from '../../base/cluster/member.ts'
 import type { Random } from '../../base/random.ts'
 import type { Recovery } from '../../base/cluster/recovery.ts'
 import type { Clock, Timer } from '../../base/time.ts'
+import { PartialChanges } from '../../deploy/coordinator/projects/partial-changes.ts'
 import type { Caller, ServiceDefinition } from '../../service/index.ts'
 import { fixedPorts } from '../../bundles/index.ts'
 import type { Databases } from '../../databases/contract/database.ts'
@@ -244,6 +245,7 @@ export function createDeployCoordinator(
   const meter = new UsageMeter({ ...moverNeeds, identity, copies })
   const limits = new StoredLimits({ clock, log, reconciler, meter, store: limitStore, checks: limitChecks })
   const orchestrator = new StoredOrchestrator({
+    releaseLog: records.releaseLog,
     limitChecks,
     variablesOf: (project) => (project === undefined ? undefined : variableSetOf(variableNeeds, project)),
     features: [databaseDeployments, deploymentBackups((): DefaultBackups => serviceBackups.defaults)],
@@ -301,8 +303,11 @@ export function createDeployCoordinator(
     },
     { softwareVersion },
   )
+  const partialChanges = new PartialChanges({ ...shared, ...variableNeeds, artifacts })
   const { runner, replacements, changes, imports, operations } = createOperations({
     ...shared,
+    partialChanges,
+    releaseLog: records.releaseLog,
     features,
     mover,
     copies,
@@ -318,6 +323,7 @@ export function createDeployCoordinator(
   const databases = new ClusterDatabases({ ...databaseNeeds, operations: runner, flushLog: serviceBackups.flushLog })
   const projects = new StoredProjects({
     ...shared,
+    partialChanges,
     limits,
     limitChecks,
     features,

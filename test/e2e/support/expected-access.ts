@@ -417,6 +417,12 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
     ['GET /api/deployments/{service}/env', 'GET /api/projects/{project}/definitions', 'system/get_config'],
   ],
   ['change the variables of a project', OPERATORS, ['POST /api/projects/{project}/variables']],
+  [
+    "run a project's release commands",
+    OPERATORS,
+    ['GET /api/projects/{project}/migrate', 'POST /api/projects/{project}/migrate'],
+  ],
+  ["preview a change of a project's host", OPERATORS, ['GET /api/projects/{project}/host-comparison']],
   ['list secrets', OPERATORS, ['GET /api/secrets']],
   ['set a secret that a service uses', OPERATORS, ['PUT /api/secrets', 'PUT /api/secrets/{name}']],
   ['retry or drop tasks', OPERATORS, ['system/retry_tasks', 'system/drop_tasks']],

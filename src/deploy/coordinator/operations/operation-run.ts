@@ -291,6 +291,10 @@ export class OperationRun {
       waitFor: (work) => waitFor(work),
       complete: (work) => waitFor(work, this.#continuing.signal),
       save,
+      assignRevision: (revision) => {
+        store.remember({ ...this.#operation, revision })
+        return save({})
+      },
       report: (message, log) => {
         const shown = this.#operation.steps[index]
         if (shown?.message === message && shown.log === log) return

@@ -200,18 +200,18 @@ export class OperationRunner implements Operations {
       other?.scope === target.scope && other.subject === target.subject
     const claims = ({ state, claimed }: Step): boolean => state === 'running' && isTarget(claimed)
     const works = (each: StoredOperation): boolean =>
-      (isTarget(each) && !SHARED_KINDS.includes(each.kind)) || each.steps.some(claims)
+      (isTarget(each) && (!SHARED_KINDS.includes(each.kind) || each.revision !== undefined)) || each.steps.some(claims)
     return this.#needs.store.running().find((each) => each.id !== except && works(each))
   }
 
   #run(id: number, mayBegin = (): boolean => true): OperationRun {
-    const { clock, store, serviceRules, reconciler, recovery } = this.#needs
+    const { clock, store, reconciler, recovery } = this.#needs
     const operation = store.get(id) as StoredOperation
     const run = new OperationRun(
       {
         ...this.#needs,
         runners: this.#handlers.steps as StepRunners,
-        rules: (operation.service === undefined ? this.#handlers.rules[operation.kind] : undefined) ?? serviceRules,
+        rules: this.#rulesOf(operation),
         onChange: () => {
           this.#wake()
           // A pass wakes the clients that wait for a change.
@@ -232,6 +232,12 @@ export class OperationRunner implements Operations {
       this.#timer = undefined
     })
     return run
+  }
+
+  #rulesOf({ kind, scope, service }: StoredOperation): OperationRules {
+    // A secret changes its project, even if only one service uses it.
+    const isOfService = kind === 'secret' ? scope === 'service' : service !== undefined
+    return (isOfService ? undefined : this.#handlers.rules[kind]) ?? this.#needs.serviceRules
   }
 
   #wake(): void {
@@ -265,7 +271,8 @@ export class OperationRunner implements Operations {
         rollout: hasRollout ? rolloutStatus(plan) : undefined,
       }
     }
-    const releasedAtMs = operation.revision === undefined ? releaseTimeOf({ steps }) : undefined
+    const releasedAtMs =
+      operation.revision === undefined || operation.service !== undefined ? releaseTimeOf({ steps }) : undefined
     const undoRelease = releasedAtMs === undefined ? [] : this.#needs.restoreCommands(operation.subject, releasedAtMs)
     return {
       ...operation,

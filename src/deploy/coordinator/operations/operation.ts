@@ -58,7 +58,16 @@ export type StepAction =
   | { action: 'start' | 'restart'; service: string; generation?: number }
   | { action: 'stop'; service: string; wasRunning?: boolean }
   /** Rolls out the latest value of a secret, and of the `others` that were set with it. */
-  | { action: 'renew'; service: string; secret: string; others?: readonly string[]; generation?: number }
+  | {
+      action: 'renew'
+      service: string
+      secret: string
+      others?: readonly string[]
+      from?: number
+      generation?: number
+      /** The version of `secret` that was set. */
+      version?: number | undefined
+    }
   /** Cancels the rollout of the generation `undone`. If that has already succeeded, returns to the generation `to`. */
   | { action: 'revert'; service: string; undone: number; to?: number | undefined }
   | { action: 'undrain'; nodeId: NodeId }
@@ -120,6 +129,8 @@ export interface StepContext<Name extends StepAction['action'] = StepAction['act
   complete<T>(work: Promise<T>): Promise<T>
   /** Changes the step, and resolves once that is durable. */
   save(changes: Partial<Step<Name>>): Promise<void>
+  /** Names the revision of an operation that began without one. From then on, it keeps its project busy. */
+  assignRevision(number: number): Promise<void>
   /** Shows progress, which is not stored. */
   report(message: string, log?: BuildLog): void
   /** Waits until no other operation works on a target, and keeps it busy for the rest of the step. */

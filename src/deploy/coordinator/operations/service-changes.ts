@@ -1,4 +1,5 @@
 import { DeployError } from '../../../base/errors.ts'
+import { toSnakeCase } from '../../../base/json/field-names.ts'
 import type {
   DeploymentStatus,
   DeployPlan,
@@ -9,9 +10,12 @@ import type {
 import type { HostSteps } from '../../contract/host-steps.ts'
 import { placesOf } from '../../contract/move-progress.ts'
 import { type OperationKind, type OperationStatus, type OperationTarget, targetOf } from '../../contract/operation.ts'
-import type { RollbackRequest } from '../../contract/rollback.ts'
+import type { RollbackPreview, RollbackRequest } from '../../contract/rollback.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import type { DesiredState } from '../desired-state.ts'
+import type { SecretStore } from '../../secrets/secret-store.ts'
+import type { PartialChanges } from '../projects/partial-changes.ts'
+import type { ProjectStore, Revision } from '../projects/project-store.ts'
 import { deploySteps } from '../projects/project-steps.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
 import { isWaitedFor, type OperationRunner } from './operation-runner.ts'
@@ -32,7 +36,13 @@ export interface ServiceChangesNeeds {
   orchestrator: StoredOrchestrator
   runner: OperationRunner
   store: Pick<OperationStore, 'running'>
+  records: Pick<ProjectStore, 'prepareRevision'>
+  secrets: Pick<SecretStore, 'version'>
+  partialChanges: PartialChanges
 }
+
+/** The step that finishes a change. Only a change of code or settings has a revision; scaling and restarts have none. */
+type PlannedChange = PlannedStep & { revision?: Revision | undefined }
 
 interface Change {
   service: string
@@ -56,8 +66,11 @@ export class ServiceChanges {
   }
 
   async plan(request: DeployRequest): Promise<DeployPlan> {
-    const { orchestrator, runner } = this.#needs
-    const plan = await orchestrator.plan(request)
+    const { orchestrator, runner, partialChanges } = this.#needs
+    const { preview: plan, deployment, release } = await orchestrator.plan(request)
+    const comparison = plan.refusals.length === 0 && partialChanges.compareService(deployment, release)
+    if (comparison) plan.comparison = comparison
+
     const running = runner.workingOn(this.targetOf(request))
     if (!running || isWaitedFor(running)) return plan
     // `force` replaces a rollout, but not the operation of a whole project.
@@ -75,9 +88,18 @@ export class ServiceChanges {
       await orchestrator.check(request)
     const change = { service, project, kind: 'deploy', by, replaces: force ? REPLACEABLE : [] } as const
     const { id } = await this.#begin(change, async () => {
-      await orchestrator.check(request)
+      const { deployment } = await orchestrator.check(request)
+      const revision = this.#needs.partialChanges.serviceRevision(deployment, by)
       const from = state.plan(service)?.generation
-      return { action: 'deploy', title: `Deploy ${service}`, service, request, replaces: [], ...(from && { from }) }
+      return {
+        action: 'deploy',
+        title: `Deploy ${service}`,
+        service,
+        request,
+        replaces: [],
+        revision,
+        ...(from && { from }),
+      }
     })
     const stepOf = (operation: StoredOperation): Step<'deploy'> => operation.steps[0] as Step<'deploy'>
     const operation = await runner.reached(id, (current) => stepOf(current).request === undefined)
@@ -99,12 +121,28 @@ export class ServiceChanges {
     return this.#rollOut({ service, kind: 'restart', by }, 'Restart', (engine) => engine.restart(service, by))
   }
 
+  async previewRollback(service: string, request?: RollbackRequest): Promise<RollbackPreview> {
+    const { orchestrator, partialChanges } = this.#needs
+    const { preview, outcome } = await orchestrator.previewRollback(service, request)
+    if (!outcome || !('deployment' in outcome)) return preview
+
+    const comparison = partialChanges.compareService(outcome.deployment, undefined)
+    return comparison ? { ...preview, comparison: toSnakeCase(comparison) } : preview
+  }
+
   /** Without a generation, a rollout in progress is cancelled. That needs no turn: it fails a step of the running operation. */
   async rollback(service: string, by: string, request: RollbackRequest = {}): Promise<RolloutStatus> {
     const { orchestrator } = this.#needs
     const cancelled = request.generation === undefined && (await orchestrator.cancelRollout(service, by, request))
     const change = { service, kind: 'rollback', by, replaces: request.generation ? REPLACEABLE : [] } as const
-    return cancelled || this.#rollOut(change, 'Roll back', (engine) => engine.rollback(service, by, request))
+    if (cancelled) return cancelled
+
+    const revisionOf = async (): Promise<Revision | undefined> => {
+      const { outcome } = await orchestrator.previewRollback(service, request)
+      if (!outcome || !('deployment' in outcome)) return undefined
+      return this.#needs.partialChanges.serviceRevision(outcome.deployment, by)
+    }
+    return this.#rollOut(change, 'Roll back', (engine) => engine.rollback(service, by, request), revisionOf)
   }
 
   async stop(service: string, by: string): Promise<void> {
@@ -155,7 +193,8 @@ export class ServiceChanges {
     const stepOf = (service: string): PlannedStep => {
       const [secret = '', ...others] = dueFor(service)
       const title = `Roll out ${others.length > 0 ? `${others.length + 1} secrets` : secret} to ${service}`
-      return { action: 'renew', title, service, secret, ...(others.length > 0 && { others }) }
+      const version = this.#needs.secrets.version(secret)
+      return { action: 'renew', title, service, secret, version, ...(others.length > 0 && { others }) }
     }
     const services = [...new Set(names.flatMap((name) => orchestrator.usersOf(name)))].filter(
       (service) => dueFor(service).length > 0,
@@ -191,25 +230,32 @@ export class ServiceChanges {
     change: Change,
     verb: string,
     start: (engine: StoredOrchestrator) => Promise<RolloutStatus>,
+    revisionOf?: () => Promise<Revision | undefined>,
   ): Promise<RolloutStatus> {
     let rollout: RolloutStatus | undefined
     await this.#begin(change, async () => {
+      const revision = await revisionOf?.()
       rollout = await start(this.#needs.orchestrator)
-      return followStep(verb, change.service, rollout.generation)
+      return { ...followStep(verb, change.service, rollout.generation), revision }
     })
     return rollout as RolloutStatus
   }
 
   /** @param plan makes or checks the change, and returns the step that finishes it */
-  #begin({ replaces = [], ...change }: Change, plan: () => Promise<PlannedStep>): Promise<OperationStatus> {
+  #begin({ replaces = [], ...change }: Change, plan: () => Promise<PlannedChange>): Promise<OperationStatus> {
     const { runner } = this.#needs
     const { service, kind, by } = change
     const target = this.targetOf(change)
     const begin = async (replaced: StoredOperation | undefined): Promise<OperationStatus> => {
-      const step = await plan()
+      const { revision, ...step } = await plan()
       if (replaced)
         await runner.abandon(replaced.id, `Superseded: ${actorOf(by)} has changed ${service} in the meantime`)
-      return runner.begin({ ...target, kind, service, by, steps: [step] })
+      const operation = { ...target, kind, service, by, steps: [step] }
+      if (!revision) return runner.begin(operation)
+      return runner.begin(
+        { ...operation, revision: revision.number },
+        ...this.#needs.records.prepareRevision(target.subject, revision),
+      )
     }
     return runner.enter(target, begin, (running) => running.service === service && replaces.includes(running.kind))
   }

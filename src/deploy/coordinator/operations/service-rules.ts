@@ -1,21 +1,19 @@
-import { undoReleaseText } from '../projects/project-results.ts'
+import { finishRevision, type ResultNeeds, undoReleaseText } from '../projects/project-results.ts'
 import { restartSteps, returnSteps, revertSteps } from '../projects/project-steps.ts'
-import type { StoredOrchestrator } from '../stored-orchestrator.ts'
 import type { OperationRunnerNeeds } from './operation-runner.ts'
 import { firstFailure, serviceText } from './operation-text.ts'
 import type { OperationRules } from './operation.ts'
 
-/** The rules of the operations that change one service, or roll out a secret. */
-export function serviceRules(
-  needs: Pick<OperationRunnerNeeds, 'restoreCommands'> & { orchestrator: Pick<StoredOrchestrator, 'list'> },
-): OperationRules {
+/** The rules of the operations that change one service. */
+export function serviceRules(needs: Pick<OperationRunnerNeeds, 'restoreCommands'> & ResultNeeds): OperationRules {
   return {
     cancel: (operation) =>
       // The rollout that hosts wait for belongs to another operation.
       operation.kind === 'route'
         ? []
         : [...revertSteps(operation, false), ...restartSteps(operation), ...returnSteps(operation, () => true)],
-    finish(operation) {
+    async finish(operation) {
+      await finishRevision(needs, operation)
       const { state, steps, cancellation, kind } = operation
       const services = [...new Set(steps.flatMap((step) => ('service' in step ? step.service : [])))]
       if (state === 'succeeded' && kind === 'remove')

@@ -5,6 +5,9 @@ import { targetOf } from '../../contract/operation.ts'
 import { deploymentOf, isJobRunning, isKeptStopped, jobProgress, type ServicePlan } from '../../plan/index.ts'
 import type { DesiredState } from '../desired-state.ts'
 import { releaseSettings } from '../release-command.ts'
+import type { SecretStore } from '../../secrets/secret-store.ts'
+import type { PartialChanges } from '../projects/partial-changes.ts'
+import type { ReleaseLog } from '../release-log.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
 import type { Holds } from './holds.ts'
 import type { OperationStore } from './operation-store.ts'
@@ -30,6 +33,9 @@ export interface ServiceStepNeeds {
   artifacts: Pick<ArtifactStore, 'get'>
   store: Pick<OperationStore, 'running'>
   rollouts: RolloutHooks
+  secrets: Pick<SecretStore, 'version'>
+  releaseLog: ReleaseLog
+  partialChanges: Pick<PartialChanges, 'recordSecrets'>
 }
 
 /** What features do around the rollout of a step. */
@@ -118,9 +124,18 @@ async function renew(needs: ServiceStepNeeds, step: Step<'renew'>, context: Step
     // Secrets that were set meanwhile go out with this rollout, which leaves their own steps nothing to do.
     const pending = store.running().flatMap((operation) => stepsOf(operation, 'renew'))
     const secrets = pending.flatMap((each) => (each.service === service && !hasEnded(each) ? secretsOf(each) : []))
-    if (orchestrator.outdatedSecrets(service, secrets).length === 0) return { state: 'succeeded' }
+    if (orchestrator.outdatedSecrets(service, secrets).length === 0) {
+      const isWithdrawn = (needs.secrets.version(step.secret) ?? 0) < (step.version ?? 0)
+      return isWithdrawn
+        ? { state: 'failed', message: 'the value was refused in another operation' }
+        : { state: 'succeeded' }
+    }
+    if (kind === 'secret' && scope === 'project') {
+      const ofOperation = stepsOf(context.operation(), 'renew').flatMap(secretsOf)
+      await needs.partialChanges.recordSecrets([...secrets, ...ofOperation], context)
+    }
     generation = state.lastGeneration(service) + 1
-    await context.save({ generation })
+    await context.save({ generation, ...(kind === 'secret' && { from: state.plan(service)?.generation }) })
     await orchestrator.renewSecrets(service, secrets, by)
   }
   return outcomeOf(needs, service, generation, context)
@@ -178,6 +193,9 @@ async function deploy(
   const generation = await startRollout(needs, step, context)
   const result =
     typeof generation === 'number' ? await watchRollout(needs, { ...step, generation }, context) : generation
+  const { rollout } = needs.state.plan(service) ?? {}
+  if (rollout?.to === generation && rollout.release?.state === 'succeeded')
+    await needs.releaseLog.markSucceeded({ scope, subject }, service)
   if (result.state === 'failed' && replaces.length > 0 && !hasTakenOver(needs, service)) {
     await untilExited(needs, [service], context)
     await holds.release((_, held) => replaces.includes(held))
@@ -188,7 +206,8 @@ async function deploy(
 function mayRelease({ state, artifacts }: ServiceStepNeeds, service: string, request: DeployRequest): boolean {
   const plan = state.plan(service)
   const { manifest } = artifacts.get(request.artifact ?? '') ?? {}
-  return !request.rollback && releaseSettings(request, plan && deploymentOf(plan), manifest).release !== undefined
+  if (request.rollback || request.plannedRelease?.runs === false) return false
+  return releaseSettings(request, plan && deploymentOf(plan), manifest).release !== undefined
 }
 
 /** @returns the rollout's generation, or why it did not start */
@@ -209,7 +228,8 @@ async function startRollout(
   }
   // The previous leader may have started the rollout just before it stopped.
   const started = state.plan(service)?.deployments.find((deployment) => deployment.generation === generation)
-  if (started && started.artifact === request.artifact && started.by === by) return record(started.generation, true)
+  if (started && started.artifact === (request.artifact ?? started.artifact) && started.by === by)
+    return record(started.generation, true)
   if (replaces.length > 0) {
     await context.until(() => replaces.every((old) => state.plan(old)?.rollout.state !== 'running'), OWN_LIMIT)
     await holds.place(replaces, { operation: id, by, reason: `it is being replaced by ${service}` })
@@ -218,7 +238,7 @@ async function startRollout(
   const next = state.lastGeneration(service) + 1
   await context.save({ generation: next })
   try {
-    const rollout = await orchestrator.deploy(request, by)
+    const rollout = await orchestrator.deploy(request, by, id)
     return await record(rollout.generation, rollout.generation === next)
   } catch (error) {
     if (!(error instanceof DeployError)) throw error

@@ -2,14 +2,13 @@ import { toHex } from '../../../base/binary/bytes.ts'
 import { DATABASE_SECRETS } from '../../../base/services/databases.ts'
 import type { Random } from '../../../base/random.ts'
 import type { DeployPlan } from '../../contract/deployment.ts'
-import type { ProjectRequest } from '../../contract/project.ts'
+import type { ProjectRequest, WantedService } from '../../contract/project.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import { type SecretStore, secretProblem } from '../../secrets/secret-store.ts'
 import { databaseOfData, hasData } from '../data-directories.ts'
 import type { DesiredState } from '../desired-state.ts'
 import type { ProjectStore } from './project-store.ts'
 
-type WantedService = ProjectRequest['services'][number]
 export type GeneratedSecret = NonNullable<WantedService['generatedSecrets']>[number]
 
 interface GenerationNeeds {

@@ -13,14 +13,17 @@ import {
   type StoredOperation,
 } from '../operations/operation.ts'
 import { hasTakenOver } from '../operations/service-steps.ts'
-import { plansOf, type ProjectNeeds } from './plan-project.ts'
+import type { ProjectNeeds } from './plan-project.ts'
+import { plansOf } from './project-services.ts'
 import { withResults } from './project-features.ts'
 import { isScheduled, restartSteps, returnSteps, revertSteps } from './project-steps.ts'
-import type { StoredDeploy } from './project-store.ts'
+import type { Revision, StoredDeploy } from './project-store.ts'
 import { runningRevision } from './revisions.ts'
 
-type ResultNeeds = Pick<ProjectNeeds, 'state' | 'records' | 'orchestrator' | 'features'>
+export type ResultNeeds = Pick<ProjectNeeds, 'state' | 'records' | 'orchestrator' | 'features'>
+export type WithdrawalNeeds = Pick<ProjectNeeds, 'state' | 'secrets'> & Pick<OperationRunnerNeeds, 'reconciler'>
 type RuleNeeds = ResultNeeds &
+  WithdrawalNeeds &
   Pick<OperationRunnerNeeds, 'restoreCommands'> & {
     isPreview: (project: string) => boolean
   }
@@ -82,7 +85,7 @@ export function projectRules(needs: RuleNeeds): Record<ProjectKind, OperationRul
 }
 
 async function finishDeploy(needs: RuleNeeds, operation: StoredOperation): Promise<string> {
-  const { state, records, orchestrator } = needs
+  const { state, orchestrator } = needs
   const { kind, subject, by, steps, cancellation } = operation
   const rollouts = stepsOf(operation, 'deploy')
   // The hold ends with this operation, and a predecessor that could not be pruned must not run beside its successor.
@@ -94,28 +97,11 @@ async function finishDeploy(needs: RuleNeeds, operation: StoredOperation): Promi
       if (isReplaced && !old.isStopped) await orchestrator.stop(old.service, by)
     }
   }
-  const releasedAtMs = releaseTimeOf(operation)
-  const planned = records.revisions(subject).find(({ number }) => number === operation.revision)
-  if (planned) {
-    const revision = withResults(needs.features, operation, planned)
-    const deploy = storedDeployOf(needs, operation)
-    // A revision that was converted from an earlier release did not know the results of its waiting steps.
-    const deployments = revision.isProvisional
-      ? plansOf(subject, state.plans()).map((plan) => deploymentOf(plan))
-      : revision.deployments
-    await records.saveRevision(subject, {
-      ...revision,
-      deployments,
-      state: deploy.state,
-      cancelledBy: deploy.cancelledBy,
-      failures: failuresOf(deploy),
-      endedAtMs: operation.endedAtMs,
-      ...(releasedAtMs !== undefined && { releasedAtMs }),
-    })
-    await records.update(subject, ({ definitions }) => ({
-      deploy,
-      definitions: definitions && withResults(needs.features, operation, { ...planned, definitions }).definitions,
-    }))
+  const revision = await finishRevision(needs, operation)
+  if (revision?.state === 'failed') {
+    // A service that has never started keeps its first values, which the user may complete with variables.
+    const replaced = Object.entries(revision.secrets).filter(([name]) => needs.secrets.values(name).length > 1)
+    await withdrawUnusedSecrets(needs, Object.fromEntries(replaced))
   }
   if (operation.state === 'succeeded') return runningText(needs, subject)
   const left = servicesLeft(rollouts)
@@ -124,6 +110,61 @@ async function finishDeploy(needs: RuleNeeds, operation: StoredOperation): Promi
   const result = `${runningText(needs, subject)}${undoReleaseText(needs, operation)}`
   if (!cancellation) return `${problem}. Fix the cause and ${again} again to continue. ${result}`
   return [firstFailure(steps.filter(({ isUndo }) => isUndo)), result].filter(Boolean).join('. ')
+}
+
+/** Stores the result of an operation in its revision, if it has one. */
+export async function finishRevision(needs: ResultNeeds, operation: StoredOperation): Promise<Revision | undefined> {
+  const { state, records, features } = needs
+  const { subject } = operation
+  const planned = records.revisions(subject).find(({ number }) => number === operation.revision)
+  if (!planned) return undefined
+
+  const deploy = storedDeployOf(needs, operation)
+  const revision: Revision = {
+    ...withResults(features, operation, planned),
+    state: deploy.state,
+    cancelledBy: deploy.cancelledBy,
+    failures: failuresOf(deploy),
+    endedAtMs: operation.endedAtMs,
+    releasedAtMs: releaseTimeOf(operation),
+  }
+  if (records.releaseLog.historyOf(operation).some((event) => event.operation === operation.id))
+    revision.hasMigrated = true
+  // A revision that was converted from an earlier release did not know the results of its waiting steps.
+  if (revision.isProvisional) revision.deployments = plansOf(subject, state.plans()).map((plan) => deploymentOf(plan))
+  await records.saveRevision(subject, revision)
+
+  if (isShownAsDeploy(operation))
+    await records.update(subject, ({ definitions }) => ({
+      deploy,
+      definitions: definitions && withResults(features, operation, { ...planned, definitions }).definitions,
+    }))
+  return revision
+}
+
+/** A change of one service or secret must not hide that the project's last deploy has failed. */
+export function isShownAsDeploy({ kind, service, revision }: StoredOperation): boolean {
+  return revision !== undefined && service === undefined && kind !== 'secret'
+}
+
+/**
+ * Forgets the values of a refused change, so that no later change applies them.
+ * @returns the secrets whose values stay, because a service runs with them or the cluster itself uses them
+ */
+export function withdrawUnusedSecrets(
+  { state, secrets, reconciler }: WithdrawalNeeds,
+  versions: Readonly<Record<string, number | null>>,
+): Promise<string[]> {
+  return reconciler.inTurn(async () => {
+    const kept: string[] = []
+    for (const [name, version] of Object.entries(versions)) {
+      if (version === null) continue
+      const isUsed = state.plans().some((plan) => deploymentOf(plan).secretVersions?.[name] === version)
+      if (isUsed || secrets.clusterUseOf(name) !== undefined) kept.push(name)
+      else await secrets.withdraw(name, version)
+    }
+    return kept
+  })
 }
 
 /** Returns the sentences to append to the result of a failed operation, if it ran a release command that a restore can undo. */

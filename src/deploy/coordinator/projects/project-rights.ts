@@ -1,5 +1,5 @@
 import type { DeployPlan, DeployRequest } from '../../contract/deployment.ts'
-import type { ProjectRequest } from '../../contract/project.ts'
+import type { ProjectRequest, WantedService } from '../../contract/project.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import { sharedDirectoryOf } from '../../plan/volume-directories.ts'
 import type { SecretStore } from '../../secrets/secret-store.ts'
@@ -8,7 +8,6 @@ import type { ProjectRecord } from './project-store.ts'
 import { ENVIRONMENTS, limitsOf, mayPrune } from '../../contract/rights.ts'
 
 type Refusals = DeployPlan['refusals']
-type WantedService = ProjectRequest['services'][number]
 
 interface RightsContext {
   request: ProjectRequest

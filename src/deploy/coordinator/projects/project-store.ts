@@ -2,8 +2,11 @@ import { type ControlStore, jsonValue, type StoreWrite, parseJsonValue } from '.
 import { SerialQueue } from '../../../base/async/serial-queue.ts'
 import type { Deployment, DeployRequest } from '../../contract/deployment.ts'
 import type { HostRoute, RoutedHost } from '../../contract/host-steps.ts'
+import type { StoredVariable } from '../../contract/project-variables.ts'
 import type { ProjectDeploy, ProjectStatus, RevisionStatus, ServiceDefinitions } from '../../contract/project.ts'
 import type { Build, RevisionBuild } from '../../../builds/contract/build.ts'
+import { type ReleaseEvent, releaseEventOf } from '../../plan/data-history.ts'
+import { ReleaseLog } from '../release-log.ts'
 
 const PROJECTS = 'deploy/project/'
 const REVISIONS = 'deploy/revision/'
@@ -23,15 +26,6 @@ export interface StoredDeploy extends Omit<ProjectDeploy, 'steps' | 'pruned'> {
   last: { routes: readonly HostRoute[]; removedHosts: readonly string[]; pruned: readonly string[] }
 }
 
-/** A project variable, with either its value or the name of its secret. */
-export interface StoredVariable {
-  name: string
-  value?: string
-  secret?: string
-  by: string
-  changedAtMs: number
-}
-
 /** A project's record. Its current services are the deployments that name it. The record outlives a removal, as the volumes do. */
 export interface ProjectRecord extends Pick<ProjectStatus, 'name' | 'hosts' | 'file' | 'source'> {
   /** Every service that it has had. They may have left data on nodes. */
@@ -46,6 +40,8 @@ export interface ProjectRecord extends Pick<ProjectStatus, 'name' | 'hosts' | 'f
   variables?: readonly StoredVariable[]
   /** The variables that its previews share. */
   previewVariables?: readonly StoredVariable[]
+  /** The secrets of removed variables, with their versions then. They stay stored for an undo, but no push gets them. */
+  removedSecrets?: Readonly<Record<string, number>>
   deploy?: StoredDeploy | undefined
 }
 
@@ -62,10 +58,23 @@ export interface StoredBuild extends RevisionBuild {
   unread?: Readonly<Record<string, string>> | undefined
 }
 
-/** The whole project as one deploy specified it. */
+/** What a change has replaced, so that it can be undone. */
+export interface ReplacedValues {
+  /** The revision that ran. */
+  revision?: number | undefined
+  /** The variables that it changed, by name. Null stands for one that it added. */
+  variables?: Readonly<Record<string, StoredVariable | null>>
+  secretVersions?: Readonly<Record<string, number>>
+  /** Set if it changed only this service. */
+  deployment?: Deployment | undefined
+}
+
+/** One change of a project, with the whole project as its file specified it then. */
 export interface Revision extends Omit<RevisionStatus, 'services' | 'isRunning' | 'undoRelease' | 'builtServices'> {
   builds?: readonly StoredBuild[]
-  /** Set for a change of the project's variables: all of them afterwards, and the versions of the secrets that it has stored. */
+  /** Absent before 3.16, like `kind`. */
+  replaced?: ReplacedValues
+  /** Set for a change of variables or secrets: all the variables afterwards, and the versions of the secrets that it has stored. */
   variables?: { stored: readonly StoredVariable[]; secretVersions: Readonly<Record<string, number>> }
   /** Includes the services in `unlisted`. */
   deployments: readonly Deployment[]
@@ -85,6 +94,7 @@ export interface Revision extends Omit<RevisionStatus, 'services' | 'isRunning' 
 
 /** The records and revisions of all projects, held in the control store and in memory. */
 export class ProjectStore {
+  readonly releaseLog: ReleaseLog
   readonly #store: ControlStore
   readonly #records = new Map<string, ProjectRecord>()
   readonly #revisions = new Map<string, readonly Revision[]>()
@@ -92,9 +102,13 @@ export class ProjectStore {
 
   constructor(store: ControlStore) {
     this.#store = store
+    this.releaseLog = new ReleaseLog(store, ({ scope, subject }) =>
+      scope === 'project' ? earlierReleases(this.revisions(subject)) : [],
+    )
   }
 
   async load(): Promise<void> {
+    await this.releaseLog.load()
     for (const { value } of await this.#store.range(PROJECTS)) {
       const record = parseJsonValue(value) as ProjectRecord
       this.#records.set(record.name, record)
@@ -125,6 +139,7 @@ export class ProjectStore {
   /** Only for a project that has left nothing behind. */
   delete(name: string): Promise<void> {
     return this.#changes.run(async () => {
+      await this.releaseLog.forget({ scope: 'project', subject: name })
       await this.#store.transact({ operations: [{ type: 'delete', key: PROJECTS + name }] })
       this.#records.delete(name)
     })
@@ -158,10 +173,25 @@ export class ProjectStore {
   }
 }
 
-/** Returns the successful revisions, but only the newest of those that differ in nothing but the project's variables. */
+/** Returns the successful revisions, but only the newest of those with the same code and file. */
 export function goodVersions(revisions: readonly Revision[]): Revision[] {
   const good = revisions.filter(({ state }) => state === 'succeeded')
   return [...Map.groupBy(good, ({ basedOn, number }) => basedOn ?? number).values()].flatMap(([newest]) => newest ?? [])
+}
+
+/** Reconstructs the release commands of the revisions that a release before 3.16 has stored. */
+function earlierReleases(revisions: readonly Revision[]): ReleaseEvent[] {
+  const events: ReleaseEvent[] = []
+  for (const { kind, number, state, releasedAtMs, deployments, changedServices } of revisions.toReversed()) {
+    if (kind !== undefined || releasedAtMs === undefined) continue
+    for (const deployment of deployments) {
+      if (!deployment.release || !changedServices.includes(deployment.service)) continue
+      // Its operation is unknown, and no operation has a negative ID.
+      const event = releaseEventOf(deployment, deployments, -number)
+      events.push({ ...event, atMs: releasedAtMs, hasSucceeded: state === 'succeeded' })
+    }
+  }
+  return events
 }
 
 function keyOf(name: string, { number }: Revision): string {

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { ArtifactDigest } from '../../../bundles/contract/artifact.ts'
 import type { Deployment } from '../../contract/deployment.ts'
+import type { RevisionKind } from '../../contract/project.ts'
 import { deploymentOf, diffDeployments, isKeptStopped, type ServicePlan } from '../../plan/index.ts'
 import { isSameApartFromSecretValues } from '../next-deployment.ts'
 import { goodVersions, type Revision, type StoredBuild } from './project-store.ts'
@@ -47,6 +48,12 @@ export function settledDeployment(plan: ServicePlan): Deployment | undefined {
   return rollout.from === undefined ? undefined : deploymentOf(plan, rollout.from)
 }
 
+export function kindOf({ kind, variables, rollbackTo }: Revision): RevisionKind {
+  if (kind) return kind
+  if (variables) return 'variables'
+  return rollbackTo === undefined ? 'deploy' : 'rollback'
+}
+
 function isGood({ state }: Revision): boolean {
   return state === 'succeeded'
 }
@@ -55,7 +62,8 @@ function isGood({ state }: Revision): boolean {
 export function keptVariablesAdvice(project: string, revisions: readonly Revision[]): string | undefined {
   const last = revisions.find(isGood)
   if (!last?.variables) return undefined
-  return `A rollback does not undo the change of variables in revision ${last.number} (${last.reason}). To undo it, use "p2p env set ${project} NAME=VALUE" or "p2p env unset ${project} NAME"`
+  const undo = last.replaced ? `"p2p undo ${project} ${last.number}", ` : ''
+  return `A rollback does not undo the change of variables in revision ${last.number} (${last.reason}). To undo it, use ${undo}"p2p env set ${project} NAME=VALUE" or "p2p env unset ${project} NAME"`
 }
 
 /** Chooses the revision for a rollback without a number: the last successful one before what is running. */
@@ -65,7 +73,9 @@ export function rollbackTarget(revisions: readonly Revision[], plans: readonly S
   const good = revisions.find(isGood)
   if (!good) return undefined
   const running = runningRevision(revisions, plans)
-  const failed = revisions.filter(({ number, variables }) => !variables && number > (good.basedOn ?? good.number))
+  const failed = revisions.filter(
+    (each) => !isGood(each) && each.basedOn === undefined && each.number > (good.basedOn ?? good.number),
+  )
   const [latest] = failed
   if (latest?.rollbackTo !== undefined) return numbered(latest.rollbackTo)
   const isHalfDeployed = runningRevision([good], plans)?.differing.some((service) =>

@@ -2,15 +2,15 @@ import { isDeepStrictEqual } from 'node:util'
 import { DeployError } from '../../../base/errors.ts'
 import { ownValue } from '../../../base/json/own-value.ts'
 import type { Deployment } from '../../contract/deployment.ts'
-import type { ProjectRequest, RollbackChoice } from '../../contract/project.ts'
+import type { ProjectRequest, WantedService, RollbackChoice } from '../../contract/project.ts'
+import { codeOf } from '../../plan/data-history.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import { isSameApartFromSecretValues } from '../next-deployment.ts'
-import { plansOf, type ProjectNeeds } from './plan-project.ts'
+import type { ProjectNeeds } from './plan-project.ts'
+import { plansOf } from './project-services.ts'
 import type { Revision } from './project-store.ts'
 import { keptVariablesAdvice, rollbackTarget } from './revisions.ts'
 import { mayPrune } from '../../contract/rights.ts'
-
-type WantedService = ProjectRequest['services'][number]
 
 /**
  * Turns an earlier revision into the request that deploys it, so that a rollback gets the checks, the rights and the steps of any deploy.
@@ -80,6 +80,7 @@ export function rollbackRequest(needs: ProjectNeeds, choice: RollbackChoice): Pr
   const replaced = revisions[0]?.unlisted.filter((service) => !target.unlisted.includes(service)) ?? []
   return {
     ...caller,
+    kind: 'rollback',
     services: deployments.map(wantedOf),
     isComplete: true,
     prune: mayPrune(rights),
@@ -133,6 +134,8 @@ export function requestFor(deployment: Deployment): WantedService['request'] {
   const volumes = Object.entries(deployment.volumes ?? {}).map(([local, { name }]) => [local, name] as const)
   return {
     artifact,
+    code: codeOf(deployment),
+    source: deployment.source,
     count,
     placement,
     update,

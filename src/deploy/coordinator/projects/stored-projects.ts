@@ -1,13 +1,13 @@
 import { DeployError, messageOf } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/logging/log.ts'
-import type { Random } from '../../../base/random.ts'
 import type { Recovery } from '../../../base/cluster/recovery.ts'
 import { SerialQueue } from '../../../base/async/serial-queue.ts'
 import type { MoveRequest } from '../../contract/deployment.ts'
 import { servicesToMove } from '../../contract/move-progress.ts'
-import type { OperationKind, OperationStatus, OperationTarget } from '../../contract/operation.ts'
-import type { HostRouter, HostSteps } from '../../contract/host-steps.ts'
+import type { OperationKind, OperationStatus } from '../../contract/operation.ts'
+import type { HostSteps } from '../../contract/host-steps.ts'
 import {
+  keepsFile,
   type ProjectPlan,
   type ProjectRequest,
   type Projects,
@@ -21,30 +21,34 @@ import { deploymentOf } from '../../plan/index.ts'
 import { isWaitedFor } from '../operations/operation-runner.ts'
 import { actorOf, busyError } from '../operations/operation-text.ts'
 import { type PlannedStep, REPLACEABLE, type StoredOperation } from '../operations/operation.ts'
-import type { Reconciler } from '../reconciler.ts'
 import { rolloutStatus } from '../service-status.ts'
 import type { StoredOrchestratorNeeds } from '../stored-orchestrator.ts'
+import type { ComparisonRow } from '../../contract/comparison.ts'
+import { beginChange, type ChangeNeeds } from './begin-change.ts'
+import type { PartialChanges } from './partial-changes.ts'
 import { convertEarlierDeploy } from './earlier-deploys.ts'
-import { missingSecrets, randomSecret, withDatabaseSecrets } from './generated-secrets.ts'
-import { ownedServices, planProject, plansOf, type ProjectNeeds, servicesOf, stillNeeded } from './plan-project.ts'
+import { withDatabaseSecrets } from './generated-secrets.ts'
+import { planProject } from './plan-project.ts'
+import { ownedServices, plansOf, projectTarget, servicesOf, stillNeeded } from './project-services.ts'
 import { withResults } from './project-features.ts'
-import { failuresOf, revisionOf, storedDeployOf } from './project-results.ts'
-import { controlSteps, deploySteps, moveStepsFor, removalSteps, withFirstSteps } from './project-steps.ts'
+import { failuresOf, isShownAsDeploy, revisionOf, storedDeployOf } from './project-results.ts'
+import { missingReleases } from './project-state.ts'
+import { controlSteps, moveStepsFor, removalSteps } from './project-steps.ts'
 import type { Revision } from './project-store.ts'
-import { changesSecrets, isSameRevision } from './revisions.ts'
+import { releaseRequest } from './release-request.ts'
+import { kindOf } from './revisions.ts'
 import { rollbackRequest } from './rollback-request.ts'
 import type { RevisionBuild } from '../../../builds/contract/build.ts'
 import type { ProjectLimits } from '../../contract/project-limits.ts'
 import type { ProjectVariables } from '../../contract/project-variables.ts'
 import { changeVariables } from '../variables/change-variables.ts'
 import { listVariables } from '../variables/list-variables.ts'
+import { undoRequest } from './undo-request.ts'
 
-export interface StoredProjectsNeeds extends ProjectNeeds, Pick<StoredOrchestratorNeeds, 'reviewPlan'> {
+export interface StoredProjectsNeeds extends ChangeNeeds, Pick<StoredOrchestratorNeeds, 'reviewPlan'> {
   log: Logger
-  random: Random
-  reconciler: Reconciler
   recovery: Pick<Recovery, 'number'>
-  router: () => HostRouter
+  partialChanges: PartialChanges
   limits: ProjectLimits
   /** Has the last word on a deploy, before it changes anything. */
   admit: (request: ProjectRequest, by: string) => Promise<void>
@@ -62,7 +66,7 @@ export class StoredProjects implements Projects {
   readonly variables: ProjectVariables = {
     list: (project) => listVariables(this.#needs, project),
     change: (change, by) =>
-      this.#needs.operations.enter(targetOf(change.project), () => changeVariables(this.#needs, change, by)),
+      this.#needs.operations.enter(projectTarget(change.project), () => changeVariables(this.#needs, change, by)),
   }
 
   constructor(needs: StoredProjectsNeeds) {
@@ -76,7 +80,7 @@ export class StoredProjects implements Projects {
     for (const { name } of records.all())
       await operations
         .enter(
-          targetOf(name),
+          projectTarget(name),
           () => this.#convert(name),
           () => true,
         )
@@ -133,6 +137,9 @@ export class StoredProjects implements Projects {
         ...(undoRelease.length > 0 && { undoRelease }),
         ...(builtServices && { builtServices }),
         number,
+        kind: kindOf(revision),
+        undoes: revision.undoes,
+        hasMigrated: revision.kind ? revision.hasMigrated : revision.releasedAtMs !== undefined,
         state,
         by,
         atMs,
@@ -157,7 +164,7 @@ export class StoredProjects implements Projects {
       const message = `${project} has no revision ${number}. List its revisions with: p2p history ${project}`
       throw new DeployError('P2P_DEPLOY_NO_EARLIER', message, { project })
     }
-    const running = this.#needs.operations.workingOn(targetOf(project))
+    const running = this.#needs.operations.workingOn(projectTarget(project))
     const { builds = [] } =
       running?.revision === number ? withResults(this.#needs.features, running, revision) : revision
     return builds.map(({ service, state, nodeId, message, log }) => ({ service, state, nodeId, message, log }))
@@ -168,14 +175,29 @@ export class StoredProjects implements Projects {
   }
 
   rollbackRequest(choice: RollbackChoice): ProjectRequest {
-    const running = this.#needs.operations.workingOn(targetOf(choice.project))
-    // Which revision to return to depends on the result of a deploy.
-    if (running && !choice.force && !isWaitedFor(running)) throw busyError(running)
+    this.#requireSettled(choice)
     return rollbackRequest(this.#needs, choice)
   }
 
-  undoRequest({ revision, ...caller }: RollbackChoice & { revision: number }): ProjectRequest {
-    return { ...this.rollbackRequest(caller), undoes: revision }
+  undoRequest(choice: RollbackChoice & { revision: number }): ProjectRequest {
+    this.#requireSettled(choice)
+    // The request holds all the variables, so a change in between would be lost.
+    const afterRevision = this.#needs.records.revisions(choice.project)[0]?.number
+    return { ...undoRequest(this.#needs, choice), afterRevision }
+  }
+
+  /** What to return to depends on the result of a running deploy. */
+  #requireSettled({ project, force }: RollbackChoice): void {
+    const running = this.#needs.operations.workingOn(projectTarget(project))
+    if (running && !force && !isWaitedFor(running)) throw busyError(running)
+  }
+
+  releaseRequest(choice: Parameters<Projects['releaseRequest']>[0]): ProjectRequest {
+    return releaseRequest(this.#needs, choice)
+  }
+
+  compareHost(project: string, host: string, service: string | undefined): ComparisonRow[] {
+    return this.#needs.partialChanges.compareHost(project, host, service)
   }
 
   async plan(request: ProjectRequest): Promise<ProjectPlan> {
@@ -186,7 +208,7 @@ export class StoredProjects implements Projects {
   deploy(request: ProjectRequest, hosts: HostSteps, by: string): Promise<ProjectStatus> {
     const { operations } = this.#needs
     return operations.enter(
-      targetOf(request.project),
+      projectTarget(request.project),
       () => this.#deploys.run(() => this.#deploy(withDatabaseSecrets(this.#needs, request), hosts, by)),
       // The plan words the refusal, together with any others.
       (running) => !isWaitedFor(running) || (request.force === true && REPLACEABLE.includes(running.kind)),
@@ -194,85 +216,31 @@ export class StoredProjects implements Projects {
   }
 
   async #deploy(request: ProjectRequest, hosts: HostSteps, by: string): Promise<ProjectStatus> {
-    const { records, clock, operations, secrets } = this.#needs
-    const { project, services, prune, file, source, reason, rollback } = request
-    const target = targetOf(project)
+    const { records, operations } = this.#needs
+    const { project } = request
+    const target = projectTarget(project)
     await this.#convert(project)
     const { number: current = 0 } = records.revisions(project)[0] ?? {}
     if ((request.afterRevision ?? current) !== current)
-      throw new DeployError('P2P_DEPLOY_STALE_PROPOSAL', `${project} has just changed. Ask for a new proposal`)
+      throw new DeployError(
+        'P2P_DEPLOY_STALE_PROPOSAL',
+        `${project} has just changed. ${request.undoes ? 'Try again' : 'Ask for a new proposal'}`,
+      )
     const replaced = operations.workingOn(target)
     if (replaced) {
       requireAccepted((await planProject(this.#needs, request)).plan)
-      await this.#needs.admit(request, by)
+      await this.#admit(request, by)
       await operations.abandon(replaced.id, `Superseded: ${actorOf(by)} has changed ${project} in the meantime`)
     }
-    const { plan, rollouts, parts, bundles, deployments, replacedData } = await planProject(this.#needs, request)
-    requireAccepted(plan)
-    await this.#needs.admit(request, by)
-    const names = [...services.map(({ service }) => service), ...ownedServices(this.#needs, project)]
-    const values = services.flatMap(({ secretValues = [] }) => secretValues)
-    const definitions = services.flatMap(({ service, definition, request: { artifact } }) =>
-      definition ? { service, artifact: bundles.get(service) ?? artifact, definition } : [],
-    )
-    const owners = [...new Set([...records.get(project).knownServices, ...names])]
-    const pruned = prune ? plan.unlisted : []
-    const last = parts.flatMap((part) => part.last ?? [])
-    const steps = withFirstSteps(
-      parts.flatMap((part) => part.first ?? []),
-      deploySteps({ rollouts, last, hosts, owners, pruned }),
-    )
-    for (const digest of parts.flatMap((part) => part.inputs ?? [])) await this.#needs.artifacts.replicate?.(digest)
-    const [latest] = records.revisions(project)
-    const revision: Revision = {
-      by,
-      file,
-      source,
-      reason,
-      definitions,
-      hosts: hosts.owned,
-      unlisted: plan.unlisted,
-      replacedData,
-      number: (latest?.number ?? 0) + 1,
-      state: 'running',
-      atMs: clock.wallMs(),
-      rollbackTo: rollback?.to,
-      changedServices: steps.flatMap((step) => ('service' in step ? step.service : [])),
-      deployments: deployments.filter(({ service }) => !pruned.includes(service)),
-      secrets: Object.fromEntries([
-        ...(rollback?.ownSecrets ?? []).map((name) => [name, null] as const),
-        ...values.map(
-          ({ name, value }) => [name, secrets.isLatest(name, value) ? null : secrets.nextVersion(name)] as const,
-        ),
-      ]),
-    }
-    for (const part of parts) Object.assign(revision, part.revision)
-    const isIdle =
-      latest?.state === 'succeeded' &&
-      steps.length === last.length &&
-      !changesSecrets(revision) &&
-      isSameRevision(latest, revision)
-    // A rollback never restores these, so the revision does not list them.
-    const generated = missingSecrets(this.#needs, services).map((secret) => ({
-      name: secret.name,
-      value: 'value' in secret ? secret.value : randomSecret(this.#needs.random, secret.length),
-    }))
-    await records.update(project, (record) => ({
-      definitions,
-      knownServices: owners,
-      secrets: [...new Set([...record.secrets, ...[...values, ...generated].map(({ name }) => name)])],
-      // A host stays the project's until it has been removed, which a failed deploy does not do.
-      hosts: [...new Set([...hosts.owned.map(({ host }) => host), ...hosts.removed])].sort(),
-      ...(!isIdle && { file, source }),
-    }))
-    await this.#adopt(project, names, [...values, ...generated], by)
-    const planned = { ...target, kind: rollback ? 'rollback' : 'deploy', by, steps } as const
-    const operation = !isIdle
-      ? await operations.begin({ ...planned, revision: revision.number }, ...records.prepareRevision(project, revision))
-      : steps.length > 0
-        ? await operations.begin(planned)
-        : undefined
+    const planned = await planProject(this.#needs, request)
+    requireAccepted(planned.plan)
+    await this.#admit(request, by)
+    const operation = await beginChange(this.#needs, { request, planned, hosts, by })
     return { ...this.#statusOf(project), operation }
+  }
+
+  async #admit(request: ProjectRequest, by: string): Promise<void> {
+    if (!keepsFile(request)) await this.#needs.admit(request, by)
   }
 
   control(project: string, kind: 'stop' | 'start' | 'restart', by: string): Promise<OperationStatus> {
@@ -320,7 +288,7 @@ export class StoredProjects implements Projects {
     replaces?: () => unknown,
   ): Promise<OperationStatus> {
     const { operations } = this.#needs
-    const target = targetOf(project)
+    const target = projectTarget(project)
     const begin = async (replaced: StoredOperation | undefined): Promise<OperationStatus> => {
       if (replaced) {
         replaces?.()
@@ -353,36 +321,17 @@ export class StoredProjects implements Projects {
     await records.saveRevision(project, { ...last, state })
   }
 
-  /** Makes the services that exist the project's, and stores the secrets. Neither restarts anything: a deployment pins the versions of its secrets. */
-  #adopt(
-    project: string,
-    services: readonly string[],
-    values: readonly { name: string; value: string }[],
-    by: string,
-  ): Promise<void> {
-    const { state, secrets, reconciler } = this.#needs
-    return reconciler.inTurn(async () => {
-      for (const service of services) {
-        const plan = state.plan(service)
-        if (!plan || deploymentOf(plan).project !== undefined) continue
-        await state.setPlan({
-          ...plan,
-          deployments: plan.deployments.map((deployment) => ({ ...deployment, project })),
-        })
-        reconciler.requestPass()
-      }
-      for (const { name, value } of values) await secrets.set(name, value, by)
-    })
-  }
-
   #statusOf(project: string): ProjectStatus {
     const { records, state, operations } = this.#needs
     const { hosts, file, source } = records.get(project)
     const plans = plansOf(project, state.plans())
     const mounted = plans.flatMap((plan) => Object.values(deploymentOf(plan).volumes ?? {}))
     const revision = revisionOf(this.#needs, project)
-    const running = operations.workingOn(targetOf(project))
-    const deploy = running?.revision === undefined ? records.get(project).deploy : storedDeployOf(this.#needs, running)
+    const running = operations.workingOn(projectTarget(project))
+    const deploy =
+      running && isShownAsDeploy(running) ? storedDeployOf(this.#needs, running) : records.get(project).deploy
+    const dataHistory = records.releaseLog.historyOf(projectTarget(project))
+    const missing = missingReleases({ deployments: plans.map((plan) => deploymentOf(plan)), dataHistory })
     const stepOf = ({
       service,
       state: result,
@@ -402,6 +351,7 @@ export class StoredProjects implements Projects {
       services: plans.map(({ service }) => service),
       volumes: [...new Set(mounted.map(({ name }) => name))].sort(),
       source: revision ? revision.source : source,
+      ...(missing.length > 0 && { missingReleases: missing.map(({ service }) => service) }),
       operation: running && operations.get(running.id),
       deploy: deploy && {
         number: deploy.number,
@@ -415,8 +365,4 @@ export class StoredProjects implements Projects {
       },
     }
   }
-}
-
-function targetOf(project: string): OperationTarget {
-  return { scope: 'project', subject: project }
 }

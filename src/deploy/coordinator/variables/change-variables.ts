@@ -3,108 +3,138 @@ import { cutText } from '../../../base/text/cut-text.ts'
 import { looksLikeSecret } from '../../../base/text/variables.ts'
 import { NO_NEW_BUILD } from '../../../builds/contract/build.ts'
 import type { Deployment } from '../../contract/deployment.ts'
+import { NO_HOST_STEPS } from '../../contract/host-steps.ts'
 import type { VariablesChange, VariablesResult } from '../../contract/project-variables.ts'
-import { type ProjectRequest, requireAccepted } from '../../contract/project.ts'
+import { type ProjectRequest, requireAccepted, type WantedService } from '../../contract/project.ts'
 import type { SecretValue } from '../../contract/secrets.ts'
 import { deploymentOf } from '../../plan/index.ts'
-import type { Reconciler } from '../reconciler.ts'
-import { requireUpgradedCoordinators } from '../required-features.ts'
-import { type PlannedProject, planProject, plansOf, type ProjectNeeds } from '../projects/plan-project.ts'
-import { withFirstSteps } from '../projects/project-steps.ts'
-import type { Revision } from '../projects/project-store.ts'
+import { beginChange, type ChangeNeeds } from '../projects/begin-change.ts'
+import { compareStates } from '../projects/compare-states.ts'
+import { type PlannedProject, planProject, type ProjectNeeds } from '../projects/plan-project.ts'
+import { plansOf } from '../projects/project-services.ts'
+import { currentState, dataAgeIn } from '../projects/project-state.ts'
 import { buildOfBundle, runningRevision } from '../projects/revisions.ts'
 import { requestFor } from '../projects/rollback-request.ts'
+import { skippedReleaseText } from '../release-command.ts'
+import { requireUpgradedCoordinators } from '../required-features.ts'
 import { namesIn, overrideWarnings } from './inheritance.ts'
-import { type EditedVariables, editVariables, storedVariables, variableSetOf } from './stored-variables.ts'
-
-type ChangeNeeds = ProjectNeeds & { reconciler: Reconciler }
-type WantedService = ProjectRequest['services'][number]
+import {
+  type EditedVariables,
+  editVariables,
+  saveVariables,
+  storedVariables,
+  variableSetOf,
+} from './stored-variables.ts'
 
 /** An operation and a revision each hold a copy for every service, within one value of the store. */
 const COPIES_BYTES_MAX = 384 * 1_024
 
-/** Rolls out a change of a project's variables. `variableRules` stores it once that has succeeded. Call it in the project's turn. */
+/** Checks a change of a project's variables, and begins it unless it is a dry run. Call it in the project's turn. */
 export async function changeVariables(
   needs: ChangeNeeds,
   change: VariablesChange,
   by: string,
 ): Promise<VariablesResult> {
-  const { state, records, secrets, artifacts, operations, reconciler, clock } = needs
-  const { project, forPreviews } = change
-  requireUpgradedCoordinators(reconciler.planNodes(), 'projectVariables')
-  const edited = editVariables(needs, change, { by, changedAtMs: clock.wallMs() })
-  const { variables, changed } = edited
+  const { project, rights } = change
+  requireUpgradedCoordinators(needs.reconciler.planNodes(), 'projectVariables')
+  const edited = editVariables(needs, change, { by, changedAtMs: needs.clock.wallMs() })
+  const { variables, secretValues, changed } = edited
   const warnings = valueWarnings(needs, change, edited)
-  if (changed.length === 0) return { changed, warnings }
-  const secretValues = edited.secretValues.filter(({ name, value }) => !secrets.isLatest(name, value))
-  if (!forPreviews) requireUnshared(needs, project, secretValues)
-  const secretVersions = Object.fromEntries(secretValues.map(({ name }) => [name, secrets.nextVersion(name)]))
-  const set = variableSetOf(needs, project, { own: variables })
-  const given = namesIn(set).filter((name) => changed.includes(name))
-  const plans = forPreviews ? [] : plansOf(project, state.plans())
-  if (Buffer.byteLength(JSON.stringify(set)) * plans.length > COPIES_BYTES_MAX) {
-    const message = `The variables are too large for ${plans.length} services. Make large values secret. Nothing was changed`
+  if (changed.length === 0) return { changed, warnings, comparison: [] }
+  if (change.forPreviews) return { changed, warnings, comparison: await changeForPreviews(needs, change, edited, by) }
+
+  const reason = reasonOf(edited)
+  const request = variablesRequest(needs, { kind: 'variables', project, rights, reason, variables, secretValues })
+  const planned = await planProject(needs, request)
+  requireAccepted(planned.plan, 'changed')
+  warnings.push(...serviceWarnings(needs, request, planned, changed))
+
+  const operation = change.dryRun ? undefined : await beginChange(needs, { request, planned, hosts: NO_HOST_STEPS, by })
+  return { changed, warnings, comparison: planned.plan.comparison, operation }
+}
+
+/** The variables that previews share belong to no running state, so they are stored at once. */
+async function changeForPreviews(
+  needs: ChangeNeeds,
+  { project, dryRun }: VariablesChange,
+  { variables, secretValues }: EditedVariables,
+  by: string,
+): Promise<VariablesResult['comparison']> {
+  const current = { ...currentState(needs, project), variables: storedVariables(needs, project, true) }
+  if (!dryRun) {
+    await needs.reconciler.inTurn(() => needs.secrets.setAll(secretValues, by))
+    await saveVariables(needs, project, variables, true)
+  }
+  return compareStates(
+    current,
+    { ...current, variables },
+    { artifacts: needs.artifacts, revisions: [], showsValues: true },
+  )
+}
+
+/** Completes a change of variables or secrets with the services that get them. Each keeps the code that it runs. */
+export function variablesRequest(needs: ProjectNeeds, change: Omit<ProjectRequest, 'services'>): ProjectRequest {
+  const { project, variables } = change
+  const secretValues = (change.secretValues ?? []).filter(({ name, value }) => !needs.secrets.isLatest(name, value))
+  requireUnshared(needs, project, secretValues)
+
+  const { deployments } = currentState(needs, project)
+  const bytes = Buffer.byteLength(JSON.stringify(variableSetOf(needs, project, { own: variables })))
+  if (bytes * deployments.length > COPIES_BYTES_MAX) {
+    const message = `The variables are too large for ${deployments.length} services. Make large values secret. Nothing was changed`
     throw new DeployError('P2P_DEPLOY_INVALID', message, { project })
   }
+
   const services: WantedService[] = []
-  for (const deployment of plans.map((plan) => deploymentOf(plan))) {
-    const artifact = artifacts.get(deployment.artifact)
-    if (!artifact || needs.isDatabase(artifact)) continue
-    warnings.push(...overrideWarnings(deployment, artifact.manifest, given, (name) => secrets.values(name)[0], set))
-    if (deployment.job?.kind === 'once') continue
-    const rebuilt = withBuild(needs, project, deployment)
-    if (!rebuilt && artifact.output)
-      warnings.push(
-        `${deployment.service} cannot be built again until its next deploy, so only its processes get the change`,
-      )
-    services.push(rebuilt ?? { service: deployment.service, request: {} })
+  for (const deployment of deployments) {
+    const artifact = needs.artifacts.get(deployment.artifact)
+    if (!artifact || needs.isDatabase(artifact) || deployment.job?.kind === 'once') continue
+    services.push(withBuild(needs, project, deployment) ?? { service: deployment.service, request: {} })
   }
-  const reason = reasonOf(edited)
+
   // Whatever a preview has was checked against its limits, which differ from the caller's.
   const rights = needs.originalOf(project) === undefined ? change.rights : 'operator'
-  const [latest] = records.revisions(project)
-  const base = runningRevision(records.revisions(project), plans)?.revision ?? latest
-  const planned = await planProject(needs, {
-    project,
-    services,
-    rights,
-    reason,
-    source: base?.source,
-    variables: { set, secretVersions },
-  })
-  requireAccepted(planned.plan, 'changed')
-  // The user sees no plan, but must learn of its guess.
-  for (const { service, notes = [] } of planned.plan.services)
+  return { ...change, rights, secretValues, services }
+}
+
+/** Says where the change does not reach a service, its build or its release command. */
+function serviceWarnings(
+  needs: ProjectNeeds,
+  { project, services, variables }: ProjectRequest,
+  { plan, current, next, rollouts }: PlannedProject,
+  changed: readonly string[],
+): string[] {
+  const set = variableSetOf(needs, project, { own: variables })
+  const given = namesIn(set).filter((name) => changed.includes(name))
+  const warnings: string[] = []
+
+  for (const deployment of current.deployments) {
+    const { service } = deployment
+    const artifact = needs.artifacts.get(deployment.artifact)
+    if (!artifact || needs.isDatabase(artifact)) continue
+
+    warnings.push(
+      ...overrideWarnings(deployment, artifact.manifest, given, (name) => needs.secrets.values(name)[0], set),
+    )
+    if (artifact.output && services.some((each) => each.service === service && !each.build))
+      warnings.push(`${service} cannot be built again until its next deploy, so only its processes get the change`)
+    if (next.releases.get(service)?.runs === false)
+      warnings.push(`${service}: ${skippedReleaseText(deployment, dataAgeIn(current, deployment))}`)
+  }
+
+  for (const { service, notes = [] } of plan.services)
     warnings.push(...notes.filter((note) => note.startsWith(NO_NEW_BUILD)).map((note) => `${service}: ${note}`))
-  await reconciler.inTurn(() => secrets.setAll(secretValues, by))
-  if (planned.rollouts.length === 0) {
-    await records.update(project, () => (forPreviews ? { previewVariables: variables } : { variables }))
-    return { changed, warnings }
-  }
-  const first = planned.parts.flatMap((part) => part.first ?? [])
-  if (base?.state === 'failed')
+
+  const revisions = needs.records.revisions(project)
+  const base = runningRevision(revisions, plansOf(project, needs.state.plans()))?.revision ?? revisions[0]
+  if (rollouts.length > 0 && base?.state === 'failed')
     warnings.push(`The last deploy of ${project} failed. Deploy again for the steps that it skipped`)
-  const revision: Revision = {
-    ...contentOf(base, planned),
-    number: (latest?.number ?? 0) + 1,
-    state: 'running',
-    by,
-    atMs: clock.wallMs(),
-    reason,
-    changedServices: planned.rollouts.flatMap((step) => ('service' in step ? step.service : [])),
-    variables: { stored: variables, secretVersions },
-  }
-  const steps = withFirstSteps(first, planned.rollouts)
-  const operation = await operations.begin(
-    { scope: 'project', subject: project, kind: 'variables', by, steps, revision: revision.number },
-    ...records.prepareRevision(project, revision),
-  )
-  return { changed, warnings, operation }
+  return warnings
 }
 
 /** A pasted file must not replace a database's password, or a secret whose other users this change would not reach. */
 function requireUnshared(
-  { state, artifacts, isDatabase }: ChangeNeeds,
+  { state, artifacts, isDatabase }: ProjectNeeds,
   project: string,
   values: readonly SecretValue[],
 ): void {
@@ -119,34 +149,13 @@ function requireUnshared(
 
 /** Asks for a service's build again. The plan reuses its result unless it reads what has changed. */
 function withBuild(
-  { records, artifacts }: ChangeNeeds,
+  { records, artifacts }: ProjectNeeds,
   project: string,
   current: Deployment,
 ): WantedService | undefined {
   const { source = '', settings: build } = buildOfBundle(records.revisions(project), current.artifact) ?? {}
   if (!build || !artifacts.get(source)) return undefined
   return { service: current.service, build, request: { ...requestFor(current), artifact: source } }
-}
-
-/** The new revision repeats the one that runs, apart from its builds. */
-function contentOf(base: Revision | undefined, { deployments, bundles, parts }: PlannedProject) {
-  const withBundle = <Each extends { service: string; artifact?: string | undefined }>(each: Each): Each => ({
-    ...each,
-    artifact: bundles.get(each.service) ?? each.artifact,
-  })
-  const { file, source, hosts = [], unlisted = [], replacedData, definitions = [], secrets = {} } = base ?? {}
-  return {
-    file,
-    source,
-    hosts,
-    unlisted,
-    replacedData,
-    basedOn: base?.basedOn ?? base?.number,
-    definitions: definitions.map(withBundle),
-    deployments: (base?.deployments ?? deployments).map(withBundle),
-    secrets: Object.fromEntries(Object.keys(secrets).map((name) => [name, null])),
-    builds: parts.find((part) => part.revision?.builds)?.revision?.builds,
-  }
 }
 
 function reasonOf({ variables, changed }: EditedVariables): string {

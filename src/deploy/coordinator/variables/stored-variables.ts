@@ -3,11 +3,11 @@ import type { SecretValue } from '../../contract/secrets.ts'
 import { VARIABLE_CHARACTERS_MAX, VARIABLE_NAME, VARIABLE_NAME_RULE } from '../../../base/text/variables.ts'
 import { previewPrefixOf } from '../../../pushes/contract/previews.ts'
 import type { VariableSet } from '../../contract/deployment.ts'
-import { PROJECT_VARIABLES_MAX, type VariablesChange } from '../../contract/project-variables.ts'
+import { PROJECT_VARIABLES_MAX, type StoredVariable, type VariablesChange } from '../../contract/project-variables.ts'
 import { secretProblem, type SecretStore } from '../../secrets/secret-store.ts'
 import { ENV_BYTES_MAX, whyReserved } from '../check-variables.ts'
 import { actorOf } from '../operations/operation-text.ts'
-import type { ProjectStore, StoredVariable } from '../projects/project-store.ts'
+import type { ProjectStore } from '../projects/project-store.ts'
 
 export interface StoredVariableNeeds {
   records: ProjectStore
@@ -37,6 +37,25 @@ export function storedVariables(
   })
 }
 
+/** Replaces a project's variables, and remembers the secrets of those that are removed. */
+export function saveVariables(
+  { records, secrets }: Pick<StoredVariableNeeds, 'records' | 'secrets'>,
+  project: string,
+  variables: readonly StoredVariable[],
+  forPreviews = false,
+): Promise<void> {
+  const key = forPreviews ? 'previewVariables' : 'variables'
+  return records.update(project, (record) => {
+    const candidates = new Map(Object.entries(record.removedSecrets ?? {}))
+    for (const { secret } of record[key] ?? []) if (secret) candidates.set(secret, secrets.version(secret) ?? 0)
+    for (const { secret } of variables) if (secret) candidates.delete(secret)
+
+    // A secret that was set again or deleted needs no entry.
+    const removed = [...candidates].filter(([name, version]) => secrets.version(name) === version)
+    return { [key]: variables, removedSecrets: Object.fromEntries(removed) }
+  })
+}
+
 /** Returns the variables that a preview shares with the others, unless it has its own of the same name. */
 export function sharedVariables(
   needs: StoredVariableNeeds,
@@ -52,7 +71,10 @@ export function sharedVariables(
 export function variableSetOf(
   needs: StoredVariableNeeds,
   project: string,
-  { own = storedVariables(needs, project), original }: { own?: StoredVariable[]; original?: string | undefined } = {},
+  {
+    own = storedVariables(needs, project),
+    original,
+  }: { own?: readonly StoredVariable[]; original?: string | undefined } = {},
 ): VariableSet {
   const all = [...sharedVariables(needs, project, own, original), ...own]
   const byName = (key: 'value' | 'secret'): Record<string, string> =>

@@ -1,48 +1,53 @@
-import { deploymentOf, isKeptStopped } from '../../plan/index.ts'
+import { isKeptStopped } from '../../plan/index.ts'
 import { firstFailure } from '../operations/operation-text.ts'
 import type { OperationRules, StoredOperation } from '../operations/operation.ts'
-import type { ProjectNeeds } from '../projects/plan-project.ts'
+import {
+  finishRevision,
+  type ResultNeeds,
+  type WithdrawalNeeds,
+  withdrawUnusedSecrets,
+} from '../projects/project-results.ts'
 import { revertSteps } from '../projects/project-steps.ts'
-import type { Reconciler } from '../reconciler.ts'
+import { saveVariables } from './stored-variables.ts'
 
-type RuleNeeds = Pick<ProjectNeeds, 'state' | 'records' | 'secrets'> & { reconciler: Pick<Reconciler, 'inTurn'> }
+type RuleNeeds = ResultNeeds & WithdrawalNeeds
 
-/** A change of variables reaches all services or none. @param deploy the rules that record a revision's result */
-export function variableRules(
-  { state, records, secrets, reconciler }: RuleNeeds,
-  deploy: OperationRules,
-): OperationRules {
-  /** A service that has never worked may need further variables, so its failure says nothing about these. */
-  const isAccepted = ({ steps, cancellation, message }: StoredOperation): boolean =>
-    (cancellation ?? message) === undefined &&
-    !steps.some(({ isUndo }) => isUndo) &&
-    steps.every((step) => {
-      const plan = step.action === 'deploy' ? state.plan(step.service) : undefined
-      return step.state !== 'failed' || (plan !== undefined && isKeptStopped(plan.rollout))
-    })
+/** A change of variables or secrets reaches all of a project's services, or none. */
+export function variableRules(needs: RuleNeeds): OperationRules {
   return {
-    undo: (operation) => (isAccepted(operation) ? [] : revertSteps(operation, true)),
+    undo: (operation) => (isAccepted(needs, operation) ? [] : revertSteps(operation, true)),
     async finish(operation) {
       const { subject, steps } = operation
-      const { variables } = records.revisions(subject).find(({ number }) => number === operation.revision) ?? {}
-      await deploy.finish(operation)
-      if (isAccepted(operation)) {
-        if (variables) await records.update(subject, () => ({ variables: variables.stored }))
-        return operation.state === 'succeeded'
-          ? `${subject} has its new variables`
-          : `The variables are stored, but ${subject} still does not start. ${firstFailure(steps)}`
+      const { kind, variables } = (await finishRevision(needs, operation)) ?? {}
+      const values = operation.kind === 'secret' || kind === 'secrets' ? 'secrets' : 'variables'
+
+      if (isAccepted(needs, operation)) {
+        if (variables && values === 'variables') await saveVariables(needs, subject, variables.stored)
+        if (operation.state === 'succeeded') return `${subject} has its new ${values}`
+        return `The ${values} are stored, but ${subject} still does not start. ${firstFailure(steps)}`
       }
-      await reconciler.inTurn(async () => {
-        for (const [name, version] of Object.entries(variables?.secretVersions ?? {}))
-          if (!state.plans().some((plan) => deploymentOf(plan).secretVersions?.[name] === version))
-            await secrets.withdraw(name, version)
-      })
-      const failures = [false, true].map((ofUndo) =>
-        firstFailure(steps.filter(({ isUndo = false }) => isUndo === ofUndo)),
-      )
-      return [`The change was not saved, and ${subject} keeps its previous variables`, ...failures]
-        .filter(Boolean)
-        .join('. ')
+
+      // A secret is stored at once, so its operation can be cancelled or replaced before the value was judged.
+      const isUntried = operation.kind === 'secret' && (!variables || operation.message !== undefined)
+      if (isUntried && operation.cancellation) return 'The secret keeps its new value. To roll that out, set it again'
+
+      const kept = isUntried ? [] : await withdrawUnusedSecrets(needs, variables?.secretVersions ?? {})
+      const result =
+        kept.length > 0
+          ? `${subject} has refused the change, but the new value of ${kept.join(', ')} is in use and stays stored. Set a working value`
+          : `The change was not saved, and ${subject} keeps its previous ${values}`
+      const failure = firstFailure(steps.filter(({ isUndo }) => !isUndo))
+      const undoFailure = firstFailure(steps.filter(({ isUndo }) => isUndo))
+      return [result, failure, undoFailure].filter(Boolean).join('. ')
     },
   }
+}
+
+/** A service that has never worked may need further variables, so its failure says nothing about these. */
+function isAccepted({ state }: RuleNeeds, { steps, cancellation, message }: StoredOperation): boolean {
+  if ((cancellation ?? message) !== undefined || steps.some(({ isUndo }) => isUndo)) return false
+  return steps.every((step) => {
+    const plan = step.action === 'deploy' || step.action === 'renew' ? state.plan(step.service) : undefined
+    return step.state !== 'failed' || (plan !== undefined && isKeptStopped(plan.rollout))
+  })
 }

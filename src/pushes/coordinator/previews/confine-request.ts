@@ -1,9 +1,7 @@
 import { PREVIEW_LIMITS } from '../../contract/preview-schemas.ts'
 import { type PreviewSettings, previewPrefixOf } from '../../contract/previews.ts'
-import type { ProjectRequest } from '../../../deploy/contract/project.ts'
+import type { ProjectRequest, WantedService } from '../../../deploy/contract/project.ts'
 import { limitsOf } from '../../../deploy/contract/rights.ts'
-
-type WantedService = ProjectRequest['services'][number]
 
 export interface ConfinementFacts {
   settings: PreviewSettings

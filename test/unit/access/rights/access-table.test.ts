@@ -420,6 +420,15 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   }),
   'GET /api/projects/{project}/limits': () => ({ path: '/api/projects/shop/limits' }),
   'POST /api/projects/{project}/limits': () => ({ path: '/api/projects/shop/limits', init: jsonBody({ cpus: 1 }) }),
+  'GET /api/projects/{project}/migrate': () => ({ path: '/api/projects/shop/migrate' }),
+  'POST /api/projects/{project}/migrate': () => ({
+    path: '/api/projects/shop/migrate',
+    init: { method: 'POST' },
+    status: 202,
+  }),
+  'GET /api/projects/{project}/host-comparison': () => ({
+    path: '/api/projects/shop/host-comparison?host=shop.example',
+  }),
   'GET /api/projects/{project}/definitions': () => ({ path: '/api/projects/shop/definitions' }),
   'POST /api/projects/{project}/plan': () => ({ path: '/api/projects/shop/plan', init: jsonBody(PROJECT) }),
   'PUT /api/projects/{project}': () => ({ path: '/api/projects/shop', init: jsonBody(PROJECT, 'PUT'), status: 202 }),

@@ -147,7 +147,7 @@ test('the status names the services that differ from the running revision', asyn
     await cluster.ended(service)
     return leaderOf(cluster).projects.get('shop')?.revision
   }
-  assert.partialDeepStrictEqual(await revisionAfter('shop-worker'), { number: 2, differingServices: ['shop-worker'] })
+  assert.partialDeepStrictEqual(await revisionAfter('shop-worker'), { number: 3, differingServices: ['shop-worker'] })
   assert.partialDeepStrictEqual(await revisionAfter('shop-db'), { number: 1 })
 })
 

@@ -1,0 +1,33 @@
+import type { ComparisonRow } from './comparison.ts'
+import type { HostRoute } from './host-steps.ts'
+
+/** Compares the hosts of two states of a project. */
+export function compareHosts(current: readonly HostRoute[], next: readonly HostRoute[]): ComparisonRow[] {
+  const rows: ComparisonRow[] = []
+  for (const host of new Set([...current, ...next].map((route) => route.host))) {
+    const before = current.find((route) => route.host === host)
+    const after = next.find((route) => route.host === host)
+    const row: ComparisonRow = {
+      kind: 'host',
+      subject: `Host ${host}`,
+      current: before && routeText(before),
+      after: after && routeText(after),
+    }
+    if (!after) row.takesBack = `${host} no longer reaches a service`
+    else if (before?.login && !after.login) row.takesBack = `${host} no longer asks visitors to sign in`
+
+    if (row.current !== row.after) rows.push(row)
+  }
+  return rows
+}
+
+function routeText({ service, login, sticky }: HostRoute): string {
+  const parts = [service]
+  if (login) parts.push(`sign-in as ${login}`)
+  if (sticky) parts.push('sticky sessions')
+  return parts.join(', ')
+}
+
+export function takenBackFirst(rows: readonly ComparisonRow[]): ComparisonRow[] {
+  return [...rows.filter(({ takesBack }) => takesBack), ...rows.filter(({ takesBack }) => !takesBack)]
+}

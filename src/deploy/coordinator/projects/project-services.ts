@@ -1,0 +1,56 @@
+import type { OperationTarget } from '../../contract/operation.ts'
+import { deploymentOf, neededBy, type ServicePlan, startOrder } from '../../plan/index.ts'
+import type { ProjectNeeds } from './plan-project.ts'
+
+export function projectTarget(project: string): OperationTarget {
+  return { scope: 'project', subject: project }
+}
+
+/** Returns the plans of a project's services, each after those that it depends on. */
+export function plansOf(project: string, plans: readonly ServicePlan[]): ServicePlan[] {
+  const own = plans.filter((plan) => deploymentOf(plan).project === project)
+  return inOrder(own, (plan) => neededBy(deploymentOf(plan)))
+}
+
+export function servicesOf(project: string, plans: readonly ServicePlan[]): string[] {
+  return plansOf(project, plans).map(({ service }) => service)
+}
+
+/** Includes the services of a Compose file that 3.0 or 3.1 deployed, which have only their network in common. */
+export function ownedServices({ state, artifacts }: ProjectNeeds, project: string): string[] {
+  const earlier = state.plans().filter((plan) => {
+    const deployment = deploymentOf(plan)
+    const network = artifacts.get(deployment.artifact)?.manifest.container?.network?.name
+    return deployment.project === undefined && network === project && plan.service.startsWith(`${project}-`)
+  })
+  return [...servicesOf(project, state.plans()), ...earlier.map(({ service }) => service)]
+}
+
+/** A cycle keeps the given order. The plan of one of its services refuses it. */
+export function inOrder<Item extends { service: string }>(
+  items: readonly Item[],
+  needed: (item: Item) => string[],
+): Item[] {
+  const found = startOrder(
+    items.map((item) => ({
+      service: item.service,
+      dependsOn: needed(item).map((service) => ({ service, healthy: false })),
+    })),
+  )
+  if ('cycle' in found) return [...items]
+  return items.toSorted((a, b) => found.order.indexOf(a.service) - found.order.indexOf(b.service))
+}
+
+/** Describes each service that stays and needs one of those that would be removed. */
+export function stillNeeded(removed: readonly string[], plans: readonly ServicePlan[]): string[] {
+  return plans
+    .filter(({ service }) => !removed.includes(service))
+    .flatMap((plan) =>
+      [...new Set(neededBy(deploymentOf(plan)))]
+        .filter((name) => removed.includes(name))
+        .map(
+          (name) =>
+            `${name} cannot be removed, because ${plan.service} needs it: change or remove ${plan.service} first`,
+        ),
+    )
+}

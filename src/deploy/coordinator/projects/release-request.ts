@@ -1,0 +1,19 @@
+import type { ProjectRequest, RollbackChoice } from '../../contract/project.ts'
+import { currentState, missingReleases, type ProjectStateNeeds } from './project-state.ts'
+
+/** @see Projects.releaseRequest */
+export function releaseRequest(
+  needs: ProjectStateNeeds,
+  { project, rights, isForAll }: Pick<RollbackChoice, 'project' | 'rights'> & { isForAll: boolean },
+): ProjectRequest {
+  const current = currentState(needs, project)
+  const due = isForAll ? current.deployments.filter(({ release }) => release) : missingReleases(current)
+  return {
+    kind: 'release',
+    project,
+    // Whatever a preview has was checked against its limits, which differ from the caller's.
+    rights: needs.originalOf(project) === undefined ? rights : 'operator',
+    reason: 'ran the release commands',
+    services: due.map(({ service }) => ({ service, request: { repeatsRelease: true } })),
+  }
+}

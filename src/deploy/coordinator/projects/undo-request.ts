@@ -1,0 +1,111 @@
+import { DeployError } from '../../../base/errors.ts'
+import type { Deployment } from '../../contract/deployment.ts'
+import type { StoredVariable } from '../../contract/project-variables.ts'
+import { keepsFile, type ProjectRequest, type RollbackChoice } from '../../contract/project.ts'
+import type { SecretValue } from '../../contract/secrets.ts'
+import { variablesRequest } from '../variables/change-variables.ts'
+import { storedVariables } from '../variables/stored-variables.ts'
+import type { ProjectNeeds } from './plan-project.ts'
+import { currentState, deploymentIn } from './project-state.ts'
+import type { Revision } from './project-store.ts'
+import { kindOf } from './revisions.ts'
+import { requestFor, rollbackRequest } from './rollback-request.ts'
+
+type Caller = Omit<RollbackChoice, 'revision'>
+
+/** @see Projects.undoRequest */
+export function undoRequest(
+  needs: ProjectNeeds,
+  { revision: number, ...caller }: Caller & { revision: number },
+): ProjectRequest {
+  const { project } = caller
+  const good = needs.records.revisions(project).filter(({ state }) => state === 'succeeded')
+  const undone = good.find((each) => each.number === number)
+  if (!undone) throw cannotUndo(project, number, `it is not a successful revision. See p2p history ${project}`)
+
+  const successor = good.find((each) => each.number > number && overwrites(each, undone))
+  if (successor)
+    throw cannotUndo(project, number, `revision ${successor.number} has replaced that change. Undo that one instead`)
+
+  return { ...reversalOf(needs, caller, undone), undoes: number }
+}
+
+function reversalOf(needs: ProjectNeeds, caller: Caller, undone: Revision): ProjectRequest {
+  const { project } = caller
+  const { number, replaced = {} } = undone
+  const kind = kindOf(undone)
+  if (!keepsFile({ kind })) {
+    const previous = needs.records.revisions(project).find((each) => each.number === replaced.revision)
+    return rollbackRequest(needs, {
+      ...caller,
+      revision: previous?.state === 'succeeded' ? previous.number : undefined,
+    })
+  }
+  if (kind === 'release')
+    throw cannotUndo(project, number, `it has changed only data. To restore that, see p2p backups ${project}`)
+
+  const common = { ...caller, kind, reason: `undo revision ${number}` }
+  if (replaced.deployment)
+    return { ...common, services: [previousService(needs, project, number, replaced.deployment)] }
+  if (!replaced.variables)
+    throw cannotUndo(project, number, 'what it replaced was not recorded. Set the previous values yourself')
+
+  const variables = previousVariables(needs, project, undone)
+  const secretValues = previousSecrets(needs, project, undone)
+  return variablesRequest(needs, { ...common, variables, secretValues })
+}
+
+/** Whether a later revision has changed the same thing again. */
+function overwrites(later: Revision, earlier: Revision): boolean {
+  const kind = kindOf(earlier)
+  const isNewVersion = !keepsFile({ kind: kindOf(later) })
+  if (!keepsFile({ kind })) return isNewVersion
+  if (kind === 'service') {
+    const isSameService = later.changedServices.some((service) => earlier.changedServices.includes(service))
+    return isSameService && (isNewVersion || later.kind === 'service')
+  }
+
+  const namesOf = ({ replaced, variables }: Revision): string[] =>
+    Object.keys({ ...replaced?.variables, ...variables?.secretVersions })
+  return namesOf(later).some((name) => namesOf(earlier).includes(name))
+}
+
+function previousService(
+  needs: ProjectNeeds,
+  project: string,
+  number: number,
+  previous: Deployment,
+): ProjectRequest['services'][number] {
+  const { service } = previous
+  const current = deploymentIn(currentState(needs, project), service)
+  if (!current) throw cannotUndo(project, number, `${service} has been removed. Deploy the project again`)
+
+  // As in a rollback of the service, scaling and moves stay.
+  const { count, placement, isStopped } = current
+  const request = requestFor({ ...previous, count, placement })
+  return { service, request: { ...request, isComplete: true, rollback: { secretVersions: {}, isStopped } } }
+}
+
+function previousVariables(needs: ProjectNeeds, project: string, { number, replaced }: Revision): StoredVariable[] {
+  const previous = replaced?.variables ?? {}
+  const restored = Object.values(previous).filter((variable) => variable !== null)
+  const lost = restored.find(({ secret }) => secret !== undefined && needs.secrets.version(secret) === undefined)
+  if (lost) throw cannotUndo(project, number, `the value of ${lost.name} has been deleted. Set it again`)
+
+  const untouched = storedVariables(needs, project).filter(({ name }) => !Object.hasOwn(previous, name))
+  return [...untouched, ...restored]
+}
+
+function previousSecrets({ secrets }: ProjectNeeds, project: string, { number, replaced }: Revision): SecretValue[] {
+  return Object.entries(replaced?.secretVersions ?? {}).map(([name, version]) => {
+    const value = secrets.value(name, version)
+    if (value !== undefined) return { name, value }
+    throw cannotUndo(project, number, `the previous value of ${name} is gone. Set it with p2p secrets set ${name}`)
+  })
+}
+
+function cannotUndo(project: string, number: number, reason: string): DeployError {
+  return new DeployError('P2P_DEPLOY_NO_EARLIER', `Cannot undo revision ${number} of ${project}: ${reason}`, {
+    project,
+  })
+}

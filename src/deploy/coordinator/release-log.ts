@@ -1,0 +1,80 @@
+import { SerialQueue } from '../../base/async/serial-queue.ts'
+import { type ControlStore, jsonValue, parseJsonValue } from '../../base/store/control-store.ts'
+import type { OperationTarget } from '../contract/operation.ts'
+import type { DataEvent, DataHistory } from '../plan/data-history.ts'
+
+const PREFIX = 'deploy/data-history/'
+/** The latest event of each service and directory is kept in addition, up to as many again. */
+const EVENTS_MAX = 100
+
+/** Stores which release commands have run on the data of each project, and which restores have taken them back. */
+export class ReleaseLog {
+  readonly #store: ControlStore
+  readonly #earlierHistory: (target: OperationTarget) => DataHistory
+  readonly #histories = new Map<string, DataHistory>()
+  readonly #changes = new SerialQueue()
+
+  /** @param earlierHistory reconstructs what happened before 3.16, which kept no such log */
+  constructor(store: ControlStore, earlierHistory: (target: OperationTarget) => DataHistory) {
+    this.#store = store
+    this.#earlierHistory = earlierHistory
+  }
+
+  async load(): Promise<void> {
+    for (const { key, value } of await this.#store.range(PREFIX))
+      this.#histories.set(key, parseJsonValue(value) as DataHistory)
+  }
+
+  historyOf(target: OperationTarget): DataHistory {
+    const stored = this.#histories.get(keyOf(target)) ?? []
+    // An earlier release may also have led in between, during an upgrade.
+    const lastMs = stored.at(-1)?.atMs ?? -Infinity
+    return [...stored, ...this.#earlierHistory(target).filter(({ atMs }) => atMs > lastMs)]
+  }
+
+  /** Adds an event, unless its operation has already done so under an earlier leader. */
+  add(target: OperationTarget, event: DataEvent): Promise<void> {
+    const isSame = (other: DataEvent): boolean =>
+      other.operation === event.operation && subjectOf(other) === subjectOf(event)
+    return this.#update(target, (history) => (history.some(isSame) ? history : trimmed([...history, event])))
+  }
+
+  /** Records that a service's latest release command has run to its end, perhaps only when it was repeated. */
+  async markSucceeded(target: OperationTarget, service: string): Promise<void> {
+    await this.#update(target, (history) => {
+      const latest = history.findLast((event) => event.kind === 'release' && event.service === service)
+      return history.map((event) => (event === latest ? { ...event, hasSucceeded: true } : event))
+    })
+  }
+
+  /** Only for a target whose data is deleted. */
+  forget(target: OperationTarget): Promise<void> {
+    return this.#changes.run(async () => {
+      if (!this.#histories.has(keyOf(target))) return
+      await this.#store.transact({ operations: [{ type: 'delete', key: keyOf(target) }] })
+      this.#histories.delete(keyOf(target))
+    })
+  }
+
+  #update(target: OperationTarget, change: (history: DataHistory) => DataHistory): Promise<void> {
+    return this.#changes.run(async () => {
+      const history = change(this.historyOf(target))
+      await this.#store.transact({ operations: [{ type: 'put', key: keyOf(target), value: jsonValue(history) }] })
+      this.#histories.set(keyOf(target), history)
+    })
+  }
+}
+
+function keyOf({ scope, subject }: OperationTarget): string {
+  return `${PREFIX}${scope}/${subject}`
+}
+
+function subjectOf(event: DataEvent): string {
+  return event.kind === 'release' ? `service ${event.service}` : `directory ${event.directory}`
+}
+
+function trimmed(history: DataHistory): DataHistory {
+  const latest = new Map(history.map((event) => [subjectOf(event), event]))
+  const older = history.slice(0, -EVENTS_MAX).filter((event) => latest.get(subjectOf(event)) === event)
+  return [...older.slice(-EVENTS_MAX), ...history.slice(-EVENTS_MAX)]
+}

@@ -1,0 +1,134 @@
+import type { Deployment } from '../contract/deployment.ts'
+import { directoriesOf } from '../contract/volumes.ts'
+import { neededBy } from './dependencies.ts'
+
+/* Says how a service's code relates to its data. See docs/adr/0074-one-state.md. */
+
+/** A release command has begun on data to which it was new. */
+export interface ReleaseEvent {
+  kind: 'release'
+  /** The commands of one operation belong together, so none of them is newer than another. */
+  operation: number
+  atMs: number
+  service: string
+  /** See {@link codeOf}. */
+  code: string
+  command: string
+  commit?: string | undefined
+  /** The databases and volumes that the service had. It may also have reached data outside the cluster. */
+  directories: readonly string[]
+  /** A command that has failed or was interrupted may still have changed the data. */
+  hasSucceeded?: boolean
+}
+
+/** A restore or an import has replaced a data directory. */
+export interface ReplacementEvent {
+  kind: 'replacement'
+  operation: number
+  atMs: number
+  directory: string
+  /** The time to which it went back. Absent if the data came from elsewhere, so that its past is unknown. */
+  restoredToMs?: number | undefined
+}
+
+export type DataEvent = ReleaseEvent | ReplacementEvent
+
+/** What has happened to the data of a project, or of a service without one. Oldest first. */
+export type DataHistory = readonly DataEvent[]
+
+export type DataAge =
+  /** This code's release command was the last to run. */
+  | { kind: 'current' }
+  /** The data was replaced with some on which this code's command has not run, or may not have. */
+  | { kind: 'older'; cause: ReplacementEvent }
+  | { kind: 'newer'; cause: ReleaseEvent }
+  /** A later command may have changed some of the data, or the history does not reach back to this code. */
+  | { kind: 'unknown' }
+
+/** Identifies a service's code. Unlike the bundle, it stays the same when other variables or settings need a new build. */
+export function codeOf({ code, artifact }: Deployment): string {
+  return code ?? artifact
+}
+
+/** Lists the databases and volumes that a service's release command may change. */
+export function migratedDirectories(deployment: Deployment, project: readonly Deployment[]): string[] {
+  const needed = neededBy(deployment)
+  const isReachable = ({ service, network }: Deployment): boolean =>
+    needed.includes(service) || (network !== undefined && network === deployment.network)
+  const hasNoSchema = ({ database }: Deployment): boolean => database?.kind === 'redis' || database?.kind === 'valkey'
+
+  const others = project.filter((other) => isReachable(other) && !hasNoSchema(other))
+  return [...new Set([deployment, ...others].flatMap(directoriesOf))]
+}
+
+/** Compares a service's data with its code. @param directories from {@link migratedDirectories} */
+export function dataAgeOf(history: DataHistory, deployment: Deployment, directories: readonly string[]): DataAge {
+  const releases = history.filter((event) => event.kind === 'release')
+  const own = releases.findLast(({ code }) => code === codeOf(deployment))
+  const later = own ? releases.slice(releases.indexOf(own) + 1) : releases
+  const related = later.filter(
+    (event) => event.operation !== own?.operation && mayShareData(event, deployment, directories),
+  )
+
+  let successors = related.filter((event) => isSameApp(event, deployment))
+  for (const directory of directories) {
+    const replacement = history.findLast((event) => isReplacementOf(directory, event))
+    if (!replacement) continue
+
+    const applied = releasesIn(history, directory).filter((event) => isSameApp(event, deployment))
+    successors = successors.filter((event) => applied.includes(event))
+    const completed = applied.filter(({ hasSucceeded }) => hasSucceeded)
+    const last = completed.findLast(({ service }) => service === deployment.service) ?? completed.at(-1)
+    const isUpToDate = last?.code === codeOf(deployment) || completed.some((event) => related.includes(event))
+    if (!isUpToDate) return { kind: 'older', cause: replacement }
+  }
+
+  const newest = successors.at(-1)
+  if (newest) return { kind: 'newer', cause: newest }
+  return own && related.length === 0 ? { kind: 'current' } : { kind: 'unknown' }
+}
+
+/** Returns the releases whose changes a directory still has: a restore takes back those after the time of its backup. */
+function releasesIn(history: DataHistory, directory: string): ReleaseEvent[] {
+  const found: ReleaseEvent[] = []
+  let untilMs = Infinity
+  for (const event of history.toReversed()) {
+    if (event.atMs >= untilMs) continue
+    if (event.kind === 'release') found.push(event)
+    else if (event.directory === directory) untilMs = event.restoredToMs ?? -Infinity
+  }
+  return found.reverse()
+}
+
+function isReplacementOf(directory: string, event: DataEvent): event is ReplacementEvent {
+  return event.kind === 'replacement' && event.directory === directory
+}
+
+/** A renamed service, or the worker of a web app, has another name but the same command. */
+function isSameApp(event: ReleaseEvent, { service, release }: Deployment): boolean {
+  return event.service === service || event.command === release?.command
+}
+
+/** A service that has only its own directory probably uses an external database, which any other may use too. */
+function mayShareData(event: ReleaseEvent, { service }: Deployment, directories: readonly string[]): boolean {
+  if (event.service === service || event.directories.length === 1 || directories.length === 1) return true
+  return event.directories.some((directory) => directories.includes(directory))
+}
+
+/** Describes the run of a deployment's release command. */
+export function releaseEventOf(
+  deployment: Deployment,
+  project: readonly Deployment[],
+  operation: number,
+): ReleaseEvent {
+  return {
+    kind: 'release',
+    operation,
+    atMs: deployment.atMs,
+    service: deployment.service,
+    code: codeOf(deployment),
+    command: deployment.release?.command ?? '',
+    commit: deployment.source?.commit,
+    directories: migratedDirectories(deployment, project),
+  }
+}

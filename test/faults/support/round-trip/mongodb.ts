@@ -2,7 +2,11 @@ import { dirname } from 'node:path'
 import { MONGO_TOOLS, MONGODB } from '../../../../scripts/parts.ts'
 import { type Access, client, type Database, ENTRYPOINT, PYTHON, SERVERS } from './database.ts'
 
-/** Python's driver takes the place of mongosh, which neither Debian nor conda-forge has. A program listens on 127.0.0.1 only once it is set up. */
+/**
+ * Like the official entrypoint, this sets the database up through a first server on 127.0.0.1 that asks for no password.
+ * The pauses make each stage last long enough to catch a restore that mistakes that server for the final one. Python's
+ * driver takes the place of mongosh, which neither Debian nor conda-forge has.
+ */
 const START = `${ENTRYPOINT}
 case $1 in -*) set -- mongod "$@";; esac
 if [ "$(id -u)" = 0 ]; then own /data/db /data/configdb; exec $as_owner "$0" "$@"; fi
@@ -10,11 +14,12 @@ from_files MONGO_INITDB_ROOT_USERNAME MONGO_INITDB_ROOT_PASSWORD APP_PASSWORD
 set -- "$@" --dbpath "\${DBPATH:=/data/db}" --port "\${PORT:=27017}" --nounixsocket --quiet --wiredTigerCacheSizeGB 0.25
 mkdir -p "$DBPATH"
 if [ ! -e "$DBPATH/WiredTiger" ]; then
-  host=127.0.0.1
-  [ -z "$P2P_DATA" ] || host=127.0.0.2
-  "$@" --bind_ip $host >/dev/null &
-  shell() { LANG=C.UTF-8 ${PYTHON} -c "import os, pymongo; env = os.environ; server = pymongo.MongoClient('$host', $PORT, serverSelectionTimeoutMS=120000); $1"; }
+  "$@" --bind_ip 127.0.0.1 >/dev/null &
+  shell() { LANG=C.UTF-8 ${PYTHON} -c "import os, pymongo; env = os.environ; server = pymongo.MongoClient('127.0.0.1', $PORT, serverSelectionTimeoutMS=120000); $1"; }
+  shell "server.admin.command('ping')"
+  sleep 2
   shell "server.admin.command('createUser', env['MONGO_INITDB_ROOT_USERNAME'], pwd=env['MONGO_INITDB_ROOT_PASSWORD'], roles=['root'])"
+  sleep 2
   init_scripts
   kill $!; wait $!
 fi
@@ -25,6 +30,11 @@ const INIT = {
 server.shop.seeds.insert_many([{'_id': 1}, {'name': 'generated id'}])
 server.shop.obsolete.insert_one({})"`,
 }
+
+/** The first server also lets the application sign in, but only the final one limits what it may do. */
+const PING = `
+db.seeds.find_one()
+assert server.admin.command('getCmdLineOpts', check=False).get('codeName') == 'Unauthorized', 'still being set up'`
 
 const FILL = `
 import bson, datetime, gridfs
@@ -93,7 +103,7 @@ db = server.shop\n`
         files: INIT,
         command: ['mongod', ...options],
       }),
-      ping: (access) => python(access, false, 'db.seeds.find_one()'),
+      ping: (access) => python(access, false, PING),
       fill: (access) => python(access, true, FILL),
       write: (access) =>
         python(

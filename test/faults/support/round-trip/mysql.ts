@@ -29,7 +29,7 @@ if [ ! -d "$DATADIR/mysql" ]; then
       "CREATE USER root@'$own_ROOT_HOST' IDENTIFIED BY $(text "$own_ROOT_PASSWORD");" \
       "GRANT ALL ON *.* TO root@'$own_ROOT_HOST' WITH GRANT OPTION;" "CREATE DATABASE $tick$own_DATABASE$tick;"
     [ -z "$own_USER" ] || printf '%s\n' "CREATE USER $own_USER IDENTIFIED BY $(text "$own_PASSWORD");" "GRANT ALL ON $tick$own_DATABASE$tick.* TO $own_USER;"
-    if [ "$SERVER" = mariadbd ] && [ -z "$P2P_DATA" ]; then
+    if [ "$SERVER" = mariadbd ] && [ "$DATADIR" = /var/lib/mysql ]; then
       check=$(cat /proc/sys/kernel/random/uuid)
       printf '[mariadb-client]\nuser=healthcheck\npassword=%s\n' "$check" >"$DATADIR/.my-healthcheck.cnf"
       for host in localhost 127.0.0.1 ::1; do echo "CREATE USER healthcheck@'$host' IDENTIFIED BY '$check';"; done

@@ -6,6 +6,7 @@ import { cpus, tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { CRASH_FILE_VARIABLE } from '../src/platform/os/report-crash.ts'
 import { createCrashFile, takeUnexpectedCrashes } from './crash-file.ts'
+import { FAILURE_LINES_MIN, failureExcerpt } from './failure-excerpt.ts'
 
 const root = resolve(import.meta.dirname, '..')
 
@@ -22,6 +23,8 @@ export const TEST_TIMEOUT_MS = 30 * 60_000
 export const RETRIES_MAX = 5
 /** No further retry starts once the retries have taken this long. */
 const RETRY_SECONDS_MAX = 15 * 60
+/** The failed processes share this many lines of the summary, because CI shows only about the last 70 of its log. */
+const EXCERPT_LINES_MAX = 40
 
 /** One Node.js process. */
 export interface Job {
@@ -223,7 +226,13 @@ export function printSummary(results: readonly JobResult[]): void {
   console.log(
     `\n${passed} tests passed in ${Math.round(process.uptime())} s. ${failed.length} of ${results.length} processes failed, ${flaky.length} flaky.`,
   )
-  for (const result of [...flaky, ...failed]) printResult(result)
+  for (const result of flaky) printResult(result)
+
+  const linesMax = Math.max(FAILURE_LINES_MIN, Math.floor(EXCERPT_LINES_MAX / failed.length))
+  for (const result of failed) {
+    printResult(result)
+    for (const line of failureExcerpt(result.output, linesMax)) console.log(`    ${line}`)
+  }
 }
 
 function printResult(result: JobResult): void {

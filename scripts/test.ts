@@ -76,10 +76,12 @@ async function runTests(
     if (options.tier !== 'platforms') skipped.push(...skippedTitles(results))
   }
 
-  printSummary(results)
   printNotStarted([...run.notStarted])
   if (slow.some(({ isPartial }) => isPartial))
     console.log('A pass is recorded only if a file runs together with its repeats, as in npm test -- FEATURE.')
+
+  // The summary comes last, because CI shows only the end of its log.
+  printSummary(results)
   return results.every(({ hasPassed }) => hasPassed)
 }
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { type Job, printSummary, RETRIES_MAX, retryFailed, runJobs } from '../scripts/test-jobs.ts'
@@ -19,6 +19,7 @@ process.exitCode = attempt > Number(failures) ? 0 : 1`
 /** @param failures how often each job fails before it passes */
 async function run(t: TestContext, failures: Record<string, number>, fields: Partial<Job> = {}, secondsMax?: number) {
   const file = join(temporaryDirectory(t), 'events')
+  writeFileSync(file, '')
   const log = t.mock.method(console, 'log', () => {})
   const jobs = Object.entries(failures).map(([label, count]) => ({
     label,
@@ -56,6 +57,22 @@ test('a second failure fails the run and ends the retries', async (t) => {
   assert.deepEqual(failed, ['a', 'b'])
   assert.deepEqual(retryEvents, ['a starts', 'a ends'])
   assert.match(printed, /output 2 of a[^]*Not retried: b/)
+})
+
+test('the summary ends with the message of each failed test, without its stack', async (t) => {
+  const script = `
+    const { test } = require('node:test')
+    test('long', () => assert.fail('first cause' + '\\ndetail'.repeat(200)))
+    test('short', () => assert.fail('second cause'))`
+  const args = ['--test-reporter=spec', '-e', script]
+  const { printed } = await run(t, { a: 1 }, { args, env: {}, isDeterministic: true })
+
+  assert.match(printed, /FAIL .* a\n +✖ long .*\n.*first cause\n( +detail\n){18} +✖ short .*\n.*second cause$/)
+})
+
+test('the summary ends with the last output of a failed process that lists no tests', async (t) => {
+  const { printed } = await run(t, { a: 2 })
+  assert.match(printed, /0 flaky\.\nFAIL .* a\n +output 2 of a$/)
 })
 
 test('nothing is retried if too many processes failed', async (t) => {

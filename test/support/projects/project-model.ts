@@ -1,0 +1,104 @@
+/*
+ * A model of a project, which shares no code with the product. The project has a web app, a worker and a database.
+ * Version N of the code needs schema N or later, and its release command sets the schema to exactly N, as tools that
+ * synchronise a schema do. Running it over a later schema would therefore drop tables.
+ */
+import type { RevisionKind } from '../../../src/deploy/contract/project.ts'
+
+/** The web app answers with an error if any of its settings starts with this. */
+export const BAD = 'bad'
+
+/** What a commit and its project file specify. */
+export interface Version {
+  code: number
+  /** The key of the web app. */
+  name: 'web' | 'app'
+  /** A variable in the file. */
+  setting: string
+}
+
+export interface Project {
+  web: Version
+  workerCode: number
+  variable: string
+  secret: string
+  /** A variable that was set for the web app alone. */
+  override: string
+  /** Hosts that were routed to the web app outside the file. */
+  addedHosts: string[]
+  schema: number
+}
+
+/** Every kind of revision is a kind of change, so a new one does not compile until it has a rule here. */
+export type ChangeKind = RevisionKind | 'push' | 'proposal' | 'rename' | 'service rollback' | 'host' | 'restore'
+
+/** Each kind reads only the fields that concern it. */
+export interface Change {
+  kind: ChangeKind
+  version: Version
+  value: string
+  /** That of the backup to restore. */
+  schema: number
+}
+
+type Rule = (project: Project, change: Change) => Partial<Project>
+
+const applyFile: Rule = (_, { version }) => ({ web: version, workerCode: version.code, override: '' })
+const deployCode: Rule = (project, change) => ({ ...applyFile(project, change), schema: change.version.code })
+
+/** What each kind of change replaces. It keeps everything else. */
+const RULES: Record<ChangeKind, Rule> = {
+  deploy: deployCode,
+  push: deployCode,
+  proposal: deployCode,
+  rename: deployCode,
+  file: applyFile,
+  rollback: applyFile,
+  'service rollback': (_, { version, value }) => ({ web: version, override: value }),
+  variables: (_, { value }) => ({ variable: value }),
+  secrets: (_, { value }) => ({ secret: value }),
+  service: (_, { value }) => ({ override: value }),
+  host: ({ addedHosts }, { value }) => ({ addedHosts: [...addedHosts, `${value}.example`] }),
+  restore: (_, { schema }) => ({ schema }),
+  release: ({ schema, web }) => ({ schema: Math.max(schema, web.code) }),
+}
+
+export const CHANGE_KINDS = Object.keys(RULES) as ChangeKind[]
+
+export function works({ web, variable, secret, override, schema }: Project): boolean {
+  return schema >= web.code && ![web.setting, variable, secret, override].some((value) => value.startsWith(BAD))
+}
+
+/** Returns the project as it would be if nothing checked the change. */
+export function intended(project: Project, change: Change): Project {
+  return { ...project, ...RULES[change.kind](project, change) }
+}
+
+/** Returns the project after a change that nobody cancels. */
+export function predict(project: Project, change: Change): { next: Project; isAccepted: boolean } {
+  const next = intended(project, change)
+  // A migration is never undone, and the worker has no page that could refuse its new version.
+  const refused = { ...project, schema: next.schema, workerCode: next.workerCode }
+
+  // Restoring is how a user gets back lost data, so it goes ahead even if the code then needs a migration.
+  const breaksSite = change.kind !== 'restore' && works(refused) && !works(next)
+  return breaksSite ? { next: refused, isAccepted: false } : { next, isAccepted: true }
+}
+
+/** Returns sequences in which each of the kinds directly follows each, itself included. */
+export function sequencesOf<Kind>(kinds: readonly Kind[], length: number, pick: (count: number) => number): Kind[][] {
+  const unused = new Map(kinds.map((kind) => [kind, [...kinds]]))
+  const sequences: Kind[][] = []
+  for (;;) {
+    const open = kinds.filter((kind) => unused.get(kind)?.length)
+    if (open.length === 0) return sequences
+
+    const sequence = [open[pick(open.length)]!]
+    while (sequence.length < length) {
+      const successors = unused.get(sequence.at(-1)!)!
+      const [next] = successors.length > 0 ? successors.splice(pick(successors.length), 1) : []
+      sequence.push(next ?? open[pick(open.length)]!)
+    }
+    sequences.push(sequence)
+  }
+}

@@ -79,7 +79,8 @@ export function dataAgeOf(history: DataHistory, deployment: Deployment, director
     successors = successors.filter((event) => applied.includes(event))
     const completed = applied.filter(({ hasSucceeded }) => hasSucceeded)
     const last = completed.findLast(({ service }) => service === deployment.service) ?? completed.at(-1)
-    const isUpToDate = last?.code === codeOf(deployment) || completed.some((event) => related.includes(event))
+    // A later command that has failed may have got far enough that this one would undo its changes.
+    const isUpToDate = last?.code === codeOf(deployment) || applied.some((event) => related.includes(event))
     if (!isUpToDate) return { kind: 'older', cause: replacement }
   }
 

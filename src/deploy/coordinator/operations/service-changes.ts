@@ -17,6 +17,7 @@ import type { SecretStore } from '../../secrets/secret-store.ts'
 import type { PartialChanges } from '../projects/partial-changes.ts'
 import type { ProjectStore, Revision } from '../projects/project-store.ts'
 import { deploySteps } from '../projects/project-steps.ts'
+import { isRefusedAddition } from '../projects/revisions.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
 import { isWaitedFor, type OperationRunner } from './operation-runner.ts'
 import type { OperationStore } from './operation-store.ts'
@@ -36,7 +37,7 @@ export interface ServiceChangesNeeds {
   orchestrator: StoredOrchestrator
   runner: OperationRunner
   store: Pick<OperationStore, 'running'>
-  records: Pick<ProjectStore, 'prepareRevision'>
+  records: Pick<ProjectStore, 'prepareRevision' | 'revisions'>
   secrets: Pick<SecretStore, 'version'>
   partialChanges: PartialChanges
 }
@@ -181,7 +182,7 @@ export class ServiceChanges {
 
   /** Rolls out secrets to each project that uses an earlier value, once per service. The operation waits for its turn, however long that takes. */
   async renewSecrets(names: readonly string[], by: string): Promise<void> {
-    const { orchestrator, runner, store } = this.#needs
+    const { orchestrator, runner, store, state, records } = this.#needs
     const queued = store
       .running()
       .flatMap((operation) => stepsOf(operation, 'renew'))
@@ -196,8 +197,10 @@ export class ServiceChanges {
       const version = this.#needs.secrets.version(secret)
       return { action: 'renew', title, service, secret, version, ...(others.length > 0 && { others }) }
     }
+    const isRefused = (service: string): boolean =>
+      isRefusedAddition(records.revisions(this.targetOf({ service }).subject), state.plan(service))
     const services = [...new Set(names.flatMap((name) => orchestrator.usersOf(name)))].filter(
-      (service) => dueFor(service).length > 0,
+      (service) => dueFor(service).length > 0 && !isRefused(service),
     )
     for (const users of Map.groupBy(services, (service) => JSON.stringify(this.targetOf({ service }))).values()) {
       const [service = ''] = users

@@ -191,11 +191,16 @@ async function deploy(
   const needsRestorePoint = scope === 'project' && request && mayRelease(needs, service, request)
   const notes = needsRestorePoint ? await rollouts.beforeRelease(subject, context) : []
   const generation = await startRollout(needs, step, context)
+  // The release command may have succeeded even if the step is cancelled.
+  const logRelease = async (): Promise<void> => {
+    const { rollout } = needs.state.plan(service) ?? {}
+    if (rollout?.to === generation && rollout.release?.state === 'succeeded')
+      await needs.releaseLog.markSucceeded({ scope, subject }, service)
+  }
   const result =
-    typeof generation === 'number' ? await watchRollout(needs, { ...step, generation }, context) : generation
-  const { rollout } = needs.state.plan(service) ?? {}
-  if (rollout?.to === generation && rollout.release?.state === 'succeeded')
-    await needs.releaseLog.markSucceeded({ scope, subject }, service)
+    typeof generation === 'number'
+      ? await watchRollout(needs, { ...step, generation }, context).finally(logRelease)
+      : generation
   if (result.state === 'failed' && replaces.length > 0 && !hasTakenOver(needs, service)) {
     await untilExited(needs, [service], context)
     await holds.release((_, held) => replaces.includes(held))

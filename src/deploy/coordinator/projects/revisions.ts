@@ -15,8 +15,8 @@ export interface RunningRevision {
 }
 
 /**
- * Finds the revision that is closest to what runs. It is derived, not recorded, so that no later change can leave it out of date. Scaling,
- * stopping and rotating a secret do not count as differences.
+ * Finds the revision that runs. If none matches exactly, that is the last successful one, however many services a failed
+ * deploy has changed since. Scaling, stopping and rotating a secret do not count as differences.
  * @param plans the project's services
  */
 export function runningRevision(
@@ -35,8 +35,9 @@ export function runningRevision(
     }
     const differing = [...new Set([...wanted.keys(), ...running.keys()])].filter(differs).sort()
     const hasCommon = [...wanted.keys()].some((service) => running.get(service))
-    if (hasCommon && differing.length < (best?.differing.length ?? Infinity)) best = { revision, differing }
-    if (best?.differing.length === 0) break
+    if (!hasCommon) continue
+    if (differing.length === 0) return { revision, differing }
+    if (!best || (!isGood(best.revision) && differing.length < best.differing.length)) best = { revision, differing }
   }
   return best
 }
@@ -46,6 +47,16 @@ export function settledDeployment(plan: ServicePlan): Deployment | undefined {
   const { rollout } = plan
   if (rollout.state !== 'running') return isKeptStopped(rollout) ? undefined : deploymentOf(plan)
   return rollout.from === undefined ? undefined : deploymentOf(plan, rollout.from)
+}
+
+/**
+ * Whether a service was added to a working project by a change that failed. New variables and secrets leave it
+ * stopped, because starting it would apply a part of that change.
+ */
+export function isRefusedAddition(revisions: readonly Revision[], plan: ServicePlan | undefined): boolean {
+  const good = revisions.find(isGood)
+  if (!good || !plan || !isKeptStopped(plan.rollout)) return false
+  return good.unlisted.includes(plan.service) || !good.deployments.some(({ service }) => service === plan.service)
 }
 
 export function kindOf({ kind, variables, rollbackTo }: Revision): RevisionKind {

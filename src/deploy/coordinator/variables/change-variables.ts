@@ -13,7 +13,7 @@ import { compareStates } from '../projects/compare-states.ts'
 import { type PlannedProject, planProject, type ProjectNeeds } from '../projects/plan-project.ts'
 import { plansOf } from '../projects/project-services.ts'
 import { currentState, dataAgeIn } from '../projects/project-state.ts'
-import { buildOfBundle, runningRevision } from '../projects/revisions.ts'
+import { buildOfBundle, isRefusedAddition, runningRevision } from '../projects/revisions.ts'
 import { requestFor } from '../projects/rollback-request.ts'
 import { skippedReleaseText } from '../release-command.ts'
 import { requireUpgradedCoordinators } from '../required-features.ts'
@@ -89,6 +89,7 @@ export function variablesRequest(needs: ProjectNeeds, change: Omit<ProjectReques
   for (const deployment of deployments) {
     const artifact = needs.artifacts.get(deployment.artifact)
     if (!artifact || needs.isDatabase(artifact) || deployment.job?.kind === 'once') continue
+    if (isRefusedAddition(needs.records.revisions(project), needs.state.plan(deployment.service))) continue
     services.push(withBuild(needs, project, deployment) ?? { service: deployment.service, request: {} })
   }
 
@@ -118,6 +119,8 @@ function serviceWarnings(
     )
     if (artifact.output && services.some((each) => each.service === service && !each.build))
       warnings.push(`${service} cannot be built again until its next deploy, so only its processes get the change`)
+    if (isRefusedAddition(needs.records.revisions(project), needs.state.plan(service)))
+      warnings.push(`${service} stays stopped, because the deploy that added it failed. To start it, deploy again`)
     if (next.releases.get(service)?.runs === false)
       warnings.push(`${service}: ${skippedReleaseText(deployment, dataAgeIn(current, deployment))}`)
   }

@@ -13,10 +13,23 @@ const SECRET_NAME =
 const SECRET_VALUE =
   /:\/\/[^\s/:@]{0,256}:[^\s/@]{1,256}@|PRIVATE KEY-----|\b(password|pwd)=[^\s;&]|^(sk_live_|sk-|gh[pousr]_|github_pat_|glpat-|xox[abp]-)[\w-]{8}/i
 
-/** Whether a variable probably holds a credential. */
+/** Frameworks send variables with these prefixes to every browser. */
+const PUBLIC_NAME = /^(VITE|REACT_APP|VUE_APP|NG_APP|GATSBY|STORYBOOK|((NEXT|NUXT|EXPO)_)?PUBLIC)_/
+
+/** Whether a variable is meant for browsers. */
+export function isPublicName(name: string): boolean {
+  return PUBLIC_NAME.test(name)
+}
+
+/** Whether only a build can put a variable into pages. Nuxt reads its own at start, and `PUBLIC_KEY` may be anyone's. */
+export function isBuildTimeName(name: string): boolean {
+  return isPublicName(name) && !/^(NUXT_)?PUBLIC_/.test(name)
+}
+
+/** Whether a variable probably holds a credential. Under a public name, only the value itself can show that. */
 export function looksLikeSecret(name: string, value: string): boolean {
   if (value === '' || value.includes('{secret:') || /^\{file:[\w.-]+\}$/.test(value)) return false
-  return SECRET_NAME.test(name) || SECRET_VALUE.test(value)
+  return (SECRET_NAME.test(name) && !isPublicName(name)) || SECRET_VALUE.test(value)
 }
 
 /** Drops the line break that ends a value which was typed, pasted or piped. */

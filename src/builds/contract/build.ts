@@ -15,6 +15,11 @@ export const READS_MAX = 1_500
 /** Starts a plan's note that a build is reused although variables have changed. */
 export const NO_NEW_BUILD = 'No new build for'
 
+/** Starts a plan's warning that a build lacks a variable. */
+export const BUILD_LACKS = 'The build does not get'
+
+export const EXPECTS_MAX = 128
+
 /** How a service's source becomes its bundle. */
 export const BUILD = z.strictObject({
   commands: z.array(BUILD_COMMAND).max(64),
@@ -29,6 +34,10 @@ export const BUILD = z.strictObject({
   reads: describe(
     z.array(z.string().max(128)).max(READS_MAX).optional(),
     'The variables that the source may read during the build: names, prefixes that end in `_`, or `*`. By default, all',
+  ),
+  expects: describe(
+    z.array(z.string().max(128)).max(EXPECTS_MAX).optional(),
+    'The variables that the build is known to read without a default. They only cause warnings',
   ),
   folder: describe(INNER_FOLDER, "The service's folder within the source"),
   env: describe(

@@ -1,9 +1,10 @@
 import { errorLines } from '../../base/services/error-lines.ts'
 import { parseUse } from '../../base/services/uses.ts'
+import { isBuildTimeName, isPublicName } from '../../base/text/variables.ts'
 import { ARGUMENT_CHARACTERS_MAX } from '../../bundles/contract/build.ts'
 import { escapePlaceholders } from '../../runtime/index.ts'
 import type { Manifest } from '../../service/index.ts'
-import { type Build, NO_NEW_BUILD } from '../contract/build.ts'
+import { type Build, BUILD_LACKS, NO_NEW_BUILD } from '../contract/build.ts'
 import type { DeployRequest } from '../../deploy/contract/deployment.ts'
 
 /** It never resolves, and explains itself in a driver's error. */
@@ -14,6 +15,15 @@ const CLOSING_LINES = 60
 /** Variables that frameworks, package managers and compilers read without the source naming them. */
 const READ_BY_TOOLS =
   /[a-z]|^_|(?:^|_)(?:PUBLIC|BUILD|ASSETS?|PROXY|MIRROR|REGISTRY|SKIP|SOURCEMAP|BINARY|TELEMETRY|ENV)(?:_|$)|^(?:NEXT|NEXTAUTH|VITE|REACT_APP|VUE|NUXT|NITRO|GATSBY|NG|MIX|ASTRO|EXPO|STORYBOOK|HUGO|JEKYLL|ELEVENTY|TURBO|NX|BABEL|BROWSERSLIST|ESBUILD|TAILWIND|SASS|NODE|NPM|PNPM|YARN|BUN|COREPACK|HUSKY|PRISMA|PUPPETEER|PLAYWRIGHT|CYPRESS|SHARP|PIP|PIPENV|UV|POETRY|PDM|SETUPTOOLS|DJANGO|BUNDLE|GEM|RAILS|COMPOSER|SYMFONY|PHP|CGO|CARGO|CMAKE|JAVA|MAVEN|GRADLE|ORG_GRADLE|QUARKUS|GIT|SSL|XDG|LC|LD)(?:_|$)|^(?:PYTHON|RUBY|GO(?!OGLE)[A-Z\d]+$)|^(?:CI|TZ|LANG|CC|CXX|[A-Z]+FLAGS|(?:BASE_|PKG_CONFIG_)?PATH)$/
+
+/** Why a build lacks a variable, and the fix. */
+const LACKING = {
+  secret: ', because secrets are withheld from builds. List what it needs in "build.secrets"',
+  publicSecret:
+    ', because secrets are withheld from builds. If every visitor may see the value, use a plain variable instead',
+  withheld: ', which only the running app has. Add what its pages need to "build.env"',
+  unset: ', which the code reads but nothing sets, so pages get "undefined". Set a variable of that name',
+}
 
 export interface BuildVariables {
   env: Record<string, string>
@@ -27,7 +37,7 @@ export interface BuildVariables {
  * @param manifest that of the source, which has the variables with secrets in them
  */
 export function buildVariables(
-  own: Pick<DeployRequest, 'env' | 'secrets' | 'uses'>,
+  own: Pick<DeployRequest, 'env' | 'secrets' | 'uses' | 'projectVariables'>,
   manifest: Manifest,
   build: Pick<Build, 'env' | 'secrets' | 'image' | 'variables' | 'reads'>,
   isDatabase: (service: string) => boolean,
@@ -42,7 +52,7 @@ export function buildVariables(
       })
   const env = new Map(Object.entries(build.env ?? {}))
   const isMissing = (name: string): boolean => !env.has(name) && !Object.hasOwn(build.secrets ?? {}, name)
-  const withheld = Object.keys(own.secrets ?? {}).filter((name) => /^\w+$/.test(name) && isMissing(name))
+  const withheld = secretNamesOf(own).filter((name) => /^\w+$/.test(name) && isMissing(name))
   for (const [name, written] of Object.entries({ ...manifest.env, ...own.env })) {
     if (written === null || !isMissing(name)) continue
     const value = withStandIns(written)
@@ -59,6 +69,36 @@ export function buildVariables(
     env: Object.fromEntries([...env].sort(([a], [b]) => (a < b ? -1 : 1))),
     withheld,
   }
+}
+
+/** A service's own variable takes the place of a secret of the project. */
+function secretNamesOf(own: Pick<DeployRequest, 'env' | 'secrets' | 'projectVariables'>): string[] {
+  const inherited = Object.keys(own.projectVariables?.secrets ?? {})
+  return [...Object.keys(own.secrets ?? {}), ...inherited.filter((name) => typeof own.env?.[name] !== 'string')]
+}
+
+/** Warns of variables that a build reads but does not get. Such a build often succeeds, and its pages are broken. */
+export function missingVariableWarnings(
+  own: Pick<DeployRequest, 'env' | 'secrets' | 'projectVariables'>,
+  build: Pick<Build, 'secrets' | 'image' | 'variables' | 'expects'>,
+  { env, withheld }: BuildVariables,
+): string[] {
+  const given = { ...env, ...build.secrets, ...build.image?.args }
+  const secrets = secretNamesOf(own)
+  const { expects = [], variables: declared = [] } = build
+
+  const wanted = withheld.filter((name) => isBuildTimeName(name) || declared.includes(name))
+  const missing = [...expects, ...wanted].filter((name) => !Object.hasOwn(given, name))
+
+  const adviceFor = (name: string): string | undefined => {
+    if (secrets.includes(name)) return isPublicName(name) ? LACKING.publicSecret : LACKING.secret
+    // The system and the build's tools set many other variables.
+    if (!isPublicName(name)) return undefined
+    return withheld.includes(name) ? LACKING.withheld : LACKING.unset
+  }
+  return [...Map.groupBy(missing, adviceFor)].flatMap(([advice, names]) =>
+    advice === undefined ? [] : `${BUILD_LACKS} ${listOf(names)}${advice}`,
+  )
 }
 
 /** Separates the variables that may change a build's output from the others. */

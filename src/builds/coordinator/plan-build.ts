@@ -20,7 +20,13 @@ import type { ProjectStore, StoredBuild } from '../../deploy/coordinator/project
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import type { StoredOrchestrator } from '../../deploy/coordinator/stored-orchestrator.ts'
 import { withBuilds } from './build-results.ts'
-import { type BuildVariables, buildVariables, splitVariables, unreadNotes } from './build-variables.ts'
+import {
+  type BuildVariables,
+  buildVariables,
+  missingVariableWarnings,
+  splitVariables,
+  unreadNotes,
+} from './build-variables.ts'
 
 interface PlanBuildNeeds {
   state: Pick<DesiredState, 'plan'>
@@ -79,6 +85,7 @@ interface PlannedBuild {
   step?: BuildStep
   refusals: DeployPlan['refusals']
   notes: string[]
+  warnings: string[]
 }
 
 /** Adds the builds to the deploys of projects. */
@@ -95,9 +102,9 @@ export function projectBuilds(needs: PlanBuildNeeds): ProjectFeature {
           return { artifact: record.artifact, isPending: step !== undefined, refusals, notes }
         },
         revise(preview) {
-          const step = builds.find(({ record }) => record.service === preview.service)?.step
+          const { step, warnings = [] } = builds.find(({ record }) => record.service === preview.service) ?? {}
           if (step && !step.build.image) step.runsOn = preview.nodes.flatMap(({ nodeId, to }) => (to > 0 ? nodeId : []))
-          return preview
+          return { ...preview, warnings: [...preview.warnings, ...warnings] }
         },
         finish() {
           const steps = builds.flatMap(({ step }) => step ?? [])
@@ -131,6 +138,7 @@ async function planBuild(
   const stored = storedBuilds(needs, request.project)
   const reusable = findReusableBundle(needs, spec, stored)
 
+  const warnings = missingVariableWarnings(target.own, build, spec)
   const refusals = checkBuildKind(spec)
   if (spec.secrets.length > 0) refusals.push(...(await checkSecretAccess(needs, target)))
 
@@ -139,6 +147,7 @@ async function planBuild(
     return {
       record: { ...record, artifact, inputs, nodeId, unread, state: 'reused' },
       refusals,
+      warnings,
       notes: unreadNotes(unread, spec.unread),
     }
   }
@@ -153,6 +162,7 @@ async function planBuild(
     record: { ...record, inputs, unread, state: 'waiting' },
     step: createStep(request, spec, caching, target.assumed),
     refusals,
+    warnings,
     notes: [...workNotes(build, builtOn), ...unreadNotes(unread, spec.unread)],
   }
 }

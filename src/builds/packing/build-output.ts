@@ -6,6 +6,7 @@ import { readPackageJson } from './installed-packages.ts'
 import type { PackedFile } from '../../bundles/archive/packed-file.ts'
 import { has, statsOf, text } from '../detect/project.ts'
 import { type BuildFinding, isOwnFile, type LocalBuild, someOf, textsOf } from './local-build.ts'
+import { isPublicName } from '../../base/text/variables.ts'
 
 const OUTPUT_FOLDERS = ['dist', 'build', 'out', '_site', '.next', '.output', 'target', 'public/build']
 const NOT_SOURCE =
@@ -26,8 +27,6 @@ const ENTRIES_MAX = 50_000
 /** A checkout writes committed output and its source at nearly the same time. */
 const TOLERANCE_MS = 1_000
 
-/** Bundlers copy the values of these variables into their output. */
-const BUILT_IN = /^(NEXT_PUBLIC|VITE|REACT_APP|VUE_APP|GATSBY|PUBLIC)_/
 /** In the order in which bundlers apply them. */
 const VARIABLE_FILES = ['.env', '.env.production', '.env.local', '.env.production.local']
 /** A shorter value is in most builds by chance. */
@@ -109,11 +108,10 @@ async function variableFindings({ variables, environment }: LocalBuild, output: 
     ['your shell', environment] as const,
   ]
   for (const [origin, values] of origins)
-    for (const [name, value] of Object.entries(values))
-      if (value && BUILT_IN.test(name)) local.set(name, { value, origin })
+    for (const [name, value] of Object.entries(values)) if (value && isBuiltIn(name)) local.set(name, { value, origin })
   // The other files and the shell may well be meant for production.
   const personal = [...local].flatMap(([name, { origin }]) => (origin === '.env.local' ? name : []))
-  const names = [...new Set([...Object.keys(variables).filter((name) => BUILT_IN.test(name)), ...personal])]
+  const names = [...new Set([...Object.keys(variables).filter(isBuiltIn), ...personal])]
   if (names.length === 0) return []
   const sought = names.flatMap((name) => [name, variables[name] ?? '', local.get(name)?.value ?? ''])
   const inOutput = new Set<string>()
@@ -136,4 +134,9 @@ async function variableFindings({ variables, environment }: LocalBuild, output: 
   const listed = differing.map((name) => (local.has(name) ? `${name} (from ${local.get(name)?.origin})` : name))
   const problem = `the build has this machine's value of ${someOf(listed)}, not the service's. Such a variable is fixed when the app is built`
   return [{ problem, fix: `run "${command}" with the service's values` }]
+}
+
+/** Whether bundlers copy a variable's value into their output. Nuxt replaces its values when the server starts. */
+function isBuiltIn(name: string): boolean {
+  return isPublicName(name) && !name.startsWith('NUXT_')
 }

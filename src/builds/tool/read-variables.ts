@@ -35,27 +35,20 @@ const TAKES_ALL =
 /** Next.js never prerenders these. */
 const DYNAMIC_ROUTE = /^export const dynamic = .force-dynamic/m
 
+export interface OwnCommands {
+  install?: string | false | undefined
+  command?: string | false | undefined
+}
+
 /**
  * Lists the names in the files that a build runs. That is the whole source, unless all its commands are known to leave the app's code alone.
  * @param own commands that replace the detected ones; false for none
  * @returns names, and prefixes that end in `_`; `*` if it may read any variable
  */
-export function readVariables(
-  source: BuildSourceFiles,
-  own: { install?: string | false | undefined; command?: string | false | undefined },
-): string[] {
+export function readVariables(source: BuildSourceFiles, own: OwnCommands): string[] {
   const { root, folder, paths } = source
   const absolute = join(root, folder)
-  const walk = new BuildWalk(source)
-  for (const line of [own.install, own.command]) if (line) walk.command({ line, folder })
-  if (own.command === undefined) for (const command of buildCommands(source).build) walk.command(command)
-  for (const path of paths) {
-    if (TOOL_SCRIPT.test(path)) walk.module(path, true)
-    else if (TOOL_SETTINGS.test(path)) walk.texts.push(text(root, path))
-    else if (/(^|\/)\.env/.test(path)) walk.texts.push(...(text(root, path).match(/\$\{?\w+/g) ?? []))
-    if (posix.basename(path) === 'package.json')
-      for (const name of INSTALL_SCRIPTS) walk.script(name, posix.dirname(path))
-  }
+  const walk = walkBuild(source, own)
   if (walk.runsUnknown) return ['*']
   // Composer's scripts and plugins boot the app, and Maven fills in resources.
   const runsApp = walk.runsApp || has(absolute, 'composer.json') || runtimesOf(absolute).includes('java')
@@ -70,6 +63,7 @@ export function readVariables(
     }
   }
   walk.texts.forEach(scan)
+  walk.settings.forEach(scan)
   for (const path of runsApp ? paths : []) {
     if (NO_CODE.test(path) || (statsOf(root, path)?.size ?? 0) > FILE_BYTES_MAX) continue
     const code = text(root, path)
@@ -83,10 +77,29 @@ export function readVariables(
   return names.has('*') || names.size > READS_MAX ? ['*'] : [...names].sort()
 }
 
+/** Finds the commands, scripts and settings that a build uses. */
+export function walkBuild(source: BuildSourceFiles, own: OwnCommands): BuildWalk {
+  const { root, folder, paths } = source
+  const walk = new BuildWalk(source)
+  for (const line of [own.install, own.command]) if (line) walk.command({ line, folder })
+  if (own.command === undefined) for (const command of buildCommands(source).build) walk.command(command)
+
+  for (const path of paths) {
+    if (TOOL_SCRIPT.test(path)) walk.module(path, true)
+    else if (TOOL_SETTINGS.test(path)) walk.settings.push(text(root, path))
+    else if (/(^|\/)\.env/.test(path)) walk.settings.push(...(text(root, path).match(/\$\{?\w+/g) ?? []))
+    if (posix.basename(path) === 'package.json')
+      for (const name of INSTALL_SCRIPTS) walk.script(name, posix.dirname(path))
+  }
+  return walk
+}
+
 /** Follows a build's commands through the scripts of package.json, shell scripts and imports. */
 class BuildWalk {
   /** What the build is known to run. */
   readonly texts: string[] = []
+  /** The settings of its tools, parts of which may concern only the running app. */
+  readonly settings: string[] = []
   /** Whether it may run any other file too. */
   runsApp = false
   /** Whether it runs a tool or package whose variables are unknown. */

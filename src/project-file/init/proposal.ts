@@ -2,7 +2,7 @@ import { posix } from 'node:path'
 import { defaultHost } from '../../base/net/default-host.ts'
 import type { DatabaseKind, DatabaseVersions } from '../../base/services/databases.ts'
 import { nearServiceName } from '../../base/services/service-name.ts'
-import { looksLikeSecret, VARIABLE_NAME } from '../../base/text/variables.ts'
+import { isPublicName, looksLikeSecret, VARIABLE_NAME } from '../../base/text/variables.ts'
 import type { AppFacts } from '../../builds/detect/app-facts.ts'
 import { volumeName } from '../../builds/packing/image-defaults.ts'
 import { escapePlaceholders } from '../../runtime/index.ts'
@@ -98,7 +98,11 @@ export class Proposal {
     if (!VARIABLE_NAME.test(name) || /^P2P_/i.test(name))
       this.warnings.add(`the variable ${name} was skipped, because its name is invalid or reserved`)
     else if (name === 'PORT' || name === 'HOST') this.guesses.add(`Skipped the variable ${name}, which the node sets`)
-    else if (value === undefined || looksLikeSecret(name, value)) {
+    else if (value === undefined && isPublicName(name)) {
+      // A build would not get it as a secret.
+      this.missingVariables.add(name)
+      this.warnings.add(`${draft.key} needs a value for this public variable. Set it under "env": ${name}`)
+    } else if (value === undefined || looksLikeSecret(name, value)) {
       draft.keys.secrets = { ...draft.keys.secrets, [name]: name }
       this.askForSecret(name)
     } else if (OLD_ADDRESS.test(value)) draft.oldAddresses = [...(draft.oldAddresses ?? []), name]

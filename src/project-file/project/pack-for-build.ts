@@ -13,11 +13,14 @@ import type { Session } from '../../client/session/connect.ts'
 import { imageError, isImageError } from '../images/image-reference.ts'
 import { SpecError } from '../service/spec-keys.ts'
 import { type BuildSettings, buildSecretNames } from './build-key.ts'
+import { expectedVariables } from '../../builds/tool/expected-variables.ts'
 
 /** The releases before 3.11, which give a Dockerfile neither variables nor secrets. */
 const OUTDATED_VERSION = /^3\.(\d|10)\./
 /** The releases before 3.13, which reject the variables that a build reads. */
 const WITHOUT_READS = /^3\.(\d|1[0-2])\./
+/** These releases know `reads`, but reject a build with `expects`. */
+const WITHOUT_EXPECTS = /^3\.1[345]\./
 
 interface BuiltService {
   session: Session
@@ -49,8 +52,12 @@ export async function packForBuild(
     const result = { ...packed, notes: [...notes, ...(packed.notes ?? [])] }
     // The app's own Dockerfile declares what it reads.
     if (!isCurrent || !packed.build || (packed.build.image && !isGenerated)) return result
-    const reads = readVariables(await findSource(await realpath(folder)), build)
-    return { ...result, build: { ...packed.build, reads } }
+
+    const source = await findSource(await realpath(folder))
+    const reads = readVariables(source, build)
+    const acceptsExpects = !nodes.some(({ metadata }) => WITHOUT_EXPECTS.test(metadata.version))
+    const expects = acceptsExpects ? expectedVariables(source, build) : []
+    return { ...result, build: { ...packed.build, reads, ...(expects.length > 0 && { expects }) } }
   }
   const withoutImage = async (note?: string): Promise<PackedBundle> => {
     if (build.packages?.length) {

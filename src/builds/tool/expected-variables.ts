@@ -1,0 +1,56 @@
+/* Finds the variables whose absence from a build deserves a warning. Unlike `readVariables`, it omits one in doubt. */
+import { posix } from 'node:path'
+import { isBuildTimeName, isPublicName } from '../../base/text/variables.ts'
+import { EXPECTS_MAX } from '../contract/build.ts'
+import { statsOf, text } from '../detect/project.ts'
+import { type OwnCommands, walkBuild } from './read-variables.ts'
+import type { BuildSourceFiles } from './source-files.ts'
+
+const FILE_BYTES_MAX = 512 * 1_024
+const FILES_MAX = 10_000
+const PAGE_CODE = /\.([cm]?[jt]sx?|vue|svelte|astro)$/
+const TEST_CODE = /\.(test|spec|stories)\.|(^|\/)(tests?|__tests__|e2e|cypress)\//
+const COMMENT_LINE = /^[ \t]*(\/\/|\/?\*|#).*/gm
+
+/** The last group is an operator that shows that the code copes without the variable. */
+const CODE_READ = /\b(process|import\.meta)\.env(?:\.|\[["'])([A-Z]\w{0,127})(?:["']\])?(\s{0,64}(?:\|\||&&|\?|!?=))?/g
+const SHELL_READ = /\$([A-Z]\w{0,127})|\$\{([A-Z]\w{0,127})\}/g
+const ASSIGNMENT = /(?:^|\s)([A-Z]\w{0,127}) ?=/g
+/** Bundlers load these files by themselves. */
+const ENV_FILE = /(^|\/)\.env(\.production)?(\.local)?$/
+
+/** Lists the variables that a build's own scripts read, and the public ones that the app's pages read. */
+export function expectedVariables(source: BuildSourceFiles, own: OwnCommands): string[] {
+  const { root, paths } = source
+  const scripts = walkBuild(source, own).texts.join('\n').replace(COMMENT_LINE, '')
+  const expected = new Set(publicNamesInPages(source))
+
+  for (const { name } of readsIn(scripts)) expected.add(name)
+  for (const [, bare, braced = ''] of scripts.matchAll(SHELL_READ)) expected.add(bare ?? braced)
+
+  const envFiles = paths.filter((path) => ENV_FILE.test(path)).map((path) => text(root, path))
+  const definitions = [scripts, ...envFiles].join('\n').replace(COMMENT_LINE, '')
+  for (const [, name = ''] of definitions.matchAll(ASSIGNMENT)) expected.delete(name)
+
+  return [...expected].sort().slice(0, EXPECTS_MAX)
+}
+
+function publicNamesInPages({ root, folder, paths }: BuildSourceFiles): string[] {
+  // The other folders of a workspace may hold other apps.
+  const isOwn = (path: string): boolean => !posix.relative(folder, path).startsWith('../')
+  const files = paths.filter((path) => PAGE_CODE.test(path) && !TEST_CODE.test(path) && isOwn(path))
+
+  return files.slice(0, FILES_MAX).flatMap((path) => {
+    if ((statsOf(root, path)?.size ?? 0) > FILE_BYTES_MAX) return []
+
+    const reads = readsIn(text(root, path).replace(COMMENT_LINE, ''))
+    const builtIn = reads.filter(({ name, isBundled }) => (isBundled ? isPublicName(name) : isBuildTimeName(name)))
+    return builtIn.map(({ name }) => name)
+  })
+}
+
+function readsIn(code: string): { name: string; isBundled: boolean }[] {
+  return [...code.matchAll(CODE_READ)].flatMap(([, object, name = '', fallback]) =>
+    fallback === undefined ? { name, isBundled: object === 'import.meta' } : [],
+  )
+}

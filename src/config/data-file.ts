@@ -14,7 +14,7 @@ import {
   visit,
 } from 'yaml'
 import { keepsDigits, lostDigits } from '../base/json/exact-number.ts'
-import { jsonErrorIn, sentence } from './yaml-source.ts'
+import { jsonErrorIn, MARKDOWN_FENCE, sentence } from './yaml-source.ts'
 
 /** Limits on aliases, each of which costs a search of the file and may stand for any number of values. */
 const ALIASES_MAX = 1_000
@@ -43,6 +43,9 @@ export class DataFile {
     const document = parseDocument(text, { lineCounter: this.#lines, prettyErrors: false, merge: true })
     const syntaxError = jsonErrorIn(text, file, document)
     if (syntaxError) fail(syntaxError.offset, syntaxError.message)
+    // Text before a Markdown fence causes the first error, but the fence explains it.
+    const fenceOffset = document.errors.length > 0 ? text.search(/^```/m) : -1
+    if (fenceOffset !== -1) fail(fenceOffset, MARKDOWN_FENCE)
     for (const error of document.errors) fail(error.pos[0], sentence(error, text))
     checkAliases(document, failAt)
     checkNodes(document, failAt)

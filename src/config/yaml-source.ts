@@ -112,12 +112,16 @@ function reportExtras(document: Document.Parsed, report: (node: Node, message: s
   })
 }
 
+export const MARKDOWN_FENCE =
+  'this line is a Markdown code fence, not YAML; remove the fences and any text outside them'
+
 /** Rewrites the parser's more technical messages for users. */
 export function sentence(error: YAMLError, text: string): string {
   const lineStart = text.lastIndexOf('\n', error.pos[0] - 1) + 1
   if (/^[^"'#\n]*\u00A0/.test(text.slice(lineStart))) {
     return 'this line contains a non-breaking space, probably copied from a web page; replace it with a normal space'
   }
+  if (/^\uFEFF? *(```|~~~)/.test(text.slice(lineStart))) return MARKDOWN_FENCE
   if (/^ *\t/.test(text.slice(lineStart))) return 'tabs are not allowed as indentation; use spaces'
   if (/^ *(?:- +)?[\w-]+:[^\s:/]/.test(text.slice(lineStart))) return 'missing space after the colon'
   if (error.code === 'DUPLICATE_KEY') return 'duplicate key'

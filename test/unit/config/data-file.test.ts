@@ -70,3 +70,11 @@ test('rejects JavaScript comments, tags and self-referencing aliases', () => {
     zip: '1',
   })
 })
+
+test('names a Markdown fence around the file, but accepts one inside a value', () => {
+  const fenced = { '```yaml\na: 1\n```\n': 1, 'Here it is\n\n```\na: 1\n```': 3, 'a: 1\n```\n': 2, '~~~\na: 1\n~~~': 1 }
+  for (const [text, line] of Object.entries(fenced))
+    assert.throws(() => read(text), new RegExp(`a.yaml:${line}:1: this line is a Markdown code fence`))
+
+  assert.doesNotThrow(() => read('a: |\n  ```\n  code\n  ```\n'))
+})

@@ -1,3 +1,5 @@
+import { isOrdinaryWord } from './ordinary-words.ts'
+
 /** The fields in which the cluster explains something. An explanation may name any service, such as the one that holds a port. */
 const EXPLANATIONS: ReadonlySet<string> = new Set(
   'attention brief detail details headline message note notes plan_problem problem problems reason reasons remedy summary text title warning warnings withdrawal'.split(
@@ -18,8 +20,8 @@ const NAME_WITH_PATH = new RegExp(`(${NAME.source})(?:/[\\w./-]*\\w)?`, 'g')
 /** Returns a copy of a JSON value in whose explanations the names are replaced, except those that occur in `known`. */
 export function hideNames<Value>(value: Value, names: ReadonlySet<string>, known?: unknown): Value {
   let words: ReadonlySet<string> | undefined
-  const replace = (match: string, name: string): string => {
-    if (!names.has(name)) return match
+  const replace = (match: string, name: string, offset: number, text: string): string => {
+    if (!names.has(name) || isOrdinaryWord(match, text, offset)) return match
     // A hostname may be sent in upper case.
     words ??= new Set(
       JSON.stringify(known ?? '')

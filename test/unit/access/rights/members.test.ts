@@ -109,3 +109,13 @@ test("hides whole names in explanations, but neither in a user's text nor those 
     { warnings: [hidden], details: { any: [hidden] }, env: { message: text }, subject: text },
   )
 })
+
+test('an ordinary word stays readable although another project has it as its name', () => {
+  const shown = (message: string): string => hideNames({ message }, new Set(['a', 'app', 'shop'])).message
+
+  assert.equal(shown('Push a fix for the shop, or see app logs'), 'Push a fix for the shop, or see app logs')
+  assert.equal(
+    shown('The project a has app/key, and shop is the shop project'),
+    'The project (hidden) has (hidden), and (hidden) is the (hidden) project',
+  )
+})

@@ -1404,6 +1404,7 @@ function logPage(written: readonly StubLine[], query: URLSearchParams): object {
 function isQuestion(pathname: string, body: string): boolean {
   return (
     pathname.endsWith('/plan') ||
+    body.includes('"dry_run":true') ||
     (pathname === '/rpc' && /get_upgrade|describe_service|get_disk_use|list_tasks/.test(body))
   )
 }

@@ -1,7 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parse } from 'yaml'
-import { addDatabase, addHost, keyOf } from '../../../dashboard/src/components/project-file/additions.ts'
+import {
+  addDatabase,
+  addHost,
+  keyOf,
+  listsHost,
+  removeHost,
+} from '../../../dashboard/src/components/project-file/additions.ts'
 import { fc } from '../../support/fast-check.ts'
 
 const DATABASE = { key: 'db', database: 'postgres:17', variable: 'DATABASE_URL', clients: ['web'] }
@@ -69,4 +75,28 @@ test('an addition that would replace something, or reach another service, is ref
   for (const [services, error] of refusals) assert.throws(() => addDatabase(`services: ${services}`, DATABASE), error)
   assert.throws(() => addHost('services: { web: { x-p2p-hosts: a } }', 'web', 'a', true), /already has the host/)
   assert.equal(keyOf('services: { web: { name: old } }', 'shop', 'old'), 'web')
+})
+
+test('hosts can be removed in any order, and nothing else changes', () => {
+  const order = fc.shuffledSubarray(['a.example', 'b.example', '*.c.example/x'], { minLength: 3 })
+  const property = fc.property(FILE, order, (original, hosts) => {
+    let text = addHost(addHost(original, 'web', 'B.example', false), 'web', '*.c.example/x', false)
+    const expected = parse(text) as { services: { web: { hosts: string[] } } }
+    const { web } = expected.services
+
+    for (const host of hosts) {
+      if (listsHost(text, host)) text = removeHost(text, host)
+      web.hosts = web.hosts.filter((each) => each.toLowerCase() !== host)
+      assert.deepEqual(parse(text), expected)
+    }
+  })
+  fc.assert(property, { numRuns: 100 })
+})
+
+test('a removal keeps comments, and is refused if it would reach another service', () => {
+  assert.equal(
+    removeHost('services: { web: { x-p2p-hosts: a } } # b', 'a'),
+    'services: { web: { x-p2p-hosts: [] } } # b',
+  )
+  assert.throws(() => removeHost('services: { web: { hosts: &all [a] }, job: { x: *all } }', 'a'), /Cannot remove a/)
 })

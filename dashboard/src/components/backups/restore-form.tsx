@@ -7,6 +7,7 @@ import { call, messageOf } from '../../api/http.ts'
 import { environmentsOf } from '../../live/environments.ts'
 import { useCluster } from '../../live/use-live.ts'
 import { useShownProjects } from '../../live/use-projects.ts'
+import { Comparison } from '../comparison.tsx'
 import { ErrorMessage } from '../empty.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 
@@ -59,11 +60,11 @@ export function RestoreForm(props: { request: RestoreRequest; project: string | 
       )}
       {plan ? (
         <>
+          <Comparison rows={plan.comparison} warnings={plan.warnings} />
           <p>
             <b>{escapeInvisible(plan.summary)}.</b> The current data is kept as unused data. Stopped meanwhile:{' '}
             {escapeInvisible(plan.services.join(', '))}.
           </p>
-          {sentences(plan.warnings, 'warn')}
         </>
       ) : (
         !error && <p className="muted">Computing changes…</p>

@@ -11,6 +11,8 @@ import { formatCount, dateTime } from '../format.ts'
 import { type InstanceCount, InstanceCountInput, instanceCountOf, desiredCount } from '../services/instance-count.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 import { useMayOperate } from '../../live/use-rights.ts'
+import { ComparisonTable } from '../comparison.tsx'
+import { serviceRows } from './plan-view.tsx'
 
 /** Returns the bundles stored in the cluster, newest first. */
 export function useArtifacts() {
@@ -191,6 +193,7 @@ function PlanText({ plan, error }: { plan: ApiDeployPlan | undefined; error: unk
   if (error) return <span className="bad">{messageOf(error)}</span>
   if (!plan) return <span className="muted">Computing changes…</span>
   const { from_version: from, to_version: to, changes, nodes, incompatible, refusals, warnings } = plan
+  const rows = from === undefined ? [] : serviceRows(changes, 'the chosen version')
   const touched = nodes.filter((node) => node.from !== node.to || node.replaces)
   return (
     <>
@@ -204,14 +207,7 @@ function PlanText({ plan, error }: { plan: ApiDeployPlan | undefined; error: unk
           ? `, on ${formatCount(touched.length, 'node')}: ${touched.map(nodeChange).join(', ')}`
           : changes.length === 0 && ': no changes'}
       </p>
-      {from !== undefined &&
-        changes
-          .filter(({ path }) => path !== 'version' && path !== 'artifact')
-          .map((change) => (
-            <p key={change.path} className="wrap">
-              {escapeInvisible(`${change.path}: ${change.from ?? '–'} → ${change.to ?? '–'}`)}
-            </p>
-          ))}
+      {rows.length > 0 && <ComparisonTable rows={rows} />}
       {refusals.map(({ message }) => (
         <p key={message} className="bad wrap">
           {escapeInvisible(message)}

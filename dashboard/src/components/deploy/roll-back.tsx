@@ -13,7 +13,9 @@ import { shortTime } from '../format.ts'
 import { ServiceChangeNote } from '../projects/project-note.tsx'
 import { ShortTime, useNow } from '../time.tsx'
 import { escapeInvisible } from '../visible-text.ts'
-import { type ChangeRow, changeRows, ChangeTable, commitRows } from './change-table.tsx'
+import { ComparisonTable, type Row } from '../comparison.tsx'
+import { Commit } from '../projects/commit.tsx'
+import { serviceRows } from './plan-view.tsx'
 import { useMayOperate } from '../../live/use-rights.ts'
 
 const EVERY_MS = 10_000
@@ -160,17 +162,23 @@ export function VersionTable(props: {
   const current = find(generation)
   const earlier = find(target?.generation)
   if (!current) return null
-  const changes = preview?.changes.filter(({ path }) => path !== 'version') ?? []
-  const rows: ChangeRow[] = [
-    [
-      'Version',
-      escapeInvisible(versionText(current.version)),
-      target && <b>{escapeInvisible(versionText(target.version))}</b>,
-    ],
-    ...commitRows(current.source, earlier?.source),
-    ...changeRows(changes, `generation ${target?.generation}`),
-    ['Deployed', <ShortTime at={current.at_ms} />, earlier && <ShortTime at={earlier.at_ms} />],
-    ['Reason', escapeInvisible(current.reason) || '–', earlier && (escapeInvisible(earlier.reason) || '–')],
+
+  const hasCommit = (current.source?.commit ?? earlier?.source?.commit) !== undefined
+  const commit = {
+    subject: 'Commit',
+    current: <Commit source={current.source} />,
+    after: <Commit source={earlier?.source} />,
+  }
+  const rows: Row[] = [
+    { subject: 'Version', current: versionText(current.version), after: target && versionText(target.version) },
+    ...(hasCommit ? [commit] : []),
+    ...serviceRows(preview?.changes ?? [], `as in generation ${target?.generation}`),
+    {
+      subject: 'Deployed',
+      current: <ShortTime at={current.at_ms} />,
+      after: earlier && <ShortTime at={earlier.at_ms} />,
+    },
+    { subject: 'Reason', current: current.reason || undefined, after: earlier?.reason || undefined },
   ]
-  return <ChangeTable groups={[{ rows }]} isCompared={target !== undefined} />
+  return <ComparisonTable rows={rows} after={target !== undefined && 'After rollback'} />
 }

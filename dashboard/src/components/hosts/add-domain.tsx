@@ -8,7 +8,11 @@ import { Dialog } from '../dialog.tsx'
 import { ErrorMessage } from '../empty.tsx'
 import { AddDomainToFile } from '../project-file/add-domain-to-file.tsx'
 import { escapeInvisible } from '../visible-text.ts'
+import { usesStoredFile } from '../project-file/use-stored-file.ts'
+import { HostComparison } from './host-comparison.tsx'
 
+/** A domain that is still being typed deserves no error. */
+const LOOKS_COMPLETE = /\.[^.]{2,}$/
 const PLAIN_TEXT = { autoCapitalize: 'none', autoComplete: 'off', spellCheck: false, inputMode: 'url' } as const
 
 /** Routes a domain to one of the open project's web services. */
@@ -66,7 +70,7 @@ function AddHost(props: {
   const host = typed.trim().replace(/^https?:\/\/|\/$/gi, '')
   const { project } = useOpenProject()
   // A stored file gets the domain through its plan. Any other file is the user's to change, so the domain is routed meanwhile.
-  const isStored = project.repository?.stored_file !== undefined && !project.repository.last_push?.has_own_file
+  const isStored = usesStoredFile(project.repository)
   const adding = useMutation({
     async mutationFn() {
       if (/^[^/]*,|\s/.test(host)) throw new Error('Enter one domain at a time, without spaces or commas.')
@@ -90,7 +94,10 @@ function AddHost(props: {
             label={label}
             placeholder={placeholder}
             value={typed}
-            onChange={(event) => setTyped(event.currentTarget.value)}
+            onChange={(event) => {
+              setTyped(event.currentTarget.value)
+              if (adding.error) adding.reset()
+            }}
             {...PLAIN_TEXT}
           />
           {children}
@@ -98,6 +105,13 @@ function AddHost(props: {
             {action}
           </Button>
         </div>
+        {!isStored && !adding.error && 'service' in target && target.service !== '' && (
+          <HostComparison
+            project={project.name}
+            host={LOOKS_COMPLETE.test(host) ? host : ''}
+            service={target.service}
+          />
+        )}
         {adding.error && <ErrorMessage>{messageOf(adding.error)}</ErrorMessage>}
       </form>
       {adding.data && (

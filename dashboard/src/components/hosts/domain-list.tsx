@@ -9,7 +9,8 @@ import { StyledButton } from '../confirm-button.tsx'
 import { State } from '../state.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 import { HostButton } from './host-form.tsx'
-import { CertificateText, HostTarget, RemoveHostButton } from './host-view.tsx'
+import { CertificateText, HostTarget } from './host-view.tsx'
+import { RemoveHostButton } from './remove-host.tsx'
 
 type Finding = ApiResult<'GET /api/hosts/{host}/check'>['findings'][number]
 

@@ -10,18 +10,18 @@ import { useWhy } from '../../live/use-why.ts'
 import { versionsOf } from '../../live/version-history.ts'
 import { useHistory } from '../deploy/roll-back.tsx'
 import { PageHeader } from '../page-header.tsx'
-import { type ButtonStyle, ConfirmButton } from '../confirm-button.tsx'
+import { ConfirmButton } from '../confirm-button.tsx'
 import { formatAmount, milliseconds } from '../format.ts'
 import { type GraphGroup, GraphLanes, useMetricsHistory } from '../graphs/graph-lanes.tsx'
 import { HostButton } from './host-form.tsx'
 import { SiteLink } from './host-links.tsx'
 import { HostRoutes } from './host-routes.tsx'
-import { HostChangeNote } from '../projects/project-note.tsx'
+import { RemoveHostButton } from './remove-host.tsx'
 import { Facts, Section } from '../section.tsx'
 import { Ago } from '../time.tsx'
 import { actorName, escapeInvisible } from '../visible-text.ts'
 import { WhyButton } from '../alerts/why.tsx'
-import { useMayChangeHost, useMayOperate } from '../../live/use-rights.ts'
+import { useMayOperate } from '../../live/use-rights.ts'
 import { Advice } from '../alerts/advice.tsx'
 
 /** Details of a host: its state, any problem, request graphs and settings. */
@@ -232,37 +232,6 @@ function PauseButton({ host }: { host: ApiHost }) {
       {isPaused
         ? 'Requests are routed to the service again.'
         : 'Clients see a maintenance page until you resume the host.'}
-    </ConfirmButton>
-  )
-}
-
-export function RemoveHostButton({
-  host,
-  appearance,
-  onDone,
-}: {
-  host: ApiHost
-  appearance: ButtonStyle
-  onDone?: () => void
-}) {
-  const queries = useQueryClient()
-  if (!useMayChangeHost(host)) return null
-  return (
-    <ConfirmButton
-      text="Remove…"
-      title={`Remove ${escapeInvisible(host.host)}`}
-      appearance={appearance}
-      isDangerous
-      perform={() => call('DELETE /api/hosts/{host}', { params: { host: host.host } })}
-      onDone={() => {
-        void queries.invalidateQueries({ queryKey: ['hosts'] })
-        onDone?.()
-      }}
-    >
-      <div className="form">
-        <p> Gateways stop routing requests for this host. The service keeps running.</p>
-        <HostChangeNote host={host.host} />
-      </div>
     </ConfirmButton>
   )
 }

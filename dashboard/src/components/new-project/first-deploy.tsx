@@ -8,6 +8,7 @@ import { useOwns } from '../../live/use-rights.ts'
 import type { ShownProject } from '../../live/use-projects.ts'
 import { isInProgress, type Repository } from '../../live/use-repositories.ts'
 import { useVariables } from '../../live/use-variables.ts'
+import { Comparison } from '../comparison.tsx'
 import { ErrorMessage } from '../empty.tsx'
 import { HostLinks } from '../hosts/host-links.tsx'
 import { ProjectFile } from '../project-file/project-file.tsx'
@@ -15,7 +16,7 @@ import { useRepositoryChange } from '../project-file/use-stored-file.ts'
 import { SshKeys } from '../repositories/forge-settings.tsx'
 import { DisconnectButton } from '../repositories/project-repository.tsx'
 import { PushActions } from '../repositories/push-actions.tsx'
-import { PushLog, PushState } from '../repositories/push.tsx'
+import { PushLogDetails, PushState } from '../repositories/push.tsx'
 import { Section } from '../section.tsx'
 import { State } from '../state.tsx'
 import { VariableList } from '../variables/variable-list.tsx'
@@ -89,7 +90,8 @@ export function FirstDeploy({ project, repository }: { project: ShownProject; re
             <PushState push={push} siteFails={isDeployed && failures.length > 0}>
               {!isInProgress(push) && <PushActions hasLog={false} name={name} push={push} />}
             </PushState>
-            <PushLog name={name} push={push} />
+            <Comparison rows={push.comparison} />
+            <PushLogDetails name={name} push={push} />
           </div>
         </Section>
       )}

@@ -1,4 +1,4 @@
-/* Adds to a project file by inserting text, so that its comments, layout and numbers stay exactly as they are. */
+/* Edits a project file by inserting or cutting text, so that its comments, layout and numbers stay exactly as they are. */
 import {
   isMap,
   isPair,
@@ -52,12 +52,71 @@ export function addHost(text: string, key: string, host: string, isCompose: bool
   return add(text, path, [host])
 }
 
+/** Whether the file routes a host, as opposed to a user who has added it by hand. */
+export function listsHost(text: string, host: string): boolean {
+  return findHost(read(text), host) !== undefined
+}
+
+export function removeHost(text: string, host: string): string {
+  const file = read(text)
+  const found = findHost(file, host)
+  if (!found) throw new Error(`The file no longer has the host ${host}.`)
+
+  const { path, hosts, index } = found
+  const edited = cutItem(text, parseDocument(text).getIn(path, true) as ParsedNode | undefined, index)
+  const expected = withValue(file, path, () => hosts.toSpliced(index, 1))
+  if (edited !== undefined && means(edited, expected)) return edited
+  throw new Error(`Cannot remove ${host} from this file automatically. Edit the file under Settings.`)
+}
+
+function findHost(file: unknown, host: string): { path: string[]; hosts: unknown[]; index: number } | undefined {
+  const keys = Object.keys(valueAt(file, ['services']) ?? {})
+  const paths = keys.flatMap((key) => ['hosts', 'x-p2p-hosts'].map((list) => ['services', key, list]))
+
+  for (const path of paths) {
+    const hosts = [valueAt(file, path) ?? []].flat()
+    const index = hosts.findIndex((each) => typeof each === 'string' && normalHost(each) === normalHost(host))
+    if (index !== -1) return { path, hosts, index }
+  }
+  return undefined
+}
+
+/** A file may spell a host in capitals, in Unicode or with a closing slash. */
+function normalHost(host: string): string {
+  const url = `https://${host}`
+  return (URL.canParse(url) ? new URL(url).href : url).replace(/\/$/, '')
+}
+
+function cutItem(text: string, list: ParsedNode | undefined, index: number): string | undefined {
+  const replace = (start: number, end: number, added = ''): string => text.slice(0, start) + added + text.slice(end)
+  if (isScalar(list)) return replace(list.range[0], list.range[1], '[]')
+  if (!isSeq(list)) return undefined
+
+  const [previous, item, next] = [-1, 0, 1].map((offset) => list.items[index + offset]?.range)
+  if (!item) return undefined
+
+  if (list.flow) {
+    if (next) return replace(item[0], next[0])
+    return previous ? replace(previous[1], item[1]) : replace(list.range[0], list.range[1], '[]')
+  }
+
+  // A key without any item would be null. Its empty list must be indented further than a dash has to be.
+  if (!previous && !next) return replace(list.range[0], item[1], '  []')
+
+  const lineStart = text.lastIndexOf('\n', item[0]) + 1
+  const lineEnd = text.indexOf('\n', item[1]) + 1 || text.length
+  return replace(lineStart, lineEnd)
+}
+
+function means(text: string, expected: unknown): boolean {
+  return parseDocument(text).errors.length === 0 && JSON.stringify(read(text)) === JSON.stringify(expected)
+}
+
 /** Sets a new key, or appends to a list. Anchors could make the insertion mean something else, so its result is checked. */
 function add(text: string, path: readonly string[], value: Value): string {
   const edited = insert(text, parseDocument(text).contents, path, value)
-  const expected = JSON.stringify(withValue(read(text), path, value))
-  if (edited !== undefined && parseDocument(edited).errors.length === 0 && JSON.stringify(read(edited)) === expected)
-    return edited
+  const expected = withValue(read(text), path, (old) => (Array.isArray(value) ? [old ?? [], value].flat() : value))
+  if (edited !== undefined && means(edited, expected)) return edited
   throw new Error(`Cannot add ${path.join('.')} to this file automatically. Edit the file under Settings.`)
 }
 
@@ -107,7 +166,7 @@ function valueAt(value: unknown, path: readonly string[]): unknown {
   return path.reduce((outer, key) => (outer && Object.hasOwn(outer, key) ? (outer as Keys)[key] : undefined), value)
 }
 
-function withValue(current: unknown, [key, ...rest]: readonly string[], value: Value): unknown {
-  if (key === undefined) return Array.isArray(value) ? [current ?? [], value].flat() : value
-  return { ...(current as Keys), [key]: withValue(valueAt(current, [key]), rest, value) }
+function withValue(current: unknown, [key, ...rest]: readonly string[], change: (old: unknown) => unknown): unknown {
+  if (key === undefined) return change(current)
+  return { ...(current as Keys), [key]: withValue(valueAt(current, [key]), rest, change) }
 }

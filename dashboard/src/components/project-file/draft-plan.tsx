@@ -4,16 +4,13 @@ import { looksLikeSecret, typedValue } from '../../../../src/base/text/variables
 import { APPROVER_TEXTS } from '../../../../src/pushes/contract/push-text.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { isInProgress, type Push, type Repository } from '../../live/use-repositories.ts'
+import { Comparison } from '../comparison.tsx'
 import { ErrorMessage } from '../empty.tsx'
-import { PushLog } from '../repositories/push.tsx'
+import { PushLogDetails } from '../repositories/push.tsx'
 import { State } from '../state.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 import { type StoredFile, useRepositoryChange } from './use-stored-file.ts'
 import './project-file.css'
-
-/** Lines of a held push's log that would bury its plan. */
-const PROGRESS =
-  /^(Running on|Packed|Uploading:|Using the stored|The coordinator already has|Nothing was changed)|\(NEEDS_APPROVAL\)$/
 
 /**
  * Shows what a draft would change, asks for its missing secrets, and deploys it. The children are further buttons.
@@ -46,6 +43,7 @@ export function DraftPlan(props: {
   ]
   // A field takes the place of the advice to set it.
   const warnings = draft?.warnings?.filter((text) => !fields.some(({ key }) => text.endsWith(` ${key}`)))
+  const pushWarnings = push?.warnings?.filter((text) => !draft?.warnings?.includes(text))
   const change = useRepositoryChange(async (approved: Push | undefined) => {
     if (!approved && push) return void (await call('POST /api/repos/{name}/deploy', { params, body: {} }))
     if (!approved)
@@ -69,6 +67,7 @@ export function DraftPlan(props: {
       {isBusy && <State word="planning" tone="busy" />}
       {!isBusy && !push && <p className="note">The branch has a newer commit than this draft's plan.</p>}
       {push && !approval && <ErrorMessage>{escapeInvisible(push.message ?? 'The plan failed.')}</ErrorMessage>}
+      {approval && <Comparison rows={push?.comparison} warnings={pushWarnings} />}
       {approval?.reasons.map((reason, index) => (
         <p key={reason} className={index === 0 ? undefined : 'note note-warn'}>
           {escapeInvisible(reason)}
@@ -83,7 +82,7 @@ export function DraftPlan(props: {
             {escapeInvisible(text)}
           </p>
         ))}
-      {push && <PushLog name={name} push={push} omitted={approval && PROGRESS} />}
+      {push && <PushLogDetails name={name} push={push} />}
       {approval &&
         fields.map(({ key, label }) => (
           <Textarea

@@ -10,7 +10,7 @@ import { State } from '../state.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 import type * as additions from './additions.ts'
 import { DraftPlan } from './draft-plan.tsx'
-import type { StoredFile } from './use-stored-file.ts'
+import { type StoredFile, usesStoredFile } from './use-stored-file.ts'
 
 interface AdditionProps {
   project: ShownProject
@@ -38,8 +38,17 @@ export function FileAddition(props: AdditionProps) {
     lines,
     onDone,
   } = props
-  if (repository?.stored_file && !repository.last_push?.has_own_file)
-    return <StoredAddition {...props} repository={repository} />
+  if (repository && usesStoredFile(repository))
+    return (
+      <div className="form">
+        <details>
+          <summary>Lines added to the file</summary>
+          <Copyable name="Addition to the project file" text={lines.join('\n')} />
+        </details>
+        <StoredEdit {...props} repository={repository} />
+      </div>
+    )
+
   const next = repository ? `push to ${escapeInvisible(repository.branch)}` : 'run p2p deploy'
   return (
     <div className="form">
@@ -55,8 +64,9 @@ export function FileAddition(props: AdditionProps) {
   )
 }
 
-/** The draft lasts as long as this component, unless the user approves it. */
-function StoredAddition({ repository, lines, edit, onDone, onCancel }: AdditionProps & { repository: Repository }) {
+/** Edits a stored file and shows the plan. The draft lasts as long as this component, unless the user approves it. */
+export function StoredEdit(props: Pick<AdditionProps, 'edit' | 'onDone' | 'onCancel'> & { repository: Repository }) {
+  const { repository, edit, onDone, onCancel } = props
   const { name, stored_file: state } = repository
   const queries = useQueryClient()
   const [{ stored, error }, setResult] = useState<{ stored?: StoredFile; error?: unknown }>({})
@@ -90,7 +100,6 @@ function StoredAddition({ repository, lines, edit, onDone, onCancel }: AdditionP
   }
   return (
     <div className="form">
-      <Copyable name="Addition to the project file" text={lines.join('\n')} />
       {stored && !isReplaced ? (
         <DraftPlan repository={repository} stored={stored} onApproved={finish}>
           {cancel}

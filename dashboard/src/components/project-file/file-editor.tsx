@@ -9,9 +9,8 @@ import { Copyable } from '../repositories/forge-settings.tsx'
 import { Segments } from '../segments.tsx'
 import { actorName, escapeInvisible } from '../visible-text.ts'
 import { DraftPlan } from './draft-plan.tsx'
+import { NumberedText } from './numbered-text.tsx'
 import { type Files, useRepositoryChange, useStoredFile } from './use-stored-file.ts'
-
-const ROWS = { min: 8, max: 26 }
 
 /** The user's unsaved text, and the version that it is based on. */
 interface Edit {
@@ -59,12 +58,8 @@ export function FileEditor({ repository }: { repository: Repository }) {
           />
           <CopyButton text={file.text} />
         </div>
-        <textarea
-          className="file-text"
+        <NumberedText
           aria-label={escapeInvisible(file.path)}
-          rows={Math.min(ROWS.max, Math.max(ROWS.min, file.text.split('\n').length + 1))}
-          spellCheck={false}
-          autoCapitalize="none"
           readOnly={saving.isPending}
           value={file.text}
           onChange={({ currentTarget: { value: text } }) =>

@@ -25,3 +25,8 @@ export function useRepositoryChange<Result, Input = void>(change: (input: Input)
     gcTime: 0,
   })
 }
+
+/** Whether the cluster's copy of the project file is the one that pushes deploy. */
+export function usesStoredFile(repository: Repository | undefined): boolean {
+  return repository?.stored_file !== undefined && !repository.last_push?.has_own_file
+}

@@ -8,7 +8,7 @@ import { Section } from '../section.tsx'
 import { State } from '../state.tsx'
 import { Ago } from '../time.tsx'
 import { actorName, escapeInvisible } from '../visible-text.ts'
-import { BuildLines } from './build-log.tsx'
+import { PlanView } from '../deploy/plan-view.tsx'
 
 const PAGE_TONES = { works: 'ok', warning: 'warn', fails: 'bad' } as const
 
@@ -51,7 +51,7 @@ function Decision({ proposal }: { proposal: ApiProposal }) {
   const { project, id, approval, preview } = proposal
   const params = { project, id }
   const refresh = (): void => void queries.invalidateQueries()
-  const lines = planLines(proposal)
+  const notes = proposal.plan.services.flatMap(({ service, notes = [] }) => notes.map((text) => `${service}: ${text}`))
   return (
     <>
       {!proposal.is_stale && (
@@ -65,6 +65,7 @@ function Decision({ proposal }: { proposal: ApiProposal }) {
           onDone={refresh}
         >
           <div className="form">
+            <PlanView plan={proposal.plan} />
             <p>
               This needs the approval of {APPROVER_TEXTS[approval.approver]}. The code gets production's secrets and
               data.
@@ -74,14 +75,22 @@ function Decision({ proposal }: { proposal: ApiProposal }) {
                 {escapeInvisible(reason)}
               </p>
             ))}
-            <b>Plan</b>
-            <BuildLines log={{ lines, total: lines.length }} />
             {preview ? (
               <PreviewResult preview={preview} />
             ) : (
               proposal.rollback_to === undefined && (
                 <p className="note note-warn">The agent has no preview of this project.</p>
               )
+            )}
+            {notes.length > 0 && (
+              <details>
+                <summary>Details</summary>
+                {notes.map((text) => (
+                  <p key={text} className="muted wrap">
+                    {escapeInvisible(text)}
+                  </p>
+                ))}
+              </details>
             )}
           </div>
         </ConfirmButton>
@@ -116,21 +125,4 @@ function PreviewResult({ preview }: { preview: NonNullable<ApiProposal['preview'
       ))}
     </div>
   )
-}
-
-function planLines({ plan }: ApiProposal): string[] {
-  const warning = (text: string): string => `warning: ${text}`
-  const services = plan.services.flatMap(({ service, changes, notes = [], warnings }) => [
-    changes.length === 0 ? `${service}: no setting changes` : service,
-    ...changes.map(({ path, from, to }) =>
-      from === undefined
-        ? `  + ${path}  ${to}`
-        : to === undefined
-          ? `  - ${path}  ${from}`
-          : `  ~ ${path}  ${from} -> ${to}`,
-    ),
-    ...notes,
-    ...warnings.map(warning),
-  ])
-  return [...services, ...plan.warnings.map(warning)].map((line) => escapeInvisible(line))
 }

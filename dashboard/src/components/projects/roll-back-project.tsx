@@ -5,14 +5,12 @@ import type { ApiResult, ApiProject } from '../../../../src/api/types.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { useRepositories } from '../../live/use-repositories.ts'
 import { type ButtonStyle, StyledButton } from '../confirm-button.tsx'
-import { type ChangeRow, changeRows, ChangeTable, commitRows } from '../deploy/change-table.tsx'
+import { PlanView, refusalsOf } from '../deploy/plan-view.tsx'
 import { Dialog } from '../dialog.tsx'
 import { ErrorMessage } from '../empty.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 
 type Preview = ApiResult<'GET /api/projects/{project}/rollback'>
-
-const DEPLOYED_AGAIN: ChangeRow[] = [['Service', 'removed', <b>deployed again</b>]]
 
 /** Previews a rollback and asks for confirmation. Without `revision`, the coordinator chooses the target. */
 export function RollBackProjectButton(props: { project: ApiProject; revision?: number; appearance?: ButtonStyle }) {
@@ -72,7 +70,7 @@ function RollBackForm(props: { project: ApiProject; revision: number | undefined
       <div className="form-row">
         <Button
           loading={rolling.isPending}
-          disabled={!preview || error !== null || refusalsOf(preview).length > 0}
+          disabled={!preview || error !== null || refusalsOf(preview.plan).length > 0}
           onClick={() => preview && rolling.mutate(preview.revision.number)}
         >
           {preview?.plan.restored?.length ? 'Roll back anyway' : 'Roll back'}
@@ -85,42 +83,17 @@ function RollBackForm(props: { project: ApiProject; revision: number | undefined
   )
 }
 
-function refusalsOf({ plan }: Preview): string[] {
-  return [plan, ...plan.services].flatMap(({ refusals }) => refusals.map(({ message }) => `Refused: ${message}`))
-}
-
 function Plan({ preview, running }: { preview: Preview; running: ApiProject['revision'] }) {
   const { revision, plan, prunes } = preview
-  const lines = (texts: readonly string[], className = '') =>
-    [...new Set(texts)].map((text) => (
-      <p key={text} className={`${className} wrap`}>
-        {escapeInvisible(text)}
-      </p>
-    ))
-  const cautions = [
-    ...plan.unlisted.map((name) => `${name} is not in this revision, and ${prunes ? 'is removed' : 'stays'}.`),
-    ...(plan.backups ?? []).map(
-      ({ name, settings }) => `The backup schedule of ${name} ${settings ? 'changes' : 'ends'}.`,
-    ),
-    ...plan.warnings,
-    ...plan.services.flatMap(({ warnings }) => warnings),
-    ...(plan.restored ?? []),
-  ]
-  const rows: ChangeRow[] = [
-    ['Revision', running?.number ?? '–', <b>{revision.number}</b>],
-    ...commitRows(running?.source, revision.source),
-  ]
-  const groups = plan.services.map(({ service, from_version: from, changes }) => ({
-    title: service,
-    rows: from === undefined ? DEPLOYED_AGAIN : changeRows(changes, `revision ${revision.number}`),
-  }))
-  const unchanged = groups.flatMap((group) => (group.rows.length === 0 ? group.title : []))
+  const staying = prunes ? [] : plan.unlisted.map((name) => `${name} is not in this revision, and stays.`)
+
   return (
     <>
-      <ChangeTable groups={[{ rows }, ...groups.filter((group) => group.rows.length > 0)]} />
-      {lines([`${unchanged.length > 0 ? `Unchanged: ${unchanged.join(', ')}. ` : ''}Data is not rolled back.`])}
-      {lines(cautions, 'warn')}
-      {lines(refusalsOf(preview), 'bad')}
+      <PlanView plan={plan} warnings={staying} />
+      <p>
+        The project returns {running && `from revision ${running.number} `}to revision {revision.number}. Data is not
+        rolled back.
+      </p>
     </>
   )
 }

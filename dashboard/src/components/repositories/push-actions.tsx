@@ -6,9 +6,10 @@ import { APPROVER_TEXTS } from '../../../../src/pushes/contract/push-text.ts'
 import { commitText } from '../../../../src/deploy/contract/source.ts'
 import { call } from '../../api/http.ts'
 import type { RepositoryPush } from '../../live/use-repositories.ts'
+import { Comparison } from '../comparison.tsx'
 import { ConfirmButton } from '../confirm-button.tsx'
 import { escapeInvisible } from '../visible-text.ts'
-import { DeployHeadButton, PushLog, PushLogButton } from './push.tsx'
+import { DeployHeadButton, PushLogButton, PushLogDetails } from './push.tsx'
 import { typedValue } from '../../../../src/base/text/variables.ts'
 
 /** The buttons that finish a push, and the one for its log. Only operators can read a push. */
@@ -49,14 +50,14 @@ function ApproveButton({ name, push }: RepositoryPush) {
       onDone={() => void queries.invalidateQueries({ queryKey: ['repositories'] })}
     >
       <div className="form">
+        <Comparison rows={push.comparison} warnings={push.warnings} />
         <p>This needs the approval of {APPROVER_TEXTS[approval.approver]}:</p>
         {approval.reasons.map((reason) => (
           <p key={reason} className="note note-warn wrap">
             {escapeInvisible(reason)}
           </p>
         ))}
-        <b>Plan</b>
-        <PushLog name={name} push={push} />
+        <PushLogDetails name={name} push={push} />
       </div>
     </ConfirmButton>
   )

@@ -64,8 +64,20 @@ export function PushLogButton({ name, push }: RepositoryPush) {
   )
 }
 
-/** @param omitted matches the lines to hide */
-export function PushLog({ name, push, omitted }: RepositoryPush & { omitted?: RegExp | undefined }) {
+/** Keeps the log out of the way of a comparison. A failed push has none, and nor has one of an earlier release. */
+export function PushLogDetails({ name, push }: RepositoryPush) {
+  const [isOpen, setOpen] = useState(false)
+  if (!push.comparison) return <PushLog name={name} push={push} />
+
+  return (
+    <details open={isOpen} onToggle={(event) => setOpen(event.currentTarget.open)}>
+      <summary>Log</summary>
+      {isOpen && <PushLog name={name} push={push} />}
+    </details>
+  )
+}
+
+export function PushLog({ name, push }: RepositoryPush) {
   const { data, error } = useQuery({
     queryKey: ['push-log', name, push.branch, push.at_ms],
     queryFn: ({ signal }) =>
@@ -73,9 +85,8 @@ export function PushLog({ name, push, omitted }: RepositoryPush & { omitted?: Re
     placeholderData: keepPreviousData,
     ...(isInProgress(push) && { refetchInterval: pollEvery(LOG_EVERY_MS) }),
   })
-  const lines = data?.log.lines.filter((line) => !omitted?.test(line)) ?? []
   return data?.log.total ? (
-    <BuildLines log={{ lines, total: data.log.total - data.log.lines.length + lines.length }} />
+    <BuildLines log={data.log} />
   ) : (
     <Empty title="No output" query={{ isPending: !data, error }} />
   )

@@ -5,9 +5,9 @@ import type { ApiResult } from '../../../../src/api/types.ts'
 import { ENV_FILE_BYTES_MAX, type FileVariable, parseEnvFile } from '../../../../src/base/text/env-file.ts'
 import { looksLikeSecret, typedValue } from '../../../../src/base/text/variables.ts'
 import { messageOf } from '../../api/http.ts'
-import { DataTable } from '../data-table.tsx'
 import { Dialog } from '../dialog.tsx'
 import { ErrorMessage } from '../empty.tsx'
+import { type Compared, LiveComparison, useLiveComparison } from '../live-comparison.tsx'
 
 export type Variable = ApiResult<'GET /api/projects/{project}/variables'>['variables'][number]
 type Edit = { name: string; value: string | null; is_secret?: boolean }
@@ -17,6 +17,7 @@ export interface Editing {
   own: Variable[]
   others: Variable[]
   restarts: boolean
+  compare: (edits: Edit[], signal: AbortSignal) => Promise<Compared>
   save: (edits: Edit[]) => Promise<void>
   close: () => void
 }
@@ -30,7 +31,6 @@ function useFields(editing: Editing, row?: Variable) {
   const value = typed.value === undefined ? (row?.value ?? '') : typedValue(typed.value)
   const staysSecret = isKnownSecret(editing, name)
   const isSecret = staysSecret || (typed.isSecret ?? row?.is_secret ?? looksLikeSecret(name, value))
-  const remark = remarkOn(row ? { ...editing, own: [] } : editing, name)
   return {
     edits: name === '' || (isSecret && value === '') ? [] : [{ name, value, is_secret: isSecret }],
     clear: () => setTyped({}),
@@ -68,15 +68,27 @@ function useFields(editing: Editing, row?: Variable) {
         {value !== value.trim() && (
           <p className="note note-warn">The app also gets the white space at the start or end.</p>
         )}
-        {remark && <p className="note note-warn">{remark}.</p>}
       </>
     ),
   }
 }
 
+/** Saves edits. Until then, `outcome` shows what they would change. */
+function useChange(editing: Editing, edits: Edit[], onSuccess: () => void) {
+  const mutation = useMutation({ mutationFn: editing.save, onSuccess, gcTime: 0 })
+  const result = useLiveComparison(edits.length > 0 ? edits : undefined, editing.compare)
+  const hasFailed = mutation.isError && JSON.stringify(mutation.variables) === JSON.stringify(edits)
+
+  return {
+    mutation,
+    isComparing: result.isPending,
+    outcome: hasFailed ? <ErrorMessage>{messageOf(mutation.error)}</ErrorMessage> : <LiveComparison result={result} />,
+  }
+}
+
 export function AddForm({ editing }: { editing: Editing }) {
   const { edits, fields, notes, clear } = useFields(editing)
-  const mutation = useMutation({ mutationFn: editing.save, onSuccess: clear })
+  const { mutation, outcome } = useChange(editing, edits, clear)
   return (
     <>
       <form
@@ -92,7 +104,7 @@ export function AddForm({ editing }: { editing: Editing }) {
         </Button>
       </form>
       {notes}
-      {mutation.error && <ErrorMessage>{messageOf(mutation.error)}</ErrorMessage>}
+      {outcome}
     </>
   )
 }
@@ -107,12 +119,10 @@ export function EditDialog({ editing, row }: { editing: Editing; row: Variable }
   )
 }
 
-export function RemoveDialog({ editing, row: { name, services } }: { editing: Editing; row: Variable }) {
+export function RemoveDialog({ editing, row: { name } }: { editing: Editing; row: Variable }) {
   return (
     <ChangeDialog title={`Remove ${name}`} verb="Remove" editing={editing} edits={[{ name, value: null }]}>
-      <p>
-        {services.length > 0 && `${name} is removed from ${services.join(', ')}. `}A rollback does not bring it back.
-      </p>
+      <p>A rollback does not bring it back.</p>
     </ChangeDialog>
   )
 }
@@ -136,19 +146,25 @@ export function PasteDialog({ editing }: { editing: Editing }) {
     setText('')
     read(new Uint8Array(await file.slice(0, ENV_FILE_BYTES_MAX + 1).arrayBuffer()), file.name)
   }
-  const rows = [...Map.groupBy(found, ({ name }) => name)].map(([name, all]) => {
+
+  const edits: Required<Edit>[] = []
+  const remarks: string[] = []
+  for (const [name, all] of Map.groupBy(found, (each) => each.name)) {
+    if (name === 'PORT' || name === 'HOST') {
+      remarks.push(`${name} is skipped: the node chooses where the app listens.`)
+      continue
+    }
+
     const { value, line } = all.at(-1) as FileVariable
-    const isSkipped = name === 'PORT' || name === 'HOST'
+    if (value === '') remarks.push(`${name} is empty.`)
+    if (all.length > 1) remarks.push(`${name} on line ${line} overrides an earlier line.`)
+
     const isSecret = isKnownSecret(editing, name) || (choices.get(name) ?? looksLikeSecret(name, value))
-    const effect = isSkipped ? 'Skipped: the node chooses where the app listens' : (remarkOn(editing, name) ?? 'New')
-    const remark = `${effect}${value === '' ? '. It is empty' : ''}${all.length > 1 ? `. Line ${line} overrides an earlier one` : ''}`
-    return { name, value, isSkipped, isSecret, remark }
-  })
-  const edits = rows.flatMap(({ name, value, isSkipped, isSecret }) =>
-    isSkipped ? [] : { name, value, is_secret: isSecret },
-  )
+    edits.push({ name, value, is_secret: isSecret })
+  }
+
   return (
-    <ChangeDialog title="Paste a .env file" editing={editing} edits={edits} isWide>
+    <ChangeDialog title="Paste a .env file" editing={editing} edits={edits}>
       <Textarea
         label="Contents"
         description="One NAME=value on each line. Other variables stay."
@@ -167,30 +183,24 @@ export function PasteDialog({ editing }: { editing: Editing }) {
         onChange={(event) => void choose(event.currentTarget.files?.[0])}
       />
       {problem !== undefined && <ErrorMessage>{problem}</ErrorMessage>}
-      <div className="variables-pasted">
-        <DataTable
-          label="Variables in the file"
-          rows={rows}
-          keyOf={({ name }) => name}
-          empty={null}
-          columns={[
-            { title: 'Name', cell: ({ name }) => <span className="name">{name}</span> },
-            { title: 'Effect', kind: 'fits', cell: ({ remark }) => remark },
-            {
-              title: 'Secret',
-              cell: ({ name, isSkipped, isSecret }) =>
-                !isSkipped && (
-                  <Checkbox
-                    aria-label={`${name} is secret`}
-                    checked={isSecret}
-                    disabled={isKnownSecret(editing, name)}
-                    onChange={() => setChoices(new Map(choices).set(name, !isSecret))}
-                  />
-                ),
-            },
-          ]}
-        />
-      </div>
+      {remarks.length > 0 && <p className="muted wrap">{remarks.join(' ')}</p>}
+      {edits.length > 0 && (
+        <fieldset className="variables-pasted">
+          <legend>
+            Store as secret <span className="muted">(never shown again, and withheld from builds)</span>
+          </legend>
+          {edits.map(({ name, is_secret: isSecret }) => (
+            <Checkbox
+              key={name}
+              label={name}
+              aria-label={`${name} is secret`}
+              checked={isSecret}
+              disabled={isKnownSecret(editing, name)}
+              onChange={() => setChoices(new Map(choices).set(name, !isSecret))}
+            />
+          ))}
+        </fieldset>
+      )}
     </ChangeDialog>
   )
 }
@@ -199,33 +209,21 @@ function isKnownSecret({ own, others }: Editing, name: string): boolean {
   return [...own, ...others].some((row) => row.name === name && row.secret !== undefined)
 }
 
-function remarkOn({ own, others }: Editing, name: string): string | undefined {
-  const winners = others.filter((row) => row.name === name && (row.source === 'file' || row.source === 'service'))
-  const replaced = winners.find(({ secret }) => secret?.endsWith(`/${name}`))
-  if (replaced) return `Replaces the secret ${replaced.secret}`
-  if (winners.length > 0)
-    return `No effect on ${winners.flatMap(({ services }) => services).join(', ')}, where the ${winners[0]?.source} sets it`
-  return own.some((row) => row.name === name) ? 'Replaces the current value' : undefined
-}
-
-function ChangeDialog(props: {
-  title: string
-  verb?: string
-  isWide?: boolean
-  editing: Editing
-  edits: Edit[]
-  children: ReactNode
-}) {
-  const { title, verb = 'Save', isWide = false, editing, edits } = props
-  const mutation = useMutation({ mutationFn: editing.save, onSuccess: editing.close, gcTime: 0 })
+function ChangeDialog(props: { title: string; verb?: string; editing: Editing; edits: Edit[]; children: ReactNode }) {
+  const { title, verb = 'Save', editing, edits } = props
+  const { mutation, isComparing, outcome } = useChange(editing, edits, editing.close)
   return (
-    <Dialog title={title} isWide={isWide} isOpen onClose={editing.close}>
+    <Dialog title={title} isWide isOpen onClose={editing.close}>
       <div className="form">
         {props.children}
+        {outcome}
         {editing.restarts && <p className="muted">Each service restarts once. If one fails, the change is undone.</p>}
-        {mutation.error && <ErrorMessage>{messageOf(mutation.error)}</ErrorMessage>}
         <div className="form-row">
-          <Button loading={mutation.isPending} disabled={edits.length === 0} onClick={() => mutation.mutate(edits)}>
+          <Button
+            loading={mutation.isPending}
+            disabled={edits.length === 0 || isComparing}
+            onClick={() => mutation.mutate(edits)}
+          >
             {editing.restarts ? `${verb} and redeploy` : verb}
           </Button>
           <Button variant="default" onClick={editing.close}>

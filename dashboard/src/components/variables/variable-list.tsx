@@ -39,6 +39,12 @@ export function VariableList(props: {
     others: rows.filter((row) => !own.includes(row)),
     restarts: !forPreviews && project.services.length > 0,
     close: () => setDialog(undefined),
+    compare: (variables, signal) =>
+      call('POST /api/projects/{project}/variables', {
+        params: { project: project.name },
+        body: { variables, for_previews: forPreviews, dry_run: true },
+        signal,
+      }),
     async save(edits) {
       const variables = edits.map((edit) => ({
         ...edit,

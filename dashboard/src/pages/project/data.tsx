@@ -8,12 +8,14 @@ import { DatabaseFacts } from '../../components/services/databases.tsx'
 import { escapeInvisible } from '../../components/visible-text.ts'
 import { isDatabase } from '../../live/project-hosts.ts'
 import { useOpenProject } from '../../live/use-open-project.ts'
+import { MissingReleases } from '../../components/projects/missing-releases.tsx'
 
 export function DataTab() {
   const { project, services, isOperator } = useOpenProject()
   const databases = services.filter(isDatabase)
   return (
     <div className="page">
+      <MissingReleases />
       <LatestOperation scope="project" subject={project.name} skipsDeploys />
       <Section title="Data" actions={<AddDatabaseButton project={project} />}>
         <Facts

@@ -11,6 +11,7 @@ import { ProjectLimits } from '../../components/projects/project-limits.tsx'
 import { ProjectRepository } from '../../components/repositories/project-repository.tsx'
 import { Section } from '../../components/section.tsx'
 import { useOpenProject } from '../../live/use-open-project.ts'
+import { MissingReleases } from '../../components/projects/missing-releases.tsx'
 
 export function OverviewTab() {
   const { project, services, environments, isOperator } = useOpenProject()
@@ -20,6 +21,7 @@ export function OverviewTab() {
       {/* For those who may read the repository, the sections below show its problem with the buttons that fix it. */}
       <WorstProblem problems={problems.filter(({ cause }) => cause !== 'repository' || !repository)} />
       <div className="page">
+        <MissingReleases />
         {repository?.stored_file?.is_approved === false && (
           <p>
             <Link className="button button-main" to="/new" search={{ project: name }}>

@@ -5,7 +5,7 @@ import { isForceable } from '../../deploy/contract/deployment.ts'
 import type { CliContext } from '../../client/context.ts'
 import type { FlagsOf, withChange, withConnection, withOutput } from '../../client/options.ts'
 import { canRedraw } from '../../client/terminal/live-text.ts'
-import { briefPlanText, changesAnything, planText, remarkLines } from '../output/plan-text.ts'
+import { changesAnything, projectChangesText, remarkLines } from '../output/plan-text.ts'
 import { show } from '../../client/terminal/show.ts'
 import { plain, styler } from '../../client/terminal/style.ts'
 import { reportNewBackups } from '../../client/session/backup-directories.ts'
@@ -82,7 +82,7 @@ export async function deployProject(
     plan = await requestPlan(session, project, prepared)
   }
   const isBrief = canRedraw(cli)
-  cli.stderr.write(projectText(cli, cli.stderr, plan, prepared, isBrief ? briefPlanText : planText))
+  cli.stderr.write(projectText(cli, cli.stderr, plan, prepared, isBrief))
   const refusals = refusalsOf(plan)
   if (refusals.length > 0) {
     const mayForce = !cli.pushVariables && refusals.every(isForceable)
@@ -291,17 +291,19 @@ function projectText(
   stream: CliContext['output'],
   planned: ApiProjectPlan,
   { members, body: { prune } }: Prepared,
-  serviceText = planText,
+  isBrief = false,
 ): string {
   const { plan, advice } = withGrantCommand(planned, members, cli.argv)
   const style = styler(stream, cli.environment)
   const unlisted = plain(plan.unlisted.join(', '))
+  // A comparison has rows for removed services and for backups.
+  const { unlisted: removed = [], backups: schedules = [] } = plan.comparison ? {} : plan
   const pruned = prune
-    ? plan.unlisted.map((service) => style('red', `${plain(service)}: will be removed; its data stays`))
+    ? removed.map((service) => style('red', `${plain(service)}: will be removed; its data stays`))
     : unlisted === ''
       ? []
       : [`No longer in the file, but still deployed: ${unlisted}. To remove them, deploy with --prune`]
-  const backups = (plan.backups ?? []).map(({ name, settings }) => {
+  const backups = schedules.map(({ name, settings }) => {
     const keys = Object.entries(settings ?? {}).map(([key, value]) => (value === true ? key : `${key} ${value}`))
     return plain(`${name}: backup ${settings ? keys.join(', ') : 'is no longer scheduled'}`)
   })
@@ -311,5 +313,5 @@ function projectText(
     ...remarkLines({ ...plan, incompatible: [] }, style),
     ...(advice ? [plain(advice)] : []),
   ]
-  return [...plan.services.map((each) => serviceText(each, style)), ...lines.map((line) => `${line}\n`)].join('')
+  return [projectChangesText(plan, style, isBrief), ...lines.map((line) => `${line}\n`)].join('')
 }

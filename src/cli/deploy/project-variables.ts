@@ -1,14 +1,15 @@
 import type { ApiResult } from '../../api/types.ts'
-import { P2PError, usageError } from '../../base/errors.ts'
+import { codeOf, messageOf, P2PError, usageError } from '../../base/errors.ts'
 import type { CliContext } from '../../client/context.ts'
 import type { FlagsOf, withChange } from '../../client/options.ts'
 import { findDeployment } from '../../client/session/all-services.ts'
 import type { Session } from '../../client/session/connect.ts'
 import { PREPARATION_MS_MAX } from '../../client/session/deployment-path.ts'
 import { reportOperation } from '../../client/session/follow/follow-operation.ts'
-import { type OutputFormat, showRows } from '../../client/terminal/show.ts'
-import { plain } from '../../client/terminal/style.ts'
+import { type OutputFormat, show, showRows } from '../../client/terminal/show.ts'
+import { plain, styler } from '../../client/terminal/style.ts'
 import { reachText } from '../../deploy/contract/variable-text.ts'
+import { comparisonText } from '../output/plan-text.ts'
 
 type VariableList = ApiResult<'GET /api/projects/{project}/variables'>
 /** The flags that only a project accepts. */
@@ -60,21 +61,37 @@ export async function changeProjectVariables(
   session: Session,
   project: string,
   values: Readonly<Record<string, string | null>>,
-  flags: ProjectFlags & FlagsOf<typeof withChange>,
+  flags: ProjectFlags & FlagsOf<typeof withChange> & { dryRun?: true },
 ): Promise<number> {
   const variables = Object.entries(values).map(([name, value]) => ({ name, value, is_secret: flags.secret }))
   if (variables.length === 0) throw usageError('The file has no other variables, so nothing was changed')
-  const { changed, warnings, operation } = await session.call('POST /api/projects/{project}/variables', {
-    params: { project },
-    body: { variables, for_previews: flags.previews },
-    timeoutMs: PREPARATION_MS_MAX,
-  })
-  for (const warning of warnings) cli.stderr.write(`warning: ${plain(warning)}\n`)
+
+  const body = { variables, for_previews: flags.previews, dry_run: flags.dryRun }
+  const result = await session
+    .call('POST /api/projects/{project}/variables', { params: { project }, body, timeoutMs: PREPARATION_MS_MAX })
+    .catch(explainUnknownDryRun)
+  const { changed, comparison, warnings, operation } = result
   const names = plain(changed.join(', '))
+
+  if (flags.dryRun) {
+    await show(cli, flags.output, result, () =>
+      comparisonText(comparison, styler(cli.output, cli.environment), warnings),
+    )
+    cli.stderr.write(names === '' ? 'Nothing to change\n' : `Without --dry-run, this would change ${names}\n`)
+    return 0
+  }
+
+  cli.stderr.write(comparisonText(comparison, styler(cli.stderr, cli.environment), warnings))
   if (!operation) {
     cli.stderr.write(names === '' ? 'Nothing to change\n' : `Changed ${names}. No service had to restart\n`)
     return 0
   }
   cli.stderr.write(`Changing ${names} for the project ${plain(project)}\n`)
   return reportOperation(cli, session, operation, flags)
+}
+
+/** A coordinator before 3.16 rejects the whole request, and names the unknown field only in its message. */
+function explainUnknownDryRun(error: unknown): never {
+  if (codeOf(error) !== 'P2P_HTTP_BODY_INVALID' || !messageOf(error).includes('"dry_run"')) throw error
+  throw usageError('The coordinator runs an earlier release, which has no --dry-run. Run p2p upgrade first')
 }

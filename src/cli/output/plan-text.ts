@@ -1,6 +1,7 @@
 import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 import { versionText, withVersion } from '../../deploy/contract/deployment.ts'
-import type { ApiDeployPlan } from '../../api/types.ts'
+import type { ApiDeployPlan, ApiProjectPlan } from '../../api/types.ts'
+import { comparisonLines, type ShownRow, takenBack } from '../../deploy/contract/comparison-text.ts'
 import type { RollbackPreview } from '../../deploy/contract/rollback.ts'
 import { actorName } from '../../client/terminal/actor-name.ts'
 import { type Format, plain } from '../../client/terminal/style.ts'
@@ -21,9 +22,43 @@ export function planText(plan: ApiDeployPlan, style: Style): string {
     .join('')
 }
 
-/** Like {@link planText}, but without the fields of a new service, which only repeat its file. */
-export function briefPlanText(plan: ApiDeployPlan, style: Style): string {
-  return planText(plan.from_version === undefined ? { ...plan, changes: [], nodes: [] } : plan, style)
+/**
+ * Formats a project's comparison, and below it what the plan of each service adds to that.
+ * @param isBrief omits the details of a new service, which only repeat its file
+ */
+export function projectChangesText(
+  { comparison, services }: Pick<ApiProjectPlan, 'comparison' | 'services'>,
+  style: Style,
+  isBrief = false,
+): string {
+  const plans = services.map((plan) =>
+    isBrief && plan.from_version === undefined ? { ...plan, changes: [], nodes: [] } : plan,
+  )
+  // A coordinator before 3.16 sends no comparison.
+  if (!comparison) return plans.map((plan) => planText(plan, style)).join('')
+
+  const details = plans.flatMap((plan) => {
+    const lines = [...nodeLines(plan, style), ...remarkLines({ ...plan, comparison }, style)]
+    const isInTable = comparison.some(({ service }) => service === plan.service)
+    if (isInTable && lines.length === 0) return []
+
+    const heading = isInTable && !changesAnything(plan) ? style('bold', plain(plan.service)) : headLine(plan, style)
+    return [heading, ...lines]
+  })
+  return comparisonText(comparison, style) + details.map((line) => `${line}\n`).join('')
+}
+
+/** Formats a comparison, if there is one, and the warnings that it does not already give. */
+export function comparisonText(rows: ShownRow[] | undefined, style: Style, warnings: string[] = []): string {
+  const table = rows?.length ? [...comparisonLines(rows, style), ''] : []
+  const remarks = remarkLines({ comparison: rows, warnings, incompatible: [], refusals: [] }, style)
+  return [...table, ...remarks].map((line) => `${line}\n`).join('')
+}
+
+/** Drops the sentences that head a comparison. The coordinator repeats them elsewhere for older clients. */
+export function notTakenBack(sentences: readonly string[], rows: readonly ShownRow[] = []): string[] {
+  const shown = takenBack(rows)
+  return sentences.filter((text) => !shown.includes(text))
 }
 
 /** Formats what a rollback will do. A refused rollback will do nothing, and its error says why. */
@@ -91,7 +126,9 @@ export function remarkLines(
     incompatible,
     warnings,
     refusals,
-  }: Pick<ApiDeployPlan, 'notes' | 'loss_note' | 'incompatible' | 'warnings' | 'refusals'>,
+    comparison,
+  }: Pick<ApiDeployPlan, 'notes' | 'loss_note' | 'incompatible' | 'warnings' | 'refusals'> &
+    Pick<ApiProjectPlan, 'comparison'>,
   style: Style,
 ): string[] {
   return [
@@ -103,7 +140,7 @@ export function remarkLines(
         const who = callers.map((caller) => plain(actorName(caller))).join(', ')
         return `${style('yellow', 'breaks:')} ${plain(method)}: ${plain(what)}; called by ${who}`
       }),
-    ...warnings.map((text) => `${style('yellow', 'warning:')} ${plain(text)}`),
+    ...notTakenBack(warnings, comparison).map((text) => `${style('yellow', 'warning:')} ${plain(text)}`),
     ...refusals.map(
       ({ code, message }) => `${style('red', 'refused:')} ${plain(message)} ${style('dim', `(${code})`)}`,
     ),

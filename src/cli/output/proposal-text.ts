@@ -5,7 +5,7 @@ import { pageLines } from '../../client/terminal/page-lines.ts'
 import { type Format, plain } from '../../client/terminal/style.ts'
 import { commitText } from '../../deploy/contract/source.ts'
 import { APPROVER_TEXTS } from '../../pushes/contract/push-text.ts'
-import { changesAnything, planText, remarkLines } from './plan-text.ts'
+import { changesAnything, projectChangesText, remarkLines } from './plan-text.ts'
 
 function headline({ by, at_ms: atMs, rollback_to: revision }: ApiProposal, nowMs: number): string {
   const what = revision === undefined ? 'a deploy' : `a rollback to revision ${revision}`
@@ -37,7 +37,7 @@ export function proposalText(
       reason && `The agent's reason: ${reason}`,
       commit && `The agent's checkout: ${commitText({ ...source, commit })}`,
     ]),
-    ...plan.services.filter(changesAnything).map((each) => planText(each, style)),
+    projectChangesText({ ...plan, services: plan.services.filter(changesAnything) }, style),
     ...remarkLines({ ...plan, incompatible: [] }, style).map((line) => `${line}\n`),
     lines(
       preview

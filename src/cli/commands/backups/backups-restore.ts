@@ -5,12 +5,13 @@ import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection } from '../../../client/options.ts'
 import { restoreEach } from '../../older-coordinators/directory-backups.ts'
 import { unlessMissing } from '../../../client/session/unless-missing.ts'
-import { plain } from '../../../client/terminal/style.ts'
+import { plain, styler } from '../../../client/terminal/style.ts'
 import { findDirectories } from '../../../client/session/backup-directories.ts'
 import { connect } from '../../../client/session/connect.ts'
 import { followBackup } from '../../../client/session/follow/follow-backup.ts'
 import { reportOperation } from '../../../client/session/follow/follow-operation.ts'
 import { parseExactTime } from '../../../client/session/parse-time.ts'
+import { comparisonText, notTakenBack } from '../../output/plan-text.ts'
 
 export function registerRestore(command: Command, wrap: ActionWrapper): void {
   restoreCommand(command).action(wrap(restore))
@@ -54,7 +55,10 @@ async function restore(cli: CliContext, name: string, id: string | undefined, fl
   if (!plan && at !== undefined)
     throw new CliError('P2P_CLI_USAGE', 'The coordinator runs an earlier release, which has no --at. Run p2p upgrade')
   if (!plan) return restoreEach(cli, session, request, ask)
-  await ask(plan.consequences, `${plain(plan.services.join(', '))} ${plan.services.length === 1 ? 'is' : 'are'}`)
+
+  cli.stderr.write(comparisonText(plan.comparison, styler(cli.stderr, cli.environment)))
+  const consequences = notTakenBack(plan.consequences, plan.comparison)
+  await ask(consequences, `${plain(plan.services.join(', '))} ${plan.services.length === 1 ? 'is' : 'are'}`)
   const started = await session.call('POST /api/restores', { body: { ...request, backups: plan.backups } })
   return reportOperation(cli, session, started, { output: 'table' })
 }

@@ -47,6 +47,8 @@ Examples:
   )
 }
 
+const DRY_RUN_HELP = 'show what would change, and change nothing'
+
 const withTarget = <Args extends unknown[]>(command: Command<Args>) =>
   command
     .option('--project', 'mean the project, if a service has the same name')
@@ -93,6 +95,7 @@ const setCommand = (command: Command) =>
   )
     .option('--secret', "store a project's variables as secrets; a lone NAME reads its value from a prompt or stdin")
     .option('--env-file <file>', 'set the environment variables in this file (repeatable)', collect)
+    .option('--dry-run', DRY_RUN_HELP)
 
 /** `p2p env set TARGET NAME=value…` */
 async function set(
@@ -109,7 +112,7 @@ async function set(
 const unsetCommand = (command: Command) =>
   withChange(
     withTarget(command.command('unset <target> <name...>').description('Remove variables of a project or a service')),
-  )
+  ).option('--dry-run', DRY_RUN_HELP)
 
 /** `p2p env unset TARGET NAME…` */
 function unset(
@@ -146,7 +149,7 @@ async function change(
     cli.stderr.write('Nothing was changed\n')
     return 1
   }
-  if (!changesAnything(plan)) return 0
+  if (flags.dryRun || !changesAnything(plan)) return 0
   await warnOfNextPush(cli, session, service, 'env')
   return reportRollout(cli, session, await session.call('PUT /api/deployments/{service}', request), flags)
 }

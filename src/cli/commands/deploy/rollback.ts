@@ -7,7 +7,7 @@ import { confirmPlans } from '../../deploy/confirm-plan.ts'
 import { rollBackEach } from '../../older-coordinators/project-commands.ts'
 import { unlessMissing } from '../../../client/session/unless-missing.ts'
 import { type ActionWrapper, type FlagsOf, wholeNumber, withChange } from '../../../client/options.ts'
-import { changesAnything, planText, remarkLines, rollbackText } from '../../output/plan-text.ts'
+import { changesAnything, projectChangesText, remarkLines, rollbackText } from '../../output/plan-text.ts'
 import { offerUndoRelease } from '../../../client/terminal/undo-release.ts'
 import { plain, styler } from '../../../client/terminal/style.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
@@ -88,7 +88,9 @@ async function rollBackProject(
   const { restored = [], unlisted, services } = plan
   if ([plan, ...services].every(({ refusals }) => refusals.length === 0)) {
     const style = styler(cli.stderr, cli.environment)
-    const later = unlisted.map((service) =>
+    // A comparison has a row for each removed service.
+    const unmentioned = prunes && plan.comparison ? [] : unlisted
+    const later = unmentioned.map((service) =>
       prunes
         ? `${service} will be removed, because revision ${revision.number} does not have it; its data stays`
         : `${service} stays, although revision ${revision.number} does not have it: only an admin or a token of the project may remove it`,
@@ -98,7 +100,7 @@ async function rollBackProject(
       style,
     )
     cli.stderr.write(`Roll back ${plain(`${project.name} to ${revisionText(revision)}`)}\n`)
-    for (const each of services.filter(changesAnything)) cli.stderr.write(planText(each, style))
+    cli.stderr.write(projectChangesText({ ...plan, services: services.filter(changesAnything) }, style))
     for (const line of remarks) cli.stderr.write(`${line}\n`)
     offerUndoRelease(cli, preview.withdrawn_release)
     await confirmPlans(cli, session, services, flags)

@@ -9,13 +9,14 @@ import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
 import { buildLogText } from '../../../client/terminal/build-log.ts'
 import { show, showRows } from '../../../client/terminal/show.ts'
-import { plain } from '../../../client/terminal/style.ts'
+import { plain, styler } from '../../../client/terminal/style.ts'
 import { askSecret } from '../../../client/prompt.ts'
 import { readSecretFrom } from '../../../client/read-secret.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { actorName } from '../../../client/terminal/actor-name.ts'
 import { INTERRUPTED } from '../../../client/session/follow/follow-rollout.ts'
 import { askForValues, draftText, printFile, readReplacement, withFile } from './stored-file.ts'
+import { comparisonText } from '../../output/plan-text.ts'
 import { proposalLine } from '../../output/proposal-text.ts'
 import { approveProposal, listProposals } from './proposals.ts'
 import { commandLine } from '../../../client/run-tool.ts'
@@ -262,8 +263,12 @@ async function approvePush(
     const reasons = push.approval.reasons.map((reason) => `  ${plain(reason)}\n`).join('')
     const stored = push.is_draft ? await session.call('GET /api/repos/{name}/file', { params: { name } }) : undefined
     const draft = stored ? draftText(name, stored) : ''
+    // A coordinator before 3.16 has the plan only in the log.
+    const plan = push.comparison
+      ? comparisonText(push.comparison, styler(cli.stderr, cli.environment), push.warnings)
+      : buildLogText(log, 0)
     cli.stderr.write(
-      `${followed ? '' : buildLogText(log, 0)}${draft}\n${plain(push.branch)} at ${commitText(push)} needs approval for:\n${reasons}`,
+      `${draft}${followed ? '' : plan}\n${plain(push.branch)} at ${commitText(push)} needs approval for:\n${reasons}`,
     )
     if (!flags.yes && cli.input.isTTY) await confirm(cli, 'Approve and deploy it?', '--yes')
     if (cli.input.isTTY && !flags.yes)

@@ -1045,8 +1045,9 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     await page.getByText('Checking out 12c4e7b').waitFor()
     assert.equal(await page.locator('.deploy').count(), 3, 'the push and its revision are one row')
     await page.getByRole('button', { name: 'Roll back to 10…' }).click()
-    await dialog.getByRole('row', { name: /^Commit 11c4e7b Round prices.* 10c4e7b Send tickets/ }).waitFor()
-    await dialog.getByRole('row', { name: 'env.CURRENCY EUR CHF' }).waitFor()
+    await dialog.getByRole('row', { name: /^Code 11c4e7b Round prices.* 10c4e7b Send tickets/ }).waitFor()
+    await dialog.getByRole('row', { name: 'Variable CURRENCY EUR CHF' }).waitFor()
+    await dialog.getByRole('group', { name: 'Taken back' }).getByText('11c4e7b').waitFor()
     assert.doesNotMatch(await dialog.innerText(), /9f8e7d6c5b4a/)
     await dialog.getByRole('button', { name: 'Cancel' }).click()
 

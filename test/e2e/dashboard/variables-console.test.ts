@@ -76,7 +76,7 @@ test('a member edits variables and opens consoles', { skip }, async (t) => {
     await dialog
       .getByLabel('Or choose a file')
       .setInputFiles({ name: '.env', mimeType: 'text/plain', buffer: Buffer.from(ENV_FILE, 'utf16le') })
-    await dialog.getByRole('row', { name: /LEVEL No effect on shop-web/ }).waitFor()
+    await dialog.getByText('shop-web does not get the project variable LEVEL').waitFor()
     await click('Save and redeploy')
     await row('TITLE').getByText('<img src=x>').waitFor()
     assert.equal(JSON.parse(await run('history', 'shop-web', '-o', 'json')).length, 2)

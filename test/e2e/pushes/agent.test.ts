@@ -156,7 +156,7 @@ test('an agent ships through previews and proposals', async (t) => {
     assert.match(await refused(line, env), /can only view its project/)
     assert.match(await refused(line, await variablesFor('robot --program operator')), /service account cannot approve/)
     assert.match(await run('repos'), new RegExp(`helper proposed a deploy.*${id}`))
-    assert.match(await run('repos', 'approve', 'shop'), /first version.*\+ host .*latest preview, try.*Checked: try\./s)
+    assert.match(await run('repos', 'approve', 'shop'), /first version.*Host .*latest preview, try.*Checked: try\./s)
     await shows('one')
     assert.match(await refused(line), /has no proposal/)
     assert.match(await run('audit'), /operator .*proposals.*approve.*proposed by \S*helper/)
@@ -229,7 +229,11 @@ test('an agent ships through previews and proposals', async (t) => {
       await tab.locator('input[type=password]').fill(PASSWORD)
       await tab.keyboard.press('Enter')
       await tab.getByRole('region', { name: 'Proposals' }).getByRole('button', { name: 'Approve…' }).click()
-      await tab.getByRole('dialog').getByText('~ artifact').waitFor()
+      await tab
+        .getByRole('dialog')
+        .getByRole('row', { name: /^Code / })
+        .first()
+        .waitFor()
       await tab.getByRole('button', { name: 'Approve and deploy' }).click()
     }
     await shows('one')

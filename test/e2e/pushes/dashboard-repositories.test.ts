@@ -155,7 +155,7 @@ test('the dashboard connects a repository, and shows its pushes and previews', {
   await click(dialog, 'Save and retry')
   await click(latest, 'Approve…')
   await dialog.getByText(/^shop-worker: a push cannot grant read/).waitFor()
-  await dialog.locator('pre').getByText('shop-worker, new').waitFor()
+  await dialog.getByRole('table', { name: 'Comparison' }).getByText('shop-worker').first().waitFor()
   await click(dialog, 'Approve and deploy')
   await latest.locator('.deploy > .state').getByText('succeeded').waitFor()
 
@@ -173,6 +173,7 @@ test('the dashboard connects a repository, and shows its pushes and previews', {
   // A new domain goes to the web service, not to the worker.
   await openTab(page, 'Domains')
   await page.getByLabel('Domain', { exact: true }).fill('https://outlet.localhost/')
+  await page.getByRole('row', { name: /outlet\.localhost – shop-web/ }).waitFor()
   await page.keyboard.press('Enter')
   await dialog.locator('pre').getByText('"outlet.localhost"').waitFor()
   await click(dialog, 'Done')

@@ -106,6 +106,17 @@ const ROLLBACK: ApiResult<'GET /api/projects/{project}/rollback'> = {
       refusals: [],
       warnings: [],
     })),
+    comparison: [
+      {
+        kind: 'code',
+        service: 'tickets-web',
+        subject: 'Code',
+        current: '11c4e7b Round prices',
+        after: '10c4e7b Send tickets as PDF',
+        takes_back: 'The commit 11c4e7b is withdrawn',
+      },
+      { kind: 'variable', service: 'tickets-web', subject: 'Variable CURRENCY', current: 'EUR', after: 'CHF' },
+    ],
     unlisted: [],
     warnings: [],
     refusals: [],

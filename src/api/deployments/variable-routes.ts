@@ -67,7 +67,7 @@ export function registerVariableRoutes(app: App, needs: RouteNeeds): void {
       const change = { ...toCamelCase(body), project, rights: rights.toDeploy(project), authorise }
       const result = await variablesOf(project).change(change, principalLabel(caller))
       request.actNote = cutText(
-        `${body.for_previews ? 'for previews: ' : ''}${result.changed.join(', ')}`,
+        `${body.dry_run ? 'dry run: ' : ''}${body.for_previews ? 'for previews: ' : ''}${result.changed.join(', ')}`,
         NOTE_LENGTH_MAX,
       )
       return toSnakeCase(result)

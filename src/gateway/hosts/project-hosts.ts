@@ -280,7 +280,8 @@ function chooseAction(
   isFromDeploy: boolean,
 ): 'remove' | 'warn' | 'keep' {
   if (unlistedServices.includes(service)) return request.prune ? 'remove' : 'keep'
-  if (!request.isComplete) return 'keep'
+  // A Compose file keeps what it omits, except that an approved edit of a stored one is how its domains are removed.
+  if (!request.isComplete) return isFromDeploy && request.kind === 'file' ? 'remove' : 'keep'
   if (isFromDeploy) return 'remove'
 
   // A rollback and a push leave the hosts that were added by hand, unless the push is for a preview.

@@ -226,7 +226,7 @@ test('the key "sticky" follows deploys and rollbacks, and leaves what p2p hosts 
   await run('deploy')
   await run('hosts', 'set', 'b.example', '--sticky')
   write('sticky: true')
-  assert.match((await p2p(['plan'], { cwd })).stdout, /sticky sessions of a\.example.*off.*on/)
+  assert.match((await p2p(['plan'], { cwd })).stdout, /Host a\.example +\S+ +\S+, sticky sessions/)
   assert.equal(await stickyAfter('deploy'), 'ab')
   assert.match(await run('export', 'shop'), /sticky: true/)
   write('')

@@ -1,7 +1,7 @@
 import { DeployError } from '../../../base/errors.ts'
 import { cutText } from '../../../base/text/cut-text.ts'
 import { looksLikeSecret } from '../../../base/text/variables.ts'
-import { NO_NEW_BUILD } from '../../../builds/contract/build.ts'
+import { BUILD_LACKS, NO_NEW_BUILD } from '../../../builds/contract/build.ts'
 import type { Deployment } from '../../contract/deployment.ts'
 import { NO_HOST_STEPS } from '../../contract/host-steps.ts'
 import type { VariablesChange, VariablesResult } from '../../contract/project-variables.ts'
@@ -125,8 +125,12 @@ function serviceWarnings(
       warnings.push(`${service}: ${skippedReleaseText(deployment, dataAgeIn(current, deployment))}`)
   }
 
-  for (const { service, notes = [] } of plan.services)
-    warnings.push(...notes.filter((note) => note.startsWith(NO_NEW_BUILD)).map((note) => `${service}: ${note}`))
+  for (const { service, notes = [], warnings: own } of plan.services) {
+    const aboutBuild = [...notes, ...own].filter(
+      (text) => text.startsWith(NO_NEW_BUILD) || text.startsWith(BUILD_LACKS),
+    )
+    warnings.push(...aboutBuild.map((text) => `${service}: ${text}`))
+  }
 
   const revisions = needs.records.revisions(project)
   const base = runningRevision(revisions, plansOf(project, needs.state.plans()))?.revision ?? revisions[0]

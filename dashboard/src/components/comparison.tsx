@@ -14,7 +14,7 @@ export interface Row extends Pick<ShownRow, 'service' | 'subject' | 'takes_back'
 export function Comparison(props: { rows: readonly Row[] | undefined; warnings?: readonly string[] | undefined }) {
   const { rows, warnings = [] } = props
   const losses = takenBack(rows ?? [])
-  const otherWarnings = [...new Set(warnings)].filter((text) => !losses.includes(text))
+  const otherWarnings = [...new Set(warnings)].filter((text) => !losses.some((loss) => text.endsWith(loss)))
 
   return (
     <>

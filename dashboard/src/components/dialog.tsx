@@ -21,7 +21,8 @@ function OpenDialog({ title, onClose, isWide = false, children }: Omit<DialogPro
   useLayoutEffect(() => {
     const dialog = ref.current
     dialog?.showModal()
-    dialog?.querySelector<HTMLElement>('[data-autofocus]')?.focus()
+    // A long plan must open at its top, which says what is taken back.
+    dialog?.querySelector<HTMLElement>('[data-autofocus]')?.focus({ preventScroll: true })
     return () => dialog?.close()
   }, [])
   return (

@@ -45,7 +45,12 @@ export function projectChangesText(
     const heading = isInTable && !changesAnything(plan) ? style('bold', plain(plan.service)) : headLine(plan, style)
     return [heading, ...lines]
   })
-  return comparisonText(comparison, style) + details.map((line) => `${line}\n`).join('')
+
+  const shortened = services.filter((plan) => isBrief && plan.from_version === undefined).map(({ service }) => service)
+  const rows = comparison.filter(
+    ({ kind, service = '' }) => !shortened.includes(service) || kind === 'service' || kind === 'release',
+  )
+  return comparisonText(rows, style) + details.map((line) => `${line}\n`).join('')
 }
 
 /** Formats a comparison, if there is one, and the warnings that it does not already give. */

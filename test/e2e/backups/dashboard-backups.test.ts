@@ -65,6 +65,10 @@ test('the dashboard operates a project, and backs up and restores its volume', {
 
   await page.getByRole('button', { name: 'Restore…' }).click()
   await dialog.getByText('shop-web, shop-worker are stopped meanwhile').waitFor()
+  await dialog
+    .getByRole('row', { name: /^Data of / })
+    .first()
+    .waitFor()
   await dialog.getByRole('button', { name: 'Replace the data' }).click()
   await page.getByRole('status').getByText('Restore succeeded').waitFor()
   assert.equal(await inside('cat "$UPLOADS/note"'), 'first\n')

@@ -97,6 +97,21 @@ test('each daily job takes at most three steps', { skip: isLeftOut('chromium') }
         await page.getByText(line).waitFor()
       }
     })
+    await t.test(`${screen}: run a missing release command`, async () => {
+      const project = { name: 'tickets', services: ['tickets-web'], volumes: [], hosts: [] }
+      const comparison = [
+        { kind: 'release', service: 'tickets-web', subject: 'Release command', after: 'runs: migrate' },
+      ]
+      stub.respond('/api/projects', { projects: [{ ...project, missing_releases: project.services }] })
+      stub.respond('/api/projects/tickets/migrate', { services: [], warnings: [], refusals: [], comparison })
+      stub.acts.length = 0
+
+      await page.goto(start)
+      await button('Run the release command…')(page)
+      await page.getByRole('row', { name: 'Release command – runs: migrate' }).waitFor()
+      await button('Run')(page)
+      assert.equal(await eventually(async () => stub.acts.join(), Boolean), 'POST /api/projects/tickets/migrate')
+    })
     await page.close()
   }
 })

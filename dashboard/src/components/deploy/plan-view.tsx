@@ -4,7 +4,9 @@ import { escapeInvisible } from '../visible-text.ts'
 
 /** Shows a project's plan: its comparison, warnings and refusals. */
 export function PlanView({ plan, warnings = [] }: { plan: ApiProjectPlan; warnings?: readonly string[] }) {
-  const planned = [plan, ...plan.services].flatMap((each) => each.warnings)
+  const ofServices = plan.services.flatMap(({ service, warnings }) =>
+    warnings.map((text) => (text.includes(service) ? text : `${service}: ${text}`)),
+  )
   // A proposal that was stored before 3.16 has no comparison.
   const rows =
     plan.comparison ??
@@ -14,7 +16,7 @@ export function PlanView({ plan, warnings = [] }: { plan: ApiProjectPlan; warnin
 
   return (
     <>
-      <Comparison rows={rows} warnings={[...warnings, ...planned, ...(plan.restored ?? [])]} />
+      <Comparison rows={rows} warnings={[...warnings, ...plan.warnings, ...ofServices, ...(plan.restored ?? [])]} />
       {refusalsOf(plan).map((message) => (
         <p key={message} className="bad wrap">
           Refused: {escapeInvisible(message)}

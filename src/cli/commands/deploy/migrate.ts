@@ -5,7 +5,8 @@ import { type ActionWrapper, type FlagsOf, withChange } from '../../../client/op
 import { connect } from '../../../client/session/connect.ts'
 import { PREPARATION_MS_MAX } from '../../../client/session/deployment-path.ts'
 import { reportOperation } from '../../../client/session/follow/follow-operation.ts'
-import { plain } from '../../../client/terminal/style.ts'
+import { plain, styler } from '../../../client/terminal/style.ts'
+import { comparisonLines, takenBack } from '../../../deploy/contract/comparison-text.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
   migrateCommand(command).action(wrap(migrate))
@@ -32,8 +33,8 @@ async function migrate(cli: CliContext, project: string, flags: FlagsOf<typeof m
   const request = { params: { project }, query, timeoutMs: PREPARATION_MS_MAX }
 
   const { comparison = [] } = await session.call('GET /api/projects/{project}/migrate', request)
-  const risks = comparison.flatMap((row) => row.takes_back ?? [])
-  if (risks.length > 0 && !flags.yes) await confirm(cli, `${plain(risks.join('. '))}. Continue?`, '--yes')
+  for (const line of comparisonLines(comparison, styler(cli.stderr, cli.environment))) cli.stderr.write(`${line}\n`)
+  if (takenBack(comparison).length > 0 && !flags.yes) await confirm(cli, 'Migrate anyway?', '--yes')
 
   const { operation } = await session.call('POST /api/projects/{project}/migrate', request)
   if (operation) return reportOperation(cli, session, operation, flags)

@@ -96,6 +96,7 @@ test('the dashboard operates a project, and backs up and restores its volume', {
   await inside('echo third >"$UPLOADS/note"')
   await page.getByRole('button', { name: 'Restore…' }).click()
   await dialog.getByText(/The changes of the last .* are lost in shop_volumes/).waitFor()
+  await dialog.getByRole('group', { name: 'Taken back' }).waitFor()
   await dialog.getByRole('button', { name: 'Replace the data' }).click()
   await page.getByRole('status').getByText('Restore succeeded').waitFor()
   assert.equal(await inside('cat "$UPLOADS/note"'), 'first\n')

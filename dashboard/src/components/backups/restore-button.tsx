@@ -8,6 +8,7 @@ import { useBackups } from '../../live/use-backups.ts'
 import { useCluster } from '../../live/use-live.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
 import { dateTime, duration, toUnixMs } from '../format.ts'
+import { LiveComparison, useLiveComparison } from '../live-comparison.tsx'
 import { useNow } from '../time.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 
@@ -34,10 +35,12 @@ export function RestoreButton(props: { details: ApiResult<'GET /api/backups/{nam
       confirm="Replace the data"
       appearance="link"
       isDangerous
+      isWide
       perform={() => call('POST /api/backups/{name}/restore', { params: { name }, body: { id, node } })}
       onDone={() => void queries.invalidateQueries()}
     >
       <div className="form wrap">
+        <RestoreComparison name={name} id={id} node={node} />
         <p>
           All data of <b>{escapeInvisible(name)}</b> is replaced with backup {id} from {dateTime(time).slice(0, 16)}. It{' '}
           <b>{lossSince(time)}</b>.
@@ -66,4 +69,13 @@ export function RestoreButton(props: { details: ApiResult<'GET /api/backups/{nam
       </div>
     </ConfirmButton>
   )
+}
+
+/** Shows only the plan's rows, because the dialog has its own sentences about the loss. */
+function RestoreComparison(request: { name: string; id: string; node: string | undefined }) {
+  const result = useLiveComparison(request, async (body, signal) => {
+    const { comparison } = await call('POST /api/restores/plan', { body, signal })
+    return { comparison }
+  })
+  return <LiveComparison result={result} />
 }

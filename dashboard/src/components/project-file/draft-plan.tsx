@@ -43,7 +43,6 @@ export function DraftPlan(props: {
   ]
   // A field takes the place of the advice to set it.
   const warnings = draft?.warnings?.filter((text) => !fields.some(({ key }) => text.endsWith(` ${key}`)))
-  const pushWarnings = push?.warnings?.filter((text) => !draft?.warnings?.includes(text))
   const change = useRepositoryChange(async (approved: Push | undefined) => {
     if (!approved && push) return void (await call('POST /api/repos/{name}/deploy', { params, body: {} }))
     if (!approved)
@@ -66,16 +65,7 @@ export function DraftPlan(props: {
       {unreachable !== undefined && <ErrorMessage>{escapeInvisible(unreachable)}</ErrorMessage>}
       {isBusy && <State word="planning" tone="busy" />}
       {!isBusy && !push && <p className="note">The branch has a newer commit than this draft's plan.</p>}
-      {push && !approval && <ErrorMessage>{escapeInvisible(push.message ?? 'The plan failed.')}</ErrorMessage>}
-      {approval && <Comparison rows={push?.comparison} warnings={pushWarnings} />}
-      {approval?.reasons.map((reason, index) => (
-        <p key={reason} className={index === 0 ? undefined : 'note note-warn'}>
-          {escapeInvisible(reason)}
-        </p>
-      ))}
-      {approval && approval.approver !== 'member' && (
-        <p>This needs the approval of {APPROVER_TEXTS[approval.approver]}.</p>
-      )}
+      {push && <PlanResult push={push} draftWarnings={draft?.warnings} />}
       {push &&
         warnings?.map((text) => (
           <p key={text} className="note note-warn">
@@ -103,5 +93,23 @@ export function DraftPlan(props: {
         {children}
       </div>
     </div>
+  )
+}
+
+/** Shows what a planned draft changes and why it needs approval, or why its plan failed. */
+function PlanResult({ push, draftWarnings = [] }: { push: Push; draftWarnings: readonly string[] | undefined }) {
+  const { approval, comparison, warnings = [], message = 'The plan failed.' } = push
+  if (!approval) return <ErrorMessage>{escapeInvisible(message)}</ErrorMessage>
+
+  return (
+    <>
+      <Comparison rows={comparison} warnings={warnings.filter((text) => !draftWarnings.includes(text))} />
+      {approval.reasons.map((reason, index) => (
+        <p key={reason} className={index === 0 ? undefined : 'note note-warn'}>
+          {escapeInvisible(reason)}
+        </p>
+      ))}
+      {approval.approver !== 'member' && <p>This needs the approval of {APPROVER_TEXTS[approval.approver]}.</p>}
+    </>
   )
 }

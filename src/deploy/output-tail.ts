@@ -31,8 +31,7 @@ export class OutputTail {
 
   follow(stream: Readable, mask: SecretMask): void {
     const decoder = new StringDecoder()
-    // Masking comes last, because removing a colour code may join the halves of a secret.
-    const clean = (line: string): string => mask.text(stripVTControlCharacters(line).replaceAll(/(?!\t)\p{Cc}/gu, ' '))
+    const clean = (line: string): string => cleanLine(line, mask)
     let partial = ''
     stream.on('data', (chunk: Buffer) => {
       const lines = (partial + decoder.write(chunk)).split(/\r?\n/)
@@ -56,4 +55,9 @@ export class OutputTail {
       this.#onChange()
     })
   }
+}
+
+/** Removes control characters and secrets. Masking comes last, because removing a colour code may join the halves of a secret. */
+export function cleanLine(line: string, mask: SecretMask): string {
+  return mask.text(stripVTControlCharacters(line).replaceAll(/(?!\t)\p{Cc}/gu, ' '))
 }

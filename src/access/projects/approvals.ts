@@ -71,7 +71,7 @@ export async function approveProposal(
   )
 
   const reason = cutText([`proposed by ${name}`, request.reason].filter(Boolean).join(': '), REASON_LENGTH_MAX)
-  const status = await projects().deploy({ ...request, reason }, steps, by)
+  const status = await projects().deploy({ ...request, reason, proposedBy: proposal.by }, steps, by)
   await proposals().remove(id)
   return status
 }

@@ -31,7 +31,7 @@ export interface ProjectRequestNeeds extends HostChangeNeeds {
   projects?: Projects
   proposals?: Proposals
   previews?: Pick<Previews, 'list' | 'settings' | 'confine'>
-  repositories?: Pick<Repositories, 'list' | 'plannerOf'>
+  repositories?: Pick<Repositories, 'list'>
   gatewayAdmin?: Pick<GatewayAdmin, 'hosts' | 'setHost' | 'domainGrants' | 'defaultDomain'>
   zones?: Pick<Zones, 'connected' | 'holdOf'>
 }
@@ -90,11 +90,8 @@ export function projectRequests(needs: ProjectRequestNeeds) {
       },
     )
     const hostNeeds = hostPlanNeeds({ needs, admin: gatewayAdmin(), rights, scope })
-    const plan = async (each: ProjectRequest) => ({
-      ...(await planHosts(hostNeeds, each, await projects().plan(each))),
-      request: each,
-    })
-    return needs.repositories?.plannerOf(principalLabel(rights.caller))?.plan(request, plan) ?? plan(request)
+    const plan = await projects().plan(request)
+    return { ...(await planHosts(hostNeeds, request, plan)), request }
   }
 
   function rollbackOf(project: string, choice: Pick<RollbackChoice, 'revision' | 'force'>, rights: Rights) {

@@ -1,4 +1,5 @@
 import { type AccessRole, type Principal, seesOnlyProjects } from '../../base/cluster/identity.ts'
+import { PUSH_ACCOUNT_PREFIX } from '../../pushes/contract/push-account.ts'
 
 /** Who may call a route that needs a credential. */
 export interface RouteRule {
@@ -328,6 +329,21 @@ export function accessRoleOf(principal: Principal): AccessRole | undefined {
   if (principal.kind === 'anonymous') return undefined
   if (principal.kind === 'person') return principal.role
   return principal.role === 'coordinator' ? 'coordinator' : 'node'
+}
+
+/** The routes other than reads that packing needs. None of them changes what runs. */
+const PACKING_ROUTES: ReadonlySet<RouteKey> = new Set([
+  'POST /api/artifacts',
+  'PUT /api/artifacts/{digest}',
+  'POST /api/projects/{project}/database-form',
+])
+
+/** Whether the caller is a push's sandbox, and asks for more than packing needs. The leader deploys in its place. */
+export function exceedsSandbox(key: RouteKey, principal: Principal): boolean {
+  const isServiceAccount = principal.kind === 'person' && principal.rights !== undefined
+  if (!isServiceAccount || !principal.name.startsWith(PUSH_ACCOUNT_PREFIX)) return false
+
+  return !key.startsWith('GET ') && !PACKING_ROUTES.has(key)
 }
 
 /** Whether the caller may use the route, for at least one project. */

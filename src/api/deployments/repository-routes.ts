@@ -205,7 +205,7 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
     },
     handler: async ({ params: { name }, body, caller, rights }, reply) => {
       requireItsPreviews(rights.own(), find(name), 'edit the stored file')
-      const repository = await repositories().editFile(name, body, principalLabel(caller))
+      const repository = await repositories().editFile(name, toCamelCase(body), principalLabel(caller))
       return reply.code(202).send(shown(repository, rights.own()))
     },
   })

@@ -2,7 +2,7 @@ import { RpcError } from '../../base/errors.ts'
 import { ANONYMOUS, type Principal, principalLabel } from '../../base/cluster/identity.ts'
 import type { Clock } from '../../base/time.ts'
 import { addressPrefix, type ConnectionFacts, RateLimiter } from '../../transport/index.ts'
-import { ACCESS, isAllowed, type RouteKey } from '../../access/rights/access-table.ts'
+import { ACCESS, exceedsSandbox, isAllowed, type RouteKey } from '../../access/rights/access-table.ts'
 import type { Authenticator, Credentialed } from '../auth/authenticator.ts'
 import { accessDenied } from '../../access/rights/refusal.ts'
 
@@ -101,7 +101,8 @@ class TableGate implements RequestGuard {
     limit(this.#limits?.[isRest ? 'nodes' : isRead ? 'reads' : limitClass], principal, request)
     if (isOpen) return principal
     if (principal.kind === 'anonymous') throw authenticationRequired(request)
-    if (key !== undefined && !isAllowed(key, principal)) throw accessDenied(key, principal, request.summary)
+    if (key !== undefined && (!isAllowed(key, principal) || exceedsSandbox(key, principal)))
+      throw accessDenied(key, principal, request.summary)
     return principal
   }
 }

@@ -22,6 +22,11 @@ export class Semaphore {
     this.#full = full
   }
 
+  /** Whether another task would have to wait. */
+  get isFull(): boolean {
+    return this.#free === 0
+  }
+
   /** @throws the error from `full`, the signal's reason if it aborts while the task is waiting, or the task's own error */
   run<T>(task: () => Promise<T>, signal?: AbortSignal, project?: string): Promise<T> {
     if (this.#free === 0) return this.#turn(signal, project).then(() => this.#use(task))

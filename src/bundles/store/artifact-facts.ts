@@ -23,7 +23,7 @@ export interface ArtifactFacts {
   /** The layers of a source's base images. */
   baseLayers?: readonly StoredLayer[]
   isSource?: BundleManifest['isSource']
-  /** Equal for sources with the same contents, whatever their services' settings. */
+  /** Equal for bundles with the same files, whatever their services' settings. Before 3.16, only sources had it. */
   contentsId?: string
   output?: BundleManifest['output']
   fileCount: number
@@ -52,7 +52,8 @@ export function factsOf(
       image: { platform: config.platform, layers: image.layers, port: image.port, program: programIn(config) },
     }),
     ...(bases && { baseLayers: bases.flatMap(({ layers }) => layers) }),
-    ...(isSource && { isSource, contentsId: contentsIdOf(files) }),
+    ...(isSource && { isSource }),
+    contentsId: contentsIdOf(files),
     ...(output && { output }),
     fileCount: files.length,
     unpackedBytes: files.reduce((sum, file) => sum + file.sizeBytes, 0),

@@ -10,8 +10,6 @@ import { plain } from '../../client/terminal/style.ts'
  * @throws {CliError} P2P_CLI_USAGE if the user declines
  */
 export async function askGrants(cli: CliContext, service: string, plan: ApiDeployPlan): Promise<string[] | undefined> {
-  // A push asks for what it needs, and the coordinator decides whether that takes an approval.
-  if (cli.pushVariables) return plan.refusals.find(({ grant }) => grant)?.grant
   const [refusal, ...others] = plan.refusals
   if (!refusal?.grant || others.length > 0 || !cli.input.isTTY) return undefined
   const grant = refusal.grant.map(plain)

@@ -56,7 +56,8 @@ export async function checkProjectSource(
     const text = `The project ${name} was deployed from ${originText(current.source)}, but this folder is ${originText(source)}. It would take over the hosts, secrets and volumes of ${name}. To deploy it as a separate project, change "name" in ${file}.`
     return confirmTakeover(cli, name, plain(text), flags)
   }
-  await warnOfOlderCommit(cli, name, folder, source, current?.source)
+  // For a push, the leader compares the commits.
+  if (!cli.pushVariables) await warnOfOlderCommit(cli, name, folder, source, current?.source)
   if (current || (flags.name ?? flags.environment ?? flags.preview) !== undefined) return
   const other = projects.find(
     (project) => project.file === file && withoutPreview(project.name) !== name && isSame(project.source ?? {}, source),
@@ -85,18 +86,59 @@ async function warnOfOlderCommit(
   { commit }: DeploySource = {},
   running: DeploySource = {},
 ): Promise<void> {
-  if (commit === undefined || running.commit === undefined || commit.startsWith(running.commit)) return
-  const ask = (...args: string[]): Promise<string | undefined> => git(folder, ...args).catch(() => undefined)
+  const gap = await findGap(folder, commit, running.commit)
+  if (!gap) return
+
   const runs = `${name} runs ${[commitText(running), running.subject].filter(Boolean).join(' ')}`
-  const counts = await ask('rev-list', '--left-right', '--count', `${commit}...${running.commit}`, '--')
+  const warn = (text: string): void => void cli.stderr.write(`warning: ${plain(`${runs}, ${text}`)}\n`)
+
+  if (gap === 'absent')
+    warn(
+      "which this checkout does not have, so this folder may be older. To keep that commit's changes, run git pull first",
+    )
+  else if (gap.ahead === 0)
+    warn(
+      `but this folder is at its ancestor ${commitText({ commit })}, ${plural(gap.behind, 'commit')} older. To keep the newer changes, run git pull first`,
+    )
+}
+
+/** Returns the commits that a project runs, and that are known not to be in the history of the folder's commit. */
+export async function lackedCommits(
+  session: Session,
+  project: ApiProject | undefined,
+  folder: string,
+  { commit }: DeploySource = {},
+): Promise<string[]> {
+  if (!project || commit === undefined) return []
+
+  // Any other service has the code of the project's commit, even if an earlier commit was the last to change it.
+  const differing = project.revision?.differing_services ?? []
+  const statuses = differing.length > 0 ? await allDeployments(session) : []
+  const others = statuses.map(({ deployment }) => deployment).filter(({ service }) => differing.includes(service))
+  const running = new Set([project, ...others].flatMap(({ source }) => source?.commit ?? []))
+
+  const lacked: string[] = []
+  for (const each of running) if (await findGap(folder, commit, each)) lacked.push(each)
+  return lacked
+}
+
+/** @returns undefined if the commit's history has the running commit, or if that is unknown */
+async function findGap(
+  folder: string,
+  commit: string | undefined,
+  running: string | undefined,
+): Promise<{ ahead: number; behind: number } | 'absent' | undefined> {
+  if (commit === undefined || running === undefined || commit.startsWith(running)) return undefined
+  const ask = (...args: string[]): Promise<string | undefined> => git(folder, ...args).catch(() => undefined)
+
+  const counts = await ask('rev-list', '--left-right', '--count', `${commit}...${running}`, '--')
   const [ahead, behind = 0] = counts?.split('\t').map(Number) ?? []
-  let text: string | undefined
-  if (ahead === 0)
-    text = `${runs}, but this folder is at its ancestor ${commitText({ commit })}, ${plural(behind, 'commit')} older. To keep the newer changes, run git pull first`
+  if (ahead !== undefined && behind === 0) return undefined
+  if (ahead === 0) return { ahead, behind }
+
   // A shallow clone, as in CI, lacks the older commits too.
-  else if (counts === undefined && (await ask('rev-parse', '--is-shallow-repository')) === 'false')
-    text = `${runs}, which this checkout does not have, so this folder may be older. To keep that commit's changes, run git pull first`
-  if (text !== undefined) cli.stderr.write(`warning: ${plain(text)}\n`)
+  if ((await ask('rev-parse', '--is-shallow-repository')) !== 'false') return undefined
+  return ahead === undefined ? 'absent' : { ahead, behind }
 }
 
 async function warnOfDuplicate(

@@ -2,10 +2,12 @@ import { basename } from 'node:path'
 import type { ApiDeployPlan, ApiProjectPlan, ApiProjectRequest } from '../../api/types.ts'
 import { CliError, codeOf, messageOf, P2PError } from '../../base/errors.ts'
 import { isForceable } from '../../deploy/contract/deployment.ts'
+import { locatedRefusal } from '../../deploy/contract/text/located-refusal.ts'
+import { additionsOf } from '../../deploy/contract/text/plan-additions.ts'
 import type { CliContext } from '../../client/context.ts'
 import type { FlagsOf, withChange, withConnection, withOutput } from '../../client/options.ts'
 import { canRedraw } from '../../client/terminal/live-text.ts'
-import { changesAnything, projectChangesText, remarkLines } from '../output/plan-text.ts'
+import { changesAnything, projectPlanText } from '../../deploy/contract/text/plan-text.ts'
 import { show } from '../../client/terminal/show.ts'
 import { plain, styler } from '../../client/terminal/style.ts'
 import { reportNewBackups } from '../../client/session/backup-directories.ts'
@@ -15,9 +17,9 @@ import { reportOperation } from '../../client/session/follow/follow-operation.ts
 import { followPreview, requirePreviews } from '../../client/session/follow/follow-preview.ts'
 import { INTERRUPTED } from '../../client/session/follow/follow-rollout.ts'
 import { addressLines, checkedPages, hostAdvice } from '../../client/session/host-advice.ts'
-import { loginWarnings } from '../../client/session/host-coverage.ts'
+import { loginWarnings } from '../../gateway/contract/host-lines.ts'
 import { askGrants } from './ask-grants.ts'
-import { checkProjectSource } from './check-source.ts'
+import { checkProjectSource, lackedCommits } from './check-source.ts'
 import { deployOneByOne, planOneByOne } from '../older-coordinators/compose-deploy.ts'
 import { withKeys } from '../older-coordinators/flag-keys.ts'
 import { confirmPlans, wantsEmptyVolumes } from './confirm-plan.ts'
@@ -44,7 +46,7 @@ export async function planProject(
   flags: PlanFlags,
 ): Promise<{ isRefused: boolean; hasChanges: boolean } | undefined> {
   const session = await connect(cli, flags)
-  const prepared = await prepare(cli, session, project, flags)
+  const prepared = await prepareProject(cli, session, project, flags)
   if (!prepared) return undefined
   let plan = await requestPlan(session, project, prepared)
   if (await wantsEmptyVolumes(cli, plan.services, flags, false)) {
@@ -68,14 +70,10 @@ export async function deployProject(
   flags: ProjectFlags & FlagsOf<typeof withChange>,
 ): Promise<number> {
   const session = await connect(cli, flags)
-  const prepared = await prepare(cli, session, project, flags, true)
+  const prepared = await prepareProject(cli, session, project, flags, true)
   if (!prepared) return INTERRUPTED
   const { body } = prepared
   let plan = await requestPlan(session, project, prepared)
-  if (plan.is_skipped) {
-    cli.stderr.write('The commit changes nothing of the project, so it is not deployed\n')
-    return 0
-  }
   if (!project.isComplete && (await addGrants(cli, body, plan))) plan = await requestPlan(session, project, prepared)
   if (await wantsEmptyVolumes(cli, plan.services, flags, true)) {
     body.empty_volumes = true
@@ -85,7 +83,7 @@ export async function deployProject(
   cli.stderr.write(projectText(cli, cli.stderr, plan, prepared, isBrief))
   const refusals = refusalsOf(plan)
   if (refusals.length > 0) {
-    const mayForce = !cli.pushVariables && refusals.every(isForceable)
+    const mayForce = refusals.every(isForceable)
     cli.stderr.write(`Nothing was changed${mayForce ? '. Use --force to deploy anyway' : ''}\n`)
     return 1
   }
@@ -101,17 +99,9 @@ export async function deployProject(
     if (exitCode !== INTERRUPTED) exitCode = (await applyBackups(cli, session, prepared.members)) || exitCode
   }
   if (exitCode !== 0 || flags.detach) return exitCode
-  const withVolumes = body.services.flatMap(({ service, request: { volumes = {} } }) =>
-    Object.keys(volumes).length > 0 ? service : [],
-  )
+  const { addsData, withVolumes, routed, withNewAccess } = additionsOf(plan.services, body.services)
   if (project.preview) exitCode = await waitUntilSeeded(cli, session, project.name)
-  else if (plan.services.some(addsData)) await reportNewBackups(cli, session, project.name, withVolumes)
-  const routed = plan.services.flatMap(({ service, changes }) =>
-    changes.some(({ path, to }) => path === 'host' && to) ? service : [],
-  )
-  const withNewAccess = plan.services.flatMap(({ service, changes }) =>
-    changes.some(({ path, to }) => /^(host|login)\b/.test(path) && to) ? service : [],
-  )
+  else if (addsData) await reportNewBackups(cli, session, project.name, withVolumes)
   if (exitCode !== 0) return exitCode
   if (withNewAccess.length > 0) {
     const { hosts } = await session.call('GET /api/hosts')
@@ -140,10 +130,6 @@ async function waitUntilSeeded(cli: CliContext, session: Session, project: strin
   return problem === undefined ? 0 : 1
 }
 
-function addsData({ from_version: from, changes }: ApiDeployPlan): boolean {
-  return from === undefined || changes.some(({ path, to }) => path.startsWith('volumes.') && to !== undefined)
-}
-
 interface Prepared {
   body: ApiProjectRequest
   members: readonly ProjectFileService[]
@@ -152,7 +138,7 @@ interface Prepared {
 }
 
 /** Uploads every service. Nothing that runs is changed. @returns undefined if the user interrupted it */
-async function prepare(
+export async function prepareProject(
   cli: CliContext,
   session: Session,
   project: Project,
@@ -167,18 +153,16 @@ async function prepare(
     session.call('GET /api/operations', { query: { subject: project.name } }).catch(unlessMissing),
     project.preview && requirePreviews(session),
   ])
-  // A stored project file is not a change of the pushed commit.
-  if (cli.pushVariables) delete source?.is_modified
   const hasOldCoordinator = known === undefined
   const file = basename(project.file)
   await checkProjectSource(
     cli,
     known?.projects ?? [],
     { name: project.name, file, folder: project.folder, source },
-    // The admin who connected a repository has already chosen it as the project's source. An agent cannot use --force.
+    // A plan and a push only warn. An agent cannot use --force.
     {
       ...flags,
-      force: flags.force === true || !mayPrompt || cli.pushVariables !== undefined || session.login.program === 'agent',
+      force: flags.force === true || !mayPrompt || session.login.program === 'agent',
     },
   )
   const members = await project.members(shared, hasOldCoordinator)
@@ -208,11 +192,28 @@ async function prepare(
     const { backup = null } = members.find(({ name }) => name === each.service) ?? {}
     each.backup = backup === false && !hasDefault ? null : backup
   }
+
+  // A colleague may have pushed during the upload. For a push, the leader compares the commits.
+  const isCompared = known && source?.commit !== undefined && !preview && !cli.pushVariables
+  const latest = isCompared ? await session.call('GET /api/projects') : undefined
+  const current = latest?.projects.find(({ name }) => name === project.name)
+  const lacked = await lackedCommits(session, current, project.folder, source)
+
   return {
     members,
     hasOldCoordinator,
     hasOperations: operations !== undefined,
-    body: { services, is_complete: project.isComplete, prune, force, reason, file, source, preview },
+    body: {
+      services,
+      is_complete: project.isComplete,
+      prune,
+      force,
+      reason,
+      file,
+      source,
+      preview,
+      ...(lacked.length > 0 && { lacks_commits: lacked }),
+    },
   }
 }
 
@@ -224,15 +225,6 @@ function unlessOldRelease(error: unknown, { isComplete }: Project): undefined {
   throw new CliError('P2P_DEPLOY_REFUSED', message, {}, { cause: error })
 }
 
-/** The key of a project file that a refusal is about, by its code. */
-const KEYS: Readonly<Record<string, string>> = {
-  P2P_DEPLOY_SECRET_UNKNOWN: 'secrets',
-  DEPENDENCY_UNKNOWN: 'after',
-  DEPENDENCY_CYCLE: 'after',
-  SCHEDULE_INVALID: 'cron',
-  NO_PLACE: 'label',
-}
-
 /** Asks the coordinator for the plan, and adds the file and line to each refusal. */
 async function requestPlan(
   session: Session,
@@ -240,25 +232,15 @@ async function requestPlan(
   { body, members, hasOldCoordinator, hasOperations }: Prepared,
 ): Promise<ApiProjectPlan> {
   if (hasOldCoordinator) return planOneByOne(session, project.name, body)
-  const request = { params: { project: project.name }, body, timeoutMs: PREPARATION_MS_MAX }
-  const plan = await session.call('POST /api/projects/{project}/plan', request).catch((error: unknown) => {
-    // An earlier release names the unknown field only in its message.
-    const isUnknown =
-      codeOf(error) === 'P2P_HTTP_BODY_INVALID' && /Unrecognized key.*"generated_secrets"/.test(messageOf(error))
-    throw isUnknown ? outdatedCoordinator('generated secrets') : error
-  })
+  const plan = await sendForPlan(session, project.name, body)
   const worded = (text: string): string => (hasOperations ? text : withKeys(text))
   const located = (each: ApiDeployPlan): ApiDeployPlan => {
     const member = members.find(({ name }) => name === each.service)
     if (!member?.placeOf) return each
-    const refusals = each.refusals.map((refusal) => {
-      const { code, key, grant } = refusal
-      const place = member.placeOf?.(grant ? 'grant' : (key?.replace(/\W.*/s, '') ?? KEYS[code]))
-      const message = grant
-        ? `it needs permissions that are not granted: set "grant: [${grant.join(', ')}]"`
-        : worded(refusal.message)
-      return { ...refusal, message: `${place}: ${message}` }
-    })
+    const placeOf = member.placeOf.bind(member)
+    const refusals = each.refusals.map((refusal) =>
+      locatedRefusal({ ...refusal, message: worded(refusal.message) }, placeOf),
+    )
     return {
       ...each,
       refusals,
@@ -267,6 +249,22 @@ async function requestPlan(
     }
   }
   return { ...plan, services: plan.services.map(located) }
+}
+
+/** Deletes `lacks_commits` from the body if the coordinator predates it, so that the deploy omits it too. */
+async function sendForPlan(session: Session, project: string, body: ApiProjectRequest): Promise<ApiProjectPlan> {
+  try {
+    const request = { params: { project }, body, timeoutMs: PREPARATION_MS_MAX }
+    return await session.call('POST /api/projects/{project}/plan', request)
+  } catch (error) {
+    // An earlier release names the unknown field only in its message.
+    const problem = codeOf(error) === 'P2P_HTTP_BODY_INVALID' ? messageOf(error) : ''
+    if (/Unrecognized key.*"generated_secrets"/.test(problem)) throw outdatedCoordinator('generated secrets')
+    if (!body.lacks_commits || !problem.includes('"lacks_commits"')) throw error
+
+    delete body.lacks_commits
+    return sendForPlan(session, project, body)
+  }
 }
 
 /** Offers to grant what the services request. @returns whether the user granted something */
@@ -294,24 +292,6 @@ function projectText(
   isBrief = false,
 ): string {
   const { plan, advice } = withGrantCommand(planned, members, cli.argv)
-  const style = styler(stream, cli.environment)
-  const unlisted = plain(plan.unlisted.join(', '))
-  // A comparison has rows for removed services and for backups.
-  const { unlisted: removed = [], backups: schedules = [] } = plan.comparison ? {} : plan
-  const pruned = prune
-    ? removed.map((service) => style('red', `${plain(service)}: will be removed; its data stays`))
-    : unlisted === ''
-      ? []
-      : [`No longer in the file, but still deployed: ${unlisted}. To remove them, deploy with --prune`]
-  const backups = schedules.map(({ name, settings }) => {
-    const keys = Object.entries(settings ?? {}).map(([key, value]) => (value === true ? key : `${key} ${value}`))
-    return plain(`${name}: backup ${settings ? keys.join(', ') : 'is no longer scheduled'}`)
-  })
-  const lines = [
-    ...pruned,
-    ...backups,
-    ...remarkLines({ ...plan, incompatible: [] }, style),
-    ...(advice ? [plain(advice)] : []),
-  ]
-  return [projectChangesText(plan, style, isBrief), ...lines.map((line) => `${line}\n`)].join('')
+  const text = projectPlanText(plan, styler(stream, cli.environment), { prunes: prune === true, isBrief })
+  return advice ? `${text}${plain(advice)}\n` : text
 }

@@ -9,7 +9,7 @@ import { reportOperation } from '../../client/session/follow/follow-operation.ts
 import { type OutputFormat, show, showRows } from '../../client/terminal/show.ts'
 import { plain, styler } from '../../client/terminal/style.ts'
 import { reachText } from '../../deploy/contract/variable-text.ts'
-import { comparisonText } from '../output/plan-text.ts'
+import { comparisonText } from '../../deploy/contract/text/plan-text.ts'
 
 type VariableList = ApiResult<'GET /api/projects/{project}/variables'>
 /** The flags that only a project accepts. */

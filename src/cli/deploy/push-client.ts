@@ -1,78 +1,139 @@
 /*
- * The client of a push's job: an ordinary `p2p deploy` of the checkout, which is the working directory. The token and the secrets come on standard
- * input, because a commit's files can read this process's variables. Standard output carries only one line, which says which file is deployed. The
- * leader acknowledges it by closing standard input.
+ * Runs in a push's sandbox, with the checkout as its working directory. It reads the project file, packs and uploads
+ * the services, and writes one result to standard output. Standard error goes to the push's log.
+ *
+ * The token and the secrets come on standard input, because a commit's files can read this process's variables.
  */
 import { statSync } from 'node:fs'
 import { basename, resolve } from 'node:path'
-import { P2PError } from '../../base/errors.ts'
-import { useCrashExitCode, createLineReader } from '../../platform/os/index.ts'
-import type { FileReport } from '../../pushes/contract/stored-file.ts'
+import { json } from 'node:stream/consumers'
+import { messageOf, P2PError, usageError } from '../../base/errors.ts'
+import { explainSystemError } from '../../base/system/system-errors.ts'
+import type { CliContext } from '../../client/context.ts'
+import { connect } from '../../client/session/connect.ts'
+import { useCrashExitCode } from '../../platform/os/index.ts'
+import type { ProjectFlags } from '../../project-file/project/project-flags.ts'
+import type { Project, ProjectFileService } from '../../project-file/project/project.ts'
+import { projectFileOf, readProject } from '../../project-file/project/read-project.ts'
+import { SERVICE } from '../../project-file/project/service-keys.ts'
+import { RESULT_WARNINGS_MAX, type SentPushResult, type ServicePlaces } from '../../pushes/contract/push-result.ts'
 import { forPush } from '../../pushes/contract/push-text.ts'
 import type { PushClientInput } from '../../pushes/contract/repository.ts'
 import { processContext } from '../process-context.ts'
+import { prepareProject } from './deploy-project.ts'
 import { provideFile } from './push-file.ts'
-import { runCli } from '../run-cli.ts'
-import { projectFileOf, readProject } from '../../project-file/project/read-project.ts'
+
+/** The exit code of the errors that may pass. */
+const TEMPORARY_FAILURE = 75
 
 useCrashExitCode()
 
-const lines = createLineReader({ input: process.stdin })[Symbol.asyncIterator]()
-const input = JSON.parse(Buffer.from(String((await lines.next()).value), 'base64').toString()) as PushClientInput
-const { token, variables, project, path = '.', preview } = input
+const result = await packCheckout((await json(process.stdin)) as PushClientInput)
+process.stdout.write(JSON.stringify(result))
 
-async function deploy(): Promise<number> {
-  const found = statSync(path, { throwIfNoEntry: false })
-  if (!found) return refuse(`The commit has no ${path}. Add it, or run p2p repos add with another --path`)
-  const target = found.isDirectory() ? undefined : `./${path}`
-  const stderr = {
-    write: (text: string | Uint8Array) => process.stderr.write(typeof text === 'string' ? forPush(text) : text),
+async function packCheckout(input: PushClientInput): Promise<SentPushResult> {
+  const { path = '.' } = input
+  const warnings: string[] = []
+  let file: SentPushResult['file']
+
+  try {
+    const found = statSync(path, { throwIfNoEntry: false })
+    if (!found) throw usageError(`The commit has no ${path}. Add it, or run p2p repos add with another --path`)
+
+    const target = found.isDirectory() ? undefined : `./${path}`
+    const cli = contextOf(input, resolve(target ? '.' : path), warnings)
+
+    const provided = target ? { file: 'own' as const } : await provideFile(cli, input)
+    file = provided.file
+    if (provided.error) throw provided.error
+
+    const flags = await flagsFor(cli, input, target, file === 'own')
+    const project = await requireProject(cli, target, flags)
+    const prepared = await prepareProject(cli, await connect(cli, {}), project, flags)
+    if (!prepared) return { kind: 'failure', file, message: 'The job was interrupted', is_temporary: true }
+
+    const { body, members } = prepared
+    return {
+      kind: 'request',
+      file,
+      request: { services: body.services, is_complete: body.is_complete, file: body.file, source: body.source },
+      warnings: warnings.slice(0, RESULT_WARNINGS_MAX),
+      places: members.flatMap(placesOf),
+    }
+  } catch (thrown) {
+    const error = explainSystemError(thrown, path)
+    process.stderr.write(`error: ${forPush(messageOf(error))}\n`)
+
+    const isTemporary = error instanceof P2PError && error.facts.exit === TEMPORARY_FAILURE
+    return { kind: 'failure', file, message: firstProblem(messageOf(error)), is_temporary: isTemporary }
   }
-  const cli = {
-    ...processContext(),
-    stderr,
-    output: process.stderr,
-    token,
-    pushVariables: variables,
-    workingDirectory: resolve(target ? '.' : path),
+}
+
+/** @param warnings receives the notes that the packers have labelled as warnings */
+function contextOf({ token, variables }: PushClientInput, workingDirectory: string, warnings: string[]): CliContext {
+  function write(text: string | Uint8Array): boolean {
+    if (typeof text !== 'string') return process.stderr.write(text)
+
+    for (const [, warning = ''] of text.matchAll(/^ *warning: (.+)/gim)) warnings.push(warning)
+    return process.stderr.write(forPush(text))
   }
-  if (target) await report('own')
-  const isOwn = target !== undefined || (await provideFile(cli, input, report))
-  // The coordinator refuses a push whose questions nobody has approved.
-  const run = (...flags: string[]): Promise<number> =>
-    runCli({ ...cli, argv: ['deploy', ...(target ? [target] : []), '--prune', '--yes', ...flags] })
-  // An environment of a Compose file is the same project under another name, with its own variables. A stored file is for one environment.
-  const environment = !isOwn || projectFileOf(cli, target) === undefined ? undefined : input.environment
-  const flags = preview ? ['--preview', preview] : environment ? ['--environment', environment] : []
+
+  const output = { write }
+  return { ...processContext(), stderr: output, output, token, pushVariables: variables, workingDirectory }
+}
+
+/** Checks that the file describes the repository's project, and returns the flags that make it that project. */
+async function flagsFor(
+  cli: CliContext,
+  input: PushClientInput,
+  target: string | undefined,
+  isOwnFile: boolean,
+): Promise<ProjectFlags> {
+  const { project, preview } = input
+  // An environment of a Compose file is the same project under another name. A stored file is for one environment.
+  const environment = isOwnFile && projectFileOf(cli, target) !== undefined ? input.environment : undefined
+  const flags: ProjectFlags = { job: true, ...(environment && { environment }) }
+
   const quiet = { ...cli, stderr: { write: () => true } }
-  const file = await readProject(quiet, target, { job: true, ...(environment && { environment }) }).catch(
-    () => 'invalid' as const,
-  )
-  // The deploy reports what is wrong with the file.
-  if (file === 'invalid') return run(...flags)
-  if (!file) return refuse('The commit has no p2p.yaml or Compose file. Add one, or run p2p repos add with --path')
-  // Without a name of its own, a Compose project is named after its folder.
-  const letters = (name: string): string => name.toLowerCase().replace(/[^a-z\d]/g, '')
-  const isUnnamed = !file.isComplete && letters(file.name) === letters(basename(file.folder))
-  const isCopy = !file.isComplete && input.environment !== undefined && `${file.name}-${input.environment}` === project
-  if (file.name !== project && !isUnnamed && !isCopy)
-    return refuse(
-      `${basename(file.file)} is for the project ${file.name}, but the repository deploys ${project}. Change "name" in the file, or connect the repository to ${file.name}`,
+  // The caller reads the file with the final flags, and reports its errors. It may be valid only as a preview.
+  const described = await readProject(quiet, target, flags).catch(() => undefined)
+  if (described && !describes(described, input))
+    throw usageError(
+      `${basename(described.file)} is for the project ${described.name}, but the repository deploys ${project}. Change "name" in the file, or connect the repository to ${described.name}`,
     )
-  return run(...flags, ...(file.isComplete ? [] : ['--name', project]))
+
+  const isCompose = described?.isComplete === false
+  return { ...flags, yes: true, ...(preview && { preview }), ...(isCompose && { name: project }) }
 }
 
-async function report(file: FileReport): Promise<void> {
-  process.stdout.write(`${JSON.stringify(file)}\n`)
-  await lines.next()
+async function requireProject(cli: CliContext, target: string | undefined, flags: ProjectFlags): Promise<Project> {
+  const project = await readProject(cli, target, flags)
+  if (project) return project
+  throw usageError('The commit has no p2p.yaml or Compose file. Add one, or run p2p repos add with --path')
 }
 
-function refuse(message: string): number {
-  process.stderr.write(`error: ${message}\n`)
-  return 1
+function describes({ name, folder, isComplete }: Project, { project, environment }: PushClientInput): boolean {
+  if (name === project) return true
+  if (isComplete) return false
+
+  // Without a name of its own, a Compose project is named after its folder.
+  const letters = (text: string): string => text.toLowerCase().replace(/[^a-z\d]/g, '')
+  if (letters(name) === letters(basename(folder))) return true
+
+  return environment !== undefined && `${name}-${environment}` === project
 }
 
-process.exitCode = await deploy().catch((error: unknown) => {
-  if (error instanceof P2PError) return refuse(error.message)
-  throw error
-})
+/** Omits the keys that the file does not set, because they have the place of their service. */
+function placesOf(member: ProjectFileService): ServicePlaces[] {
+  const place = member.placeOf?.()
+  if (place === undefined) return []
+
+  const keys = Object.keys(SERVICE.shape).map((key) => ({ key, place: member.placeOf?.(key) ?? place }))
+  return [{ service: member.name, place, keys: keys.filter((each) => each.place !== place) }]
+}
+
+/** An error has a line for each problem, sometimes under a heading. The log has them all. */
+function firstProblem(message: string): string {
+  const [first = '', second = ''] = message.split('\n')
+  return first.endsWith(':') ? `${first} ${second.trim()}` : first
+}

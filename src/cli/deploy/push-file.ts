@@ -10,28 +10,23 @@ import { git } from '../../builds/packing/git.ts'
 import type { CliContext } from '../../client/context.ts'
 import { findComposeFiles } from '../../project-file/compose/find-compose-files.ts'
 import { projectFileOf } from '../../project-file/project/read-project.ts'
+import type { SentPushResult } from '../../pushes/contract/push-result.ts'
 import type { PushClientInput } from '../../pushes/contract/repository.ts'
-import {
-  type FileReport,
-  type NewFile,
-  type ProjectFiles,
-  REMARK_CHARACTERS_MAX,
-  REMARKS_MAX,
-} from '../../pushes/contract/stored-file.ts'
+import { type ProjectFiles, REMARK_CHARACTERS_MAX, REMARKS_MAX } from '../../pushes/contract/stored-file.ts'
 
 const NO_ADDRESS = 'The cluster has no default domain, so the app has an address only if the file sets "hosts"'
 const PARTS_SHOWN_MAX = 10
 
-/**
- * @param report resolves once the leader knows which file is deployed
- * @returns whether the commit has its own file
- * @throws {P2PError} if there is no file, and none can be proposed
- */
-export async function provideFile(
-  cli: CliContext,
-  input: PushClientInput,
-  report: (file: FileReport) => Promise<void>,
-): Promise<boolean> {
+type ProposedFile = Extract<SentPushResult['file'], object>
+
+interface ProvidedFile {
+  file: 'own' | 'stored' | ProposedFile
+  /** Set if `file` is only an outline for the user to complete. */
+  error?: P2PError
+}
+
+/** @throws {P2PError} if the stored files cannot be written, or a preview has no file */
+export async function provideFile(cli: CliContext, input: PushClientInput): Promise<ProvidedFile> {
   const { files, project, preview, path = '.' } = input
   const [compose] = await findComposeFiles({ ...cli, stderr: { write: () => true } }, undefined)
   // A Compose file is often only for development, so p2p.yaml takes precedence wherever it is kept.
@@ -39,36 +34,42 @@ export async function provideFile(
     for (const each of files?.slice(1) ?? [])
       if (!isCommitted(join(cli.workingDirectory, each.path)))
         cli.stderr.write(`warning: the stored ${each.path} is no longer used. If the app needs it, commit one\n`)
-    await report('own')
-    return true
+    return { file: 'own' }
   }
+
   if (files) {
-    await report('stored')
     cli.stderr.write(`Using the stored ${files[0]?.path}\n`)
     if (compose !== undefined)
       cli.stderr.write(
         `${compose} is not used. To deploy it instead, run p2p repos add with --path ${join(path, compose)}\n`,
       )
     await writeFiles(cli, files)
-    return false
+    return { file: 'stored' }
   }
+
   if (preview !== undefined)
     throw usageError(
       `The commit has no p2p.yaml or Compose file. Add one, or approve the one that is proposed for ${project}`,
     )
-  const proposal = await propose(cli.workingDirectory, input).catch(async (error: unknown) => {
+
+  let proposal: ProposedFile
+  try {
+    proposal = await propose(cli.workingDirectory, input)
+  } catch (error) {
     if (!(error instanceof P2PError)) throw error
-    await report({ files: [{ path: 'p2p.yaml', text: outline(input) }] })
     cli.stderr.write(`${messageOf(error).replaceAll(cli.workingDirectory, path)}\n`)
-    throw noApp(cli.workingDirectory, input)
-  })
-  await report(proposal)
+    return { file: { files: [{ path: 'p2p.yaml', text: outline(input) }] }, error: noApp(cli.workingDirectory, input) }
+  }
+
   cli.stderr.write('The commit has no p2p.yaml or Compose file, so the cluster proposes one\n')
   await writeFiles(cli, proposal.files)
-  return false
+  return { file: proposal }
 }
 
-async function propose(folder: string, { project: name, domain, databaseVersions }: PushClientInput): Promise<NewFile> {
+async function propose(
+  folder: string,
+  { project: name, domain, databaseVersions }: PushClientInput,
+): Promise<ProposedFile> {
   const { proposeProject } = await import('../../project-file/init/propose-project.ts')
   const { text, files, summary, steps, missingVariables, needsHosts } = await proposeProject(folder, {
     name,

@@ -1,6 +1,6 @@
 import type { ApiDeployPlan, ApiDeployRequest, ApiProjectPlan, ApiProjectRequest } from '../../api/types.ts'
 import type { CliContext } from '../../client/context.ts'
-import { changesAnything } from '../output/plan-text.ts'
+import { changesAnything } from '../../deploy/contract/text/plan-text.ts'
 import { plain } from '../../client/terminal/style.ts'
 import type { Session } from '../../client/session/connect.ts'
 import { type ApplyFlags, applyDeploy, checkHosts, setHosts } from '../deploy/apply-deploy.ts'

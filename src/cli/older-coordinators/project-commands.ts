@@ -5,7 +5,7 @@ import { isUntied, moveProgress, servicesToMove } from '../../deploy/contract/mo
 import type { CliContext } from '../../client/context.ts'
 import { type MoveFlags, moveService } from '../deploy/move-service.ts'
 import { stopService } from '../deploy/change-service.ts'
-import { actorName } from '../../client/terminal/actor-name.ts'
+import { actorName } from '../../base/text/actor-name.ts'
 import type { OutputFormat } from '../../client/terminal/show.ts'
 import { plain } from '../../client/terminal/style.ts'
 import type { Session } from '../../client/session/connect.ts'

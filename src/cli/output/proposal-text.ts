@@ -1,11 +1,11 @@
 import type { ApiProposal } from '../../api/types.ts'
 import { relativeTime } from '../../base/text/relative-time.ts'
-import { actorName } from '../../client/terminal/actor-name.ts'
-import { pageLines } from '../../client/terminal/page-lines.ts'
+import { actorName } from '../../base/text/actor-name.ts'
+import { pageLines } from '../../deploy/contract/text/page-lines.ts'
 import { type Format, plain } from '../../client/terminal/style.ts'
 import { commitText } from '../../deploy/contract/source.ts'
 import { APPROVER_TEXTS } from '../../pushes/contract/push-text.ts'
-import { changesAnything, projectChangesText, remarkLines } from './plan-text.ts'
+import { changesAnything, projectChangesText, remarkLines } from '../../deploy/contract/text/plan-text.ts'
 
 function headline({ by, at_ms: atMs, rollback_to: revision }: ApiProposal, nowMs: number): string {
   const what = revision === undefined ? 'a deploy' : `a rollback to revision ${revision}`
@@ -42,10 +42,10 @@ export function proposalText(
     lines(
       preview
         ? [
-            `Its latest preview, ${preview.name}, was deployed ${relativeTime(preview.deployed_at_ms, nowMs)}, perhaps from other code: ${[preview.state, ...preview.hosts].join(', ')}`,
+            `Its latest preview, ${preview.name}, was deployed ${relativeTime(preview.deployed_at_ms, nowMs)}, ${preview.has_same_code ? 'from the same code' : 'perhaps from other code'}: ${[preview.state, ...preview.hosts].join(', ')}`,
             preview.problem,
           ]
-        : [proposal.rollback_to === undefined && 'The agent has no preview of this project'],
+        : [proposal.rollback_to === undefined && 'The agent has no preview of this code'],
     ),
     pageLines(preview ? [{ service: proposal.project, pages: { results: preview.pages, hints: [] } }] : [], style),
     lines(approval.reasons.map((text) => `You also approve: ${text}`)),

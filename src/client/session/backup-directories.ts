@@ -1,5 +1,6 @@
 import { CliError, codeOf, DeployError } from '../../base/errors.ts'
 import { earlierBackupsText, type ServiceBackupStatus } from '../../backups/contract/service-backups.ts'
+import { missingBackupLines } from '../../backups/contract/missing-backups.ts'
 import type { CliContext } from '../context.ts'
 import { plain } from '../terminal/style.ts'
 import type { Session } from './connect.ts'
@@ -52,16 +53,5 @@ export async function reportNewBackups(
       await followBackup(cli, session, each, opening).catch(() => {})
     else if (isDefault && hasUnrestored) cli.stderr.write(`${earlierBackupsText(plain(each))}\n`)
   }
-  const covered = new Set(directories.flatMap(({ settings, services }) => (settings ? services : [])))
-  // A service's own directory stays empty if its volumes are in another one.
-  const expectsData = ({ name: directory, services }: ServiceBackupStatus): boolean =>
-    services.some((service) => withVolumes.includes(service) && (service !== directory || !covered.has(service)))
-  const missing = directories
-    .filter((each) => !each.settings && (each.has_data || each.format !== 'files' || expectsData(each)))
-    .map((each) => each.name)
-  if (missing.length === 0) return
-  for (const subject of covered.size === 0 ? [plain(name)] : missing.map(plain))
-    cli.stderr.write(
-      `The data of ${subject} is not backed up. To change that: p2p backups set ${subject} --to DESTINATION\n`,
-    )
+  for (const line of missingBackupLines(directories, name, withVolumes)) cli.stderr.write(`${plain(line)}\n`)
 }

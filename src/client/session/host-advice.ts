@@ -1,10 +1,11 @@
 import type { ApiHost } from '../../api/types.ts'
-import { addressForDns, isPrivateAddress } from '../../base/net/private-address.ts'
+import { addressForDns } from '../../base/net/private-address.ts'
+import { addressLine, dnsAdvice, NO_GATEWAY } from '../../gateway/contract/host-lines.ts'
 import type { CliContext } from '../context.ts'
 import { plain, styler } from '../terminal/style.ts'
 import type { Session } from './connect.ts'
 import { confirmedGateways, gatewayWarnings } from './host-coverage.ts'
-import { pageLines } from '../terminal/page-lines.ts'
+import { pageLines } from '../../deploy/contract/text/page-lines.ts'
 
 /** Describes the target of each host's route or redirect, how to test the hosts, and which setup steps remain. */
 export async function hostAdvice(cli: CliContext, session: Session, hosts: readonly ApiHost[]): Promise<string> {
@@ -31,7 +32,7 @@ export async function hostAdvice(cli: CliContext, session: Session, hosts: reado
   }
   lines.push(...gatewayWarnings({ gateways }))
   if (gateways.length === 0) {
-    return `${[...lines, 'No gateway accepts external requests yet. Add one: p2p gateways add NODE'].join('\n')}\n`
+    return `${[...lines, NO_GATEWAY].join('\n')}\n`
   }
   const { nodes } = await session.call('GET /cluster/nodes')
   const [gateway] = gateways
@@ -79,7 +80,7 @@ export async function domainAdvice(session: Session, domain: string): Promise<st
   )
   const isBehindProxy = gateways.every((each) => each.trusted_proxies.length > 0 || each.proxy_protocol)
   const lines = [`New projects get the host PROJECT.${plain(domain)}. Existing projects keep their hosts`]
-  if (gateways.length === 0) lines.push('No gateway accepts external requests yet. Add one: p2p gateways add NODE')
+  if (gateways.length === 0) lines.push(NO_GATEWAY)
   else if (zones.some(({ zone }) => `.${domain}`.endsWith(`.${zone}`)))
     lines.push('DNS records are managed automatically')
   else lines.push(...dnsAdvice(addresses, isBehindProxy, `the DNS record *.${plain(domain)}`))
@@ -94,10 +95,8 @@ export async function addressLines(session: Session, services: readonly string[]
       session.call('GET /api/gateways'),
     ])
     const { http_port: httpPort = 80, https_port: httpsPort = 443 } = gateways[0] ?? {}
-    const lineOf = ({ host, certificate, login }: ApiHost): string => {
-      const [scheme, port] = certificate?.is_public || login ? ['https', httpsPort] : ['http', httpPort]
-      return `Address: ${new URL(`${scheme}://${host.replace(/\/|$/, `:${port}/`)}`).href}\n`
-    }
+    const lineOf = ({ host, certificate, login }: ApiHost): string =>
+      addressLine(host, Boolean(certificate?.is_public || login), { httpPort, httpsPort })
     return hosts
       .filter(({ service = '' }) => services.includes(service))
       .map(lineOf)
@@ -115,23 +114,6 @@ export async function checkedPages(cli: CliContext, session: Session, services: 
     services.includes(service) ? { service, pages } : [],
   )
   return pageLines(own, styler(cli.stderr, cli.environment))
-}
-
-function dnsAdvice(
-  addresses: readonly string[],
-  isBehindProxy: boolean,
-  records = "the hostname's DNS records",
-): string[] {
-  if (isBehindProxy) return [`Point ${records} at the proxy or load balancer in front of your gateways`]
-  const list = (some: readonly string[]): string => some.map(plain).join(', ')
-  const hidden = addresses.filter(isPrivateAddress)
-  const open = addresses.filter((each) => !isPrivateAddress(each))
-  const advice = `Point ${records} at your gateways: ${list(open.length > 0 ? open : hidden)}`
-  if (hidden.length === 0) return [advice]
-  return [
-    advice,
-    `Only the local network can reach ${list(hidden)}. For clients on the internet, use the public address of the machine or its router instead`,
-  ]
 }
 
 /**

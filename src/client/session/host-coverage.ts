@@ -1,5 +1,6 @@
 import type { ApiGateways, ApiHost } from '../../api/types.ts'
 import { messageOf } from '../../base/errors.ts'
+import { loginWarnings } from '../../gateway/contract/host-lines.ts'
 import type { CliContext } from '../context.ts'
 import { plain } from '../terminal/style.ts'
 import type { Session } from './connect.ts'
@@ -24,19 +25,6 @@ export async function hostCoverage(session: Session, changed: ApiHost): Promise<
     ]
   })
   return lines.map((line) => `${plain(line)}\n`).join('') + loginWarnings(hosts, [changed.service])
-}
-
-/** Warns of each public host of these services that bypasses the login of another host. A path or another port may be meant to be public. */
-export function loginWarnings(hosts: readonly ApiHost[], services: readonly (string | undefined)[]): string {
-  const sites = hosts.filter(({ host, service }) => service && services.includes(service) && !host.includes('/'))
-  const unprotected = sites.filter(({ login, has_password: hasPassword, allow }) => !login && !hasPassword && !allow)
-
-  const warnings = unprotected.flatMap(({ host, service, port }) => {
-    const guarded = sites.find((other) => other.login && other.service === service && other.port === port)
-    if (!guarded) return []
-    return `warning: ${host} serves ${service} without the login of ${guarded.host}. To protect it too, run: p2p hosts set ${host} --login ${guarded.login}`
-  })
-  return warnings.map((line) => `${plain(line)}\n`).join('')
 }
 
 /** Waits briefly for the reachable gateways to confirm the current hosts. @returns the gateways, whether or not they did */

@@ -105,7 +105,7 @@ export const PROJECT_PLAN = z
       z.array(z.object({ name: z.string(), settings: BACKUP_SETTINGS.optional() })).optional(),
       'The backup schedules that change, by data directory. Without `settings`, the schedule ends',
     ),
-    is_skipped: describe(z.boolean().optional(), 'Only for a push: it changes nothing of the project'),
+    is_skipped: describe(z.boolean().optional(), 'Only for a push before 3.16: it changes nothing of the project'),
     restored: describe(
       z.array(z.string()).optional(),
       'Only for a rollback: a sentence for each replaced secret value, withdrawn secret and withdrawn access that would come back',
@@ -165,6 +165,7 @@ export const REVISION = z
       'Commands that return its continuously backed up databases to just before its release command',
     ),
     by: z.string(),
+    proposed_by: describe(z.string().optional(), 'The agent that proposed it. `by` is then its approver'),
     at_ms: z.number(),
     ended_at_ms: z.number().optional(),
   })

@@ -40,6 +40,8 @@ export interface ProjectRequest extends Omit<SentRequest, 'services'> {
     sharedSecrets: readonly string[]
     limits: { instances: number; memoryMb: number }
   }
+  /** The agent whose proposal a user has approved. */
+  proposedBy?: string
   /** Set if an agent sent the request. */
   isAgent?: boolean
   /** Refuses the deploy unless this is still the project's latest revision. */

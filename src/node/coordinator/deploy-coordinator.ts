@@ -1,5 +1,6 @@
 import { hash } from 'node:crypto'
 import { assert } from '../../base/assert.ts'
+import { messageOf } from '../../base/errors.ts'
 import type { Component } from '../../base/component.ts'
 import type { ControlStore } from '../../base/store/control-store.ts'
 import type { NodeSigner, NodeVerifier } from '../../base/secrets/credentials.ts'
@@ -64,7 +65,8 @@ import { StoredOrchestrator } from '../../deploy/coordinator/stored-orchestrator
 import { createUpdateManagerService } from '../../deploy/coordinator/update-manager-service.ts'
 import { withNetwork } from '../../deploy/coordinator/volume-checks.ts'
 import { buildStep } from '../../builds/coordinator/build-step.ts'
-import { pushVariables } from '../../pushes/coordinator/repositories/push-variables.ts'
+import { rememberRemovedSecrets } from '../../pushes/coordinator/jobs/removed-secrets.ts'
+import { pushVariables } from '../../pushes/coordinator/jobs/push-variables.ts'
 import { deploymentBackups, projectBackups } from '../../backups/coordinator/backups-in-deploys.ts'
 import { builtBundles } from '../../builds/coordinator/build-results.ts'
 import { projectBuilds } from '../../builds/coordinator/plan-build.ts'
@@ -351,7 +353,16 @@ export function createDeployCoordinator(
     secrets: secretStore,
     restores: operations,
   })
-  const proposals: StoredProposals = new StoredProposals({ clock, random, store, projects, previews, orchestrator })
+  const proposals: StoredProposals = new StoredProposals({
+    clock,
+    random,
+    store,
+    projects,
+    previews,
+    orchestrator,
+    records,
+    artifacts,
+  })
   const entrance = withOperations(orchestrator, changes, imports)
   let removal: Timer | undefined
   return {
@@ -443,6 +454,9 @@ export function createDeployCoordinator(
     async start() {
       reconciler.start()
       serviceBackups.start()
+      await rememberRemovedSecrets(variableNeeds).catch((error: unknown) =>
+        log.warning('Failed to record the secrets of removed variables', { reason: messageOf(error) }),
+      )
       // Wait for the nodes' reports, which reveal whether this coordinator's state is stale. With stale state, the coordinator might remove
       // bundles that the nodes are still running.
       removal = clock.after(OLD_VERSIONS_AFTER_MS, () => void orchestrator.removeOldVersions())

@@ -1,7 +1,8 @@
+import { openPushAccount } from '../../access/projects/push-accounts.ts'
 import { ClusterRepositories } from '../../pushes/coordinator/repositories/cluster-repositories.ts'
 import { findForge, sendCommitStatus } from '../../pushes/coordinator/repositories/forge.ts'
 import { listBranches } from '../../pushes/coordinator/repositories/git-remote.ts'
-import { runPushJob } from '../../pushes/coordinator/repositories/push-job.ts'
+import { runPushJob } from '../../pushes/coordinator/jobs/push-job.ts'
 import type { GatewayControl } from '../gateway/gateway-control.ts'
 import { dashboardOrigin, httpsPortOf } from '../../gateway/index.ts'
 import { diskFacts, systemClock as clock, systemRandom as random } from '../../platform/index.ts'
@@ -13,18 +14,19 @@ import type { ControlPlaneNeeds } from '../control/coordinator-parts.ts'
 import type { NodeOptions } from '../options.ts'
 import { pushClient } from '../../platform/release-files.ts'
 import type { Orchestration } from './orchestration.ts'
+import { createPushSummary } from './push-summary.ts'
 import { repositoryProblems } from './repository-problems.ts'
 
 /** Creates the component that deploys pushes, and the detector of its problems. Leader only. */
 export function createRepositories(
   {
     node,
-    coordinator: { checkouts: directory },
+    coordinator: { checkouts: directory, logs },
     authority: { ca, recovery, people },
     term,
     external,
   }: ControlPlaneNeeds & { external: ExternalHosts },
-  { admin: { projects, operations, previews, databases }, pushVariables }: Orchestration,
+  { admin, pushVariables }: Orchestration,
   { admin: gateways, sites }: Pick<GatewayControl, 'admin' | 'sites'>,
   { config, log }: NodeOptions,
 ): { repositories: ClusterRepositories; findings: () => Finding[] } {
@@ -35,7 +37,18 @@ export function createRepositories(
     return { P2P_URL: url, P2P_FINGERPRINT: ca.trust.ca_fingerprint }
   }
   const jobNeeds = { clock, nodeId: config.nodeId, host: node.services.host, connection, disk: diskFacts, directory }
-  const repositories = new ClusterRepositories({
+  const { projects, operations, previews, databases } = admin
+  const cluster = {
+    ...admin,
+    clock,
+    random,
+    people,
+    membership: node.gossip,
+    gatewayAdmin: gateways,
+    zones: gateways.zones,
+  }
+
+  const repositories: ClusterRepositories = new ClusterRepositories({
     clock,
     random,
     recovery,
@@ -51,7 +64,8 @@ export function createRepositories(
     log: log.child('Repositories'),
     store: term.store,
     runJob: (job) => runPushJob({ ...jobNeeds, client: pushClient() }, job),
-    lendToken: (name, rights, project) => people.admin.addTemporary(name, rights, project),
+    openAccount: (...target) => openPushAccount({ ...cluster, repositories, audit: node.audit }, ...target),
+    summary: createPushSummary({ ...cluster, logs }),
     publicUrl: () => dashboardOrigin(gateways) ?? node.publicUrl(),
     proposalDefaults: () => ({ domain: gateways.defaultDomain(), databaseVersions: databases.suggestedVersions() }),
     hostUrl(host) {

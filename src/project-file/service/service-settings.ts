@@ -2,12 +2,13 @@ import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import type { ApiDeployRequest } from '../../api/types.ts'
 import { messageOf } from '../../base/errors.ts'
-import { PRIVILEGE, PRIVILEGE_RULE } from '../../base/services/privileges.ts'
+import { PRIVILEGE_RULE } from '../../base/services/privileges.ts'
 import { decodeText } from '../../base/text/text-encoding.ts'
 import { DataFile, parseDuration } from '../../config/index.ts'
 import type { CliContext } from '../../client/context.ts'
 import type { ServiceKeys } from '../project/service-keys.ts'
 import { asFlag } from '../../deploy/contract/setting-text.ts'
+import { parseGrants } from '../../service/contract/grant-words.ts'
 import { type NameOf, SpecError } from './spec-keys.ts'
 import { mergeVariables } from './variable-flags.ts'
 
@@ -143,24 +144,17 @@ function updateOf({ strategy, batch, watch }: ServiceSettings, nameOf: NameOf): 
 
 /** Parses permissions such as `net,childProcess,read=/srv/data`, from one or more flags. */
 export function grantedOf(texts: readonly string[], nameOf: NameOf = asFlag): NonNullable<ApiDeployRequest['granted']> {
-  const granted: NonNullable<ApiDeployRequest['granted']> = { net: false, child_process: false, read: [], write: [] }
   const words = texts.flatMap((text) => text.split(',')).map((text) => text.trim())
   if (words.includes('none') && words.some((word) => word !== 'none')) {
     throw new SpecError('grant', `${nameOf('grant')} none cannot be combined with other permissions`)
   }
-  for (const word of words) {
-    const [, kind, path] = /^(read|write)=(\/.*|[A-Za-z]:[\\/].*)$/.exec(word) ?? []
-    if (word === 'net') granted.net = true
-    else if (word === 'childProcess') granted.child_process = true
-    else if (word === 'subject') granted.subject = true
-    else if (PRIVILEGE.test(word)) granted.privileges = [...new Set([...(granted.privileges ?? []), word])]
-    else if (kind !== undefined && path !== undefined) granted[kind as 'read' | 'write'].push(path)
-    else if (word !== 'none') {
-      throw new SpecError(
-        'grant',
-        `Invalid ${nameOf('grant')} "${word}": expected net, childProcess, subject, read=PATH, write=PATH or none. Paths must be absolute. A container may also get ${PRIVILEGE_RULE}`,
-      )
-    }
+
+  const { granted, invalid } = parseGrants(words.filter((word) => word !== 'none'))
+  if (invalid.length > 0) {
+    throw new SpecError(
+      'grant',
+      `Invalid ${nameOf('grant')} "${invalid[0]}": expected net, childProcess, subject, read=PATH, write=PATH or none. Paths must be absolute. A container may also get ${PRIVILEGE_RULE}`,
+    )
   }
   return granted
 }

@@ -1,7 +1,7 @@
 import { formatBytes } from '../../base/binary/bytes.ts'
 import type { CliContext } from '../../client/context.ts'
 import { canRedraw, createLiveText } from '../../client/terminal/live-text.ts'
-import { progressBar } from '../../client/terminal/progress-bar.ts'
+import { progressBar } from '../../base/text/progress-bar.ts'
 import { plain } from '../../client/terminal/style.ts'
 import type { Session } from '../../client/session/connect.ts'
 import { type BundleUpload, uploadBundle, type UploadResult } from '../../client/session/upload-bundle.ts'

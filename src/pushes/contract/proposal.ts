@@ -28,9 +28,12 @@ export const PROPOSAL = z
     }),
     preview: describe(
       PREVIEW.pick({ name: true, state: true, problem: true, hosts: true, deployed_at_ms: true })
-        .extend({ pages: PAGE_REPORT.shape.results })
+        .extend({
+          pages: PAGE_REPORT.shape.results,
+          has_same_code: describe(z.boolean().optional(), 'Absent before 3.16, when the code was not compared'),
+        })
         .optional(),
-      "The agent's latest preview when it made the proposal. Nothing proves that it ran the same code",
+      "The agent's latest preview that has the files and images of the proposal",
     ),
   })
   .register(SCHEMA_DOCS, { id: 'Proposal' })

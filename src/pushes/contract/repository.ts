@@ -5,7 +5,6 @@ import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import type { DatabaseVersions } from '../../base/services/databases.ts'
 import { COMPARISON } from '../../deploy/contract/comparison.ts'
 import { APPROVERS, PROJECT_NAME } from '../../deploy/contract/deployment-schemas.ts'
-import type { ProjectPlan, ProjectRequest } from '../../deploy/contract/project.ts'
 import { type FileEdit, type NewFile, type ProjectFiles, STORED_FILE_STATE, type StoredFile } from './stored-file.ts'
 
 export const BRANCH_CHARACTERS_MAX = 255
@@ -55,7 +54,7 @@ export const REPOSITORY_REQUEST = SETTINGS.extend({
 export const PUSH = z
   .object({
     branch: z.string(),
-    commit: z.string(),
+    commit: describe(z.string(), "The branch's head, or the running commit that a change of the stored file keeps"),
     subject: describe(z.string().optional(), 'Known once the commit has been checked out'),
     project: describe(z.string(), "The project that the branch deploys: the repository's, or a preview's"),
     state: z.enum(['waiting', 'running', 'succeeded', 'failed']),
@@ -64,6 +63,10 @@ export const PUSH = z
     is_draft: describe(
       z.boolean().optional(),
       "Set if it plans the stored file's draft, which an approval then accepts",
+    ),
+    omits_head: describe(
+      z.boolean().optional(),
+      "Set if it changes the stored file without deploying the branch's head",
     ),
     has_own_file: describe(z.boolean().optional(), "Set if the commit's project file replaces a stored one"),
     warnings: describe(z.array(z.string()).optional(), "The deploy's warnings, and the services that left the file"),
@@ -153,6 +156,8 @@ export type PushLog = Internal<typeof PUSH_LOG>
 export interface PushVariables {
   /** The names that services get from the project. In the `.env`, they would keep their values until the next push. */
   inherited?: readonly string[]
+  /** The names whose secrets are left out, because their variables were removed. */
+  removed?: readonly string[]
   /** The names whose values are not secret. */
   plain?: readonly string[]
   /** What their names have before the slash. */
@@ -160,7 +165,7 @@ export interface PushVariables {
   values: Readonly<Record<string, string>>
 }
 
-/** What a job tells the client that deploys its checkout. */
+/** What a job tells the client that packs its checkout. */
 export interface PushClientInput extends Pick<RepositorySettings, 'path' | 'environment'> {
   token: string
   variables: PushVariables
@@ -172,15 +177,6 @@ export interface PushClientInput extends Pick<RepositorySettings, 'path' | 'envi
   /** The default domain, for a proposal. */
   domain?: string | undefined
   databaseVersions?: DatabaseVersions
-}
-
-/** Applies the rules for pushes to the requests of one job. */
-export interface PushPlanner {
-  /** @returns the last result of `planned`, with its plan as it applies to a push */
-  plan<Result extends { plan: ProjectPlan }>(
-    request: ProjectRequest,
-    planned: (request: ProjectRequest) => Promise<Result>,
-  ): Promise<Result>
 }
 
 export interface Webhook {
@@ -214,8 +210,6 @@ export interface Repositories {
   deploy(name: string, branch: string | undefined): Promise<RepositoryStatus>
   /** Deploys a push with what it needs approval for. @throws {P2PError} P2P_DEPLOY_REFUSED, P2P_RPC_ACCESS_DENIED */
   approve(name: string, choice: ApprovePush, user: { by: string; rank: Approver }): Promise<RepositoryStatus>
-  /** Returns undefined unless the caller is the job of a push. */
-  plannerOf(by: string): PushPlanner | undefined
   /** @param pollsFirst checks the repository for a new commit first */
   log(name: string, branch: string | undefined, pollsFirst: boolean): Promise<PushLog>
   /** Checks the repository now. @throws {RpcError} P2P_AUTH_CREDENTIAL_INVALID, also for an unknown name; P2P_TRANSPORT_TOO_LARGE */

@@ -46,7 +46,11 @@ export const NEW_FILE = z.strictObject({
   variables: describe(REMARKS, 'The names of variables that the app needs and the files do not set'),
 })
 
-export const FILE_EDIT = z.strictObject({ files: FILES, version: VERSION })
+export const FILE_EDIT = z.strictObject({
+  files: FILES,
+  version: VERSION,
+  with_head: describe(z.boolean().optional(), "Deploy it with the branch's newest commit, instead of the running one"),
+})
 export const FILE_VERSION = z.strictObject({ version: VERSION })
 
 const CONTENTS = z.object({
@@ -61,7 +65,10 @@ export const STORED_FILE = z
   .object({
     version: describe(z.int(), 'Increases with every edit'),
     approved: describe(CONTENTS.optional(), 'What pushes deploy'),
-    draft: describe(CONTENTS.optional(), 'Replaces `approved` once its push has been approved'),
+    draft: describe(
+      CONTENTS.optional(),
+      'Replaces `approved` once its push has been approved, and returns if that deploy fails',
+    ),
   })
   .register(SCHEMA_DOCS, { id: 'StoredFile' })
 
@@ -72,7 +79,7 @@ export const STORED_FILE_STATE = z.object({
   is_pending: describe(z.boolean(), 'Whether the draft waits for its turn, so that `last_push` is not about it yet'),
 })
 
-/** Which file a job's client is about to deploy: the commit's own, the stored one, or one that it has written. */
+/** Which file a job's client has read: the commit's own, the stored one, or one that it has written. */
 export const FILE_REPORT = z.union([z.enum(['own', 'stored']), NEW_FILE])
 
 export type ProjectFiles = Internal<typeof FILES>

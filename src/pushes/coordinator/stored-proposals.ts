@@ -12,7 +12,8 @@ import type { ProposalStatus, ProposalPlanner, Proposals, ProposedChange } from 
 import { APPROVER_TEXTS } from '../contract/push-text.ts'
 import type { PushQuestion } from '../plan/pushes.ts'
 import { Records } from './records.ts'
-import { questionsOf, withService } from './repositories/push-review.ts'
+import { questionsOf, withService } from '../plan/questions.ts'
+import { hasSameCode, type SameCodeNeeds } from './same-code.ts'
 
 const PREFIX = 'deploy/proposal/'
 const LIFETIME_MS = 7 * DAY_MS
@@ -28,7 +29,7 @@ interface StoredProposal extends Omit<ProposalStatus, 'isStale'> {
   bundles: readonly string[]
 }
 
-interface ProposalNeeds {
+interface ProposalNeeds extends SameCodeNeeds {
   clock: Clock
   random: Random
   store: ControlStore
@@ -100,7 +101,7 @@ export class StoredProposals implements Proposals {
       expiresAtMs: atMs + LIFETIME_MS,
       afterRevision,
       source,
-      ...('deploy' in change ? { reason, preview: this.#latestPreview(project, by) } : change),
+      ...('deploy' in change ? { reason, preview: this.#previewOf(request, by) } : change),
       plan,
       approval: {
         approver: APPROVERS.findLast((rank) => approved.some(({ approver }) => approver === rank)) ?? 'member',
@@ -172,24 +173,40 @@ export class StoredProposals implements Proposals {
     bundles: _bundles,
     ...shown
   }: StoredProposal): ProposalStatus {
-    return { ...shown, isStale: shown.afterRevision !== this.#latestRevision(shown.project) }
+    // Once the preview has been deployed again, its hosts may show other code.
+    const isCurrent = this.#needs.previews
+      .list()
+      .some(({ name, deployedAtMs }) => name === shown.preview?.name && deployedAtMs === shown.preview.deployedAtMs)
+    const preview = isCurrent && shown.preview?.hasSameCode ? shown.preview : undefined
+
+    return { ...shown, preview, isStale: shown.afterRevision !== this.#latestRevision(shown.project) }
   }
 
   #latestRevision(project: string): number {
     return this.#needs.projects.revisions(project)[0]?.number ?? 0
   }
 
-  #latestPreview(project: string, by: string): ProposalStatus['preview'] {
+  /** Returns the agent's latest preview that has the request's code. */
+  #previewOf(request: ProjectRequest, by: string): ProposalStatus['preview'] {
     const { previews, projects, orchestrator } = this.#needs
     const [latest] = previews
       .list()
-      .filter((each) => each.project === project && each.by === by && each.state !== 'removing')
+      .filter((each) => each.project === request.project && each.by === by && each.state !== 'removing')
+      .filter(({ runsAs }) => hasSameCode(this.#needs, runsAs, request))
       .sort((a, b) => b.deployedAtMs - a.deployedAtMs)
     if (!latest) return undefined
     const { name, state, problem, hosts, deployedAtMs, runsAs } = latest
     // After a failed deploy, the pages are those of the version before it.
     const running = state === 'ready' ? orchestrator.list(projects.servicesOf(runsAs)) : []
-    return { name, state, problem, hosts, deployedAtMs, pages: running.flatMap(({ pages }) => pages?.results ?? []) }
+    return {
+      name,
+      state,
+      problem,
+      hosts,
+      deployedAtMs,
+      hasSameCode: true,
+      pages: running.flatMap(({ pages }) => pages?.results ?? []),
+    }
   }
 }
 

@@ -33,8 +33,14 @@ export interface Push extends PushStatus {
   /** What `approval` is about, and what users have approved for this commit. */
   questions?: readonly PushQuestion[] | undefined
   approved?: readonly PushQuestion[] | undefined
-  /** For a draft's push: the one that returns if the draft is discarded. */
+  /** For a change of the stored file: the head's own push, which returns if the draft is discarded. */
   displaced?: Push | undefined
+  /** For a change of the stored file: the running commit, if it is deployed in place of the head. */
+  keptCommit?: string | undefined
+  /** Set if the author of that change has asked for the head instead. */
+  withHead?: boolean | undefined
+  /** The project's commit after the last successful push. It is an earlier one if that push changed nothing. */
+  resultingCommit?: string | undefined
   /** The branch's latest push that was deployed, or that failed while it was. It may be this one. */
   deployed?:
     | Pick<Push, 'commit' | 'digest' | 'state' | 'message' | 'deployedAtMs' | 'warnings' | 'approval' | 'questions'>
@@ -68,6 +74,11 @@ export function matchesBranch(pattern: string, branch: string): boolean {
   return end !== -1 && branch.length - last.length >= end && branch.endsWith(last)
 }
 
+/** Whether pushes to a branch are deployed, as the project or as a preview. */
+export function isFollowed(settings: Pick<RepositorySettings, 'branch' | 'previews'>, branch: string): boolean {
+  return branch === settings.branch || (settings.previews !== undefined && matchesBranch(settings.previews, branch))
+}
+
 /**
  * Decides what to do next for each branch of a repository.
  * @param heads undefined while the repository is unreachable, which proves nothing about its branches
@@ -75,19 +86,18 @@ export function matchesBranch(pattern: string, branch: string): boolean {
  * @param file the stored project file
  */
 export function planPushes(
-  { branch: main, previews }: Pick<RepositorySettings, 'branch' | 'previews'>,
+  settings: Pick<RepositorySettings, 'branch' | 'previews'>,
   pushes: readonly Push[],
   heads: Heads | undefined,
   active: ReadonlySet<string>,
   file: { draft?: unknown; isPending?: boolean | undefined } | undefined,
 ): PushAction[] {
+  const { branch: main } = settings
   const actions: PushAction[] = []
-  const isWanted = (branch: string): boolean =>
-    branch === main || (previews !== undefined && matchesBranch(previews, branch))
   for (const push of pushes) {
     const { branch, commit, state } = push
     if (active.has(branch)) continue
-    const head = isWanted(branch) ? heads?.commits.get(branch) : undefined
+    const head = isFollowed(settings, branch) ? heads?.commits.get(branch) : undefined
     if (state === 'running') actions.push({ kind: 'resume', branch })
     else if (push.isDraft && !file?.draft) actions.push({ kind: 'restore', branch })
     else if (!heads) continue
@@ -100,7 +110,7 @@ export function planPushes(
   const known = new Set(pushes.map(({ branch }) => branch))
   let free = PREVIEW_BRANCHES_MAX - pushes.filter(({ branch }) => branch !== main).length
   for (const [branch, commit] of heads?.commits ?? []) {
-    if (known.has(branch) || active.has(branch) || !isWanted(branch)) continue
+    if (known.has(branch) || active.has(branch) || !isFollowed(settings, branch)) continue
     if (branch === main || free-- > 0) actions.push({ kind: 'queue', branch, commit })
   }
   return actions
@@ -116,7 +126,6 @@ function isDue({ state, attempts, atMs, blockedAtMs }: Push, heads: Heads): bool
 export interface AttemptResult {
   state: 'succeeded' | 'failed' | 'interrupted'
   message?: string | undefined
-  subject?: string | undefined
   revision?: number | undefined
   revisionAtMs?: number | undefined
   /** Why nothing was deployed: the commit's message has a marker such as `[skip ci]`, or the project is unchanged. */
@@ -125,10 +134,10 @@ export interface AttemptResult {
 
 export function afterAttempt(
   push: Push,
-  { state, message, subject, revision, revisionAtMs, skip }: AttemptResult,
+  { state, message, revision, revisionAtMs, skip }: AttemptResult,
   atMs: number,
 ): Push {
-  const ended = { ...push, message, subject: subject ?? push.subject, revision, atMs, isReported: false }
+  const ended = { ...push, message, revision, atMs, isReported: false }
   const unasked = { approval: undefined, comparison: undefined, questions: undefined }
   if (state === 'interrupted')
     return { ...ended, ...unasked, state: push.attempts < ATTEMPTS_MAX ? 'waiting' : 'failed' }
@@ -142,8 +151,15 @@ export function afterAttempt(
   }
   if (state === 'failed' && revision === undefined) return { ...ended, state }
   const next = { ...ended, state, deployedAtMs: revisionAtMs ?? atMs, ...(state === 'failed' && unasked) }
+  // A change of the stored file says nothing about the head, unless it has deployed the head.
+  if (push.displaced && (state === 'failed' || push.keptCommit !== undefined)) return next
+
   const { commit, digest, deployedAtMs, warnings, approval, questions } = next
-  return { ...next, deployed: { commit, digest, state, message, deployedAtMs, warnings, approval, questions } }
+  return {
+    ...next,
+    displaced: undefined,
+    deployed: { commit, digest, state, message, deployedAtMs, warnings, approval, questions },
+  }
 }
 
 /** Returns the push that replaces a branch's earlier one. An approval lasts only for its commit. */
@@ -161,5 +177,24 @@ export function queued(target: Pick<Push, 'branch' | 'commit' | 'project' | 'atM
     state: 'waiting',
     attempts: 0,
     deployed: earlier?.deployed,
+    resultingCommit: earlier?.resultingCommit,
   }
+}
+
+/** Omits what only the leader needs. A question is shown once the job has ended. */
+export function statusOfPush({
+  digest: _digest,
+  questions: _questions,
+  approved: _approved,
+  deployed: _deployed,
+  displaced: _displaced,
+  siteFailure: _siteFailure,
+  deployedAtMs: _deployedAtMs,
+  resultingCommit: _resultingCommit,
+  withHead: _withHead,
+  keptCommit,
+  ...push
+}: Push): PushStatus {
+  const status = { ...push, commit: keptCommit ?? push.commit }
+  return push.state === 'running' ? { ...status, approval: undefined, comparison: undefined } : status
 }

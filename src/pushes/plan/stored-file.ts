@@ -1,4 +1,5 @@
 /* How a stored project file changes. Every change begins as a draft, which runs only once its push has been approved. */
+import { hash } from 'node:crypto'
 import { DeployError } from '../../base/errors.ts'
 import type { FileEdit, NewFile, ProjectFiles, StoredFile } from '../contract/stored-file.ts'
 import type { Push } from './pushes.ts'
@@ -8,6 +9,17 @@ export interface FileRecord extends StoredFile {
   isStandalone?: boolean | undefined
   /** Set until a push has been queued for the draft. */
   isPending?: boolean | undefined
+  /** Set if the latest edit is meant for the branch's head, instead of the running commit. */
+  withHead?: boolean | undefined
+  /** When an edit was last deployed, and its revision if it changed what runs. Absent before 3.16. */
+  changedIn?: { revision?: number | undefined; atMs: number } | undefined
+}
+
+export type FileContents = NonNullable<StoredFile['approved']>
+
+/** Takes the place of a commit if there is no repository. */
+export function fileDigest({ draft, approved }: FileRecord): string {
+  return hash('sha256', JSON.stringify((draft ?? approved)?.files))
 }
 
 /** Whether it holds nobody's work, so that the next commit may replace it. */
@@ -28,9 +40,9 @@ export function withProposal(file: FileRecord | undefined, draft: NewFile): File
 }
 
 /** @throws {DeployError} P2P_DEPLOY_REFUSED if the version is outdated */
-export function withEdit(file: FileRecord, { files, version }: FileEdit, by: string): FileRecord {
+export function withEdit(file: FileRecord, { files, version, withHead }: FileEdit, by: string): FileRecord {
   requireVersion(file, version)
-  return { ...file, version: version + 1, draft: { ...file.draft, files, by }, isPending: true }
+  return { ...file, version: version + 1, draft: { ...file.draft, files, by }, isPending: true, withHead }
 }
 
 /** @throws {DeployError} P2P_DEPLOY_REFUSED */
@@ -48,13 +60,26 @@ export function withApproval(file: FileRecord | undefined): FileRecord {
   return { ...file, approved: file.draft, draft: undefined }
 }
 
+/** Makes a file whose deploy has failed a draft again, so that no push applies it unseen. A newer draft wins. */
+export function withoutApproval(file: FileRecord, previous: FileContents): FileRecord {
+  return { ...file, approved: previous, draft: file.draft ?? file.approved }
+}
+
 /** Decides whether a new push to the main branch plans the draft. A new commit uses the approved file, so that a draft delays nothing. */
 export function withDraftChoice(push: Push, earlier: Push | undefined, file: FileRecord | undefined): Push {
   const hasEnded = earlier?.state === 'succeeded' || earlier?.state === 'failed'
   const isRepeated = earlier?.commit === push.commit && ((file?.isPending && hasEnded) || earlier.isDraft)
   if (!file?.draft || !(isRepeated || !file.approved)) return push
-  const displaced = earlier?.isDraft ? earlier.displaced : file.approved && earlier
-  return { ...push, isDraft: true, isRequested: true, approved: undefined, approvedBy: undefined, displaced }
+  const displaced = earlier?.isDraft ? earlier.displaced : file.approved && (earlier?.displaced ?? earlier)
+  return {
+    ...push,
+    isDraft: true,
+    isRequested: true,
+    withHead: file.withHead,
+    approved: undefined,
+    approvedBy: undefined,
+    displaced,
+  }
 }
 
 function requireVersion({ version, draft }: FileRecord, seen: number): void {

@@ -71,6 +71,23 @@ test('the cluster stores a project file until the repository has its own', { ski
     assert.doesNotMatch(await run('history', 'shop'), /modified/)
   })
 
+  await t.test('an edit keeps a rollback, unless it asks for the head', async () => {
+    const server = () => run('exec', 'shop-web', '--', 'cat', 'server.js')
+    await push('shop', 'Greet otherwise', { 'a/server.js': SERVER.replace('hello', 'howdy') }, 'trunk')
+    await run(...follow)
+    await run('rollback', 'shop', '--yes')
+
+    writeFileSync(join(cwd, 'edited.yaml'), FILE.replace('blue', 'green'))
+    assert.match(await run(...set, '--yes'), /The running commit stays/)
+    assert.match(await environment(), /COLOUR=green/)
+    assert.match(await server(), /hello/)
+
+    writeFileSync(join(cwd, 'edited.yaml'), FILE)
+    await run(...set, '--yes', '--head')
+    assert.match(await server(), /howdy/)
+    assert.match(await run('audit'), /push:shop .*PUT \/api\/projects/)
+  })
+
   await t.test("the repository's own file takes over only after naming what is lost", async () => {
     await push('shop', 'Add Compose for development', { 'compose.yaml': 'services: {}' }, 'trunk')
     assert.match(await run(...follow), /compose.yaml is not used/)

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ApiHost } from '../../../src/api/types.ts'
-import { loginWarnings } from '../../../src/client/session/host-coverage.ts'
+import { loginWarnings } from '../../../src/gateway/contract/host-lines.ts'
 
 function warningFor(added: Partial<ApiHost>): string {
   const guarded = { host: 'news.example', service: 'news-web', login: 'operator' }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ApiDeployPlan } from '../../../src/api/types.ts'
-import { projectChangesText } from '../../../src/cli/output/plan-text.ts'
+import { projectChangesText } from '../../../src/deploy/contract/text/plan-text.ts'
 
 const style = (_format: unknown, text: string): string => text
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ApiDeployPlan, ApiRollout } from '../../../src/api/types.ts'
-import { planText } from '../../../src/cli/output/plan-text.ts'
-import { outcomeText } from '../../../src/client/terminal/rollout-text.ts'
+import { planText } from '../../../src/deploy/contract/text/plan-text.ts'
+import { outcomeText } from '../../../src/deploy/contract/text/rollout-text.ts'
 
 const style = (_format: unknown, text: string): string => text
 

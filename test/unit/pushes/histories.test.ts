@@ -6,11 +6,12 @@ import { delay, MINUTE_MS } from '../../../src/base/time.ts'
 import type { OperationStatus } from '../../../src/deploy/contract/operation.ts'
 import { previewNameOf, previewProjectOf, type PreviewStatus } from '../../../src/pushes/contract/previews.ts'
 import { repositoryIdOf } from '../../../src/pushes/contract/repository-id.ts'
-import type { ProjectPlan, ProjectStatus, RevisionStatus } from '../../../src/deploy/contract/project.ts'
+import type { ProjectRequest, ProjectStatus, RevisionStatus } from '../../../src/deploy/contract/project.ts'
 import { ClusterRepositories } from '../../../src/pushes/coordinator/repositories/cluster-repositories.ts'
 import { SimulatedClock, SimulatedRandom } from '../../../src/testing/index.ts'
 import { fc } from '../../support/fast-check.ts'
 import { MemoryStore } from '../../support/memory-store.ts'
+import { invalid, NO_SUMMARY, packed, planned } from './support/stub-jobs.ts'
 
 const SETTINGS = { url: 'https://forge.example/shop', project: 'shop', branch: 'main', previews: 'try*' }
 const PREVIEWED = ['try-a', 'try/a', 'try_A', 'try-$(id)', 'try-\u202e<b>']
@@ -43,32 +44,24 @@ async function simulate(previewsMax = 100) {
   const requireForge = (): void => {
     if (!forge.isUp) throw new DeployError('P2P_DEPLOY_REFUSED', 'Connection refused')
   }
-  const deploy = (project: string, commit: string, by: string): void => {
+  const deploy = (project: string, commit: string, by: string): OperationStatus => {
     const earlier = revisions.get(project) ?? []
     const revision = { number: earlier.length + 1, by, state: 'running', atMs: clock.wallMs() } as RevisionStatus
     const facts = { id: operations.length, scope: 'project', subject: project, revision: revision.number }
-    const operation = { ...facts, state: 'running' } as OperationStatus
+    const operation = { ...facts, kind: 'deploy', state: 'running', steps: [] } as unknown as OperationStatus
     revisions.set(project, [revision, ...earlier])
     operations.unshift(operation)
     clock.after(10_000, () => {
       revision.state = operation.state = commit.startsWith('crashing') ? 'failed' : 'succeeded'
       if (revision.state === 'succeeded') live.set(project, filesOf(commit))
     })
+    return operation
   }
-  const review = async (token: string, commit: string) => {
-    // The digest ignores the commit's own name.
-    const services = [{ service: 'web', request: { artifact: filesOf(commit).toUpperCase() } }]
-    const request = { project: 'shop', services, rights: 'operator' } as const
-    const result = await leader.plannerOf(`person:${token}`)?.plan(request, async ({ push }) => {
-      const refusals =
-        push?.approved.length || !commit.startsWith('privileged')
-          ? []
-          : [{ code: 'P2P_RPC_ACCESS_DENIED', message: 'privileged', approver: 'admin' } as const]
-      const web = { service: 'web', toVersion: '', changes: [], nodes: [], incompatible: [], warnings: [], refusals }
-      const plan: ProjectPlan = { project: 'shop', services: [web], unlisted: [], warnings: [], refusals: [] }
-      return { plan }
-    })
-    return result?.plan
+  const plan = async (request: ProjectRequest) => {
+    const { project, push, source } = request
+    if (isBusy(project)) return planned(request, { refusals: [{ code: 'P2P_DEPLOY_BUSY', message: 'busy' }] })
+    if (push?.approved.length || !source?.commit?.startsWith('privileged')) return planned(request, {})
+    return planned(request, { refusals: [{ code: 'P2P_RPC_ACCESS_DENIED', message: 'privileged', approver: 'admin' }] })
   }
   const create = () =>
     new ClusterRepositories({
@@ -87,7 +80,7 @@ async function simulate(previewsMax = 100) {
         revisions: (project) => revisions.get(project) ?? [],
         servicesOf: (project) => (live.has(project) ? ['web'] : []),
       },
-      operations: { list: () => operations },
+      operations: { list: () => operations, get: (id) => operations.find((each) => each.id === id) },
       previews: {
         settings: () => [],
         list: () =>
@@ -130,28 +123,29 @@ async function simulate(previewsMax = 100) {
         return undefined
       },
       siteFailure: (project) => siteFailures.get(project),
-      lendToken(name, rights, project) {
-        assert.deepEqual(
-          [rights, project],
-          name.includes('preview') ? ['previews', 'shop'] : ['deploy', name.slice('push:'.length)],
-        )
-        assert.ok(!tokens.has(name))
-        tokens.add(name)
-        return { token: name, revoke: () => tokens.delete(name) }
+      openAccount(project, original) {
+        assert.equal(original, project.includes('preview') ? 'shop' : undefined)
+        const token = `push:${project}`
+        assert.ok(!tokens.has(token))
+        tokens.add(token)
+        return {
+          token,
+          plan,
+          requestOf: (body) => ({ ...body, project, rights: 'operator' }),
+          deploy: async ({ request }) => deploy(project, request.source?.commit ?? '', `person:${token}`),
+          close: () => tokens.delete(token),
+        }
       },
-      async runJob({ commit, input: { preview, token }, maySkip, signal }) {
-        const project = preview === undefined ? 'shop' : previewProjectOf('shop', preview)
+      summary: NO_SUMMARY,
+      async runJob({ commit, maySkip, signal }) {
         jobs.push(commit)
         await delay(clock, 2_000, signal)
-        if (!forge.isUp || commit.startsWith('unfetchable')) return { state: 'interrupted', message: 'early EOF' }
-        if (commit.includes('skipped') && maySkip) return { state: 'succeeded', skip: 'marker' }
-        if (commit.startsWith('invalid') || isBusy(project)) return { state: 'failed', message: 'refused' }
-        const plan = await review(token, commit)
-        if (plan?.isSkipped) return { state: 'succeeded' }
-        if (plan?.refusals.length !== 0) return { state: 'failed' }
-        deploy(project, commit, `person:${token}`)
-        await delay(clock, 10_500, signal)
-        return { state: commit.startsWith('crashing') ? 'failed' : 'succeeded' }
+        if (!forge.isUp || commit.startsWith('unfetchable'))
+          return { result: { kind: 'failure', message: 'early EOF', isTemporary: true } }
+        if (commit.includes('skipped') && maySkip) return { result: { kind: 'skipped' } }
+        if (commit.startsWith('invalid')) return invalid('own')
+        // The digest ignores the commit's own name.
+        return packed(commit, { artifact: filesOf(commit).toUpperCase() }, 'own')
       },
       pushVariables: (prefix) => ({ prefix, values: {} }),
       publicUrl: () => 'https://cluster.example',
@@ -503,4 +497,27 @@ test("a deployed commit's status fails while its site does, and stays failed aft
   assert.deepEqual(await after(() => siteFailures.set('shop', failure)), failed)
   await after(() => world.deploy('shop', 'older', 'person:ada'))
   assert.deepEqual(await after(() => siteFailures.clear()), ['failure'])
+})
+
+test("a push waits for no other project's deploy, and says what it does wait for", async () => {
+  const world = await simulate()
+  const pushOf = (project: string) =>
+    world
+      .leader()
+      .list()
+      .find(({ name }) => name === project)?.lastPush
+
+  for (const project of ['two', 'three', 'four'])
+    await world.leader().add({ url: SETTINGS.url, branch: 'main', project }, 'ada')
+  await world.clock.run(1_000)
+  assert.match(pushOf('four')?.message ?? '', /checked out and packed other pushes/)
+
+  await world.clock.run(4_000)
+  assert.ok(['shop', 'two', 'three', 'four'].every(world.isBusy))
+
+  await world.clock.run(SETTLED_MS)
+  const { id } = world.deploy('shop', 'manual', 'person:ada')
+  await world.leader().deploy('shop', undefined)
+  await world.clock.run(1_000)
+  assert.equal(pushOf('shop')?.message, `Waiting for operation ${id} (deploy) of shop to end`)
 })

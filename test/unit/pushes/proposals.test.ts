@@ -2,17 +2,31 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DAY_MS } from '../../../src/base/time.ts'
 import type { ProjectRequest } from '../../../src/deploy/contract/project.ts'
+import type { Revision } from '../../../src/deploy/coordinator/projects/project-store.ts'
+import type { PreviewStatus } from '../../../src/pushes/contract/previews.ts'
 import { StoredProposals } from '../../../src/pushes/coordinator/stored-proposals.ts'
 import { SimulatedClock, SimulatedRandom } from '../../../src/testing/index.ts'
 import { MemoryStore } from '../../support/memory-store.ts'
 
 function setUp() {
+  const preview = {
+    project: 'shop',
+    name: 'try',
+    runsAs: 'shop-preview-try',
+    by: 'person:a',
+    deployedAtMs: 1,
+  } as PreviewStatus
+  const previewed = {
+    deployments: [{ service: 'shop-preview-try-web', artifact: 'cart for try' }],
+  } as unknown as Revision
   const needs = {
     clock: new SimulatedClock(),
     random: new SimulatedRandom(1),
     store: new MemoryStore(),
     projects: { revisions: () => [], servicesOf: () => [] },
-    previews: { list: () => [] },
+    previews: { list: () => [preview] },
+    records: { revisions: () => [previewed] },
+    artifacts: { get: (digest: string) => ({ contentsId: digest.replace(/ for .*/, '') }) },
     orchestrator: { list: () => [] },
   }
   const proposals = new StoredProposals(needs)
@@ -35,7 +49,7 @@ function setUp() {
   const propose = async (by: string, artifact: string) =>
     (await proposals.propose({ deploy: requestOf(artifact) }, requestOf(artifact), by, planned)) ??
     assert.fail('no proposal')
-  return { needs, proposals, propose, requestOf, planned }
+  return { needs, preview, proposals, propose, requestOf, planned }
 }
 
 test('a proposal keeps its bundles, also for the next leader, until it is replaced, decided or expired', async () => {
@@ -69,4 +83,13 @@ test('an approval covers only the proposed bundles', async () => {
     proposals.confirm(proposal, () => requestOf('other'), planned),
     { code: 'P2P_DEPLOY_STALE_PROPOSAL' },
   )
+})
+
+test('a proposal shows a preview only while that has the same code', async () => {
+  const { proposals, propose, preview } = setUp()
+  assert.equal((await propose('person:a', 'search for shop')).preview, undefined)
+  assert.equal((await propose('person:a', 'cart for shop')).preview?.name, 'try')
+
+  preview.deployedAtMs++
+  assert.equal(proposals.list()[0]?.preview, undefined)
 })

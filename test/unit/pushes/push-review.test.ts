@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import type { ProjectRequest } from '../../../src/deploy/contract/project.ts'
-import { PushReview } from '../../../src/pushes/coordinator/repositories/push-review.ts'
-import { type Push, queued } from '../../../src/pushes/plan/pushes.ts'
+import { reviewPush } from '../../../src/pushes/coordinator/jobs/push-review.ts'
+import type { Push } from '../../../src/pushes/plan/pushes.ts'
 import { Cluster } from '../deploy/coordinator/cluster.ts'
+import { NO_HOST_STEPS } from './support/stub-jobs.ts'
 
 type Request = ProjectRequest['services'][number]['request']
 
@@ -14,29 +15,22 @@ async function start(t: TestContext) {
   await cluster.startWorker('w1')
   const { projects } = cluster.coordinator ?? assert.fail('no leader')
   /** Deploys shop-web, if the review allows that. */
-  return async (version: string, own: Request, approved?: Push['approved']) => {
-    const push = {
-      ...queued({ branch: 'main', commit: 'f'.repeat(40), project: 'shop', atMs: 0 }, undefined),
-      approved,
-    }
-    const review = new PushReview(
-      { lines: () => [], save: async (found) => void Object.assign(push, found) },
-      { push, maySkip: true },
-    )
+  return async (version: string, own: Request, approved: Push['approved'] = []) => {
     const artifact = cluster.upload('shop-web', version)
     const services = [{ service: 'shop-web', request: { artifact, healthyMs: 0, ...own } }]
     const rights = { project: 'shop', services: projects.servicesOf('shop') }
-    const { plan, request } = await review.plan(
-      { project: 'shop', services, rights, isComplete: true, prune: true },
-      async (each) => ({ request: each, plan: await projects.plan(each) }),
+    const request = { project: 'shop', services, rights, isComplete: true, prune: true }
+    const { planned, findings, rejection } = await reviewPush(
+      async (each) => ({ request: each, plan: await projects.plan(each), steps: NO_HOST_STEPS }),
+      { request, approved, warnings: [], places: [] },
     )
-    const isAccepted = [plan, ...plan.services].every(({ refusals }) => refusals.length === 0)
+    const isAccepted = rejection === undefined
     if (isAccepted) {
-      await cluster.awaited(projects.deploy(request, { first: [], last: [], removed: [], owned: [] }, 'push'))
+      await cluster.awaited(projects.deploy(planned.request, planned.steps, 'push'))
       await cluster.pass(3_000)
       assert.equal(projects.revisions('shop')[0]?.state, 'succeeded')
     }
-    return { ...push, isAccepted }
+    return { ...findings, isAccepted }
   }
 }
 

@@ -3,7 +3,8 @@ import { test } from 'node:test'
 import { DeployError } from '../../../src/base/errors.ts'
 import { silentLogger } from '../../../src/base/logging/log.ts'
 import { delay, MINUTE_MS } from '../../../src/base/time.ts'
-import type { ProjectPlan } from '../../../src/deploy/contract/project.ts'
+import type { OperationStatus } from '../../../src/deploy/contract/operation.ts'
+import type { ProjectRequest, ProjectStatus, RevisionStatus } from '../../../src/deploy/contract/project.ts'
 import {
   NEW_FILE,
   REMARK_CHARACTERS_MAX,
@@ -15,17 +16,40 @@ import { VALUE_BYTES_MAX } from '../../../src/storage/vault/limits.ts'
 import { SimulatedClock, SimulatedRandom } from '../../../src/testing/index.ts'
 import { fc } from '../../support/fast-check.ts'
 import { MemoryStore } from '../../support/memory-store.ts'
+import { invalid, NO_SUMMARY, packed, planned } from './support/stub-jobs.ts'
 
 const SETTINGS = { url: 'https://forge.example/shop', project: 'shop', branch: 'main' }
 const SETTLED_MS = 4 * MINUTE_MS
 
 const filesOf = (text: string) => [{ path: 'p2p.yaml', text }]
+const textOf = ({ services }: ProjectRequest): string => services[0]?.request.env?.['text'] ?? ''
 
-/** A file's text is the name of its only variable. The commit `7:X` has its own file X. */
+/** A file's text is the name of its only variable. The commit `7:X` has its own file X, and `8@7` has the code of `7`. */
 function simulate() {
   const clock = new SimulatedClock()
   const store = new MemoryStore()
   const deploys: { commit: string; text: string }[] = []
+  const revisions: RevisionStatus[] = []
+  const operations: OperationStatus[] = []
+
+  function deploy(text: string, facts: Partial<RevisionStatus>): OperationStatus {
+    const commit = facts.source?.commit ?? ''
+    const fails = text === 'CRASHING' || (commit === 'needs-repair' && text !== 'REPAIRED')
+    const state = fails ? 'failed' : 'succeeded'
+    if (!fails) deploys.push({ commit, text })
+
+    const number = revisions.length + 1
+    const operation = { id: number, revision: number, state, steps: [] } as unknown as OperationStatus
+    revisions.unshift({ number, state, atMs: clock.wallMs(), ...facts } as RevisionStatus)
+    operations.push(operation)
+    return operation
+  }
+
+  function status(): ProjectStatus | undefined {
+    const running = revisions.find(({ state }) => state === 'succeeded')
+    return running && ({ revision: { ...running, differingServices: [] } } as unknown as ProjectStatus)
+  }
+
   const create = (): ClusterRepositories =>
     new ClusterRepositories({
       clock,
@@ -33,31 +57,38 @@ function simulate() {
       log: silentLogger,
       random: new SimulatedRandom(1),
       recovery: { pendingSinceMs: undefined },
-      projects: { get: () => undefined, revisions: () => [], servicesOf: () => (deploys.length > 0 ? ['web'] : []) },
-      operations: { list: () => [] },
+      projects: { get: status, revisions: () => revisions, servicesOf: () => (deploys.length > 0 ? ['web'] : []) },
+      operations: { list: () => [], get: (id) => operations[id - 1] },
       previews: { settings: () => [], list: () => [], reserve: () => assert.fail(), remove: () => assert.fail() },
       listBranches: async () => new Map([['main', world.head]]),
       external: {} as never,
       findForge: () => assert.fail(),
       sendCommitStatus: () => assert.fail(),
-      lendToken: (token) => ({ token, revoke() {} }),
-      async runJob({ commit, input: { files, token }, onFile, signal }) {
-        await delay(clock, 2_000, signal)
+      openAccount: (project) => ({
+        token: 'the-token',
+        requestOf: (body) => ({ ...body, project, rights: 'operator' }),
+        async plan(request) {
+          const old = deploys.at(-1)?.text
+          const isSame = old === undefined || old === textOf(request)
+          return planned(request, { changes: isSame ? [] : [{ path: `env.${old}`, from: '1' }] })
+        },
+        async deploy({ request }) {
+          const { kind, source, afterRevision = revisions.length } = request
+          if (afterRevision !== revisions.length) throw new DeployError('P2P_DEPLOY_STALE_PROPOSAL', 'changed')
+          return deploy(textOf(request), { kind, source, by: 'person:push:shop' })
+        },
+        close() {},
+      }),
+      summary: NO_SUMMARY,
+      async runJob({ commit, input: { files }, signal }) {
+        await delay(clock, 4_000, signal)
+        if (commit === 'laptop') return { result: { kind: 'failure', message: 'not our ref', isTemporary: false } }
+
         const [, own] = commit.split(':')
         const text = own ?? files?.[0]?.text ?? `PROPOSED_${commit}`
-        await onFile(own ? 'own' : files ? 'stored' : { files: filesOf(text) })
-        await delay(clock, 2_000, signal)
-        if (text.startsWith('INVALID')) return { state: 'failed', message: 'invalid' }
-        const old = deploys.at(-1)?.text
-        const changes = old === undefined || old === text ? [] : [{ path: `env.${old}`, from: '1' }]
-        const web = { service: 'web', toVersion: '', changes, nodes: [], incompatible: [], warnings: [], refusals: [] }
-        const plan: ProjectPlan = { project: 'shop', services: [web], unlisted: [], warnings: [], refusals: [] }
-        const services = [{ service: 'web', request: { artifact: btoa(commit + text) } }]
-        const planner = world.leader.plannerOf(`person:${token}`)
-        const result = await planner?.plan({ project: 'shop', services, rights: 'operator' }, async () => ({ plan }))
-        if (result?.plan.refusals.length !== 0) return { state: 'failed' }
-        if (!result.plan.isSkipped) deploys.push({ commit, text })
-        return { state: 'succeeded' }
+        const file = own ? 'own' : files ? 'stored' : { files: filesOf(text) }
+        if (text.startsWith('INVALID')) return invalid(file)
+        return packed(commit, { artifact: btoa(commit.replace(/^.*@/, '')), env: { text } }, file)
       },
       pushVariables: (prefix) => ({ prefix, values: {} }),
       proposalDefaults: () => ({}),
@@ -65,7 +96,7 @@ function simulate() {
       hostUrl: () => '',
       hasSandbox: async () => true,
     })
-  const world = { clock, store, deploys, create, head: '#0', leader: create() }
+  const world = { clock, store, deploys, revisions, deploy, create, head: '#0', leader: create() }
   return world
 }
 
@@ -212,4 +243,123 @@ test('stored files stay inside the project, and within one value of the store', 
   const remarks = Array.from({ length: REMARKS_MAX }, () => '\0'.repeat(REMARK_CHARACTERS_MAX))
   const largest = { files: 'a'.repeat(STORED_BYTES_MAX), notes: remarks, warnings: remarks, by: 'ada' }
   assert.ok(JSON.stringify({ version: 1, approved: largest, draft: largest }).length <= VALUE_BYTES_MAX)
+})
+
+/** Returns a project that runs the commit `good` with the stored file FIRST. Each action waits for its result. */
+async function runningProject() {
+  const world = simulate()
+  const { clock, deploys } = world
+  const lastPush = () => world.leader.list()[0]?.lastPush ?? assert.fail('no push')
+  const settle = async (action: unknown): Promise<void> => {
+    await action
+    await clock.run(SETTLED_MS)
+  }
+
+  const project = {
+    world,
+    lastPush,
+    settle,
+    live: () => `${deploys.at(-1)?.commit} ${deploys.at(-1)?.text}`,
+    push: (commit: string) => settle((world.head = commit)),
+    approve: () => settle(world.leader.approve('shop', lastPush(), { by: 'ada', rank: 'member' })),
+    rollBack: () => settle(world.deploy('FIRST', { rollbackTo: 1, source: { commit: 'good' } })),
+    edit: (text: string, withHead?: boolean) => {
+      const { version } = world.leader.file('shop')
+      return settle(world.leader.editFile('shop', { version, files: filesOf(text), withHead }, 'ada'))
+    },
+  }
+  world.head = 'good'
+  await settle(world.leader.add(SETTINGS, 'ada'))
+  await project.edit('FIRST')
+  await project.approve()
+  return project
+}
+
+test('a rollback outlasts edits of the file, and then a push to another app', async () => {
+  const { world, push, rollBack, edit, approve, live, settle } = await runningProject()
+  await push('bad')
+  await rollBack()
+
+  for (const text of ['SECOND', 'THIRD']) {
+    await edit(text)
+    await approve()
+    assert.deepEqual([live(), world.revisions[0]?.kind], [`good ${text}`, 'file'])
+    assert.match(world.leader.list()[0]?.replacedBy ?? '', /a rollback to revision 1/)
+  }
+
+  await push('blog@bad')
+  assert.equal(live(), 'good THIRD')
+  await settle(world.leader.deploy('shop', undefined))
+  assert.deepEqual([live(), world.revisions[0]?.kind], ['blog@bad THIRD', undefined])
+})
+
+test('an edit keeps a rollback that happens during its checkout', async () => {
+  const { world, push, rollBack, edit, live, lastPush } = await runningProject()
+  await push('bad')
+  await edit('SECOND')
+  await world.leader.approve('shop', lastPush(), { by: 'ada', rank: 'member' })
+  await world.clock.run(1_000)
+  await rollBack()
+  assert.equal(live(), 'good SECOND')
+})
+
+test('an edit uses a head that has the running code, because it may need a new folder', async () => {
+  const { push, edit, approve, live } = await runningProject()
+  await push('worker@good')
+  await edit('SECOND')
+  await approve()
+  assert.equal(live(), 'worker@good SECOND')
+})
+
+test('an edit deploys a failed head only on request, and its problem stays until then', async () => {
+  const { world, push, edit, approve, live } = await runningProject()
+  await push('needs-repair')
+  await edit('SECOND')
+  await approve()
+  assert.deepEqual([live(), world.leader.conditions()[0]?.push?.state], ['good SECOND', 'failed'])
+
+  await edit('REPAIRED', true)
+  await approve()
+  assert.deepEqual([live(), world.leader.conditions()[0]?.push?.state], ['needs-repair REPAIRED', 'succeeded'])
+})
+
+test('an edit replaces code that the repository lacks only on request', async () => {
+  for (const source of [undefined, { commit: 'laptop' }, { commit: 'good', isModified: true }, { commit: 'old:OWN' }]) {
+    const { world, edit, approve, live, lastPush } = await runningProject()
+    world.deploy('FIRST', { source })
+    await edit('SECOND')
+    assert.match(lastPush().message ?? '', /cannot be deployed with the code that shop runs.*--head/)
+    assert.deepEqual([lastPush().approval, lastPush().omitsHead], [undefined, true])
+
+    await edit('SECOND', true)
+    await approve()
+    assert.equal(live(), 'good SECOND')
+  }
+})
+
+test('a file whose deploy fails is a draft again, even under a new leader', async () => {
+  const { world, push, edit, live, lastPush, settle } = await runningProject()
+  await edit('CRASHING')
+  await world.leader.approve('shop', lastPush(), { by: 'ada', rank: 'member' })
+  await world.leader.stop()
+  await settle((world.leader = world.create()).start())
+  assert.deepEqual([lastPush().state, world.leader.file('shop').draft?.files], ['failed', filesOf('CRASHING')])
+
+  await push('next')
+  assert.equal(live(), 'next FIRST')
+})
+
+test('after a rollback across an edit, a push asks once before it applies that edit again', async () => {
+  const { push, rollBack, edit, approve, live, lastPush } = await runningProject()
+  await edit('SECOND')
+  await approve()
+  await rollBack()
+
+  await push('next')
+  assert.match(lastPush().approval?.reasons.join() ?? '', /rolled back to before revision 2/)
+  assert.equal(live(), 'good FIRST')
+
+  await approve()
+  await push('last')
+  assert.equal(live(), 'last SECOND')
 })

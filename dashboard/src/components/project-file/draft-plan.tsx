@@ -9,6 +9,7 @@ import { ErrorMessage } from '../empty.tsx'
 import { PushLogDetails } from '../repositories/push.tsx'
 import { State } from '../state.tsx'
 import { escapeInvisible } from '../visible-text.ts'
+import { CodeChoice } from './code-choice.tsx'
 import { type StoredFile, useRepositoryChange } from './use-stored-file.ts'
 import './project-file.css'
 
@@ -63,7 +64,7 @@ export function DraftPlan(props: {
   return (
     <div className="form draft-plan wrap" role="group" aria-label="Plan">
       {unreachable !== undefined && <ErrorMessage>{escapeInvisible(unreachable)}</ErrorMessage>}
-      {isBusy && <State word="planning" tone="busy" />}
+      {isBusy && <Planning push={last} />}
       {!isBusy && !push && <p className="note">The branch has a newer commit than this draft's plan.</p>}
       {push && <PlanResult push={push} draftWarnings={draft?.warnings} />}
       {push &&
@@ -72,6 +73,7 @@ export function DraftPlan(props: {
             {escapeInvisible(text)}
           </p>
         ))}
+      <CodeChoice repository={repository} stored={props.stored} push={push} />
       {push && <PushLogDetails name={name} push={push} />}
       {approval &&
         fields.map(({ key, label }) => (
@@ -110,6 +112,15 @@ function PlanResult({ push, draftWarnings = [] }: { push: Push; draftWarnings: r
         </p>
       ))}
       {approval.approver !== 'member' && <p>This needs the approval of {APPROVER_TEXTS[approval.approver]}.</p>}
+    </>
+  )
+}
+
+function Planning({ push }: { push: Push | undefined }) {
+  return (
+    <>
+      <State word="planning" tone="busy" />
+      {push?.state === 'waiting' && push.message && <p className="muted">{escapeInvisible(push.message)}</p>}
     </>
   )
 }

@@ -79,7 +79,7 @@ function Decision({ proposal }: { proposal: ApiProposal }) {
               <PreviewResult preview={preview} />
             ) : (
               proposal.rollback_to === undefined && (
-                <p className="note note-warn">The agent has no preview of this project.</p>
+                <p className="note note-warn">The agent has no preview of this code.</p>
               )
             )}
             {notes.length > 0 && (
@@ -114,7 +114,7 @@ function PreviewResult({ preview }: { preview: NonNullable<ApiProposal['preview'
     <div className="wrap">
       <b>Latest preview: {name}</b>
       <p className="muted">
-        Deployed <Ago at={preview.deployed_at_ms} />, perhaps from other code. State: {state}.
+        Deployed <Ago at={preview.deployed_at_ms} />, from the same code. State: {state}.
         {pages.length === 0 && ' No page was checked.'}
       </p>
       {problem !== undefined && <p className="bad">{escapeInvisible(problem)}</p>}

@@ -11,7 +11,7 @@ import { connect } from '../../../client/session/connect.ts'
 import { followBackup } from '../../../client/session/follow/follow-backup.ts'
 import { reportOperation } from '../../../client/session/follow/follow-operation.ts'
 import { parseExactTime } from '../../../client/session/parse-time.ts'
-import { comparisonText, notTakenBack } from '../../output/plan-text.ts'
+import { comparisonText, notTakenBack } from '../../../deploy/contract/text/plan-text.ts'
 
 export function registerRestore(command: Command, wrap: ActionWrapper): void {
   restoreCommand(command).action(wrap(restore))

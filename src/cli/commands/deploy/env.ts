@@ -16,7 +16,7 @@ import {
   withConnection,
   withOutput,
 } from '../../../client/options.ts'
-import { changesAnything, planText } from '../../output/plan-text.ts'
+import { changesAnything, planText } from '../../../deploy/contract/text/plan-text.ts'
 import { showRows } from '../../../client/terminal/show.ts'
 import { styler } from '../../../client/terminal/style.ts'
 import { connect } from '../../../client/session/connect.ts'

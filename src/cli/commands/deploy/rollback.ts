@@ -7,7 +7,12 @@ import { confirmPlans } from '../../deploy/confirm-plan.ts'
 import { rollBackEach } from '../../older-coordinators/project-commands.ts'
 import { unlessMissing } from '../../../client/session/unless-missing.ts'
 import { type ActionWrapper, type FlagsOf, wholeNumber, withChange } from '../../../client/options.ts'
-import { changesAnything, projectChangesText, remarkLines, rollbackText } from '../../output/plan-text.ts'
+import {
+  changesAnything,
+  projectChangesText,
+  remarkLines,
+  rollbackText,
+} from '../../../deploy/contract/text/plan-text.ts'
 import { offerUndoRelease } from '../../../client/terminal/undo-release.ts'
 import { plain, styler } from '../../../client/terminal/style.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'

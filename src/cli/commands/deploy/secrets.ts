@@ -4,7 +4,7 @@ import { isMaskable, MASKED_CHARACTERS_MIN } from '../../../base/secrets/secret-
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, wholeNumber, withConnection, withOutput } from '../../../client/options.ts'
-import { actorName } from '../../../client/terminal/actor-name.ts'
+import { actorName } from '../../../base/text/actor-name.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { showRows } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'

@@ -3,7 +3,7 @@ import { relativeTime } from '../../../base/text/relative-time.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
 import { connect } from '../../../client/session/connect.ts'
-import { actorName } from '../../../client/terminal/actor-name.ts'
+import { actorName } from '../../../base/text/actor-name.ts'
 import { showRows } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 

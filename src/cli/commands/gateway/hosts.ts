@@ -14,7 +14,7 @@ import {
   withConnection,
   withOutput,
 } from '../../../client/options.ts'
-import { actorName } from '../../../client/terminal/actor-name.ts'
+import { actorName } from '../../../base/text/actor-name.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { showRows } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'

@@ -7,16 +7,16 @@ import { commitText } from '../../../deploy/contract/source.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
-import { buildLogText } from '../../../client/terminal/build-log.ts'
+import { buildLogText } from '../../../deploy/contract/text/build-log.ts'
 import { show, showRows } from '../../../client/terminal/show.ts'
 import { plain, styler } from '../../../client/terminal/style.ts'
 import { askSecret } from '../../../client/prompt.ts'
 import { readSecretFrom } from '../../../client/read-secret.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
-import { actorName } from '../../../client/terminal/actor-name.ts'
+import { actorName } from '../../../base/text/actor-name.ts'
 import { INTERRUPTED } from '../../../client/session/follow/follow-rollout.ts'
 import { askForValues, draftText, printFile, readReplacement, withFile } from './stored-file.ts'
-import { comparisonText } from '../../output/plan-text.ts'
+import { comparisonText } from '../../../deploy/contract/text/plan-text.ts'
 import { proposalLine } from '../../output/proposal-text.ts'
 import { approveProposal, listProposals } from './proposals.ts'
 import { commandLine } from '../../../client/run-tool.ts'
@@ -313,6 +313,7 @@ const fileCommand = (command: Command) =>
       .command('file <project> [name]')
       .description('Print or replace the project file that the cluster stores, or the stored file NAME')
       .option('--set <path>', 'store this file as a draft, show its plan, and ask to deploy it')
+      .option('--head', "with --set, deploy the branch's newest commit instead of keeping the running one")
       .addOption(new Option('--discard', 'discard the draft').conflicts('set'))
       .option('--if-version <number>', 'refuse the change unless the file still has this version')
       .option('-y, --yes', 'with --set, deploy without asking'),
@@ -327,6 +328,7 @@ async function file(
 ): Promise<number> {
   const { set, discard, ifVersion, yes } = flags
   if (yes && set === undefined) throw usageError('--yes requires --set')
+  if (flags.head && set === undefined) throw usageError('--head requires --set')
   if (discard && path !== undefined) throw usageError('--discard discards the draft of every file. Omit the name')
   if (ifVersion !== undefined && (!/^[1-9]\d*$/.test(ifVersion) || (set === undefined && !discard)))
     throw usageError('--if-version takes the number that p2p repos file prints, and requires --set or --discard')
@@ -348,7 +350,7 @@ async function file(
     throw usageError(
       `${actorName(stored.draft.by)} has a draft that is not deployed. See it with p2p repos file ${name}. To replace it, add --if-version ${version}`,
     )
-  const body = { version, files: withFile(stored, path, text) }
+  const body = { version, files: withFile(stored, path, text), with_head: flags.head }
   await session.call('PUT /api/repos/{name}/file', { ...request, body })
   return followDraft(cli, session, name, flags, version + 1)
 }

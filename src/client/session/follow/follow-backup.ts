@@ -4,7 +4,7 @@ import { BACKUP_PHASES, hasKnownTotal } from '../../../backups/contract/backup-p
 import type { BackupOperation } from '../../../backups/contract/service-backups.ts'
 import type { CliContext, Output } from '../../context.ts'
 import { canRedraw, createLiveText } from '../../terminal/live-text.ts'
-import { progressBar } from '../../terminal/progress-bar.ts'
+import { progressBar } from '../../../base/text/progress-bar.ts'
 import { plain } from '../../terminal/style.ts'
 import type { Session } from '../connect.ts'
 import { watchUntil } from './watch-until.ts'

@@ -1,16 +1,15 @@
 import type { ApiOperation } from '../../../api/types.ts'
 import type { CliContext, Output } from '../../context.ts'
-import { outcomeText } from '../../terminal/rollout-text.ts'
 import { type OutputFormat, show } from '../../terminal/show.ts'
 import { plain, styler } from '../../terminal/style.ts'
 import type { Session } from '../connect.ts'
-import { INTERRUPTED, labelledView, type RolloutProgress } from './follow-rollout.ts'
+import { INTERRUPTED } from './follow-rollout.ts'
+import { stepsView } from '../../../deploy/contract/text/progress-lines.ts'
 import { followJobRun } from './report-job-run.ts'
 import { watchUntil } from './watch-until.ts'
-import { buildLogText } from '../../terminal/build-log.ts'
 import { ServiceLines } from './service-lines.ts'
 import { pageFailure } from '../../../base/services/pages.ts'
-import { pageLines } from '../../terminal/page-lines.ts'
+import { pageLines } from '../../../deploy/contract/text/page-lines.ts'
 
 type Step = ApiOperation['steps'][number]
 
@@ -48,7 +47,8 @@ export async function followOperation(
     log += String(text)
     if (log.length > 2 * HELD_CHARACTERS_MAX) log = `(earlier lines omitted)\n${log.slice(-HELD_CHARACTERS_MAX)}`
   }
-  const showSteps = stepsView(lines ? withStderr({ isTTY: true, write: hold }) : cli)
+  const output: Output = lines ? { isTTY: true, write: hold } : cli.stderr
+  const showSteps = stepsView((text) => void output.write(text), styler(output, cli.environment))
   const isEnough = ({ id, steps, state }: ApiOperation): boolean => {
     if (!isQuiet) showSteps(steps)
     lines?.show(steps)
@@ -112,44 +112,6 @@ export async function reportOperation(
 
 function progressHint({ id }: ApiOperation, watch: FollowOperationOptions['watch']): string {
   return `Check progress: ${watch?.command ?? `p2p operations ${id} --follow`}`
-}
-
-/** Prints one line per change of any step, since several run at once. */
-function stepsView(cli: CliContext): (steps: readonly Step[]) => void {
-  const style = styler(cli.stderr, cli.environment)
-  const write = (line: string): void => void cli.stderr.write(`${line}\n`)
-  const shown: {
-    view?: RolloutProgress
-    lines: Set<string>
-    last?: string | undefined
-    printed?: number
-    hasEnded?: boolean
-  }[] = []
-  return (steps) => {
-    for (const [index, { title, service = '', state, message, notes = [], log, rollout }] of steps.entries()) {
-      const own = (shown[index] ??= { lines: new Set() })
-      if (own.hasEnded) continue
-      for (const note of notes) if (!own.lines.has(note) && note !== own.last) write(plain(note))
-      own.lines = new Set(notes)
-      if (rollout) (own.view ??= labelledView(cli, service)).show(rollout)
-      if (state === 'waiting' || state === 'running') {
-        if (message !== undefined && message !== own.last && !own.lines.has(message)) write(plain(message))
-        own.last = message
-      }
-      if (log) cli.stderr.write(buildLogText(log, own.printed))
-      own.printed = log?.total ?? 0
-      if (state === 'waiting' || state === 'running') continue
-      own.hasEnded = true
-      if (rollout && state !== 'skipped' && (state === 'succeeded' || rollout.state !== 'succeeded'))
-        write(outcomeText(rollout, style))
-      else if (message !== undefined && state === 'succeeded') write(plain(message))
-      else if (message !== undefined)
-        write(
-          `${state === 'skipped' ? style('yellow', 'Skipped:') : style('red', 'Failed:')} ${plain(`${service || title}: ${message}`)}`,
-        )
-      if (state === 'failed' && service !== '') write(`For the cause, run: p2p why ${plain(service)}`)
-    }
-  }
 }
 
 /** Prints the last lines of each one-off job that has failed. @returns the exit code of the first, or 0 */

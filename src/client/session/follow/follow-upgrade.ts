@@ -1,7 +1,7 @@
 import type { ApiRollout } from '../../../api/types.ts'
 import { messageOf, P2PError } from '../../../base/errors.ts'
 import type { CliContext } from '../../context.ts'
-import { outcomeText } from '../../terminal/rollout-text.ts'
+import { outcomeText } from '../../../deploy/contract/text/rollout-text.ts'
 import { styler } from '../../terminal/style.ts'
 import { callMethod } from '../call-method.ts'
 import type { Session } from '../connect.ts'

@@ -2,7 +2,7 @@ import type { ApiOperation } from '../../../api/types.ts'
 import { BUILD_NOTE_PREFIX } from '../../../bundles/contract/build.ts'
 import type { CliContext } from '../../context.ts'
 import { createLiveText, type LiveText } from '../../terminal/live-text.ts'
-import { progressText } from '../../terminal/rollout-text.ts'
+import { progressText } from '../../../deploy/contract/text/rollout-text.ts'
 import { type Format, plain, styler } from '../../terminal/style.ts'
 import { pageFailure } from '../../../base/services/pages.ts'
 

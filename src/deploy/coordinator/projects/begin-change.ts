@@ -81,6 +81,7 @@ function revisionFor(needs: ChangeNeeds, change: AcceptedChange, steps: readonly
   const revision = newRevision(needs, {
     kind,
     by,
+    proposedBy: request.proposedBy,
     reason,
     undoes,
     current: planned.current,

@@ -25,7 +25,7 @@ export type RevisionContent = Pick<
 >
 
 /** A change from one state of a project to the next. */
-export interface StateChange extends Pick<Revision, 'by' | 'reason' | 'undoes' | 'changedServices'> {
+export interface StateChange extends Pick<Revision, 'by' | 'proposedBy' | 'reason' | 'undoes' | 'changedServices'> {
   kind: RevisionKind
   current: ProjectState
   next: ProjectState
@@ -50,6 +50,7 @@ export function newRevision(needs: RevisionNeeds, change: StateChange): Revision
     state: 'running',
     atMs: needs.clock.wallMs(),
     by,
+    proposedBy: change.proposedBy,
     reason,
     undoes,
     changedServices,

@@ -150,6 +150,7 @@ export class StoredProjects implements Projects {
         changedServices,
         ...(revision.basedOn !== undefined && { basedOn: revision.basedOn }),
         cancelledBy: revision.cancelledBy,
+        proposedBy: revision.proposedBy,
         failures: revision.failures ?? (deploy?.number === number ? failuresOf(deploy) : undefined),
         endedAtMs: revision.endedAtMs,
         services: deployments.map(({ service }) => service),

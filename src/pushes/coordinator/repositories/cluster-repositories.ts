@@ -7,13 +7,11 @@ import { requireConfirmed } from '../../../base/cluster/recovery.ts'
 import { Semaphore } from '../../../base/async/semaphore.ts'
 import { SerialQueue } from '../../../base/async/serial-queue.ts'
 import { isServiceName } from '../../../base/services/service-name.ts'
-import type { RevisionStatus } from '../../../deploy/contract/project.ts'
 import type {
   ApprovePush,
   Approver,
   ConnectedRepository,
   PushLog,
-  PushPlanner,
   PushStatus,
   Repositories,
   RepositoryRequest,
@@ -24,7 +22,8 @@ import { projectNameOf } from '../../contract/push-text.ts'
 import { repositoryIdOf } from '../../contract/repository-id.ts'
 import type { FileEdit, NewFile, StoredFile } from '../../contract/stored-file.ts'
 import { type FileRecord, withEdit, withoutDraft } from '../../plan/stored-file.ts'
-import type { Push } from '../../plan/pushes.ts'
+import { statusOfPush } from '../../plan/pushes.ts'
+import { replacementOf, revisionAfter } from './push-replacement.ts'
 import { fingerprintOf } from './git-remote.ts'
 import { publicKeyLine } from './deploy-key.ts'
 import { type findForge, isAuthentic } from './forge.ts'
@@ -37,7 +36,8 @@ import {
   standaloneRecord,
 } from './repository-record.ts'
 import { parseRepositoryUrl, withoutUser } from './repository-url.ts'
-import { POLL_MS, RepositoryWatcher, statusOfPush, type Turns, type WatcherNeeds } from './repository-watcher.ts'
+import { POLL_MS, RepositoryWatcher } from './repository-watcher.ts'
+import type { Turns, WatcherNeeds } from './watcher-needs.ts'
 import { accessOptionProblem, changeProblem, type Connection, probeRepository, refused } from './connection.ts'
 
 const REPOSITORIES_MAX = 200
@@ -102,8 +102,8 @@ export class ClusterRepositories implements Repositories, Component {
       return {
         name,
         failure,
-        push: push && this.#revisionAfter(push) ? undefined : push,
-        replacedBy: this.#replacementOf(push),
+        push: push && revisionAfter(this.#needs, push) ? undefined : push,
+        replacedBy: replacementOf(this.#needs, push),
       }
     })
   }
@@ -216,13 +216,6 @@ export class ClusterRepositories implements Repositories, Component {
     await watcher.approve(choice, user)
     this.#needs.log.info('Push approved', { project: name, commit: choice.commit, by: user.by })
     return this.#statusOf(watcher)
-  }
-
-  plannerOf(by: string): PushPlanner | undefined {
-    return this.#watchers
-      .values()
-      .map((watcher) => watcher.reviewOf(by))
-      .find(Boolean)
   }
 
   log(name: string, branch: string | undefined, pollsFirst: boolean): Promise<PushLog> {
@@ -404,48 +397,6 @@ export class ClusterRepositories implements Repositories, Component {
     }
   }
 
-  /** Returns the latest revision that has succeeded since a push, or for an unchanged one, since the push that it repeats. */
-  #revisionAfter({ project, deployedAtMs, ...push }: Push): RevisionStatus | undefined {
-    const sinceMs = deployedAtMs ?? push.atMs
-    return this.#needs.projects
-      .revisions(project)
-      .find(({ state, atMs, basedOn }) => state === 'succeeded' && atMs > sinceMs && basedOn === undefined)
-  }
-
-  #replacementOf(push: Push | undefined): string | undefined {
-    if (!push || push.state === 'waiting' || push.state === 'running') return undefined
-    if (push.state === 'failed' && !this.#revisionAfter(push)) return undefined
-    const { projects, operations } = this.#needs
-    const { project } = push
-    const fix = `until the next push that changes the project, or until you run: p2p repos deploy ${project}`
-    if (push.isSkipped && push.digest === undefined)
-      return `${push.commit.slice(0, 7)} was skipped, as its message asks. It is not deployed ${fix}`
-    if (projects.servicesOf(project).length === 0) return `The project stays removed ${fix}`
-    const revision = this.#revisionAfter(push)
-    if (!revision) {
-      const running = projects.get(project)?.revision
-      // A rollback of one service creates no revision, but may restore an earlier one exactly.
-      const latest = projects.revisions(project).find(({ state }) => state === 'succeeded')
-      if (running?.differingServices.length === 0 && latest && running.number < latest.number)
-        return `Revision ${running.number}, restored by hand, has replaced the last push. It stays ${fix}`
-      // A revision ignores the count.
-      const sinceMs = push.deployedAtMs ?? push.atMs
-      const scaled = operations
-        .list()
-        .filter(
-          ({ kind, subject, state, atMs }) =>
-            kind === 'scale' && subject === project && state === 'succeeded' && atMs > sinceMs,
-        )
-      const changed = [
-        ...new Set([...(running?.differingServices ?? []), ...scaled.flatMap(({ service }) => service ?? [])]),
-      ]
-      return changed.length > 0 ? `The change of ${changed.join(', ')} by hand stays ${fix}` : undefined
-    }
-    const { number, rollbackTo } = revision
-    const kind = rollbackTo === undefined ? 'a deploy by hand' : `a rollback to revision ${rollbackTo}`
-    return `Revision ${number}, ${kind}, has replaced the last push. It stays ${fix}`
-  }
-
   #require(name: string): RepositoryWatcher {
     const watcher = this.#watchers.get(name)
     if (watcher) return watcher
@@ -476,7 +427,7 @@ export class ClusterRepositories implements Repositories, Component {
         isPending: file.isPending === true,
       },
       lastPush: all.find((push) => push.branch === branch),
-      replacedBy: this.#replacementOf(pushes.get(branch)),
+      replacedBy: replacementOf(this.#needs, pushes.get(branch)?.displaced ?? pushes.get(branch)),
       previewPushes: all.filter((push) => push.branch !== branch),
       deployKey: deployKey && publicKeyLine(deployKey, `p2p-${name}`),
       hostKeys: hostKeys.map((key) => `${key.split(' ')[0]} ${fingerprintOf(key)}`),
@@ -491,5 +442,8 @@ function attachedFile(name: string, file: FileRecord): StoreWrite {
 }
 
 function pushDeletions(name: string, branch: string): StoreWrite[] {
-  return (['push', 'push-log'] as const).map((kind) => ({ type: 'delete', key: branchKey(kind, name, branch) }))
+  return (['push', 'push-log', 'push-file'] as const).map((kind) => ({
+    type: 'delete',
+    key: branchKey(kind, name, branch),
+  }))
 }

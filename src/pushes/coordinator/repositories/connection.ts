@@ -5,7 +5,7 @@ import { generateDeployKey } from './deploy-key.ts'
 import { type findForge, type Forge, siteOf } from './forge.ts'
 import type { RepositoryRecord } from './repository-record.ts'
 import { withoutUser } from './repository-url.ts'
-import type { WatcherNeeds } from './repository-watcher.ts'
+import type { WatcherNeeds } from './watcher-needs.ts'
 
 /** A request to connect a repository or to change its settings, completed with the stored settings that it omits. */
 export interface Connection {

@@ -29,7 +29,7 @@ export function standaloneRecord(name: string, by = ''): RepositoryRecord {
   return { name, project: name, url: '', branch: 'stored file', hostKeys: [], webhookSecret: '', by }
 }
 
-/** Returns the key of a branch's latest push or of its log, or without a branch the prefix of those keys. */
-export function branchKey(kind: 'push' | 'push-log', name: string, branch?: string): string {
+/** Returns the key of a branch's latest push, of its log or of the file that it replaces, or without a branch the prefix of those keys. */
+export function branchKey(kind: 'push' | 'push-log' | 'push-file', name: string, branch?: string): string {
   return `deploy/${kind}/${name}/${branch === undefined ? '' : hash('sha256', branch).slice(0, 32)}`
 }

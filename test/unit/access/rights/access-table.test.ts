@@ -59,6 +59,8 @@ function startCoordinator(): Promise<StubNode> {
     databases: stubDatabases,
     previews: stubPreviews,
     proposals: new StoredProposals({
+      records: { revisions: () => [] },
+      artifacts: new Map(),
       clock: new SimulatedClock(),
       random: new SimulatedRandom(1),
       store: new MemoryStore(),

@@ -24,7 +24,6 @@ export const stubRepositories: Repositories = {
   remove: async () => {},
   deploy: async () => repository,
   approve: async () => repository,
-  plannerOf: () => undefined,
   log: async () => ({ push, log: { lines: [], total: 0 } }),
   notify: async () => {},
 }

@@ -1,12 +1,10 @@
-import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
-import { withVersion, type RolloutNodeState, type RolloutState } from '../../deploy/contract/deployment.ts'
-import type { ApiRollout } from '../../api/types.ts'
-import { progressBar } from './progress-bar.ts'
-import { spanText } from '../../base/text/relative-time.ts'
-import { type Format, plain } from './style.ts'
-import { pageFailure } from '../../base/services/pages.ts'
-
-type Style = (format: Format, text: string) => string
+import { UNVERSIONED } from '../../../bundles/contract/artifact.ts'
+import { withVersion, type RolloutNodeState, type RolloutState } from '../deployment.ts'
+import type { ShownRollout } from './shown-types.ts'
+import { progressBar } from '../../../base/text/progress-bar.ts'
+import { spanText } from '../../../base/text/relative-time.ts'
+import { plain, type TextFormat, type TextStyle } from '../../../base/text/plain.ts'
+import { pageFailure } from '../../../base/services/pages.ts'
 
 export const ROLLOUT_STYLES = {
   running: 'cyan',
@@ -14,7 +12,7 @@ export const ROLLOUT_STYLES = {
   'rolled-back': 'yellow',
   failed: 'red',
   superseded: 'dim',
-} as const satisfies Record<RolloutState, Format>
+} as const satisfies Record<RolloutState, TextFormat>
 
 /** Progress bar fill and colour for each node state. */
 const NODE_STATES = {
@@ -25,13 +23,13 @@ const NODE_STATES = {
   done: { fraction: 1, format: 'green' },
   failed: { fraction: 1, format: 'red' },
   returned: { fraction: 1, format: 'yellow' },
-} as const satisfies Record<RolloutNodeState, { fraction: number; format: Format }>
+} as const satisfies Record<RolloutNodeState, { fraction: number; format: TextFormat }>
 
 const BAR_WIDTH = 20
 const NAME_WIDTH_MAX = 30
 
 /** Formats a progress bar for each node, followed by a summary line. */
-export function rolloutText(rollout: ApiRollout, style: Style): string {
+export function rolloutText(rollout: ShownRollout, style: TextStyle): string {
   const width = Math.min(NAME_WIDTH_MAX, Math.max(0, ...rollout.nodes.map(({ node_id: id }) => plain(id).length)))
   const lines = rollout.nodes.map(({ node_id: id, state, reason }) => {
     const { fraction, format } = NODE_STATES[state]
@@ -43,20 +41,20 @@ export function rolloutText(rollout: ApiRollout, style: Style): string {
 }
 
 /** Formats progress as `2 of 3 healthy`, or `2 of 3 updated` during an update. */
-function countText({ state, from_version: from, done, wanted, pages }: ApiRollout): string {
+function countText({ state, from_version: from, done, wanted, pages }: ShownRollout): string {
   // The previous instances are not counted, so "0 healthy" would read like an outage.
   if (state === 'running' && from !== undefined) return `${done} of ${wanted} updated`
   return `${done} of ${wanted} ${pageFailure(pages) ? 'running' : 'healthy'}`
 }
 
 /** Formats a rollout's progress. If it is waiting for something, appends the reason. */
-export function progressText(rollout: ApiRollout): string {
+export function progressText(rollout: ShownRollout): string {
   const { state, reason } = rollout
   return state === 'running' && reason ? `${countText(rollout)}: ${plain(reason)}` : countText(rollout)
 }
 
 /** Summarises the outcome of a rollout in one line. */
-export function outcomeText(rollout: ApiRollout, style: Style): string {
+export function outcomeText(rollout: ShownRollout, style: TextStyle): string {
   const { service, from_version: from, to_version: to, state, started_at_ms: startMs, ended_at_ms: endMs } = rollout
   const why = rollout.reason === undefined ? '' : `: ${plain(rollout.reason)}`
   const durationText = endMs === undefined ? '' : `, after ${spanText(endMs - startMs)}`

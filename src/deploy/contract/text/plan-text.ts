@@ -1,22 +1,20 @@
-import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
-import { versionText, withVersion } from '../../deploy/contract/deployment.ts'
-import type { ApiDeployPlan, ApiProjectPlan } from '../../api/types.ts'
-import { comparisonLines, type ShownRow, takenBack } from '../../deploy/contract/comparison-text.ts'
-import type { RollbackPreview } from '../../deploy/contract/rollback.ts'
-import { actorName } from '../../client/terminal/actor-name.ts'
-import { type Format, plain } from '../../client/terminal/style.ts'
+import { UNVERSIONED } from '../../../bundles/contract/artifact.ts'
+import { versionText, withVersion } from '../deployment.ts'
+import type { ShownPlan, ShownProjectPlan } from './shown-types.ts'
+import { comparisonLines, type ShownRow, takenBack } from '../comparison-text.ts'
+import type { RollbackPreview } from '../rollback.ts'
+import { actorName } from '../../../base/text/actor-name.ts'
+import { plain, type TextStyle } from '../../../base/text/plain.ts'
 
 const NAME_WIDTH_MAX = 32
 
-type Style = (format: Format, text: string) => string
-
 /** Whether a plan would change anything. */
-export function changesAnything({ changes, nodes }: ApiDeployPlan): boolean {
+export function changesAnything({ changes, nodes }: ShownPlan): boolean {
   return changes.length > 0 || nodes.some(({ from, to, replaces }) => from !== to || replaces)
 }
 
 /** Formats a plan as a diff: changed fields, affected nodes, breaking changes, warnings and refusals. */
-export function planText(plan: ApiDeployPlan, style: Style): string {
+export function planText(plan: ShownPlan, style: TextStyle): string {
   return [headLine(plan, style), ...fieldLines(plan, style), ...nodeLines(plan, style), ...remarkLines(plan, style)]
     .map((line) => `${line}\n`)
     .join('')
@@ -27,8 +25,8 @@ export function planText(plan: ApiDeployPlan, style: Style): string {
  * @param isBrief omits the details of a new service, which only repeat its file
  */
 export function projectChangesText(
-  { comparison, services }: Pick<ApiProjectPlan, 'comparison' | 'services'>,
-  style: Style,
+  { comparison, services }: Pick<ShownProjectPlan, 'comparison' | 'services'>,
+  style: TextStyle,
   isBrief = false,
 ): string {
   const plans = services.map((plan) =>
@@ -54,7 +52,7 @@ export function projectChangesText(
 }
 
 /** Formats a comparison, if there is one, and the warnings that it does not already give. */
-export function comparisonText(rows: ShownRow[] | undefined, style: Style, warnings: string[] = []): string {
+export function comparisonText(rows: ShownRow[] | undefined, style: TextStyle, warnings: string[] = []): string {
   const table = rows?.length ? [...comparisonLines(rows, style), ''] : []
   const remarks = remarkLines({ comparison: rows, warnings, incompatible: [], refusals: [] }, style)
   return [...table, ...remarks].map((line) => `${line}\n`).join('')
@@ -67,7 +65,7 @@ export function notTakenBack(sentences: readonly string[], rows: readonly ShownR
 }
 
 /** Formats what a rollback will do. A refused rollback will do nothing, and its error says why. */
-export function rollbackText(preview: RollbackPreview, style: Style): string {
+export function rollbackText(preview: RollbackPreview, style: TextStyle): string {
   if (preview.refusals.length > 0) return ''
   const warnings = preview.restored.map((text) => `${style('yellow', 'warning:')} ${plain(text)}`)
   const notes = preview.notes.map((text) => plain(text))
@@ -76,7 +74,7 @@ export function rollbackText(preview: RollbackPreview, style: Style): string {
     .join('')
 }
 
-function headLine({ service, from_version: from, to_version: to, ...plan }: ApiDeployPlan, style: Style): string {
+function headLine({ service, from_version: from, to_version: to, ...plan }: ShownPlan, style: TextStyle): string {
   const name = style('bold', plain(service))
   const withName = (version: string): string => withVersion(name, plain(version))
   if (from === undefined) return `${withName(to)}, new`
@@ -84,7 +82,7 @@ function headLine({ service, from_version: from, to_version: to, ...plan }: ApiD
   return `${withName(to)}${changesAnything({ service, to_version: to, ...plan }) ? '' : ': nothing to change'}`
 }
 
-function fieldLines(plan: Pick<ApiDeployPlan, 'changes'>, style: Style): string[] {
+function fieldLines(plan: Pick<ShownPlan, 'changes'>, style: TextStyle): string[] {
   const textOf = (path: string, value?: string): string | undefined =>
     value !== undefined && path === 'version' ? versionText(value) : value
   const changes = plan.changes
@@ -99,7 +97,7 @@ function fieldLines(plan: Pick<ApiDeployPlan, 'changes'>, style: Style): string[
   })
 }
 
-function nodeLines({ nodes }: ApiDeployPlan, style: Style): string[] {
+function nodeLines({ nodes }: ShownPlan, style: TextStyle): string[] {
   const changed = nodes.filter(({ from, to, replaces }) => from !== to || replaces)
   if (changed.length === 0) return []
   const width = columnWidth(changed.map(({ node_id: id }) => id))
@@ -132,9 +130,9 @@ export function remarkLines(
     warnings,
     refusals,
     comparison,
-  }: Pick<ApiDeployPlan, 'notes' | 'loss_note' | 'incompatible' | 'warnings' | 'refusals'> &
-    Pick<ApiProjectPlan, 'comparison'>,
-  style: Style,
+  }: Pick<ShownPlan, 'notes' | 'loss_note' | 'incompatible' | 'warnings' | 'refusals'> &
+    Pick<ShownProjectPlan, 'comparison'>,
+  style: TextStyle,
 ): string[] {
   return [
     ...notes.concat(lossNote ?? []).map((text) => plain(text)),
@@ -150,4 +148,26 @@ export function remarkLines(
       ({ code, message }) => `${style('red', 'refused:')} ${plain(message)} ${style('dim', `(${code})`)}`,
     ),
   ]
+}
+
+/** Formats the whole plan of a project's deploy. */
+export function projectPlanText(
+  plan: ShownProjectPlan,
+  style: TextStyle,
+  { prunes, isBrief = false }: { prunes: boolean; isBrief?: boolean },
+): string {
+  const unlisted = plain(plan.unlisted.join(', '))
+  // A comparison has rows for removed services and for backups.
+  const { unlisted: removed = [], backups: schedules = [] } = plan.comparison ? {} : plan
+  const pruned = prunes
+    ? removed.map((service) => style('red', `${plain(service)}: will be removed; its data stays`))
+    : unlisted === ''
+      ? []
+      : [`No longer in the file, but still deployed: ${unlisted}. To remove them, deploy with --prune`]
+  const backups = schedules.map(({ name, settings }) => {
+    const keys = Object.entries(settings ?? {}).map(([key, value]) => (value === true ? key : `${key} ${value}`))
+    return plain(`${name}: backup ${settings ? keys.join(', ') : 'is no longer scheduled'}`)
+  })
+  const lines = [...pruned, ...backups, ...remarkLines({ ...plan, incompatible: [] }, style)]
+  return [projectChangesText(plan, style, isBrief), ...lines.map((line) => `${line}\n`)].join('')
 }

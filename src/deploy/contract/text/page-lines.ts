@@ -1,16 +1,16 @@
-import { adviceFor, type PageReport, type PageResult } from '../../base/services/pages.ts'
-import { type Format, plain } from './style.ts'
+import { adviceFor, type PageReport, type PageResult } from '../../../base/services/pages.ts'
+import { plain, type TextFormat, type TextStyle } from '../../../base/text/plain.ts'
 
 const LABELS = {
   fails: ['red', 'Not working:'],
   warning: ['yellow', 'warning:'],
   works: ['green', 'Checked:'],
-} as const satisfies Record<PageResult['verdict'], readonly [Format, string]>
+} as const satisfies Record<PageResult['verdict'], readonly [TextFormat, string]>
 
 /** Says what visitors of these services get. A failure and its fix come last, where the user reads first. */
 export function pageLines(
   services: readonly { service: string; pages?: PageReport | undefined }[],
-  style: (format: Format, text: string) => string,
+  style: TextStyle,
 ): string {
   const line = (verdict: PageResult['verdict'], text: string): string =>
     `${style(LABELS[verdict][0], LABELS[verdict][1])} ${plain(text)}\n`

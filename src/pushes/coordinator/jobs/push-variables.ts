@@ -3,6 +3,7 @@ import { previewPrefixOf } from '../../contract/previews.ts'
 import type { PushVariables } from '../../contract/repository.ts'
 import type { StoredPreviews } from '../previews/stored-previews.ts'
 import { type StoredVariableNeeds, storedVariables } from '../../../deploy/coordinator/variables/stored-variables.ts'
+import { removedSecrets } from './removed-secrets.ts'
 
 /** A database gets no project variables, so it still needs these in the `.env`. */
 const OF_DATABASES = /^(PG|POSTGRES|MYSQL|MARIADB|MONGO_INITDB|REDIS_(PASSWORD|ARGS))/
@@ -15,9 +16,11 @@ interface VariableNeeds extends StoredVariableNeeds {
 export function pushVariables(needs: VariableNeeds, project: string, isPreview: boolean): PushVariables {
   const { secrets, previews } = needs
   const prefix = isPreview ? previewPrefixOf(project) : project
+  const leftOver = Object.keys(removedSecrets(needs, project)).filter((name) => name.startsWith(`${prefix}/`))
+
   const entries = secrets.facts().flatMap(({ name, version }) => {
     const variable = name.slice(prefix.length + 1)
-    if (!name.startsWith(`${prefix}/`) || !VARIABLE_NAME.test(variable)) return []
+    if (!name.startsWith(`${prefix}/`) || !VARIABLE_NAME.test(variable) || leftOver.includes(name)) return []
     if (secrets.clusterUseOf(name) !== undefined || (isPreview && previews.isForeignSecret(project, name))) return []
     const value = secrets.value(name, version)
     return value === undefined ? [] : [[variable, value] as const]
@@ -27,6 +30,7 @@ export function pushVariables(needs: VariableNeeds, project: string, isPreview: 
   const inherited = stored.map(({ name }) => name).filter((name) => !OF_DATABASES.test(name))
   return {
     prefix,
+    ...(leftOver.length > 0 && { removed: leftOver.map((name) => name.slice(prefix.length + 1)) }),
     values: Object.fromEntries([...entries, ...plain]),
     ...(stored.length > 0 && { inherited, plain: plain.map(([name]) => name) }),
   }

@@ -1,5 +1,5 @@
-import type { BuildLog } from '../../builds/contract/build.ts'
-import { plain } from './style.ts'
+import type { BuildLog } from '../../../builds/contract/build.ts'
+import { plain } from '../../../base/text/plain.ts'
 
 /** Formats the lines of a build's log that follow those already printed. Spaces are preserved, because they align tables and stack traces. */
 export function buildLogText({ lines, total }: BuildLog, printed = 0): string {

@@ -5,9 +5,9 @@ const COMMON_WORDS: ReadonlySet<string> = new Set(
   so still than that the their then there this to too two up use was when which will with yet you your
   add admin agent app backup backups branch build change check cluster code command commit container data database
   default deploy domain env error file files fix folder gateway health history host hosts image instance job key limit
-  log login logs main memory metrics name node nodes p2p page pages plan port preview production project projects push
+  log login logs main memory metrics name node nodes page pages plan port preview production project projects push
   release repos request requests restore revision rollback secret secrets server service services site start status
-  stop test time token update user value variable version volume web why worker`.split(/\s+/),
+  stop test time token update user value variable version volume web why worker p2p`.split(/\s+/),
 )
 
 const CONTEXT_CHARACTERS = 16

@@ -1,4 +1,5 @@
 import { cutText } from '../text/cut-text.ts'
+import { mayContinue, pythonCauseIndex, wholeMessage } from './error-message.ts'
 
 const PICKED_MAX = 5
 const CHARACTERS_MAX = 300
@@ -7,7 +8,8 @@ const SEARCHED_LINES_MAX = 1_000
 const SEARCHED_CHARACTERS_MAX = 65_536
 /** How far from its message an error's source location may be. */
 const LOCATION_LINES_MAX = 12
-const BLOCK_LINES_MAX = 100
+/** Only this many errors of one output are joined with their following lines. */
+const JOINED_MAX = 50
 
 /** What BuildKit, Turborepo, pnpm, npm and a logger's timestamp put before a line. */
 const PREFIX =
@@ -79,7 +81,7 @@ export function errorLines(lines: readonly string[]): string[] {
     .filter((_, index) => ranks[index] === best || (index > at && ranks[index] === RANK.mention))
   const warning = all.slice(0, all.lastIndexOf(first)).findLast((line) => line.startsWith('PHP '))
   const picked = PHP_FALSE.test(first) && warning?.startsWith('PHP Warning: ') ? [warning, first] : [first]
-  for (const line of [...locationOf(all, ranks, at), ...others])
+  for (const line of [...causeOf(all, ranks, at), ...locationOf(all, ranks, at), ...others])
     if (picked.length < PICKED_MAX && !picked.some((each) => each.includes(line) || line.includes(each)))
       picked.push(line)
   return picked.map((line) => cutText(line, CHARACTERS_MAX))
@@ -93,25 +95,22 @@ export function withError(failure: string, output: readonly string[]): string {
 }
 
 /**
- * Joins an error with the object or list that it prints over the next lines, such as a validator's findings by variable.
+ * Joins an error with the rest of its message on the next lines, such as a validator's findings by variable.
  * @returns as many lines, of which the absorbed ones are empty
  */
 export function joinBlocks(lines: readonly string[]): string[] {
   const joined = [...lines]
+  let left = JOINED_MAX
   for (const [at, line] of joined.entries()) {
-    const isOpen = /: [[{]$/.test(line)
-    if (!(isOpen || (line.endsWith(':') && /^[[{]$/.test(joined[at + 1] ?? ''))) || rankOf(line) === RANK.none) continue
-    const next = joined.slice(at + 1, at + BLOCK_LINES_MAX).map((each) => each.trim())
-    let depth = Number(isOpen)
-    const end = next.findIndex((each) => {
-      depth += Number(/[[{]$/.test(each)) - Number(/^[\]}]/.test(each))
-      return depth === 0
-    })
-    const block = next.slice(0, end + 1)
-    // An exception inside the object says more by itself.
-    if (block.some((each) => rankOf(each) === RANK.message)) continue
-    joined.fill('', at + 1, at + 1 + block.length)
-    joined[at] = cutText([line, ...block].join(' '), CHARACTERS_MAX)
+    if (!mayContinue(line) || rankOf(line) === RANK.none) continue
+    if (left-- === 0) break
+
+    const { text, absorbed } = wholeMessage(joined, at)
+    const end = at + 1 + absorbed
+    // An exception inside an object says more by itself.
+    if (joined.slice(at + 1, end).some((each) => rankOf(each.trim()) === RANK.message)) continue
+    joined.fill('', at + 1, end)
+    joined[at] = text
   }
   return joined
 }
@@ -129,6 +128,13 @@ function mainIndex(lines: readonly string[], ranks: readonly number[], best: num
   const chained = lines.findLastIndex((line) => CAUSE.test(line) || line.startsWith('Traceback '))
   const index = ranks.indexOf(best, Math.max(0, chained))
   return index === -1 ? ranks.indexOf(best) : index
+}
+
+/** Returns the exception that has caused this one. Python prints it before, and Ruby directly after the stack. */
+function causeOf(lines: readonly string[], ranks: readonly number[], at: number): string[] {
+  const afterStack = lines.findIndex((line, index) => index > at && !/^from \S+:\d/.test(line))
+  const index = afterStack > at + 1 ? afterStack : pythonCauseIndex(lines, at)
+  return ranks[index] === RANK.message ? [lines[index] as string] : []
 }
 
 /** Returns the nearest line that names a place in the app's own code. Python prints it before the message. */

@@ -1,4 +1,5 @@
 import { plainLines } from '../../../base/services/error-lines.ts'
+import { mayContinue, PYDANTIC_HEADING, pythonCauseIndex, wholeMessage } from '../../../base/services/error-message.ts'
 
 /** An error with its stack, in the log's error format. */
 export interface TracedError {
@@ -52,11 +53,14 @@ export function continuesTrace(lines: readonly string[], line: string, isErrorLi
   const [first = ''] = lines
   if (lines.length === 0 || lines.length >= LINES_MAX) return false
   if (FRAME.test(line)) return true
-  if (lines.length === 1 && !isTraceStart(first)) return isErrorLine && PYTHON.test(line)
+  if (lines.length === 1 && !isTraceStart(first))
+    return (isErrorLine && PYTHON.test(line)) || (/^\s/.test(line) && mayContinue(first))
   if (/^\s/.test(line) || TRACE_PART.test(line)) return true
   if (GO.test(first)) return line.endsWith(')') && GO_FRAME.test(line)
   if (RUST.test(first)) return lines.length === 1
   if (NODE_PLACE.test(first)) return lines.length < CRASH_HEAD_LINES_MAX && !lines.some((each) => FRAME.test(each))
+  // Pydantic names each rejected field on a line of its own.
+  if (/^[\w.]+$/.test(line) && lines.some((each) => PYDANTIC_HEADING.test(each))) return true
   const lastLine = lines.at(-1) as string
   return PYTHON.test(line) ? /^(?:During|The above)/.test(lastLine) : awaitsPythonError(lines)
 }
@@ -70,12 +74,8 @@ export function parseTrace(lines: readonly string[]): { headline: string; error:
   const isTrace = lines.some((line) => FRAME.test(line) || PYTHON.test(line) || CARET.test(line))
   if (!isTrace && !GO.test(first) && !RUST.test(first)) return undefined
   const at = errorIndex(lines)
-  const errorLine = lines[at] as string
-  // An AggregateError, as for a host with two addresses, has no message of its own.
-  const cause = lines
-    .findLast((line, index) => CAUSE.test(line) || lines[index - 1]?.endsWith('[errors]: ['))
-    ?.replace(CAUSE, '')
-    .trim()
+  const errorLine = wholeMessage(lines, at).text
+  const cause = causeIn(lines, at)
   const error: TracedError = {
     ...errorOf(errorLine),
     stack: lines.filter((line, index) => index !== at && index > 0 && !CARET.test(line)).map((line) => line.trim()),
@@ -86,6 +86,14 @@ export function parseTrace(lines: readonly string[]): { headline: string; error:
   const isUnparsed = error.name === 'SyntaxError' && NODE_PLACE.test(first) && !first.startsWith('node:')
   const place = isUnparsed ? ` (${plainLines([first])[0]})` : ''
   return { headline: isOwnHeadline ? errorLine + place : first, error }
+}
+
+/** Returns the innermost cause of the error at a position. */
+function causeIn(lines: readonly string[], at: number): string | undefined {
+  // An AggregateError, as for a host with two addresses, has no message of its own.
+  const marked = lines.findLastIndex((line, index) => CAUSE.test(line) || lines[index - 1]?.endsWith('[errors]: ['))
+  const index = marked === -1 ? pythonCauseIndex(lines, at) : marked
+  return index === -1 ? undefined : wholeMessage(lines, index).text.replace(CAUSE, '').trim()
 }
 
 function isTraceStart(line: string): boolean {

@@ -90,6 +90,7 @@ Traceback (most recent call last):
 SystemError: no configuration`,
     message: 'SystemError: no configuration',
     name: 'SystemError',
+    cause: "invalid literal for int() with base 10: 'x'",
   },
   'a panic of Rust': {
     text: `thread 'main' panicked at src/main.rs:3:5:
